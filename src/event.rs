@@ -8,6 +8,7 @@ mod ensemble;
 pub use ensemble::{Ask, Change, EnsembleFault, Found, Heard, Life};
 
 use crate::error::ErrorCode;
+use crate::record::inspect::{Finding, Inspection};
 use crate::record::producer::Producers;
 use crate::types::{ConnId, Epoch, FileRange, LogId, Millis, NodeId, Offset, Partition, TopicId};
 use crate::wire::Chunk;
@@ -294,6 +295,8 @@ pub enum Effect<'a> {
         generation: u32,
         /// Nothing at or above this offset may go (the high watermark).
         upto: Offset,
+        /// What compaction does with old tombstones.
+        tombstones: Tombstones,
     },
     /// Write the producer snapshot that belongs to `offset`.
     SaveProducers {
@@ -361,7 +364,7 @@ pub enum Effect<'a> {
     },
     /// Something is wanted of the ZooKeeper ensemble that holds the metadata. Answered by [`Input::Ensemble`].
     Ensemble(Ask),
-    /// Look something up in storage. Answered by [`Input::Answer`] with the same token.
+    /// Look something up in storage, or have batches inspected. Answered by [`Input::Answer`] with the same token.
     Ask {
         /// Names the question.
         token: u64,
@@ -387,6 +390,15 @@ pub enum Effect<'a> {
     },
     /// Everything that was asked before [`Input::Stop`] is answered; the shell may close the logs and exit.
     Stopped,
+}
+
+/// What becomes of tombstones whose `delete.retention.ms` is over.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Tombstones {
+    /// They go: every replica has them.
+    Expire,
+    /// They stay: a replica that is behind would keep the values that they delete, and bring them back when it leads.
+    Stay,
 }
 
 /// What a connection to another node is for. Each has its own connection, so that none waits for another.
@@ -445,7 +457,7 @@ pub enum Level {
     Error,
 }
 
-/// A lookup in storage.
+/// A lookup in storage, or work that takes too long for a step.
 #[derive(Clone, Debug)]
 pub enum Question {
     /// Where are the batches for these reads? Answered by [`Answer::Located`], one entry a read, in order.
@@ -475,6 +487,8 @@ pub enum Question {
     Content(Read),
     /// Sizes of all log directories. Answered by [`Answer::Dirs`].
     Dirs,
+    /// What [`Inspection::run`] finds. Answered by [`Answer::Inspected`].
+    Inspect(Inspection),
 }
 
 /// One partition's read of a fetch.
@@ -495,7 +509,7 @@ pub struct Read {
     pub skip_empty: bool,
 }
 
-/// What storage found.
+/// What was found.
 #[derive(Clone, Debug)]
 pub enum Answer {
     /// For [`Question::Locate`]: a run of whole batches, `None` where there is none in range, or it was not looked for.
@@ -506,6 +520,8 @@ pub enum Answer {
     Content(Result<Vec<u8>, StorageFault>),
     /// For [`Question::Dirs`].
     Dirs(Vec<DirUse>),
+    /// For [`Question::Inspect`].
+    Inspected(Vec<Finding>),
 }
 
 /// Answers [`Question::Locate`], `locate` by `locate`.

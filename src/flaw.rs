@@ -21,6 +21,8 @@ pub enum Flaw {
     TooFewCommit,
     /// A replica whose disk lost what had been on it counts for what it was.
     DamageUntold,
+    /// A broker that acknowledged from its page cache stays eligible to lead after a crash (before KIP-966).
+    UncleanStopTrusted,
 }
 
 impl Flaw {

@@ -110,6 +110,16 @@ impl Node {
         self.broker.parked.len()
     }
 
+    /// How many leaders this node has elected as the controller that may lack acknowledged records, for the metrics.
+    pub fn unclean_elections(&self) -> u64 {
+        self.broker.unclean_elections()
+    }
+
+    /// What requests take that are kept until it is their turn, in bytes: the shell reads so much less.
+    pub fn kept_bytes(&self) -> usize {
+        self.broker.turns.bytes()
+    }
+
     /// What stopping this broker would do, as far as it knows.
     pub fn before_restart(&self) -> BeforeRestart {
         self.broker.before_restart()
@@ -129,10 +139,13 @@ impl Node {
     pub fn step<'a>(&mut self, now: Millis, input: Input<'a>, out: &mut Vec<Effect<'a>>) {
         let broker = &mut self.broker;
         broker.now = now;
+        let earlier = out.len();
         match input {
             // A node that is alone waits for what it has begun: anything new would keep it from ever stopping. The connection
             // closes with the process, and the client asks again.
-            Input::Frame { .. } if matches!(self.stop, Stop::Drains { until: None } | Stop::Done) => {}
+            Input::Frame { conn, slot, .. }
+                if self.stop == (Stop::Drains { until: None }) && !broker.turns.is_next(conn, slot) => {}
+            Input::Frame { .. } if self.stop == Stop::Done => {}
             Input::Frame { conn, slot, peer, bytes } => {
                 let frame = api::Frame { conn, slot, peer, bytes };
                 api::dispatch(broker, now, frame, out);
@@ -159,6 +172,7 @@ impl Node {
         broker.tick(now, out);
         self.stop_if_due(now, out);
         api::peer::pump(&mut self.broker, now, out);
+        self.broker.turns.pass_answered(earlier, out);
     }
 
     fn stop_if_due(&mut self, now: Millis, out: &mut Vec<Effect<'_>>) {
@@ -174,7 +188,7 @@ impl Node {
         if is_late {
             broker.drain_all(out);
         }
-        if is_late || (broker.parked.is_empty() && !broker.is_opening_logs()) {
+        if is_late || (broker.parked.is_empty() && !broker.turns.has_appends() && !broker.is_opening_logs()) {
             self.stop = Stop::Done;
             broker.save_producers(out);
             out.push(Effect::Stopped);

@@ -19,6 +19,8 @@ pub struct Buffers {
     spare: Vec<Vec<u8>>,
     room: usize,
     taken: usize,
+    /// What the core keeps of requests that have left their buffers, in bytes: it counts as taken.
+    pub kept: usize,
     waiting: VecDeque<ConnId>,
 }
 
@@ -33,7 +35,7 @@ impl Buffers {
     /// With `queued.max.request.bytes`; no limit when that is not positive.
     pub fn new(bytes_max: i64) -> Buffers {
         let room = usize::try_from(bytes_max).ok().filter(|bytes| *bytes > 0).unwrap_or(usize::MAX);
-        Buffers { spare: Vec::new(), room, taken: 0, waiting: VecDeque::new() }
+        Buffers { spare: Vec::new(), room, taken: 0, kept: 0, waiting: VecDeque::new() }
     }
 
     /// A buffer to read into.
@@ -55,7 +57,7 @@ impl Buffers {
 
     /// Whether a frame that comes now may take room: not before those that wait.
     pub fn has_room(&self) -> bool {
-        self.taken < self.room && self.waiting.is_empty()
+        self.taken + self.kept < self.room && self.waiting.is_empty()
     }
 
     /// Takes room, whether there is any or not.
@@ -80,6 +82,6 @@ impl Buffers {
 
     /// The next connection that may take room, if there is any now.
     pub fn next_waiting(&mut self) -> Option<ConnId> {
-        if self.taken < self.room { self.waiting.pop_front() } else { None }
+        if self.taken + self.kept < self.room { self.waiting.pop_front() } else { None }
     }
 }

@@ -451,6 +451,7 @@ impl Drive {
             node.step(shell.now, input, &mut effects);
         }
         shell.perform(node, effects);
+        self.buffers.kept = self.node.kept_bytes();
         let mut stage = std::mem::take(&mut self.stage);
         let mut last = None;
         for staged in stage.drain(..) {

@@ -55,6 +55,8 @@ pub struct Moment {
     pub peers: usize,
     /// Requests that wait in the core.
     pub parked: usize,
+    /// Leaders elected here that may lack acknowledged records.
+    pub unclean_elections: u64,
     /// When the process started, in seconds since the Unix epoch.
     pub started_seconds: f64,
     /// All logs.
@@ -116,6 +118,7 @@ impl Metrics {
             ("kqd_append_writes_total", "counter", "Writes that appended them.", self.append_writes),
             ("kqd_requests_crowded_total", "counter", "Large requests that waited for room.", self.requests_crowded),
             ("kqd_cold_reads_total", "counter", "Reads that waited for the disk.", self.cold_reads),
+            ("kqd_unclean_elections_total", "counter", "Elections that may have lost records.", now.unclean_elections),
         ] {
             head(&mut out, name, kind, help);
             let _ = writeln!(out, "{name} {value}");

@@ -19,6 +19,8 @@ use kq::config::BrokerSettings;
 use kq::event::{Answer, Effect, Input, Question, Read, StorageFault};
 use kq::log::DiskFile;
 use kq::node::Node;
+use kq::record::RecordError;
+use kq::record::inspect::Inspection;
 use kq::types::{ConnId, FileRange, LogId, Millis};
 use kq::wire::Chunk;
 use std::sync::Arc;
@@ -30,6 +32,8 @@ const SENDFILE_BYTES_MIN: u32 = 64 * 1024;
 const COPIED_BYTES_MAX: usize = 1024 * 1024;
 /// Names that are looked up at the same time.
 const RESOLVERS: usize = 2;
+/// Requests whose batches are unpacked at the same time; each may take twice the largest batch of memory.
+const INSPECTORS: usize = 2;
 /// From a sync to the writing of recovery points, in milliseconds.
 const CHECKPOINT_MS: i64 = 60_000;
 
@@ -69,6 +73,7 @@ pub struct Shell {
     pub readers: Helpers,
     /// Threads for what may wait for a name server.
     pub resolvers: Helpers,
+    inspectors: Helpers,
     started: Instant,
     started_seconds: f64,
     checkpoint_due: bool,
@@ -100,6 +105,7 @@ impl Shell {
             accept_paused: false,
             readers,
             resolvers: Helpers::new("kqd-names", RESOLVERS),
+            inspectors: Helpers::new("kqd-inspect", INSPECTORS),
             started: Instant::now(),
             started_seconds: crate::clock::wall_us() as f64 / 1e6,
             checkpoint_due: false,
@@ -131,6 +137,7 @@ impl Shell {
                     Effect::Ask { token, question: Question::Content(read) } => {
                         self.read_content(token, &read, &mut inputs);
                     }
+                    Effect::Ask { token, question: Question::Inspect(inspection) } => self.inspect(token, inspection),
                     Effect::Ask { token, question } => {
                         let answer = self.store.answer(question, &mut inputs);
                         inputs.push(Input::Answer { token, answer });
@@ -183,9 +190,7 @@ impl Shell {
     /// Takes in what a helper has finished.
     pub fn take_done(&mut self, done: Done, inputs: &mut Vec<Input<'_>>) {
         let done = match done {
-            Done::Content { token, result } => {
-                return inputs.push(Input::Answer { token, answer: Answer::Content(result) });
-            }
+            Done::Answer { token, answer } => return inputs.push(Input::Answer { token, answer }),
             Done::Resolved { node, lane, host, found } => return self.peers.resolved(node, lane, &host, found),
             Done::Ensemble(heard) => return inputs.push(Input::Ensemble(heard)),
             Done::Note { level, message } => return self.notes.write(level, &message),
@@ -278,6 +283,17 @@ impl Shell {
         });
     }
 
+    /// Unpacks and packs producers' batches, on a thread that keeps nobody else waiting.
+    fn inspect(&self, token: u64, inspection: Inspection) {
+        let mailbox = self.mailbox.clone();
+        self.inspectors.run(move || {
+            // Should a codec panic, the request is answered all the same: its connection, and a stop, wait for it.
+            let failed = vec![Err(RecordError::BadHeader("its codec failed on it").into()); inspection.0.len()];
+            let findings = std::panic::catch_unwind(|| inspection.run()).unwrap_or(failed);
+            mailbox.post(Done::Answer { token, answer: Answer::Inspected(findings) });
+        });
+    }
+
     /// Reads a part of a log for the core, on a thread that may wait for the disk.
     fn read_content(&mut self, token: u64, read: &Read, inputs: &mut Vec<Input<'_>>) {
         let file = match self.store.find(read, inputs) {
@@ -295,7 +311,7 @@ impl Shell {
                         Ok(n) => Err(StorageFault::new(format!("{n} of {} bytes are there", bytes.len()))),
                         Err(error) => Err(StorageFault::new(error.what)),
                     };
-                    mailbox.post(Done::Content { token, result });
+                    mailbox.post(Done::Answer { token, answer: Answer::Content(result) });
                 });
             }
             Err(fault) => inputs.push(Input::Answer { token, answer: Answer::Content(Err(fault)) }),
@@ -315,6 +331,7 @@ impl Shell {
                     connections: self.links.len(),
                     peers: self.peers.open(),
                     parked: node.parked(),
+                    unclean_elections: node.unclean_elections(),
                     started_seconds: self.started_seconds,
                     logs: self.store.figures(),
                     dirs: self.store.dir_states(),

@@ -1,6 +1,7 @@
 //! BrokerHeartbeat (63), v0–v2. A broker tells the active controller that it lives, and what it wants (KIP-500).
 //!
 //! Since 1 it names its log directories that are out of service (KIP-858). The cordoned ones of 2 are read and not used.
+//! `kq_log_ends` is ours, under a tag that others pass over: an unclean election takes the replica that has most.
 
 use super::{Api, At, Context};
 use crate::broker::Broker;
@@ -31,6 +32,13 @@ message! {
         want_shut_down: bool [0..],
         offline_log_dirs: Vec<Uuid> [1.., tag 0],
         cordoned_log_dirs: Option<Vec<Uuid>> [2.., null 2.., tag 1],
+        kq_log_ends: Vec<LogEnd> [0.., tag 27505],
+    }
+    struct LogEnd {
+        topic_id: Uuid [0..],
+        partition_index: i32 [0..],
+        last_epoch: i32 [0..],
+        end_offset: i64 [0..],
     }
 }
 
@@ -47,6 +55,7 @@ message! {
 
 pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: BrokerHeartbeatRequest, out: &mut Vec<Effect<'_>>) {
     let to = cx.to;
+    let log_end = |end: LogEnd| ((end.topic_id, end.partition_index), (end.last_epoch, end.end_offset));
     let heartbeat = Heartbeat {
         id: request.broker_id,
         epoch: request.broker_epoch,
@@ -54,6 +63,7 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: BrokerHeartb
         want_fence: request.want_fence,
         want_shutdown: request.want_shut_down,
         offline_dirs: request.offline_log_dirs,
+        log_ends: request.kq_log_ends.into_iter().map(log_end).collect(),
     };
     broker.broker_speaks_on(to.conn, request.broker_id);
     let then = move |broker: &mut Broker, reply: Option<Reply>, out: &mut Vec<Effect<'_>>| {

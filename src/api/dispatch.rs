@@ -2,8 +2,8 @@
 
 use super::observe_quorum::{self, ObserveQuorumRequest};
 use super::quorum_message::{self, QuorumMessageRequest};
-use super::{Api, At, Visitor, alter_partition, api_versions, find, handle, visit};
-use crate::broker::{Broker, KeptFrame, ReplyTo};
+use super::{Api, At, Visitor, alter_partition, api_versions, find, handle, produce, visit};
+use crate::broker::{Broker, KeptFrame, Line, ReplyTo};
 use crate::event::{Effect, Peer};
 use crate::types::{ConnId, Millis};
 use crate::wire::header::RequestHeader;
@@ -52,6 +52,7 @@ impl Context<'_> {
 pub fn dispatch<'a>(broker: &mut Broker, now: Millis, frame: Frame<'a>, out: &mut Vec<Effect<'a>>) {
     if let Err(reason) = try_dispatch(broker, now, frame, out) {
         out.push(Effect::Close { conn: frame.conn, reason });
+        broker.turns.pass(frame.conn, frame.slot, out);
     }
 }
 
@@ -102,6 +103,15 @@ fn try_dispatch<'a>(
     let header = RequestHeader::decode(&mut reader, version >= row.flexible_from).map_err(bad)?;
     let body = &frame.bytes[reader.position()..];
     let bad_body = |e: WireError| format!("bad {} v{version} request: {e}", row.name);
+    if key == produce::Produce::KEY && broker.turns.waits(Line::Produce, frame.conn, frame.slot, || frame.kept()) {
+        return Ok(());
+    }
+    if row.at == At::Controller && !of_node && broker.settings.cluster.is_cluster() {
+        if broker.turns.waits(Line::Controller, frame.conn, frame.slot, || frame.kept()) {
+            return Ok(());
+        }
+        broker.turns.take(Line::Controller, frame.conn, frame.slot, frame.bytes.len());
+    }
     // What came from another node stays here: it must not go in circles while nobody is sure who the controller is.
     // A node that is alone finds no other controller: its handler says what is wrong.
     let elsewhere = broker.settings.cluster.is_cluster() && !broker.is_controller();

@@ -3,22 +3,23 @@
 //! Versions 0 to 2 are advertised and refused: librdkafka takes a minimum above 0 for a broker without compression
 //! (KAFKA-18659). Topics go by id from 13 on (KIP-516); 10 tells clients of a new leader (KIP-951).
 
+mod inspect;
+
 use super::metadata::is_internal;
 use super::{Api, Context};
 use crate::broker::{Broker, Living, Named, ReplyTo};
-use crate::config::{CompressionType, TimestampType, TopicSettings};
+use crate::config::{TimestampType, TopicSettings};
 use crate::error::ErrorCode;
 use crate::event::Effect;
 use crate::message;
 use crate::parked::{Part, WAIT_MS_MAX};
-use crate::record::batch::{self, BatchHeader, UNPACKED_BYTES_MAX};
-use crate::record::compress::Codec;
-use crate::record::records;
+use crate::record::RecordError;
+use crate::record::batch::{self, BatchHeader};
+use crate::record::inspect::{Finding, Unfit};
 use crate::replica::Accepted;
-use crate::types::Uuid;
-use crate::types::{LogId, Millis, Offset};
-use crate::wire::Bytes;
-use crate::wire::{Records, Str};
+use crate::types::{LogId, Millis, Offset, TopicId, Uuid};
+use crate::wire::{Bytes, Records, Str};
+use inspect::Findings;
 
 /// Produce's place in the table.
 pub enum Produce {}
@@ -119,31 +120,57 @@ impl Refused {
     }
 }
 
-/// So many of the largest batches are unpacked for one request.
-const BATCHES_UNPACKED: usize = 4;
+impl From<RecordError> for Refused {
+    fn from(error: RecordError) -> Self {
+        Refused::new(error.code(), error.to_string())
+    }
+}
+
+/// Who sent a request.
+#[derive(Clone, Copy)]
+struct Sender {
+    to: ReplyTo,
+    listener: usize,
+    /// It may write to internal topics.
+    is_admin: bool,
+}
 
 pub(super) fn handle<'a>(broker: &mut Broker, cx: Context<'_>, request: ProduceRequest<'a>, out: &mut Vec<Effect<'a>>) {
-    let acks = request.acks;
-    // Shared by all batches: a small request must not keep everybody else waiting for long.
-    let mut room = BATCHES_UNPACKED * UNPACKED_BYTES_MAX;
+    let sender = Sender { to: cx.to, listener: cx.peer.listener, is_admin: cx.client_id == ADMIN_CLIENT };
+    inspect::then_carry_out(broker, sender, request, Findings::new(), out);
+}
+
+fn topic_of(broker: &Broker, version: i16, topic: &TopicProduceData<'_>) -> Result<TopicId, ErrorCode> {
+    match version {
+        ..=12 => broker.image.topic(&topic.name).map(|known| known.id).ok_or(ErrorCode::UnknownTopicOrPartition),
+        _ => broker.image.topic_by_id(topic.topic_id).map(|known| known.id).ok_or(ErrorCode::UnknownTopicId),
+    }
+}
+
+/// Appends the batches that are fit, and answers or parks the request.
+fn carry_out<'a>(
+    broker: &mut Broker,
+    sender: Sender,
+    request: ProduceRequest<'a>,
+    mut findings: Findings,
+    out: &mut Vec<Effect<'a>>,
+) {
+    let (now, to, acks) = (broker.now, sender.to, request.acks);
     let mut response = ProduceResponse::default();
     let mut waits = Vec::new();
     for (t, topic) in request.topic_data.into_iter().enumerate() {
-        let known = match cx.to.version {
-            ..=12 => broker.image.topic(&topic.name).map(|known| known.id).ok_or(ErrorCode::UnknownTopicOrPartition),
-            _ => broker.image.topic_by_id(topic.topic_id).map(|known| known.id).ok_or(ErrorCode::UnknownTopicId),
-        };
+        let known = topic_of(broker, to.version, &topic);
         let name = known.ok().and_then(|id| broker.image.topic_by_id(id)).map(|known| known.name.as_str());
-        let is_refused = name.is_some_and(is_internal) && cx.client_id != ADMIN_CLIENT;
+        let is_refused = name.is_some_and(is_internal) && !sender.is_admin;
         let mut partition_responses = Vec::with_capacity(topic.partition_data.len());
         for (p, data) in topic.partition_data.into_iter().enumerate() {
             let log = known.and_then(|id| broker.log_of(id, data.index));
             if let (Err(_), Some(Records::Bytes(bytes))) = (log, &data.records) {
-                let named = match cx.to.version {
+                let named = match to.version {
                     ..=12 => Named::Name(topic.name.to_string()),
                     _ => Named::Id(topic.topic_id),
                 };
-                broker.refused_before_known(cx.now, named, data.index, bytes);
+                broker.refused_before_known(now, named, data.index, bytes);
             }
             let result = match (log, acks) {
                 (_, ..=-2 | 2..) => Err(ErrorCode::InvalidRequiredAcks.into()),
@@ -151,7 +178,7 @@ pub(super) fn handle<'a>(broker: &mut Broker, cx: Context<'_>, request: ProduceR
                     Err(Refused::new(ErrorCode::InvalidTopicException, "Cannot append to internal topic"))
                 }
                 (Err(code), _) => Err(code.into()),
-                (Ok(log), _) => append(broker, cx.now, log, acks, data.records, &mut room, out),
+                (Ok(log), _) => append(broker, now, log, acks, data.records, findings.remove(&(t, p)), out),
             };
             let outcome = result.unwrap_or_else(|refused: Refused| Outcome {
                 response: PartitionProduceResponse {
@@ -177,12 +204,12 @@ pub(super) fn handle<'a>(broker: &mut Broker, cx: Context<'_>, request: ProduceR
         });
     }
     match acks {
-        0 => answer_nobody(cx.to, &response, out),
+        0 => answer_nobody(to, &response, out),
         _ if waits.is_empty() => {
-            point_to_leaders(broker, cx.peer.listener, &mut response);
-            broker.reply(cx.to, &response, out);
+            point_to_leaders(broker, sender.listener, &mut response);
+            broker.reply(to, &response, out);
         }
-        _ => park(broker, cx, acks, i64::from(request.timeout_ms.max(0)).min(WAIT_MS_MAX), response, waits, out),
+        _ => park(broker, sender, acks, i64::from(request.timeout_ms.max(0)).min(WAIT_MS_MAX), response, waits, out),
     }
 }
 
@@ -200,14 +227,13 @@ fn answer_nobody(to: ReplyTo, response: &ProduceResponse<'_>, out: &mut Vec<Effe
 
 fn park(
     broker: &mut Broker,
-    cx: Context<'_>,
+    Sender { to, listener, .. }: Sender,
     acks: i16,
     timeout_ms: Millis,
     mut response: ProduceResponse<'static>,
     waits: Vec<((LogId, Offset), (usize, usize))>,
     out: &mut Vec<Effect<'_>>,
 ) {
-    let (to, listener) = (cx.to, cx.peer.listener);
     let places = waits.clone();
     let then = move |broker: &mut Broker, parts: Vec<Part>, out: &mut Vec<Effect<'_>>| {
         for (part, ((log, _), (t, p))) in parts.into_iter().zip(places) {
@@ -226,7 +252,7 @@ fn park(
         point_to_leaders(broker, listener, &mut response);
         broker.reply(to, &response, out);
     };
-    let deadline = cx.now.saturating_add(timeout_ms);
+    let deadline = broker.now.saturating_add(timeout_ms);
     let token = broker.park_all(vec![Part::Open; waits.len()], Some(deadline), Box::new(then));
     for (index, ((log, until), _)) in waits.into_iter().enumerate() {
         let Some(hosted) = broker.hosted_mut(log) else { continue };
@@ -278,7 +304,7 @@ fn append<'a>(
     log: LogId,
     acks: i16,
     records: Option<Records<'a>>,
-    room: &mut usize,
+    finding: Option<Finding>,
     out: &mut Vec<Effect<'a>>,
 ) -> Result<Outcome, Refused> {
     let issued = broker.image.next_producer_id();
@@ -301,20 +327,24 @@ fn append<'a>(
     let Some(Records::Bytes(bytes)) = records else {
         return Err(Refused::new(ErrorCode::InvalidRecord, "no record batch for this partition"));
     };
-    let header = batch::check_produced(&bytes).map_err(|e| Refused::new(e.code(), e.to_string()))?;
+    let header = batch::check_produced(&bytes)?;
     if header.is_transactional() {
         return Err(Refused::new(ErrorCode::InvalidTxnState, "transactions are not served by this version of kq"));
     }
-    // Before it is unpacked, and after it was packed anew.
-    if let Err(refused) = is_small_enough(&bytes, &settings) {
+    if bytes.len() > settings.max_message_bytes as usize {
         // Its producer may split it, and send the parts behind what is on its way already.
         if header.count > 1 {
             hosted.leader_mut()?.refused_for_now(now, &bytes);
         }
-        return Err(refused);
+        return Err(too_large(bytes.len(), &settings));
     }
-    let (bytes, header) = prepare(earliest, latest, &settings, bytes, header, room)?;
-    is_small_enough(&bytes, &settings)?;
+    let demands = inspect::demands(&settings, &header);
+    if finding.is_none() && demands.need_codec(&header) {
+        hosted.leader_mut()?.refused_for_now(now, &bytes);
+        return Err(Refused::new(ErrorCode::RequestTimedOut, "too many batches wait to be unpacked; send it again"));
+    }
+    let finding = finding.unwrap_or_else(|| demands.meet(&bytes, &mut 0));
+    let (bytes, header) = prepare(earliest, latest, &settings, bytes, header, finding)?;
     // An id that somebody made up is as good as another: Kafka takes any sequence from whom it does not know.
     if header.producer_id < issued
         && let Some(code) = hosted.comes_too_early(now, &header)
@@ -351,56 +381,33 @@ fn append<'a>(
     Ok(Outcome { response, wait: (acks != 0).then_some((log, end)) })
 }
 
-fn is_small_enough(batch: &[u8], settings: &TopicSettings) -> Result<(), Refused> {
-    let (bytes, max) = (batch.len(), settings.max_message_bytes);
-    if bytes <= max as usize {
-        return Ok(());
-    }
-    let text = format!("the batch of {bytes} bytes is larger than max.message.bytes = {max}");
-    Err(Refused::new(ErrorCode::MessageTooLarge, text))
+fn too_large(bytes: usize, settings: &TopicSettings) -> Refused {
+    let text = format!("the batch of {bytes} bytes is larger than max.message.bytes = {}", settings.max_message_bytes);
+    Refused::new(ErrorCode::MessageTooLarge, text)
 }
 
 /// What the topic's settings ask of a batch: keys, timestamps, compression. `earliest` and `latest` are the time by the
-/// clock that is behind, and by the one that is ahead; `room` is what may be unpacked still, in bytes.
+/// clock that is behind, and by the one that is ahead.
 fn prepare<'a>(
     earliest: Millis,
     latest: Millis,
     settings: &TopicSettings,
     mut bytes: Bytes<'a>,
     mut header: BatchHeader,
-    room: &mut usize,
+    finding: Finding,
 ) -> Result<(Bytes<'a>, BatchHeader), Refused> {
-    let bad = |e: crate::record::RecordError| Refused::new(e.code(), e.to_string());
-    if settings.compact {
-        let keyless = records::without_key(&bytes, room).map_err(bad)?;
-        if !keyless.is_empty() {
+    match finding {
+        Ok(None) => {}
+        Ok(Some(other)) => (header, bytes) = (BatchHeader::peek(&other)?, other.into()),
+        Err(Unfit::Unreadable(error)) => return Err(error.into()),
+        Err(Unfit::TooLarge(bytes)) => return Err(too_large(bytes, settings)),
+        Err(Unfit::Keyless(records)) => {
             let refused = Refused::new(ErrorCode::InvalidRecord, "a compacted topic takes no record without a key");
-            return Err(Refused { records: keyless, ..refused });
+            return Err(Refused { records, ..refused });
         }
-    }
-    let codec = header.codec().map_err(bad)?;
-    let wanted = match settings.compression {
-        CompressionType::Producer => None,
-        CompressionType::Uncompressed => Some((Codec::None, None)),
-        CompressionType::Gzip { level } => Some((Codec::Gzip, Some(level))),
-        CompressionType::Snappy => Some((Codec::Snappy, None)),
-        CompressionType::Lz4 { level } => Some((Codec::Lz4, Some(level))),
-        CompressionType::Zstd { level } => Some((Codec::Zstd, Some(level))),
-    };
-    if let Some((wanted, level)) = wanted.filter(|(wanted, _)| *wanted != codec) {
-        let again = records::recompress(&bytes, wanted, level, room).map_err(bad)?;
-        header = BatchHeader::peek(&again).map_err(bad)?;
-        bytes = again.into();
     }
     match settings.timestamp_type {
         TimestampType::CreateTime => {
-            // Some clients leave it out, and retention goes by it.
-            if header.max_timestamp < header.base_timestamp
-                && let Some((_, latest)) = records::max_timestamp(&bytes, room).map_err(bad)?
-            {
-                batch::set_max_timestamp(bytes.to_mut(), latest);
-                header.max_timestamp = latest;
-            }
             let late = header.max_timestamp.saturating_sub(latest);
             let early = earliest.saturating_sub(header.base_timestamp);
             if late > settings.message_timestamp_after_max_ms

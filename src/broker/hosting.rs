@@ -14,7 +14,7 @@ use crate::types::{LogId, Millis, NodeId, Partition, TopicId};
 use std::sync::Arc;
 
 /// How many must be in sync.
-fn enough(settings: &TopicSettings, partition: Option<&PartitionImage>) -> usize {
+pub(super) fn enough(settings: &TopicSettings, partition: Option<&PartitionImage>) -> usize {
     let min_isr = usize::try_from(settings.min_insync_replicas).unwrap_or(1);
     partition.map_or(min_isr, |known| known.enough_in_sync(min_isr))
 }
@@ -149,6 +149,7 @@ impl Broker {
         self.fail_waiters(log, code, out);
         let opening = self.hosted_mut(log).map(|hosted| std::mem::take(&mut hosted.until_open)).unwrap_or_default();
         self.hosted[log.0 as usize] = None;
+        self.resignations.forget(log);
         self.note_role(log);
         for (token, index) in opening {
             self.settle(token, index, Part::Failed(code), out);

@@ -151,6 +151,7 @@ impl Broker {
         self.feeds.disconnected(conn);
         self.observing.disconnected(conn);
         self.certainty.disconnected(conn);
+        self.turns.disconnected(conn);
         self.control.clients.remove(&conn);
         self.forget_relays(conn);
         let Some(id) = self.membership.speakers.remove(&conn) else { return };
@@ -391,6 +392,7 @@ impl Broker {
                 || (self.membership.blind && self.is_blind(now)),
             want_shutdown: stops,
             offline_dirs: self.dirs.failed(),
+            log_ends: self.log_ends(),
         };
         (self.membership.asking, self.membership.hurry) = (true, false);
         let deadline = now.saturating_add(self.settings.cluster.broker_session_timeout_ms.max(1));

@@ -1,7 +1,7 @@
 //! The broker and its metadata log: reading it at start, what becomes of writes to it, and what fails with it.
 
 use super::{Broker, META_LOG, Start};
-use crate::event::{Appended, Effect, Level, LogName, Opened, StorageFault};
+use crate::event::{Appended, Effect, Level, LogName, Opened, StorageFault, Tombstones};
 use crate::log::LogConfig;
 use crate::meta::quorum::{self, Quorum, Restored};
 use crate::meta::record::BadRecord;
@@ -193,7 +193,7 @@ impl Broker {
     ) {
         match result {
             Ok(upto) if generation == self.meta.generation => {
-                out.push(Effect::Retain { log: META_LOG, generation, upto });
+                out.push(Effect::Retain { log: META_LOG, generation, upto, tombstones: Tombstones::Stay });
             }
             // The next snapshot tries again.
             _ => {}

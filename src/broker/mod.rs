@@ -22,8 +22,10 @@ mod probe;
 mod proposals;
 mod quorum;
 mod replication;
+mod resign;
 mod session;
 mod storage;
+mod turns;
 mod voters;
 mod waiting;
 
@@ -37,6 +39,7 @@ pub use groups::{GroupResult, Groups};
 pub use partition::{Hosted, State};
 pub use probe::{AfterRestart, BeforeRestart, Places};
 pub use session::{Session, SessionKey, SessionPart, Sessions, next_epoch};
+pub use turns::{Line, Turns};
 pub use voters::VoterChange;
 pub use waiting::Reader;
 
@@ -98,6 +101,8 @@ pub struct Broker {
     pub image: Image,
     /// Requests that wait.
     pub parked: Parked,
+    /// Requests that wait for earlier ones of their connection.
+    pub turns: Turns,
     /// Incremental fetch sessions (KIP-227).
     pub sessions: Sessions,
     /// Producer ids of this broker's block: next, and end.
@@ -111,6 +116,7 @@ pub struct Broker {
     by_topic: BTreeMap<TopicId, Vec<Option<LogId>>>,
     replication: replication::Replication,
     proposals: isr::Proposals,
+    resignations: resign::Resignations,
     generations: u32,
     /// Everything that was here at the start was closed cleanly, the metadata log among it.
     stopped_cleanly: bool,
@@ -168,6 +174,7 @@ impl Broker {
             endpoints,
             image: Image::default(),
             parked: Parked::default(),
+            turns: Turns::default(),
             producer_ids: (0, 0),
             groups: Groups::new([seed[0].rotate_left(23), seed[1].rotate_left(41)]),
             meta: Metadata::new(seed[0].rotate_left(7) ^ seed[1]),
@@ -175,6 +182,7 @@ impl Broker {
             by_topic: BTreeMap::new(),
             replication: replication::Replication::default(),
             proposals: isr::Proposals::default(),
+            resignations: resign::Resignations::default(),
             generations: 0,
             stopped_cleanly: true,
             membership: membership::Membership::new(seed),
@@ -372,6 +380,7 @@ impl Broker {
         if self.settings.cluster.is_cluster() {
             self.mind_errands(now, out);
             self.send_proposals(now, out);
+            self.send_resignations(now, out);
             self.mind_lanes(now, out);
         }
     }

@@ -78,6 +78,11 @@ impl Broker {
         if log.is_alone() { Some(self.node) } else { log.leader() }
     }
 
+    /// Unclean elections that were decided here since the start.
+    pub fn unclean_elections(&self) -> u64 {
+        self.controller.unclean_elections
+    }
+
     /// The embedded quorum, where there is one and its journal is open.
     pub(super) fn quorum_mut(&mut self) -> Option<&mut Quorum> {
         self.meta.log.as_mut().and_then(MetaLog::quorum)

@@ -4,7 +4,7 @@
 use super::{Broker, Hosted, State};
 use crate::error::ErrorCode;
 use crate::event::Effect;
-use crate::meta::Image;
+use crate::meta::{Image, LogEnds};
 use crate::replica::Throttle;
 use crate::types::{LogId, Millis, NodeId, Offset};
 use std::collections::{BTreeMap, BTreeSet};
@@ -48,6 +48,23 @@ impl Broker {
     /// Whether this node leads a partition that others follow.
     pub(super) fn leads_others(&self) -> bool {
         !self.replication.led.is_empty()
+    }
+
+    /// How far the logs reach that are not in sync, where another one is not either: an unclean election chooses among those.
+    pub(super) fn log_ends(&self) -> LogEnds {
+        let mut ends = LogEnds::new();
+        for topic in self.image.topics() {
+            for (index, known) in (0..).zip(&topic.partitions) {
+                if known.replicas.len() >= known.isr.len() + 2
+                    && !known.isr.contains(&self.node)
+                    && let Some(hosted) = self.log_of(topic.id, index).ok().and_then(|log| self.hosted(log))
+                    && let State::Following(follower) = &hosted.state
+                {
+                    ends.insert((topic.id, index), (follower.epochs().latest(), follower.end()));
+                }
+            }
+        }
+        ends
     }
 
     /// When a follower may be sent more of a log, and how many bytes at once: who is in sync is never held up.

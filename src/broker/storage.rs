@@ -3,7 +3,7 @@
 use super::damage::{Damage, is_damaged};
 use super::{Broker, Hosted, META_LOG, Start, State, partition};
 use crate::error::ErrorCode;
-use crate::event::{Appended, Effect, Level, Opened, StorageFault};
+use crate::event::{Appended, Effect, Level, Opened, StorageFault, Tombstones};
 use crate::parked::Part;
 use crate::replica::{Durability, FOLLOW_BACKOFF_MS, Moved};
 use crate::types::{LogId, Millis, Offset, ProducerId};
@@ -12,7 +12,7 @@ use std::sync::Arc;
 /// Retention runs for the first time at most this long after the broker begins to serve, in milliseconds (Kafka's delay).
 const RETENTION_DELAY_MS: i64 = 30_000;
 /// Until the next attempt to open a log that there was no room for, in milliseconds.
-const REOPEN_MS: Millis = 10_000;
+const REOPEN_MS: Millis = 3_000;
 /// Logs that are looked through for retention in one go ...
 const RETAINED_AT_A_TIME: usize = 100;
 /// ... and until the next ones, in milliseconds.
@@ -65,6 +65,7 @@ impl Broker {
                 out.push(Effect::Note { level: Level::Error, message });
                 if fault.passes {
                     self.reopen_at.get_or_insert(now.saturating_add(REOPEN_MS));
+                    self.resignations.failed(self.now, log);
                 }
                 hosted.state = State::Offline(fault);
                 Part::Failed(ErrorCode::KafkaStorageError)
@@ -105,6 +106,7 @@ impl Broker {
             Ok(done) => done,
             Err(fault) => return self.append_failed(log, fault, out),
         };
+        self.resignations.forget(log);
         let (offset, producers) = match &hosted.state {
             State::Online(leader) => (leader.end(), leader.producers()),
             State::Following(follower) => (follower.end(), follower.producers()),
@@ -284,6 +286,7 @@ impl Broker {
         if let Some(hosted) = self.hosted_mut(log).filter(|hosted| matches!(hosted.state, State::Following(_))) {
             hosted.rests_until = until;
         }
+        self.resignations.failed(self.now, log);
         let Some(generation) = self.set_aside(log) else { return };
         let Some(hosted) = self.hosted(log) else { return };
         let message = format!("append to {} failed: {}; opening the log anew", hosted.name.dir_name(), fault.message);
@@ -385,7 +388,10 @@ impl Broker {
             left -= 1;
             hosted.expire_producers(now, expire_ms);
             let upto = hosted.known_high_watermark();
-            out.push(Effect::Retain { log: LogId(i as u32), generation: hosted.generation, upto });
+            let known = self.image.partition(hosted.name.topic_id, hosted.name.partition);
+            let all_in_sync = known.is_some_and(|known| known.replicas.iter().all(|id| known.isr.contains(id)));
+            let tombstones = if all_in_sync { Tombstones::Expire } else { Tombstones::Stay };
+            out.push(Effect::Retain { log: LogId(i as u32), generation: hosted.generation, upto, tombstones });
         }
         self.retention_at = Some(now.saturating_add(self.settings.log_retention_check_interval_ms.max(1)));
     }

@@ -20,6 +20,7 @@ use super::names::{CLEANED, INDEX, LOG, SWAP, TIME_INDEX, remove_optional, segme
 use super::partition::Log;
 use super::segment::{SEGMENT_BYTES_MAX, Segment};
 use super::walk::{HOP_BYTES, Head, SCAN_BYTES, Walk};
+use crate::event::Tombstones;
 use crate::record::compact::{Kept, empty, filter};
 use crate::record::producer::BATCHES_KEPT_MAX;
 use crate::record::records::decode;
@@ -51,6 +52,7 @@ pub struct CompactionPlan<D: Disk> {
     /// Everything below was compacted before.
     cleaned_to: Offset,
     keys_bytes_max: usize,
+    tombstones: Tombstones,
 }
 
 struct Source<D: Disk> {
@@ -111,7 +113,8 @@ impl<D: Disk> Log<D> {
             sources.push(Source { base, end, size, created, file: self.segment_file(base)? });
         }
         let (disk, dir, config) = (self.disk.clone(), self.dir.clone(), self.config.clone());
-        Ok(Some(CompactionPlan { disk, dir, config, now, sources, cleaned_to, keys_bytes_max: KEYS_BYTES_MAX }))
+        let (keys_bytes_max, tombstones) = (KEYS_BYTES_MAX, Tombstones::Expire);
+        Ok(Some(CompactionPlan { disk, dir, config, now, sources, cleaned_to, keys_bytes_max, tombstones }))
     }
 
     /// How many segments at the start are closed, on disk, below `upto` and old enough.
@@ -227,6 +230,12 @@ impl<D: Disk> CompactionPlan<D> {
     /// Limits the memory for keys, in bytes; [`KEYS_BYTES_MAX`] without it.
     pub fn with_keys_bytes_max(mut self, bytes: usize) -> Self {
         self.keys_bytes_max = bytes;
+        self
+    }
+
+    /// Says what becomes of old tombstones; [`Tombstones::Expire`] without it.
+    pub fn with_tombstones(mut self, tombstones: Tombstones) -> Self {
+        self.tombstones = tombstones;
         self
     }
 
@@ -416,7 +425,7 @@ impl<D: Disk> CompactionPlan<D> {
         let horizon = header.delete_horizon();
         // Beyond what was mapped, older values of the same keys may still stand.
         let is_mapped = head.last_offset < made.cleaned_to;
-        let forget = is_mapped && horizon.is_some_and(|horizon| horizon <= self.now);
+        let forget = is_mapped && self.tombstones == Tombstones::Expire && horizon.is_some_and(|at| at <= self.now);
         let (mut kept, mut tombstones) = (0, false);
         let wanted = |record: &Record<'_>| {
             let latest = record.key.is_some_and(|key| keys.get(key).is_none_or(|latest| record.offset >= *latest));

@@ -13,7 +13,7 @@ mod snapshot;
 pub use backend::MetaLog;
 pub use controller::{
     Chosen, Command, Committed, ConfigChange, Controller, Created, DryRun, Election, FactorChange, FeatureUpdate,
-    Heartbeat, IsrChange, LevelChange, MorePartitions, NewTopic, Ongoing, PRODUCER_ID_BLOCK, PartitionResult,
+    Heartbeat, IsrChange, LevelChange, LogEnds, MorePartitions, NewTopic, Ongoing, PRODUCER_ID_BLOCK, PartitionResult,
     PartitionState, Placing, Reassignment, Refusal, Registration, Reply, TOPIC_NAME_BYTES_MAX, TOPIC_PARTITIONS_MAX,
     check_topic_name, splitmix, told_by_file,
 };

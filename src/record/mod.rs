@@ -18,6 +18,7 @@ pub mod compact;
 pub mod compress;
 pub mod crc;
 mod error;
+pub mod inspect;
 pub mod producer;
 pub mod records;
 

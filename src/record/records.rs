@@ -97,7 +97,9 @@ pub fn decode(batch: &[u8], max_bytes: usize) -> Result<Decoded<'_>, RecordError
 
 /// As [`decode`], out of the room that several batches share. What came unpacked takes none.
 fn decode_within<'a>(batch: &'a [u8], room: &mut usize) -> Result<Decoded<'a>, RecordError> {
-    let decoded = decode(batch, (*room).min(UNPACKED_BYTES_MAX))?;
+    let max_bytes = (*room).min(UNPACKED_BYTES_MAX);
+    // It may have failed at its last byte.
+    let decoded = decode(batch, max_bytes).inspect_err(|_| *room -= max_bytes)?;
     if let Cow::Owned(bytes) = &decoded.payload {
         *room = room.saturating_sub(bytes.len());
     }

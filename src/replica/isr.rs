@@ -301,10 +301,14 @@ impl Isr {
             return false;
         }
         let before = std::mem::take(&mut self.followers);
-        *self = Isr::new(now, assignment);
+        let members = std::mem::replace(self, Isr::new(now, assignment)).members;
         for follower in &mut self.followers {
             if let Some(known) = before.iter().find(|known| known.node == follower.node) {
                 *follower = Progress { waits: false, ..*known };
+            }
+            if members.contains(&follower.node) && !self.members.contains(&follower.node) {
+                // It may have resigned: that it kept up a moment ago is no reason to wait for it.
+                (follower.near, follower.seen, follower.caught_up_at) = (false, (-1, Millis::MIN), Millis::MIN);
             }
         }
         true

@@ -1,12 +1,16 @@
 //! Peers that mean harm, or speak something else. None of them costs more than its own connection.
 
 use crate::broker::{Broker, eventually};
-use crate::client::{batch, closed, fetch, frame, produce};
+use crate::client::{batch, closed, fetch, frame, keyed_batch, produce};
 use crate::roles::{ports, scratch, start_all};
+use kq::api::alter_partition::AlterPartition;
+use kq::api::broker_heartbeat::BrokerHeartbeat;
+use kq::api::broker_registration::BrokerRegistration;
 use kq::api::create_partitions::{CreatePartitions, CreatePartitionsRequest, CreatePartitionsTopic};
 use kq::api::create_topics::{CreateTopics, CreateTopicsRequest};
 use kq::api::fetch::Fetch;
 use kq::api::produce::Produce;
+use kq::record::{Builder, Codec};
 use std::io::{Read, Write};
 use std::time::{Duration, Instant};
 
@@ -201,4 +205,64 @@ fn a_client_that_never_reads_is_not_served_on_end() {
     let grown = broker.status("VmRSS").saturating_sub(before);
     assert!(grown < 32 * 1024, "{grown} KiB for a client that does not read");
     assert_eq!(client.put("t", &["others go on"]).0, 0);
+}
+
+/// A batch of one record with a key, as a compacted topic has to unpack it.
+fn packed(value: &[u8]) -> Vec<u8> {
+    let mut builder = Builder::new(Codec::Zstd, None);
+    builder.push(0, Some(b"k"), Some(value), &[]);
+    builder.finish()
+}
+
+/// A request of some kilobytes that unpacks to a gigabyte held the event loop for all that time.
+#[test]
+fn others_are_served_while_batches_are_unpacked() {
+    let dir = tempfile::tempdir().unwrap();
+    let broker = Broker::start(dir.path(), &[]);
+    let (mut hostile, mut other) = (broker.client(), broker.client());
+    assert_eq!(other.create("t", 1, &[("cleanup.policy", "compact")]), 0);
+    let bomb = packed(&vec![0; 100 << 20]);
+    let mut request = produce("t", 0, 1, &bomb);
+    request.topic_data = vec![request.topic_data[0].clone(); 12];
+    let asked = hostile.send::<Produce>(7, &request).unwrap();
+    eventually("it is read", || broker.metric("kqd_bytes_in_total") > Some(12.0 * bomb.len() as f64));
+    assert_eq!(other.produce("t", 0, 1, &keyed_batch("k", "v")), (0, 0), "it came later, and is first");
+    let codes = hostile.answer::<Produce, Vec<i16>>(7, asked, |response| {
+        response.responses.iter().map(|topic| topic.partition_responses[0].error_code).collect()
+    });
+    assert_eq!(codes, [[0; 10].as_slice(), &[10, 10]].concat(), "MESSAGE_TOO_LARGE beyond 1 GiB");
+}
+
+#[test]
+fn batches_that_are_unpacked_are_not_overtaken_nor_dropped_when_their_client_leaves() {
+    let dir = tempfile::tempdir().unwrap();
+    // Large frames go on only as fast as the core gives the room of those before them back.
+    let broker = Broker::start(dir.path(), &["queued.max.request.bytes=200000"]);
+    let mut client = broker.client();
+    assert_eq!(client.create("t", 1, &[("cleanup.policy", "compact")]), 0);
+    let values: Vec<String> = (0..200).map(|n| format!("{n} ").repeat(if n % 10 == 1 { 40_000 } else { 1 })).collect();
+    let frames = (0..).zip(&values).flat_map(|(n, value)| {
+        let batch = if n % 3 == 0 { packed(value.as_bytes()) } else { keyed_batch("k", value) };
+        frame::<Produce>(7, &produce("t", 0, 0, &batch), n)
+    });
+    broker.connect().write_all(&frames.collect::<Vec<u8>>()).unwrap();
+    eventually("all are there", || client.offset("t", 0, -1) == 200);
+    assert!(client.read_all("t", 0).into_iter().map(|(_, value)| value).eq(values));
+}
+
+#[test]
+fn what_nodes_ask_of_each_other_is_not_served_to_clients() {
+    let dir = scratch("hostile-nodes");
+    for broker in start_all(&dir, ports()) {
+        for (name, request) in [
+            ("AlterPartition", frame::<AlterPartition>(3, &Default::default(), 1)),
+            ("BrokerRegistration", frame::<BrokerRegistration>(3, &Default::default(), 1)),
+            ("BrokerHeartbeat", frame::<BrokerHeartbeat>(1, &Default::default(), 1)),
+        ] {
+            let mut stream = broker.connect();
+            stream.write_all(&request).unwrap();
+            assert!(closed(&mut stream), "{name}");
+            broker.wait_for_note(&format!("{name} is for nodes among each other"));
+        }
+    }
 }

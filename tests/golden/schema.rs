@@ -27,7 +27,8 @@ impl<'a> Job<'a> for Describe {
 }
 
 fn fields(out: &mut String, info: &StructInfo, depth: usize) {
-    for field in (info.fields)() {
+    // Tagged fields of our own are nothing to Kafka.
+    for field in (info.fields)().into_iter().filter(|field| !(field.name.starts_with("kq_") && field.tag.is_some())) {
         let name = field.name.trim_start_matches("r#");
         *out += &format!("{}{name} {} {}", "  ".repeat(depth), kafka_type(&field), range(field.versions));
         if let Some(null) = field.nullable {

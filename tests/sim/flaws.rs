@@ -10,7 +10,7 @@ use kq::flaw::{Flaw, Planted};
 const SEEDS_MAX: u64 = 1_000;
 
 /// All of them.
-const FLAWS: [Flaw; 7] = [
+const FLAWS: [Flaw; 8] = [
     Flaw::OldEpochResumed,
     Flaw::EarlierFetchCounted,
     Flaw::JoiningNotCounted,
@@ -18,6 +18,7 @@ const FLAWS: [Flaw; 7] = [
     Flaw::CutAtHighWatermark,
     Flaw::TooFewCommit,
     Flaw::DamageUntold,
+    Flaw::UncleanStopTrusted,
 ];
 
 /// The flaw that `KQ_FLAW` names, for the story of a seed.
@@ -80,4 +81,9 @@ fn flaw_too_few_commit() {
 #[test]
 fn flaw_damage_untold() {
     is_noticed(Flaw::DamageUntold, CLUSTER);
+}
+
+#[test]
+fn flaw_unclean_stop_trusted() {
+    is_noticed(Flaw::UncleanStopTrusted, CLUSTER);
 }

@@ -7,7 +7,7 @@ mod pieces;
 pub use pieces::{Content, Done, Job, Pending, Written};
 
 use crate::chance::Chance;
-use kq::event::{Effect, LogName, Opened, StorageFault};
+use kq::event::{Effect, LogName, Opened, StorageFault, Tombstones};
 use kq::log::checkpoint::{
     HIGH_WATERMARKS, LOG_STARTS, Offsets, RECOVERY_POINTS, read_offsets, take_clean_shutdown, write_clean_shutdown,
     write_offsets,
@@ -147,9 +147,9 @@ impl Store {
                 }
                 Err(fault) => self.done.push(Done::Trimmed { log, generation, result: Err(fault) }),
             },
-            Effect::Retain { log, generation, upto } => {
+            Effect::Retain { log, generation, upto, tombstones } => {
                 if let Ok((dir, open)) = self.ready(log, generation) {
-                    let result = retain(open, now, upto);
+                    let result = retain(open, now, upto, tombstones);
                     match result {
                         Ok(Some(start)) => self.jobs.push((dir, Job::Starts { log, generation, start })),
                         Ok(None) => {}
@@ -547,9 +547,9 @@ impl Store {
 }
 
 /// Retention and compaction, as they fall due.
-fn retain(open: &mut Log<MemoryDisk>, now: Millis, upto: Offset) -> DiskResult<Option<Offset>> {
+fn retain(open: &mut Log<MemoryDisk>, now: Millis, upto: Offset, tombstones: Tombstones) -> DiskResult<Option<Offset>> {
     if let Some(plan) = open.compaction_plan(now, upto)? {
-        let compacted = plan.run()?;
+        let compacted = plan.with_tombstones(tombstones).run()?;
         open.install(compacted)?;
     }
     open.retain(now, now, upto)

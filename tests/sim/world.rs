@@ -355,6 +355,7 @@ impl World {
     }
 
     fn perform(&mut self, effects: Vec<Effect<'_>>) {
+        let mut again = Vec::new();
         for effect in effects {
             let Some(store) = &mut self.store else { return };
             self.oracle.tell(|| format!("{}   {}", self.now, brief(&effect)));
@@ -371,12 +372,16 @@ impl World {
                     self.metadata_hurt |= message.starts_with("the metadata log is out of service");
                 }
                 Some(Effect::Close { conn, reason }) => self.closed(conn.0, &reason),
+                Some(Effect::Again { conn, slot, peer, bytes }) => again.push((conn, slot, peer, bytes)),
                 Some(_) => {}
             }
         }
+        for (conn, slot, peer, bytes) in again {
+            self.step(Input::Frame { conn, slot, peer: &peer, bytes: &bytes });
+        }
     }
 
-    /// Sends completions and jobs on their ways. Answers come at once: the ranges in them are good for this pass.
+    /// Sends completions and jobs on their ways.
     fn after_step(&mut self) {
         loop {
             let Some(store) = &mut self.store else { return };
@@ -389,9 +394,9 @@ impl World {
                 self.at(self.job_at[dir], Event::Job(dir, job));
             }
             for done in done {
-                if let Done::Answer { token, answer } = done {
+                if done.comes_at_once() {
                     let mut effects = Vec::new();
-                    self.node.step(self.now, Input::Answer { token, answer }, &mut effects);
+                    self.node.step(self.now, done.into_input(), &mut effects);
                     self.perform(effects);
                 } else {
                     self.done_at = self.done_at.max(self.now + self.chance.below(4));

@@ -24,6 +24,7 @@ impl Drive {
 
     /// Those who waited for room go on, as far as there is some.
     pub(super) fn give_room(&mut self) {
+        self.buffers.kept = self.node.kept_bytes();
         while let Some(id) = self.buffers.next_waiting() {
             let Some(link) = self.shell.links.get(id) else { continue };
             link.crowded = false;

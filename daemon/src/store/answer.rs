@@ -23,6 +23,7 @@ impl Store {
             Question::MaxTimestamp { log, upto } => {
                 Answer::Found(self.look(log, inputs, |open| open.max_timestamp(upto)))
             }
+            Question::Inspect(inspection) => Answer::Inspected(inspection.run()),
             Question::Dirs => {
                 let unusable = self.unusable.iter().map(|path| unusable(path));
                 Answer::Dirs((0..self.dirs.len()).map(|dir| self.usage(dir)).chain(unusable).collect())

@@ -4,7 +4,7 @@
 use super::{Done, Entry, Store};
 use crate::flusher::Task;
 use kq::broker::META_LOG;
-use kq::event::{Appended, Input, Level};
+use kq::event::{Appended, Input, Level, Tombstones};
 use kq::log::{Compacted, DiskErrorKind, DiskResult};
 use kq::types::{LogId, Millis, Offset};
 
@@ -22,6 +22,7 @@ impl Store {
         log: LogId,
         generation: u32,
         upto: Offset,
+        tombstones: Tombstones,
         inputs: &mut Vec<Input<'_>>,
     ) {
         if self.cleaning.get(&log).is_some_and(|since| now.saturating_sub(*since) < CLEANING_MS) {
@@ -44,7 +45,7 @@ impl Store {
             Err(error) => return self.disk_failed(dir, &error, inputs),
         }
         if self.compaction_enabled
-            && let Err((dir, error)) = self.compact(now, clock, log, generation, upto, inputs)
+            && let Err((dir, error)) = self.compact(now, log, generation, upto, tombstones, inputs)
         {
             return self.disk_failed(dir, &error, inputs);
         }
@@ -112,13 +113,13 @@ impl Store {
     fn compact(
         &mut self,
         now: Millis,
-        clock: Millis,
         log: LogId,
         generation: u32,
         upto: Offset,
+        tombstones: Tombstones,
         inputs: &mut Vec<Input<'_>>,
     ) -> Result<(), (usize, kq::log::DiskError)> {
-        let under_way = self.compacting.contains(&log);
+        let (clock, under_way) = (self.clock, self.compacting.contains(&log));
         let Ok((dir, open)) = self.ready(log, generation) else { return Ok(()) };
         if under_way || !open.config().compact {
             return Ok(());
@@ -133,7 +134,7 @@ impl Store {
         self.cleaning.insert(log, now);
         let mailbox = self.mailbox.clone();
         self.cleaners.run(move || {
-            let result = plan.run();
+            let result = plan.with_tombstones(tombstones).run();
             mailbox.post(Done::Compacted { log, generation, result });
         });
         Ok(())

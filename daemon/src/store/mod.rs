@@ -7,9 +7,11 @@ mod clean;
 mod close;
 mod cut;
 mod dirs;
+mod done;
 mod open;
 
 pub use dirs::{Identity, LogDir, open_all};
+pub use done::Done;
 
 use crate::disk::{RealDisk, RealFile};
 use crate::flusher::{CutLog, Round, Task};
@@ -17,12 +19,11 @@ use crate::helpers::Helpers;
 use crate::mailbox::Mailbox;
 use crate::metrics::LogFigures;
 use kq::broker::META_LOG;
-use kq::event::{Effect, Heard, Input, Lane, Level, LogName, Opened, StorageFault};
+use kq::event::{Effect, Input, Level, LogName, Opened, StorageFault};
 use kq::log::checkpoint::{CLEANED, HIGH_WATERMARKS, RECOVERY_POINTS};
-use kq::log::{AppendBatch, Compacted, Cut, Disk, DiskError, DiskErrorKind, DiskResult, Log, LogConfig};
-use kq::types::{ConnId, Epoch, FileRange, LogId, Millis, NodeId, Offset, TopicId};
+use kq::log::{AppendBatch, Cut, Disk, DiskError, DiskErrorKind, DiskResult, Log, LogConfig};
+use kq::types::{Epoch, FileRange, LogId, Millis, Offset, TopicId};
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -32,70 +33,6 @@ const SYNC_TOGETHER_LOGS: usize = 64;
 const AGAIN_MS: Millis = 1_000;
 /// Recovered logs whose files stay open until they are synced; with more the file system is synced as a whole.
 const HELD_FILES_LOGS_MAX: usize = 1024;
-
-/// What a helper thread has finished.
-pub enum Done {
-    /// A log was opened, or not.
-    Opened(Box<OpenDone>),
-    /// A flusher has finished a round.
-    Round(Round),
-    /// A round of compaction is ready to be put in place, or failed.
-    Compacted {
-        /// The log.
-        log: LogId,
-        /// Its generation.
-        generation: u32,
-        /// What was made.
-        result: DiskResult<Compacted>,
-    },
-    /// A log is nearly copied to another directory, or cannot be.
-    Carried(Box<carry::Carried>),
-    /// The core's question for a part of a log has its answer.
-    Content {
-        /// The question's token.
-        token: u64,
-        /// The bytes, or why there are none.
-        result: Result<Vec<u8>, StorageFault>,
-    },
-    /// The bytes that a connection waits for are in the page cache, or cannot be had.
-    Warmed {
-        /// The connection.
-        conn: ConnId,
-        /// The file.
-        path: PathBuf,
-        /// What went wrong.
-        failure: Option<DiskError>,
-    },
-    /// The folder of a deleted log that could not be opened has another name, or keeps its own.
-    ClearedAway {
-        /// Its directory.
-        dir: usize,
-        /// The name it had.
-        name: String,
-        /// The name it has; `None` where another topic's log lies there.
-        gone: DiskResult<Option<String>>,
-    },
-    /// The name of another node's host stands for this.
-    Resolved {
-        /// The node.
-        node: NodeId,
-        /// The lane that waits for it.
-        lane: Lane,
-        /// The name.
-        host: String,
-        /// The addresses, or why there is none.
-        found: Result<Vec<SocketAddr>, String>,
-    },
-    /// Something is heard of the ZooKeeper ensemble.
-    Ensemble(Heard),
-    /// A helper has something to say.
-    Note {
-        /// How bad it is.
-        level: Level,
-        /// What.
-        message: String,
-    },
-}
 
 /// A log that was opened, or not.
 pub struct OpenDone {
@@ -329,7 +266,9 @@ impl Store {
                 }
                 Err(fault) => inputs.push(Input::Trimmed { log, generation, result: Err(fault) }),
             },
-            Effect::Retain { log, generation, upto } => self.retain(now, log, generation, upto, inputs),
+            Effect::Retain { log, generation, upto, tombstones } => {
+                self.retain(now, log, generation, upto, tombstones, inputs)
+            }
             Effect::SaveProducers { log, generation, offset, bytes } => {
                 self.attempt(log, generation, inputs, |open| open.save_producers(offset, &bytes));
             }
@@ -414,7 +353,7 @@ impl Store {
                 }
             }
             Done::Warmed { .. }
-            | Done::Content { .. }
+            | Done::Answer { .. }
             | Done::Resolved { .. }
             | Done::Ensemble(_)
             | Done::Note { .. } => {}

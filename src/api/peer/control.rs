@@ -4,7 +4,7 @@ use super::{request, response};
 use crate::api::allocate_producer_ids::{AllocateProducerIds, AllocateProducerIdsRequest};
 use crate::api::alter_partition::{self as alter, AlterPartition, AlterPartitionRequest};
 use crate::api::assign_replicas_to_dirs::{self as assign, AssignReplicasToDirs};
-use crate::api::broker_heartbeat::{BrokerHeartbeat, BrokerHeartbeatRequest};
+use crate::api::broker_heartbeat::{BrokerHeartbeat, BrokerHeartbeatRequest, LogEnd};
 use crate::api::broker_registration::{self as registration, BrokerRegistration, BrokerRegistrationRequest};
 use crate::api::create_topics::{self, CreateTopics, CreateTopicsRequest};
 use crate::broker::{Answered, Broker, Wanted};
@@ -140,6 +140,12 @@ fn register<'m>(wanted: &'m Registration, cluster_id: &'m str) -> BrokerRegistra
 }
 
 fn beat(heartbeat: &Heartbeat) -> BrokerHeartbeatRequest {
+    let log_ends = heartbeat.log_ends.iter().map(|(&(topic_id, partition_index), &(last_epoch, end_offset))| LogEnd {
+        topic_id,
+        partition_index,
+        last_epoch,
+        end_offset,
+    });
     BrokerHeartbeatRequest {
         broker_id: heartbeat.id,
         broker_epoch: heartbeat.epoch,
@@ -147,6 +153,7 @@ fn beat(heartbeat: &Heartbeat) -> BrokerHeartbeatRequest {
         want_fence: heartbeat.want_fence,
         want_shut_down: heartbeat.want_shutdown,
         offline_log_dirs: heartbeat.offline_dirs.clone(),
+        kq_log_ends: log_ends.collect(),
         ..Default::default()
     }
 }

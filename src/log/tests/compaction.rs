@@ -2,6 +2,7 @@
 //! swap loses nothing.
 
 use super::*;
+use crate::event::Tombstones;
 use crate::record::decode;
 use std::collections::BTreeMap;
 
@@ -213,6 +214,10 @@ fn tombstones_stay_for_a_while() {
     compact(&mut model).unwrap();
     assert_eq!(values_of(&mut model, "a"), [None], "not before delete.retention.ms is over");
     model.now = 1000;
+    close_segment(&mut model);
+    let plan = model.log.compaction_plan(model.now, i64::MAX).unwrap().unwrap();
+    model.log.install(plan.with_tombstones(Tombstones::Stay).run().unwrap()).unwrap();
+    assert_eq!(values_of(&mut model, "a"), [None], "nor while a replica may lack them");
     close_segment(&mut model);
     compact(&mut model).unwrap();
     assert_eq!(values_of(&mut model, "a"), []);

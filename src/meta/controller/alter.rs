@@ -1,5 +1,7 @@
 //! AlterPartition: a leader proposes in-sync replicas, and the controller takes the proposal if nothing has changed since
 //! (KIP-497), if every member may be in sync (KIP-841), and if it is still the process that the leader knows (KIP-903).
+//!
+//! Other than in Kafka any member may propose the set as it is without itself: it resigns, as the leader too.
 
 use super::Controller;
 use super::command::{IsrChange, PartitionState, Reply};
@@ -53,13 +55,13 @@ impl Controller {
             change.how = How::Unclean;
         }
         let built = change.build(&|id, directory| self.may_serve(id, directory));
-        let mut state = partition.clone();
+        let (mut state, leader) = (partition.clone(), partition.leader);
         if let Some(record) = self.build(&name, built) {
             state.replay(&record);
             records.push(Record::PartitionChange(record));
         }
-        if state.leader != broker {
-            // The proposal completed a reassignment, and who proposed it leads no more.
+        if state.leader != leader {
+            // The leader has resigned, or the proposal completed a reassignment.
             return Err(ErrorCode::NewLeaderElected);
         }
         Ok(PartitionState {
@@ -86,7 +88,10 @@ fn check(broker: NodeId, part: &IsrChange, partition: &PartitionImage) -> Result
     if part.leader_epoch < partition.leader_epoch {
         return Err(ErrorCode::FencedLeaderEpoch);
     }
-    if broker != partition.leader {
+    let others = partition.isr.iter().filter(|id| **id != broker);
+    let resigns =
+        partition.isr.len() > 1 && partition.isr.contains(&broker) && others.eq(part.isr.iter().map(|(id, _)| id));
+    if broker != partition.leader && !resigns {
         return Err(ErrorCode::InvalidRequest);
     }
     if part.partition_epoch < partition.partition_epoch {
@@ -95,7 +100,7 @@ fn check(broker: NodeId, part: &IsrChange, partition: &PartitionImage) -> Result
     let replica = |id: NodeId| partition.replicas.contains(&id);
     let twice = part.isr.iter().enumerate().any(|(at, (id, _))| part.isr[..at].iter().any(|(other, _)| other == id));
     let leads = part.isr.iter().any(|(id, _)| *id == broker);
-    if twice || !leads || !part.isr.iter().all(|(id, _)| replica(*id)) {
+    if twice || !(leads || resigns) || !part.isr.iter().all(|(id, _)| replica(*id)) {
         return Err(ErrorCode::InvalidRequest);
     }
     if part.recovering && (part.isr.len() > 1 || !partition.recovering) {

@@ -22,6 +22,7 @@ use crate::meta::image::{BrokerImage, PartitionImage};
 use crate::meta::record::Record;
 use crate::meta::{NO_LEADER, directory};
 use crate::types::{Millis, NodeId, Offset, Partition, Uuid};
+use std::sync::Arc;
 
 /// A broker whose connection broke and who makes no other one is gone after so long, in milliseconds.
 const GONE_MS: i64 = 500;
@@ -182,11 +183,12 @@ impl Controller {
     }
 
     pub(super) fn decide_heartbeat(&mut self, now: Millis, heartbeat: Heartbeat) -> (Vec<Record>, Reply) {
-        let Heartbeat { id, epoch, caught_up, want_fence, want_shutdown, offline_dirs } = heartbeat;
+        let Heartbeat { id, epoch, caught_up, want_fence, want_shutdown, offline_dirs, log_ends } = heartbeat;
         let broker = match self.check_broker_epoch(id, epoch) {
             Ok(broker) => broker.clone(),
             Err(refusal) => return (Vec::new(), Reply::Refused(refusal)),
         };
+        Arc::make_mut(&mut self.log_ends).insert(id, log_ends);
         let session = self.sessions.entry(id).or_insert(Session {
             epoch,
             heard: now,
@@ -336,5 +338,5 @@ fn kept(before: Option<&BrokerImage>, registration: &Registration, rules: &Rules
         true => is_there(&dir),
         false => !before.log_dirs.is_empty() && before.log_dirs.iter().all(is_there),
     };
-    same && rules.was_on_disk(before)
+    same && (rules.was_on_disk(before) || Flaw::UncleanStopTrusted.is_planted())
 }

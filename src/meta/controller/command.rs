@@ -5,6 +5,7 @@ use crate::event::Loss;
 use crate::meta::image::ResourceType;
 use crate::meta::record::Record;
 use crate::types::{Epoch, NodeId, Offset, Partition, ProducerId, TopicId, Uuid};
+use std::collections::BTreeMap;
 
 /// A topic to make.
 #[derive(Clone, Debug, Default)]
@@ -80,7 +81,12 @@ pub struct Heartbeat {
     pub want_shutdown: bool,
     /// Its log directories that went out of service since it registered (KIP-858).
     pub offline_dirs: Vec<Uuid>,
+    /// Of its replicas that an unclean election may have to choose among.
+    pub log_ends: LogEnds,
 }
+
+/// How far logs reach, by partition: the leader epoch of the last record, and the offset after it.
+pub type LogEnds = BTreeMap<(TopicId, Partition), (Epoch, Offset)>;
 
 /// Where on its broker a replica lies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -2,8 +2,8 @@
 //! left too few in sync stays eligible (KIP-966), a leader is elected, and a record says what is different.
 //!
 //! Who may lead: an in-sync replica that lives; if none does, an eligible one that lives; if there is none of either
-//! kind at all, who led last; and where the topic allows it, any replica that lives. The last two may lack acknowledged
-//! records: the partition is then marked as recovering, and the operator is told.
+//! kind at all, who led last; and where the topic allows it, the living replica that has most. The last two may lack
+//! acknowledged records: the partition is then marked as recovering, and the operator is told.
 //!
 //! Other than in Kafka the last in-sync replica stays in the set when its broker is fenced. It means the same: it and the
 //! eligible ones have every acknowledged record, and whichever lives first may lead.
@@ -245,10 +245,15 @@ impl<'a> Change<'a> {
             return Found::Unclean(last);
         }
         let has_copy = |id: NodeId| !self.adding.contains(&id) && may_lead(id);
+        let log_end = |id: NodeId| self.rules.log_ends.get(&id)?.get(&(self.topic, self.index));
+        let longest = |wanted: &dyn Fn(NodeId) -> bool| {
+            let most = self.replicas.iter().copied().filter(|id| wanted(*id)).map(log_end).max()?;
+            first(&|id| wanted(id) && log_end(id) == most)
+        };
         let anybody = match self.how {
             How::Stay | How::Preferred => None,
-            How::Unclean => first(&has_copy),
-            How::Whoever => first(&has_copy).or_else(|| first(&may_lead)),
+            How::Unclean => longest(&has_copy),
+            How::Whoever => longest(&has_copy).or_else(|| longest(&may_lead)),
         };
         anybody.map_or(Found::Nobody, Found::Unclean)
     }
@@ -282,6 +287,7 @@ impl Controller {
                 record.leader, record.partition_id
             );
             self.note(Level::Error, message);
+            self.unclean_elections += 1;
         }
         Some(record)
     }

@@ -24,8 +24,8 @@ mod tests;
 
 pub use command::{
     Chosen, Command, Committed, ConfigChange, Created, DryRun, Election, FactorChange, FeatureUpdate, Heartbeat,
-    IsrChange, LevelChange, MorePartitions, NewTopic, Ongoing, PartitionResult, PartitionState, Placing, Reassignment,
-    Refusal, Registration, Reply,
+    IsrChange, LevelChange, LogEnds, MorePartitions, NewTopic, Ongoing, PartitionResult, PartitionState, Placing,
+    Reassignment, Refusal, Registration, Reply,
 };
 pub use rules::told_by_file;
 pub use topics::{TOPIC_NAME_BYTES_MAX, TOPIC_PARTITIONS_MAX, check_topic_name};
@@ -66,6 +66,10 @@ pub struct Controller {
     now: Millis,
     /// What is known of brokers' lives, and is no record.
     sessions: BTreeMap<NodeId, Session>,
+    /// What each broker's last heartbeat said of its logs.
+    log_ends: Arc<BTreeMap<NodeId, LogEnds>>,
+    /// Leaders elected here that may lack acknowledged records.
+    pub unclean_elections: u64,
     /// When preferred leaders are looked after.
     balance_at: Option<Millis>,
     /// When partitions without leader are looked after, where an unclean leader will do.
@@ -94,6 +98,8 @@ impl Controller {
             place_seed: seed[0].rotate_left(29) ^ seed[1],
             active: false,
             sessions: BTreeMap::new(),
+            log_ends: Arc::default(),
+            unclean_elections: 0,
             balance_at: None,
             unclean_at: None,
             notes: Vec::new(),
@@ -133,6 +139,7 @@ impl Controller {
     pub fn deactivate(&mut self) -> Vec<u64> {
         self.active = false;
         self.sessions.clear();
+        self.log_ends = Arc::default();
         (self.balance_at, self.unclean_at) = (None, None);
         self.abandon()
     }

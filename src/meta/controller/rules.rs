@@ -6,13 +6,14 @@
 //! acknowledges is on its disk.
 
 use super::Controller;
-use super::command::{ConfigChange, Refusal};
+use super::command::{ConfigChange, LogEnds, Refusal};
 use crate::config::{BrokerSettings, TopicSettings};
 use crate::error::ErrorCode;
 use crate::meta::NO_LEADER;
 use crate::meta::image::{BrokerImage, ResourceType, TopicImage};
 use crate::types::NodeId;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 const MIN_ISR: &str = "min.insync.replicas";
 const TOLD_MIN_ISR: &str = "kq.min.insync.replicas";
@@ -40,6 +41,8 @@ fn told(features: &Features, what: &str) -> Option<usize> {
 #[derive(Clone, Debug)]
 pub(super) struct Rules {
     pub settings: TopicSettings,
+    /// How far each broker said that its logs reach.
+    pub log_ends: Arc<BTreeMap<NodeId, LogEnds>>,
     /// How many in sync each broker's file asks for, where it is the files that say it.
     by_file: Vec<(NodeId, usize)>,
     /// Whether it is the files that say when something is acknowledged.
@@ -71,7 +74,7 @@ impl Controller {
         let by_file = |names: &[&str]| !names.iter().any(|name| own.contains_key(*name) || all.contains_key(*name));
         let in_sync = |broker: &BrokerImage| Some((broker.id, told(&broker.features, TOLD_MIN_ISR)?));
         let told = if by_file(&[MIN_ISR]) { self.state.brokers().filter_map(in_sync).collect() } else { Vec::new() };
-        Rules { settings, by_file: told, flush_by_file: by_file(&FLUSH) }
+        Rules { settings, log_ends: self.log_ends.clone(), by_file: told, flush_by_file: by_file(&FLUSH) }
     }
 
     /// Why acknowledged cannot mean "on disk" from now on: a broker that is down, and acknowledged before that, would be taken

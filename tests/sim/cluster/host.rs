@@ -8,7 +8,7 @@ use crate::store::{Done, Job, Pending, Store};
 use crate::world::brief;
 use kq::broker::Endpoint;
 use kq::config::{BrokerSettings, parse_properties};
-use kq::event::{Effect, Input, Lane};
+use kq::event::{Effect, Input, Lane, Question};
 use kq::log::checkpoint::{RECOVERY_POINTS, read_offsets};
 use kq::log::memory::MemoryDisk;
 use kq::node::{Node, NodeConfig};
@@ -68,6 +68,8 @@ pub struct Host {
     pub loses_disks: Option<usize>,
     /// After its next stop, some of what was on its disks is not what it was.
     pub is_damaged: bool,
+    /// A disk was full, or made to fail, in this life: the process may give up.
+    pub has_bad_disk: bool,
     /// Grows with every end.
     pub life: u64,
     /// What its node starts with.
@@ -88,6 +90,8 @@ pub struct Process {
     pub addresses: BTreeMap<(NodeId, Lane), (String, u16)>,
     /// When a lane broke.
     pub lost_at: BTreeMap<(NodeId, Lane), Millis>,
+    /// Logs that were open in a directory when the node was told that it failed.
+    failed: Vec<LogId>,
     pending: Vec<Pending>,
     done_at: Millis,
     job_at: Vec<Millis>,
@@ -108,6 +112,7 @@ impl Host {
             paused_until: 0,
             loses_disks: None,
             is_damaged: false,
+            has_bad_disk: false,
             life: 0,
             settings: None,
         }
@@ -213,6 +218,7 @@ impl Cluster {
             lanes: BTreeMap::new(),
             addresses: BTreeMap::new(),
             lost_at: BTreeMap::new(),
+            failed: Vec::new(),
             pending: Vec::new(),
             done_at: 0,
             job_at: vec![0; host.disks.len()],
@@ -237,14 +243,20 @@ impl Cluster {
 
     /// Ends a life, and begins the next one after `down_ms`.
     pub(super) fn end(&mut self, h: usize, ending: Ending, down_ms: Millis) {
+        if self.temper.page_cache && h > 0 {
+            return self.pause(h, down_ms);
+        }
+        let ending = if self.temper.page_cache && ending == Ending::Kill { Ending::PowerCut } else { ending };
         let Some(process) = self.hosts[h].process.take() else { return };
         self.summary.crashes += 1;
         self.oracle.tell(|| format!("{} n{} ends: {ending:?}, for {down_ms} ms", self.now, h + 1));
+        let had_bad_disk = std::mem::take(&mut self.hosts[h].has_bad_disk);
         if ending == Ending::Clean {
-            process.store.close().expect("disks that work");
+            assert!(process.store.close().is_ok() || had_bad_disk, "disks that work");
         }
         for disk in 0..self.hosts[h].disks.len() {
             let disk = &mut self.hosts[h].disks[disk];
+            disk.set_capacity(None);
             *disk = match ending {
                 Ending::PowerCut => disk.power_cut(&mut || self.chance.bits()),
                 Ending::Kill | Ending::Clean => disk.kill(),
@@ -277,7 +289,7 @@ impl Cluster {
     /// SIGTERM: finish, hand over, stop.
     pub(super) fn ask_to_stop(&mut self, h: usize) {
         let life = self.hosts[h].life;
-        if self.hosts[h].paused_until > self.now {
+        if self.hosts[h].paused_until > self.now || (self.temper.page_cache && h > 0) {
             return;
         }
         let Some(process) = self.hosts[h].process.as_mut().filter(|process| !process.stopping) else { return };
@@ -315,10 +327,18 @@ impl Cluster {
             let now = self.now + self.hosts[h].skew_ms;
             let Some(process) = &mut self.hosts[h].process else { return };
             self.oracle.tell(|| format!("{} n{}   {}", self.now, h + 1, brief(&effect)));
+            if process.failed.iter().any(|log| serves(&effect, *log)) {
+                self.oracle.violated(format!(
+                    "I12: n{} serves from a directory that failed: {}",
+                    h + 1,
+                    brief(&effect)
+                ));
+            }
             // What was located in this pass must be there until it is over.
-            if let Effect::Retain { log, generation, upto } = effect {
+            if let Effect::Retain { log, generation, upto, tombstones } = effect {
                 let life = self.hosts[h].life;
-                self.at(self.now, Event::Retain { host: h, life, log, generation, upto });
+                let effect = Effect::Retain { log, generation, upto, tombstones };
+                self.at(self.now, Event::Retain { host: h, life, effect });
                 continue;
             }
             if let Effect::Restart { log, start: 1.., .. } = &effect
@@ -353,6 +373,7 @@ impl Cluster {
                 Some(Effect::Again { conn, slot, peer, bytes }) => again.push((conn, slot, peer, bytes)),
                 Some(Effect::Ensemble(ask)) => self.ask_keeper(h, ask),
                 Some(Effect::Stopped) => stopped = true,
+                Some(Effect::Fatal { .. }) if self.hosts[h].has_bad_disk => return self.end(h, Ending::Kill, 20),
                 Some(Effect::Fatal { reason }) => self.oracle.violated(format!("n{} gives up: {reason}", h + 1)),
                 _ => {}
             }
@@ -386,7 +407,7 @@ impl Cluster {
         self.after_step(h);
     }
 
-    /// Sends completions and jobs on their ways. Answers come at once: the ranges in them are good for this pass.
+    /// Sends completions and jobs on their ways.
     fn after_step(&mut self, h: usize) {
         loop {
             let life = self.hosts[h].life;
@@ -403,7 +424,7 @@ impl Cluster {
             }
             let mut answers = Vec::new();
             for done in done {
-                if matches!(done, Done::Answer { .. }) {
+                if done.comes_at_once() {
                     answers.push(done);
                 } else {
                     process.done_at = process.done_at.max(self.now + self.chance.below(4));
@@ -427,7 +448,11 @@ impl Cluster {
     pub(super) fn done(&mut self, h: usize, life: u64, done: Done) {
         if self.hosts[h].life == life {
             self.oracle.tell(|| format!("{} n{} {done:?}", self.now, h + 1));
+            let failed = if let Done::DirFailed { dir } = done { Some(dir) } else { None };
             self.step(h, done.into_input());
+            if let Some((dir, process)) = failed.zip(self.hosts[h].process.as_mut()) {
+                process.failed.extend(process.store.partitions_in(dir));
+            }
         }
     }
 
@@ -441,12 +466,12 @@ impl Cluster {
         }
     }
 
-    pub(super) fn retain(&mut self, h: usize, life: u64, log: LogId, generation: u32, upto: Offset) {
+    pub(super) fn retain(&mut self, h: usize, life: u64, effect: Effect<'_>) {
         let now = self.now + self.hosts[h].skew_ms;
         if self.hosts[h].life == life
             && let Some(process) = &mut self.hosts[h].process
         {
-            process.store.perform(now, Effect::Retain { log, generation, upto });
+            process.store.perform(now, effect);
             self.after_step(h);
         }
     }
@@ -489,6 +514,15 @@ impl Cluster {
             format!("{} n{} frame {slot} of {}, {conn}: key {:?}", self.now, host + 1, peer.host, &bytes[..2])
         });
         self.step(host, Input::Frame { conn: ConnId(conn), slot, peer: &peer, bytes });
+    }
+}
+
+/// Whether records are taken into a log, or read from it.
+fn serves(effect: &Effect<'_>, served: LogId) -> bool {
+    match effect {
+        Effect::Append { log, .. } => *log == served,
+        Effect::Ask { question: Question::Locate { reads, .. }, .. } => reads.iter().any(|read| read.log == served),
+        _ => false,
     }
 }
 

@@ -29,8 +29,8 @@ use committer::Committer;
 use elector::Elector;
 use ensemble::Keeper;
 use host::{Host, Role};
-use kq::event::{Ask, Heard, Input};
-use kq::types::{LogId, Millis, Offset};
+use kq::event::{Ask, Effect, Heard, Input};
+use kq::types::Millis;
 use mover::Mover;
 use net::{Conn, Parcel, Roads, Way};
 use observer::Observer;
@@ -66,13 +66,14 @@ enum Event {
     Done { host: usize, life: u64, done: Done },
     Job { host: usize, life: u64, dir: usize, job: Job },
     Checkpoint { host: usize, life: u64 },
-    Retain { host: usize, life: u64, log: LogId, generation: u32, upto: Offset },
+    Retain { host: usize, life: u64, effect: Effect<'static> },
     Gone { host: usize, life: u64, conn: u64 },
     Start { host: usize },
     StopLate { host: usize, life: u64 },
     Trouble,
     Strike { host: usize, blow: Blow },
     Heal { cut: u64 },
+    Room { host: usize, life: u64 },
     Line { host: usize, life: u64, number: u64 },
     Ask { host: usize, number: u64, ask: Ask },
     Heard { host: usize, life: u64, number: u64, heard: Heard },
@@ -208,7 +209,15 @@ impl Cluster {
         people.extend(temper.moves_ms.map(|rest_ms| Someone::Mover(Mover::new(brokers, rest_ms))));
         let keeper = with_ensemble.then(|| Keeper::new(brokers, 60 + chance.below(140)));
         let omens = chance.below(5);
-        Cluster { temper, keeper, omens, ..Cluster::with(chance, &roles, topics, people) }
+        let snapshot_bytes = chance.one_in(3).then(|| 1000 + chance.below(4000));
+        let mut cluster = Cluster { temper, keeper, omens, ..Cluster::with(chance, &roles, topics, people) };
+        if let Some(bytes) = snapshot_bytes {
+            cluster.tuning += &format!("metadata.log.max.record.bytes.between.snapshots={bytes}\n");
+        }
+        if temper.page_cache {
+            cluster.tuning += &format!("log.flush.interval.messages={}\n", i64::MAX);
+        }
+        cluster
     }
 
     /// Nodes of these roles, brokers first, around a quorum of their own, where nothing goes wrong by itself.
@@ -364,12 +373,13 @@ impl Cluster {
             Event::Done { host, life, done } => self.done(host, life, done),
             Event::Job { host, life, dir, job } => self.job(host, life, dir, job),
             Event::Checkpoint { host, life } => self.checkpoint(host, life),
-            Event::Retain { host, life, log, generation, upto } => self.retain(host, life, log, generation, upto),
+            Event::Retain { host, life, effect } => self.retain(host, life, effect),
             Event::Gone { host, life, conn } => self.gone(host, life, conn),
             Event::Start { host } => self.start(host),
             Event::StopLate { host, life } => self.stop_late(host, life),
             Event::Trouble => self.trouble(),
             Event::Strike { host, blow } => self.strike(host, blow),
+            Event::Room { host, life } => self.make_room(host, life),
             Event::Heal { cut } => self.heal(cut),
             Event::Line { host, life, number } => self.line(host, life, number),
             Event::Ask { host, number, ask } => self.asked_keeper(host, number, ask),

@@ -16,9 +16,22 @@ pub struct Temper {
     pub deletes_records: bool,
     /// Brokers' files ask for different `min.insync.replicas`, and for others after each restart.
     pub files_differ: bool,
+    /// Disks fill up, and fail.
+    pub bad_disks: bool,
+    /// Acknowledged means in the page cache, as in Kafka. With two in sync that bears one broker which loses its power: the first
+    /// does, again and again, and the others only sleep.
+    pub page_cache: bool,
 }
 
-const CALM: Temper = Temper { fault_ms: 0, pause_ms: 0, moves_ms: None, deletes_records: false, files_differ: false };
+const CALM: Temper = Temper {
+    fault_ms: 0,
+    pause_ms: 0,
+    moves_ms: None,
+    deletes_records: false,
+    files_differ: false,
+    bad_disks: false,
+    page_cache: false,
+};
 
 impl Temper {
     /// That of a world.
@@ -32,6 +45,13 @@ impl Temper {
             6 => Temper { fault_ms: 150, pause_ms: 60, moves_ms: Some(20), ..CALM },
             _ => Temper { fault_ms: 100, pause_ms: 50, moves_ms: Some(5), ..CALM },
         };
-        Temper { deletes_records: seed / 32 % 4 == 2, files_differ: seed / 32 % 4 == 1, ..temper }
+        let kind = seed / 32 % 5;
+        Temper {
+            files_differ: kind == 1,
+            deletes_records: kind == 2,
+            bad_disks: kind == 3,
+            page_cache: kind == 4,
+            ..temper
+        }
     }
 }

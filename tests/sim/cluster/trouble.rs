@@ -1,9 +1,10 @@
 //! What goes wrong: nodes die in several ways, sleep, or get another clock; roads are cut, one way or both; connections
-//! break. Then there is a rest, or more of it.
+//! break; disks fill up, or fail. Then there is a rest, or more of it.
 
 use super::host::{Ending, Host};
 use super::net::{Parcel, Way};
 use super::{CLIENT_ROOMS, Cluster, Event};
+use kq::log::DiskErrorKind;
 use kq::types::Millis;
 
 /// A rest, in milliseconds, at most.
@@ -36,8 +37,9 @@ impl Cluster {
         }
         let h = self.chance.below(self.hosts.len() as i64) as usize;
         let down_ms = 1 + self.chance.below(self.temper.fault_ms);
+        let faults = if self.temper.bad_disks { 27 } else { 18 };
         // While there is no other copy of something, nobody else dies.
-        match self.chance.below(if self.is_fragile() { MILD_FAULTS } else { 18 }) {
+        match self.chance.below(if self.is_fragile() { MILD_FAULTS } else { faults }) {
             0 => self.reset(h),
             1 => self.slow_down(h),
             2 => self.clock_jump(h),
@@ -53,7 +55,8 @@ impl Cluster {
             13 => self.end(h, Ending::PowerCut, down_ms),
             14 => self.chase(),
             15 => self.damage_a_node(h, down_ms),
-            _ => self.end(h, Ending::Kill, down_ms),
+            16 | 17 => self.end(h, Ending::Kill, down_ms),
+            _ => self.spoil_a_disk(h, down_ms),
         }
         let mut wait_ms = 1 + self.chance.below(self.temper.pause_ms);
         if self.chance.one_in(5) {
@@ -61,6 +64,34 @@ impl Cluster {
             wait_ms += self.chance.below(REST_MS_MAX);
         }
         self.at(self.now + wait_ms, Event::Trouble);
+    }
+
+    /// A disk is full for a while; or one of its next syncs or writes fails, and somebody starts the node again later.
+    fn spoil_a_disk(&mut self, h: usize, ms: Millis) {
+        let host = &mut self.hosts[h];
+        if host.process.is_none() || std::mem::replace(&mut host.has_bad_disk, true) {
+            return;
+        }
+        let (dir, life) = (self.chance.below(host.disks.len() as i64) as usize, host.life);
+        let (how, soon) = (self.chance.below(4), 1 + self.chance.below(10) as u64);
+        match how {
+            0 => host.disks[dir].fail_sync(soon),
+            1 => host.disks[dir].fail_change(soon, DiskErrorKind::Io),
+            _ => host.disks[dir].set_capacity(Some(0)),
+        }
+        let (what, end) = match how {
+            0 | 1 => ("fails", Event::StopLate { host: h, life }),
+            _ => ("is full", Event::Room { host: h, life }),
+        };
+        self.oracle.tell(|| format!("{} n{} disk {dir} {what} for {ms} ms", self.now, h + 1));
+        self.at(self.now + ms, end);
+    }
+
+    /// A full disk has room again.
+    pub(super) fn make_room(&mut self, h: usize, life: u64) {
+        if self.hosts[h].life == life {
+            self.hosts[h].disks.iter().for_each(|disk| disk.set_capacity(None));
+        }
     }
 
     /// Several nodes lose their power within a moment.
@@ -78,7 +109,7 @@ impl Cluster {
     /// where everything that is promised lies on other nodes.
     fn lose_a_disk(&mut self, h: usize, down_ms: Millis) {
         // A single copy may be all that was promised.
-        if self.temper.files_differ || !self.is_whole() || !self.cuts.is_empty() {
+        if self.temper.files_differ || self.temper.page_cache || !self.is_whole() || !self.cuts.is_empty() {
             return;
         }
         let all = self.keeper.is_none() && self.chance.one_in(2);
@@ -95,7 +126,7 @@ impl Cluster {
 
     /// All nodes lose their power, and one of them comes back with damaged logs.
     fn damage_a_node(&mut self, damaged: usize, down_ms: Millis) {
-        if self.temper.files_differ || !self.is_whole() || !self.cuts.is_empty() {
+        if self.temper.files_differ || self.temper.page_cache || !self.is_whole() || !self.cuts.is_empty() {
             return;
         }
         self.hosts[damaged].is_damaged = true;
@@ -111,6 +142,7 @@ impl Cluster {
             |host: &Host| host.process.as_ref().is_some_and(|process| process.node.is_ready() && !process.stopping);
         let seen = self.witness.last().is_some_and(|sight| sight.in_sync && sight.asked_at + FRESH_MS > self.now);
         seen && !self.is_fragile()
+            && !self.hosts.iter().any(|host| host.has_bad_disk)
             && self.hosts.iter().all(|host| runs(host) && host.is_settled() && host.paused_until <= self.now)
     }
 
@@ -122,7 +154,7 @@ impl Cluster {
     }
 
     /// SIGSTOP, and SIGCONT later.
-    fn pause(&mut self, h: usize, ms: Millis) {
+    pub(super) fn pause(&mut self, h: usize, ms: Millis) {
         // One at a time: what waits for its end must keep its order.
         if self.hosts[h].paused_until <= self.now {
             self.oracle.tell(|| format!("{} n{} is paused for {ms} ms", self.now, h + 1));

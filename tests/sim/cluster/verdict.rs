@@ -3,10 +3,10 @@
 
 use super::host::Ending;
 use super::seat::Someone;
-use super::witness::{compare, from};
+use super::witness::{compare, compare_keys, from};
 use super::{Cluster, Event};
-use crate::oracle::Cleanup;
 use crate::store::Content;
+use kq::group::OFFSETS_TOPIC;
 use kq::types::Millis;
 use std::collections::BTreeMap;
 
@@ -26,6 +26,9 @@ impl Cluster {
         self.heal_all();
         let awake = self.hosts.iter().map(|host| host.paused_until).max();
         self.advance(awake.unwrap_or(0));
+        if self.hosts.iter().any(|host| host.has_bad_disk) {
+            self.advance(self.now + self.temper.fault_ms);
+        }
         self.recover();
         if self.oracle.violation.is_none() && self.chance.one_in(3) {
             self.everybody_again();
@@ -139,13 +142,13 @@ impl Cluster {
             let Some(process) = &mut host.process else { return Err(format!("n{} does not run", h + 1)) };
             for content in process.store.contents().expect("disks that work") {
                 let known = self.topics.iter().any(|topic| topic.id == Some(content.name.topic_id));
-                if known && !self.witness.is_compacted(&content.name.topic) {
+                if known || content.name.topic == OFFSETS_TOPIC {
                     logs.entry(content.name.dir_name()).or_default().push((h, content));
                 }
             }
         }
         for topic in &self.topics {
-            for partition in (0..topic.partitions).filter(|_| topic.cleanup == Cleanup::Delete) {
+            for partition in 0..topic.partitions {
                 let name = format!("{}-{partition}", topic.name);
                 let copies = logs.get(&name).map_or(0, Vec::len);
                 if copies != topic.replicas as usize {
@@ -154,6 +157,7 @@ impl Cluster {
             }
         }
         for copies in logs.values() {
+            let compare = if self.witness.is_compacted(&copies[0].1.name.topic) { compare_keys } else { compare };
             for pair in copies.windows(2) {
                 compare((pair[0].0, &pair[0].1), (pair[1].0, &pair[1].1))?;
             }

@@ -7,7 +7,7 @@ use crate::store::{Content, Written};
 use kq::api::metadata::MetadataResponse;
 use kq::group::OFFSETS_TOPIC;
 use kq::meta::METADATA_TOPIC;
-use kq::record::{BatchHeader, batches};
+use kq::record::{BatchHeader, batches, decode};
 use kq::types::{Epoch, Millis, NodeId, Offset, TopicId};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -55,7 +55,7 @@ pub struct Sight {
 }
 
 impl Witness {
-    /// One who has seen nothing; `compacted` topics are not compared.
+    /// One who has seen nothing; `compacted` topics are not compared batch by batch.
     pub fn new(mut compacted: Vec<String>) -> Witness {
         compacted.extend([METADATA_TOPIC.to_owned(), OFFSETS_TOPIC.to_owned()]);
         Witness {
@@ -220,6 +220,26 @@ pub fn compare(one: (usize, &Content), other: (usize, &Content)) -> Result<(), S
         Some((found, _)) => Err(format!("{name} differs on {nodes}: only one has a batch at {}", found.base_offset)),
         None => Ok(()),
     }
+}
+
+/// The same for logs that each node compacts by itself: they end alike, and have the same last value of each key.
+pub fn compare_keys((host, a): (usize, &Content), (host_b, b): (usize, &Content)) -> Result<(), String> {
+    let latest = |content: &Content| {
+        let mut values = BTreeMap::new();
+        for (_, batch) in from(content, a.start.max(b.start)) {
+            for record in &decode(batch, usize::MAX).expect("whole batches") {
+                let record = record.expect("whole records");
+                values
+                    .insert(record.key.map(<[u8]>::to_vec), record.value.map(|value| (record.offset, value.to_vec())));
+            }
+        }
+        values.retain(|_, value| value.is_some());
+        (content.end, values)
+    };
+    if latest(a) == latest(b) {
+        return Ok(());
+    }
+    Err(format!("{} has other last values on n{} than on n{}", a.name.dir_name(), host + 1, host_b + 1))
 }
 
 /// The batches of a log that begin at `start` or later.

@@ -2,6 +2,7 @@
 
 use super::{Content, Store, fault};
 use crate::oracle::Place;
+use kq::broker::META_LOG;
 use kq::event::{Answer, DirUse, Question, Read, StorageFault, locate_each};
 use kq::log::memory::MemoryDisk;
 use kq::log::{DiskFile, DiskResult, Log};
@@ -11,6 +12,12 @@ impl Store {
     /// Whose log it is.
     pub fn place(&self, log: LogId) -> Option<Place> {
         self.entries.get(&log).map(|entry| (entry.name.topic_id, entry.name.partition))
+    }
+
+    /// The logs of partitions that are open in a directory.
+    pub fn partitions_in(&self, dir: usize) -> impl Iterator<Item = LogId> {
+        let open = self.entries.iter().filter(move |(_, entry)| entry.dir == dir && entry.log.is_some());
+        open.map(|(log, _)| *log).filter(|log| *log != META_LOG)
     }
 
     /// All of every log that is open.
@@ -37,6 +44,7 @@ impl Store {
             }
             Question::Content(read) => Answer::Content(self.look(read.log, |open| open.content(&read))),
             Question::MaxTimestamp { log, upto } => Answer::Found(self.look(log, |open| open.max_timestamp(upto))),
+            Question::Inspect(inspection) => Answer::Inspected(inspection.run()),
             Question::Dirs => Answer::Dirs(Vec::<DirUse>::new()),
         }
     }

@@ -17,6 +17,11 @@ pub enum Done {
 }
 
 impl Done {
+    /// Whether it comes in the pass that asked for it: the ranges in a lookup's answer are good for no longer.
+    pub fn comes_at_once(&self) -> bool {
+        matches!(self, Done::Answer { answer, .. } if !matches!(answer, Answer::Inspected(_)))
+    }
+
     /// As the node is told.
     pub fn into_input(self) -> Input<'static> {
         match self {

@@ -1,5 +1,6 @@
 //! A disk that is as simple as can be: logs are batches in memory, and those that were not synced go with a crash.
 
+use kq::broker::META_LOG;
 use kq::event::*;
 use kq::record::batch::{self, BatchHeader};
 use kq::record::producer::Producers;
@@ -22,6 +23,10 @@ pub struct Disk {
     files: BTreeMap<String, File>,
     open: BTreeMap<LogId, (String, u32)>,
     clean: bool,
+    /// No room for records of topics.
+    pub is_full: bool,
+    /// What the last round of compaction was told.
+    pub tombstones: Option<Tombstones>,
     completions: VecDeque<Input<'static>>,
     /// What ranges in replies stand for.
     ranges: Vec<Vec<u8>>,
@@ -40,7 +45,7 @@ impl File {
             synced: self.end,
             high_watermark: self.high_watermark,
             producers,
-            epochs: self.epochs.clone(),
+            epochs: self.epochs.iter().copied().filter(|(_, first)| *first < self.end).collect(),
             unclean,
             damaged: false,
             content: if replay {
@@ -125,6 +130,10 @@ impl Disk {
                     self.files.remove(&name);
                 }
             }
+            Effect::Append { log, generation, .. } if self.is_full && log != META_LOG => {
+                let result = Err(StorageFault { passes: true, ..StorageFault::new("no space left") });
+                self.completions.push_back(Input::Appended { log, generation, result });
+            }
             Effect::Append { log, generation, base_offset, epoch, batch } => {
                 let file = self.file(log);
                 assert_eq!(base_offset, file.end, "an append that leaves a gap");
@@ -163,6 +172,7 @@ impl Disk {
                 let answer = self.answer(question);
                 self.completions.push_back(Input::Answer { token, answer });
             }
+            Effect::Retain { log, tombstones, .. } if log != META_LOG => self.tombstones = Some(tombstones),
             Effect::Configure { .. } | Effect::Retain { .. } | Effect::SaveProducers { .. } => {}
             other => return Some(other),
         }

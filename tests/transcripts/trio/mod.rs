@@ -2,12 +2,14 @@
 //! chance. The simulator has the rest.
 
 mod disk;
+mod elections;
+mod full;
 mod rules;
 mod throttles;
 mod world;
 
 use kq::api::{create_topics::*, fetch::*, find_coordinator::*, init_producer_id::*, metadata::*, offset_commit::*};
-use kq::api::{offset_fetch::*, produce::*};
+use kq::api::{delete_topics::*, offset_fetch::*, produce::*};
 use kq::error::ErrorCode;
 use kq::record::builder::Builder;
 use kq::record::compress::Codec;
@@ -513,4 +515,32 @@ fn the_last_ones_of_a_cluster_that_stops_do_not_wait_for_ever() {
     IDS.into_iter().for_each(|id| world.start(id));
     assert!(world.run(30_000, |world| IDS.iter().all(|id| world.is_ready(*id))), "{:#?}", world.notes);
     world.led(1, "t", 3);
+}
+
+#[test]
+fn what_a_client_wants_of_the_controller_is_done_in_its_order_also_when_that_moves() {
+    for (at, moves) in IDS.into_iter().flat_map(|at| [(at, false), (at, true)]) {
+        let mut world = cluster();
+        let controller = world.controller(at);
+        let topic = CreatableTopic { name: "t".into(), num_partitions: 1, replication_factor: 1, ..Default::default() };
+        let create = CreateTopicsRequest { topics: vec![topic], timeout_ms: 10_000, ..Default::default() };
+        let delete = DeleteTopicsRequest { topic_names: vec!["t".into()], timeout_ms: 10_000, ..Default::default() };
+        let conn = world.connect(at);
+        for _ in 0..3 {
+            world.send(conn, 7, &create);
+            world.send(conn, 5, &delete);
+        }
+        if moves && at != controller {
+            world.kill(controller);
+        }
+        for round in 0..3 {
+            let created = world.reply(conn, CreateTopicsRequest::KEY, true, |body| {
+                CreateTopicsResponse::read(body, 7).expect("a response").topics[0].error_code
+            });
+            let deleted = world.reply(conn, DeleteTopicsRequest::KEY, true, |body| {
+                DeleteTopicsResponse::read(body, 5).expect("a response").responses[0].error_code
+            });
+            assert_eq!((created, deleted), (0, 0), "at {at}, round {round}");
+        }
+    }
 }

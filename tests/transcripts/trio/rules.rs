@@ -4,6 +4,7 @@ use super::*;
 use kq::api::delete_records::*;
 use kq::api::list_offsets::*;
 use kq::api::offset_for_leader_epoch::*;
+use kq::event::Tombstones;
 
 impl World {
     /// The latest offset, asked in a leader epoch; -1 believes nothing.
@@ -67,7 +68,7 @@ impl World {
         (leader, members.into_iter().find(|id| *id != leader).expect("another one"))
     }
 
-    fn back(&mut self, id: NodeId) {
+    pub(super) fn back(&mut self, id: NodeId) {
         self.start(id);
         assert!(self.run(30_000, |world| world.is_ready(id)), "{:#?}", self.notes);
     }
@@ -181,4 +182,17 @@ fn batches_of_transactions_are_refused() {
     builder.push(world.now, None, Some(b"a"), &[]);
     let conn = world.connect(leader);
     assert_eq!(world.ask(conn, 9, &order(builder), outcome), ErrorCode::InvalidTxnState);
+}
+
+/// A replica that was away for longer than `delete.retention.ms` never saw the tombstones, and kept the deleted values.
+#[test]
+fn rule_23_tombstones_stay_while_a_replica_is_behind() {
+    let mut world = cluster();
+    let (leader, follower) = world.pair();
+    world.kill(follower);
+    world.run(60_000, |_| false);
+    assert_eq!(world.disk(leader).tombstones, Some(Tombstones::Stay));
+    world.back(follower);
+    world.run(300_000, |_| false);
+    assert_eq!(world.disk(leader).tombstones, Some(Tombstones::Expire));
 }

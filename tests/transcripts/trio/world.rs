@@ -139,8 +139,16 @@ impl World {
         self.cut_off(id);
     }
 
+    pub fn disk(&mut self, id: NodeId) -> &mut Disk {
+        &mut self.places.get_mut(&id).expect("a node of this world").disk
+    }
+
     pub fn is_ready(&self, id: NodeId) -> bool {
         self.places[&id].node.as_ref().is_some_and(Node::is_ready)
+    }
+
+    pub fn unclean_elections(&self) -> u64 {
+        self.places.values().filter_map(|place| place.node.as_ref()).map(Node::unclean_elections).sum()
     }
 
     pub fn parked(&self, id: NodeId) -> usize {

@@ -499,7 +499,7 @@ fn rule_15_an_unclean_leader_is_only_taken_where_it_is_allowed_and_is_loud() {
 }
 
 #[test]
-fn a_process_that_returns_gets_a_new_epoch_for_what_it_led() {
+fn measured_a_process_that_returns_gets_a_new_epoch_for_what_it_led() {
     check(
         "brokers 1; create t 1; register 1; new-controller; register 1; beat 1; show t-0; \
          new-controller; register 1 clean; beat 1; show t-0",

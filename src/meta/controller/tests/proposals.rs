@@ -164,3 +164,32 @@ fn a_controller_that_keeps_no_records_does_not_say_how_many_must_be_in_sync() {
         "#]],
     );
 }
+
+#[test]
+fn a_member_may_resign_but_not_for_another() {
+    check(
+        "brokers 1 2 3; create t 1,2,3; propose t-0 1 by=3; propose t-0 1,3 by=3; propose t-0 1,2 by=3; \
+         propose t-0 1,2 by=3; propose t-0 2 stale; propose t-0 2; propose t-0 1 by=2",
+        expect![[r#"
+            > create t 1,2,3
+            topic t
+            t-0: leader 1, replicas [1, 2, 3], isr [1, 2, 3]
+            > propose t-0 1 by=3
+            = INVALID_REQUEST
+            > propose t-0 1,3 by=3
+            = INVALID_REQUEST
+            > propose t-0 1,2 by=3
+            t-0: isr [1, 2]
+            = isr [1, 2] in 0/1
+            > propose t-0 1,2 by=3
+            = INVALID_REQUEST
+            > propose t-0 2 stale
+            = INVALID_UPDATE_VERSION
+            > propose t-0 2
+            t-0: leader 2, isr [2]
+            = NEW_LEADER_ELECTED
+            > propose t-0 1 by=2
+            = INVALID_REQUEST
+        "#]],
+    );
+}

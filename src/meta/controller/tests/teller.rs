@@ -105,6 +105,7 @@ impl Teller {
                     want_fence: has("fence"),
                     want_shutdown: has("stop"),
                     offline_dirs: dirs(value("failed")),
+                    log_ends: Default::default(),
                 }));
             }
             "place" => {

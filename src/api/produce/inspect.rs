@@ -1,0 +1,98 @@
+//! Batches that have to be unpacked or packed before they are taken: a helper of the shell does that, while the request keeps
+//! its connection's turn. Nothing of the request is appended until all its findings are there.
+
+use super::{PartitionProduceData, ProduceRequest, Sender, TopicProduceData, carry_out, topic_of};
+use crate::broker::{Broker, Line};
+use crate::config::{CompressionType, TimestampType, TopicSettings};
+use crate::event::{Answer, Effect, Question};
+use crate::record::inspect::{Demands, Finding, Inspection};
+use crate::record::{BatchHeader, Codec};
+use crate::wire::Records;
+use std::collections::BTreeMap;
+
+/// What was found of a request's batches, by the indexes of topic and partition in it.
+pub(super) type Findings = BTreeMap<(usize, usize), Finding>;
+
+/// What a topic's settings ask of the records of a batch.
+pub(super) fn demands(settings: &TopicSettings, header: &BatchHeader) -> Demands {
+    let wanted = match settings.compression {
+        CompressionType::Producer => None,
+        CompressionType::Uncompressed => Some((Codec::None, None)),
+        CompressionType::Gzip { level } => Some((Codec::Gzip, Some(level))),
+        CompressionType::Snappy => Some((Codec::Snappy, None)),
+        CompressionType::Lz4 { level } => Some((Codec::Lz4, Some(level))),
+        CompressionType::Zstd { level } => Some((Codec::Zstd, Some(level))),
+    };
+    Demands {
+        keys: settings.compact,
+        codec: wanted.filter(|(codec, _)| header.codec() != Ok(*codec)),
+        max_timestamp: settings.timestamp_type == TimestampType::CreateTime
+            && header.max_timestamp < header.base_timestamp,
+        max_bytes: settings.max_message_bytes as usize,
+    }
+}
+
+/// Carries a request out: at once, or when the findings are there that it lacks.
+pub(super) fn then_carry_out<'a>(
+    broker: &mut Broker,
+    sender: Sender,
+    request: ProduceRequest<'a>,
+    mut findings: Findings,
+    out: &mut Vec<Effect<'a>>,
+) {
+    let to = sender.to;
+    if request.acks != 0 && broker.turns.is_deserted(to.conn) {
+        // Its client has given up, and may have sent later records on another connection.
+        return broker.turns.pass(to.conn, to.slot, out);
+    }
+    let (mut places, mut inspection, mut bytes) = (Vec::new(), Inspection::default(), 0);
+    for (t, topic) in request.topic_data.iter().enumerate() {
+        let id = topic_of(broker, to.version, topic);
+        bytes += size_of_val(topic) + topic.name.len();
+        for (p, data) in topic.partition_data.iter().enumerate() {
+            let batch = data.records.as_ref().map_or(&[][..], Records::bytes);
+            bytes += size_of_val(data) + batch.len();
+            let hosted = id.and_then(|id| broker.log_of(id, data.index)).ok().and_then(|log| broker.hosted(log));
+            let (Some(hosted), Ok(header)) = (hosted, BatchHeader::peek(batch)) else { continue };
+            let demands = demands(&hosted.settings, &header);
+            let may_be_taken = hosted.leader().is_ok() && batch.len() <= demands.max_bytes;
+            if demands.need_codec(&header) && may_be_taken && !findings.contains_key(&(t, p)) {
+                bytes += batch.len();
+                places.push((t, p));
+                inspection.0.push((batch.to_vec(), demands));
+            }
+        }
+    }
+    if places.is_empty() || broker.turns.is_overrun() {
+        carry_out(broker, sender, request, findings, out);
+        return broker.turns.pass(to.conn, to.slot, out);
+    }
+    broker.turns.take(Line::Produce, to.conn, to.slot, bytes);
+    let request = owned(request);
+    let then = move |broker: &mut Broker, answer: Answer, out: &mut Vec<Effect<'_>>| {
+        let Answer::Inspected(found) = answer else { unreachable!("an inspection is answered with its findings") };
+        findings.extend(places.into_iter().zip(found));
+        // This node may have begun to lead others of its partitions meanwhile.
+        then_carry_out(broker, sender, request, findings, out);
+    };
+    broker.ask(Question::Inspect(inspection), Box::new(then), out);
+}
+
+/// The same request, for longer than its frame lives.
+fn owned(request: ProduceRequest<'_>) -> ProduceRequest<'static> {
+    let partition = |data: PartitionProduceData<'_>| PartitionProduceData {
+        index: data.index,
+        records: data.records.map(|records| Records::Bytes(records.bytes().to_vec().into())),
+    };
+    let topic = |topic: TopicProduceData<'_>| TopicProduceData {
+        name: topic.name.into_owned().into(),
+        topic_id: topic.topic_id,
+        partition_data: topic.partition_data.into_iter().map(partition).collect(),
+    };
+    ProduceRequest {
+        transactional_id: request.transactional_id.map(|id| id.into_owned().into()),
+        acks: request.acks,
+        timeout_ms: request.timeout_ms,
+        topic_data: request.topic_data.into_iter().map(topic).collect(),
+    }
+}

@@ -1,0 +1,52 @@
+//! Full disks in a cluster: whoever has no room gets out of the others' way, and comes back by itself.
+
+use super::*;
+
+/// A cluster whose topic `t` has three replicas and one record; and its leader.
+fn written() -> (World, NodeId) {
+    let mut world = cluster();
+    assert_eq!(world.create(1, "t", 1, 3), ErrorCode::None);
+    let (leader, _) = world.led(1, "t", 3);
+    assert_eq!(world.produce(leader, "t", "a"), Ok(0));
+    (world, leader)
+}
+
+#[test]
+fn a_leader_without_room_lets_another_one_lead() {
+    let (mut world, full) = written();
+    world.disk(full).is_full = true;
+    assert_eq!(world.produce(full, "t", "b"), Err(ErrorCode::KafkaStorageError));
+    world.run(100, |_| false);
+    let (leader, ..) = world.partition(full, "t");
+    assert_ne!(leader, full);
+    assert_eq!(world.produce(leader, "t", "b"), Ok(1));
+    world.disk(full).is_full = false;
+    assert_eq!(world.led(full, "t", 3).0, leader);
+    assert_eq!(world.consume(leader, "t"), ["a", "b"]);
+}
+
+#[test]
+fn nobody_waits_for_a_follower_without_room() {
+    let (mut world, leader) = written();
+    world.disk(leader % 3 + 1).is_full = true;
+    for offset in 1..50 {
+        let before = world.now;
+        assert_eq!(world.produce(leader, "t", "b"), Ok(offset));
+        assert!(world.now - before < 100, "record {offset} took {} ms", world.now - before);
+        world.run(70, |_| false);
+    }
+}
+
+#[test]
+fn where_all_are_full_leadership_comes_to_rest() {
+    let (mut world, _) = written();
+    IDS.into_iter().for_each(|id| world.disk(id).is_full = true);
+    for _ in 0..50 {
+        let (leader, epoch, in_sync) = world.partition(1, "t");
+        assert!(epoch <= 3 && in_sync.len() >= 2, "epoch {epoch}, in sync {in_sync:?}");
+        assert_eq!(world.produce(leader, "t", "b"), Err(ErrorCode::KafkaStorageError));
+        world.run(200, |_| false);
+    }
+    let (leader, _) = world.led(1, "t", 3);
+    assert_eq!(world.consume(leader, "t"), ["a"]);
+}
