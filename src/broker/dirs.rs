@@ -209,10 +209,13 @@ impl Broker {
             _ if hosted.damage == Damage::Untold && self.others_count(known) => directory::LOST,
             (Some(dir), _) => *self.dirs.ids.get(dir)?,
             // It could not be opened, and nobody had written down where it is: what is known may come back as it was.
-            (None, State::Offline(_))
-                if !self.dirs.offline.is_empty() && !directory::is_known(known.directory(self.node)) =>
-            {
-                directory::LOST
+            (None, State::Offline(fault)) if !fault.passes && !directory::is_known(known.directory(self.node)) => {
+                match self.dirs.failed()[..] {
+                    [] => return None,
+                    // Then it comes back with that directory: called lost, the last one in sync could never lead again.
+                    [only] => only,
+                    _ => directory::LOST,
+                }
             }
             (None, _) => return None,
         };

@@ -25,8 +25,9 @@ pub(super) fn meta_log_config() -> LogConfig {
     }
 }
 
-/// A snapshot that could not be written is tried again after this, in milliseconds.
-const SNAPSHOT_REST_MS: Millis = 30_000;
+/// A snapshot that could not be written is tried again after this, in milliseconds: each time twice as long as before. Soon at
+/// first, since nodes without a vote hear nothing of a leader that has none.
+const SNAPSHOT_REST_MS: std::ops::RangeInclusive<Millis> = 250..=30_000;
 
 impl Broker {
     /// What is left of a damaged metadata log counts, before this node begins.
@@ -178,6 +179,7 @@ impl Broker {
                 quorum.persisted(mark);
             }
             if let Some((_, start)) = self.meta.snapshot.take_if(|(snapshot, _)| *snapshot <= mark) {
+                self.meta.rest_ms = 0;
                 out.push(Effect::Trim { log: META_LOG, generation, start });
             }
         }
@@ -209,7 +211,8 @@ impl Broker {
             return out.push(Effect::Fatal { reason });
         }
         if self.meta.snapshot.is_some() {
-            self.meta.rests_until = self.now.saturating_add(SNAPSHOT_REST_MS);
+            self.meta.rest_ms = (2 * self.meta.rest_ms).clamp(*SNAPSHOT_REST_MS.start(), *SNAPSHOT_REST_MS.end());
+            self.meta.rests_until = self.now.saturating_add(self.meta.rest_ms);
         }
         if self.start == Start::Joining {
             // It may never get to serve, where nothing makes room.

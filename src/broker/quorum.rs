@@ -36,6 +36,8 @@ pub(super) struct Metadata {
     pub bytes: i64,
     /// No snapshot is begun before: there was no room for the last one, and small entries may still find some.
     pub rests_until: Millis,
+    /// How long that rest is; 0 since a snapshot was written.
+    pub rest_ms: Millis,
     /// The mark and the offset of a snapshot that is being written: what is before it goes.
     pub snapshot: Option<(u64, Offset)>,
     /// Committed, and not applied yet.

@@ -565,7 +565,7 @@ impl DiskFile for MemoryFile {
         let before = file.content.len() as u64;
         file.content.resize(bytes as usize, 0);
         file.pending.push(ContentChange::SetLen(bytes));
-        state.used_bytes = state.used_bytes + bytes - before;
+        state.used_bytes = (state.used_bytes + bytes).saturating_sub(before);
         Ok(())
     }
 

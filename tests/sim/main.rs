@@ -210,6 +210,15 @@ fn quorum_last_half() {
     quorum_seeds([2, 3]);
 }
 
+/// Beyond the suite's seeds. 35619: the quorum's leader had no room for its first snapshot, and told brokers nothing for 30 s.
+/// 62192: a directory failed while the only replica in sync was being made there, which then never led again.
+#[test]
+fn seeds_that_failed_once() {
+    for seed in [35_619, 62_192] {
+        live(CLUSTER, seed, Telling::Nothing);
+    }
+}
+
 #[test]
 fn one_seed() {
     let _planted = flaws::asked_for();

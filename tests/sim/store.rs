@@ -454,6 +454,9 @@ impl Store {
                 let result = write_offsets(&self.dirs[dir].disk, LOG_STARTS, &starts);
                 if let Err(error) = &result {
                     self.failed(dir, error);
+                    if error.kind == DiskErrorKind::Full && self.ready(log, generation).is_ok() {
+                        self.jobs.push((dir, Job::Starts { log, generation, start }));
+                    }
                 } else {
                     self.dirs[dir].starts = starts;
                     self.sweep(now, dir);
