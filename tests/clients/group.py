@@ -136,7 +136,8 @@ class Group:
         elif self.client == "kcat":
             settings = {"auto.offset.reset": "earliest", "session.timeout.ms": session, "heartbeat.interval.ms": 300, "check.crcs": "true",
                         "auto.commit.interval.ms": 200, "fetch.wait.max.ms": 100, **({"group.instance.id": instance} if instance else {})}
-            command = ["kcat", "-b", self.broker.bootstrap, "-u", "-f", "%p %o %s\\n",
+            # -E: it goes on when it has lost its connections to all brokers.
+            command = ["kcat", "-b", self.broker.bootstrap, "-E", "-u", "-f", "%p %o %s\\n",
                        *[a for k, v in settings.items() for a in ("-X", f"{k}={v}")], "-G", self.id, self.topic]
         else:
             command = [sys.executable, HERE / "member.py", self.client, *common]

@@ -1,10 +1,13 @@
 """Groups of other people's clients: members join, leave, die and come back, and every record is seen, none without need twice."""
+import signal
 import threading
 import time
 
 import pytest
 
 import raw
+from clients import kq
+from cluster import Cluster
 from group import SESSION_MS, STATIC_SESSION_MS, Group
 
 COUNT = 200_000
@@ -72,6 +75,42 @@ def come_and_go(group):
 
     again.close()
     assert group.committed() == dict(enumerate(group.ends))
+
+
+@pytest.mark.parametrize("client", ["java", "kcat"])
+def test_a_classic_group_outlives_its_coordinators(kind, jvm, tmp_path, topic, client):
+    """Row 19 of the fault matrix for the classic protocol: cooperative (Java) and eager (kcat), one member static, one asleep."""
+    cluster = Cluster(kind, tmp_path, {"min.insync.replicas": "2"})
+    group = Group(cluster, jvm, tmp_path, client, "classic", topic, PARTITIONS)
+    try:
+        kq(cluster.start(), "topic", "create", topic, "-p", str(PARTITIONS), "-r", "3").check_returncode()
+        awake = [group.member("a").go(), group.member("static", "instance").go()]
+        sleeper = group.member("sleeper").go()
+        group.settled(*awake, sleeper)
+        for number, seat in cluster.seats.items():
+            group.produce(3000)
+            group.all_seen()
+            group.all_committed()
+            if number == 1:
+                sleeper.process.send_signal(signal.SIGSTOP)
+            seat.kill()
+            group.settled(*awake)
+            seat.start()
+            for name in (topic, "__consumer_offsets"):
+                cluster.wait_isr(name, list(cluster.seats))
+        # It has slept through its session, and has to join again.
+        sleeper.process.send_signal(signal.SIGCONT)
+        group.settled(*awake, sleeper)
+        # The sleeper may have fetched on before it heard of that.
+        with group.news:
+            group.twice -= {(p, offset) for p, offsets in sleeper.seen.items() for offset in offsets}
+        group.produce(3000)
+        group.all_seen()
+        group.all_committed()
+        assert not group.twice, f"seen twice: {sorted(group.twice)[:5]}"
+    finally:
+        group.close()
+        cluster.close()
 
 
 def test_a_group_moves_to_the_new_protocol_and_back(own_broker, jvm, tmp_path, topic):

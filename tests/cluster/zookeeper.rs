@@ -1,7 +1,7 @@
-//! Three brokers around one real ZooKeeper (Debian's package): they form a cluster by themselves, controllers die, sleep and
+//! Three brokers around a real ZooKeeper (Debian's package): they form a cluster by themselves, controllers die, sleep and
 //! wake, ZooKeeper itself is restarted, and nothing that was acknowledged is lost.
 
-use crate::broker::{Broker, command, eventually, notes, refused};
+use crate::broker::{Broker, command, notes, refused};
 use crate::client::{batch, fetch, frame, produce};
 use crate::roles::ports;
 use kq::api::Api;
@@ -38,16 +38,37 @@ struct ZooKeeper {
 
 impl ZooKeeper {
     fn start(dir: &Path) -> ZooKeeper {
+        let zookeeper = ZooKeeper::launch(dir, "");
+        zookeeper.wait();
+        zookeeper
+    }
+
+    /// Three that elect a leader among them.
+    fn ensemble(dir: &Path) -> [ZooKeeper; 3] {
+        let mut members = "initLimit=80\nsyncLimit=20\n".to_owned();
+        for id in 1..=3 {
+            let [peers, elections] = ports();
+            members += &format!("server.{id}=127.0.0.1:{peers}:{elections}\n");
+        }
+        let servers = [1, 2, 3].map(|id| {
+            let dir = dir.join(format!("server-{id}"));
+            std::fs::create_dir_all(dir.join("zookeeper")).unwrap();
+            std::fs::write(dir.join("zookeeper/myid"), id.to_string()).unwrap();
+            ZooKeeper::launch(&dir, &members)
+        });
+        servers.iter().for_each(ZooKeeper::wait);
+        servers
+    }
+
+    fn launch(dir: &Path, members: &str) -> ZooKeeper {
         assert!(Path::new(JAR).exists(), "{JAR} is missing (hint: apt-get install zookeeper, as tests/run does)");
         let port = ports::<1>()[0];
         let config = format!(
             "tickTime=250\ndataDir={}\nclientPort={port}\nclientPortAddress=127.0.0.1\nadmin.enableServer=false\n",
             dir.join("zookeeper").display()
         );
-        std::fs::write(dir.join("zoo.cfg"), config).unwrap();
-        let zookeeper = ZooKeeper { child: run(dir), port, dir: dir.to_owned() };
-        zookeeper.wait();
-        zookeeper
+        std::fs::write(dir.join("zoo.cfg"), config + members).unwrap();
+        ZooKeeper { child: run(dir), port, dir: dir.to_owned() }
     }
 
     fn connect(&self) -> String {
@@ -55,13 +76,15 @@ impl ZooKeeper {
     }
 
     fn wait(&self) {
-        eventually("ZooKeeper answers", || {
-            let Ok(mut stream) = TcpStream::connect(("127.0.0.1", self.port)) else { return false };
-            // One that is still starting may take the question and never answer.
-            stream.set_read_timeout(Some(Duration::from_millis(300))).unwrap();
-            let mut answer = String::new();
-            stream.write_all(b"srvr").is_ok() && stream.read_to_string(&mut answer).is_ok() && answer.contains("Mode:")
-        });
+        patiently("ZooKeeper answers", || self.says("Mode:"));
+    }
+
+    fn says(&self, text: &str) -> bool {
+        let Ok(mut stream) = TcpStream::connect(("127.0.0.1", self.port)) else { return false };
+        // One that is still starting may take the question and never answer.
+        stream.set_read_timeout(Some(Duration::from_millis(300))).unwrap();
+        let mut answer = String::new();
+        stream.write_all(b"srvr").is_ok() && stream.read_to_string(&mut answer).is_ok() && answer.contains(text)
     }
 
     /// kill -9, and another start after a while.
@@ -132,7 +155,10 @@ impl Cluster {
         let (id_line, session) = (format!("node.id={id}"), format!("zookeeper.session.timeout.ms={}", self.session_ms));
         let patience = "zookeeper.connection.timeout.ms=20000";
         let replicas = "min.insync.replicas=2";
-        let settings = [&id_line, &self.connect, &session, patience, replicas, "broker.session.timeout.ms=4000"];
+        // So that who starts reads a snapshot, and what came after it.
+        let snapshots = "metadata.log.max.record.bytes.between.snapshots=1000";
+        let settings =
+            [&id_line, &self.connect, &session, patience, replicas, snapshots, "broker.session.timeout.ms=4000"];
         let broker = Broker::run(command(&dir, &settings), &dir);
         self.brokers[id - 1] = Some(broker);
     }
@@ -366,6 +392,33 @@ fn brokers_of_one_ensemble_are_a_cluster_that_outlives_its_controllers() {
     (1..=3).for_each(|id| cluster.start(id));
     patiently("three brokers after all", || (1..=3).all(|id| cluster.serving(id) == 3));
     cluster.put(10);
+    cluster.check();
+}
+
+#[test]
+fn the_leader_of_an_ensemble_of_three_dies_and_then_again_together_with_the_controller() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut servers = ZooKeeper::ensemble(dir.path());
+    let addresses = servers.each_ref().map(|server| format!("127.0.0.1:{}", server.port));
+    let mut cluster = Cluster::new(dir.path(), format!("zookeeper.connect={}/kq", addresses.join(",")));
+    cluster.create(1, TOPIC);
+    cluster.put(10);
+    for round in 0..2 {
+        let controller = cluster.wait_for_controller(None);
+        let mut leader = None;
+        patiently("a leader of the ensemble", || {
+            leader = servers.iter().position(|server| server.says("Mode: leader"));
+            leader.is_some()
+        });
+        let leader = &mut servers[leader.unwrap()];
+        leader.child.kill().unwrap();
+        if round == 1 {
+            cluster.kill(controller);
+        }
+        cluster.put(10);
+        cluster.create(controller % 3 + 1, &format!("made-in-round-{round}"));
+        leader.restart(Duration::ZERO);
+    }
     cluster.check();
 }
 

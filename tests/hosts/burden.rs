@@ -83,14 +83,28 @@ impl Stage {
     }
 }
 
-/// The next of the in-sync replicas becomes the leader, ten times a second (KIP-279).
+/// The next of the in-sync replicas becomes the leader, ten times a second (KIP-279). Another topic is written with `acks=1`
+/// meanwhile: it may lose records, and its replicas must agree on which.
 pub fn transfers(stage: &mut Stage, chance: &mut Chance, time: Duration) {
+    const HASTY: &str = "hasty";
+    if let Err(why) = stage.create(HASTY, PARTITIONS) {
+        return stage.history.wrong(why);
+    }
+    stage.compared.push(HASTY);
+    stage.employ(move |history| {
+        rounds(time, |number| {
+            put(HASTY, 1, &number.to_string()).unwrap_or_else(|why| history.wrong(format!("topic {HASTY}: {why}")));
+            std::thread::sleep(Duration::from_millis(5));
+        });
+    });
     let mut turn: Vec<i32> = (1..=BROKERS).collect();
     rounds(time, |round| {
         let partition = chance.below(PARTITIONS as u64) as i32;
         turn.rotate_left(1);
-        stage.reassign(TOPIC, partition, &turn);
-        stage.elect(TOPIC, partition);
+        for (topic, partition) in [(TOPIC, partition), (HASTY, 0)] {
+            stage.reassign(topic, partition, &turn);
+            stage.elect(topic, partition);
+        }
         stage.wait(Duration::from_millis(chance.below(120)));
         if round % 60 == 59 {
             stage.make(Fault::Kill(Role::Leader(partition)));
@@ -108,7 +122,7 @@ pub fn coordinators(stage: &mut Stage, chance: &mut Chance, time: Duration) {
     let mut turn = 0;
     rounds(time, |round| {
         // Further members for a while, so that partitions move.
-        let guests = 1 + chance.below(3) as usize;
+        let guests = 1 + chance.below(20) as usize;
         stage.invite(guests, Duration::from_millis(2000 + chance.below(4000)));
         if let Ok(link) = member::coordinator(member::GROUP, BROKERS, &mut turn) {
             let id = link.broker;
@@ -131,7 +145,7 @@ pub fn moves(stage: &mut Stage, chance: &mut Chance, time: Duration) {
         let name = "again";
         let made = stage.create(name, 1);
         let text = format!("life {round}");
-        if let Err(why) = made.and_then(|()| put(name, &text)) {
+        if let Err(why) = made.and_then(|()| put(name, -1, &text)) {
             stage.history.wrong(format!("topic {name}: {why}"));
         }
         match chance.below(4) {
@@ -156,7 +170,7 @@ pub fn moves(stage: &mut Stage, chance: &mut Chance, time: Duration) {
 }
 
 /// One record, until it is acknowledged.
-fn put(topic: &str, text: &str) -> Result<(), String> {
+fn put(topic: &str, acks: i16, text: &str) -> Result<(), String> {
     let mut builder = Builder::new(Codec::None, None);
     builder.push(0, None, Some(text.as_bytes()), &[]);
     let batch = builder.finish();
@@ -164,7 +178,7 @@ fn put(topic: &str, text: &str) -> Result<(), String> {
     let done = until(HEAL_PATIENCE, || {
         let outcome = crate::writer::leader(topic, 0, BROKERS, &mut turn, PATIENCE)
             .and_then(|leader| Link::open(leader, HEAL_PATIENCE))
-            .and_then(|mut link| produce(&mut link, topic, -1, &batch));
+            .and_then(|mut link| produce(&mut link, topic, acks, &batch));
         match outcome {
             Ok(()) => return true,
             Err(error) => why = error,
@@ -217,8 +231,8 @@ pub fn narrow(stage: &mut Stage, _: &mut Chance, time: Duration) {
     });
     stage.note(&format!("{} MB written, in-sync sets {changes:?}", sent >> 20));
     // It leaves, and comes back: one more of each is chance, anything beyond is a swing.
-    if changes.len() > 4 || changes.last().is_some_and(|isr| *isr < 3) {
-        stage.history.wrong(format!("the in-sync set swings: {changes:?}"));
+    if changes.len() > 4 || changes.last() != Some(&3) {
+        stage.history.wrong(format!("the in-sync set does not shrink and grow once: {changes:?}"));
     }
 }
 

@@ -7,6 +7,8 @@ use crate::reader::{latest, read_first};
 use crate::rows::rounds;
 use crate::stage::{BROKERS, HEAL_PATIENCE, PARTITIONS, Stage, until};
 use crate::writer::TOPIC;
+use std::fs::File;
+use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
@@ -41,6 +43,16 @@ pub fn power_cuts(stage: &mut Stage, chance: &mut Chance, time: Duration) {
     });
 }
 
+pub fn power_cuts_of_one(stage: &mut Stage, chance: &mut Chance, time: Duration) {
+    rounds(time, |round| {
+        stage.wait(Duration::from_millis(1000 + chance.below(2000)));
+        lose_power(stage, &[stage.leader(round as i32 % PARTITIONS)]);
+        stage.wait(Duration::from_millis(chance.below(1000)));
+        stage.heal(10 * SECOND);
+        stage.settle();
+    });
+}
+
 pub fn power_cuts_of_all(stage: &mut Stage, chance: &mut Chance, time: Duration) {
     rounds(time, |_| {
         stage.wait(Duration::from_millis(1000 + chance.below(3000)));
@@ -69,6 +81,11 @@ pub fn last_standing(stage: &mut Stage, _: &mut Chance, time: Duration) {
         }
         stage.wait(6 * SECOND);
         lose_power(stage, &[last]);
+        if round % 2 == 0 {
+            stage.note(&format!("broker {last} is back first, with less than it acknowledged"));
+            stage.start(last);
+            stage.wait(4 * SECOND);
+        }
         stage.host(first).heal();
         (1..=BROKERS).filter(|other| *other != last).for_each(|other| stage.host(other).heal());
         stage.wait(4 * SECOND);
@@ -118,6 +135,37 @@ pub fn full_disks(stage: &mut Stage, _: &mut Chance, time: Duration) {
         }
         stage.delete(&late);
         stage.wait(SECOND);
+    });
+}
+
+/// Something else fills the disk of a leader. Its replicas resign, and all partitions take records without it; once there is room,
+/// it catches up.
+pub fn one_full_disk(stage: &mut Stage, _: &mut Chance, time: Duration) {
+    rounds(time, |round| {
+        let id = stage.leader(round as i32 % PARTITIONS);
+        let ballast = stage.host(id).drives[0].at.join("ballast");
+        let fill = || io::copy(&mut io::repeat(0), &mut File::options().create(true).append(true).open(&ballast)?);
+        let filled = fill();
+        if !filled.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::StorageFull) {
+            return stage.history.wrong(format!("the disk of broker {id} does not fill: {filled:?}"));
+        }
+        stage.note(&format!("the disk of broker {id} is full"));
+        let is_out = |stage: &Stage| {
+            let view = stage.view(stage.other(id), TOPIC);
+            view.is_ok_and(|view| view.topics[TOPIC].partitions.iter().all(|part| !part.isr.contains(&id)))
+        };
+        let resigned = until(10 * SECOND, || {
+            // What the file system finds later, or kqd gives back, is taken too.
+            let _ = fill();
+            is_out(stage)
+        });
+        if !resigned {
+            stage.history.wrong(format!("broker {id} stays in sync with a full disk"));
+        }
+        stage.recover(5 * SECOND);
+        stage.wait(2 * SECOND);
+        std::fs::remove_file(&ballast).expect("it was just made");
+        stage.settle();
     });
 }
 

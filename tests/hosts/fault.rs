@@ -1,6 +1,7 @@
 //! The faults, each in a few words of a stage's own.
 
 use crate::chance::Chance;
+use crate::member;
 use crate::stage::{BROKERS, PARTITIONS, Stage};
 use std::time::Duration;
 
@@ -12,6 +13,8 @@ pub enum Role {
     /// The neighbour of this partition's leader.
     Follower(i32),
     Controller,
+    /// That of the oracle's group.
+    Coordinator,
 }
 
 /// What happens.
@@ -58,6 +61,7 @@ impl Stage {
             Role::Leader(partition) => self.leader(partition),
             Role::Follower(partition) => self.other(self.leader(partition)),
             Role::Controller => self.controller(),
+            Role::Coordinator => member::coordinator(member::GROUP, BROKERS, &mut 0).map_or(1, |link| link.broker),
         }
     }
 

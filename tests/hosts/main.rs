@@ -9,6 +9,7 @@
 mod between;
 mod burden;
 mod chance;
+mod churn;
 mod disk;
 mod disks;
 mod drive;

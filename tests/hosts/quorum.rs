@@ -24,14 +24,14 @@ struct Member {
 
 /// Topics that are made on the way.
 #[derive(Default)]
-struct Churn {
+struct Lasting {
     made: Vec<String>,
 }
 
-impl Churn {
+impl Lasting {
     fn go_on(&mut self, stage: &Stage) {
         for _ in 0..5 {
-            let name = format!("churn-{}", self.made.len());
+            let name = format!("lasting-{}", self.made.len());
             match stage.create(&name, 1) {
                 Ok(()) => self.made.push(name),
                 Err(why) => stage.history.wrong(why),
@@ -41,18 +41,19 @@ impl Churn {
 }
 
 pub fn quorum(stage: &mut Stage, chance: &mut Chance, time: Duration) {
-    let mut churn = Churn::default();
+    let mut lasting = Lasting::default();
+    stage.employ(move |history| crate::churn::run(history, time));
     rounds(time, |round| {
         let controller = stage.controller();
         match round % 4 {
             0 => {
                 stage.make(Fault::Kill(Role::Controller));
-                churn.go_on(stage);
+                lasting.go_on(stage);
             }
             1 => {
                 let id = stage.other(controller);
                 replace_disk(stage, id);
-                churn.go_on(stage);
+                lasting.go_on(stage);
                 if chance.below(2) == 0 {
                     // What is not there must not be counted on.
                     stage.start(id);
@@ -64,7 +65,7 @@ pub fn quorum(stage: &mut Stage, chance: &mut Chance, time: Duration) {
             }
             2 => {
                 let id = if chance.below(2) == 0 { controller } else { stage.other(controller) };
-                leave_and_come(stage, &mut churn, id);
+                leave_and_come(stage, &mut lasting, id);
             }
             _ => {
                 for id in [controller, stage.other(controller)] {
@@ -75,17 +76,17 @@ pub fn quorum(stage: &mut Stage, chance: &mut Chance, time: Duration) {
             }
         }
         stage.heal(15 * SECOND);
-        churn.go_on(stage);
+        lasting.go_on(stage);
         stage.settle();
         await_all_votes(stage);
     });
     for broker in 1..=BROKERS {
-        let lost: Vec<&String> = churn.made.iter().filter(|name| !knows(stage, broker, name)).collect();
+        let lost: Vec<&String> = lasting.made.iter().filter(|name| !knows(stage, broker, name)).collect();
         if !lost.is_empty() {
             stage.history.wrong(format!("broker {broker} does not know topics that were confirmed: {lost:?}"));
         }
     }
-    stage.note(&format!("{} topics made", churn.made.len()));
+    stage.note(&format!("{} topics made", lasting.made.len()));
 }
 
 fn replace_disk(stage: &mut Stage, id: i32) {
@@ -95,7 +96,7 @@ fn replace_disk(stage: &mut Stage, id: i32) {
 }
 
 /// A voter only listens for a while.
-fn leave_and_come(stage: &mut Stage, churn: &mut Churn, id: i32) {
+fn leave_and_come(stage: &mut Stage, lasting: &mut Lasting, id: i32) {
     stage.note(&format!("node {id} votes no more"));
     let removed = until(HEAL_PATIENCE, || {
         let request = RemoveRaftVoterRequest { cluster_id: None, voter_id: id, voter_directory_id: Uuid::ZERO };
@@ -103,7 +104,7 @@ fn leave_and_come(stage: &mut Stage, churn: &mut Churn, id: i32) {
             stage.call::<RemoveRaftVoter>(&request, 0).ok().and_then(|answer| Some(answer.read().ok()?.error_code));
         matches!(code.map(ErrorCode::from_code), Some(ErrorCode::None | ErrorCode::VoterNotFound))
     });
-    churn.go_on(stage);
+    lasting.go_on(stage);
     stage.note(&format!("node {id} votes again"));
     let mut state = String::new();
     let added = until(HEAL_PATIENCE, || {

@@ -2,7 +2,9 @@
 
 use crate::burden::{coordinators, moves, narrow, transfers, wide};
 use crate::chance::Chance;
-use crate::disks::{bad_directory, full_disks, last_standing, power_cuts, power_cuts_of_all};
+use crate::disks::{
+    bad_directory, full_disks, last_standing, one_full_disk, power_cuts, power_cuts_of_all, power_cuts_of_one,
+};
 use crate::fault::{self, Fault, Role};
 use crate::quorum::quorum;
 use crate::stage::{BROKERS, HEAL_PATIENCE, PARTITIONS, Stage, until};
@@ -57,7 +59,13 @@ pub const ROWS: &[Row] = &[
         hosts: PLAIN,
         script: kills,
     },
-    Row { number: "2", name: "SIGSTOP of leader, controller", settings: &[], hosts: PLAIN, script: pauses },
+    Row {
+        number: "2",
+        name: "SIGSTOP of leader, controller, coordinator: 2, 15, 60 s",
+        settings: &[],
+        hosts: PLAIN,
+        script: pauses,
+    },
     Row { number: "3", name: "one host cut off from two", settings: &[], hosts: PLAIN, script: isolation },
     Row { number: "4", name: "one-way partitions", settings: &[], hosts: PLAIN, script: one_way },
     Row { number: "5", name: "two hosts cut, both see the third", settings: &[], hosts: PLAIN, script: bridge },
@@ -90,6 +98,13 @@ pub const ROWS: &[Row] = &[
         script: power_cuts,
     },
     Row {
+        number: "8p",
+        name: "power cut of one at a time, acknowledged in the page cache",
+        settings: &[PAGE_CACHE],
+        hosts: Hosts { disk: ROOMY, ..PLAIN },
+        script: power_cuts_of_one,
+    },
+    Row {
         number: "8o",
         name: "the same of all three, acknowledged in the page cache: loses, and the oracle must see it",
         settings: &[PAGE_CACHE],
@@ -110,6 +125,14 @@ pub const ROWS: &[Row] = &[
         settings: &["log.segment.bytes=4194304"],
         hosts: Hosts { disk: Disk::Own(160), ..PLAIN },
         script: full_disks,
+    },
+    Row {
+        number: "12l",
+        name: "the disk of one leader is full, the others go on",
+        // Nobody may have to wait until the full one counts as slow.
+        settings: &["replica.lag.time.max.ms=30000"],
+        hosts: Hosts { disk: Disk::Own(160), ..PLAIN },
+        script: one_full_disk,
     },
     Row {
         number: "13",
@@ -150,7 +173,7 @@ pub const ROWS: &[Row] = &[
     Row {
         number: "23",
         name: "quorum without one, without two, with a new disk, with a voter less",
-        settings: &[],
+        settings: &["metadata.log.max.record.bytes.between.snapshots=20000"],
         hosts: PLAIN,
         script: quorum,
     },
@@ -158,7 +181,8 @@ pub const ROWS: &[Row] = &[
     Row {
         number: "25",
         name: "clocks jump an hour, back and forth",
-        settings: &[],
+        // A little more than clocks are ever apart: what goes, goes too early.
+        settings: &["log.retention.hours=26", "log.retention.check.interval.ms=500", "log.segment.bytes=1048576"],
         hosts: Hosts { own_clocks: true, ..PLAIN },
         script: clocks,
     },
@@ -212,10 +236,14 @@ fn kills(stage: &mut Stage, chance: &mut Chance, time: Duration) {
 fn pauses(stage: &mut Stage, chance: &mut Chance, time: Duration) {
     rounds(time, |round| {
         let partition = chance.below(PARTITIONS as u64) as i32;
-        let role = if round % 2 == 0 { Role::Leader(partition) } else { Role::Controller };
+        let roles = [Role::Leader(partition), Role::Controller, Role::Coordinator];
+        // Each one for longer than a session; then one for less, and one for longer than clients wait. A run of 60 s has all.
+        let (role, pause) = match round % 5 {
+            3 => (*chance.pick(&roles), 2),
+            4 => (*chance.pick(&roles), 60),
+            each => (roles[each], 15),
+        };
         stage.make(Fault::Pause(role));
-        // Shorter than a session, longer than one.
-        let pause = [2, 8, 15, 60][round % if time > 120 * SECOND { 4 } else { 2 }];
         stage.wait(pause * SECOND);
         stage.heal(10 * SECOND);
         stage.wait(SECOND);

@@ -41,6 +41,8 @@ pub struct Stage {
     threads: Vec<JoinHandle<()>>,
     foreign: Vec<Foreign>,
     between: Option<Between>,
+    /// Topics whose replicas must be the same in the end.
+    pub compared: Vec<&'static str>,
     /// The longest time from a heal until every partition took a record.
     pub slowest_recovery: Duration,
 }
@@ -131,8 +133,16 @@ impl Stage {
         let hosts = (1..=BROKERS).map(|id| Host::new(id, dir)).collect();
         let history = Arc::new(History::new(PARTITIONS));
         let (threads, slowest_recovery) = (Vec::new(), Duration::ZERO);
-        let mut stage =
-            Stage { hosts, history, settings, threads, foreign: Vec::new(), between: None, slowest_recovery };
+        let mut stage = Stage {
+            hosts,
+            history,
+            settings,
+            threads,
+            foreign: Vec::new(),
+            between: None,
+            compared: vec![TOPIC],
+            slowest_recovery,
+        };
         if row.hosts.own_clocks {
             stage.hosts.iter_mut().try_for_each(Host::give_clock)?;
         }
@@ -190,7 +200,8 @@ impl Stage {
         }
     }
 
-    fn employ(&mut self, work: impl FnOnce(&History) + Send + 'static) {
+    /// Sets one more client to work; the end of the run waits for it.
+    pub fn employ(&mut self, work: impl FnOnce(&History) + Send + 'static) {
         let history = Arc::clone(&self.history);
         self.threads.push(std::thread::spawn(move || work(&history)));
     }
@@ -393,7 +404,7 @@ impl Stage {
         });
         let disks: Vec<_> = self.hosts.iter().map(Host::log_dirs).collect();
         for partition in 0..PARTITIONS {
-            for topic in foreign.iter().map(|(kind, _)| kind.topic()).chain([TOPIC]) {
+            for topic in foreign.iter().map(|(kind, _)| kind.topic()).chain(self.compared.iter().copied()) {
                 for wrong in disk::compare(&disks, topic, partition) {
                     self.history.wrong(wrong);
                 }
