@@ -9,6 +9,7 @@ use super::{Broker, ReplyTo};
 use crate::event::{Effect, Question};
 use crate::flaw::Flaw;
 use crate::parked::{Then, Token, Waiting, Woken};
+use crate::replica::Leader;
 use crate::types::{ConnId, Epoch, LogId, Millis, NodeId, Offset, Partition, TopicId};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -277,10 +278,22 @@ impl Broker {
     }
 }
 
+/// Where a follower's log parts from the leader's, if it does, or may.
+pub fn parting(leader: &Leader, ask: &Ask) -> Option<(Epoch, Offset)> {
+    if ask.last_epoch < 0 {
+        return None;
+    }
+    // Its last records are not known to be committed, and what stood in their place here is deleted, epochs and all. If they
+    // were others, it would go on to take their producers' retries for duplicates, and acknowledge what nobody has.
+    let is_in_doubt = ask.offset == leader.start()
+        && ask.told.0 < ask.offset
+        && leader.epochs().end_of(ask.last_epoch, leader.end()).is_none();
+    leader.diverging(ask.last_epoch, ask.offset).or(is_in_doubt.then_some((ask.last_epoch, ask.offset)))
+}
+
 /// Whether a follower's log is a beginning of the leader's.
-pub fn agrees(leader: &crate::replica::Leader, ask: &Ask) -> bool {
-    let parts = ask.last_epoch >= 0 && leader.diverging(ask.last_epoch, ask.offset).is_some();
-    (!parts || Flaw::EarlierFetchCounted.is_planted())
+pub fn agrees(leader: &Leader, ask: &Ask) -> bool {
+    (parting(leader, ask).is_none() || Flaw::EarlierFetchCounted.is_planted())
         && ask.offset >= leader.start()
         && ask.offset <= leader.appended()
 }

@@ -33,7 +33,7 @@ pub use brokers::{Elsewhere, Living, Seen};
 pub use certain::KeptFrame;
 pub use control::{Answered, Errand, Wanted};
 pub use early::Named;
-pub use feeds::{Ask, FeedRequest, Feeds, Opened, agrees};
+pub use feeds::{Ask, FeedRequest, Feeds, Opened, agrees, parting};
 pub use fetching::{FetchPart, Said, SentFetch};
 pub use groups::{GroupResult, Groups};
 pub use partition::{Hosted, State};

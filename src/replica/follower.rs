@@ -345,8 +345,8 @@ impl Follower {
         if to < self.local.start || (to == self.local.start && to < self.local.end) {
             return Step::Restart(to.max(leader_start), &[]);
         }
-        if self.local.start == self.local.end {
-            // Nothing is left here but an epoch that the leader does not know.
+        if self.local.start == self.local.end || (to == self.local.end && to == leader_start) {
+            // Nothing is left here but an epoch that the leader does not know, and records that it has deleted.
             return Step::Restart(leader_start.max(0), &[]);
         }
         if to == self.local.end {

@@ -212,9 +212,11 @@ fn quorum_last_half() {
 
 /// Beyond the suite's seeds. 35619: the quorum's leader had no room for its first snapshot, and told brokers nothing for 30 s.
 /// 62192: a directory failed while the only replica in sync was being made there, which then never led again.
+/// 77346: a replaced leader kept records that nobody else had, as they ended where the log began by then; leading again, it
+/// acknowledged their retry as a duplicate.
 #[test]
 fn seeds_that_failed_once() {
-    for seed in [35_619, 62_192] {
+    for seed in [35_619, 62_192, 77_346] {
         live(CLUSTER, seed, Telling::Nothing);
     }
 }

@@ -3,7 +3,7 @@
 
 use super::{EpochEndOffset, FetchRequest, FetchResponse, FetchableTopicResponse, PartitionData};
 use crate::api::Context;
-use crate::broker::{Ask, Broker, FeedRequest, Opened, agrees};
+use crate::broker::{Ask, Broker, FeedRequest, Opened, agrees, parting};
 use crate::error::ErrorCode;
 use crate::event::{Answer, Effect, Question, Read};
 use crate::parked::Woken;
@@ -197,9 +197,7 @@ fn check(broker: &Broker, node: NodeId, ask: &Ask) -> (PartitionData<'static>, O
     };
     (data.high_watermark, data.log_start_offset) = (leader.high_watermark(), leader.start());
     data.last_stable_offset = data.high_watermark;
-    if let Some((epoch, end_offset)) =
-        (ask.last_epoch >= 0).then(|| leader.diverging(ask.last_epoch, ask.offset)).flatten()
-    {
+    if let Some((epoch, end_offset)) = parting(leader, ask) {
         data.diverging_epoch = EpochEndOffset { epoch, end_offset };
         return (data, None);
     }

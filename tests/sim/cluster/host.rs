@@ -251,7 +251,10 @@ impl Cluster {
         self.summary.crashes += 1;
         self.oracle.tell(|| format!("{} n{} ends: {ending:?}, for {down_ms} ms", self.now, h + 1));
         let had_bad_disk = std::mem::take(&mut self.hosts[h].has_bad_disk);
-        if ending == Ending::Clean {
+        // The daemon leaves no mark of a clean stop that would hide a crash from the controller (`Drive::has_begun`). Where
+        // acknowledged means on disk, the cluster has to bear even that.
+        let may_hide_a_crash = self.temper.page_cache && !process.node.is_ready();
+        if ending == Ending::Clean && !may_hide_a_crash {
             assert!(process.store.close().is_ok() || had_bad_disk, "disks that work");
         }
         for disk in 0..self.hosts[h].disks.len() {

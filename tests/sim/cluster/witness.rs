@@ -167,7 +167,8 @@ impl Witness {
             self.offsets = Some(batch.name.topic_id);
         }
         let last = self.led.entry(place).or_default().entry(host).or_default();
-        if batch.epoch > *last {
+        // Another one may be a leader that wakes, and writes for the first time in an epoch that is over.
+        if batch.epoch > *last && self.deleters.get(&place) == Some(&host) {
             self.deleters.remove(&place);
         }
         *last = batch.epoch.max(*last);
