@@ -9,6 +9,7 @@ use kq::api::describe_quorum::{DescribeQuorum, DescribeQuorumRequest, PartitionD
 use kq::api::metadata::{Metadata, MetadataRequest};
 use kq::api::remove_raft_voter::{RemoveRaftVoter, RemoveRaftVoterRequest};
 use kq::types::Uuid;
+use rustix::process::{Pid, Signal, kill_process};
 use std::collections::BTreeMap;
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
@@ -47,10 +48,15 @@ pub fn start(dir: &Path, id: i32, settings: &[&str]) -> Broker {
     Broker::start(&dir, &[&[id.as_str()], quick.as_slice(), settings].concat())
 }
 
+/// The setting that names nodes 1 to 3 as voters.
+fn voters_at(at: [u16; 3]) -> String {
+    let voters: Vec<String> = (1..).zip(at).map(|(id, port)| format!("{id}@127.0.0.1:{port}")).collect();
+    format!("controller.quorum.voters={}", voters.join(","))
+}
+
 /// All of them at once: they need each other.
 pub fn start_all(dir: &Path, at: [u16; 3]) -> [Broker; 3] {
-    let voters: Vec<String> = (1..).zip(at).map(|(id, port)| format!("{id}@127.0.0.1:{port}")).collect();
-    let voters = format!("controller.quorum.voters={}", voters.join(","));
+    let voters = voters_at(at);
     std::thread::scope(|scope| {
         let nodes = [1, 2, 3].map(|id| {
             let listeners = format!("listeners=PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:{}", at[id - 1]);
@@ -103,8 +109,7 @@ fn topics(client: &mut Client) -> Vec<String> {
 fn brokers_beside_controllers() {
     let dir = scratch("roles-apart");
     let at: [u16; 3] = ports();
-    let voters: Vec<String> = (1..).zip(at).map(|(id, port)| format!("{id}@127.0.0.1:{port}")).collect();
-    let voters = format!("controller.quorum.voters={}", voters.join(","));
+    let voters = voters_at(at);
     let mut controllers: BTreeMap<i32, Broker> = BTreeMap::new();
     for (id, port) in (1..).zip(at) {
         let listeners = format!("listeners=CONTROLLER://127.0.0.1:{port}");
@@ -221,8 +226,7 @@ fn what_a_client_gave_up_is_not_passed_on_later() {
     hasty.send::<DeleteTopics>(3, &request).unwrap();
     eventually("the request is there", || left.metric("kqd_bytes_in_total") > before);
     drop(hasty);
-    let voters: Vec<String> = (1..).zip(at).map(|(id, port)| format!("{id}@127.0.0.1:{port}")).collect();
-    let voters = format!("controller.quorum.voters={}", voters.join(","));
+    let voters = voters_at(at);
     let back = gone.iter().map(|id| {
         let listeners = format!("listeners=PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:{}", at[*id as usize - 1]);
         start(&dir, *id, &[&voters, &listeners])
@@ -243,6 +247,23 @@ impl Drop for Waiting {
     }
 }
 
+/// With the mark, the controller would never hear of the crash, and let it lead without what its page cache had.
+#[test]
+fn rule_12_a_broker_that_crashed_and_is_stopped_before_it_is_let_in_leaves_no_mark_of_a_clean_stop() {
+    let dir = scratch("roles-unmarked");
+    let at: [u16; 3] = ports();
+    start_all(&dir, at).into_iter().for_each(Broker::kill);
+    let home = dir.join("node1");
+    let earlier = notes(&home).len();
+    let voters = voters_at(at);
+    let listeners = format!("listeners=PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:{}", at[0]);
+    let mut alone = Waiting(command(&home, &["node.id=1", &voters, &listeners]).spawn().unwrap());
+    eventually("it looks for the others", || notes(&home)[earlier..].contains("cannot reach node"));
+    kill_process(Pid::from_child(&alone.0), Signal::TERM).unwrap();
+    assert!(alone.0.wait().unwrap().success());
+    assert!(!home.join("data/.kafka_cleanshutdown").exists());
+}
+
 #[test]
 fn a_cluster_that_grows_while_it_is_down_is_not_founded_twice() {
     let dir = scratch("roles-twice");
@@ -253,8 +274,7 @@ fn a_cluster_that_grows_while_it_is_down_is_not_founded_twice() {
     assert_eq!(first.client().create("old", 1, &[]), 0);
     assert_eq!(first.stop(), Some(0));
     // The new ones find nobody, and take it for a new cluster; a moment later the old node is back.
-    let voters: Vec<String> = (1..).zip(at).map(|(id, port)| format!("{id}@127.0.0.1:{port}")).collect();
-    let voters = format!("controller.quorum.voters={}", voters.join(","));
+    let voters = voters_at(at);
     let homes = [2, 3].map(|id| dir.join(format!("node{id}")));
     let mut new = [2, 3].map(|id| {
         std::fs::create_dir_all(&homes[id - 2]).unwrap();
