@@ -7,7 +7,7 @@ mod inspect;
 
 use super::metadata::is_internal;
 use super::{Api, Context};
-use crate::broker::{Broker, Living, Named, ReplyTo};
+use crate::broker::{Broker, Living, Named, ReplyTo, Sequenced};
 use crate::config::{TimestampType, TopicSettings};
 use crate::error::ErrorCode;
 use crate::event::Effect;
@@ -100,6 +100,17 @@ struct Outcome {
     wait: Option<(LogId, Offset)>,
 }
 
+/// A batch whose answer waits.
+#[derive(Clone, Copy)]
+struct Wait {
+    log: LogId,
+    /// The offset that the log has to reach.
+    until: Offset,
+    /// The indexes of its topic and partition in the request.
+    place: (usize, usize),
+    batch: Option<Sequenced>,
+}
+
 /// Why a batch is refused.
 struct Refused {
     code: ErrorCode,
@@ -172,6 +183,8 @@ fn carry_out<'a>(
                 };
                 broker.refused_before_known(now, named, data.index, bytes);
             }
+            let batch =
+                data.records.as_ref().and_then(|records| Sequenced::of(known.ok(), data.index, records.bytes()));
             let result = match (log, acks) {
                 (_, ..=-2 | 2..) => Err(ErrorCode::InvalidRequiredAcks.into()),
                 _ if is_refused => {
@@ -180,6 +193,7 @@ fn carry_out<'a>(
                 (Err(code), _) => Err(code.into()),
                 (Ok(log), _) => append(broker, now, log, acks, data.records, findings.remove(&(t, p)), out),
             };
+            let result = result.map_err(|refused| mind_gaps(broker, batch, refused));
             let outcome = result.unwrap_or_else(|refused: Refused| Outcome {
                 response: PartitionProduceResponse {
                     error_code: refused.code.code(),
@@ -194,7 +208,7 @@ fn carry_out<'a>(
                 },
                 wait: None,
             });
-            waits.extend(outcome.wait.map(|wait| (wait, (t, p))));
+            waits.extend(outcome.wait.map(|(log, until)| Wait { log, until, place: (t, p), batch }));
             partition_responses.push(PartitionProduceResponse { index: data.index, ..outcome.response });
         }
         response.responses.push(TopicProduceResponse {
@@ -211,6 +225,19 @@ fn carry_out<'a>(
         }
         _ => park(broker, sender, acks, i64::from(request.timeout_ms.max(0)).min(WAIT_MS_MAX), response, waits, out),
     }
+}
+
+/// A batch that is refused for now leaves a gap, which is not held against the one behind it: that one is to come again, too.
+fn mind_gaps(broker: &mut Broker, batch: Option<Sequenced>, mut refused: Refused) -> Refused {
+    let Some(batch) = batch else { return refused };
+    if refused.code == ErrorCode::OutOfOrderSequenceNumber && broker.gaps.excuse(batch) {
+        // Every client takes this code for "nothing was written, try again".
+        refused = Refused::new(ErrorCode::NotEnoughReplicas, "the batch before this one was refused; send both again");
+    }
+    if refused.code.is_retriable() {
+        broker.gaps.open(batch);
+    }
+    refused
 }
 
 /// acks=0: not a byte is answered. The only way to tell the client of an error is to close.
@@ -231,12 +258,12 @@ fn park(
     acks: i16,
     timeout_ms: Millis,
     mut response: ProduceResponse<'static>,
-    waits: Vec<((LogId, Offset), (usize, usize))>,
+    waits: Vec<Wait>,
     out: &mut Vec<Effect<'_>>,
 ) {
     let places = waits.clone();
     let then = move |broker: &mut Broker, parts: Vec<Part>, out: &mut Vec<Effect<'_>>| {
-        for (part, ((log, _), (t, p))) in parts.into_iter().zip(places) {
+        for (part, Wait { log, place: (t, p), batch, .. }) in parts.into_iter().zip(places) {
             let code = match part {
                 Part::Done => continue,
                 // It is in the log, and may yet be committed, once enough replicas are in sync again.
@@ -245,7 +272,7 @@ fn park(
                 Part::Failed(code) => code,
             };
             let answer = &mut response.responses[t].partition_responses[p];
-            answer.error_code = code.code();
+            answer.error_code = mind_gaps(broker, batch, code.into()).code.code();
             answer.base_offset = -1;
             answer.log_append_time_ms = -1;
         }
@@ -254,7 +281,7 @@ fn park(
     };
     let deadline = broker.now.saturating_add(timeout_ms);
     let token = broker.park_all(vec![Part::Open; waits.len()], Some(deadline), Box::new(then));
-    for (index, ((log, until), _)) in waits.into_iter().enumerate() {
+    for (index, Wait { log, until, .. }) in waits.into_iter().enumerate() {
         let Some(hosted) = broker.hosted_mut(log) else { continue };
         let reached = match hosted.leader() {
             Ok(leader) if acks == 1 => leader.appended(),

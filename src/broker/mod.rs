@@ -9,6 +9,7 @@ mod early;
 mod feeds;
 mod fetching;
 mod follow;
+mod gaps;
 mod group_configs;
 mod groups;
 mod hosting;
@@ -35,6 +36,7 @@ pub use control::{Answered, Errand, Wanted};
 pub use early::Named;
 pub use feeds::{Ask, FeedRequest, Feeds, Opened, agrees, parting};
 pub use fetching::{FetchPart, Said, SentFetch};
+pub use gaps::{Gaps, Sequenced};
 pub use groups::{GroupResult, Groups};
 pub use partition::{Hosted, State};
 pub use probe::{AfterRestart, BeforeRestart, Places};
@@ -103,6 +105,8 @@ pub struct Broker {
     pub parked: Parked,
     /// Requests that wait for earlier ones of their connection.
     pub turns: Turns,
+    /// Where producers' sequences have gaps because batches were refused here.
+    pub gaps: Gaps,
     /// Incremental fetch sessions (KIP-227).
     pub sessions: Sessions,
     /// Producer ids of this broker's block: next, and end.
@@ -175,6 +179,7 @@ impl Broker {
             image: Image::default(),
             parked: Parked::default(),
             turns: Turns::default(),
+            gaps: Gaps::default(),
             producer_ids: (0, 0),
             groups: Groups::new([seed[0].rotate_left(23), seed[1].rotate_left(41)]),
             meta: Metadata::new(seed[0].rotate_left(7) ^ seed[1]),

@@ -118,16 +118,16 @@ fn field<'a>(line: &'a str, name: &str) -> Option<&'a str> {
     Some(rest[..end].trim_matches('"'))
 }
 
-/// What it was told must be so: every number where it was told to be (I1, I2), once (I3), in order (I5); and nothing
-/// failed for good. How many were acknowledged, and how many of these are lost.
+/// What it was told must be so: every number where it was told to be (I1, I2), once (I3), in order (I5); nothing failed
+/// for good, and nothing made it raise its epoch. How many were acknowledged, and how many of these are lost.
 pub fn judge(kind: Kind, said: &Path, partitions: i32, history: &History) -> (usize, usize) {
     let text = std::fs::read_to_string(said).unwrap_or_default();
     let mut acks: Vec<(u64, i32, i64)> = Vec::new();
-    let mut failed = Vec::new();
+    let (mut failed, mut epoch) = (Vec::new(), 0);
     for line in text.lines() {
+        let number = |name: &str| field(line, name).and_then(|text| text.parse::<i64>().ok());
         match field(line, "name") {
             Some("producer_send_success") => {
-                let number = |name: &str| field(line, name).and_then(|text| text.parse::<i64>().ok());
                 if let (Some(value), Some(partition), Some(offset)) =
                     (number("value"), number("partition"), number("offset"))
                 {
@@ -135,8 +135,13 @@ pub fn judge(kind: Kind, said: &Path, partitions: i32, history: &History) -> (us
                 }
             }
             Some("producer_send_error") => failed.push(line),
+            Some("producer_epoch") => epoch = number("epoch").unwrap_or(epoch),
             _ => {}
         }
+    }
+    if epoch > 0 {
+        // Whether a duplicate comes of it is luck.
+        history.wrong(format!("I3: {kind:?} raised its epoch {epoch} times: no broker knows what it sent again then"));
     }
     if let Some(first) = failed.first() {
         history.wrong(format!("{kind:?} gave up {} records, the first: {first}", failed.len()));

@@ -1,5 +1,5 @@
 """librdkafka as it is: an idempotent producer that says of every record what became of it, in the words of Apache
-Kafka's VerifiableProducer. It stops when its stdin ends.
+Kafka's VerifiableProducer. It stops when its stdin ends. What it thinks of sequence numbers goes to stderr.
 
     librdkafka.py BOOTSTRAP TOPIC RECORDS_PER_SECOND
 """
@@ -26,8 +26,17 @@ def delivered(error, message):
         tell(name="producer_send_error", value=value, message=str(error))
 
 
+def failed(error):
+    if error.fatal():
+        tell(name="producer_send_error", value="-", message=str(error))
+
+
+def measured(statistics):
+    tell(name="producer_epoch", epoch=json.loads(statistics)["eos"]["producer_epoch"])
+
+
 producer = Producer({"bootstrap.servers": bootstrap, "enable.idempotence": True, "acks": "all", "linger.ms": 5,
-                     "log_level": 0, "error_cb": lambda error: error.fatal() and tell(name="producer_send_error", value="-", message=str(error))})
+                     "debug": "eos", "error_cb": failed, "statistics.interval.ms": 1000, "stats_cb": measured})
 number = 0
 while not select.select([sys.stdin], [], [], 0)[0]:
     try:

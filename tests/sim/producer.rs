@@ -182,8 +182,9 @@ impl Producer {
             ErrorCode::OutOfOrderSequenceNumber if cx.began_late && batch.again && self.in_flight.is_empty() => {
                 self.forget();
             }
+            // Not behind a batch that failed either: librdkafka would raise its epoch, and send that one as a new one.
             code @ (ErrorCode::OutOfOrderSequenceNumber | ErrorCode::InvalidProducerEpoch)
-                if self.failed.is_empty() && self.dead.is_none() && !cx.deposed =>
+                if self.dead.is_none() && !cx.deposed && (self.failed.is_empty() || !cx.began_late) =>
             {
                 cx.oracle.violated(format!("{}: {} refused with {code}", self.name(), batch.values[0]));
             }

@@ -4,6 +4,7 @@
 mod disk;
 mod elections;
 mod full;
+mod producers;
 mod rules;
 mod throttles;
 mod world;
@@ -289,84 +290,6 @@ fn what_is_acknowledged_survives_the_leader() {
     assert!(world.run(20_000, |world| world.is_ready(leader)), "{:#?}", world.notes);
     world.led(left[0], "t", 3);
     assert_eq!(world.produce(next, "t", "e"), Ok(4));
-}
-
-#[test]
-fn a_first_batch_that_came_too_early_is_not_overtaken() {
-    // A producer with several batches on their way to who is about to lead: the first is refused, and the next ones must
-    // not be taken for its first. Found by KQ_CLUSTER_SEED=3164.
-    let mut world = cluster();
-    assert_eq!(world.create(1, "t", 1, 3), ErrorCode::None);
-    let (leader, _) = world.led(1, "t", 3);
-    let id = world.producer_id(1);
-    let others: Vec<NodeId> = IDS.into_iter().filter(|other| *other != leader).collect();
-    for other in &others {
-        assert_eq!(world.produce_as((id, 0), *other, "t", "a"), Err(ErrorCode::NotLeaderOrFollower));
-    }
-    world.kill(leader);
-    let (next, _) = world.led(others[0], "t", 2);
-    assert_eq!(world.produce_as((id, 1), next, "t", "b"), Err(ErrorCode::OutOfOrderSequenceNumber));
-    assert_eq!(world.produce_as((id, 0), next, "t", "a"), Ok(0));
-    assert_eq!(world.produce_as((id, 1), next, "t", "b"), Ok(1));
-}
-
-#[test]
-fn nor_is_one_that_came_before_the_topic() {
-    // Its leader hears of a topic a moment after others do. Found by KQ_CLUSTER_SEED=2229.
-    let mut world = World::new(&[1]);
-    assert!(world.run(1_000, |world| world.is_ready(1)), "{:#?}", world.notes);
-    let id = world.producer_id(1);
-    assert_eq!(world.produce_as((id, 0), 1, "t", "a"), Err(ErrorCode::UnknownTopicOrPartition));
-    assert_eq!(world.create(1, "t", 1, 1), ErrorCode::None);
-    assert_eq!(world.produce_as((id, 1), 1, "t", "b"), Err(ErrorCode::OutOfOrderSequenceNumber));
-    assert_eq!(world.produce_as((id, 0), 1, "t", "a"), Ok(0));
-    assert_eq!(world.produce_as((id, 1), 1, "t", "b"), Ok(1));
-}
-
-#[test]
-fn nor_is_one_that_went_to_the_leader_before() {
-    // Its client has heard of another leader meanwhile, and sent the next one there. Found by Apache Kafka's Java client,
-    // which gave up records after two minutes (tests/hosts, seed 3042).
-    let mut world = cluster();
-    assert_eq!(world.create(1, "t", 1, 3), ErrorCode::None);
-    let (leader, _) = world.led(1, "t", 3);
-    let id = world.producer_id(1);
-    world.run(1_000, |_| false);
-    assert_eq!(world.produce_as((id, 1), leader, "t", "b"), Err(ErrorCode::OutOfOrderSequenceNumber));
-    assert_eq!(world.produce_as((id, 0), leader, "t", "a"), Ok(0));
-    assert_eq!(world.produce_as((id, 1), leader, "t", "b"), Ok(1));
-    // Whom the cluster has not given a number may begin with any.
-    assert_eq!(world.produce_as((1 << 40, 7), leader, "t", "c"), Ok(2));
-    // The next leader knows as much.
-    world.kill(leader);
-    let left = IDS.into_iter().find(|id| *id != leader).expect("another one");
-    let (next, _) = world.led(left, "t", 2);
-    let late = world.producer_id(next);
-    world.run(1_000, |_| false);
-    assert_eq!(world.produce_as((late, 3), next, "t", "x"), Err(ErrorCode::OutOfOrderSequenceNumber));
-    assert_eq!(world.produce_as((id, 2), next, "t", "d"), Ok(3));
-}
-
-#[test]
-fn a_leader_that_may_have_forgotten_a_producer_waits_for_its_first_batch() {
-    // The number is older than the log, and so might be batches that are gone from it. Found by Apache Kafka's Java client
-    // (tests/hosts, seed 2902).
-    let mut world = cluster();
-    let (id, silent) = (world.producer_id(1), world.producer_id(1));
-    assert_eq!(world.create(1, "t", 1, 3), ErrorCode::None);
-    let (leader, _) = world.led(1, "t", 3);
-    // Who goes on with a topic that was made anew begins where it was.
-    assert_eq!(world.produce_as((silent, 5), leader, "t", "a"), Ok(0), "nobody led before");
-    world.kill(leader);
-    let left = IDS.into_iter().find(|id| *id != leader).expect("another one");
-    let (next, _) = world.led(left, "t", 2);
-    assert_eq!(world.produce_as((id, 1), next, "t", "c"), Err(ErrorCode::NotEnoughReplicas));
-    assert_eq!(world.produce_as((id, 0), next, "t", "b"), Ok(1));
-    assert_eq!(world.produce_as((id, 1), next, "t", "c"), Ok(2));
-    assert_eq!(world.produce_as((silent, 6), next, "t", "d"), Ok(3));
-    let late = world.producer_id(next);
-    world.run(31_000, |_| false);
-    assert_eq!(world.produce_as((late, 0), next, "t", "e"), Ok(4));
 }
 
 #[test]
