@@ -1,4 +1,4 @@
-//! Topics are made and deleted, up to a hundred a second, through one broker after the other. What was confirmed holds for whoever
+//! Topics are made and deleted, a hundred a second, through one broker after the other. What was confirmed holds for whoever
 //! asks next: a topic that was made cannot be made, and one that was deleted cannot be deleted.
 
 use crate::history::History;
@@ -12,15 +12,30 @@ use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
 const PATIENCE: Duration = Duration::from_secs(2);
-/// One topic is made in this time, and one deleted.
-const ROUND: Duration = Duration::from_millis(20);
-/// A change is asked after when so many others have followed it: faults come in between.
-const LATER: usize = 10;
+/// Who make and delete topics side by side.
+const OPERATORS: u32 = 20;
+/// Each changes something in this time; what a fault held up is made up for.
+const CHANGE: Duration = Duration::from_millis(200);
+/// After a round that was late, or got no answer.
+const PAUSE_MIN: Duration = Duration::from_millis(5);
+/// A change is asked after when so many others of its operator have followed it: faults come in between.
+const LATER: usize = 3;
 
 pub fn run(history: &History, time: Duration) {
+    let changes: u32 = std::thread::scope(|scope| {
+        let operators: Vec<_> = (0..OPERATORS).map(|id| scope.spawn(move || operate(id, history, time))).collect();
+        operators.into_iter().map(|operator| operator.join().expect("an operator")).sum()
+    });
+    let rate = f64::from(changes) / time.as_secs_f64();
+    eprintln!("  {:7.3} s  {changes} topics made or deleted, {rate:.0} a second", history.clock());
+}
+
+/// How many changes were confirmed.
+fn operate(id: u32, history: &History, time: Duration) -> u32 {
     let (mut made, mut deleted, mut changes) = (VecDeque::new(), VecDeque::new(), 0);
+    let began = Instant::now();
     rounds(time, |round| {
-        let (began, name) = (Instant::now(), format!("churn-{round}"));
+        let name = format!("churn-{id}-{round}");
         if create(round, &name) == Some(ErrorCode::None) {
             made.push_back(name);
             changes += 1;
@@ -44,12 +59,12 @@ pub fn run(history: &History, time: Duration) {
         {
             history.wrong(format!("topic {name} was deleted twice"));
         }
-        std::thread::sleep(ROUND.saturating_sub(began.elapsed()));
+        std::thread::sleep((CHANGE * changes).saturating_sub(began.elapsed()).max(PAUSE_MIN));
     });
-    eprintln!("  {:7.3} s  {changes} topics made or deleted", history.clock());
     if deleted.is_empty() {
         history.wrong("no topic was made and deleted");
     }
+    changes
 }
 
 /// `None` without an answer.
