@@ -23,6 +23,7 @@ mod net;
 mod private;
 mod quorum;
 mod reader;
+mod reboot;
 mod rows;
 mod stage;
 mod verdict;

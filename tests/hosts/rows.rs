@@ -7,6 +7,7 @@ use crate::disks::{
 };
 use crate::fault::{self, Fault, Role};
 use crate::quorum::quorum;
+use crate::reboot::reboots;
 use crate::stage::{BROKERS, HEAL_PATIENCE, PARTITIONS, Stage, until};
 use crate::writer::TOPIC;
 use std::time::{Duration, Instant};
@@ -118,7 +119,18 @@ pub const ROWS: &[Row] = &[
         hosts: PLAIN,
         script: transfers,
     },
-    Row { number: "10", name: "a follower dies and is back at once", settings: &[], hosts: PLAIN, script: reboots },
+    Row {
+        number: "10",
+        name: "a follower starts anew between its fetch and its leader's AlterPartition",
+        // The leader is not heard for a while, and nobody is to give up on it.
+        settings: &[
+            "broker.session.timeout.ms=60000",
+            "replica.lag.time.max.ms=60000",
+            "controller.quorum.fetch.timeout.ms=10000",
+        ],
+        hosts: PLAIN,
+        script: reboots,
+    },
     Row {
         number: "12",
         name: "full disks, then room again",
@@ -343,21 +355,6 @@ fn clocks(stage: &mut Stage, chance: &mut Chance, time: Duration) {
     for id in 1..=BROKERS {
         stage.host(id).set_clock("+0");
     }
-}
-
-fn reboots(stage: &mut Stage, chance: &mut Chance, time: Duration) {
-    rounds(time, |_| {
-        let leader = stage.leader(chance.below(PARTITIONS as u64) as i32);
-        let id = if chance.below(4) == 0 { leader } else { stage.other(leader) };
-        stage.note(&format!("broker {id} dies and comes back"));
-        for _ in 0..3 {
-            stage.host(id).kill();
-            stage.start(id);
-            stage.wait(Duration::from_millis(20 + chance.below(400)));
-        }
-        stage.recover(5 * SECOND);
-        stage.wait(Duration::from_millis(chance.below(1500)));
-    });
 }
 
 fn rolling(stage: &mut Stage, chance: &mut Chance, time: Duration) {

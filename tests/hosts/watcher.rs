@@ -9,7 +9,15 @@ use std::time::Duration;
 
 /// What a broker says of a topic; `None` when it does not answer in time.
 pub fn ask(link: &mut Link, topic: &str) -> Result<Cluster, String> {
-    let topics = Some(vec![MetadataRequestTopic { name: Some(topic.into()), ..Default::default() }]);
+    metadata(link, Some(vec![MetadataRequestTopic { name: Some(topic.into()), ..Default::default() }]))
+}
+
+/// The same of all topics.
+pub fn ask_all(link: &mut Link) -> Result<Cluster, String> {
+    metadata(link, None)
+}
+
+fn metadata(link: &mut Link, topics: Option<Vec<MetadataRequestTopic<'_>>>) -> Result<Cluster, String> {
     let request = MetadataRequest { topics, allow_auto_topic_creation: false, ..Default::default() };
     let answer = link.call::<Metadata>(&request, METADATA_VERSION)?;
     let mut cluster = Cluster::default();
