@@ -1,8 +1,10 @@
 //! Topics: the same screens on kqd and on Apache Kafka.
 
-use crate::broker::{brokers, jars, java};
+use crate::broker::{brokers, jars, java, kqd};
 use crate::screen::{check, check_kqd, kq};
 use expect_test::expect;
+use std::io::{BufRead, BufReader, Read, Write};
+use std::process::{Command, Stdio};
 
 #[test]
 fn create_describe_delete() {
@@ -496,4 +498,25 @@ fn describe_as_tsv_is_what_kafkas_tool_prints() {
         assert_eq!(ours, String::from_utf8_lossy(&theirs.stdout), "on {}", broker.name);
         run(&["topic", "delete", "same-text", "-y"]);
     }
+}
+
+#[test]
+fn a_topic_that_goes_while_it_is_being_deleted_is_deleted() {
+    // So it looks to kq when a controller deletes it and is replaced before it answers. Here another kq comes in between, while
+    // this one asks on a terminal.
+    let address = &kqd().address;
+    let other =
+        |verb: &[&str]| kq("none").arg("topic").args(verb).args(["twice", "-b", address]).output().unwrap().status;
+    assert!(other(&["create"]).success());
+    let line = format!("'{}' topic delete twice -b {address}", env!("CARGO_BIN_EXE_kq"));
+    let mut terminal = Command::new("script");
+    terminal.args(["-qec", &line, "/dev/null"]).stdin(Stdio::piped()).stdout(Stdio::piped());
+    let mut child = terminal.spawn().expect("util-linux's script");
+    let mut screen = BufReader::new(child.stdout.take().unwrap());
+    screen.read_until(b'?', &mut Vec::new()).unwrap();
+    assert!(other(&["delete", "-y"]).success());
+    child.stdin.as_mut().unwrap().write_all(b"y\n").unwrap();
+    let mut rest = String::new();
+    screen.read_to_string(&mut rest).unwrap();
+    assert!(child.wait().unwrap().success() && rest.contains("deleted"), "{rest}");
 }

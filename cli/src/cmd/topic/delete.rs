@@ -60,9 +60,12 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         return ui.rows(COLUMNS, &[]);
     }
     kafka.refresh(&names)?;
+    let existed: Vec<&String> = names.iter().filter(|name| kafka.topic(name).is_ok()).collect();
     if args.change.dry_run {
-        let exists = |name: &String| kafka.cluster.topics.get(name).is_some_and(|topic| topic.error.is_none());
-        let row = |name: &String| Row { topic: name.clone(), result: if exists(name) { "exists" } else { "absent" } };
+        let row = |name: &String| Row {
+            topic: name.clone(),
+            result: if existed.contains(&name) { "exists" } else { "absent" },
+        };
         return ui.rows(COLUMNS, &names.iter().map(row).collect::<Vec<_>>());
     }
     args.change.confirm_delete(ui, "topic", &names, "all records")?;
@@ -84,7 +87,11 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         let mut again = Vec::new();
         for result in &response.responses {
             let name = result.name.as_deref().unwrap_or_default().to_string();
-            let code = ErrorCode::from_code(result.error_code);
+            let code = match ErrorCode::from_code(result.error_code) {
+                // When the controller changes before it has answered, the next one is asked too, and finds it done.
+                ErrorCode::UnknownTopicOrPartition if existed.contains(&&name) => ErrorCode::None,
+                code => code,
+            };
             let missing = code == ErrorCode::UnknownTopicOrPartition;
             if !missing && verdict(code) == Verdict::Elsewhere && kafka.pause(&mut retry) {
                 again.push(name);
