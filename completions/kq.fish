@@ -1635,7 +1635,7 @@ complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_
 kafka\t'Apache Kafka'"
 complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from compare" -l rounds -d 'Runs of each row on each broker' -r
 complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from compare" -l seconds -d 'Seconds of one run: beyond four, the disk\'s own pace shows' -r
-complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from compare" -l warm-seconds -d 'Seconds of load before a run of Kafka that do not count, as a JVM compiles while it runs; kqd gets one at most' -r
+complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from compare" -l warm-seconds -d 'Seconds of load before a run that do not count: for Kafka again and again until its JVM has all but finished compiling, five minutes at most; for kqd one at most' -r
 complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from compare" -l warm-bytes -d 'Bytes written and deleted before a run, so that no page of the cache is new' -r
 complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from compare" -l data-dir -d 'Where the brokers keep their data, on the disk to measure [default: the system\'s temporary directory]' -r -F
 complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from compare" -l kqd -d 'Another kqd to measure [default: the one in this program]' -r -F
@@ -1664,7 +1664,7 @@ complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_
 complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from curves" -l records-per-batch -d 'Records in a request' -r
 complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from curves" -l rounds -d 'Runs of each point' -r
 complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from curves" -l seconds -d 'Seconds of one run: beyond four, the disk\'s own pace shows' -r
-complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from curves" -l warm-seconds -d 'Seconds of load before a run of Kafka that do not count, as a JVM compiles while it runs; kqd gets one at most' -r
+complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from curves" -l warm-seconds -d 'Seconds of load before a run that do not count: for Kafka again and again until its JVM has all but finished compiling, five minutes at most; for kqd one at most' -r
 complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from curves" -l warm-bytes -d 'Bytes written and deleted before a run, so that no page of the cache is new' -r
 complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from curves" -l data-dir -d 'Where the brokers keep their data, on the disk to measure [default: the system\'s temporary directory]' -r -F
 complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from curves" -l kqd -d 'Another kqd to measure [default: the one in this program]' -r -F

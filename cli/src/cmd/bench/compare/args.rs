@@ -9,7 +9,7 @@ use std::path::PathBuf;
 /// Compare kqd with Apache Kafka on this machine: the same loads on both, in turns
 #[derive(clap::Args, Debug)]
 #[command(
-    after_help = "Examples:\n  kq bench compare                                  # everything: about an hour\n  kq bench compare --row tiny --row 16k-16 --rounds 3\n  kq bench compare --brokers 3                      # three brokers each, as a cluster\n  kq bench compare --only kqd --row tiny --rounds 1   # a load to profile\n  kq bench compare -o json --svg compare.svg > compare.json"
+    after_help = "Examples:\n  kq bench compare                                  # everything: hours\n  kq bench compare --row tiny --row 16k-16 --rounds 3\n  kq bench compare --brokers 3                      # three brokers each, as a cluster\n  kq bench compare --only kqd --row tiny --rounds 1   # a load to profile\n  kq bench compare -o json --svg compare.svg > compare.json"
 )]
 pub struct Args {
     /// Only this row; may be given several times [default: all]
@@ -45,7 +45,8 @@ pub struct SiteArgs {
     /// Seconds of one run: beyond four, the disk's own pace shows
     #[arg(long, value_name = "S", default_value_t = 3.0, value_parser = positive)]
     pub seconds: f64,
-    /// Seconds of load before a run of Kafka that do not count, as a JVM compiles while it runs; kqd gets one at most
+    /// Seconds of load before a run that do not count: for Kafka again and again until its JVM has all but finished compiling,
+    /// five minutes at most; for kqd one at most
     #[arg(long, value_name = "S", default_value_t = 8.0, value_parser = not_negative)]
     pub warm_seconds: f64,
     /// Bytes written and deleted before a run, so that no page of the cache is new

@@ -5,7 +5,7 @@ use super::child::{Guard, last_lines, run, wait};
 use super::disk::{copy, fresh};
 use super::load::Loaded;
 use super::plan::Promise;
-use super::process::{kib, ticks};
+use super::process::{compiler_ticks, kib, ticks};
 use super::seat::{Seat, properties, seats};
 use super::serving::{self, Sign};
 use crate::failure::Failure;
@@ -217,6 +217,12 @@ impl Loaded for Broker {
 
     fn cpu_seconds(&self) -> f64 {
         ticks(&self.proc("stat")).unwrap_or(0.0) / rustix::param::clock_ticks_per_second() as f64
+    }
+
+    fn compiler_seconds(&self) -> f64 {
+        let threads = std::fs::read_dir(format!("/proc/{}/task", self.child.0.id())).into_iter().flatten().flatten();
+        let stats = threads.filter_map(|thread| std::fs::read_to_string(thread.path().join("stat")).ok());
+        stats.filter_map(|stat| compiler_ticks(&stat)).sum::<f64>() / rustix::param::clock_ticks_per_second() as f64
     }
 }
 

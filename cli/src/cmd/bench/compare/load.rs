@@ -25,6 +25,8 @@ pub trait Loaded {
     fn bootstrap(&self) -> String;
     /// Processor time of all brokers so far, in seconds.
     fn cpu_seconds(&self) -> f64;
+    /// What of that went to the compilers of JVMs.
+    fn compiler_seconds(&self) -> f64;
 }
 
 /// How long a load of ours lasts.
@@ -60,22 +62,39 @@ fn produce_words(plan: &Produce, length: Length) -> Vec<String> {
     words
 }
 
-/// Runs `kq` against the broker and returns its data.
-fn own(bench: &Bench<'_>, broker: &dyn Loaded, topic: &str, words: &[String]) -> Result<Value, Failure> {
+/// Runs `kq` against the broker.
+fn own(
+    bench: &Bench<'_>,
+    broker: &dyn Loaded,
+    topic: &str,
+    words: &[String],
+    length: Length,
+) -> Result<Sample, Failure> {
     let mut command = Command::new(&bench.program);
     command.args(words).args(["-q", "-o", "json", "--reporting-interval", "60000"]);
     command.args(["-t", topic, "-b", &broker.bootstrap()]);
     if bench.cubic {
         command.args(["--tcp-congestion", CUBIC]);
     }
-    let ended = run(&mut command, PATIENCE, &bench.stop)?;
+    let planned = match length {
+        Length::Time(seconds) => Duration::from_secs_f64(seconds),
+        Length::Records(_) => Duration::ZERO,
+    };
+    let (cpu_before, compilers_before) = (broker.cpu_seconds(), broker.compiler_seconds());
+    let ended = run(&mut command, planned + PATIENCE, &bench.stop)?;
+    let (cpu, compilers) = (broker.cpu_seconds() - cpu_before, broker.compiler_seconds() - compilers_before);
     let document: Value = serde_json::from_str(&ended.stdout).unwrap_or_default();
     if !ended.status.success() {
         let mut failure = Failure::new("LOAD", format!("the load on {} failed: {}", broker.kind(), ended.status));
         failure.causes.extend(last_lines(&ended.stderr));
         return Err(failure);
     }
-    Ok(document["data"].clone())
+    let mut sample = sample(&document["data"], cpu);
+    if broker.kind() == Kind::Kafka && cpu > 0.0 {
+        // A compiler thread that has ended takes its time along.
+        sample.insert(Compiling, 100.0 * compilers.max(0.0) / cpu);
+    }
+    Ok(sample)
 }
 
 /// A sample of what `kq bench` measured while the broker used so much processor time.
@@ -110,9 +129,7 @@ pub fn produce(
     plan: &Produce,
     length: Length,
 ) -> Result<Sample, Failure> {
-    let before = broker.cpu_seconds();
-    let data = own(bench, broker, topic, &produce_words(plan, length))?;
-    Ok(sample(&data, broker.cpu_seconds() - before))
+    own(bench, broker, topic, &produce_words(plan, length), length)
 }
 
 /// One connection reads the topic from its beginning, again and again.
@@ -129,9 +146,7 @@ pub fn consume(
     let mut words: Vec<String> = ["bench", "consume", "--repeat", "--fetch-size"].map(String::from).to_vec();
     words.push(fetch_bytes.to_string());
     words.extend(length_words(Length::Time(seconds)));
-    let before = broker.cpu_seconds();
-    let data = own(bench, broker, topic, &words)?;
-    Ok(sample(&data, broker.cpu_seconds() - before))
+    own(bench, broker, topic, &words, Length::Time(seconds))
 }
 
 #[cfg(test)]

@@ -25,6 +25,8 @@ pub enum Measure {
     CpuPerRequest,
     /// Processor time of the broker for a gigabyte (of 1073741824 bytes), in seconds.
     CpuPerGb,
+    /// How much of a JVM's processor time went to its compilers, in percent: where that is much, it is not at its best yet.
+    Compiling,
     /// Resident memory a second after the start.
     IdleMemory,
     /// The most memory that was resident.
@@ -60,7 +62,7 @@ pub enum Measure {
 use Measure::*;
 
 /// All of them, in the order of the output.
-pub const MEASURES: [Measure; 26] = [
+pub const MEASURES: [Measure; 27] = [
     RequestsPerSec,
     RecordsPerSec,
     MbPerSec,
@@ -72,6 +74,7 @@ pub const MEASURES: [Measure; 26] = [
     SyncedP999,
     CpuPerRequest,
     CpuPerGb,
+    Compiling,
     IdleMemory,
     PeakMemory,
     StartEmpty,
@@ -104,6 +107,7 @@ impl Measure {
             SyncedP999 => "synced_p999_ms",
             CpuPerRequest => "cpu_us_per_request",
             CpuPerGb => "cpu_s_per_gb",
+            Compiling => "compiling_percent",
             IdleMemory => "memory_idle_mib",
             PeakMemory => "memory_peak_mib",
             StartEmpty => "start_empty_ms",
@@ -136,6 +140,7 @@ impl Measure {
             SyncedP999 => ("p99.9 synced", "ms"),
             CpuPerRequest => ("CPU per request", "µs"),
             CpuPerGb => ("CPU per GB", "s"),
+            Compiling => ("CPU spent compiling", "%"),
             IdleMemory => ("memory idle", "MiB"),
             PeakMemory => ("memory peak", "MiB"),
             StartEmpty => ("start empty", "ms"),

@@ -21,6 +21,7 @@ mod svg;
 pub mod target;
 mod tools;
 mod trio;
+mod warm_up;
 mod work;
 
 pub use args::{Args, SiteArgs};
@@ -36,6 +37,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use target::{Sample, findings};
+use trio::Fleet;
 use work::Kept;
 
 /// What all runs share. Its files go when it goes.
@@ -118,8 +120,9 @@ pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
     notes.iter().for_each(|note| ui.note(note));
     let mut outcomes: Vec<Outcome> = Vec::new();
     let mut failures: Vec<Failure> = Vec::new();
+    let mut jvms = None;
     for row in rows {
-        let (outcome, failed) = outcome(ui, &bench, args, row);
+        let (outcome, failed) = outcome(ui, &bench, args, row, &mut jvms);
         let interrupted = failed.as_ref().is_some_and(|failure| failure.kind == FailureKind::Interrupted);
         outcomes.push(outcome);
         failures.extend(failed);
@@ -167,7 +170,13 @@ fn write(args: &Args, outcomes: &[Outcome]) -> Result<(), Failure> {
 }
 
 /// All runs of one row, the brokers in turns. A failure ends the row, and what was measured before is kept.
-fn outcome(ui: &Ui, bench: &Bench<'_>, args: &Args, row: &'static Row) -> (Outcome, Option<Failure>) {
+fn outcome(
+    ui: &Ui,
+    bench: &Bench<'_>,
+    args: &Args,
+    row: &'static Row,
+    jvms: &mut Option<Fleet>,
+) -> (Outcome, Option<Failure>) {
     let (mut kqd, mut kafka): (Vec<Sample>, Vec<Sample>) = (Vec::new(), Vec::new());
     let mut notes: Vec<String> = Vec::new();
     let mut failed = None;
@@ -179,7 +188,7 @@ fn outcome(ui: &Ui, bench: &Bench<'_>, args: &Args, row: &'static Row) -> (Outco
             if kind == Kind::Kafka && round >= row.kafka_rounds_max {
                 continue;
             }
-            match work::sample(bench, row, kind, &mut kept) {
+            match work::sample(bench, row, kind, &mut kept, jvms) {
                 Ok(Some(sample)) => {
                     ui.note(told(row, round + 1, kind, &sample));
                     if kind == Kind::Kqd { kqd.push(sample) } else { kafka.push(sample) }

@@ -9,6 +9,11 @@ pub fn ticks(stat: &str) -> Option<f64> {
     Some(user + system)
 }
 
+/// The same of a thread's `stat`, if it is one of a JVM's compilers: "C2 CompilerThread0", cut to 15 bytes.
+pub fn compiler_ticks(stat: &str) -> Option<f64> {
+    ticks(stat).filter(|_| stat.contains(" CompilerThre) "))
+}
+
 /// A line of `/proc/PID/status`, in KiB.
 pub fn kib(status: &str, name: &str) -> Option<f64> {
     status.lines().find_map(|line| line.strip_prefix(name))?.split_whitespace().next()?.parse().ok()
@@ -23,6 +28,10 @@ mod tests {
         let stat = "7 (a) b) S 1 7 7 0 -1 4194560 1 0 0 0 150 50 0 0 20 0 1 0 5";
         assert_eq!(ticks(stat), Some(200.0));
         assert_eq!(ticks(""), None);
+        assert_eq!(
+            (compiler_ticks(stat), compiler_ticks(&stat.replace("a) b", "C2 CompilerThre"))),
+            (None, Some(200.0))
+        );
         let status = "Name:\tx\nVmHWM:\t    2048 kB\nVmRSS:\t    1024 kB\n";
         assert_eq!(
             (kib(status, "VmRSS:"), kib(status, "VmHWM:"), kib(status, "VmX:")),

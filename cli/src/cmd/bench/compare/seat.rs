@@ -56,6 +56,8 @@ pub fn properties(kind: Kind, seats: &[Seat], at: usize, data: &Path, promise: P
         format!("default.replication.factor={replicas}"),
         format!("min.insync.replicas={in_sync}"),
         format!("offsets.topic.replication.factor={replicas}"),
+        // What a broker was warmed with is gone before the next run, and need not go to the disk.
+        "log.segment.delete.delay.ms=1000".into(),
     ];
     match kind {
         Kind::Kqd if seats.len() == 1 => lines.extend([

@@ -1,12 +1,15 @@
 //! Whether a broker serves: versions and metadata are answered, and a record is written.
 
+use super::Bench;
 use super::child::unless_stopped;
+use super::load::Loaded;
 use crate::args::ConnectArgs;
 use crate::failure::Failure;
 use crate::kafka::{Kafka, PRODUCE_VERSION_MAX, Settings, To};
 use crate::profile::Profiles;
 use crate::time::now_ms;
 use crate::ui::Loudness;
+use kq::api::delete_topics::{DeleteTopicState, DeleteTopics, DeleteTopicsRequest};
 use kq::api::find_coordinator::{FindCoordinator, FindCoordinatorRequest};
 use kq::api::produce::{PartitionProduceData, Produce, ProduceRequest, TopicProduceData};
 use kq::error::ErrorCode;
@@ -59,6 +62,42 @@ pub fn make_topic(kafka: &mut Kafka, name: &str, partitions: u32) -> Result<(), 
 /// When the broker does not want to.
 pub fn create(kafka: &mut Kafka, name: &str, partitions: u32) -> Result<(), Failure> {
     kafka.ensure_topic(name, i32::try_from(partitions).unwrap_or(i32::MAX), None)
+}
+
+/// Gives `work` the name of a topic that takes records, and deletes that afterwards: brokers that go on do not fill the disk.
+///
+/// # Errors
+/// When the brokers do not want to, and those of `work`.
+pub fn with_new_topic<T>(
+    bench: &Bench<'_>,
+    brokers: &dyn Loaded,
+    partitions: u32,
+    work: impl FnOnce(&str) -> Result<T, Failure>,
+) -> Result<T, Failure> {
+    let (mut kafka, name) = (client(brokers.bootstrap())?, format!("load-{}", now_ms()));
+    make_topic(&mut kafka, &name, partitions)?;
+    // Its leader may hear of it later than who was asked.
+    let mut retry = kafka.retry();
+    while let Err(failure) = write_one(&mut kafka, &name, 0) {
+        unless_stopped(&bench.stop)?;
+        if !kafka.pause(&mut retry) {
+            return Err(failure);
+        }
+    }
+    let done = work(&name)?;
+    kafka.begin_anew();
+    let request = DeleteTopicsRequest {
+        topics: vec![DeleteTopicState { name: Some(name.as_str().into()), ..Default::default() }],
+        topic_names: vec![name.as_str().into()],
+        timeout_ms: kafka.timeout_ms(),
+    };
+    let answer = kafka.call::<DeleteTopics>(To::Controller, &request)?;
+    let code = answer.read()?.responses.first().map_or(ErrorCode::None, |it| ErrorCode::from_code(it.error_code));
+    match code {
+        // When the controller changes meanwhile, the next one is asked too.
+        ErrorCode::None | ErrorCode::UnknownTopicOrPartition => Ok(done),
+        code => Err(Failure::answered(code, format!("topic {name}"), None)),
+    }
 }
 
 /// Writes one record and waits until it counts.

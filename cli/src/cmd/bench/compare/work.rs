@@ -13,7 +13,8 @@ use super::rows::{MEMORY_LOADS, ONE as FILL, Row};
 use super::serving::{client, has_groups, make_topic};
 use super::target::Sample;
 use super::tools::{consumer_tool, producer_tool, whole_process};
-use super::trio;
+use super::trio::{self, Fleet};
+use super::warm_up::{warm_up, warm_up_producing};
 use crate::failure::Failure;
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -22,8 +23,6 @@ use std::time::Duration;
 
 /// The topic that is measured.
 const TOPIC: &str = "compare";
-/// The topic that the broker is warmed with.
-const WARM: &str = "warm";
 /// Records of 1 KB that are read from the cache: half a gigabyte.
 const CACHED_RECORDS: u64 = 512 << 10;
 /// Records written to each partition before a restart.
@@ -47,7 +46,13 @@ const FOUR_IN_64K: Produce = Produce { records_per_batch: 15, ..FILL };
 ///
 /// # Errors
 /// When the broker or the load fails.
-pub fn sample(bench: &Bench<'_>, row: &Row, kind: Kind, kept: &mut Kept) -> Result<Option<Sample>, Failure> {
+pub fn sample(
+    bench: &Bench<'_>,
+    row: &Row,
+    kind: Kind,
+    kept: &mut Kept,
+    jvms: &mut Option<Fleet>,
+) -> Result<Option<Sample>, Failure> {
     match row.work {
         Work::Produce(plan, promise) => produced(bench, kind, &plan, promise).map(Some),
         Work::OpenLoop(plan) => {
@@ -80,7 +85,7 @@ pub fn sample(bench: &Bench<'_>, row: &Row, kind: Kind, kept: &mut Kept) -> Resu
             groups::load(bench, (row.name, kind), site, groups, kept)
         }
         Work::TopicList => listed(bench, kind).map(Some),
-        Work::Together(work) => trio::sample(bench, kind, work).map(Some),
+        Work::Together(work) => trio::sample(bench, kind, work, jvms).map(Some),
     }
 }
 
@@ -95,15 +100,8 @@ fn with_broker(
 ) -> Result<Sample, Failure> {
     let site = Site::new(bench, kind, promise, "run")?;
     let broker = site.start(bench, PROBE, 0)?;
-    let mut kafka = client(broker.address)?;
-    make_topic(&mut kafka, TOPIC, partitions)?;
-    let warm_seconds = bench.warm_seconds(kind);
-    if warm_seconds > 0.0 {
-        make_topic(&mut kafka, WARM, 1)?;
-        let unpaced = Produce { rate: None, ..*plan };
-        produce(bench, &broker, WARM, &unpaced, Length::Time(warm_seconds))?;
-    }
-    drop(kafka);
+    make_topic(&mut client(broker.address)?, TOPIC, partitions)?;
+    warm_up_producing(bench, &broker, plan)?;
     settle(&bench.work);
     warm(&bench.work, bench.warm_bytes, &bench.stop)?;
     let mut sample = measured(&broker)?;
@@ -121,10 +119,7 @@ fn fetched(bench: &Bench<'_>, kind: Kind, bytes: u32) -> Result<Sample, Failure>
     with_broker(bench, kind, Promise::PageCache, 1, &FILL, |broker| {
         produce(bench, broker, TOPIC, &FOUR_IN_64K, Length::Records(CACHED_RECORDS))?;
         settle(&bench.work);
-        let warm_seconds = bench.warm_seconds(kind);
-        if warm_seconds > 0.0 {
-            consume(bench, broker, TOPIC, bytes, warm_seconds)?;
-        }
+        warm_up(bench, broker, |seconds| consume(bench, broker, TOPIC, bytes, seconds))?;
         consume(bench, broker, TOPIC, bytes, bench.seconds)
     })
 }

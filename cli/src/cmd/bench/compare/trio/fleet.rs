@@ -45,6 +45,10 @@ impl Loaded for Fleet {
     fn cpu_seconds(&self) -> f64 {
         self.up().map(Broker::cpu_seconds).sum()
     }
+
+    fn compiler_seconds(&self) -> f64 {
+        self.up().map(Broker::compiler_seconds).sum()
+    }
 }
 
 impl Fleet {
@@ -120,7 +124,7 @@ impl Fleet {
         let end = Instant::now() + PATIENCE;
         let mut kafka = self.client()?;
         loop {
-            kafka.require_topics(&[topic])?;
+            kafka.await_topics(&[topic])?;
             if !kafka.topic(topic)?.partitions.iter().any(Partition::is_under_replicated) {
                 return Ok(());
             }

@@ -1,4 +1,5 @@
-//! The comparison of three brokers that replicate: each run starts a cluster, does what the row says, and ends it.
+//! The comparison of three brokers that replicate: each run starts a cluster, does what the row says, and ends it. Only
+//! Kafka under load is one cluster for all runs, idle during those of kqd: it takes minutes to get warm.
 
 mod fleet;
 mod kcat;
@@ -6,7 +7,7 @@ mod members;
 pub mod rows;
 mod wide;
 
-pub use fleet::BROKERS;
+pub use fleet::{BROKERS, Fleet};
 
 use super::Bench;
 use super::broker::{Broker, Kind};
@@ -15,17 +16,15 @@ use super::disk::{settle, warm};
 use super::load::{Length, produce};
 use super::measure::Measure::*;
 use super::plan::{Produce, Promise, Together};
-use super::serving::make_topic;
+use super::serving::{make_topic, with_new_topic};
 use super::target::Sample;
+use super::warm_up::warm_up_producing;
 use crate::failure::Failure;
-use fleet::Fleet;
 use kcat::{Writer, longest_gap};
 use std::time::{Duration, Instant};
 
 /// The topic that is measured.
 const TOPIC: &str = "compare";
-/// The topic that the brokers are warmed with.
-const WARM: &str = "warm";
 /// How long a producer writes before the fault.
 const BEFORE: Duration = Duration::from_secs(3);
 /// The gap is over when records were acknowledged for so long without another one of ...
@@ -35,17 +34,25 @@ const FLOW: Duration = Duration::from_millis(250);
 /// How long it may take until records are acknowledged again.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// Runs the row once.
+/// Runs the row once. `jvms` is where Kafka's cluster stays between runs under load.
 ///
 /// # Errors
 /// When a broker or the load fails.
-pub fn sample(bench: &Bench<'_>, kind: Kind, work: Together) -> Result<Sample, Failure> {
+pub fn sample(bench: &Bench<'_>, kind: Kind, work: Together, jvms: &mut Option<Fleet>) -> Result<Sample, Failure> {
     let cached = || Fleet::start(bench, kind, Promise::PageCache);
+    if !matches!(work, Together::Produce(..)) {
+        *jvms = None;
+    }
     match work {
-        Together::Produce(plan, promise) => {
-            // Kafka's promise is always its own default.
-            let promise = if kind == Kind::Kqd { promise } else { Promise::PageCache };
+        Together::Produce(plan, promise) if kind == Kind::Kqd => {
             produced(bench, &Fleet::start(bench, kind, promise)?, &plan)
+        }
+        // Kafka's promise is always its own default.
+        Together::Produce(plan, _) => {
+            let fleet = jvms.take().map_or_else(cached, Ok)?;
+            let sample = produced(bench, &fleet, &plan)?;
+            *jvms = Some(fleet);
+            Ok(sample)
         }
         Together::Gap => {
             let killed = gap(bench, &mut cached()?, Fault::Kill)?;
@@ -61,17 +68,13 @@ pub fn sample(bench: &Bench<'_>, kind: Kind, work: Together) -> Result<Sample, F
 }
 
 fn produced(bench: &Bench<'_>, fleet: &Fleet, plan: &Produce) -> Result<Sample, Failure> {
-    let mut kafka = fleet.client()?;
-    make_topic(&mut kafka, TOPIC, plan.partitions)?;
-    let warm_seconds = bench.warm_seconds(fleet.kind);
-    if warm_seconds > 0.0 {
-        make_topic(&mut kafka, WARM, 1)?;
-        produce(bench, fleet, WARM, &Produce { rate: None, ..*plan }, Length::Time(warm_seconds))?;
-    }
-    fleet.await_in_sync(bench, TOPIC)?;
-    settle(&bench.work);
-    warm(&bench.work, bench.warm_bytes, &bench.stop)?;
-    let mut sample = produce(bench, fleet, TOPIC, plan, Length::Time(bench.seconds))?;
+    warm_up_producing(bench, fleet, plan)?;
+    let mut sample = with_new_topic(bench, fleet, plan.partitions, |topic| {
+        fleet.await_in_sync(bench, topic)?;
+        settle(&bench.work);
+        warm(&bench.work, bench.warm_bytes, &bench.stop)?;
+        produce(bench, fleet, topic, plan, Length::Time(bench.seconds))
+    })?;
     sample.insert(PeakMemory, fleet.up().map(|broker: &Broker| broker.memory_mib().1).fold(0.0, f64::max));
     Ok(sample)
 }
