@@ -87,6 +87,11 @@ impl Foreign {
         Some(Foreign { kind, child: command.spawn().ok()?, said })
     }
 
+    /// Whether a record of it was acknowledged.
+    pub fn is_at_work(&self) -> bool {
+        std::fs::read_to_string(&self.said).is_ok_and(|said| said.contains("producer_send_success"))
+    }
+
     /// Ends it: what it has begun is finished first.
     pub fn stop(mut self, history: &History) -> (Kind, PathBuf) {
         drop(self.child.stdin.take());
@@ -134,6 +139,8 @@ pub fn judge(kind: Kind, said: &Path, partitions: i32, history: &History) -> (us
                     acks.push((value as u64, partition as i32, offset));
                 }
             }
+            // VerifiableProducer closes its client under its own last send when it is told to stop.
+            Some("producer_send_error") if line.contains("Producer closed while send in progress") => {}
             Some("producer_send_error") => failed.push(line),
             Some("producer_epoch") => epoch = number("epoch").unwrap_or(epoch),
             _ => {}
