@@ -6,6 +6,7 @@ use crate::host::PORT;
 use crate::net::address;
 use crate::reader::read_all;
 use crate::stage::{BROKERS, until};
+use crate::verifiable::is_its_end;
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::path::{Path, PathBuf};
@@ -139,9 +140,7 @@ pub fn judge(kind: Kind, said: &Path, partitions: i32, history: &History) -> (us
                     acks.push((value as u64, partition as i32, offset));
                 }
             }
-            // VerifiableProducer closes its client under its own last send when it is told to stop.
-            Some("producer_send_error") if line.contains("Producer closed while send in progress") => {}
-            Some("producer_send_error") => failed.push(line),
+            Some("producer_send_error") if !is_its_end(line) => failed.push(line),
             Some("producer_epoch") => epoch = number("epoch").unwrap_or(epoch),
             _ => {}
         }

@@ -27,6 +27,7 @@ mod reboot;
 mod rows;
 mod stage;
 mod verdict;
+mod verifiable;
 mod watcher;
 mod writer;
 

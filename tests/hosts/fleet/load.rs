@@ -2,6 +2,7 @@
 //! every record what became of it.
 
 use crate::stage::Stage;
+use crate::verifiable::is_its_end;
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::path::PathBuf;
@@ -85,9 +86,7 @@ impl Load {
         }
         self.child.wait().expect("its end");
         let mut errors = self.lines("producer_send_error");
-        // At its end Kafka's tool closes its producer under the thread that sends.
-        let is_end = |said: &str| said.contains("after producer has been closed");
-        errors.retain(|line| !line["message"].as_str().is_some_and(is_end));
+        errors.retain(|line| !line["message"].as_str().is_some_and(is_its_end));
         assert!(errors.is_empty(), "{}: {} errors, the first: {}", self.topic, errors.len(), errors[0]);
         let read =
             stage.kq(&["console-consumer", "-C", "prod", "-t", self.topic, "--from-beginning", "-e"]).ends_with(0);

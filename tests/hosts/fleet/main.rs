@@ -7,6 +7,8 @@
 mod net;
 #[path = "../private.rs"]
 mod private;
+#[path = "../verifiable.rs"]
+mod verifiable;
 
 mod boot;
 mod check;
