@@ -173,7 +173,7 @@ impl Stage {
             return Err("no record is acknowledged".into());
         }
         // A JVM on a busy machine would miss the first faults.
-        if !until(2 * HEAL_PATIENCE, || stage.foreign.iter().all(Foreign::is_at_work)) {
+        if !until(4 * HEAL_PATIENCE, || stage.foreign.iter().all(Foreign::is_at_work)) {
             return Err("no record of librdkafka or of the Java client is acknowledged".into());
         }
         Ok(stage)
