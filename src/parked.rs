@@ -13,6 +13,15 @@ pub const WAIT_MS_MAX: Millis = 300_000;
 /// At most so many requests wait at once; beyond, requests are answered as if their deadline had passed.
 pub const PARKED_REQUESTS_MAX: usize = 1_000_000;
 
+/// A request waits at least this long for the broker's own disk, in milliseconds.
+const LOCAL_WAIT_MS_MIN: Millis = 5_000;
+
+/// How long a request with `timeout_ms` waits. Kafka writes to its own log before the timeout starts to run, so even a
+/// timeout of zero succeeds where no other replica is needed (`is_local`).
+pub(crate) fn wait_ms(timeout_ms: i32, is_local: bool) -> Millis {
+    i64::from(timeout_ms).clamp(if is_local { LOCAL_WAIT_MS_MIN } else { 0 }, WAIT_MS_MAX)
+}
+
 /// Names one waiting request.
 pub type Token = u64;
 

@@ -7,7 +7,7 @@ use crate::broker::Broker;
 use crate::error::ErrorCode;
 use crate::event::Effect;
 use crate::message;
-use crate::parked::Part;
+use crate::parked::{Part, wait_ms};
 use crate::types::{LogId, Offset};
 use crate::wire::Str;
 
@@ -99,7 +99,8 @@ pub(super) fn handle(
         }
         broker.reply(to, &response, out);
     };
-    let deadline = cx.now.saturating_add(i64::from(request.timeout_ms.max(0)));
+    let is_local = waits.iter().any(|(log, ..)| broker.is_only_in_sync_replica(*log));
+    let deadline = cx.now.saturating_add(wait_ms(request.timeout_ms, is_local));
     let token = broker.park_all(vec![Part::Open; waits.len()], Some(deadline), Box::new(then));
     for (index, (log, start, _)) in waits.into_iter().enumerate() {
         let Some(hosted) = broker.hosted_mut(log) else { continue };

@@ -161,6 +161,6 @@ impl<'a> Visitor for Check<'a> {
     type Output = Result<(), WireError>;
 
     fn visit<A: Api>(self) -> Self::Output {
-        A::Request::<'a>::read(self.body, self.version).map(drop)
+        A::Request::<'a>::read_prefix(self.body, self.version).map(drop)
     }
 }

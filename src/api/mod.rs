@@ -60,6 +60,8 @@ pub mod peer;
 pub mod produce;
 pub mod quorum_message;
 pub mod remove_raft_voter;
+pub mod sasl_authenticate;
+pub mod sasl_handshake;
 pub mod sync_group;
 pub mod transfer_quorum_leader;
 pub mod unregister_broker;
@@ -109,8 +111,13 @@ pub trait Api {
 }
 
 /// Keys that controllers' listeners answer as well as clients'.
-const FOR_EVERYBODY: [i16; 3] =
-    [api_versions::ApiVersions::KEY, describe_cluster::DescribeCluster::KEY, describe_configs::DescribeConfigs::KEY];
+const FOR_EVERYBODY: [i16; 5] = [
+    sasl_handshake::SaslHandshake::KEY,
+    api_versions::ApiVersions::KEY,
+    describe_configs::DescribeConfigs::KEY,
+    sasl_authenticate::SaslAuthenticate::KEY,
+    describe_cluster::DescribeCluster::KEY,
+];
 
 /// So many partitions are taken of a request that names them one by one.
 const NAMED_MAX: usize = 1_000_000;
@@ -223,11 +230,11 @@ macro_rules! table {
         ) -> Option<Result<(), WireError>> {
             match key {
                 $(<$module::$api as Api>::KEY => {
-                    let request = <$module::$api as Api>::Request::<'a>::read(body, cx.to.version);
+                    let request = <$module::$api as Api>::Request::<'a>::read_prefix(body, cx.to.version);
                     Some(request.map(|request| $module::handle(broker, cx, request, out)))
                 })*
                 $(<$own_module::$own as Api>::KEY => {
-                    let request = <$own_module::$own as Api>::Request::<'a>::read(body, cx.to.version);
+                    let request = <$own_module::$own as Api>::Request::<'a>::read_prefix(body, cx.to.version);
                     Some(request.map(|request| $own_module::handle(broker, cx, request, out)))
                 })*
                 _ => None,
@@ -250,6 +257,7 @@ table! {
     sync_group::SyncGroup,
     describe_groups::DescribeGroups,
     list_groups::ListGroups,
+    sasl_handshake::SaslHandshake,
     api_versions::ApiVersions,
     create_topics::CreateTopics,
     delete_topics::DeleteTopics,
@@ -263,6 +271,7 @@ table! {
     alter_configs::AlterConfigs,
     alter_replica_log_dirs::AlterReplicaLogDirs,
     describe_log_dirs::DescribeLogDirs,
+    sasl_authenticate::SaslAuthenticate,
     create_partitions::CreatePartitions,
     delete_groups::DeleteGroups,
     elect_leaders::ElectLeaders,

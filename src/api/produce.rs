@@ -12,7 +12,7 @@ use crate::config::{TimestampType, TopicSettings};
 use crate::error::ErrorCode;
 use crate::event::Effect;
 use crate::message;
-use crate::parked::{Part, WAIT_MS_MAX};
+use crate::parked::{Part, wait_ms};
 use crate::record::RecordError;
 use crate::record::batch::{self, BatchHeader};
 use crate::record::inspect::{Finding, Unfit};
@@ -223,7 +223,10 @@ fn carry_out<'a>(
             point_to_leaders(broker, sender.listener, &mut response);
             broker.reply(to, &response, out);
         }
-        _ => park(broker, sender, acks, i64::from(request.timeout_ms.max(0)).min(WAIT_MS_MAX), response, waits, out),
+        _ => {
+            let is_local = acks == 1 || waits.iter().any(|wait| broker.is_only_in_sync_replica(wait.log));
+            park(broker, sender, acks, wait_ms(request.timeout_ms, is_local), response, waits, out);
+        }
     }
 }
 

@@ -325,6 +325,11 @@ impl Broker {
         known.is_some_and(|known| known.isr.contains(&self.node))
     }
 
+    /// Whether this node leads the partition and its ISR has no other member.
+    pub(crate) fn is_only_in_sync_replica(&self, log: LogId) -> bool {
+        self.leader_at(log, -1).is_ok_and(|leader| leader.isr().len() == 1)
+    }
+
     /// Sends a reply.
     pub fn reply<'m, M: Message<'m>>(&self, to: ReplyTo, response: &M, out: &mut Vec<Effect<'_>>) {
         let mut writer = Writer::with_capacity(128);

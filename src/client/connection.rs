@@ -62,7 +62,7 @@ impl<A: Api> Answer<A> {
     /// [`ClientError::Wire`].
     pub fn read(&self) -> Result<A::Response<'_>, ClientError> {
         let body = self.frame.get(self.body_at..).unwrap_or_default();
-        A::Response::read(body, self.version).map_err(|error| ClientError::Wire { api: A::NAME, error })
+        A::Response::read_prefix(body, self.version).map_err(|error| ClientError::Wire { api: A::NAME, error })
     }
 
     /// The version in which it was answered.

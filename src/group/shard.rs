@@ -230,8 +230,8 @@ impl Shard {
     pub fn list(&self) -> impl Iterator<Item = Listed> {
         self.groups.iter().map(|(id, group)| {
             let (protocol_type, state, kind) = match group {
-                Group::Classic(group) => (group.protocol_type().unwrap_or_default(), group.state().name(), "Classic"),
-                Group::Consumer(group) => ("consumer", group.group_state().name(), "Consumer"),
+                Group::Classic(group) => (group.protocol_type().unwrap_or_default(), group.state().name(), "classic"),
+                Group::Consumer(group) => ("consumer", group.group_state().name(), "consumer"),
             };
             Listed { id: id.to_string(), protocol_type: protocol_type.to_owned(), state, kind }
         })

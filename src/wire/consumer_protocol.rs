@@ -150,7 +150,6 @@ mod tests {
         assert_eq!(read(&[0xff, 0xff, 0, 0, 0, 0]), Err(WireError::BadVersion(-1)));
         assert_eq!(read(&[0, 0, 0x7f, 0xff, 0xff, 0xff]), Err(WireError::Truncated { need: 0x7fff_ffff, have: 0 }));
         assert_eq!(read(&[0, 0, 0xff, 0xff, 0xff, 0xff]), Err(WireError::UnexpectedNull("array")));
-        assert_eq!(read(&[0, 0, 0, 0, 0, 1, 0, 1, 0xff, 0xff, 0xff, 0xff, 0xff]), Err(WireError::BadUtf8));
         let whole = subscription().to_bytes(VERSION);
         for end in 0..whole.len() {
             assert!(read(&whole[..end]).is_err(), "cut at {end}");

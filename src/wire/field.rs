@@ -150,7 +150,7 @@ impl<'a> Field<'a> for Uuid {
     }
 }
 
-/// The length of what follows; `None` is null. `short` lengths are two bytes where they are not compact.
+/// The length of what follows; any negative length is null, as in Kafka. `short` lengths are two bytes where they are not compact.
 fn decode_len(r: &mut Reader<'_>, cx: Cx, short: bool) -> Result<Option<usize>, WireError> {
     let len = match (cx.flexible, short) {
         (true, _) => i64::from(r.uvarint()?) - 1,
@@ -158,7 +158,7 @@ fn decode_len(r: &mut Reader<'_>, cx: Cx, short: bool) -> Result<Option<usize>, 
         (false, false) => i64::from(r.i32()?),
     };
     match len {
-        -1 => Ok(None),
+        ..0 => Ok(None),
         0..=0x7fff_ffff => Ok(Some(len as usize)),
         _ => Err(WireError::BadLength(len)),
     }
@@ -179,8 +179,15 @@ impl<'a> Field<'a> for Option<Str<'a>> {
         if len > i16::MAX as usize {
             return Err(WireError::BadLength(len as i64));
         }
-        let text = std::str::from_utf8(r.take(len)?).map_err(|_| WireError::BadUtf8)?;
-        Ok(Some(Cow::Borrowed(text)))
+        // Kafka replaces invalid UTF-8, such as a client id in a legacy encoding. The result must still fit a string field.
+        let text = String::from_utf8_lossy(r.take(len)?);
+        if let Cow::Owned(replaced) = &text {
+            r.charge(replaced.len())?;
+            if replaced.len() > i16::MAX as usize {
+                return Err(WireError::BadUtf8);
+            }
+        }
+        Ok(Some(text))
     }
     fn encode(&self, w: &mut Writer, cx: Cx) {
         match self {

@@ -74,13 +74,9 @@ macro_rules! message {
                 let mut value = Self::default();
                 $( $crate::message!(@decode value, r, cx, $name, $field, $ty, $has, [$($null)?], [$($tag)?]); )*
                 if cx.flexible {
-                    let mut last = None;
+                    // As in Kafka, tags may come in any order, and the last of a repeated tag wins.
                     for _ in 0..r.uvarint()? {
                         let tag = r.uvarint()?;
-                        if last.is_some_and(|last| tag <= last) {
-                            return Err($crate::wire::WireError::BadTag(tag));
-                        }
-                        last = Some(tag);
                         let len = r.uvarint()? as usize;
                         let bytes = r.take(len)?;
                         $( $crate::message!(@decode_tag value, bytes, cx, tag, $name, $field, $ty, $has, [$($null)?], [$($tag)?]); )*
@@ -111,7 +107,7 @@ macro_rules! message {
 
             fn decode(r: &mut $crate::wire::Reader<'a>, cx: $crate::wire::Cx) -> Result<Self, $crate::wire::WireError> {
                 match r.i8()? {
-                    -1 => Ok(None),
+                    ..0 => Ok(None),
                     _ => Ok(Some($crate::wire::Field::decode(r, cx)?)),
                 }
             }
@@ -175,7 +171,6 @@ macro_rules! message {
         if $t == $tag && $crate::wire::Versions::has(&($has), $cx.version) {
             let mut inner = $crate::wire::Reader::new($bytes);
             $v.$field = $crate::wire::Field::decode_tagged(&mut inner, $cx)?;
-            inner.finish()?;
             $crate::message!(@null $v.$field, $cx, $name, $field, [$($null)?]);
         }
     };

@@ -30,7 +30,16 @@ pub trait Message<'a>: Field<'a> + Default {
         Cx { version, flexible: version >= Self::FLEXIBLE_FROM }
     }
 
-    /// Reads one whole message body. Bytes left over are an error.
+    /// Reads a message body that came over the network. Bytes after the last field are ignored, as Kafka ignores them:
+    /// librdkafka sends some in its all-topics Metadata request.
+    ///
+    /// # Errors
+    /// [`WireError`] says what was wrong and where.
+    fn read_prefix(bytes: &'a [u8], version: i16) -> Result<Self, WireError> {
+        Self::decode(&mut Reader::new(bytes), Self::cx(version))
+    }
+
+    /// Reads a stored message body. Bytes after the last field are an error, since they indicate corruption.
     ///
     /// # Errors
     /// [`WireError`] says what was wrong and where.

@@ -19,7 +19,7 @@ pub enum WireError {
     BadLength(i64),
     /// A variable-length integer that does not end.
     BadVarint,
-    /// A string that is not UTF-8.
+    /// A string that is not UTF-8, and is too long once its invalid bytes are replaced.
     BadUtf8,
     /// A null where the version does not allow one.
     UnexpectedNull(&'static str),
@@ -27,7 +27,7 @@ pub enum WireError {
     TrailingBytes(usize),
     /// The values would take far more memory than the bytes that describe them.
     TooLarge,
-    /// A tagged field appears twice, or out of order.
+    /// A tagged field appears twice, or out of order. The codec accepts both and never returns this.
     BadTag(u32),
     /// A version that no such message has.
     BadVersion(i16),
@@ -203,8 +203,13 @@ impl<'a> Reader<'a> {
         if claimed > self.remaining() {
             return Err(WireError::Truncated { need: claimed, have: self.remaining() });
         }
-        let bytes = claimed.saturating_mul(size_bytes);
-        self.budget_bytes = self.budget_bytes.checked_sub(bytes).ok_or(WireError::TooLarge)?;
+        self.charge(claimed.saturating_mul(size_bytes))?;
         Ok(claimed.min(self.remaining() / size_bytes.max(1) + 1))
+    }
+
+    /// Counts an allocation against the frame's memory budget.
+    pub(super) fn charge(&mut self, bytes: usize) -> Result<(), WireError> {
+        self.budget_bytes = self.budget_bytes.checked_sub(bytes).ok_or(WireError::TooLarge)?;
+        Ok(())
     }
 }

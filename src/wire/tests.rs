@@ -100,3 +100,18 @@ fn varints() {
     assert_eq!(Reader::new(&[0xff; 6]).uvarint(), Err(WireError::BadVarint));
     assert_eq!(Reader::new(&[0xff; 11]).varlong(), Err(WireError::BadVarint));
 }
+
+#[test]
+fn the_network_reader_accepts_what_kafka_accepts() {
+    // An invalid UTF-8 name, a null array of length -2, and three bytes after the last field.
+    let bytes = [0, 2, b'a', 0xff, 0, 0, 0, 7, 0, 0, 0, 0, 0xff, 0xff, 0xff, 0xfe, 1, 2, 3];
+    let expected = Sample { name: Some("a\u{fffd}".into()), old: 7, ..Default::default() };
+    assert_eq!(Sample::read_prefix(&bytes, 0), Ok(expected));
+    assert_eq!(Sample::read(&bytes, 0), Err(WireError::TrailingBytes(3)));
+
+    // Tag 5 before tag 1, and tag 1 twice.
+    let mut bytes = round(&Sample::default(), 2);
+    bytes.pop();
+    bytes.extend([3, 5, 0, 1, 8, 0, 0, 0, 0, 0, 0, 0, 1, 1, 8, 0, 0, 0, 0, 0, 0, 0, 2]);
+    assert_eq!(Sample::read_prefix(&bytes, 2).map(|sample| sample.extra), Ok(2));
+}

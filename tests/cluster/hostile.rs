@@ -56,7 +56,7 @@ fn a_broken_request_for_the_controller_ends_only_its_connection() {
     let dir = scratch("hostile");
     let brokers = start_all(&dir, ports());
     let mut broken = frame::<CreateTopics>(4, &CreateTopicsRequest::default(), 1);
-    broken.push(0);
+    broken.pop();
     let length = broken.len() as i32 - 4;
     broken[..4].copy_from_slice(&length.to_be_bytes());
     for broker in &brokers {

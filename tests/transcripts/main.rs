@@ -34,6 +34,14 @@ fn acks_all_waits_for_the_disk() {
 }
 
 #[test]
+fn a_zero_timeout_still_waits_for_the_local_disk() {
+    let story = "create t; timeout 0; produce t acks=all; time 50; appended t; synced t; delete-records t below=1; \
+                 time 100; trimmed t end=1";
+    let output = Teller::default().tell(story);
+    assert!(output.contains("reply 1: t-0 at 0\n") && output.contains("reply 2: begins at 1, ok\n"), "{output}");
+}
+
+#[test]
 fn acks_one_waits_for_the_page_cache() {
     check(
         "create t; produce t acks=1; appended t; synced t",
@@ -376,7 +384,7 @@ fn a_session_hears_of_a_high_watermark_without_asking_for_data() {
 #[test]
 fn a_produce_that_the_disk_does_not_finish_times_out() {
     check(
-        "create t; produce t acks=all; appended t; time 999; time 1001; synced t",
+        "create t; produce t acks=all; appended t; time 9999; time 10001; synced t",
         expect![[r#"
             > create t
             append __cluster_metadata-0 at 6
@@ -388,8 +396,8 @@ fn a_produce_that_the_disk_does_not_finish_times_out() {
             append t-0 at 0
             > appended t
             sync t-0
-            > time 999
-            > time 1001
+            > time 9999
+            > time 10001
             reply 1: t-0 REQUEST_TIMED_OUT (7)
             > synced t
         "#]],

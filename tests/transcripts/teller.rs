@@ -34,6 +34,8 @@ pub struct Teller {
     logs: BTreeMap<LogId, Told>,
     question: Option<(u64, Question)>,
     session: i32,
+    /// The timeout of Produce and DeleteRecords requests.
+    timeout_ms: i32,
     /// The metadata log's batches.
     metadata: Vec<u8>,
     /// What happens to the next append to the metadata log.
@@ -59,6 +61,7 @@ impl Default for Teller {
             logs: BTreeMap::new(),
             question: None,
             session: 0,
+            timeout_ms: 10_000,
             metadata: Vec::new(),
             metadata_is_full: false,
             out: String::new(),
@@ -89,6 +92,7 @@ impl Teller {
                 "create" => self.create(topic, &rest[1..]),
                 "delete" => self.delete(topic),
                 "delete-records" => self.delete_records(topic, number("below", 0)),
+                "timeout" => self.timeout_ms = topic.parse().expect("milliseconds"),
                 "metadata-full" => self.metadata_is_full = true,
                 "produce" => {
                     let acks = if rest.contains(&"acks=all") { -1 } else { number("acks", 1) as i16 };
@@ -153,7 +157,7 @@ impl Teller {
     fn delete_records(&mut self, topic: &str, offset: Offset) {
         let partitions = vec![DeleteRecordsPartition { partition_index: 0, offset }];
         let topics = vec![DeleteRecordsTopic { name: topic.into(), partitions }];
-        self.request(1, &DeleteRecordsRequest { topics, timeout_ms: 1000 });
+        self.request(1, &DeleteRecordsRequest { topics, timeout_ms: self.timeout_ms });
     }
 
     fn produce(&mut self, topic: &str, acks: i16, pid: i64, seq: i32) {
@@ -168,7 +172,8 @@ impl Teller {
             partition_data: vec![PartitionProduceData { index: 0, records }],
             ..Default::default()
         };
-        let request = ProduceRequest { acks, timeout_ms: 1000, topic_data: vec![topic], ..Default::default() };
+        let request =
+            ProduceRequest { acks, timeout_ms: self.timeout_ms, topic_data: vec![topic], ..Default::default() };
         self.request(8, &request);
     }
 

@@ -1,21 +1,21 @@
 //! Patterns of topics: RE2's syntax, matched against whole names, resolved by the broker (KIP-848).
 //!
-//! The engine is the `regex` crate: like RE2 it takes linear time, and its programs are bounded here. Of RE2's syntax it
-//! lacks `\C` and `\Q…\E`; the latter is rewritten. Inside brackets `&&`, `--`, `~~` and `[` mean set operations to it.
+//! The engine is the `regex` crate: like RE2 it takes linear time, and its programs are bounded here. Patterns are
+//! translated first, because that crate's classes are Unicode and it gives a meaning to some of RE2's literals.
 
 use crate::error::ErrorCode;
 use crate::group::{Refusal, Topics};
 use regex::{Regex, RegexBuilder};
 use std::collections::BTreeSet;
 
-/// A pattern is no longer than this.
-pub const REGEX_BYTES_MAX: usize = 8 << 10;
 /// A compiled pattern takes no more memory: it bounds the time that one name may take.
-const PROGRAM_BYTES_MAX: usize = 128 << 10;
+const PROGRAM_BYTES_MAX: usize = 2 << 20;
 /// The cache in which states are made while matching.
 const CACHE_BYTES_MAX: usize = 1 << 20;
 /// Groups inside groups.
-const NESTING_MAX: u32 = 64;
+const NESTING_MAX: u32 = 200;
+/// Topic names are ASCII. Intersected with this, a class compiles to one state instead of hundreds.
+const ASCII: &str = r"[\x00-\x7f]";
 
 /// Compiles a pattern so that it matches whole names.
 ///
@@ -26,9 +26,6 @@ pub fn compile(pattern: &str) -> Result<Regex, Refusal> {
         let text = format!("SubscribedTopicRegex `{}` is not a valid regular expression: {why}.", shortened(pattern));
         Refusal::new(ErrorCode::InvalidRegularExpression, text)
     };
-    if pattern.len() > REGEX_BYTES_MAX {
-        return Err(refuse(&format!("it is longer than {REGEX_BYTES_MAX} bytes")));
-    }
     let build = |text: &str| {
         RegexBuilder::new(text)
             .size_limit(PROGRAM_BYTES_MAX)
@@ -37,7 +34,7 @@ pub fn compile(pattern: &str) -> Result<Regex, Refusal> {
             .build()
             .map_err(|error| refuse(&explain(&error)))
     };
-    let pattern = unquoted(pattern);
+    let pattern = translate(pattern);
     // Alone first: `)|(` must not become valid by what is put around it.
     build(&pattern)?;
     // With (?x) a comment at the end would take the bracket in; there a new line counts for nothing else.
@@ -69,33 +66,93 @@ fn explain(error: &regex::Error) -> String {
     }
 }
 
-/// `\Q…\E` spelled out.
-fn unquoted(pattern: &str) -> String {
+/// An RE2 pattern in the syntax of the `regex` crate. Malformed input stays malformed, for the engine to report.
+fn translate(pattern: &str) -> String {
     let mut out = String::with_capacity(pattern.len());
     let mut rest = pattern;
-    while let Some(at) = rest.find('\\') {
-        let (before, after) = rest.split_at(at);
-        out.push_str(before);
-        match after[1..].chars().next() {
-            Some('Q') => {
-                let quoted = &after[2..];
-                let (quoted, left) = quoted.split_once("\\E").unwrap_or((quoted, ""));
+    while let Some(c) = take_char(&mut rest) {
+        match c {
+            '\\' if rest.starts_with('Q') => {
+                let (quoted, after) = rest[1..].split_once("\\E").unwrap_or((&rest[1..], ""));
                 out.push_str(&regex::escape(quoted));
-                rest = left;
+                rest = after;
             }
-            Some(c) => {
-                out.push('\\');
-                out.push(c);
-                rest = &after[1 + c.len_utf8()..];
-            }
-            None => {
-                out.push('\\');
-                rest = "";
-            }
+            '\\' => out.push_str(&escape(&mut rest)),
+            '[' => out.push_str(&class(&mut rest)),
+            '.' => out.push_str(ASCII),
+            '{' if !starts_repetition(rest) => out.push_str(r"\{"),
+            other => out.push(other),
         }
     }
-    out.push_str(rest);
     out
+}
+
+fn take_char(rest: &mut &str) -> Option<char> {
+    let c = rest.chars().next()?;
+    *rest = &rest[c.len_utf8()..];
+    Some(c)
+}
+
+/// Whether the text after a `{` is `n}`, `n,}` or `n,m}`. Otherwise RE2 takes the brace as a literal.
+fn starts_repetition(rest: &str) -> bool {
+    let digits = |c: char| c.is_ascii_digit();
+    let after = rest.trim_start_matches(digits);
+    after.len() < rest.len() && after.strip_prefix(',').unwrap_or(after).trim_start_matches(digits).starts_with('}')
+}
+
+/// Translates the escape after a backslash. A class comes back in brackets, which may also stand inside another class.
+fn escape(rest: &mut &str) -> String {
+    let Some(c) = take_char(rest) else { return "\\".into() };
+    let mut argument = |unbraced_chars: usize| {
+        let end = match rest.starts_with('{') {
+            true => rest.find('}').map(|at| at + 1),
+            false => rest.char_indices().nth(unbraced_chars).map(|(at, _)| at),
+        };
+        let (argument, after) = rest.split_at(end.unwrap_or(rest.len()));
+        *rest = after;
+        argument
+    };
+    match c {
+        'd' => "[0-9]".into(),
+        'w' => "[0-9A-Za-z_]".into(),
+        's' => r"[\t\n\f\r\x20]".into(),
+        'D' => format!("[{ASCII}--[0-9]]"),
+        'W' => format!("[{ASCII}--[0-9A-Za-z_]]"),
+        'S' => format!(r"[{ASCII}--[\t\n\f\r\x20]]"),
+        'p' | 'P' => format!("[\\{c}{}&&{ASCII}]", argument(1)),
+        'x' => format!("\\x{}", argument(2)),
+        'b' | 'B' => format!("(?-u:\\{c})"),
+        '<' | '>' => c.into(),
+        other => format!("\\{other}"),
+    }
+}
+
+/// Translates the class after a `[`. In RE2 `[`, `&&` and `~~` are literals there, and so is a `-` that forms no range.
+fn class(rest: &mut &str) -> String {
+    let is_negated = rest.starts_with('^');
+    *rest = &rest[usize::from(is_negated)..];
+    let item = |c: char, rest: &mut &str| if c == '\\' { escape(rest) } else { regex::escape(&c.to_string()) };
+    let mut items = String::new();
+    while let Some(c) = take_char(rest) {
+        if c == ']' && !items.is_empty() {
+            return format!("[{ASCII}{}[{items}]]", if is_negated { "--" } else { "&&" });
+        }
+        if c == '['
+            && let Some((name, after)) = rest.strip_prefix(':').and_then(|name| name.split_once(":]"))
+        {
+            items.push_str(&format!("[:{name}:]"));
+            *rest = after;
+            continue;
+        }
+        let low = item(c, rest);
+        items.push_str(&low);
+        if !low.starts_with('[') && rest.starts_with('-') && !rest.starts_with("-]") {
+            *rest = &rest[1..];
+            items.push('-');
+            items.extend(take_char(rest).map(|high| item(high, rest)));
+        }
+    }
+    format!("[{items}")
 }
 
 #[cfg(test)]
@@ -143,10 +200,21 @@ mod tests {
     }
 
     #[test]
+    fn re2_patterns_that_users_write() {
+        assert!(compile(r"^t\.\w+\.\w+\.\w+").unwrap().is_match("t.a.b_1.c"));
+        assert_eq!(matches(r"[\w-.]{7,249}"), "orders.eu orders_us");
+        assert_eq!(matches(r"\pL{1,249}"), "orders pay");
+        assert_eq!(matches(r"[^\d.+_]+\b"), "orders pay");
+        assert_eq!(matches(r"(?i)[^o]\D+-\d"), "Pay-1");
+        assert_eq!(matches(r"a[]&&[+]b|${env}|pa[\x{79}-z]"), "a+b pay");
+        let names: Vec<String> = (0..1000).map(|n| format!(r"team\.service-{n}\.\w+")).collect();
+        assert!(compile(&names.join("|")).unwrap().is_match("team.service-999.events"));
+    }
+
+    #[test]
     fn what_is_too_large_is_refused() {
-        let long = "a".repeat(REGEX_BYTES_MAX + 1);
-        let deep = "(".repeat(200) + &")".repeat(200);
-        for pattern in ["(a{1000}){1000}", r"\pL{500}", long.as_str(), deep.as_str()] {
+        let deep = "(".repeat(500) + &")".repeat(500);
+        for pattern in ["(a{1000}){1000}", deep.as_str()] {
             let said = matches(pattern);
             assert!(said.starts_with("INVALID_REGULAR_EXPRESSION") && said.len() < 600, "{said}");
         }

@@ -30,7 +30,7 @@ fn two_members_come_to_share() {
         > describe
         admin: Stable "consumer" "range" ["a \"0\"", "b \"1\""]
         > list
-        g "consumer" Stable Classic
+        g "consumer" Stable classic
     "#]],
     );
 }

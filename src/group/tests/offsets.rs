@@ -18,7 +18,7 @@ fn a_consumer_without_a_group_keeps_its_offsets() {
             > describe
             admin: Empty "" "" []
             > list
-            g "" Empty Classic
+            g "" Empty classic
             > commit admin gen=3 t-0=6
             admin: UNKNOWN_MEMBER_ID
             > commit admin gen=3 v=8 t-0=6

@@ -163,7 +163,7 @@ fn static_members_that_all_died_in_a_rebalance_do_not_stay() {
             record group in 2 []
             > time 80000
             > list
-            g "consumer" Empty Classic
+            g "consumer" Empty classic
         "#]],
     );
 }

@@ -166,7 +166,7 @@ impl Reading {
         let version = self.plan.version;
         let mut reader = Reader::new(frame);
         decode_response(&mut reader, Fetch::KEY, version >= <FetchResponse<'_> as Message<'_>>::FLEXIBLE_FROM)?;
-        let response = FetchResponse::read(frame.get(reader.position()..).unwrap_or_default(), version)?;
+        let response = FetchResponse::read_prefix(frame.get(reader.position()..).unwrap_or_default(), version)?;
         let code = ErrorCode::from_code(response.error_code);
         if !code.is_none() {
             return Err(Failure::answered(code, format!("topic {}", self.plan.topic), None));

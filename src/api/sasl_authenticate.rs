@@ -1,0 +1,45 @@
+//! SaslAuthenticate (36), v0–v2. Refused with ILLEGAL_SASL_STATE, as on Kafka's PLAINTEXT listeners.
+
+use super::{Api, Context};
+use crate::broker::Broker;
+use crate::error::ErrorCode;
+use crate::event::Effect;
+use crate::message;
+use crate::wire::{Bytes, Str};
+
+/// The SaslAuthenticate API.
+pub enum SaslAuthenticate {}
+
+impl Api for SaslAuthenticate {
+    const KEY: i16 = 36;
+    const NAME: &'static str = "SaslAuthenticate";
+    const SERVED: (i16, i16) = (0, 2);
+    type Request<'a> = SaslAuthenticateRequest<'a>;
+    type Response<'a> = SaslAuthenticateResponse<'a>;
+}
+
+message! {
+    SaslAuthenticateRequest<'a>: key 36, versions 0..=2, flexible 2;
+    struct SaslAuthenticateRequest<'a> {
+        auth_bytes: Bytes<'a> [0..],
+    }
+}
+
+message! {
+    SaslAuthenticateResponse<'a>: key 36, versions 0..=2, flexible 2;
+    struct SaslAuthenticateResponse<'a> {
+        error_code: i16 [0..],
+        error_message: Option<Str<'a>> [0.., null 0.., default Some(Str::Borrowed(""))],
+        auth_bytes: Bytes<'a> [0..],
+        session_lifetime_ms: i64 [1..],
+    }
+}
+
+pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, _: SaslAuthenticateRequest<'_>, out: &mut Vec<Effect<'_>>) {
+    let response = SaslAuthenticateResponse {
+        error_code: ErrorCode::IllegalSaslState.code(),
+        error_message: Some("This listener does not use SASL; set security.protocol=PLAINTEXT.".into()),
+        ..Default::default()
+    };
+    broker.reply(cx.to, &response, out);
+}
