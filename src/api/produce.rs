@@ -146,7 +146,17 @@ struct Sender {
     is_admin: bool,
 }
 
-pub(super) fn handle<'a>(broker: &mut Broker, cx: Context<'_>, request: ProduceRequest<'a>, out: &mut Vec<Effect<'a>>) {
+pub(super) fn handle<'a>(
+    broker: &mut Broker,
+    cx: Context<'_>,
+    mut request: ProduceRequest<'a>,
+    out: &mut Vec<Effect<'a>>,
+) {
+    for data in request.topic_data.iter_mut().flat_map(|topic| &mut topic.partition_data) {
+        if let Some(Records::Bytes(Bytes::Borrowed(bytes))) = &mut data.records {
+            *bytes = batch::without_partial_tail(bytes);
+        }
+    }
     let sender = Sender { to: cx.to, listener: cx.peer.listener, is_admin: cx.client_id == ADMIN_CLIENT };
     inspect::then_carry_out(broker, sender, request, Findings::new(), out);
 }
@@ -338,9 +348,7 @@ fn append<'a>(
     out: &mut Vec<Effect<'a>>,
 ) -> Result<Outcome, Refused> {
     let issued = broker.image.next_producer_id();
-    // This broker's clock, or the machine's: one may be hours ahead of the other.
-    let latest = now.max(broker.wall_clock);
-    let earliest = if broker.wall_clock > 0 { now.min(broker.wall_clock) } else { now };
+    let (earliest, latest) = inspect::clocks(broker);
     let hosted = broker.hosted_mut(log).ok_or(ErrorCode::UnknownTopicOrPartition)?;
     let settings = hosted.settings.clone();
     let generation = hosted.generation;
@@ -368,13 +376,13 @@ fn append<'a>(
         }
         return Err(too_large(bytes.len(), &settings));
     }
-    let demands = inspect::demands(&settings, &header);
+    let demands = inspect::demands(&settings, &header, (earliest, latest));
     if finding.is_none() && demands.need_codec(&header) {
         hosted.leader_mut()?.refused_for_now(now, &bytes);
         return Err(Refused::new(ErrorCode::RequestTimedOut, "too many batches wait to be unpacked; send it again"));
     }
     let finding = finding.unwrap_or_else(|| demands.meet(&bytes, &mut 0));
-    let (bytes, header) = prepare(earliest, latest, &settings, bytes, header, finding)?;
+    let (bytes, header) = prepare(latest, &settings, bytes, header, finding)?;
     // An id that somebody made up is as good as another: Kafka takes any sequence from whom it does not know.
     if header.producer_id < issued
         && let Some(code) = hosted.comes_too_early(now, &header)
@@ -416,11 +424,9 @@ fn too_large(bytes: usize, settings: &TopicSettings) -> Refused {
     Refused::new(ErrorCode::MessageTooLarge, text)
 }
 
-/// What the topic's settings ask of a batch: keys, timestamps, compression. `earliest` and `latest` are the time by the
-/// clock that is behind, and by the one that is ahead.
+/// Applies the result of validation, and stamps the append time `now` if the topic wants it.
 fn prepare<'a>(
-    earliest: Millis,
-    latest: Millis,
+    now: Millis,
     settings: &TopicSettings,
     mut bytes: Bytes<'a>,
     mut header: BatchHeader,
@@ -429,37 +435,28 @@ fn prepare<'a>(
     match finding {
         Ok(None) => {}
         Ok(Some(other)) => (header, bytes) = (BatchHeader::peek(&other)?, other.into()),
+        // The checksum was right, so a retry would bring the same bytes: clients retry CORRUPT_MESSAGE.
+        Err(Unfit::Unreadable(error)) if error.code() == ErrorCode::CorruptMessage => {
+            return Err(Refused::new(ErrorCode::InvalidRecord, error.to_string()));
+        }
         Err(Unfit::Unreadable(error)) => return Err(error.into()),
         Err(Unfit::TooLarge(bytes)) => return Err(too_large(bytes, settings)),
         Err(Unfit::Keyless(records)) => {
             let refused = Refused::new(ErrorCode::InvalidRecord, "a compacted topic takes no record without a key");
             return Err(Refused { records, ..refused });
         }
+        Err(Unfit::Timestamps(records)) => {
+            let message = format!(
+                "a record's timestamp is not within message.timestamp.before.max.ms = {} and \
+                 message.timestamp.after.max.ms = {} of the broker's clock",
+                settings.message_timestamp_before_max_ms, settings.message_timestamp_after_max_ms
+            );
+            return Err(Refused { records, ..Refused::new(ErrorCode::InvalidTimestamp, message) });
+        }
     }
-    match settings.timestamp_type {
-        TimestampType::CreateTime => {
-            let late = header.max_timestamp.saturating_sub(latest);
-            let early = earliest.saturating_sub(header.base_timestamp);
-            if late > settings.message_timestamp_after_max_ms
-                || (header.base_timestamp >= 0 && early > settings.message_timestamp_before_max_ms)
-            {
-                return Err(Refused::new(
-                    ErrorCode::InvalidTimestamp,
-                    format!(
-                        "timestamps {} to {} are not within message.timestamp.before.max.ms = {} and \
-                         message.timestamp.after.max.ms = {} of the broker's clock",
-                        header.base_timestamp,
-                        header.max_timestamp,
-                        settings.message_timestamp_before_max_ms,
-                        settings.message_timestamp_after_max_ms
-                    ),
-                ));
-            }
-        }
-        TimestampType::LogAppendTime => {
-            batch::stamp_append_time(bytes.to_mut(), latest);
-            header.max_timestamp = latest;
-        }
+    if settings.timestamp_type == TimestampType::LogAppendTime {
+        batch::stamp_append_time(bytes.to_mut(), now);
+        header.max_timestamp = now;
     }
     Ok((bytes, header))
 }

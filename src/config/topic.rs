@@ -94,6 +94,8 @@ pub struct TopicSettings {
     pub flush_ms: i64,
     /// `unclean.leader.election.enable`.
     pub unclean_leader_election_enable: bool,
+    /// `validate.compressed.batches`: compressed batches are decompressed and checked before they are appended.
+    pub validate_compressed_batches: bool,
     /// `leader.replication.throttled.replicas`: by the broker that leads.
     pub leader_throttled: ThrottledReplicas,
     /// `follower.replication.throttled.replicas`: by the broker that copies.
@@ -171,6 +173,7 @@ impl TopicSettings {
             flush_messages: number(&value, "flush.messages")?,
             flush_ms: number(&value, "flush.ms")?,
             unclean_leader_election_enable: parse_bool(&value("unclean.leader.election.enable")).unwrap_or(false),
+            validate_compressed_batches: parse_bool(&value("validate.compressed.batches")).unwrap_or(true),
             leader_throttled: ThrottledReplicas::read(&value("leader.replication.throttled.replicas")),
             follower_throttled: ThrottledReplicas::read(&value("follower.replication.throttled.replicas")),
         })
@@ -294,6 +297,7 @@ mod tests {
             ("segment.jitter.ms", "5"),
             ("segment.ms", "5"),
             ("unclean.leader.election.enable", "true"),
+            ("validate.compressed.batches", "false"),
         ];
         for pair in changed {
             assert_ne!(resolve("", &[*pair]), before, "{pair:?} changes nothing");

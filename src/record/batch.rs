@@ -301,6 +301,15 @@ pub fn check_produced(batch: &[u8]) -> Result<BatchHeader, RecordError> {
     Ok(header)
 }
 
+/// The first batch of `bytes` if only an incomplete batch follows it, which Kafka drops from a Produce request; otherwise
+/// all of `bytes`.
+pub(crate) fn without_partial_tail(bytes: &[u8]) -> &[u8] {
+    match batches(bytes).next_size().and_then(|size| bytes.split_at_checked(size)) {
+        Some((first, tail)) if batches(tail).next().is_none() => first,
+        _ => bytes,
+    }
+}
+
 /// Walks over consecutive batches; looks at lengths and formats only (use [`check`] on what it returns).
 pub fn batches(bytes: &[u8]) -> Batches<'_> {
     Batches { bytes, position: 0 }
@@ -377,11 +386,12 @@ pub fn stamp_append_time(batch: &mut [u8], now: Millis) {
     write_crc(batch);
 }
 
-/// Sets the largest timestamp, for a producer that did not; computes the checksum anew.
+/// Makes the batch one of `CreateTime` with this max timestamp, and recomputes the checksum.
 ///
 /// # Panics
 /// When `batch` is shorter than a header: it must have been checked.
 pub fn set_max_timestamp(batch: &mut [u8], max_timestamp: Millis) {
+    batch[CRC_FROM + 1] &= !(APPEND_TIME_FLAG as u8);
     batch[MAX_TIMESTAMP_AT..MAX_TIMESTAMP_AT + 8].copy_from_slice(&max_timestamp.to_be_bytes());
     write_crc(batch);
 }

@@ -115,7 +115,7 @@ pub fn decompress(codec: Codec, bytes: &[u8], max_bytes: usize) -> Result<Vec<u8
     }
 }
 
-fn failed(codec: Codec, error: &dyn fmt::Display) -> RecordError {
+pub(super) fn failed(codec: Codec, error: &dyn fmt::Display) -> RecordError {
     RecordError::Decompress { codec, why: error.to_string() }
 }
 
@@ -151,28 +151,51 @@ fn compress_snappy(bytes: &[u8]) -> Vec<u8> {
 
 fn decompress_snappy(bytes: &[u8], max_bytes: usize) -> Result<Vec<u8>, RecordError> {
     let mut out = Vec::new();
-    if !bytes.starts_with(&SNAPPY_MAGIC) {
-        unpack_snappy(bytes, max_bytes, &mut out)?;
-        return Ok(out);
-    }
-    let mut rest = bytes;
-    while !rest.is_empty() {
-        // Streams that were put one behind the other carry the header again.
-        if rest.starts_with(&SNAPPY_MAGIC) {
-            rest = rest.get(16..).ok_or_else(|| failed(Codec::Snappy, &"the header is cut short"))?;
-            continue;
-        }
-        let short = || failed(Codec::Snappy, &"a block is cut short");
-        let (len, tail) = rest.split_first_chunk::<4>().ok_or_else(short)?;
-        let len = u32::from_be_bytes(*len) as usize;
-        let block = tail.get(..len).ok_or_else(short)?;
-        unpack_snappy(block, max_bytes, &mut out)?;
-        rest = &tail[len..];
+    for block in SnappyBlocks::new(bytes) {
+        unpack_snappy(block?, max_bytes, &mut out)?;
     }
     Ok(out)
 }
 
-fn unpack_snappy(block: &[u8], max_bytes: usize, out: &mut Vec<u8>) -> Result<(), RecordError> {
+/// The compressed blocks of a Snappy payload: those of snappy-java's framing, or the one raw block of other clients.
+pub(super) struct SnappyBlocks<'a> {
+    raw: Option<&'a [u8]>,
+    framed: &'a [u8],
+}
+
+impl<'a> SnappyBlocks<'a> {
+    pub(super) fn new(bytes: &'a [u8]) -> Self {
+        match bytes.starts_with(&SNAPPY_MAGIC) {
+            true => SnappyBlocks { raw: None, framed: bytes },
+            false => SnappyBlocks { raw: Some(bytes), framed: &[] },
+        }
+    }
+}
+
+impl<'a> Iterator for SnappyBlocks<'a> {
+    type Item = Result<&'a [u8], RecordError>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        let mut rest = std::mem::take(&mut self.framed);
+        // Concatenated streams repeat the header.
+        while rest.starts_with(&SNAPPY_MAGIC) {
+            let Some(after) = rest.get(SNAPPY_MAGIC.len() + SNAPPY_VERSIONS.len()..) else {
+                return Some(Err(failed(Codec::Snappy, &"the header is cut short")));
+            };
+            rest = after;
+        }
+        if rest.is_empty() {
+            return self.raw.take().map(Ok);
+        }
+        let split =
+            rest.split_first_chunk().and_then(|(len, tail)| tail.split_at_checked(u32::from_be_bytes(*len) as usize));
+        let Some((block, after)) = split else { return Some(Err(failed(Codec::Snappy, &"a block is cut short"))) };
+        self.framed = after;
+        Some(Ok(block))
+    }
+}
+
+pub(super) fn unpack_snappy(block: &[u8], max_bytes: usize, out: &mut Vec<u8>) -> Result<(), RecordError> {
     let len = snap::raw::decompress_len(block).map_err(|e| failed(Codec::Snappy, &e))?;
     if len > max_bytes.saturating_sub(out.len()) {
         return Err(RecordError::TooLarge { max_bytes });

@@ -1,11 +1,14 @@
-//! What a topic asks of the records inside a producer's batch: keys, a codec, a true largest timestamp. Most batches are
-//! passed through unopened. Those that have to be unpacked or packed can cost a thousand times their size, so that work is a
-//! value, [`Inspection`], which any thread can run.
+//! Validation of the records in a produced batch, as in Kafka's `LogValidator`. The producer's bytes are kept unless the
+//! topic wants another codec or the offset deltas are wrong; a wrong max timestamp is corrected in the header.
+//! Decompression can cost a thousand times the batch's size, so that work is a value, [`Inspection`], which any thread
+//! can run.
 
-use super::batch::{self, BatchHeader, UNPACKED_BYTES_MAX};
+use super::batch::{self, BatchHeader, NO_TIMESTAMP, TimestampType, UNPACKED_BYTES_MAX};
 use super::compress::Codec;
 use super::error::RecordError;
-use super::records;
+use super::records::{self, KEYLESS_MAX};
+use super::scan::scan;
+use crate::types::Millis;
 
 /// What one inspection may unpack, all its batches together, in bytes.
 const INSPECTED_BYTES_MAX: usize = 4 * UNPACKED_BYTES_MAX;
@@ -21,6 +24,10 @@ pub struct Demands {
     pub max_timestamp: bool,
     /// What it may take when it is packed anew, in bytes.
     pub max_bytes: usize,
+    /// Compressed records are validated even if no other demand needs them decompressed.
+    pub validate_compressed: bool,
+    /// The earliest and the latest timestamp that a record may have.
+    pub timestamps: (Millis, Millis),
 }
 
 /// Why a batch does not meet the demands.
@@ -32,6 +39,8 @@ pub enum Unfit {
     Keyless(Vec<i32>),
     /// Packed anew it takes so many bytes.
     TooLarge(usize),
+    /// The records with these indexes, and perhaps later ones, have timestamps outside the allowed range.
+    Timestamps(Vec<i32>),
 }
 
 impl From<RecordError> for Unfit {
@@ -44,32 +53,60 @@ impl From<RecordError> for Unfit {
 pub type Finding = Result<Option<Vec<u8>>, Unfit>;
 
 impl Demands {
-    /// Whether a batch with this header has to be unpacked or packed. Otherwise the work goes by its size.
+    /// Whether a batch with this header has to be decompressed or compressed. Otherwise the work is linear in its size.
     pub fn need_codec(&self, header: &BatchHeader) -> bool {
-        self.codec.is_some() || ((self.keys || self.max_timestamp) && header.codec() != Ok(Codec::None))
+        let reads_records = self.keys || self.max_timestamp || self.validate_compressed;
+        self.codec.is_some() || (reads_records && header.codec() != Ok(Codec::None))
     }
 
-    /// Holds a batch against them. `room` is what may be unpacked still, in bytes.
+    /// Validates a batch, whose checksum the caller verifies. `room` is the remaining decompression budget in bytes.
     ///
     /// # Errors
     /// The first demand that it does not meet.
     pub fn meet(&self, batch: &[u8], room: &mut usize) -> Finding {
-        if self.keys {
-            let keyless = records::without_key(batch, room)?;
-            if !keyless.is_empty() {
-                return Err(Unfit::Keyless(keyless));
+        let header = BatchHeader::peek(batch)?;
+        let own_codec = header.codec()?;
+        let allowed =
+            |timestamp| timestamp == NO_TIMESTAMP || (self.timestamps.0..=self.timestamps.1).contains(&timestamp);
+        if own_codec != Codec::None && !self.need_codec(&header) {
+            let is_allowed = allowed(header.base_timestamp) && allowed(header.max_timestamp);
+            return if is_allowed { Ok(None) } else { Err(Unfit::Timestamps(Vec::new())) };
+        }
+        let (mut keyless, mut mistimed) = (Vec::new(), Vec::new());
+        let (mut max_timestamp, mut is_consecutive) = (NO_TIMESTAMP, true);
+        // A batch that is rewritten is decompressed twice, but counts against the budget once.
+        let mut rewrite_room = *room;
+        scan(batch, &header, room, |index, record| {
+            if self.keys && !record.has_key && keyless.len() < KEYLESS_MAX {
+                keyless.push(index);
             }
+            if !allowed(record.timestamp) && mistimed.len() < KEYLESS_MAX {
+                mistimed.push(index);
+            }
+            max_timestamp = max_timestamp.max(record.timestamp);
+            is_consecutive &= record.offset_delta == index;
+        })?;
+        if !mistimed.is_empty() {
+            return Err(Unfit::Timestamps(mistimed));
         }
-        let mut other = self.codec.map(|(codec, level)| records::recompress(batch, codec, level, room)).transpose()?;
-        if let Some(packed) = other.as_ref().filter(|packed| packed.len() > self.max_bytes) {
-            return Err(Unfit::TooLarge(packed.len()));
+        if !keyless.is_empty() {
+            return Err(Unfit::Keyless(keyless));
         }
-        if self.max_timestamp
-            && let Some((_, latest)) = records::max_timestamp(batch, room)?
-        {
-            batch::set_max_timestamp(other.get_or_insert_with(|| batch.to_vec()), latest);
+        let (codec, level) = self.codec.unwrap_or((own_codec, None));
+        let mut rewritten = match is_consecutive {
+            false => Some(records::renumber(batch, codec, level, &mut rewrite_room)?),
+            true if self.codec.is_some() => Some(records::recompress(batch, codec, level, &mut rewrite_room)?),
+            true => None,
+        };
+        if let Some(rewritten) = rewritten.as_ref().filter(|rewritten| rewritten.len() > self.max_bytes) {
+            return Err(Unfit::TooLarge(rewritten.len()));
         }
-        Ok(other)
+        let is_header_right =
+            header.max_timestamp == max_timestamp && header.timestamp_type() == TimestampType::CreateTime;
+        if self.max_timestamp && !is_header_right {
+            batch::set_max_timestamp(rewritten.get_or_insert_with(|| batch.to_vec()), max_timestamp);
+        }
+        Ok(rewritten)
     }
 }
 
@@ -88,9 +125,109 @@ impl Inspection {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::record::Builder;
+    use crate::record::compress::compress;
+    use crate::record::{Builder, HEADER_BYTES};
 
-    const KEYS: Demands = Demands { keys: true, codec: None, max_timestamp: false, max_bytes: 500 };
+    const DEFAULT: Demands = Demands {
+        keys: false,
+        codec: None,
+        max_timestamp: true,
+        max_bytes: 500,
+        validate_compressed: true,
+        timestamps: (0, 10_000),
+    };
+    const KEYS: Demands = Demands { keys: true, ..DEFAULT };
+
+    fn timed(codec: Codec, timestamps: &[Millis]) -> Vec<u8> {
+        let mut builder = Builder::new(codec, None);
+        timestamps.iter().for_each(|timestamp| builder.push(*timestamp, None, Some(b"v"), &[(b"h", None)]));
+        builder.finish()
+    }
+
+    /// The batch with another payload, under a valid length and checksum.
+    fn with_payload(batch: &[u8], payload: &[u8]) -> Vec<u8> {
+        let mut changed = [&batch[..HEADER_BYTES], payload].concat();
+        BatchHeader::peek(batch).unwrap().seal(&mut changed);
+        changed
+    }
+
+    fn validate(batch: &[u8]) -> Finding {
+        DEFAULT.meet(batch, &mut { UNPACKED_BYTES_MAX })
+    }
+
+    #[test]
+    fn valid_batches_keep_their_bytes_and_truncated_ones_are_refused() {
+        for codec in Codec::ALL {
+            let batch = timed(codec, &[5, 9, NO_TIMESTAMP]);
+            assert_eq!(validate(&batch), Ok(None), "{codec}");
+            for end in HEADER_BYTES..batch.len() {
+                let found = validate(&with_payload(&batch, &batch[HEADER_BYTES..end]));
+                assert!(matches!(found, Err(Unfit::Unreadable(_))), "{codec} cut at {end}: {found:?}");
+            }
+            let more_records = with_payload(&batch, &timed(codec, &[5, 9, 1, 2])[HEADER_BYTES..]);
+            assert!(matches!(validate(&more_records), Err(Unfit::Unreadable(_))), "{codec}");
+        }
+    }
+
+    #[test]
+    fn the_max_timestamp_in_the_header_is_corrected() {
+        for (codec, claimed) in Codec::ALL.into_iter().flat_map(|codec| [-1, 6, 99_999].map(|claimed| (codec, claimed)))
+        {
+            let right = timed(codec, &[5, 9, 6]);
+            let mut wrong = right.clone();
+            batch::set_max_timestamp(&mut wrong, claimed);
+            assert_eq!(validate(&wrong), Ok(Some(right.clone())), "{codec}");
+            batch::stamp_append_time(&mut wrong, 9);
+            assert_eq!(validate(&wrong), Ok(Some(right)), "{codec}");
+        }
+    }
+
+    #[test]
+    fn every_timestamp_is_checked() {
+        assert_eq!(validate(&timed(Codec::Lz4, &[5, -7, 6, 10_001])), Err(Unfit::Timestamps(vec![1, 3])));
+    }
+
+    #[test]
+    fn wrong_offset_deltas_are_renumbered() {
+        let one = timed(Codec::None, &[5]);
+        for codec in Codec::ALL {
+            let right = timed(codec, &[5, 5, 5]);
+            let all_zero = with_payload(&right, &compress(codec, None, &one[HEADER_BYTES..].repeat(3)));
+            assert_eq!(validate(&all_zero), Ok(Some(right)), "{codec}");
+        }
+    }
+
+    #[test]
+    fn lz4_with_dependent_blocks_is_refused() {
+        let info = lz4_flex::frame::FrameInfo::new().block_mode(lz4_flex::frame::BlockMode::Linked);
+        let mut encoder = lz4_flex::frame::FrameEncoder::with_frame_info(info, Vec::new());
+        std::io::Write::write_all(&mut encoder, &timed(Codec::None, &[5])[HEADER_BYTES..]).unwrap();
+        let batch = with_payload(&timed(Codec::Lz4, &[5]), &encoder.finish().unwrap());
+        assert!(matches!(validate(&batch), Err(Unfit::Unreadable(RecordError::Decompress { .. }))));
+    }
+
+    #[test]
+    fn validation_can_be_turned_off_for_compressed_batches_only() {
+        let off = Demands { validate_compressed: false, max_timestamp: false, ..DEFAULT };
+        for codec in Codec::ALL {
+            let garbage = with_payload(&timed(codec, &[5]), b"not records");
+            assert_eq!(off.meet(&garbage, &mut 0).is_ok(), codec != Codec::None, "{codec}");
+        }
+    }
+
+    proptest::proptest! {
+        #[test]
+        fn what_is_accepted_can_be_read(at: proptest::sample::Index, byte: u8) {
+            let batch = timed(Codec::None, &[5, 9, 6]);
+            let mut payload = batch[HEADER_BYTES..].to_vec();
+            let at = at.index(payload.len());
+            payload[at] = byte;
+            let changed = with_payload(&batch, &payload);
+            if let Ok(rewritten) = validate(&changed) {
+                proptest::prop_assert!(records::validate(&rewritten.unwrap_or(changed), 1000).is_ok());
+            }
+        }
+    }
 
     fn zeros(key: Option<&[u8]>) -> Vec<u8> {
         let mut builder = Builder::new(Codec::Zstd, None);
@@ -106,7 +243,7 @@ mod tests {
             (good.clone(), KEYS),
             (zeros(None), KEYS),
             (good.clone(), Demands { codec: Some((Codec::None, None)), ..KEYS }),
-            (untimed, Demands { max_timestamp: true, ..KEYS }),
+            (untimed, KEYS),
         ];
         let found = [Ok(None), Err(Unfit::Keyless(vec![0])), Err(Unfit::TooLarge(1071)), Ok(Some(good))];
         assert_eq!(Inspection(batches).run(), found);

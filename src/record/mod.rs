@@ -21,6 +21,8 @@ mod error;
 pub mod inspect;
 pub mod producer;
 pub mod records;
+mod scan;
+mod stream;
 
 pub use batch::{BatchHeader, Batches, HEADER_BYTES, TimestampType, batches, check, check_produced};
 pub use builder::Builder;

@@ -4,13 +4,13 @@ use super::batch::{BatchHeader, HEADER_BYTES, TimestampType, UNPACKED_BYTES_MAX,
 use super::compress::{Codec, compress, decompress};
 use super::error::RecordError;
 use crate::types::{Millis, Offset};
-use crate::wire::Reader;
+use crate::wire::{Reader, Writer};
 use std::borrow::Cow;
 
 /// The least bytes a record takes: length, attributes, two deltas, two null lengths, no headers.
 pub(super) const RECORD_BYTES_MIN: usize = 7;
 /// So many records without a key are told at most.
-const KEYLESS_MAX: usize = 1_000;
+pub(super) const KEYLESS_MAX: usize = 1_000;
 
 /// A checked batch with its records unpacked.
 #[derive(Clone, Debug)]
@@ -282,17 +282,44 @@ pub fn find_time(
 /// [`RecordError`] when the batch does not unpack.
 pub fn recompress(batch: &[u8], codec: Codec, level: Option<i32>, room: &mut usize) -> Result<Vec<u8>, RecordError> {
     let decoded = decode_within(batch, room)?;
-    let mut header = decoded.header;
+    Ok(assemble(decoded.header, codec, level, &decoded.payload))
+}
+
+/// As [`recompress`], but gives the records consecutive offset deltas from zero. Some old clients leave them all zero.
+pub(super) fn renumber(
+    batch: &[u8],
+    codec: Codec,
+    level: Option<i32>,
+    room: &mut usize,
+) -> Result<Vec<u8>, RecordError> {
+    let decoded = decode_within(batch, room)?;
+    let (mut records, mut payload) = (Reader::new(&decoded.payload), Writer::with_capacity(decoded.payload.len()));
+    for index in 0..decoded.header.count {
+        let size = records.varint()?;
+        let body = records.take(size as usize)?;
+        let (mut old, mut new) = (Reader::new(body), Writer::new());
+        new.i8(old.i8()?);
+        new.varlong(old.varlong()?);
+        old.varint()?;
+        new.varint(index);
+        payload.varint((new.len() + old.remaining()) as i32);
+        payload.put(new.as_bytes());
+        payload.put(&body[old.position()..]);
+    }
+    Ok(assemble(decoded.header, codec, level, payload.as_bytes()))
+}
+
+fn assemble(mut header: BatchHeader, codec: Codec, level: Option<i32>, records: &[u8]) -> Vec<u8> {
     header.set_codec(codec);
     let payload = match codec {
-        Codec::None => decoded.payload,
-        _ => Cow::Owned(compress(codec, level, &decoded.payload)),
+        Codec::None => Cow::Borrowed(records),
+        _ => Cow::Owned(compress(codec, level, records)),
     };
     let mut out = Vec::with_capacity(HEADER_BYTES + payload.len());
     out.resize(HEADER_BYTES, 0);
     out.extend_from_slice(&payload);
     header.seal(&mut out);
-    Ok(out)
+    out
 }
 
 #[cfg(test)]

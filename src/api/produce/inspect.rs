@@ -1,20 +1,32 @@
-//! Batches that have to be unpacked or packed before they are taken: a helper of the shell does that, while the request keeps
-//! its connection's turn. Nothing of the request is appended until all its findings are there.
+//! Validation of batches that need a codec. Small ones are validated at once. The others go to a worker thread while the
+//! request keeps its connection's turn; nothing of the request is appended until all its findings are there.
 
 use super::{PartitionProduceData, ProduceRequest, Sender, TopicProduceData, carry_out, topic_of};
 use crate::broker::{Broker, Line};
 use crate::config::{CompressionType, TimestampType, TopicSettings};
 use crate::event::{Answer, Effect, Question};
-use crate::record::inspect::{Demands, Finding, Inspection};
-use crate::record::{BatchHeader, Codec};
+use crate::record::inspect::{Demands, Finding, Inspection, Unfit};
+use crate::record::{BatchHeader, Codec, RecordError};
+use crate::types::Millis;
 use crate::wire::Records;
 use std::collections::BTreeMap;
 
 /// What was found of a request's batches, by the indexes of topic and partition in it.
 pub(super) type Findings = BTreeMap<(usize, usize), Finding>;
 
+/// Bytes that one request may decompress on the event loop. Below this, a thread handoff costs more than it saves.
+const INLINE_BYTES_MAX: usize = 128 << 10;
+/// What setting up a decoder counts for, in bytes. It bounds the number of batches decompressed on the event loop.
+const DECODER_COST_BYTES: usize = 4 << 10;
+
+/// The time by the broker's clock and by the wall clock, earlier one first: they may be hours apart.
+pub(super) fn clocks(broker: &Broker) -> (Millis, Millis) {
+    let wall = if broker.wall_clock > 0 { broker.wall_clock } else { broker.now };
+    (broker.now.min(wall), broker.now.max(wall))
+}
+
 /// What a topic's settings ask of the records of a batch.
-pub(super) fn demands(settings: &TopicSettings, header: &BatchHeader) -> Demands {
+pub(super) fn demands(settings: &TopicSettings, header: &BatchHeader, (earliest, latest): (Millis, Millis)) -> Demands {
     let wanted = match settings.compression {
         CompressionType::Producer => None,
         CompressionType::Uncompressed => Some((Codec::None, None)),
@@ -23,12 +35,34 @@ pub(super) fn demands(settings: &TopicSettings, header: &BatchHeader) -> Demands
         CompressionType::Lz4 { level } => Some((Codec::Lz4, Some(level))),
         CompressionType::Zstd { level } => Some((Codec::Zstd, Some(level))),
     };
+    let is_create_time = settings.timestamp_type == TimestampType::CreateTime;
+    let is_read = settings.validate_compressed_batches || settings.compact || header.codec() == Ok(Codec::None);
     Demands {
         keys: settings.compact,
         codec: wanted.filter(|(codec, _)| header.codec() != Ok(*codec)),
-        max_timestamp: settings.timestamp_type == TimestampType::CreateTime
-            && header.max_timestamp < header.base_timestamp,
+        // A header that is plainly wrong is corrected even without validation: retention depends on it.
+        max_timestamp: is_create_time && (is_read || header.max_timestamp < header.base_timestamp),
         max_bytes: settings.max_message_bytes as usize,
+        validate_compressed: settings.validate_compressed_batches,
+        timestamps: match is_create_time {
+            true => (
+                earliest.saturating_sub(settings.message_timestamp_before_max_ms),
+                latest.saturating_add(settings.message_timestamp_after_max_ms),
+            ),
+            false => (Millis::MIN, Millis::MAX),
+        },
+    }
+}
+
+/// Validates a batch on the event loop; `None` if that would exceed `budget` or needs recompression.
+fn validate_inline(batch: &[u8], demands: &Demands, budget: &mut usize) -> Option<Finding> {
+    if demands.codec.is_some() || batch.len() + DECODER_COST_BYTES > *budget {
+        return None;
+    }
+    *budget -= DECODER_COST_BYTES;
+    match demands.meet(batch, budget) {
+        Err(Unfit::Unreadable(RecordError::TooLarge { .. })) => None,
+        finding => Some(finding),
     }
 }
 
@@ -46,6 +80,7 @@ pub(super) fn then_carry_out<'a>(
         return broker.turns.pass(to.conn, to.slot, out);
     }
     let (mut places, mut inspection, mut bytes) = (Vec::new(), Inspection::default(), 0);
+    let mut budget = INLINE_BYTES_MAX;
     for (t, topic) in request.topic_data.iter().enumerate() {
         let id = topic_of(broker, to.version, topic);
         bytes += size_of_val(topic) + topic.name.len();
@@ -54,9 +89,13 @@ pub(super) fn then_carry_out<'a>(
             bytes += size_of_val(data) + batch.len();
             let hosted = id.and_then(|id| broker.log_of(id, data.index)).ok().and_then(|log| broker.hosted(log));
             let (Some(hosted), Ok(header)) = (hosted, BatchHeader::peek(batch)) else { continue };
-            let demands = demands(&hosted.settings, &header);
+            let demands = demands(&hosted.settings, &header, clocks(broker));
             let may_be_taken = hosted.leader().is_ok() && batch.len() <= demands.max_bytes;
             if demands.need_codec(&header) && may_be_taken && !findings.contains_key(&(t, p)) {
+                if let Some(finding) = validate_inline(batch, &demands, &mut budget) {
+                    findings.insert((t, p), finding);
+                    continue;
+                }
                 bytes += batch.len();
                 places.push((t, p));
                 inspection.0.push((batch.to_vec(), demands));

@@ -43,6 +43,7 @@ pub const TOPIC: &[Setting] = &[
     Setting::new("segment.jitter.ms", Kind::Long, Some("0"), Rule::AtLeast(0), "At most this is taken off segment.ms, at random, so that not all files close at once.").cluster_wide(),
     Setting::new("segment.ms", Kind::Long, Some("604800000"), Rule::AtLeast(1), "A log file is closed at this age, whatever its size.").cluster_wide(),
     Setting::new("unclean.leader.election.enable", Kind::Boolean, Some("false"), Rule::Any, "A replica that has missed records may become leader.").cluster_wide(),
+    Setting::new("validate.compressed.batches", Kind::Boolean, Some("true"), Rule::Any, "Compressed batches are decompressed and checked before they are appended. false saves CPU, but one bad batch can block the partition's consumers (kq only).").cluster_wide().unlisted(),
 ];
 
 /// Topic config, then the broker settings that give its default: the first that is set counts, times its number of ms.
