@@ -1,4 +1,4 @@
-//! Where new partitions go: Kafka's `StripedReplicaPlacer`.
+//! Where new partitions go: Kafka's `StripedReplicaPlacer`, except that no broker leads twice before all have led.
 //!
 //! Leaders and replicas go round the brokers and the racks, so that every broker leads and follows about as much as any
 //! other; a partition has its replicas in as many racks as there are; a fenced broker never leads, and is used only where
@@ -6,7 +6,7 @@
 
 use super::splitmix;
 use crate::types::NodeId;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// A broker that may hold replicas.
 #[derive(Clone, Debug)]
@@ -58,6 +58,15 @@ impl Turns {
         self.offset = below(self.brokers.len(), seed);
     }
 
+    /// Begins `round` with the next broker that is not in `led`.
+    fn next_leader(&mut self, round: u64, led: &BTreeSet<NodeId>) -> Option<NodeId> {
+        let count = self.brokers.len();
+        self.offset =
+            (1..=count).map(|step| (self.offset + step) % count).find(|at| !led.contains(&self.brokers[*at]))?;
+        (self.round, self.index) = (round, 1);
+        Some(self.brokers[self.offset])
+    }
+
     fn next(&mut self, round: u64) -> Option<NodeId> {
         let count = self.brokers.len();
         if count == 0 {
@@ -94,8 +103,8 @@ struct Racks {
     /// Brokers that may lead.
     active: usize,
     round: u64,
-    /// Partitions placed since the last shuffle.
-    placed: usize,
+    /// Leaders of the partitions placed since the last shuffle.
+    led: BTreeSet<NodeId>,
     /// The rack that the next partition begins with.
     offset: usize,
 }
@@ -115,28 +124,28 @@ impl Racks {
             rack.others.begin(seed);
         }
         let offset = below(racks.len(), seed);
-        Racks { racks, active, round: 0, placed: 0, offset }
+        Racks { racks, active, round: 0, led: BTreeSet::new(), offset }
     }
 
     /// The caller has seen to it that some broker may lead, and that there are at least `factor` brokers.
     fn place(&mut self, factor: usize, seed: &mut u64) -> Vec<NodeId> {
         self.round += 1;
-        self.placed += 1;
         // After as many partitions as there are leaders the same assignments would come again.
-        if self.placed == self.active && self.active > 1 {
+        if self.led.len() == self.active {
             self.shuffle(seed);
-            self.placed = 0;
+            self.led.clear();
         }
         let count = self.racks.len();
         let begin = self.offset % count;
         self.offset = (begin + 1) % count;
         let mut replicas = Vec::with_capacity(factor);
         let mut leaders = (0..count).map(|step| (begin + step) % count);
-        let found = leaders.find_map(|at| Some((at, self.racks[at].active.next(self.round)?)));
+        let found = leaders.find_map(|at| Some((at, self.racks[at].active.next_leader(self.round, &self.led)?)));
         let (mut first, leader) = match found {
             Some((at, leader)) => (Some(at), leader),
-            None => unreachable!("some rack has a broker that may lead, and this round has asked none"),
+            None => unreachable!("some active broker has not led since the last shuffle"),
         };
+        self.led.insert(leader);
         replicas.push(leader);
         let mut at = begin;
         while replicas.len() < factor {
@@ -233,5 +242,19 @@ mod tests {
         );
         assert_eq!(told(brokers(&[None; 2], &[0, 1]), 1), "All brokers are currently fenced.");
         assert_eq!(told(Vec::new(), 1), "All brokers are currently fenced.");
+    }
+
+    #[test]
+    fn every_broker_leads_once_before_any_leads_twice() {
+        for (count, racks, factor, mut seed) in [(3, 1, 3, 1), (3, 1, 1, 2), (4, 2, 2, 3), (5, 2, 3, 4), (6, 3, 3, 5)] {
+            for _ in 0..50 {
+                let broker = |id: NodeId| Usable { id, rack: Some((id % racks).to_string()), active: true };
+                let placed = place((0..count).map(broker).collect(), 2 * count as usize, factor, &mut seed).unwrap();
+                for cycle in placed.chunks(count as usize) {
+                    let leaders: BTreeSet<NodeId> = cycle.iter().map(|replicas| replicas[0]).collect();
+                    assert_eq!(leaders.len(), count as usize, "{placed:?}");
+                }
+            }
+        }
     }
 }
