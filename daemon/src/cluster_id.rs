@@ -49,7 +49,7 @@ pub fn of_new_node(
         if begins && (!silent || since.elapsed() >= WAIT_TO_BEGIN) {
             return cluster.new_cluster_id().map_or_else(new_id, Ok);
         }
-        if recv(signals, &mut [0; 1], RecvFlags::PEEK | RecvFlags::DONTWAIT).is_ok() {
+        if is_signalled(signals) {
             return Err("stopped while looking for the cluster".into());
         }
         if since.elapsed() >= WAIT_MAX {
@@ -63,6 +63,11 @@ pub fn of_new_node(
         }
         std::thread::sleep(AGAIN);
     }
+}
+
+/// Whether a stop signal is pending.
+pub fn is_signalled(signals: &UnixStream) -> bool {
+    recv(signals, &mut [0; 1], RecvFlags::PEEK | RecvFlags::DONTWAIT).is_ok()
 }
 
 /// Where other controllers are.

@@ -2,6 +2,7 @@
 
 use crate::helpers::Helpers;
 use kq::log::{Disk, DiskError, DiskErrorKind, DiskFile, DiskResult, parse_dir_name};
+use kq::types::Millis;
 use rustix::fd::{AsFd, BorrowedFd, OwnedFd};
 use rustix::fs::{AtFlags, Dir, FileType, Mode, OFlags, openat};
 use rustix::io::{Errno, ReadWriteFlags, retry_on_intr};
@@ -11,6 +12,10 @@ use std::sync::Arc;
 
 /// Parts in one system call; Linux takes no more.
 const IOV_MAX: usize = 1024;
+/// The magic numbers of ext4, XFS and Btrfs. On others `syncfs` may do less than `fdatasync`; on FUSE it does nothing.
+const SYNCFS_FILE_SYSTEMS: [u32; 3] = [0xef53, 0x5846_5342, 0x9123_683e];
+/// The first Linux version whose `syncfs` reports every failure, those of the file system's journal included.
+const SYNCFS_LINUX_MIN: (u32, u32) = (5, 17);
 
 /// A log directory, held open.
 #[derive(Clone)]
@@ -19,8 +24,8 @@ pub struct RealDisk {
     dir: Arc<OwnedFd>,
     /// Lets go of removed files: freeing a large one's blocks takes long.
     reaper: Helpers,
-    /// Whether syncing a file system as a whole tells of writes that failed: Linux does since 5.8.
-    syncfs_tells: bool,
+    /// Whether a successful `syncfs` is as good as an `fdatasync` of every file.
+    trusts_syncfs: bool,
 }
 
 /// An open file of a log directory.
@@ -60,25 +65,29 @@ impl RealDisk {
     pub fn open_root(root: &Path) -> DiskResult<RealDisk> {
         let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC;
         let dir = rustix::fs::open(root, flags, Mode::empty()).map_err(|e| fault(e, "open", root))?;
-        let syncfs_tells = is_at_least(&rustix::system::uname().release().to_string_lossy(), (5, 8));
+        let magic = rustix::fs::fstatfs(&dir).map_or(0, |stat| stat.f_type as u32);
+        let trusts_syncfs = is_syncfs_reliable(magic, &rustix::system::uname().release().to_string_lossy());
         let (root, reaper) = (Arc::new(root.to_owned()), Helpers::new("kqd-reap", 1));
-        Ok(RealDisk { root, dir: Arc::new(dir), reaper, syncfs_tells })
+        Ok(RealDisk { root, dir: Arc::new(dir), reaper, trusts_syncfs })
     }
 
-    /// Whether the kernel syncs a file system as one, and tells of failures (Linux 5.8).
+    /// Whether `syncfs` can stand in for syncing each file.
     pub fn syncs_as_one(&self) -> bool {
-        self.syncfs_tells
+        self.trusts_syncfs
     }
 
-    /// Puts everything in this directory on disk, and most often all else on its file system.
+    /// Syncs the whole file system, and returns whether that put everything on disk. A failure says nothing about this
+    /// directory, because `syncfs` also reports other programs' write errors: sync each file then, and go by that.
+    pub fn try_syncfs(&self) -> bool {
+        self.trusts_syncfs && rustix::fs::syncfs(&*self.dir).is_ok()
+    }
+
+    /// Puts everything in this directory on disk.
     ///
     /// # Errors
-    /// When a write to it failed since it was opened or last synced.
+    /// When one of its files cannot be synced.
     pub fn sync_file_system(&self) -> DiskResult<()> {
-        if !self.syncfs_tells {
-            return self.sync_each();
-        }
-        rustix::fs::syncfs(&*self.dir).map_err(|e| fault(e, "sync the file system of", &self.root))
+        if self.try_syncfs() { Ok(()) } else { self.sync_each() }
     }
 
     /// The folders that are called like a log's. A file may be called so, too.
@@ -100,7 +109,10 @@ impl RealDisk {
 
     /// Every log's files and folder on their own; what lies beside them is synced as it is written. What is removed meanwhile
     /// is not missed.
-    fn sync_each(&self) -> DiskResult<()> {
+    ///
+    /// # Errors
+    /// When a file cannot be synced.
+    pub fn sync_each(&self) -> DiskResult<()> {
         for name in self.log_folders()? {
             for file in self.list(&name).unwrap_or_default() {
                 if self.is_folder(&format!("{name}/{file}")) {
@@ -126,6 +138,10 @@ impl RealDisk {
         openat(&*self.dir, path, OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC, Mode::empty())
             .map_err(|e| fault(e, "open", &self.root.join(path)))
     }
+}
+
+fn is_syncfs_reliable(file_system_magic: u32, kernel_release: &str) -> bool {
+    SYNCFS_FILE_SYSTEMS.contains(&file_system_magic) && is_at_least(kernel_release, SYNCFS_LINUX_MIN)
 }
 
 /// Whether a kernel's release, like `6.1.0-13-amd64`, is this version or a later one. One that cannot be read is not.
@@ -196,7 +212,7 @@ impl Disk for RealDisk {
         match self.open_dir(path) {
             Ok(dir) => rustix::fs::fsync(&dir).map_err(|e| fault(e, "sync", &self.root.join(path))),
             // The process has too many files open: that way takes no more of them.
-            Err(error) if error.kind == DiskErrorKind::Full && self.syncfs_tells => self.sync_file_system(),
+            Err(error) if error.kind == DiskErrorKind::Full && self.try_syncfs() => Ok(()),
             Err(error) => Err(error),
         }
     }
@@ -243,6 +259,11 @@ impl DiskFile for RealFile {
     fn len(&self) -> DiskResult<u64> {
         let stat = rustix::fs::fstat(&*self.fd).map_err(|e| fault(e, "stat", &self.path))?;
         Ok(u64::try_from(stat.st_size).unwrap_or(0))
+    }
+
+    fn modified(&self) -> DiskResult<Option<Millis>> {
+        let stat = rustix::fs::fstat(&*self.fd).map_err(|e| fault(e, "stat", &self.path))?;
+        Ok(Some(stat.st_mtime.saturating_mul(1000).saturating_add((stat.st_mtime_nsec / 1_000_000) as i64)))
     }
 
     fn read_at(&self, buffer: &mut [u8], position: u64) -> DiskResult<usize> {
@@ -297,9 +318,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn kernels_by_their_release() {
-        assert!(["5.8.0", "5.10-rc1", "6.1.0-13-amd64"].iter().all(|release| is_at_least(release, (5, 8))));
-        assert!(!["5.4.0-150-generic", "4.18.0-553.el8_10.x86_64", "", "x"].iter().any(|r| is_at_least(r, (5, 8))));
+    fn syncfs_is_trusted_on_known_file_systems_of_recent_kernels() {
+        let (ext4, fuse, nfs, overlay) = (0xef53, 0x6573_5546, 0x6969, 0x794c_7630);
+        assert!(["5.17.0", "5.19-rc1", "6.1.0-13-amd64"].iter().all(|release| is_syncfs_reliable(ext4, release)));
+        assert!(!["5.15.0-91-generic", "4.18.0-553.el8_10", "", "x"].iter().any(|r| is_syncfs_reliable(ext4, r)));
+        assert!(![fuse, nfs, overlay].iter().any(|magic| is_syncfs_reliable(*magic, "6.1.0")));
     }
 
     #[test]
@@ -315,6 +338,7 @@ mod tests {
         let mut last = [0; 8];
         assert_eq!(file.read_at(&mut last, 12_001), Ok(4));
         assert_eq!(last[..4], 2999u32.to_be_bytes());
+        assert!((file.modified().unwrap().unwrap() - crate::clock::wall_us() / 1000).abs() < 600_000);
         file.start_writeback();
         file.sync().unwrap();
         disk.rename("t-0/a", "t-0/b").unwrap();
@@ -325,7 +349,7 @@ mod tests {
         assert_eq!(missing.kind, DiskErrorKind::NotFound);
         assert!(missing.what.contains(&format!("{}/t-0/a", dir.path().display())), "{missing}");
         disk.sync_file_system().unwrap();
-        RealDisk { syncfs_tells: false, ..disk.clone() }.sync_file_system().unwrap();
+        RealDisk { trusts_syncfs: false, ..disk.clone() }.sync_file_system().unwrap();
         disk.remove_dir("t-0").unwrap();
         assert_eq!(disk.list("").unwrap(), [""; 0]);
         assert_eq!(file.read_at(&mut last, 5), Ok(8));

@@ -233,7 +233,7 @@ fn run(dir: usize, disk: &RealDisk, tasks: Vec<Task>, broken: Option<DiskError>,
     }
     if round.failure.is_none() {
         let marked = mark.map_or(Ok(()), |mark| mark.write(disk));
-        round.failure = marked.and_then(|()| dirt.sync(disk, pace)).err();
+        round.failure = marked.and_then(|()| dirt.sync(disk, pace, || disk.try_syncfs())).err();
     }
     if !deleted.is_empty() {
         let names: Vec<String> = deleted.iter().map(|(name, _)| name.clone()).collect();
@@ -311,27 +311,35 @@ struct Dirt {
 }
 
 impl Dirt {
-    fn sync(mut self, disk: &RealDisk, pace: &mut Pace) -> DiskResult<()> {
+    /// `syncfs` returns whether it put the whole file system on disk.
+    fn sync(mut self, disk: &RealDisk, pace: &mut Pace, syncfs: impl Fn() -> bool) -> DiskResult<()> {
         self.folders.sort();
         self.folders.dedup();
         let count = self.files.len() + self.folders.len();
         let began = Instant::now();
-        if self.everything || (disk.syncs_as_one() && pace.whole_file_system(count)) {
-            disk.sync_file_system()?;
-            if !self.epochs.is_empty() {
-                self.epochs.iter().try_for_each(|epochs| unless_gone(epochs.put_in_place(disk)))?;
-                disk.sync_file_system()?;
+        if (self.everything || (disk.syncs_as_one() && pace.whole_file_system(count))) && syncfs() {
+            self.epochs.iter().try_for_each(|epochs| unless_gone(epochs.put_in_place(disk)))?;
+            if !self.epochs.is_empty() && !syncfs() {
+                disk.sync_each()?;
             }
             pace.file_system_us = began.elapsed().as_micros() as u64;
             return Ok(());
         }
+        let began = Instant::now();
         if self.files.len() > 1 {
             self.files.iter().for_each(RealFile::start_writeback);
         }
         self.files.iter().try_for_each(DiskFile::sync)?;
+        if self.everything {
+            disk.sync_each()?;
+        }
         self.epochs.iter().try_for_each(|epochs| unless_gone(epochs.put_in_place(disk)))?;
         self.folders.iter().try_for_each(|folder| unless_gone(disk.sync_dir(folder)))?;
-        if count > 0 {
+        if self.everything && !self.epochs.is_empty() {
+            // The directories in which the epoch files were renamed are not listed either.
+            disk.sync_each()?;
+        }
+        if count > 0 && !self.everything {
             let us = began.elapsed().as_micros() as u64 / count as u64;
             pace.file_us = if pace.file_us == 0 { us } else { (pace.file_us * 7 + us) / 8 };
         }
@@ -374,5 +382,19 @@ mod tests {
         assert!(why.what.contains("no folder"), "{why}");
         let later = run(0, &disk, task(Vec::new()), Some(why.clone()), &mut pace);
         assert_eq!(later.failure, Some(why));
+    }
+
+    #[test]
+    fn after_a_failed_syncfs_the_own_files_decide() {
+        let dir = tempfile::tempdir().unwrap();
+        let disk = RealDisk::open_root(dir.path()).unwrap();
+        // A FIFO cannot be synced, so the error shows that the round tried.
+        rustix::fs::mkfifoat(rustix::fs::CWD, dir.path().join("fifo"), rustix::fs::Mode::RWXU).unwrap();
+        for (everything, last, succeeds) in [(false, "f", true), (true, "f", true), (false, "fifo", false)] {
+            let mut files = vec![disk.create("f").unwrap(); SYNCFS_FILES];
+            files.push(disk.open(last).unwrap());
+            let synced = Dirt { files, everything, ..Dirt::default() }.sync(&disk, &mut Pace::default(), || false);
+            assert_eq!(synced.is_ok(), succeeds, "{synced:?}");
+        }
     }
 }

@@ -1,7 +1,7 @@
 //! From options to a running broker, and back: everything that is done once.
 
 use crate::args::{self, Options};
-use crate::cluster_id::of_new_node;
+use crate::cluster_id::{is_signalled, of_new_node};
 use crate::drive::{Drive, End, ListenSocket, ONE_SHUTDOWN};
 use crate::listen::{SocketSizes, bind_all};
 use crate::mailbox::Mailbox;
@@ -72,7 +72,14 @@ fn serve(
     let id = |settings: &BrokerSettings, known, new_id: &mut dyn FnMut() -> Result<Uuid, String>| {
         cluster_id(settings, &signals, known, new_id)
     };
-    let (dirs, identity) = store::open_all(&settings, &mailbox, id, || random.id())?;
+    let (dirs, identity) = match store::open_all(&settings, &mailbox, id, || random.id()) {
+        // Nothing has been changed yet, so this is a clean stop.
+        Err(why) if is_signalled(&signals) => {
+            eprintln!("kqd: {why}");
+            return Ok(());
+        }
+        opened => opened?,
+    };
     let mut notes = open_notes(options, &settings)?;
     let outcome = bind(&settings);
     let (sockets, endpoints, addresses) = match outcome {
@@ -164,7 +171,7 @@ fn cluster_id(
     new_id: &mut dyn FnMut() -> Result<Uuid, String>,
 ) -> Result<Uuid, String> {
     match (&settings.cluster.zookeeper, known) {
-        (Some(at), known) => zookeeper::cluster_id(at, known, new_id),
+        (Some(at), known) => zookeeper::cluster_id(at, known, new_id, || is_signalled(signals)),
         (None, Some(known)) => Ok(known),
         (None, None) => of_new_node(settings, signals, new_id),
     }

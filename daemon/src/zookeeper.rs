@@ -34,6 +34,8 @@ const KAFKAS: &str = "/brokers/topics";
 const OURS: &str = "/kq";
 /// How long a stop waits until the session is closed, so that what belongs to it is gone at once.
 const CLOSE: Duration = Duration::from_secs(1);
+/// How often the start checks for a signal while it waits for ZooKeeper.
+const SIGNAL_POLL: Duration = Duration::from_millis(50);
 
 const LASTING: CreateOptions<'static> = CreateMode::Persistent.with_acls(Acls::anyone_all());
 const OF_SESSION: CreateOptions<'static> = CreateMode::Ephemeral.with_acls(Acls::anyone_all());
@@ -85,8 +87,27 @@ impl ZooKeeper {
 /// cluster makes an id.
 ///
 /// # Errors
-/// One line: an ensemble that cannot be reached, or that belongs to another cluster.
+/// One line: an ensemble that cannot be reached or belongs to another cluster, or `is_stopping` became true.
 pub fn cluster_id(
+    settings: &ZooKeeperSettings,
+    known: Option<Uuid>,
+    new_id: impl FnOnce() -> Result<Uuid, String>,
+    is_stopping: impl Fn() -> bool,
+) -> Result<Uuid, String> {
+    let stopped = async {
+        while !is_stopping() {
+            tokio::time::sleep(SIGNAL_POLL).await;
+        }
+    };
+    runtime()?.block_on(async {
+        tokio::select! {
+            id = read_cluster_id(settings, known, new_id) => id,
+            () = stopped => Err("stopped while waiting for ZooKeeper".into()),
+        }
+    })
+}
+
+async fn read_cluster_id(
     settings: &ZooKeeperSettings,
     known: Option<Uuid>,
     new_id: impl FnOnce() -> Result<Uuid, String>,
@@ -94,33 +115,31 @@ pub fn cluster_id(
     let connect = settings.connect();
     let failed = |e: Error| format!("cannot read the cluster's id in ZooKeeper at {connect}: {e}");
     let timeout = Duration::from_millis(settings.connection_timeout_ms.max(1).unsigned_abs());
-    runtime()?.block_on(async {
-        let connected = async {
-            loop {
-                match connect_to(settings, None).await {
-                    Err(Error::Timeout | Error::NoHosts | Error::ConnectionLoss) => tokio::time::sleep(AGAIN).await,
-                    other => break other,
-                }
+    let connected = async {
+        loop {
+            match connect_to(settings, None).await {
+                Err(Error::Timeout | Error::NoHosts | Error::ConnectionLoss) => tokio::time::sleep(AGAIN).await,
+                other => break other,
             }
-        };
-        let client = tokio::time::timeout(timeout, connected).await.map_err(|_| {
-            format!(
-                "ZooKeeper at {connect} does not answer within {} ms (hint: is it running? zookeeper.connect and \
-                 zookeeper.connection.timeout.ms say where and how long)",
-                timeout.as_millis()
-            )
-        })?;
-        let client = client.map_err(failed)?;
-        let found = find_id(&client, known, new_id).await;
-        close(client).await;
-        match found.map_err(|e| e.unwrap_or_else(failed))? {
-            id if known.is_none_or(|known| known == id) => Ok(id),
-            id => Err(format!(
-                "ZooKeeper at {connect} keeps cluster {id}, and the log directories belong to another one (hint: is \
-                 zookeeper.connect right, its chroot among it?)"
-            )),
         }
-    })
+    };
+    let client = tokio::time::timeout(timeout, connected).await.map_err(|_| {
+        format!(
+            "ZooKeeper at {connect} does not answer within {} ms (hint: is it running? zookeeper.connect and \
+                 zookeeper.connection.timeout.ms say where and how long)",
+            timeout.as_millis()
+        )
+    })?;
+    let client = client.map_err(failed)?;
+    let found = find_id(&client, known, new_id).await;
+    close(client).await;
+    match found.map_err(|e| e.unwrap_or_else(failed))? {
+        id if known.is_none_or(|known| known == id) => Ok(id),
+        id => Err(format!(
+            "ZooKeeper at {connect} keeps cluster {id}, and the log directories belong to another one (hint: is \
+                 zookeeper.connect right, its chroot among it?)"
+        )),
+    }
 }
 
 /// An error of the ensemble, or of something else.

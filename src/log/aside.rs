@@ -1,8 +1,9 @@
-//! Logs that are out of the way: those that give way to another topic's log of the same name, and those that are deleted.
+//! Logs that are out of the way: those that give way to another topic's log of the same name, stray ones, and deleted ones.
 
-use super::disk::{Disk, DiskErrorKind, DiskResult};
+use super::disk::{Disk, DiskErrorKind, DiskFile, DiskResult};
 use super::names::{
-    METADATA_BYTES_MAX, aside_dir_name, deleted_dir_name, read_optional, remove_optional, replace_file,
+    LOG, METADATA_BYTES_MAX, aside_dir_name, deleted_dir_name, numbered_stray_name, parse_file_name, read_optional,
+    remove_optional, replace_file,
 };
 use super::recover::Opening;
 use crate::event::LogName;
@@ -44,6 +45,33 @@ pub fn take_back<D: Disk>(disk: &D, name: &LogName) -> DiskResult<Option<(Openin
         }
         _ => Default::default(),
     }))
+}
+
+/// Clears away a partition directory that belongs to no known topic. It may be a deleted topic's, but it may as well have
+/// been copied here, so it is removed only if it holds no records. Otherwise it is renamed to `stray`, or to a numbered
+/// variant if that name is taken. Returns the new name.
+///
+/// # Errors
+/// Any disk error.
+pub fn quarantine<D: Disk>(disk: &D, dir: &str, stray: &str) -> DiskResult<Option<String>> {
+    let mut has_records = false;
+    for name in disk.list(dir)? {
+        if parse_file_name(&name).is_some_and(|(_, extension)| extension.starts_with(LOG)) {
+            has_records |= !disk.open(&format!("{dir}/{name}"))?.is_empty()?;
+        }
+    }
+    let mut kept = None;
+    if has_records {
+        let taken = disk.list("")?;
+        let mut names = std::iter::once(stray.to_owned()).chain((1..).map(|n| numbered_stray_name(stray, n)));
+        kept = names.find(|name| !taken.contains(name));
+    }
+    match &kept {
+        Some(name) => disk.rename(dir, name)?,
+        None => disk.remove_dir(dir)?,
+    }
+    disk.sync_dir("")?;
+    Ok(kept)
 }
 
 /// Gives a folder another name, durably.

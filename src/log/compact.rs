@@ -127,7 +127,7 @@ impl<D: Disk> Log<D> {
             }
             if lag > 0 {
                 self.ensure_indexed(i)?;
-                if self.segments[i].max.is_some_and(|(newest, _)| newest > now.saturating_sub(lag)) {
+                if self.segments[i].size > 0 && self.newest_time(i, now)? > now.saturating_sub(lag) {
                     return Ok(i);
                 }
             }

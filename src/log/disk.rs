@@ -1,6 +1,7 @@
 //! `Disk`: all that the log asks of a file system. The daemon does it with real files, the simulator with memory that
 //! forgets what was not synced.
 
+use crate::types::Millis;
 use std::fmt;
 
 /// Why a disk did not do what it was asked.
@@ -77,6 +78,10 @@ pub trait DiskFile: Clone + Send + 'static {
     /// True for a file without bytes.
     fn is_empty(&self) -> DiskResult<bool> {
         Ok(self.len()? == 0)
+    }
+    /// When it was last written to, if the disk records that.
+    fn modified(&self) -> DiskResult<Option<Millis>> {
+        Ok(None)
     }
     /// Fills `buffer` from `position`; returns how many bytes were there (fewer only at the end of the file).
     fn read_at(&self, buffer: &mut [u8], position: u64) -> DiskResult<usize>;

@@ -96,15 +96,15 @@ mod tests;
 mod transfer;
 mod walk;
 
-pub use aside::{give_way, move_away, take_back};
+pub use aside::{give_way, move_away, quarantine, take_back};
 pub use compact::{Compacted, CompactionPlan};
 pub use config::LogConfig;
 pub use cut::Cut;
 pub use disk::{Disk, DiskError, DiskErrorKind, DiskFile, DiskResult};
 pub use epochs::{SavedEpochs, StagedEpochs};
 pub use names::{
-    EPOCHS_FILE, METADATA_FILE, aside_dir_name, is_aside_dir, is_deleted_dir, parse_dir_name, replace_file,
-    stray_dir_name, stray_of_aside, topic_id_of,
+    EPOCHS_FILE, METADATA_FILE, aside_dir_name, is_aside_dir, is_deleted_dir, is_stray_dir, parse_dir_name,
+    replace_file, stray_dir_name, stray_of_aside, topic_id_of,
 };
 pub use partition::{AppendBatch, DirtyFiles, Log};
 pub use recover::{Opening, Recovered, exists};

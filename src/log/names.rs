@@ -75,6 +75,17 @@ pub fn stray_of_aside(name: &str) -> String {
     format!("{}{STRAY}", name.strip_suffix(ASIDE).unwrap_or(name))
 }
 
+/// A variant of a stray directory's name that is no longer than it: `number` replaces the end of the topic id.
+pub(super) fn numbered_stray_name(stray: &str, number: u32) -> String {
+    let (stem, number) = (stray.strip_suffix(STRAY).unwrap_or(stray), format!(".{number}"));
+    format!("{}{number}{STRAY}", &stem[..stem.floor_char_boundary(stem.len().saturating_sub(number.len()))])
+}
+
+/// True for a directory that was set aside because it belongs to no known topic.
+pub fn is_stray_dir(name: &str) -> bool {
+    name.ends_with(STRAY)
+}
+
 /// True for the folder of a log that gave way to another topic's.
 pub fn is_aside_dir(name: &str) -> bool {
     name.ends_with(ASIDE)

@@ -239,6 +239,7 @@ impl<D: Disk> Log<D> {
             }
             let run = self.run_length(rest, now, roll_ms);
             let (now_written, later) = rest.split_at(run);
+            self.active_mut().last_write = Some(now);
             self.write_run(now_written)?;
             rest = later;
         }

@@ -2,7 +2,7 @@
 //! below a start that a client set (DeleteRecords, KIP-107). In two steps: first the start moves, then, once it is
 //! in the log-start checkpoint (rule 22), the files go.
 
-use super::disk::{Disk, DiskErrorKind, DiskResult};
+use super::disk::{Disk, DiskErrorKind, DiskFile, DiskResult};
 use super::names::{INDEX, LOG, SNAPSHOT, TIME_INDEX, parse_file_name, remove_optional, segment_path};
 use super::partition::{Doomed, Log};
 use crate::types::{Millis, Offset};
@@ -102,14 +102,27 @@ impl<D: Disk> Log<D> {
                 Err(error) if error.kind != DiskErrorKind::Damaged => return Err(error),
                 Ok(()) | Err(_) => {}
             }
-            let segment = &self.segments[i];
-            // Records without a time count from when we first saw the segment.
-            let newest = segment.max.map_or(segment.created, |(timestamp, _)| timestamp);
-            if now.saturating_sub(newest) <= self.config.retention_ms {
+            if self.segments[i].size > 0 && now.saturating_sub(self.newest_time(i, now)?) <= self.config.retention_ms {
                 return Ok(i);
             }
         }
         Ok(self.segments.len())
+    }
+
+    /// The time from which the indexed segment `i` ages. A record without a timestamp is as old as the segment's last
+    /// write; after a restart that is the file's modification time.
+    pub(super) fn newest_time(&mut self, i: usize, now: Millis) -> DiskResult<Millis> {
+        let segment = &self.segments[i];
+        let stamped = segment.max.map(|(timestamp, _)| timestamp);
+        if let Some(timestamp) = stamped.filter(|_| !segment.has_untimed) {
+            return Ok(timestamp);
+        }
+        let written = match segment.last_write {
+            Some(written) => written,
+            None => self.segment_file(segment.base)?.modified()?.unwrap_or(now),
+        };
+        self.segments[i].last_write = Some(written);
+        Ok(written.max(stamped.unwrap_or(written)))
     }
 
     /// How many segments at the start can go without leaving less than `retention.bytes`.

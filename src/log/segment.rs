@@ -35,6 +35,10 @@ pub(super) struct Segment {
     pub first_timestamp: Option<Millis>,
     /// When this process made or opened it.
     pub created: Millis,
+    /// When it was last appended to, once known.
+    pub last_write: Option<Millis>,
+    /// It holds a batch without a timestamp. Of an old segment, only the batches after its max timestamp are looked at.
+    pub has_untimed: bool,
 }
 
 impl Segment {
@@ -51,6 +55,8 @@ impl Segment {
             since_index_bytes: 0,
             first_timestamp: None,
             created: now,
+            last_write: None,
+            has_untimed: false,
         }
     }
 
@@ -62,6 +68,7 @@ impl Segment {
     /// Takes in a batch that stands at the segment's end. True when the indexes want to be flushed.
     #[inline]
     pub(super) fn note(&mut self, head: &Head, index_interval_bytes: u32) -> bool {
+        self.has_untimed |= head.max_timestamp < 0;
         if self.first_timestamp.is_none() {
             self.first_timestamp = Some(head.max_timestamp);
         }
@@ -233,6 +240,7 @@ impl Segment {
         let mut walk = Walk::new(&file, u64::from(by_time.min(position)), u64::from(self.size), HOP_BYTES);
         let (mut seen, mut after) = (0, 0u64);
         while let Some((at, head)) = walk.next()? {
+            self.has_untimed |= head.max_timestamp < 0;
             if head.max_timestamp > max.map_or(-1, |(timestamp, _)| timestamp) {
                 return Ok(false);
             }
@@ -260,6 +268,7 @@ impl Segment {
         let mut end = None;
         while let Some((_, head)) = walk.next()? {
             end = Some(head.last_offset + 1);
+            self.has_untimed |= head.max_timestamp < 0;
             if head.max_timestamp > self.max.map_or(-1, |(timestamp, _)| timestamp) {
                 self.max = Some((head.max_timestamp, head.last_offset));
             }

@@ -219,3 +219,15 @@ fn a_hangup_is_a_stop() {
     assert_eq!(broker.client().create("t", 1, &[]), 0);
     assert_eq!(broker.stop(), Some(0));
 }
+
+#[test]
+fn sigterm_ends_the_wait_for_zookeeper() {
+    let dir = tempfile::tempdir().unwrap();
+    let silent = TcpListener::bind("127.0.0.1:0").unwrap();
+    let connect = format!("zookeeper.connect={}", silent.local_addr().unwrap());
+    let mut child = command(dir.path(), &[&connect, "zookeeper.connection.timeout.ms=120000"]).spawn().unwrap();
+    let _connection = silent.accept().unwrap();
+    kill_process(rustix::process::Pid::from_child(&child), Signal::TERM).unwrap();
+    eventually("kqd exits", || child.try_wait().unwrap().is_some());
+    assert_eq!(child.wait().unwrap().code(), Some(0));
+}

@@ -247,10 +247,7 @@ impl Store {
             if there && strange {
                 match id.filter(|_| !self.knows_topics) {
                     Some(id) => give_way(&state.disk, name, id, (opening, high_watermark))?,
-                    None => {
-                        state.disk.rename(&folder, &format!("{folder}.{generation}-delete"))?;
-                        state.disk.sync_dir("")?;
-                    }
+                    None => drop(kq::log::quarantine(&state.disk, &folder, &kq::log::stray_dir_name(name))?),
                 }
             }
             if !exists(&state.disk, name)? {

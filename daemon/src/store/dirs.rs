@@ -1,6 +1,7 @@
 //! The log directories: made when missing, locked against a second kqd, and marked with whose they are. A node that has
 //! begun once goes on without one that cannot be used (KIP-112), unless it is the one with the metadata.
 
+use super::claim::{Refused, lock, refuse_foreign};
 use crate::disk::RealDisk;
 use crate::flusher::{Flusher, Task};
 use crate::helpers::Helpers;
@@ -11,12 +12,10 @@ use kq::log::checkpoint::{
     CACHE_TRUSTED, CLEANED, HIGH_WATERMARKS, LOG_STARTS, META_PROPERTIES, MetaProperties, Offsets, RECOVERY_POINTS,
     read_offsets, remove_clean_shutdown, write_clean_shutdown, write_offsets,
 };
-use kq::log::{Disk, DiskResult, Log, is_deleted_dir, parse_dir_name, topic_id_of};
+use kq::log::{Disk, DiskResult, Log, is_deleted_dir, parse_dir_name};
 use kq::meta::METADATA_TOPIC;
 use kq::types::{Offset, Uuid};
 use rustix::fd::OwnedFd;
-use rustix::fs::{FlockOperation, Mode, OFlags};
-use rustix::io::Errno;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -76,14 +75,6 @@ pub struct Identity {
     pub unusable: Vec<(PathBuf, String)>,
 }
 
-/// Why a directory is not opened.
-enum Refused {
-    /// It cannot be used just now.
-    Unusable(String),
-    /// Nothing may begin: another process has it, or the system gives out no more.
-    Whole(String),
-}
-
 /// Makes an id that nobody has.
 type NewId<'a> = &'a mut dyn FnMut() -> Result<Uuid, String>;
 
@@ -99,6 +90,9 @@ pub fn open_all(
     mut new_id: impl FnMut() -> Result<Uuid, String>,
 ) -> Result<(Vec<LogDir>, Identity), String> {
     let (mut dirs, mut unusable) = (Vec::new(), Vec::new());
+    for path in &settings.log_dirs {
+        refuse_foreign(Path::new(path))?;
+    }
     for path in settings.log_dirs.iter().map(Path::new) {
         match open_one(dirs.len(), path, settings, mailbox) {
             Ok(dir) => dirs.push(dir),
@@ -164,48 +158,13 @@ fn open_one(index: usize, path: &Path, settings: &BrokerSettings, mailbox: &Mail
     })
 }
 
-fn lock(dir: &Path) -> Result<OwnedFd, Refused> {
-    let path = dir.join(".lock");
-    let unwritable = |e| Refused::Unusable(format!("cannot write to the log directory {}: {e}", dir.display()));
-    let flags = OFlags::RDWR | OFlags::CREATE | OFlags::CLOEXEC;
-    let fd = rustix::fs::open(&path, flags, Mode::from_raw_mode(0o644)).map_err(unwritable)?;
-    match rustix::fs::flock(&fd, FlockOperation::NonBlockingLockExclusive) {
-        Ok(()) => {
-            let pid = format!("{}\n", std::process::id());
-            let written = match rustix::io::pwrite(&fd, pid.as_bytes(), 0) {
-                // It only says who has the lock, and a full disk is to be started on: that is where room is made.
-                Err(Errno::NOSPC | Errno::DQUOT) => 0,
-                written => written.map_err(unwritable)?,
-            };
-            let _ = rustix::fs::ftruncate(&fd, written as u64);
-            Ok(fd)
-        }
-        Err(Errno::WOULDBLOCK) => {
-            let owner = std::fs::read_to_string(&path).unwrap_or_default();
-            let owner = owner.trim().parse::<u32>().map(|pid| format!(" (pid {pid})")).unwrap_or_default();
-            Err(Refused::Whole(format!("the log directory {} is in use by another process{owner}", dir.display())))
-        }
-        Err(e) => Err(Refused::Unusable(format!("cannot lock {}: {e}", path.display()))),
-    }
-}
-
-/// Without its metadata a node that is alone takes every log for a deleted topic's, which gives way to the next one of its
-/// name. Nor can it read those of Apache Kafka, which lie in the same place.
+/// A single node without its metadata would take every partition for a stray.
 fn look_for_metadata(dirs: &[LogDir], settings: &BrokerSettings, begun: bool) -> Result<(), String> {
     let metadata = format!("{METADATA_TOPIC}-0");
     let (mut is_there, mut logs) = (false, None);
     for dir in dirs {
         let names = dir.disk.list("").map_err(|fault| fault.what)?;
-        if names.contains(&metadata) {
-            is_there = true;
-            let id = topic_id_of(&dir.disk, &metadata).map_err(|fault| fault.what)?;
-            if id.is_some_and(|id| id != Uuid::ZERO) {
-                return Err(format!(
-                    "{} holds the metadata of Apache Kafka, which kqd does not read (hint: use other log.dirs)",
-                    dir.path.display()
-                ));
-            }
-        }
+        is_there |= names.contains(&metadata);
         logs = logs.or(names.iter().any(|name| parse_dir_name(name).is_some()).then_some(&dir.path));
     }
     match logs {

@@ -3,6 +3,7 @@
 
 mod answer;
 mod carry;
+mod claim;
 mod clean;
 mod close;
 mod cut;

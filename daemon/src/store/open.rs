@@ -8,8 +8,8 @@ use kq::broker::META_LOG;
 use kq::event::{Input, Level, LogName, Opened, StorageFault};
 use kq::log::checkpoint::HIGH_WATERMARKS;
 use kq::log::{
-    Disk, DiskResult, Log, Opening, aside_dir_name, exists, give_way, is_aside_dir, move_away, parse_dir_name,
-    stray_dir_name, stray_of_aside, take_back, topic_id_of,
+    Disk, DiskResult, Log, Opening, aside_dir_name, exists, give_way, is_aside_dir, is_stray_dir, move_away,
+    parse_dir_name, quarantine, stray_dir_name, stray_of_aside, take_back, topic_id_of,
 };
 use kq::types::{LogId, Millis, Offset, TopicId};
 use std::collections::{BTreeSet, btree_map};
@@ -273,7 +273,8 @@ impl Store {
         let (disk, mailbox) = (self.dirs[dir].disk.clone(), self.mailbox.clone());
         self.dirs[dir].openers.run(move || {
             let gone = topic_id_of(&disk, &folder).and_then(|other| {
-                if other.is_some_and(|other| !is_nearly(other, id)) {
+                // A directory without a topic id is not provably the deleted topic's.
+                if !other.is_some_and(|other| is_nearly(other, id)) {
                     return Ok(None);
                 }
                 let gone = move_away(&disk, &name_of(&folder, id))?;
@@ -292,19 +293,32 @@ impl Store {
         self.dirs[dir].openers.run(move || empty_folder(&disk, &gone));
     }
 
-    /// The metadata are known as they are now: what gave way to other topics and was not wanted back is of deleted ones.
+    /// The metadata are current now: a directory that gave way to another topic and was not taken back is a stray.
     pub fn know_topics(&mut self) {
         self.knows_topics = true;
         // One that could not be opened for lack of room is tried again.
         let closed = self.entries.iter().flatten().filter(|entry| entry.log.is_none());
         let wanted: Arc<BTreeSet<String>> = Arc::new(closed.map(|entry| aside_dir_name(&entry.name)).collect());
         for dir in self.dirs.iter().filter(|dir| dir.online) {
-            let (disk, wanted) = (dir.disk.clone(), Arc::clone(&wanted));
+            let (disk, wanted, mailbox) = (dir.disk.clone(), Arc::clone(&wanted), self.mailbox.clone());
+            let path = dir.path.clone();
             dir.openers.run(move || {
                 let names = disk.list("").unwrap_or_default();
-                let unwanted = names.iter().filter(|name| is_aside_dir(name) && !wanted.contains(*name));
-                // What cannot be removed is tried again at the next start.
-                unwanted.for_each(|name| drop(disk.remove_dir(name)));
+                let warn = |message| mailbox.post(Done::Note { level: Level::Warn, message });
+                for name in names.iter().filter(|name| is_aside_dir(name) && !wanted.contains(*name)) {
+                    // After a failure the next start tries again.
+                    if let Ok(Some(kept)) = quarantine(&disk, name, &stray_of_aside(name)) {
+                        warn(stray_warning(&path.join(name).display().to_string(), &kept));
+                    }
+                }
+                let earlier = names.iter().filter(|name| is_stray_dir(name)).count();
+                if earlier > 0 {
+                    warn(format!(
+                        "{} holds {earlier} *-stray directories of unknown topics (hint: delete them if their records are \
+                         not needed)",
+                        path.display()
+                    ));
+                }
             });
         }
     }
@@ -417,10 +431,8 @@ fn open_log(
         match id.filter(|_| !knows_topics) {
             Some(id) => give_way(&disk, name, id, (opening, high_watermark))?,
             None => {
-                notes.push(format!("{folder} belongs to a deleted topic of the same name: it is removed"));
-                let gone = move_away(&disk, name)?;
-                disk.sync_dir("")?;
-                disk.remove_dir(&gone)?;
+                let stray = stray_dir_name(&name_of(&folder, id.unwrap_or(TopicId::ZERO)));
+                notes.extend(quarantine(&disk, &folder, &stray)?.map(|kept| stray_warning(&folder, &kept)));
             }
         }
         there = false;
@@ -457,6 +469,13 @@ fn open_log(
     let (producers, epochs) = (found.producers, found.epochs);
     let (synced, damaged) = (end, found.damaged);
     Ok((log, Opened { dir, start, end, synced, high_watermark, producers, epochs, unclean, damaged, content }))
+}
+
+fn stray_warning(dir: &str, renamed_to: &str) -> String {
+    format!(
+        "{dir} holds records of another topic with the same name, and was renamed to {renamed_to} (hint: delete it if that \
+         topic was deleted)"
+    )
 }
 
 /// Has a log's segments read from the disk from an offset on.

@@ -106,3 +106,15 @@ fn removed_segments_stay_readable_for_a_while() {
     assert_eq!(model.log.sweep(62_101).unwrap(), 1);
     assert!(model.log.file_of(&range).unwrap().is_none());
 }
+
+#[test]
+fn records_without_a_timestamp_age_from_the_last_write() {
+    for earlier in [-1, 100] {
+        let mut model = Model::new(LogConfig { retention_ms: 1000, ..LogConfig::default() });
+        for (offset, now, bytes) in [(0, 100, at(earlier)), (1, 5000, at(-1))] {
+            model.log.append(now, &[AppendBatch { base_offset: offset, epoch: 0, bytes: &bytes }]).unwrap();
+        }
+        assert_eq!(model.log.retain(6000, 6000, 2).unwrap(), None);
+        assert_eq!(model.log.retain(6001, 6001, 2).unwrap(), Some(2));
+    }
+}

@@ -3,11 +3,11 @@
 use super::Store;
 use kq::log::checkpoint::{HIGH_WATERMARKS, Offsets, RECOVERY_POINTS, write_offsets};
 use kq::log::memory::MemoryDisk;
-use kq::log::{Disk, Log, aside_dir_name, is_aside_dir};
+use kq::log::{Disk, Log, aside_dir_name, is_aside_dir, quarantine, stray_of_aside};
 use kq::types::{LogId, Offset};
 
 impl Store {
-    /// The metadata are known as they are now: what gave way to other topics and was not wanted back is of deleted ones.
+    /// The metadata are current now: a directory that gave way to another topic and was not taken back is a stray.
     pub fn know_topics(&mut self) {
         if std::mem::replace(&mut self.knows_topics, true) {
             return;
@@ -17,7 +17,7 @@ impl Store {
         for dir in self.dirs.iter().filter(|dir| dir.online) {
             let names = dir.disk.list("").unwrap_or_default();
             let unwanted = names.iter().filter(|name| is_aside_dir(name) && !wanted.contains(name));
-            unwanted.for_each(|name| drop(dir.disk.remove_dir(name)));
+            unwanted.for_each(|name| drop(quarantine(&dir.disk, name, &stray_of_aside(name))));
         }
     }
 
