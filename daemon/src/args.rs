@@ -1,6 +1,7 @@
 //! The command line: kqd's own flags, and the shape of Kafka's start script (`server.properties --override key=value`).
 
-use kq::config::{BrokerSettings, ConfigError, Entry, parse_properties, parse_toml};
+use crate::input;
+use kq::config::{BrokerSettings, ConfigError, Entry, load, parse_toml, provider};
 use std::ffi::OsString;
 use std::path::PathBuf;
 
@@ -14,6 +15,7 @@ Usage: kqd [OPTIONS] [FILE]
   --config FILE            server.toml, or an existing Kafka server.properties; without one the defaults hold
   --override KEY=VALUE     set one setting over the file's value; may be given several times
   --data-dir DIR           short for --override log.dirs=DIR
+  --check-config           report every problem of the configuration and exit; no port or directory is touched
   --ready                  print one line on stdout once clients may come:
                            READY NAME://HOST:PORT[,NAME://HOST:PORT...] http=HOST:PORT (or http=off)
   --quiet                  notes go to server.log only, not to stderr as well
@@ -37,6 +39,8 @@ pub struct Options {
     pub config: Option<PathBuf>,
     /// Settings over the file's: key and value.
     pub overrides: Vec<(String, String)>,
+    /// Check the configuration instead of running.
+    pub check_config: bool,
     /// Print a line when clients may come.
     pub ready_line: bool,
     /// Keep stderr for errors at the start.
@@ -83,6 +87,7 @@ pub fn parse(args: impl IntoIterator<Item = OsString>) -> Result<Command, String
                 let dir = value()?.into_string().map_err(|_| "--data-dir must be UTF-8".to_owned())?;
                 options.overrides.push(("log.dirs".to_owned(), dir));
             }
+            "--check-config" => options.check_config = true,
             "--ready" => options.ready_line = true,
             "--quiet" => options.quiet = true,
             "--debug" => options.debug = true,
@@ -109,28 +114,54 @@ fn pair(value: OsString) -> Result<(String, String), String> {
     Ok((key.trim().to_owned(), value.trim().to_owned()))
 }
 
-/// Reads the file and puts the overrides over it. Returns the settings and what the log should say about them.
+/// A valid configuration.
+#[derive(Debug)]
+pub struct Loaded {
+    /// The settings.
+    pub settings: BrokerSettings,
+    /// Lines to log as warnings.
+    pub warnings: Vec<String>,
+    /// Lines to log as information.
+    pub notes: Vec<String>,
+}
+
+/// Reads the file, puts the overrides over it, and resolves config providers.
 ///
 /// # Errors
-/// One line: the file and line, what is wrong, and what to do.
-pub fn settings(options: &Options) -> Result<(BrokerSettings, Vec<String>), String> {
-    let mut entries = Vec::new();
-    let mut place = String::new();
+/// One line for each problem: the file and line, what is wrong, and what to do. Warnings come first.
+pub fn settings(options: &Options) -> Result<Loaded, Vec<String>> {
+    let (mut entries, mut place, mut is_toml) = (Vec::new(), String::new(), false);
     if let Some(file) = &options.config {
         place = format!("{}: ", file.display());
-        let text = std::fs::read_to_string(file).map_err(|e| format!("cannot read {}: {e}", file.display()))?;
-        let parse = if file.extension().is_some_and(|ext| ext == "toml") { parse_toml } else { parse_properties };
-        entries = parse(&text).map_err(|error| format!("{place}{error}"))?;
+        is_toml = file.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("toml"));
+        let unreadable = |error| vec![format!("cannot read {}: {error}", file.display())];
+        entries = match is_toml {
+            true => {
+                parse_toml(&input::read_config(file).map_err(unreadable)?).map_err(|e| vec![format!("{place}{e}")])?
+            }
+            false => input::read_properties(file).map_err(unreadable)?,
+        };
     }
     for (key, value) in &options.overrides {
         entries.retain(|entry: &Entry| !replaces(key, &entry.key));
         entries.push(Entry { line: 0, key: key.clone(), value: value.clone() });
     }
-    let from_override = |text: &str| text.strip_prefix("line 0: ").map(|rest| format!("--override: {rest}"));
-    let told = |text: String| from_override(&text).unwrap_or_else(|| format!("{place}{text}"));
-    match BrokerSettings::load(&entries) {
-        Ok((settings, notes)) => Ok((settings, notes.into_iter().map(told).collect())),
-        Err(error) => Err(told(ConfigError::to_string(&error))),
+    let mut errors = provider::resolve(&mut entries, &input::Process, load::is_used);
+    // Kafka ignores unknown keys in its own format. TOML and overrides are written for kqd, so there they are mistakes.
+    let mut report = BrokerSettings::check(&entries, |entry| !is_toml && entry.line > 0);
+    report.errors.retain(|error| error.name.is_none() || errors.iter().all(|unresolved| unresolved.name != error.name));
+    errors.append(&mut report.errors);
+    errors.sort_by_key(|error| error.line);
+    let locate = |text: String| match text.strip_prefix("line 0: ") {
+        Some(rest) => format!("--override: {rest}"),
+        None => format!("{place}{text}"),
+    };
+    let lines =
+        |problems: &[ConfigError]| problems.iter().map(|problem| locate(problem.to_string())).collect::<Vec<_>>();
+    let warnings = lines(&report.warnings);
+    match report.settings.filter(|_| errors.is_empty()) {
+        Some(settings) => Ok(Loaded { settings, warnings, notes: report.notes.into_iter().map(locate).collect() }),
+        None => Err(warnings.iter().map(|warning| format!("warning: {warning}")).chain(lines(&errors)).collect()),
     }
 }
 
@@ -173,15 +204,15 @@ mod tests {
         std::fs::write(&file, "num.partitions=3\nlog.dir=/a\nnode.id=4\n").unwrap();
         let mut options = Options { config: Some(file.clone()), ..Options::default() };
         options.overrides = vec![("log.dirs".into(), "/b".into()), ("broker.id".into(), "7".into())];
-        let (settings, _) = settings(&options).unwrap();
+        let settings = settings(&options).unwrap().settings;
         assert_eq!((settings.num_partitions, settings.node_id), (3, 7));
         assert_eq!(settings.log_dirs, ["/b"]);
         options.overrides = vec![("num.partitons".into(), "1".into())];
-        let why = super::settings(&options).unwrap_err();
+        let why = super::settings(&options).unwrap_err().join("\n");
         assert_eq!(why, "--override: unknown setting num.partitons (hint: did you mean num.partitions?)");
         std::fs::write(&file, "\nnum.partitions=x\n").unwrap();
         options.overrides.clear();
-        let why = super::settings(&options).unwrap_err();
+        let why = super::settings(&options).unwrap_err().join("\n");
         assert!(why.starts_with(&format!("{}: line 2: ", file.display())), "{why}");
     }
 }

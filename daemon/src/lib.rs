@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! args, start        from a command line to a running broker
+//! input              files that users give, shared with the CLI
 //! cluster_id         which cluster a node with new directories belongs to
 //! drive              THE loop: wait, read, step, perform, write
 //! shell              performs effects: one match
@@ -23,6 +24,7 @@ mod helpers;
 mod histogram;
 mod http;
 mod inbound;
+pub mod input;
 mod links;
 mod listen;
 mod mailbox;
@@ -38,7 +40,7 @@ mod store;
 mod timers;
 mod zookeeper;
 
-use start::{Failure, run};
+use start::run;
 use std::ffi::OsString;
 use std::io::Write;
 use std::process::ExitCode;
@@ -56,7 +58,20 @@ pub fn main(args: impl IntoIterator<Item = OsString>) -> ExitCode {
             return ExitCode::from(2);
         }
     };
-    let ended = run(&options, |addresses| {
+    let loaded = match args::settings(&options) {
+        Ok(loaded) => loaded,
+        Err(problems) => {
+            problems.iter().for_each(|problem| eprintln!("kqd: {problem}"));
+            return ExitCode::from(2);
+        }
+    };
+    if options.check_config {
+        loaded.warnings.iter().for_each(|warning| eprintln!("kqd: warning: {warning}"));
+        loaded.notes.iter().for_each(|note| eprintln!("kqd: note: {note}"));
+        let _ = writeln!(std::io::stdout(), "the configuration is valid");
+        return ExitCode::SUCCESS;
+    }
+    let ended = run(&options, loaded, |addresses| {
         if options.ready_line {
             let http = addresses.http.as_deref().unwrap_or("off");
             // Whoever does not listen does not miss it.
@@ -65,11 +80,7 @@ pub fn main(args: impl IntoIterator<Item = OsString>) -> ExitCode {
     });
     match ended {
         Ok(()) => ExitCode::SUCCESS,
-        Err(Failure::Config(why)) => {
-            eprintln!("kqd: {why}");
-            ExitCode::from(2)
-        }
-        Err(Failure::Run(why)) => {
+        Err(why) => {
             eprintln!("kqd: {why}");
             ExitCode::FAILURE
         }

@@ -1,6 +1,6 @@
 //! From options to a running broker, and back: everything that is done once.
 
-use crate::args::{self, Options};
+use crate::args::{Loaded, Options};
 use crate::cluster_id::{is_signalled, of_new_node};
 use crate::drive::{Drive, End, ListenSocket, ONE_SHUTDOWN};
 use crate::listen::{SocketSizes, bind_all};
@@ -37,31 +37,12 @@ pub struct Addresses {
     pub http: Option<String>,
 }
 
-/// Why there is no broker, or none any more.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Failure {
-    /// The configuration cannot be used.
-    Config(String),
-    /// Anything else.
-    Run(String),
-}
-
 /// Runs a broker until it is told to stop. `on_ready` is called once, when clients may come.
 ///
 /// # Errors
 /// One line: what failed, where, what next.
-pub fn run(options: &Options, on_ready: impl FnOnce(&Addresses)) -> Result<(), Failure> {
-    let (settings, config_notes) = args::settings(options).map_err(Failure::Config)?;
-    let settings = Arc::new(settings);
-    serve(options, settings, &config_notes, on_ready).map_err(Failure::Run)
-}
-
-fn serve(
-    options: &Options,
-    settings: Arc<BrokerSettings>,
-    config_notes: &[String],
-    on_ready: impl FnOnce(&Addresses),
-) -> Result<(), String> {
+pub fn run(options: &Options, loaded: Loaded, on_ready: impl FnOnce(&Addresses)) -> Result<(), String> {
+    let settings = Arc::new(loaded.settings);
     let closing = Arc::new(AtomicBool::new(false));
     let signals = catch_signals(options, &closing).map_err(|e| format!("cannot catch signals: {e}"))?;
     raise_open_files();
@@ -81,7 +62,8 @@ fn serve(
         opened => opened?,
     };
     let mut notes = open_notes(options, &settings)?;
-    let outcome = bind(&settings);
+    let mut warnings = loaded.warnings;
+    let outcome = bind(&settings, &mut warnings);
     let (sockets, endpoints, addresses) = match outcome {
         Ok(bound) => bound,
         Err(why) => {
@@ -90,7 +72,8 @@ fn serve(
             return Err(why);
         }
     };
-    introduce(&mut notes, &settings, config_notes, &dirs, &identity);
+    introduce(&mut notes, &settings, &loaded.notes, &dirs, &identity);
+    warnings.iter().for_each(|warning| notes.warn(warning));
     let config = NodeConfig { settings: Arc::clone(&settings), cluster_id: identity.cluster_id, endpoints, seed };
     let unusable: Vec<PathBuf> = identity.unusable.into_iter().map(|(path, _)| path).collect();
     let is_incomplete = !unusable.is_empty();
@@ -227,7 +210,7 @@ fn open_notes(options: &Options, settings: &BrokerSettings) -> Result<Notes, Str
 
 type Bindings = (Vec<ListenSocket>, Vec<Endpoint>, Addresses);
 
-fn bind(settings: &BrokerSettings) -> Result<Bindings, String> {
+fn bind(settings: &BrokerSettings, warnings: &mut Vec<String>) -> Result<Bindings, String> {
     let backlog = match settings.static_values.get("socket.listen.backlog.size") {
         Some(_) => settings.socket_listen_backlog_size,
         None => BACKLOG,
@@ -259,10 +242,23 @@ fn bind(settings: &BrokerSettings) -> Result<Bindings, String> {
     }
     if let Some((host, port)) = &settings.http_listener {
         let sizes = SocketSizes { backlog: Some(backlog), receive: None, send: None };
-        let bound = bind_all(host, *port, sizes).map_err(|why| format!("http.listener: {why}"))?;
-        sockets.extend(bound.sockets.into_iter().map(|socket| ListenSocket { listener: None, socket, backlog }));
-        let host = if host.contains(':') { format!("[{host}]") } else { host.clone() };
-        addresses.http = Some(format!("{host}:{}", bound.port));
+        match bind_all(host, *port, sizes) {
+            Ok(bound) => {
+                sockets.extend(bound.sockets.into_iter().map(|socket| ListenSocket {
+                    listener: None,
+                    socket,
+                    backlog,
+                }));
+                let host = if host.contains(':') { format!("[{host}]") } else { host.clone() };
+                addresses.http = Some(format!("{host}:{}", bound.port));
+            }
+            // Kafka's files know nothing of this port, so several brokers on one machine all get the default.
+            Err(why) if settings.static_values.get("http.listener").is_none() => {
+                warnings
+                    .push(format!("health checks and metrics are off: {why} (hint: set http.listener to a free port)"));
+            }
+            Err(why) => return Err(format!("http.listener: {why}")),
+        }
     }
     Ok((sockets, endpoints, addresses))
 }
@@ -319,11 +315,6 @@ fn introduce(
              (log.flush.interval.messages = 1 promises the disk)"
         }
     });
-    let (network, io) = (settings.num_network_threads, settings.num_io_threads);
-    notes.info(&format!(
-        "one thread serves all connections: num.network.threads = {network} changes nothing; \
-         num.io.threads = {io} is how many reads may wait for the disk at a time"
-    ));
 }
 
 /// The system's randomness.

@@ -7,19 +7,14 @@ use super::cluster::{Addresses, ClusterSettings};
 use super::error::ConfigError;
 use super::group::GroupSettings;
 use super::listener::{Listener, SecurityProtocol, parse_listeners, parse_protocol_map, split_host_port};
-use super::nearest::nearest;
-use super::parse::Entry;
 use super::roles::Roles;
-use super::setting::{Use, list, parse_bool};
-use super::table::{self, Known};
+use super::setting::{list, parse_bool};
+use super::table;
 use super::topic::{self, TopicSettings};
 use super::values::Values;
 use std::collections::BTreeMap;
 use std::str::FromStr;
 use std::sync::LazyLock;
-
-/// `offsets.topic.replication.factor` of a cluster whose file does not say, at most (Kafka's default).
-const OFFSETS_REPLICAS_MAX: usize = 3;
 
 /// All broker settings, typed. Times in ms and sizes in bytes unless the name says otherwise.
 #[derive(Clone, Debug, PartialEq)]
@@ -115,38 +110,19 @@ impl Default for BrokerSettings {
 }
 
 impl BrokerSettings {
-    /// The settings that a file's entries make, and what the log should say about them: one line for each setting that is
-    /// known and not needed.
-    ///
-    /// # Errors
-    /// The first entry that cannot be used, with its line: an unknown name (and the nearest known one), a value of the
-    /// wrong type or out of range, a listener that kq cannot open.
-    pub fn load(entries: &[Entry]) -> Result<(BrokerSettings, Vec<String>), ConfigError> {
-        let mut notes = Vec::new();
-        let mut lines: BTreeMap<&str, usize> = BTreeMap::new();
-        let mut values = Values::default();
-        for entry in entries {
-            let why = check_entry(entry).map_err(|error| error.at(entry.line))?;
-            if let Some(before) = lines.insert(&entry.key, entry.line) {
-                notes.push(format!("line {}: {} replaces its value of line {before}", entry.line, entry.key));
-            }
-            if let Some(why) = why {
-                notes.push(format!("line {}: {} is accepted and not used: {why}", entry.line, entry.key));
-            }
-            values.insert(entry.key.clone(), entry.value.trim());
-        }
-        refuse_references(entries, &values)?;
-        let replicated = replicate_offsets(&mut values);
-        let typed =
-            one_node_id(&mut values).and_then(|()| BrokerSettings::typed(values, Values::default(), Values::default()));
-        let settings = typed.map_err(|error| {
-            let line = error.name.as_deref().and_then(|name| lines.get(name)).copied();
-            line.map_or(error.clone(), |line| error.at(line))
-        })?;
-        notes.extend(settings.cluster.notes());
-        notes.extend(replicated);
-        notes.extend(settings.controller_notes());
-        Ok((settings, notes))
+    /// The settings of a file's values, or the first problem of each independent group of settings.
+    pub(super) fn from_static(values: Values) -> Result<BrokerSettings, Vec<ConfigError>> {
+        let none = Values::default();
+        let first = match BrokerSettings::typed(values.clone(), none.clone(), none.clone()) {
+            Ok(settings) => return Ok(settings),
+            Err(error) => error,
+        };
+        let reader = Reader { layers: [&none, &none, &values] };
+        let groups = GroupSettings::read(|name: &str| reader.raw(name).unwrap_or_default());
+        let others = [reader.http_listener().err(), reader.log_dirs().err(), reader.per_ip().err(), groups.err()];
+        let mut errors = vec![first.clone()];
+        errors.extend(others.into_iter().flatten().filter(|error| *error != first));
+        Err(errors)
     }
 
     /// The same settings under other dynamic values. They take effect at once.
@@ -312,14 +288,14 @@ impl BrokerSettings {
         Ok(settings)
     }
 
-    fn controller_notes(&self) -> Vec<String> {
+    pub(super) fn controller_notes(&self) -> Vec<String> {
         let opened = |item: &str| {
             let name = item.split_once("://").map_or(item, |(name, _)| name);
             let mut all = self.listeners.iter().chain(&self.cluster.controller_listeners);
             all.any(|listener| listener.name.eq_ignore_ascii_case(name))
         };
         let all = list(self.value("listeners").unwrap_or_default());
-        all.filter(|item| !opened(item))
+        all.filter(|item| !item.is_empty() && !opened(item))
             .map(|item| format!("listeners: {item} is not opened: a single node is its own quorum"))
             .collect()
     }
@@ -332,90 +308,6 @@ fn no_topic_settings() -> TopicSettings {
             .expect("the defaults of the topic table are valid: a unit test reads them all")
     });
     DEFAULTS.clone()
-}
-
-/// Checks name and value; `Some(why)` when kq has no use for the setting.
-fn check_entry(entry: &Entry) -> Result<Option<&'static str>, ConfigError> {
-    let Some(known) = table::known(&entry.key) else {
-        let error = ConfigError::new(format!("unknown setting {}", entry.key));
-        let near = nearest(&entry.key, table::all().map(|setting| setting.name));
-        return Err(match near {
-            Some(near) => error.hint(format!("did you mean {near}?")),
-            None if topic::find(&entry.key).is_some() => {
-                error.hint(format!("it is a topic config: kq config set --entity topic NAME {}=...", entry.key))
-            }
-            None => error.hint("config/server.toml lists every setting"),
-        });
-    };
-    match known {
-        Known::Setting(setting) => {
-            setting.check(&entry.value)?;
-            match setting.usage {
-                Use::Effective => Ok(None),
-                Use::Accepted(why) => Ok(Some(why)),
-            }
-        }
-        Known::Prefix(why) => Ok(Some(why)),
-    }
-}
-
-/// Kafka would ask a provider for the value of `${provider:key}`; taken as it stands it would be a directory's name, for one.
-fn refuse_references(entries: &[Entry], values: &Values) -> Result<(), ConfigError> {
-    for provider in list(values.get("config.providers").unwrap_or_default()) {
-        let begins = format!("${{{provider}:");
-        // What has no effect here may say what it likes.
-        let asks = |entry: &&Entry| entry.value.contains(&begins) && matches!(check_entry(entry), Ok(None));
-        if let Some(entry) = entries.iter().find(asks) {
-            let error = ConfigError::invalid(&entry.key, &entry.value, "kqd asks no config.providers");
-            return Err(error.at(entry.line).hint("write the value itself, or fill the file in before the start"));
-        }
-    }
-    Ok(())
-}
-
-/// `node.id` and `broker.id` are one number: each gives the other its value (as Kafka does).
-fn one_node_id(values: &mut Values) -> Result<(), ConfigError> {
-    let node = values.get("node.id").map(str::to_owned);
-    let broker = values.get("broker.id").filter(|id| !id.starts_with('-')).map(str::to_owned);
-    match (node, broker) {
-        (Some(node), Some(broker)) if node != broker => {
-            Err(ConfigError::invalid("broker.id", &broker, format!("node.id is {node}, and the two are one number"))
-                .hint("remove broker.id"))
-        }
-        (Some(node), _) => {
-            values.insert("broker.id", node);
-            Ok(())
-        }
-        (None, Some(broker)) => {
-            values.insert("node.id", broker);
-            Ok(())
-        }
-        (None, None) => Ok(()),
-    }
-}
-
-/// In a cluster, groups' offsets are kept by as many nodes as Kafka would have it, unless the file says otherwise.
-fn replicate_offsets(values: &mut Values) -> Option<String> {
-    let name = "offsets.topic.replication.factor";
-    let count = |name: &str| list(values.get(name).unwrap_or_default()).count();
-    let (voters, servers) = (count("controller.quorum.voters"), count("controller.quorum.bootstrap.servers"));
-    let (from, voters) = match voters {
-        0 => ("controller.quorum.bootstrap.servers", servers),
-        voters => ("controller.quorum.voters", voters),
-    };
-    let ensemble = values.get("zookeeper.connect").is_some_and(|connect| !connect.is_empty());
-    let roles = Roles::read(values.get("process.roles").unwrap_or_default());
-    if (voters < 2 && !ensemble && roles.controller) || values.get(name).is_some() || !roles.broker {
-        return None;
-    }
-    if ensemble || !roles.controller {
-        values.insert(name, OFFSETS_REPLICAS_MAX.to_string());
-        let why = if ensemble { "zookeeper.connect is set" } else { "how many brokers there will be is not known" };
-        return Some(format!("{name} is {OFFSETS_REPLICAS_MAX}: {why}"));
-    }
-    let factor = voters.min(OFFSETS_REPLICAS_MAX);
-    values.insert(name, factor.to_string());
-    Some(format!("{name} is {factor}: {from} has {voters} nodes"))
 }
 
 /// Reads typed values through the layers.
@@ -480,7 +372,6 @@ impl Reader<'_> {
 
     /// The listeners to open, and those to tell.
     fn addresses(&self) -> Result<Addresses, ConfigError> {
-        self.refuse_what_would_be_unsafe()?;
         let map_name = "listener.security.protocol.map";
         let mut protocols = parse_protocol_map(map_name, self.raw(map_name).unwrap_or_default())?;
         let controllers: Vec<String> =
@@ -530,19 +421,6 @@ impl Reader<'_> {
             }
         }
         Ok(Addresses { listeners, advertised, controllers, advertised_controllers })
-    }
-
-    /// Settings whose silent loss would open the door or leave the broker without work.
-    fn refuse_what_would_be_unsafe(&self) -> Result<(), ConfigError> {
-        if let Some(class) = self.text("authorizer.class.name") {
-            return Err(ConfigError::invalid(
-                "authorizer.class.name",
-                &class,
-                "kq has no ACLs yet, and would let everyone in",
-            )
-            .hint("remove the line if everyone who reaches the listeners may do everything"));
-        }
-        Ok(())
     }
 }
 

@@ -3,79 +3,84 @@
 //!
 //! As with Kafka's clients, an unknown name is a warning and not an error.
 
-use super::error::ConfigError;
+use super::error::{ConfigError, excerpt};
 use super::listener::split_host_port;
 use super::nearest::nearest;
 use super::parse::Entry;
+use super::provider::is_provider_setting;
 use super::setting::{Kind, Rule, Setting, Use, list, parse_bool};
 use super::topic::CompressionType;
 use super::values::Values;
 
+/// Where a client connects when nothing names a broker.
+pub const BOOTSTRAP_DEFAULT: &str = "127.0.0.1:9092";
+
 const JAVA: &str = "kq cannot load Java classes";
 const ONE: &str = "kq sends on one connection per broker, batch by batch";
 const PLAIN: &str = "TLS and SASL are not built yet";
-const GROUP: &str = "consumer groups are not built yet";
+const GROUP: &str = "kq uses the classic group protocol with its own assignor";
+const KERNEL: &str = "the kernel sizes socket buffers";
 const SIMPLE: &str = "kq does this at fixed times";
 
 /// By name.
 #[rustfmt::skip] // a table: one row a line
 const ROWS: &[Setting] = &[
-    Setting::new("acks", Kind::String, Some("all"), Rule::OneOf(&["all", "-1", "0", "1"]), "Replicas that must have a record before it counts as sent."),
-    Setting::new("auto.commit.interval.ms", Kind::Int, Some("5000"), Rule::AtLeast(0), "How often offsets are committed.").accepted(GROUP),
+    Setting::new("acks", Kind::String, Some("all"), Rule::OneOfAnyCase(&["all", "-1", "0", "1"]), "Replicas that must have a record before it counts as sent."),
+    Setting::new("auto.commit.interval.ms", Kind::Int, Some("5000"), Rule::AtLeast(0), "How often console-consumer --group commits offsets."),
     Setting::new("auto.offset.reset", Kind::String, Some("latest"), Rule::Any, "Where to begin without an offset: earliest or latest."),
     Setting::new("batch.size", Kind::Int, Some("16384"), Rule::AtLeast(0), "A batch is sent at this size."),
-    Setting::new("bootstrap.servers", Kind::List, Some("localhost:9092"), Rule::Any, "Brokers to begin with: host:port separated by commas."),
+    Setting::new("bootstrap.servers", Kind::List, Some(BOOTSTRAP_DEFAULT), Rule::Any, "Brokers to begin with: host:port separated by commas."),
     Setting::new("buffer.memory", Kind::Long, Some("33554432"), Rule::AtLeast(0), "Records that wait to be sent, in bytes, at most."),
-    Setting::new("check.crcs", Kind::Boolean, Some("true"), Rule::Any, "Fetched batches are checked."),
+    Setting::new("check.crcs", Kind::Boolean, Some("true"), Rule::Any, "Fetched batches are checked.").accepted("checksums are always verified"),
     Setting::new("client.dns.lookup", Kind::String, Some("use_all_dns_ips"), Rule::Any, "Which addresses of a name are tried.").accepted("all of them are tried"),
     Setting::new("client.id", Kind::String, Some("kq"), Rule::Any, "Name of the client in the broker's logs and metrics."),
-    Setting::new("client.rack", Kind::String, Some(""), Rule::Any, "Rack of the client."),
+    Setting::new("client.rack", Kind::String, Some(""), Rule::Any, "Rack of the client.").accepted("kq reads from leaders"),
     Setting::new("compression.gzip.level", Kind::Int, Some("-1"), Rule::BetweenOr(1, 9, -1), "Level when compression.type is gzip; -1 for zlib's own choice."),
     Setting::new("compression.lz4.level", Kind::Int, Some("9"), Rule::Between(1, 17), "Level when compression.type is lz4."),
     Setting::new("compression.type", Kind::String, Some("none"), Rule::OneOf(&["none", "gzip", "snappy", "lz4", "zstd"]), "How batches are compressed."),
     Setting::new("compression.zstd.level", Kind::Int, Some("3"), Rule::Between(-131072, 22), "Level when compression.type is zstd."),
     Setting::new("connections.max.idle.ms", Kind::Long, Some("540000"), Rule::Any, "An idle connection is closed after this.").accepted(SIMPLE),
-    Setting::new("default.api.timeout.ms", Kind::Int, Some("60000"), Rule::AtLeast(0), "A call that needs several requests is given up after this."),
+    Setting::new("default.api.timeout.ms", Kind::Long, Some("30000"), Rule::AtLeast(0), "How long a command may take, as --timeout."),
     Setting::new("delivery.timeout.ms", Kind::Int, Some("120000"), Rule::AtLeast(0), "A record that is not acknowledged within this has failed."),
-    Setting::new("enable.auto.commit", Kind::Boolean, Some("true"), Rule::Any, "Offsets are committed by themselves.").accepted(GROUP),
+    Setting::new("enable.auto.commit", Kind::Boolean, Some("true"), Rule::Any, "Whether console-consumer --group commits what it has printed."),
     Setting::new("enable.idempotence", Kind::Boolean, Some("true"), Rule::Any, "Retries neither repeat nor reorder records."),
     Setting::new("fetch.max.bytes", Kind::Int, Some("52428800"), Rule::AtLeast(0), "Largest answer to one fetch."),
     Setting::new("fetch.max.wait.ms", Kind::Int, Some("500"), Rule::AtLeast(0), "A fetch waits so long for fetch.min.bytes."),
     Setting::new("fetch.min.bytes", Kind::Int, Some("1"), Rule::AtLeast(0), "A fetch waits for so much."),
-    Setting::new("group.id", Kind::String, None, Rule::Any, "Name of the consumer group.").accepted(GROUP),
-    Setting::new("group.instance.id", Kind::String, None, Rule::Any, "Fixed name of the member.").accepted(GROUP),
+    Setting::new("group.id", Kind::String, None, Rule::Any, "The group of console-consumer, as --group."),
+    Setting::new("group.instance.id", Kind::String, None, Rule::Any, "Name of a static group member."),
     Setting::new("group.protocol", Kind::String, Some("classic"), Rule::Any, "Protocol of the group.").accepted(GROUP),
-    Setting::new("heartbeat.interval.ms", Kind::Int, Some("3000"), Rule::Any, "How often a member reports.").accepted(GROUP),
+    Setting::new("heartbeat.interval.ms", Kind::Int, Some("3000"), Rule::Any, "How often a group member sends a heartbeat."),
     Setting::new("interceptor.classes", Kind::List, Some(""), Rule::Any, "Classes that see every record.").accepted(JAVA),
     Setting::new("isolation.level", Kind::String, Some("read_uncommitted"), Rule::OneOf(&["read_committed", "read_uncommitted"]), "Whether records of open transactions are read."),
     Setting::new("key.deserializer", Kind::Class, None, Rule::Any, "Class that reads keys.").accepted(JAVA),
     Setting::new("key.serializer", Kind::Class, None, Rule::Any, "Class that writes keys.").accepted(JAVA),
     Setting::new("linger.ms", Kind::Long, Some("5"), Rule::AtLeast(0), "A batch waits so long for more records."),
-    Setting::new("max.block.ms", Kind::Long, Some("60000"), Rule::AtLeast(0), "A send waits so long for metadata and memory."),
+    Setting::new("max.block.ms", Kind::Long, Some("60000"), Rule::AtLeast(0), "A send waits so long for metadata and memory.").accepted("use --max-block-ms"),
     Setting::new("max.in.flight.requests.per.connection", Kind::Int, Some("5"), Rule::AtLeast(1), "Requests without answer on one connection at most."),
     Setting::new("max.partition.fetch.bytes", Kind::Int, Some("1048576"), Rule::AtLeast(0), "Largest part of one partition in an answer."),
-    Setting::new("max.poll.interval.ms", Kind::Int, Some("300000"), Rule::AtLeast(1), "A member that does not poll within this is out.").accepted(GROUP),
+    Setting::new("max.poll.interval.ms", Kind::Int, Some("300000"), Rule::AtLeast(1), "How long a rebalance waits for this member."),
     Setting::new("max.poll.records", Kind::Int, Some("500"), Rule::AtLeast(1), "Records of one poll.").accepted("kq writes records out as they come"),
     Setting::new("max.request.size", Kind::Int, Some("1048576"), Rule::AtLeast(0), "Largest produce request."),
     Setting::new("metadata.max.age.ms", Kind::Long, Some("300000"), Rule::AtLeast(0), "Metadata is asked for again after this."),
     Setting::new("metric.reporters", Kind::List, Some(""), Rule::Any, "Classes that report metrics.").accepted(JAVA),
     Setting::new("partition.assignment.strategy", Kind::List, None, Rule::Any, "Ways to share partitions out.").accepted(GROUP),
     Setting::new("partitioner.class", Kind::Class, None, Rule::Any, "Class that chooses partitions.").accepted(JAVA),
-    Setting::new("partitioner.ignore.keys", Kind::Boolean, Some("false"), Rule::Any, "Keys do not decide the partition."),
-    Setting::new("receive.buffer.bytes", Kind::Int, Some("-1"), Rule::AtLeast(-1), "Receive buffer of a connection; -1 leaves it to the system."),
-    Setting::new("reconnect.backoff.max.ms", Kind::Long, Some("1000"), Rule::AtLeast(0), "Longest wait before a connection is tried again."),
-    Setting::new("reconnect.backoff.ms", Kind::Long, Some("50"), Rule::AtLeast(0), "First wait before a connection is tried again."),
+    Setting::new("partitioner.ignore.keys", Kind::Boolean, Some("false"), Rule::Any, "Keys do not decide the partition.").accepted("keys always choose the partition"),
+    Setting::new("receive.buffer.bytes", Kind::Int, Some("-1"), Rule::AtLeast(-1), "Receive buffer of a connection; -1 leaves it to the system.").accepted(KERNEL),
+    Setting::new("reconnect.backoff.max.ms", Kind::Long, Some("1000"), Rule::AtLeast(0), "Longest wait before a connection is tried again.").accepted(SIMPLE),
+    Setting::new("reconnect.backoff.ms", Kind::Long, Some("50"), Rule::AtLeast(0), "First wait before a connection is tried again.").accepted(SIMPLE),
     Setting::new("request.timeout.ms", Kind::Int, Some("30000"), Rule::AtLeast(0), "A request without answer has failed after this."),
     Setting::new("retries", Kind::Int, Some("2147483647"), Rule::AtLeast(0), "A failed request is sent again so many times at most."),
-    Setting::new("retry.backoff.max.ms", Kind::Long, Some("1000"), Rule::AtLeast(0), "Longest wait before a request is sent again."),
+    Setting::new("retry.backoff.max.ms", Kind::Long, Some("1000"), Rule::AtLeast(0), "Longest wait before a request is sent again.").accepted(SIMPLE),
     Setting::new("retry.backoff.ms", Kind::Long, Some("100"), Rule::AtLeast(0), "First wait before a request is sent again."),
     Setting::new("sasl.jaas.config", Kind::Password, None, Rule::Any, "Login settings in JAAS form.").accepted(PLAIN),
     Setting::new("sasl.mechanism", Kind::String, Some("GSSAPI"), Rule::Any, "SASL mechanism.").accepted(PLAIN),
     Setting::new("security.protocol", Kind::String, Some("PLAINTEXT"), Rule::OneOfAnyCase(&["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"]), "What to speak; kq speaks PLAINTEXT for now."),
-    Setting::new("send.buffer.bytes", Kind::Int, Some("-1"), Rule::AtLeast(-1), "Send buffer of a connection; -1 leaves it to the system."),
-    Setting::new("session.timeout.ms", Kind::Int, Some("45000"), Rule::Any, "A member that is silent for so long is out.").accepted(GROUP),
+    Setting::new("send.buffer.bytes", Kind::Int, Some("-1"), Rule::AtLeast(-1), "Send buffer of a connection; -1 leaves it to the system.").accepted(KERNEL),
+    Setting::new("session.timeout.ms", Kind::Int, Some("45000"), Rule::Any, "A group member without a heartbeat for this long is removed."),
     Setting::new("socket.connection.setup.timeout.max.ms", Kind::Long, Some("30000"), Rule::AtLeast(0), "Longest wait for a connection.").accepted(SIMPLE),
-    Setting::new("socket.connection.setup.timeout.ms", Kind::Long, Some("10000"), Rule::AtLeast(0), "A connection that is not made within this has failed."),
+    Setting::new("socket.connection.setup.timeout.ms", Kind::Long, Some("5000"), Rule::AtLeast(0), "A connection that is not made within this has failed."),
     Setting::new("transaction.timeout.ms", Kind::Int, Some("60000"), Rule::Any, "A transaction that is open longer is aborted.").accepted("transactions are not built yet"),
     Setting::new("transactional.id", Kind::String, None, Rule::Any, "Name of the transactional producer.").accepted("transactions are not built yet"),
     Setting::new("value.deserializer", Kind::Class, None, Rule::Any, "Class that reads values.").accepted(JAVA),
@@ -188,16 +193,9 @@ impl ClientSettings {
         let mut given = Values::default();
         let mut warnings = Vec::new();
         for entry in entries {
-            match find(&entry.key) {
-                Some(row) => {
-                    row.check(&entry.value).map_err(|error| error.at(entry.line))?;
-                    if let Use::Accepted(why) = row.usage {
-                        warnings.push(format!("{} is not used: {why}", entry.key));
-                    }
-                }
-                None => warnings.push(unknown(&entry.key)),
-            }
-            given.insert(entry.key.clone(), entry.value.trim());
+            let value = check(&entry.key, &entry.value).map_err(|error| error.at(entry.line))?;
+            warnings.extend(warning(&entry.key));
+            given.insert(entry.key.clone(), value);
         }
         let reader = Reader { given: &given };
         let settings = reader.read().map_err(|error| {
@@ -218,34 +216,83 @@ pub fn find(name: &str) -> Option<&'static Setting> {
     ROWS.binary_search_by(|row| row.name.cmp(name)).ok().and_then(|at| ROWS.get(at))
 }
 
-/// Reads `host:port` pairs; a host alone gets Kafka's port.
+/// Whether kq's clients act on the setting.
+pub fn is_used(name: &str) -> bool {
+    find(name).is_some_and(|row| row.usage == Use::Effective)
+}
+
+/// Whether Kafka's clients know the name.
+pub fn is_known(name: &str) -> bool {
+    find(name).is_some() || is_provider_setting(name) || unused_by_prefix(name).is_some()
+}
+
+/// What older clients and librdkafka take in place of `bootstrap.servers`.
+const OTHER_ADDRESS_KEYS: [&str; 4] =
+    ["broker.list", "metadata.broker.list", "zookeeper.connect", "bootstrap.controllers"];
+
+fn unused_by_prefix(name: &str) -> Option<Use> {
+    let (_, why) = PREFIXES.iter().find(|(start, _)| name.starts_with(start))?;
+    (!OTHER_ADDRESS_KEYS.contains(&name)).then_some(Use::Accepted(why))
+}
+
+/// The known name that an unknown one was probably meant to be.
+pub fn suggestion(name: &str) -> Option<&'static str> {
+    if OTHER_ADDRESS_KEYS.contains(&name) {
+        return Some("bootstrap.servers");
+    }
+    nearest(name, ROWS.iter().map(|row| row.name))
+}
+
+/// Why a setting has no effect, if it has none.
+pub fn warning(name: &str) -> Option<String> {
+    let shown = excerpt(name);
+    match find(name).map(|row| row.usage).or_else(|| unused_by_prefix(name)) {
+        Some(Use::Effective) => None,
+        Some(Use::Accepted(why)) => Some(format!("{shown} is not used: {why}")),
+        None if is_provider_setting(name) => None,
+        None => Some(match suggestion(name) {
+            Some(near) => format!("{shown} is not a known client setting (did you mean {near}?)"),
+            None => format!("{shown} is not a known client setting"),
+        }),
+    }
+}
+
+/// Checks the value of a setting that kq uses, and returns it in canonical form: trimmed, and keywords in their usual case.
+///
+/// # Errors
+/// What Kafka's clients would refuse.
+pub fn check(name: &str, value: &str) -> Result<String, ConfigError> {
+    let value = value.trim();
+    let Some(row) = find(name).filter(|row| row.usage == Use::Effective) else { return Ok(value.to_owned()) };
+    let value = match row.rule {
+        Rule::OneOf(words) | Rule::OneOfAnyCase(words) => {
+            words.iter().copied().find(|word| word.eq_ignore_ascii_case(value)).unwrap_or(value).to_owned()
+        }
+        _ if row.kind == Kind::Boolean || name == "auto.offset.reset" => value.to_ascii_lowercase(),
+        _ => value.to_owned(),
+    };
+    row.check(&value).map(|()| value)
+}
+
+/// Reads broker addresses in Kafka's forms: `host:port`, `[ipv6]:port`, either after `PROTOCOL://`. A host without a port
+/// gets 9092.
 ///
 /// # Errors
 /// An address that cannot be read, or none at all.
 pub fn parse_servers(text: &str) -> Result<Vec<(String, u16)>, ConfigError> {
     const KAFKA_PORT: u16 = 9092;
-    let name = "bootstrap.servers";
-    let server = |item: &str| {
-        let full = if item.contains(':') { item.to_owned() } else { format!("{item}:{KAFKA_PORT}") };
-        split_host_port(&full)
-            .filter(|(host, _)| !host.is_empty())
-            .ok_or_else(|| ConfigError::invalid(name, item, "Expected host:port").hint("for instance localhost:9092"))
+    let invalid =
+        |item, why| ConfigError::invalid("bootstrap.servers", item, why).hint("write HOST:PORT, several with commas");
+    let server = |item| {
+        let address = str::split_once(item, "://").map_or(item, |(_, address)| address);
+        let has_port = address.contains(':') && !address.ends_with(']');
+        let parsed =
+            if has_port { split_host_port(address) } else { split_host_port(&format!("{address}:{KAFKA_PORT}")) };
+        parsed.filter(|(host, port)| !host.is_empty() && *port != 0).ok_or_else(|| invalid(item, "Expected host:port"))
     };
-    let servers: Vec<(String, u16)> = list(text).map(server).collect::<Result<_, _>>()?;
-    if servers.is_empty() {
-        return Err(ConfigError::invalid(name, text, "No server given").hint("for instance localhost:9092"));
-    }
-    Ok(servers)
-}
-
-fn unknown(name: &str) -> String {
-    if let Some((_, why)) = PREFIXES.iter().find(|(start, _)| name.starts_with(start)) {
-        return format!("{name} is not used: {why}");
-    }
-    match nearest(name, ROWS.iter().map(|row| row.name)) {
-        Some(near) => format!("{name} is not a known client setting (did you mean {near}?)"),
-        None => format!("{name} is not a known client setting"),
-    }
+    let servers: Vec<(String, u16)> =
+        list(text).filter(|item| !item.is_empty()).map(server).collect::<Result<_, _>>()?;
+    if servers.is_empty() { Err(invalid(text, "No server given")) } else { Ok(servers) }
 }
 
 struct Reader<'a> {
@@ -377,7 +424,7 @@ mod tests {
                 row.check(default).expect("a default that its own rule accepts");
             }
         }
-        assert_eq!(ClientSettings::default().bootstrap_servers, [("localhost".to_owned(), 9092)]);
+        assert_eq!(ClientSettings::default().bootstrap_servers, [("127.0.0.1".to_owned(), 9092)]);
     }
 
     #[test]
@@ -395,16 +442,23 @@ mod tests {
 
     #[test]
     fn unknown_names_warn_and_wrong_values_fail() {
-        let (_, warnings) = load("linger=5\nlinger.mss=5\ngroup.id=g\nssl.foo=1").expect("only warnings");
+        let (_, warnings) = load("linger=5\nlinger.mss=5\nkey.serializer=S\nssl.foo=1").expect("only warnings");
         assert_eq!(warnings[1], "linger.mss is not a known client setting (did you mean linger.ms?)");
-        assert_eq!(warnings[2], "group.id is not used: consumer groups are not built yet");
+        assert_eq!(warnings[2], "key.serializer is not used: kq cannot load Java classes");
         assert_eq!(warnings[3], "ssl.foo is not used: TLS and SASL are not built yet");
         assert_eq!(warnings.len(), 4);
         assert!(load("\nacks=7").expect_err("refused").starts_with("line 2: Invalid value 7 for configuration acks"));
         assert!(load("security.protocol=SSL").expect_err("refused").contains("cannot speak it yet"));
         assert!(load("enable.idempotence=true\nacks=1").expect_err("refused").starts_with("line 2: "));
         assert!(load("auto.offset.reset=none").expect_err("refused").contains("earliest, latest"));
-        assert!(parse_servers("").is_err());
-        assert!(parse_servers(":9092").is_err());
+    }
+
+    #[test]
+    fn addresses_in_kafkas_forms() {
+        let servers = parse_servers("PLAINTEXT://a:1, [::1]:2,,b,[::2],").unwrap();
+        assert_eq!(servers, [("a".into(), 1), ("::1".into(), 2), ("b".into(), 9092), ("::2".into(), 9092)]);
+        for wrong in ["", ",", "a:x", "a:0", ":1", "a:70000", "[::1", "a:1/path", "a:1 b:2", "${env:X}"] {
+            assert!(parse_servers(wrong).is_err(), "{wrong}");
+        }
     }
 }

@@ -2,8 +2,8 @@
 //! how followers copy. Times in ms and sizes in bytes unless the name says otherwise.
 
 use super::error::ConfigError;
-use super::listener::{Listener, split_host_port};
-use super::roles::{Roles, bootstrap_servers, is_loopback, own_address};
+use super::listener::{Listener, is_loopback, split_host_port};
+use super::roles::{Roles, bootstrap_servers, own_address};
 use super::setting::{list, parse_bool};
 use super::zookeeper::ZooKeeperSettings;
 use crate::types::Uuid;
@@ -362,7 +362,7 @@ impl Voter {
 
 fn voters(text: &str) -> Result<Vec<Voter>, ConfigError> {
     let mut voters: Vec<Voter> = Vec::new();
-    for item in list(text) {
+    for item in list(text).filter(|item| !item.is_empty()) {
         let bad = |why: String| ConfigError::invalid(VOTERS, item, why).hint("write 1@host1:9093,2@host2:9093,...");
         let parsed = item.split_once('@').and_then(|(id, address)| {
             let id = id.trim().parse::<i32>().ok().filter(|id| *id >= 0)?;

@@ -23,7 +23,7 @@ impl ConfigError {
 
     /// `Invalid value V for configuration NAME: WHY`, as Kafka says it.
     pub fn invalid(name: &str, value: &str, why: impl fmt::Display) -> ConfigError {
-        let message = format!("Invalid value {} for configuration {name}: {why}", shorten(value));
+        let message = format!("Invalid value {} for configuration {name}: {why}", excerpt(value));
         ConfigError { name: Some(name.to_owned()), ..ConfigError::new(message) }
     }
 
@@ -40,8 +40,8 @@ impl ConfigError {
     }
 }
 
-/// A value for a message: hostile text must not fill the log.
-pub(super) fn shorten(value: &str) -> String {
+/// Outside text as a message quotes it: at most 200 characters, and no control characters.
+pub fn excerpt(value: &str) -> String {
     const VALUE_CHARS_MAX: usize = 200;
     let printable = |c: char| if c.is_control() { '\u{fffd}' } else { c };
     if value.chars().nth(VALUE_CHARS_MAX).is_none() {

@@ -2,6 +2,7 @@
 
 use super::error::ConfigError;
 use super::setting::list;
+use std::net::{IpAddr, Ipv6Addr};
 
 /// What a listener speaks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -60,7 +61,7 @@ impl Listener {
 /// A pair without a colon, or a protocol that Kafka does not have.
 pub fn parse_protocol_map(setting: &str, text: &str) -> Result<Vec<(String, SecurityProtocol)>, ConfigError> {
     let mut map = Vec::new();
-    for pair in list(text) {
+    for pair in list(text).filter(|pair| !pair.is_empty()) {
         let known = pair.split_once(':').and_then(|(name, protocol)| {
             Some((name.trim().to_ascii_uppercase(), SecurityProtocol::from_name(protocol.trim())?))
         });
@@ -83,7 +84,7 @@ pub fn parse_listeners(
     protocols: &[(String, SecurityProtocol)],
 ) -> Result<Vec<Listener>, ConfigError> {
     let mut listeners: Vec<Listener> = Vec::new();
-    for item in list(text) {
+    for item in list(text).filter(|item| !item.is_empty()) {
         let bad = |why: &str| {
             ConfigError::invalid(setting, item, why).hint("write PLAINTEXT://host:port, separated by commas")
         };
@@ -112,12 +113,17 @@ pub fn parse_listeners(
     Ok(listeners)
 }
 
-/// `host:port`, `[ipv6]:port` or `:port`, into host (without brackets) and port.
+/// Whether an address can only be reached from this machine.
+pub(super) fn is_loopback(host: &str) -> bool {
+    host.eq_ignore_ascii_case("localhost") || host.parse::<IpAddr>().is_ok_and(|ip| ip.to_canonical().is_loopback())
+}
+
+/// `host:port`, `[ipv6]:port`, `ipv6:port` or `:port`, into host (without brackets) and port.
 pub fn split_host_port(text: &str) -> Option<(String, u16)> {
     let (host, port) = text.trim().rsplit_once(':')?;
     let host = match host.strip_prefix('[') {
         Some(rest) => rest.strip_suffix(']')?,
-        None if host.contains(':') => return None,
+        None if host.contains(':') && host.parse::<Ipv6Addr>().is_err() => return None,
         None => host,
     };
     let plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_' | ':' | '%');
@@ -164,7 +170,8 @@ mod tests {
     fn hosts_and_ports() {
         assert_eq!(split_host_port("127.0.0.1:9644"), Some(("127.0.0.1".into(), 9644)));
         assert_eq!(split_host_port(":1"), Some((String::new(), 1)));
-        assert_eq!(split_host_port("::1:9"), None);
+        assert_eq!(split_host_port("::1:9"), Some(("::1".into(), 9)));
+        assert_eq!(split_host_port("::1"), None);
         assert_eq!(split_host_port("h:+9"), None);
         assert_eq!(split_host_port("[::1:9"), None);
     }

@@ -1,8 +1,8 @@
 //! Text to typed settings: `server.properties` or `server.toml` in, [`BrokerSettings`] and [`TopicSettings`] out.
 //!
 //! Every setting is one row of [`table`], under Kafka's name: type, default, rule, documentation, and whether kq acts on
-//! it. What has an effect becomes a typed field; what kq does not need is accepted with a note; what nobody knows is an
-//! error that suggests the nearest name.
+//! it. What has an effect becomes a typed field; what kq does not need is accepted with a note; an unknown name is
+//! reported with the nearest known one.
 
 pub mod broker;
 pub mod change;
@@ -14,12 +14,15 @@ mod error;
 pub mod group;
 pub mod group_config;
 pub mod listener;
+pub mod load;
 pub mod nearest;
 pub mod parse;
+pub mod provider;
 pub mod roles;
 pub mod sample;
 pub mod setting;
 pub mod table;
+pub mod text;
 mod throttled;
 pub mod topic;
 mod values;
@@ -30,7 +33,7 @@ pub use change::{Op, apply_op, check_length};
 pub use client::ClientSettings;
 pub use cluster::{ClusterSettings, ReplicaSelector, ReplicaSettings, VOTERS_MAX, Voter};
 pub use describe::{Described, Source, Synonym, describe_broker, describe_group, describe_topic};
-pub use error::ConfigError;
+pub use error::{ConfigError, excerpt};
 pub use group::{ConsumerGroupSettings, GroupSettings, MigrationPolicy};
 pub use listener::{Listener, SecurityProtocol};
 pub use parse::{Entry, parse_properties, parse_toml};

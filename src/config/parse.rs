@@ -1,8 +1,12 @@
 //! Files to entries: Java properties and TOML, each value with its line.
 
-use super::error::ConfigError;
+use super::error::{ConfigError, excerpt};
+use super::text::LineIndex;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
+
+/// No setting has a longer name. A table's name is repeated in each of its entries, so it must be bounded.
+const NAME_BYTES_MAX: usize = 512;
 
 /// One `name = value` of a file.
 #[derive(Clone, PartialEq, Eq)]
@@ -26,22 +30,22 @@ impl std::fmt::Debug for Entry {
 /// escapes.
 ///
 /// # Errors
-/// A `\u` escape without four hexadecimal digits, or a value without a name.
+/// A `\u` escape without four hexadecimal digits.
 pub fn parse_properties(text: &str) -> Result<Vec<Entry>, ConfigError> {
     let mut entries = Vec::new();
-    let mut lines = text.strip_prefix('\u{feff}').unwrap_or(text).lines().enumerate();
+    let text = text.strip_prefix('\u{feff}').unwrap_or(text).replace("\r\n", "\n");
+    let mut lines = text.split(['\n', '\r']).enumerate();
     while let Some((at, first)) = lines.next() {
         let first = first.trim_start_matches(blank);
         if first.is_empty() || first.starts_with(['#', '!']) {
             continue;
         }
         let mut logical = first.to_owned();
-        while continues(&logical) {
+        let mut last = first;
+        while continues(last) {
             logical.pop();
-            match lines.next() {
-                Some((_, next)) => logical.push_str(next.trim_start_matches(blank)),
-                None => break,
-            }
+            last = lines.next().map_or("", |(_, next)| next.trim_start_matches(blank));
+            logical.push_str(last);
         }
         entries.push(entry(at + 1, &logical).map_err(|error| error.at(at + 1))?);
     }
@@ -67,11 +71,7 @@ fn entry(line: usize, logical: &str) -> Result<Entry, ConfigError> {
     let (key, rest) = logical.split_at(end.map_or(logical.len(), |(at, _)| at));
     let rest = rest.trim_start_matches(blank);
     let rest = rest.strip_prefix(['=', ':']).unwrap_or(rest).trim_start_matches(blank);
-    let key = unescape(key)?;
-    if key.is_empty() {
-        return Err(ConfigError::new("there is a value without a name").hint("write name=value"));
-    }
-    Ok(Entry { line, key, value: unescape(rest)? })
+    Ok(Entry { line, key: unescape(key)?, value: unescape(rest)? })
 }
 
 fn unescape(text: &str) -> Result<String, ConfigError> {
@@ -113,9 +113,10 @@ fn flush_units(out: &mut String, units: &mut Vec<u16>) {
 /// # Errors
 /// What TOML refuses, with its line; a value that no setting can have (a date, a table in an array).
 pub fn parse_toml(text: &str) -> Result<Vec<Entry>, ConfigError> {
-    let line_of = |at: usize| 1 + text.bytes().take(at).filter(|b| *b == b'\n').count();
+    let lines = LineIndex::new(text);
+    let line_of = |at: usize| lines.line_of(at);
     let table = DeTable::parse(text).map_err(|error| {
-        let failed = ConfigError::new(format!("not TOML: {}", error.message()));
+        let failed = ConfigError::new(format!("not TOML: {}", excerpt(error.message())));
         let failed = match error.message().contains("duplicate key") || error.message().contains("extend") {
             true => failed
                 .hint("where one name begins another, write the longer one in quotes: \"max.connections.per.ip\" = 10"),
@@ -141,6 +142,9 @@ fn flatten(
     for (key, value) in table {
         let name = if before.is_empty() { key.get_ref().to_string() } else { format!("{before}.{}", key.get_ref()) };
         let line = line_of(value.span().start);
+        if name.len() > NAME_BYTES_MAX {
+            return Err(ConfigError::new(format!("unknown setting {}", excerpt(&name))).at(line));
+        }
         match value.get_ref() {
             DeValue::Table(inner) => flatten(&name, inner, line_of, entries)?,
             other => {
@@ -202,6 +206,7 @@ mod tests {
         assert_eq!(pairs("a=b=c"), [("a".into(), "b=c".into())]);
         assert_eq!(pairs("a==c"), [("a".into(), "=c".into())]);
         assert_eq!(pairs("a=\\ud83d\\ude00"), [("a".into(), "\u{1f600}".into())]);
+        assert_eq!(pairs("=1\rb=\\\r 2"), [("".into(), "1".into()), ("b".into(), "2".into())]);
         assert_eq!(pairs("a=1\\"), [("a".into(), "1".into())]);
         assert_eq!(pairs("\u{feff}a=1"), [("a".into(), "1".into())]);
     }
@@ -209,7 +214,6 @@ mod tests {
     #[test]
     fn bad_properties_say_the_line() {
         assert_eq!(parse_properties("a=1\nb=\\u00g0").expect_err("bad").line, Some(2));
-        assert!(parse_properties("=1").expect_err("bad").to_string().contains("without a name"));
     }
 
     #[test]

@@ -3,7 +3,7 @@
 
 use super::cluster::{Addresses, ClusterSettings};
 use super::error::ConfigError;
-use super::listener::{Listener, SecurityProtocol, split_host_port};
+use super::listener::{Listener, SecurityProtocol, is_loopback, split_host_port};
 use super::setting::list;
 use std::net::IpAddr;
 
@@ -36,7 +36,7 @@ pub(super) fn bootstrap_servers(text: &str) -> Result<Vec<(String, u16)>, Config
             ConfigError::invalid(SERVERS, item, "Expected host:port").hint("write host1:9093,host2:9093")
         })
     };
-    list(text).map(server).collect()
+    list(text).filter(|item| !item.is_empty()).map(server).collect()
 }
 
 /// Where others reach the controller listener of a node that is not listed among the voters: what it advertises, else where
@@ -50,11 +50,6 @@ pub(super) fn own_address(addresses: &Addresses, servers: &[(String, u16)]) -> O
     }
     let somewhere = told.host.is_empty() || told.host.parse::<IpAddr>().is_ok_and(|ip| ip.is_unspecified());
     (!somewhere && told.port != 0).then(|| (told.host.clone(), told.port))
-}
-
-/// Whether an address can only be reached from this machine.
-pub(super) fn is_loopback(host: &str) -> bool {
-    host == "localhost" || host.parse::<IpAddr>().is_ok_and(|ip| ip.to_canonical().is_loopback())
 }
 
 impl ClusterSettings {

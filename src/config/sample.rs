@@ -46,7 +46,7 @@ pub fn server_toml() -> String {
 
 /// `config/producer.properties`: what `kq console-producer` and kq's other senders read.
 pub fn producer_properties() -> String {
-    const NAMES: [&str; 15] = [
+    const NAMES: [&str; 14] = [
         "bootstrap.servers",
         "client.id",
         "acks",
@@ -57,7 +57,6 @@ pub fn producer_properties() -> String {
         "max.request.size",
         "max.in.flight.requests.per.connection",
         "buffer.memory",
-        "max.block.ms",
         "request.timeout.ms",
         "delivery.timeout.ms",
         "retries",
@@ -68,7 +67,7 @@ pub fn producer_properties() -> String {
 
 /// `config/consumer.properties`: what `kq console-consumer` and kq's other readers read.
 pub fn consumer_properties() -> String {
-    const NAMES: [&str; 10] = [
+    const NAMES: [&str; 9] = [
         "bootstrap.servers",
         "client.id",
         "auto.offset.reset",
@@ -77,7 +76,6 @@ pub fn consumer_properties() -> String {
         "fetch.max.wait.ms",
         "fetch.max.bytes",
         "max.partition.fetch.bytes",
-        "check.crcs",
         "request.timeout.ms",
     ];
     client_properties("kq console-consumer --command-config consumer.properties", &NAMES)

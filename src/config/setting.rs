@@ -4,7 +4,7 @@
 //! the sample file all read the same rows.
 
 use super::duration::is_duration;
-use super::error::{ConfigError, shorten};
+use super::error::{ConfigError, excerpt};
 
 /// The type of a value, with Kafka's number for it in DescribeConfigs (KIP-569).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -227,7 +227,7 @@ impl Setting {
             Rule::OffsetReset if !offset_reset(value) => Err(format!(
                 "Invalid value `{}` for configuration {}. The value must be either 'earliest', 'latest' or of the format \
                  'by_duration:<PnDTnHnMn.nS>'.",
-                shorten(value),
+                excerpt(value),
                 self.name
             )),
             _ => Ok(()),

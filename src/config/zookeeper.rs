@@ -53,7 +53,7 @@ impl ZooKeeperSettings {
             let host = if host.contains(':') { format!("[{host}]") } else { host };
             (!host.is_empty() && port != 0).then(|| format!("{host}:{port}"))
         };
-        let servers: Option<Vec<String>> = servers.split(',').map(server).collect();
+        let servers: Option<Vec<String>> = servers.trim_end_matches(',').split(',').map(server).collect();
         let number = |name: &str| {
             let text = raw(name).trim();
             text.parse::<i64>().map_err(|_| ConfigError::invalid(name, text, "Not a number in range"))
@@ -115,7 +115,8 @@ mod tests {
         assert!(cluster.is_cluster() && cluster.controller_listeners.is_empty() && cluster.voters.is_empty());
         assert_eq!(cluster.zookeeper.as_ref().map(|ensemble| ensemble.connection_timeout_ms), Some(6000));
         assert_eq!(settings.groups.offsets_topic_replication_factor, 3);
-        assert_eq!(notes, ["offsets.topic.replication.factor is 3: zookeeper.connect is set"]);
+        assert_eq!(notes[0], "offsets.topic.replication.factor is 3: zookeeper.connect is set");
+        assert!(notes[1].contains("kqd listens on all interfaces"), "{notes:?}");
         assert!(settings.is_shared_with_nodes(0) && !settings.is_shared_with_nodes(1));
         let both = "node.id=1\nzookeeper.connect=a:1\ncontroller.quorum.voters=1@a:2,2@b:2\n\
                     listeners=PLAINTEXT://:1,CONTROLLER://:2";

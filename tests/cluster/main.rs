@@ -4,6 +4,7 @@ mod broker;
 mod client;
 mod member;
 
+mod config_files;
 mod damage;
 mod dirs;
 mod durability;

@@ -162,7 +162,6 @@ const EFFECTS: &[(&str, &str)] = &[
     ("min.insync.replicas", "5"),
     ("node.id", "5"),
     ("num.io.threads", "5"),
-    ("num.network.threads", "5"),
     ("num.partitions", "5"),
     ("num.recovery.threads.per.data.dir", "5"),
     ("offset.metadata.max.bytes", "5"),
@@ -198,16 +197,21 @@ const EFFECTS: &[(&str, &str)] = &[
 
 /// Effective settings whose effect needs another one beside it, or is a refusal; each has a test below or with the cluster's settings.
 const EFFECTS_ELSEWHERE: &[&str] = &[
+    "advertised.host.name",
+    "advertised.port",
     "authorizer.class.name",
     "compression.gzip.level",
     "compression.lz4.level",
     "compression.zstd.level",
+    "config.providers",
     "controller.listener.names",
     "controller.quorum.auto.join.enable",
     "controller.quorum.bootstrap.servers",
     "controller.quorum.voters",
+    "host.name",
     "inter.broker.listener.name",
     "listener.security.protocol.map",
+    "port",
     "process.roles",
     "zookeeper.connect",
     "zookeeper.connection.timeout.ms",
@@ -282,7 +286,7 @@ fn a_file_like_kafkas_example_is_accepted() {
         ),
         "{notes:#?}"
     );
-    assert_eq!(notes.len(), 4, "{notes:#?}");
+    assert_eq!(notes.len(), 5, "{notes:#?}");
 }
 
 #[test]

@@ -89,7 +89,7 @@ fn a_port_that_is_mapped_is_told_by_advertised_listeners() {
 #[test]
 fn voters_that_cannot_be_read() {
     let why = |voters: &str| load(&format!("controller.quorum.voters={voters}")).expect_err(voters);
-    for bad in ["1", "1@h", "x@h:1", "-1@h:1", "1@:1", "1@h:0", "1@h:70000", "1@h:1,"] {
+    for bad in ["1", "1@h", "x@h:1", "-1@h:1", "1@:1", "1@h:0", "1@h:70000"] {
         assert!(why(bad).contains("Expected id@host:port"), "{bad}: {}", why(bad));
     }
     assert!(why("1@0.0.0.0:1").contains("No other node can connect"));

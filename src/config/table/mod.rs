@@ -56,7 +56,7 @@ const PREFIXES: &[(&str, &str)] = &[
     ("rsm.config.", why::TIERED),
     ("remote.log.storage.", why::TIERED),
     ("remote.log.metadata.", why::TIERED),
-    ("config.providers.", why::JAVA),
+    ("config.providers.", "config providers are read from the file at the start"),
     ("metrics.context.", why::METRICS),
     ("kafka.metrics.", why::METRICS),
 ];

@@ -1,29 +1,29 @@
 //! Connections, threads, topics and metrics: settings of the broker.
 
-use super::why::{CONNECT, JAVA, METRICS, PURGATORY, QUOTAS};
+use super::why::{CONNECT, METRICS, PURGATORY, QUOTAS};
 use crate::config::setting::{Kind, Rule, Setting};
 
 /// By name.
 #[rustfmt::skip] // a table: one row a line
 pub(super) const ROWS: &[Setting] = &[
     Setting::new("advertised.listeners", Kind::List, None, Rule::Any, "Addresses that clients are told; the same as listeners when not given. An empty host stands for this machine's name."),
-    Setting::new("alter.config.policy.class.name", Kind::Class, None, Rule::Any, "Class that may refuse a change of settings.").accepted(JAVA),
+    Setting::new("alter.config.policy.class.name", Kind::Class, None, Rule::Any, "Class that may refuse a change of settings.").accepted("kq cannot load Java classes, and refuses to start with one"),
     Setting::new("auto.create.topics.enable", Kind::Boolean, Some("true"), Rule::Any, "A topic that a client asks for is created when missing."),
     Setting::new("background.threads", Kind::Int, Some("10"), Rule::AtLeast(1), "Threads for background work.").cluster_wide().accepted("helper threads are sized by num.io.threads and num.recovery.threads.per.data.dir"),
     Setting::new("client.quota.callback.class", Kind::Class, None, Rule::Any, "Class that computes client quotas.").accepted(QUOTAS),
-    Setting::new("config.providers", Kind::List, Some(""), Rule::Any, "Classes that fill in values from elsewhere.").cluster_wide().accepted(JAVA),
+    Setting::new("config.providers", Kind::List, Some(""), Rule::Any, "Providers for ${name:key} references in this file: Kafka's env, file and directory providers.").cluster_wide(),
     Setting::new("connections.max.idle.ms", Kind::Long, Some("600000"), Rule::Any, "An idle connection is closed after this; negative for never."),
     Setting::new("cordoned.log.dirs", Kind::List, Some(""), Rule::Any, "Data directories that take no new partitions.").per_broker().accepted("directories cannot be cordoned yet"),
-    Setting::new("create.topic.policy.class.name", Kind::Class, None, Rule::Any, "Class that may refuse a new topic.").accepted(JAVA),
+    Setting::new("create.topic.policy.class.name", Kind::Class, None, Rule::Any, "Class that may refuse a new topic.").accepted("kq cannot load Java classes, and refuses to start with one"),
     Setting::new("delete.records.purgatory.purge.interval.requests", Kind::Int, Some("1"), Rule::Any, "Finished DeleteRecords requests are swept after so many.").accepted(PURGATORY),
     Setting::new("delete.topic.enable", Kind::Boolean, Some("true"), Rule::Any, "Topics can be deleted."),
     Setting::new("fetch.max.bytes", Kind::Int, Some("57671680"), Rule::AtLeast(1024), "Largest answer to one fetch."),
     Setting::new("fetch.purgatory.purge.interval.requests", Kind::Int, Some("1000"), Rule::Any, "Finished fetches are swept after so many.").accepted(PURGATORY),
-    Setting::new("http.listener", Kind::String, Some("127.0.0.1:9644"), Rule::Any, "kq's own: host:port for health, readiness and Prometheus metrics; empty switches it off, port 0 takes a free one."),
+    Setting::new("http.listener", Kind::String, Some("127.0.0.1:9644"), Rule::Any, "kq's own: host:port for health, readiness and Prometheus metrics; empty switches it off, port 0 takes a free one. When it is not set and the default port is taken, kqd runs without it."),
     Setting::new("kafka.metrics.polling.interval.secs", Kind::Int, Some("10"), Rule::AtLeast(1), "How often metrics reporters are asked.").accepted(METRICS),
     Setting::new("kafka.metrics.reporters", Kind::List, Some(""), Rule::Any, "Classes that report metrics, old kind.").accepted(METRICS),
     Setting::new("listener.security.protocol.map", Kind::String, Some("SASL_SSL:SASL_SSL,PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT"), Rule::Any, "What each listener name speaks: NAME:PROTOCOL pairs. kq speaks PLAINTEXT for now."),
-    Setting::new("listeners", Kind::List, Some("PLAINTEXT://127.0.0.1:9092"), Rule::Any, "Addresses to listen on, NAME://host:port separated by commas; an empty host means every interface. kq starts on loopback, so that nobody gets in by accident (Kafka: every interface)."),
+    Setting::new("listeners", Kind::List, Some("PLAINTEXT://127.0.0.1:9092"), Rule::Any, "Addresses to listen on, NAME://host:port separated by commas; an empty host means every interface. When it is not set, kqd listens on loopback, unless the file names an advertised address or a remote ZooKeeper or controller (Kafka: every interface)."),
     Setting::new("max.connection.creation.rate", Kind::Int, Some("2147483647"), Rule::AtLeast(0), "New connections per second at most.").cluster_wide().accepted(QUOTAS),
     Setting::new("max.connections", Kind::Int, Some("2147483647"), Rule::AtLeast(0), "Connections that the broker holds at most.").cluster_wide(),
     Setting::new("max.connections.per.ip", Kind::Int, Some("2147483647"), Rule::AtLeast(0), "Connections from one address at most.").cluster_wide(),
@@ -36,7 +36,7 @@ pub(super) const ROWS: &[Setting] = &[
     Setting::new("metrics.recording.level", Kind::String, Some("INFO"), Rule::Any, "How detailed metrics are.").accepted(METRICS),
     Setting::new("metrics.sample.window.ms", Kind::Long, Some("30000"), Rule::AtLeast(1), "Length of one sample.").accepted(METRICS),
     Setting::new("num.io.threads", Kind::Int, Some("8"), Rule::AtLeast(1), "Sizes the helpers that read and sync files.").cluster_wide(),
-    Setting::new("num.network.threads", Kind::Int, Some("3"), Rule::AtLeast(1), "Sizes the helpers that serve connections; one loop does the requests, see the log at start.").cluster_wide(),
+    Setting::new("num.network.threads", Kind::Int, Some("3"), Rule::AtLeast(1), "Threads that serve connections.").cluster_wide().accepted("one thread serves all connections"),
     Setting::new("num.partitions", Kind::Int, Some("1"), Rule::AtLeast(1), "Partitions of a topic that is created without a number."),
     Setting::new("num.recovery.threads.per.data.dir", Kind::Int, Some("2"), Rule::AtLeast(1), "Threads that check the log files of one data directory at the start after a crash.").cluster_wide(),
     Setting::new("queued.max.request.bytes", Kind::Long, Some("1073741824"), Rule::Any, "Bytes that large requests may take together while they come in: further ones are read when there is room again. -1 for no limit (Kafka: -1)."),

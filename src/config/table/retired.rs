@@ -7,8 +7,8 @@ use crate::config::setting::{Kind, Rule, Setting};
 /// By name.
 #[rustfmt::skip] // a table: one row a line
 pub(super) const ROWS: &[Setting] = &[
-    Setting::new("advertised.host.name", Kind::String, None, Rule::Any, "Older form of advertised.listeners.").unlisted().accepted(RETIRED),
-    Setting::new("advertised.port", Kind::Int, None, Rule::Any, "Older form of advertised.listeners.").unlisted().accepted(RETIRED),
+    Setting::new("advertised.host.name", Kind::String, None, Rule::Any, "Older form of advertised.listeners, used when listeners is not set.").unlisted(),
+    Setting::new("advertised.port", Kind::Int, None, Rule::Any, "Older form of advertised.listeners, used when listeners is not set.").unlisted(),
     Setting::new("allow.everyone.if.no.acl.found", Kind::Boolean, Some("false"), Rule::Any, "What no rule covers is allowed.").unlisted().accepted(SECURITY),
     Setting::new("auto.include.jmx.reporter", Kind::Boolean, Some("true"), Rule::Any, "The JMX reporter is always on.").unlisted().accepted(METRICS),
     Setting::new("broker.id.generation.enable", Kind::Boolean, Some("true"), Rule::Any, "A broker without number gets one.").unlisted().accepted(RETIRED),
@@ -21,7 +21,7 @@ pub(super) const ROWS: &[Setting] = &[
     Setting::new("group.coordinator.new.enable", Kind::Boolean, Some("true"), Rule::Any, "The new group coordinator is on.").unlisted().accepted(RETIRED),
     Setting::new("group.share.enable", Kind::Boolean, Some("false"), Rule::Any, "Share groups are on.").unlisted().accepted(RETIRED),
     Setting::new("group.share.max.groups", Kind::Short, Some("10"), Rule::Any, "Share groups at most.").unlisted().accepted(RETIRED),
-    Setting::new("host.name", Kind::String, None, Rule::Any, "Older form of listeners.").unlisted().accepted(RETIRED),
+    Setting::new("host.name", Kind::String, None, Rule::Any, "Older form of listeners, used when that is not set.").unlisted(),
     Setting::new("inter.broker.protocol.version", Kind::String, None, Rule::Any, "Version that brokers speak among each other.").unlisted().accepted(RETIRED),
     Setting::new("leader.imbalance.per.broker.percentage", Kind::Int, Some("10"), Rule::Any, "Leaders go back when so many of a broker's are elsewhere.").unlisted().accepted(RETIRED),
     Setting::new("leader.replication.throttled.rate", Kind::Long, Some("9223372036854775807"), Rule::AtLeast(0), "A leader sends throttled replicas at most this fast, in bytes a second.").unlisted().cluster_wide(),
@@ -36,7 +36,7 @@ pub(super) const ROWS: &[Setting] = &[
     Setting::new("password.encoder.keyfactory.algorithm", Kind::String, None, Rule::Any, "Encryption of passwords in ZooKeeper.").unlisted().accepted(RETIRED),
     Setting::new("password.encoder.old.secret", Kind::Password, None, Rule::Any, "Encryption of passwords in ZooKeeper.").unlisted().accepted(RETIRED),
     Setting::new("password.encoder.secret", Kind::Password, None, Rule::Any, "Encryption of passwords in ZooKeeper.").unlisted().accepted(RETIRED),
-    Setting::new("port", Kind::Int, None, Rule::Any, "Older form of listeners.").unlisted().accepted(RETIRED),
+    Setting::new("port", Kind::Int, None, Rule::Any, "Older form of listeners, used when that is not set.").unlisted(),
     Setting::new("quota.consumer.default", Kind::Long, None, Rule::Any, "Older form of quotas.").unlisted().accepted(RETIRED),
     Setting::new("quota.producer.default", Kind::Long, None, Rule::Any, "Older form of quotas.").unlisted().accepted(RETIRED),
     Setting::new("replica.alter.log.dirs.io.max.bytes.per.second", Kind::Long, Some("9223372036854775807"), Rule::Any, "Moves between directories go at most this fast.").unlisted().cluster_wide().accepted(QUOTAS),

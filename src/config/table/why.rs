@@ -4,8 +4,6 @@ pub(super) const BUFFER: &str = "kq keeps no buffer between two writes of a coor
 
 pub(super) const CONNECT: &str = "an attempt to connect has two seconds, and is made again";
 
-pub(super) const JAVA: &str = "kq cannot load Java classes";
-
 pub(super) const LINGER: &str = "kq writes at once, and what comes meanwhile goes together";
 
 pub(super) const LOOP: &str = "the one loop that serves everything serves this too";

@@ -1,0 +1,311 @@
+//! From the entries of a broker's file to its settings, with every problem that they have.
+
+use super::broker::BrokerSettings;
+use super::error::{ConfigError, excerpt};
+use super::listener::{is_loopback, split_host_port};
+use super::nearest::nearest;
+use super::parse::Entry;
+use super::provider::{PROVIDERS, is_provider_setting};
+use super::roles::Roles;
+use super::setting::{Use, list};
+use super::table::{self, Known};
+use super::topic;
+use super::values::Values;
+use std::collections::BTreeMap;
+
+/// `offsets.topic.replication.factor` of a cluster whose file does not set it, at most (Kafka's default).
+const OFFSETS_REPLICAS_MAX: usize = 3;
+/// A file with more problems than this is not a broker configuration; the rest is not looked at.
+const PROBLEMS_MAX: usize = 500;
+/// The forms of `listeners` and `advertised.listeners` before Kafka 3.0.
+const LEGACY_ADDRESS: [&str; 4] = ["host.name", "port", "advertised.host.name", "advertised.port"];
+/// Classes that restrict what clients may do, and what happens without them.
+const GUARDS: [(&str, &str); 3] = [
+    ("authorizer.class.name", "kq has no ACLs yet, and would let everyone in"),
+    ("create.topic.policy.class.name", "kq cannot load Java classes, and would allow every topic"),
+    ("alter.config.policy.class.name", "kq cannot load Java classes, and would allow every change"),
+];
+/// Parts of the names of security and listener settings. Ignoring a misspelled one could expose the broker.
+const CRITICAL: [&str; 11] = [
+    "listener",
+    "host.name",
+    "ssl.",
+    "sasl.",
+    "security.",
+    "authorizer",
+    "principal",
+    "super.users",
+    ".acl",
+    "policy.class",
+    "delegation.token",
+];
+
+/// The outcome of checking a configuration.
+#[derive(Clone, Debug, Default)]
+pub struct Report {
+    /// The settings, if there is no error.
+    pub settings: Option<BrokerSettings>,
+    /// What keeps the broker from starting.
+    pub errors: Vec<ConfigError>,
+    /// What the operator should look at.
+    pub warnings: Vec<ConfigError>,
+    /// Settings without effect and values that were derived, for the log.
+    pub notes: Vec<String>,
+}
+
+impl BrokerSettings {
+    /// The settings that a file's entries make, and what the log should say about them. Unknown names are errors.
+    ///
+    /// # Errors
+    /// The first of [`Report::errors`].
+    pub fn load(entries: &[Entry]) -> Result<(BrokerSettings, Vec<String>), ConfigError> {
+        let mut report = BrokerSettings::check(entries, |_| false);
+        report.notes.extend(report.warnings.iter().map(ConfigError::to_string));
+        match report.settings {
+            Some(settings) => Ok((settings, report.notes)),
+            None => Err(report.errors.remove(0)),
+        }
+    }
+
+    /// Checks all entries, whose config providers are already resolved. An unknown name is only a warning, as in Kafka,
+    /// if its entry `may_be_unknown` and it does not resemble a security or listener setting.
+    pub fn check(entries: &[Entry], may_be_unknown: impl Fn(&Entry) -> bool) -> Report {
+        let mut report = Report::default();
+        let mut last: BTreeMap<&str, &Entry> = BTreeMap::new();
+        for entry in entries {
+            if let Some(before) = last.insert(&entry.key, entry).filter(|_| report.notes.len() < PROBLEMS_MAX) {
+                let name = excerpt(&entry.key);
+                report.notes.push(format!("line {}: {name} replaces its value of line {}", entry.line, before.line));
+            }
+        }
+        let providers = last.get(PROVIDERS).map_or("", |entry| &entry.value);
+        let mut values = Values::default();
+        for entry in entries.iter().filter(|entry| std::ptr::eq(*entry, last[entry.key.as_str()])) {
+            if report.errors.len() + report.warnings.len() >= PROBLEMS_MAX {
+                report
+                    .errors
+                    .push(ConfigError::new("too many problems; is this a broker configuration?").at(entry.line));
+                return report;
+            }
+            let Some(known) = table::known(&entry.key) else {
+                let (problem, is_critical) = unknown(&entry.key);
+                let is_error = is_critical || !may_be_unknown(entry);
+                (if is_error { &mut report.errors } else { &mut report.warnings }).push(problem.at(entry.line));
+                continue;
+            };
+            match check_entry(entry, known, providers) {
+                Ok(why) => {
+                    let is_replaced = LEGACY_ADDRESS.contains(&entry.key.as_str()) && last.contains_key("listeners");
+                    if let Some(why) = why.or(is_replaced.then_some("listeners is set")) {
+                        let name = excerpt(&entry.key);
+                        report.notes.push(format!("line {}: {name} is accepted and not used: {why}", entry.line));
+                    }
+                    values.insert(entry.key.clone(), entry.value.trim());
+                }
+                Err(error) => report.errors.push(error.at(entry.line)),
+            }
+        }
+        // Without a valid value for one of these, the checks of the whole file would report problems that it does not have.
+        let is_identity =
+            |error: &ConfigError| matches!(error.name.as_deref(), Some("node.id" | "broker.id" | "process.roles"));
+        if report.errors.iter().any(is_identity) {
+            return report;
+        }
+        report.warnings.extend(default_listeners(&mut values));
+        let replicated = replicate_offsets(&mut values);
+        let at_line = |error: ConfigError| match error.name.as_deref().and_then(|name| last.get(name)) {
+            Some(entry) => error.at(entry.line),
+            None => error,
+        };
+        report.errors.extend(one_node_id(&mut values).err().map(at_line));
+        match BrokerSettings::from_static(values) {
+            Ok(settings) => {
+                report.notes.extend(settings.cluster.notes());
+                report.notes.extend(replicated);
+                report.notes.extend(settings.controller_notes());
+                report.settings = report.errors.is_empty().then_some(settings);
+            }
+            Err(errors) => report.errors.extend(errors.into_iter().map(at_line)),
+        }
+        report
+    }
+}
+
+/// Whether a broker setting has an effect, so that its value has to be known.
+pub fn is_used(name: &str) -> bool {
+    table::find(name).is_some_and(|setting| setting.usage == Use::Effective)
+}
+
+/// The problem of an unknown name, and whether it resembles a security or listener setting.
+fn unknown(name: &str) -> (ConfigError, bool) {
+    let problem = ConfigError::new(format!("unknown setting {}", excerpt(name)));
+    match nearest(name, table::all().map(|setting| setting.name)) {
+        Some(near) => (problem.hint(format!("did you mean {near}?")), CRITICAL.iter().any(|part| near.contains(part))),
+        None if topic::find(name).is_some() => {
+            (problem.hint(format!("it is a topic config: kq config set --entity topic NAME {name}=...")), false)
+        }
+        None => (problem.hint("config/server.toml lists every setting"), false),
+    }
+}
+
+/// Checks a value. Returns the reason if the setting has no effect.
+fn check_entry(entry: &Entry, known: Known, providers: &str) -> Result<Option<&'static str>, ConfigError> {
+    let invalid = |why| ConfigError::invalid(&entry.key, &entry.value, why);
+    if let Some((_, why)) = GUARDS.iter().find(|(name, _)| *name == entry.key && !entry.value.trim().is_empty()) {
+        return Err(invalid(*why).hint("remove the line if you can do without this restriction"));
+    }
+    let is_reference =
+        || entry.value.contains("${") && list(providers).any(|name| entry.value.contains(&format!("${{{name}:")));
+    match known {
+        _ if is_provider_setting(&entry.key) => Ok(None),
+        Known::Prefix(why) => Ok(Some(why)),
+        Known::Setting(setting) => match setting.usage {
+            Use::Accepted(why) if is_reference() => Ok(Some(why)),
+            Use::Accepted(why) => setting.check(&entry.value).map(|()| Some(why)),
+            Use::Effective if is_reference() => {
+                Err(invalid("config providers are not resolved here").hint("write the value itself"))
+            }
+            Use::Effective => setting.check(&entry.value).map(|()| None),
+        },
+    }
+}
+
+/// Derives `listeners` for a file without them. The broker stays on loopback unless the file shows that it is meant to be
+/// reached; then it binds as Kafka does, and the returned warning says so.
+fn default_listeners(values: &mut Values) -> Option<ConfigError> {
+    if values.get("listeners").is_some() {
+        return None;
+    }
+    let given = |name: &str| values.get(name).filter(|value| !value.is_empty()).map(str::to_owned);
+    let [host, port, advertised_host, advertised_port] = LEGACY_ADDRESS.map(given);
+    let names_remote_host = |name: &&str| {
+        let servers = values.get(name).unwrap_or_default().split('/').next().unwrap_or_default();
+        let mut servers = list(servers).map(|server| server.rsplit('@').next().unwrap_or(server));
+        servers.any(|at| !at.is_empty() && !is_loopback(&split_host_port(at).map_or(at.to_owned(), |(host, _)| host)))
+    };
+    let advertised = ["advertised.listeners", "advertised.host.name", "advertised.port"].into_iter();
+    let remote = ["zookeeper.connect", "controller.quorum.voters", "controller.quorum.bootstrap.servers"].into_iter();
+    let sign = advertised.filter(|name| given(name).is_some()).chain(remote.filter(names_remote_host)).next();
+    if sign.is_none() && host.is_none() && port.is_none() {
+        return None;
+    }
+    let url = |host: &str, port: &str| match host.contains(':') && !host.starts_with('[') {
+        true => format!("PLAINTEXT://[{host}]:{port}"),
+        false => format!("PLAINTEXT://{host}:{port}"),
+    };
+    let bind_host = host.as_deref().unwrap_or(if sign.is_some() { "" } else { "127.0.0.1" });
+    let port = port.as_deref().unwrap_or("9092");
+    if given("advertised.listeners").is_none() && (advertised_host.is_some() || advertised_port.is_some()) {
+        let advertised =
+            url(advertised_host.as_deref().unwrap_or(bind_host), advertised_port.as_deref().unwrap_or(port));
+        values.insert("advertised.listeners", advertised);
+    }
+    values.insert("listeners", url(bind_host, port));
+    (!is_loopback(bind_host)).then(|| {
+        let (cause, place) = match &host {
+            Some(host) => ("host.name", excerpt(host)),
+            None => (sign.unwrap_or_default(), "all interfaces".to_owned()),
+        };
+        ConfigError::new(format!(
+            "{cause} is set and listeners is not, so kqd listens on {place}, port {port}; clients are not authenticated"
+        ))
+        .hint("set listeners to an address that only trusted machines reach")
+    })
+}
+
+/// `node.id` and `broker.id` are one number: each gives the other its value (as Kafka does).
+fn one_node_id(values: &mut Values) -> Result<(), ConfigError> {
+    let node = values.get("node.id").map(str::to_owned);
+    let broker = values.get("broker.id").filter(|id| !id.starts_with('-')).map(str::to_owned);
+    match (node, broker) {
+        (Some(node), Some(broker)) if node != broker => {
+            Err(ConfigError::invalid("broker.id", &broker, format!("node.id is {node}, and the two are one number"))
+                .hint("remove broker.id"))
+        }
+        (Some(node), _) => {
+            values.insert("broker.id", node);
+            Ok(())
+        }
+        (None, Some(broker)) => {
+            values.insert("node.id", broker);
+            Ok(())
+        }
+        (None, None) => Ok(()),
+    }
+}
+
+/// In a cluster, groups' offsets are kept by as many nodes as Kafka would have it, unless the file says otherwise.
+fn replicate_offsets(values: &mut Values) -> Option<String> {
+    let name = "offsets.topic.replication.factor";
+    let count = |name: &str| list(values.get(name).unwrap_or_default()).count();
+    let (voters, servers) = (count("controller.quorum.voters"), count("controller.quorum.bootstrap.servers"));
+    let (from, voters) = match voters {
+        0 => ("controller.quorum.bootstrap.servers", servers),
+        voters => ("controller.quorum.voters", voters),
+    };
+    let ensemble = values.get("zookeeper.connect").is_some_and(|connect| !connect.is_empty());
+    let roles = Roles::read(values.get("process.roles").unwrap_or_default());
+    if (voters < 2 && !ensemble && roles.controller) || values.get(name).is_some() || !roles.broker {
+        return None;
+    }
+    if ensemble || !roles.controller {
+        values.insert(name, OFFSETS_REPLICAS_MAX.to_string());
+        let why = if ensemble { "zookeeper.connect is set" } else { "how many brokers there will be is not known" };
+        return Some(format!("{name} is {OFFSETS_REPLICAS_MAX}: {why}"));
+    }
+    let factor = voters.min(OFFSETS_REPLICAS_MAX);
+    values.insert(name, factor.to_string());
+    Some(format!("{name} is {factor}: {from} has {voters} nodes"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::parse_properties;
+
+    fn check(text: &str) -> Report {
+        BrokerSettings::check(&parse_properties(text).unwrap(), |_| true)
+    }
+
+    fn lines(problems: &[ConfigError]) -> Vec<usize> {
+        problems.iter().filter_map(|problem| problem.line).collect()
+    }
+
+    #[test]
+    fn unknown_keys_warn_and_the_last_value_counts() {
+        let report =
+            check("num.partitions=x\nconfluent.balancer.enable=false\ndelete.topic.enble=true\n=1\nnum.partitions=7");
+        assert_eq!(report.settings.unwrap().num_partitions, 7);
+        assert_eq!(lines(&report.warnings), [2, 3, 4]);
+        assert_eq!(report.warnings[1].hint.as_deref(), Some("did you mean delete.topic.enable?"));
+    }
+
+    #[test]
+    fn all_errors_are_reported_in_one_run() {
+        let report = check(
+            "listener=PLAINTEXT://:1\nauthoriser.class.name=A\nnum.partitions=0\ncreate.topic.policy.class.name=P\n\
+             alter.config.policy.class.name=P\nlisteners=SSL://:9093\nhttp.listener=9644\nlog.dirs=a,a",
+        );
+        assert_eq!((report.settings, lines(&report.errors)), (None, vec![1, 2, 3, 4, 5, 6, 7, 8]));
+    }
+
+    #[test]
+    fn the_default_listener_follows_the_file() {
+        for (text, listener, advertised, warns) in [
+            ("", "127.0.0.1:9092", "127.0.0.1:9092", false),
+            ("zookeeper.connect=localhost:2181,127.0.0.1/kq", "127.0.0.1:9092", "127.0.0.1:9092", false),
+            ("port=9093", "127.0.0.1:9093", "127.0.0.1:9093", false),
+            ("zookeeper.connect=hadoop102:2181,hadoop103:2181", ":9092", ":9092", true),
+            ("advertised.listeners=PLAINTEXT://127.0.0.2:9092,", ":9092", "127.0.0.2:9092", true),
+            ("host.name=10.0.0.1\nport=1\nadvertised.port=2", "10.0.0.1:1", "10.0.0.1:2", true),
+            ("advertised.host.name=kafka1", ":9092", "kafka1:9092", true),
+            ("listeners=plaintext://::1:5\nport=6", "[::1]:5", "[::1]:5", false),
+        ] {
+            let report = check(text);
+            let settings = report.settings.unwrap();
+            let urls = [&settings.listeners, &settings.advertised_listeners].map(|listeners| listeners[0].url());
+            assert_eq!(urls, [listener, advertised].map(|address| format!("PLAINTEXT://{address}")), "{text}");
+            assert_eq!(report.warnings.len(), usize::from(warns), "{text}");
+        }
+    }
+}

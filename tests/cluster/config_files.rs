@@ -1,0 +1,72 @@
+//! Kafka's `server.properties` files, as users have them.
+
+use crate::broker::{Broker, command, notes, refused};
+use std::net::TcpListener;
+use std::path::Path;
+use std::process::{Command, Stdio};
+
+fn with_file(dir: &Path, content: &[u8]) -> Command {
+    std::fs::write(dir.join("server.properties"), content).unwrap();
+    let mut command = command(dir, &[]);
+    command.arg(dir.join("server.properties"));
+    command
+}
+
+#[test]
+fn a_legacy_encoding_and_unknown_keys_do_not_prevent_a_start() {
+    let dir = tempfile::tempdir().unwrap();
+    let file = b"# \xb7\xd6\xc7\xf8\xb8\xf6\xca\xfd\r\nnum.partitions 7\r\nconfluent.support.metrics.enable=false\r\n\
+                 delete.topic.enble=true\r\n";
+    let broker = Broker::run(with_file(dir.path(), file), dir.path());
+    let mut client = broker.client();
+    assert_eq!(client.create("t", -1, &[]), 0);
+    assert!(dir.path().join("data/t-6").exists() && !dir.path().join("data/t-7").exists());
+    assert_eq!(broker.stop(), Some(0));
+    let notes = notes(dir.path());
+    let warned = |text: &str| notes.lines().any(|line| line.contains("WARN") && line.contains(text));
+    assert!(warned("confluent.support.metrics.enable") && warned("delete.topic.enable?"), "{notes}");
+}
+
+#[test]
+fn check_config_reports_every_problem_and_touches_nothing() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut check = with_file(dir.path(), b"num.partitions=many\nlistners=PLAINTEXT://:1\nlog.retention.hours=soon\n");
+    check.arg("--check-config");
+    let (code, errors) = refused(check);
+    assert_eq!(code, Some(2));
+    assert!(["line 1", "line 2", "line 3"].iter().all(|line| errors.contains(line)), "{errors}");
+
+    let mut check = with_file(dir.path(), b"max.request.size=1\n");
+    check.arg("--check-config");
+    let (code, warnings) = refused(check);
+    assert_eq!(code, Some(0));
+    assert!(warnings.contains("warning") && warnings.contains("max.request.size"), "{warnings}");
+    assert!(!dir.path().join("data").exists());
+}
+
+#[test]
+fn policy_classes_are_guards() {
+    let dir = tempfile::tempdir().unwrap();
+    for key in ["create.topic.policy.class.name", "alter.config.policy.class.name"] {
+        let (code, error) = refused(with_file(dir.path(), format!("{key}=com.example.Policy").as_bytes()));
+        assert!(code == Some(2) && error.contains(key), "{error}");
+    }
+}
+
+#[test]
+fn a_taken_http_port_is_fatal_only_when_it_was_asked_for() {
+    // If this fails, the default port is taken already.
+    let _taken = TcpListener::bind("127.0.0.1:9644");
+    let dir = tempfile::tempdir().unwrap();
+    let (code, error) = refused(command(dir.path(), &["http.listener=127.0.0.1:9644"]));
+    assert!(code == Some(1) && error.contains("http.listener"), "{error}");
+
+    let mut kqd = Command::new(env!("CARGO_BIN_EXE_kqd"));
+    kqd.args(["--ready", "--quiet", "--exit-with-parent", "--override", "listeners=PLAINTEXT://127.0.0.1:0"]);
+    let mut kqd = kqd.arg("--data-dir").arg(dir.path().join("data")).stdout(Stdio::piped()).spawn().unwrap();
+    let mut ready = String::new();
+    std::io::BufRead::read_line(&mut std::io::BufReader::new(kqd.stdout.take().unwrap()), &mut ready).unwrap();
+    kqd.kill().unwrap();
+    kqd.wait().unwrap();
+    assert!(ready.starts_with("READY ") && ready.ends_with("http=off\n"), "{ready}");
+}
