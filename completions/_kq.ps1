@@ -395,7 +395,7 @@ Register-ArgumentCompleter -Native -CommandName 'kq' -ScriptBlock {
             [CompletionResult]::new('--exit-at-end', '--exit-at-end', [CompletionResultType]::ParameterName, 'Exit at the end of what is there now')
             [CompletionResult]::new('--wait-topic', '--wait-topic', [CompletionResultType]::ParameterName, 'Wait for a topic that does not exist yet')
             [CompletionResult]::new('--meta-only', '--meta-only', [CompletionResultType]::ParameterName, 'Topic, partition, offset, timestamp, key size, value size, number of headers; no content')
-            [CompletionResult]::new('--skip-message-on-error', '--skip-message-on-error', [CompletionResultType]::ParameterName, 'Skip records that the deserializer does not take')
+            [CompletionResult]::new('--skip-message-on-error', '--skip-message-on-error', [CompletionResultType]::ParameterName, 'Skip records that the deserializer rejects and batches that cannot be read, with a warning')
             [CompletionResult]::new('--enable-systest-events', '--enable-systest-events', [CompletionResultType]::ParameterName, 'Say when the consumer stops, for Kafka''s system tests')
             [CompletionResult]::new('-v', '-v', [CompletionResultType]::ParameterName, 'Say what is done; twice: every request')
             [CompletionResult]::new('-q', '-q', [CompletionResultType]::ParameterName, 'Errors only')
@@ -1515,6 +1515,7 @@ Register-ArgumentCompleter -Native -CommandName 'kq' -ScriptBlock {
         }
         'kq;dist' {
             [CompletionResult]::new('--to', '--to', [CompletionResultType]::ParameterName, 'Put them into this folder on hosts, not where they are here')
+            [CompletionResult]::new('--exclude-path', '--exclude-path', [CompletionResultType]::ParameterName, 'Neither copy nor delete what matches: a name at any depth (*.tmp), or a path below the copied folder (config/local.*)')
             [CompletionResult]::new('--bwlimit', '--bwlimit', [CompletionResultType]::ParameterName, 'Send so many bytes in a second at most, to all hosts together: 500K, 20M (K is 1024)')
             [CompletionResult]::new('--release', '--release', [CompletionResultType]::ParameterName, 'This release, not the active one')
             [CompletionResult]::new('--dir', '--dir', [CompletionResultType]::ParameterName, 'Where releases are on this machine [env: KQ_HOME] [default: /opt/kq for root, else ~/.local/share/kq]')

@@ -2902,13 +2902,17 @@ _kq() {
             return 0
             ;;
         kq__subcmd__dist)
-            opts="-N -R -x -c -C -o -v -q -h --to --checksum --delete --dry-run --diff --bwlimit --release --config-only --dir --node --role --exclude --concurrency --connect-timeout --cluster --topology --output --quiet --color --help"
+            opts="-N -R -x -c -C -o -v -q -h --to --exclude-path --checksum --delete --dry-run --diff --bwlimit --release --config-only --dir --node --role --exclude --concurrency --connect-timeout --cluster --topology --output --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
             fi
             case "${prev}" in
                 --to)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --exclude-path)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;

@@ -284,7 +284,7 @@ complete -c kq -n "__fish_kq_using_subcommand console-producer" -l ack-format -d
 complete -c kq -n "__fish_kq_using_subcommand console-producer" -l transactional-id -d 'Write in transactions; this version of kq does not' -r
 complete -c kq -n "__fish_kq_using_subcommand console-producer" -l input -d 'How the input is laid out' -r -f -a "raw\t'One record a line, as reader properties say'
 json\t'One JSON object a line, as `kq console-consumer --output json` writes them'
-csv\t'Comma-separated with a heading: key, value, partition, timestamp, header.NAME'"
+csv\t'CSV (comma, semicolon or tab) with a heading: key, value, partition, timestamp, header.NAME'"
 complete -c kq -n "__fish_kq_using_subcommand console-producer" -s f -l format -d 'Template: %k key, %v value, %h headers (a=1,b=2), %p partition, %T timestamp; \\t \\n between. What stands last ends a record' -r
 complete -c kq -n "__fish_kq_using_subcommand console-producer" -l null-value -d 'Keys, values and header values equal to this are null' -r
 complete -c kq -n "__fish_kq_using_subcommand console-producer" -l reader-property -d 'parse.key, parse.headers, ignore.error, key.separator, headers.delimiter, headers.separator, headers.key.separator, null.marker' -r
@@ -354,7 +354,7 @@ complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l from-beginnin
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -s e -l exit-at-end -d 'Exit at the end of what is there now'
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l wait-topic -d 'Wait for a topic that does not exist yet'
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l meta-only -d 'Topic, partition, offset, timestamp, key size, value size, number of headers; no content'
-complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l skip-message-on-error -d 'Skip records that the deserializer does not take'
+complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l skip-message-on-error -d 'Skip records that the deserializer rejects and batches that cannot be read, with a warning'
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l enable-systest-events -d 'Say when the consumer stops, for Kafka\'s system tests'
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -s v -d 'Say what is done; twice: every request'
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -s q -l quiet -d 'Errors only'
@@ -1368,6 +1368,7 @@ complete -c kq -n "__fish_kq_using_subcommand audit; and not __fish_seen_subcomm
 complete -c kq -n "__fish_kq_using_subcommand audit; and __fish_seen_subcommand_from cleanup" -l retain-days -d 'Keep those of so many days' -r
 complete -c kq -n "__fish_kq_using_subcommand audit; and __fish_seen_subcommand_from cleanup" -s h -l help -d 'Print help'
 complete -c kq -n "__fish_kq_using_subcommand dist" -l to -d 'Put them into this folder on hosts, not where they are here' -r -F
+complete -c kq -n "__fish_kq_using_subcommand dist" -l exclude-path -d 'Neither copy nor delete what matches: a name at any depth (*.tmp), or a path below the copied folder (config/local.*)' -r
 complete -c kq -n "__fish_kq_using_subcommand dist" -l bwlimit -d 'Send so many bytes in a second at most, to all hosts together: 500K, 20M (K is 1024)' -r
 complete -c kq -n "__fish_kq_using_subcommand dist" -l release -d 'This release, not the active one' -r
 complete -c kq -n "__fish_kq_using_subcommand dist" -l dir -d 'Where releases are on this machine [env: KQ_HOME] [default: /opt/kq for root, else ~/.local/share/kq]' -r -F

@@ -4,7 +4,8 @@ use crate::failure::Failure;
 use crate::time;
 use crate::ui::{Color, Format, Loudness, Settings, Ui};
 use clap::Args;
-use std::path::PathBuf;
+use kq::config::text::Legacy;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 /// Which cluster, and how to talk to it.
@@ -160,4 +161,15 @@ pub fn key_value<'a>(flag: &str, text: &'a str) -> Result<(&'a str, &'a str), Fa
         Some((key, value)) if !key.trim().is_empty() => Ok((key.trim(), value.trim())),
         _ => Err(Failure::usage(format!("{flag} {text}: expected NAME=VALUE"))),
     }
+}
+
+/// The largest reassignment plan or offsets file, in bytes: about a million partitions.
+const PLAN_BYTES_MAX: u64 = 64 << 20;
+
+/// The text of a reassignment plan or an offsets file.
+///
+/// # Errors
+/// It cannot be read, is too large, or is not text.
+pub fn read_plan(path: &Path) -> std::io::Result<String> {
+    kqd::input::read_text(path, PLAN_BYTES_MAX, Legacy::Refuse)
 }

@@ -189,6 +189,12 @@ fn join(items: impl Iterator<Item = String>, separator: &str) -> String {
     items.collect::<Vec<_>>().join(separator)
 }
 
+/// A JSON error with its position. Serde quotes the offending text in full, however long it is.
+pub fn json_error(error: &serde_json::Error) -> String {
+    let position = format!(" at line {} column {}", error.line(), error.column());
+    kq::config::excerpt(error.to_string().trim_end_matches(&position)) + &position
+}
+
 /// Plain words for the codes that users meet; the name for the others.
 pub fn explain(code: ErrorCode) -> String {
     let words = match code {

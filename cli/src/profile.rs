@@ -1,6 +1,8 @@
 //! Profiles: named clusters with their client settings, in `profiles.toml` under `~/.config/kq` (or `KQ_CONFIG_HOME`).
 
 use crate::failure::Failure;
+use kq::config::excerpt;
+use kq::config::text::LineIndex;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -56,14 +58,15 @@ impl Profiles {
     }
 
     fn load_from(path: &Path) -> Result<Self, Failure> {
-        let text = match std::fs::read_to_string(path) {
+        let text = match kqd::input::read_config(path) {
             Ok(text) => text,
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(Profiles::default()),
             Err(error) => return Err(Failure::usage(format!("{} cannot be read", path.display())).because(error)),
         };
         toml::from_str(&text).map_err(|error| {
+            let line = LineIndex::new(&text).line_of(error.span().map_or(0, |span| span.start));
             Failure::usage(format!("{} is no file of profiles", path.display()))
-                .because(error.to_string().trim())
+                .because(format!("line {line}: {}", excerpt(error.message().trim())))
                 .hint("mend it with `kq profile edit`")
         })
     }

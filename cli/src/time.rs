@@ -1,5 +1,9 @@
 //! Durations and points in time as people write them.
 
+use jiff::Timestamp;
+use jiff::civil::DateTime;
+use jiff::tz::Offset;
+use kq::config::excerpt;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 /// Reads `30s`, `500ms`, `2m`, `1h`, `7d`; a bare number is seconds.
@@ -44,92 +48,30 @@ pub fn parse_time(text: &str, now_ms: i64) -> Result<i64, String> {
     }
     if let Some(ago) = text.strip_prefix('-') {
         let ago = parse_duration(ago)?;
-        return Ok(now_ms.saturating_sub(i64::try_from(ago.as_millis()).unwrap_or(i64::MAX)));
+        return Ok(now_ms.saturating_sub(i64::try_from(ago.as_millis()).unwrap_or(i64::MAX)).max(0));
     }
     if !text.is_empty() && text.bytes().all(|b| b.is_ascii_digit()) {
         return text.parse().map_err(|_| format!("`{text}` milliseconds is too far away"));
     }
-    parse_date(text).ok_or_else(|| {
-        format!("`{text}` is no point in time: write milliseconds since 1970, -1h, 2026-11-23 or 2026-11-23T01:02:03Z")
+    // Negative timestamps have special meanings in ListOffsets: -1 is the end of the log.
+    parse_date(text).filter(|ms| *ms >= 0).ok_or_else(|| {
+        format!(
+            "`{}` is not a valid time since 1970: write milliseconds, -1h, 2026-11-23 or 2026-11-23T01:02:03Z",
+            excerpt(text)
+        )
     })
 }
 
-fn parse_date(text: &str) -> Option<i64> {
-    let (date, clock) = match text.split_once(['T', ' ']) {
-        Some((date, clock)) => (date, clock),
-        None => (text, "00:00:00"),
-    };
-    let mut parts = date.split('-');
-    let (year, month, day) = (number(parts.next()?, 4)?, number(parts.next()?, 2)?, number(parts.next()?, 2)?);
-    if parts.next().is_some() || !(1..=12).contains(&month) || !(1..=31).contains(&day) {
-        return None;
-    }
-    let (clock, offset_minutes) = zone(clock)?;
-    let (clock, millis) = match clock.split_once('.') {
-        Some((clock, fraction))
-            if (1..=9).contains(&fraction.len()) && fraction.bytes().all(|b| b.is_ascii_digit()) =>
-        {
-            (clock, format!("{fraction:0<3}")[..3].parse::<i64>().ok()?)
-        }
-        Some(_) => return None,
-        None => (clock, 0),
-    };
-    let mut parts = clock.split(':');
-    let (hour, minute) = (number(parts.next()?, 2)?, number(parts.next()?, 2)?);
-    let second = parts.next().map_or(Some(0), |second| number(second, 2))?;
-    if parts.next().is_some() || hour > 24 || minute > 59 || second > 60 {
-        return None;
-    }
-    let minutes = (days_from_civil(year, month, day) * 24 + hour) * 60 + minute - offset_minutes;
-    Some((minutes * 60 + second) * 1_000 + millis)
+/// An ISO 8601 date or time in milliseconds since 1970; UTC if it has no offset.
+pub fn parse_date(text: &str) -> Option<i64> {
+    // A civil time would be parsed with its zone annotation ignored.
+    let in_utc = || Offset::UTC.to_timestamp(text.parse::<DateTime>().ok().filter(|_| !text.contains('['))?).ok();
+    text.parse::<Timestamp>().ok().or_else(in_utc).map(Timestamp::as_millisecond)
 }
 
-fn number(text: &str, digits: usize) -> Option<i64> {
-    (text.len() == digits && text.bytes().all(|b| b.is_ascii_digit())).then(|| text.parse().ok())?
-}
-
-/// Splits the zone off a clock: minutes east of UTC.
-fn zone(clock: &str) -> Option<(&str, i64)> {
-    if let Some(clock) = clock.strip_suffix('Z') {
-        return Some((clock, 0));
-    }
-    let Some(at) = clock.rfind(['+', '-']) else { return Some((clock, 0)) };
-    let (clock, zone) = clock.split_at(at);
-    let digits: String = zone[1..].chars().filter(|c| *c != ':').collect();
-    let value = number(&digits, 4)?;
-    let minutes = value / 100 * 60 + value % 100;
-    Some((clock, if zone.starts_with('-') { -minutes } else { minutes }))
-}
-
-/// Days since 1970 of a date in the Gregorian calendar.
-fn days_from_civil(year: i64, month: i64, day: i64) -> i64 {
-    let year = if month <= 2 { year - 1 } else { year };
-    let era = year.div_euclid(400);
-    let year_of_era = year - era * 400;
-    let day_of_year = (153 * ((month + 9) % 12) + 2) / 5 + day - 1;
-    let day_of_era = year_of_era * 365 + year_of_era / 4 - year_of_era / 100 + day_of_year;
-    era * 146_097 + day_of_era - 719_468
-}
-
-/// `2026-11-23T01:02:03.456Z`.
+/// `2026-11-23T01:02:03.456Z`, or the number itself if it is beyond the year 9999.
 pub fn format_time(ms: i64) -> String {
-    let (days, in_day) = (ms.div_euclid(86_400_000), ms.rem_euclid(86_400_000));
-    let shifted = days + 719_468;
-    let era = shifted.div_euclid(146_097);
-    let day_of_era = shifted.rem_euclid(146_097);
-    let year_of_era = (day_of_era - day_of_era / 1_460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
-    let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-    let month_shifted = (5 * day_of_year + 2) / 153;
-    let day = day_of_year - (153 * month_shifted + 2) / 5 + 1;
-    let month = if month_shifted < 10 { month_shifted + 3 } else { month_shifted - 9 };
-    let year = year_of_era + era * 400 + i64::from(month <= 2);
-    let (second, millis) = (in_day / 1_000, in_day % 1_000);
-    format!(
-        "{year:04}-{month:02}-{day:02}T{:02}:{:02}:{:02}.{millis:03}Z",
-        second / 3_600,
-        second / 60 % 60,
-        second % 60
-    )
+    Timestamp::from_millisecond(ms).map_or_else(|_| ms.to_string(), |time| format!("{time:.3}"))
 }
 
 /// Seconds since the machine's start, as processes' starts are counted; `/proc/uptime` may tell a container's.
@@ -175,7 +117,10 @@ mod tests {
         for (text, want) in cases {
             assert_eq!(parse_time(text, now), want, "{text}");
         }
-        for wrong in ["", "@", "yesterday", "2026-13-01", "2026-1-1", "2026-01-01T99:00", "2026-01-01T00:00:00+1"] {
+        assert_eq!(parse_time("-99999d", now), Ok(0));
+        let impossible = ["2025-02-31", "2025-02-29", "2026-04-31T00:00Z", "2026-13-01", "2026-01-01T99:00"];
+        let unclear = ["2026-1-1", "2026-01-01T00:00:00+1", "2026-01-01T00:00[Asia/Tokyo]", "1969-12-31T23:59:59.999"];
+        for wrong in ["", "@", "yesterday"].into_iter().chain(impossible).chain(unclear) {
             assert!(parse_time(wrong, now).is_err(), "{wrong}");
         }
     }

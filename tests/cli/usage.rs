@@ -66,9 +66,10 @@ fn wrong_words_are_usage_errors() {
             ! error: --to yesterday: expected an offset, end, or @TIME
             exit 2
             $ kq topic list -b http://x
-            ! error: `http://x` is no broker address
-            !   hint:  write HOST:PORT, several with commas
-            exit 2
+            ! error: cannot connect to x:9092
+            !   cause: the name does not resolve: failed to lookup address information: Name or service not known
+            !   hint:  start a broker with `kq playground`, or name one with -b HOST:PORT; `kq doctor` checks the path
+            exit 1
             $ kq topic list -X no.such=1
             ! error: -X no.such: no such client setting
             !   hint:  `-X list` shows all
@@ -221,7 +222,7 @@ fn profiles_are_kept() {
             ! profile test written to HOME/profiles.toml; `kq profile use test` uses it
             exit 0
             $ kq profile create bad -b localhost:port
-            ! error: `localhost:port` is no broker address
+            ! error: Invalid value localhost:port for configuration bootstrap.servers: Expected host:port
             !   hint:  write HOST:PORT, several with commas
             exit 2
             $ kq profile use test

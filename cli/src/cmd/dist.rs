@@ -7,7 +7,7 @@ use crate::failure::{Failure, Kind};
 use crate::host::{Agent, connect, each};
 use crate::plan::{Intent, Record, enter};
 use crate::release::{Home, Version};
-use crate::sync::{Item, Options, Outcome, Source, Switch, put_with};
+use crate::sync::{Excludes, Item, Options, Outcome, Source, Switch, put_with};
 use crate::topology::{HostArgs, Node, Target, Topology};
 use crate::ui::{Column, Ui};
 use serde_json::json;
@@ -22,7 +22,8 @@ use std::time::{Duration, Instant};
 #[command(
     alias = "xsync",
     after_help = "Only what differs in size or time is copied, and of a big file only the blocks that changed. Each file is replaced whole \
-or not at all; permissions, symlinks and times are kept. Hosts need nothing but sshd. Without paths, hosts get \
+or not at all; permissions, symlinks and times are kept. Brokers' data directories, here and on the hosts, are never copied, \
+overwritten or deleted. Hosts need nothing but sshd. Without paths, hosts get \
 DIR/releases/VERSION, DIR/current and DIR/config/server.properties, with DIR from `deploy_dir` in cluster.toml.
 
 Exit codes: 0 hosts are as here, 1 something could not be copied, 2 wrong usage, 4 a host cannot be reached.
@@ -30,7 +31,7 @@ Exit codes: 0 hosts are as here, 1 something could not be copied, 2 wrong usage,
 Examples:
   kq dist
   kq dist /etc/hosts /opt/tools -N kq[1-3]
-  kq dist --delete --dry-run /srv/app
+  kq dist --delete --dry-run --exclude-path '*.log' /srv/app
   kq dist --diff -N kq2 /etc/sysctl.d/kq.conf"
 )]
 pub struct Args {
@@ -40,6 +41,9 @@ pub struct Args {
     /// Put them into this folder on hosts, not where they are here
     #[arg(long, value_name = "DIR", requires = "paths")]
     to: Option<PathBuf>,
+    /// Neither copy nor delete what matches: a name at any depth (*.tmp), or a path below the copied folder (config/local.*)
+    #[arg(long, value_name = "PATTERN", requires = "paths")]
+    exclude_path: Vec<String>,
     /// Compare contents, not sizes and times
     #[arg(long)]
     checksum: bool,
@@ -133,12 +137,13 @@ fn copy(ui: &mut Ui, args: &Args, cargo: &Cargo, targets: &[Target], record: Opt
         bytes_per_s: args.bwlimit,
         diff: args.diff,
     };
+    let excludes = Excludes::new(&args.exclude_path)?;
     let source: OnceLock<Result<Source, Failure>> = OnceLock::new();
     let (progress, ended) = (ui.transfer("Copying", 0), AtomicBool::new(false));
     let answers = std::thread::scope(|scope| {
         scope.spawn(|| {
             // Looked at while hosts are being connected.
-            let source = source.get_or_init(|| Source::scan(&cargo.items, &options, targets.len()));
+            let source = source.get_or_init(|| Source::scan(&cargo.items, &excludes, &options, targets.len()));
             while let (Ok(source), false) = (source, ended.load(Ordering::Relaxed)) {
                 progress.at(source.passed.load(Ordering::Relaxed));
                 std::thread::park_timeout(Duration::from_millis(100));
@@ -178,6 +183,12 @@ fn copy(ui: &mut Ui, args: &Args, cargo: &Cargo, targets: &[Target], record: Opt
     tell(ui, args, &rows)?;
     ui.rows(COLUMNS, &rows)?;
     ui.flush()?;
+    for dir in &source.data_dirs {
+        ui.warn(format!("skipped {}: it is a broker's data directory", dir.display()));
+    }
+    for (host, dir) in rows.iter().flat_map(|row| row.outcome.data_dirs.iter().map(|dir| (&row.host, dir))) {
+        ui.warn(format!("{host}: skipped {}: it is a broker's data directory", dir.display()));
+    }
     if !source.special.is_empty() {
         let (first, count) = (source.special[0].display(), source.special.len());
         ui.warn(format!("left out {count} that are no files (pipes, sockets, devices), as {first}"));
@@ -206,7 +217,7 @@ fn tell(ui: &mut Ui, args: &Args, rows: &[Row]) -> Result<(), Failure> {
             if args.dry_run { ui.note(format!("{host}  {path}")) } else { ui.detail(format!("{host}  {path}")) }
         }
         for diff in &outcome.diffs {
-            ui.note(format!("{host}\n{}", diff.trim_end()));
+            ui.note_lines(format!("{host}\n{}", diff.trim_end()));
         }
     }
     Ok(())
@@ -301,12 +312,15 @@ impl Cargo {
         let text = topology.server_properties(node);
         let (changed, diff) = put_with(agent, &config, text.as_bytes(), CONFIG_MODE, options)?;
         if changed && !options.dry_run {
-            agent.ask(&Own { place, path: config.clone() })?;
+            agent.ask(&Own { place: place.clone(), path: config.clone() })?;
         }
         outcome.diffs.extend(diff);
         outcome.count(changed, &format!("change {}", config.display()));
-        if let Some(version) = version.as_ref().filter(|_| !options.dry_run) {
-            let changed = agent.ask(&Switch { dir: deploy_dir.clone(), version: version.clone() })?;
+        if let Some(version) = version {
+            let changed = match options.dry_run {
+                true => agent.ask(&State(place))?.release != Some(version.to_string()),
+                false => agent.ask(&Switch { dir: deploy_dir.clone(), version: version.clone() })?,
+            };
             outcome.count(changed, &format!("switch {}/current to {version}", deploy_dir.display()));
         }
         Ok(outcome)

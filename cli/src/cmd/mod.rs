@@ -36,7 +36,7 @@ mod xcall;
 
 use crate::args::ConnectArgs;
 use crate::failure::Failure;
-use crate::kafka::{KNOWN, Kafka, Settings};
+use crate::kafka::{Kafka, Settings, known_settings};
 use crate::profile::Profiles;
 use crate::ui::{Format, Settings as UiSettings, Ui};
 use clap::{CommandFactory, Parser, Subcommand};
@@ -262,7 +262,9 @@ impl Ctx {
     /// # Errors
     /// A usage failure for settings that are wrong.
     pub fn kafka(&self, ui: &Ui, connect: &ConnectArgs, timeout: Option<Duration>) -> Result<Kafka, Failure> {
-        Ok(Kafka::new(Settings::resolve(connect, timeout, &Profiles::load()?)?, ui.loudness()))
+        let settings = Settings::resolve(connect, timeout, &Profiles::load()?)?;
+        settings.warnings.iter().for_each(|warning| ui.warn(warning));
+        Ok(Kafka::new(settings, ui.loudness()))
     }
 }
 
@@ -331,9 +333,11 @@ pub fn early(words: &[OsString]) -> Option<ExitCode> {
     }
     let listed = mine.iter().any(|word| *word == "-Xlist") || mine.windows(2).any(|w| w[0] == "-X" && w[1] == "list");
     listed.then(|| {
-        let width = KNOWN.iter().map(|known| known.name.len()).max().unwrap_or(0);
+        let width = known_settings().map(|known| known.name.len()).max().unwrap_or(0);
         ExitCode::from(perform("settings", UiSettings::default(), |ui| {
-            KNOWN.iter().try_for_each(|k| ui.text(&format!("{:width$}  {} [{}]\n", k.name, k.about, k.default)))
+            known_settings().try_for_each(|k| {
+                ui.text(&format!("{:width$}  {} [{}]\n", k.name, k.doc, k.default.unwrap_or_default()))
+            })
         }))
     })
 }

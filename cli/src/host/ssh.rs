@@ -146,36 +146,15 @@ fn refused(name: &str, error: &Error) -> Failure {
 /// New hosts are written down, as `ssh` does once it was told yes; unless the user's configuration wants them known
 /// before, which the library's own word would overrule.
 fn known_hosts(name: &str, config: Option<&Path>) -> KnownHosts {
-    static SETS_IT: OnceLock<bool> = OnceLock::new();
-    if !*SETS_IT.get_or_init(|| sets_host_key_checking(config)) {
-        return KnownHosts::Add;
-    }
     let mut ssh = Command::new("ssh");
     if let Some(config) = config {
         ssh.arg("-F").arg(config);
     }
     let said = ssh.args(["-G", "--", name]).output().map(|said| said.stdout).unwrap_or_default();
     let said = String::from_utf8_lossy(&said).to_lowercase();
-    let is_strict = |line: &str| matches!(line, "stricthostkeychecking true" | "stricthostkeychecking yes");
-    if said.lines().any(is_strict) { KnownHosts::Strict } else { KnownHosts::Add }
-}
-
-/// Whether any configuration may say something of it: most do not, and ssh need not be asked for each host.
-fn sets_host_key_checking(config: Option<&Path>) -> bool {
-    let of_system = || {
-        let more = fs::read_dir("/etc/ssh/ssh_config.d").into_iter().flatten().flatten().map(|entry| entry.path());
-        more.chain([PathBuf::from("/etc/ssh/ssh_config")]).collect::<Vec<_>>()
-    };
-    let (own, system) = match config {
-        Some(config) => (Some(config.to_owned()), Vec::new()),
-        None => (std::env::home_dir().map(|home| home.join(".ssh/config")), of_system()),
-    };
-    let says = |path: &Path, words: &[&str]| {
-        let text = fs::read_to_string(path).unwrap_or_default().to_lowercase();
-        text.lines().any(|line| words.iter().any(|word| line.trim_start().starts_with(word)))
-    };
-    own.is_some_and(|path| says(&path, &["stricthostkeychecking", "include"]))
-        || system.iter().any(|path| says(path, &["stricthostkeychecking"]))
+    let value = said.lines().find_map(|line| line.strip_prefix("stricthostkeychecking "));
+    // Without an answer, unknown hosts are not trusted.
+    if matches!(value, None | Some("true" | "yes")) { KnownHosts::Strict } else { KnownHosts::Add }
 }
 
 /// Where the sockets are: a short path, as sockets demand, that nobody else can write to.
@@ -238,5 +217,18 @@ fn clear(dir: &Path) {
         if old && path.is_dir() && !path.join("master").exists() {
             let _ = fs::remove_dir_all(path);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn ssh_itself_says_whether_host_keys_are_checked_strictly() {
+        let config = tempfile::NamedTempFile::new().unwrap();
+        fs::write(&config, "Host strict\n  \"StrictHostKeyChecking\" yes\n").unwrap();
+        assert!(matches!(known_hosts("strict", Some(config.path())), KnownHosts::Strict));
+        assert!(matches!(known_hosts("other", Some(config.path())), KnownHosts::Add));
     }
 }

@@ -3,6 +3,7 @@
 use super::{Kafka, To};
 use crate::failure::Failure;
 use crate::time::now_ms;
+use crate::ui::Ui;
 use kq::api::describe_configs::{
     DescribeConfigs, DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResourceResult,
     DescribeConfigsSynonym,
@@ -10,7 +11,9 @@ use kq::api::describe_configs::{
 use kq::api::incremental_alter_configs::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigs, IncrementalAlterConfigsRequest,
 };
+use kq::api::transfer_quorum_leader::TransferQuorumLeader;
 use kq::client::Retry;
+use kq::config::{Use, group_config, table, topic};
 use kq::error::ErrorCode;
 use kq::types::NodeId;
 
@@ -217,6 +220,26 @@ impl Kafka {
             Ok(settings)
         };
         Ok(entities.iter().map(one).collect())
+    }
+
+    /// Warns of each of these settings that the cluster accepts and ignores. Only kqd's are known here.
+    pub fn warn_ineffective<'a>(&mut self, ui: &Ui, entity: &Entity, names: impl IntoIterator<Item = &'a str>) {
+        for name in names {
+            let usage = match entity {
+                Entity::Topic(_) => topic::find(name).map(|setting| setting.usage),
+                Entity::Group(_) => group_config::find(name).map(|setting| setting.usage),
+                Entity::Broker(_) | Entity::Cluster => table::known(name).map(|known| match known {
+                    table::Known::Setting(setting) => setting.usage,
+                    table::Known::Prefix(why) => Use::Accepted(why),
+                }),
+            };
+            // Only kqd offers this API.
+            if let Some(Use::Accepted(why)) = usage
+                && self.link(To::Any).is_ok_and(|link| link.connection().version_of::<TransferQuorumLeader>().is_ok())
+            {
+                ui.warn(format!("{name} has no effect: {why}"));
+            }
+        }
     }
 
     /// Changes settings of one entity.

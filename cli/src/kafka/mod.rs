@@ -13,7 +13,7 @@ mod settings;
 mod topics;
 
 pub use link::Link;
-pub use settings::{BOOTSTRAP_DEFAULT, KNOWN, Known, Settings, parse_seeds};
+pub use settings::{BOOTSTRAP_DEFAULT, Settings, check_name, known_settings, parse_seeds};
 
 use crate::failure::{Failure, Kind};
 use crate::time::now_ms;

@@ -3,67 +3,36 @@
 use crate::args::{ConnectArgs, key_value};
 use crate::failure::{Failure, Kind};
 use crate::profile::{Profile, Profiles};
+use kq::config::{ConfigError, Entry, client, excerpt, provider};
 use std::collections::BTreeMap;
+use std::path::Path;
 use std::time::Duration;
 
-/// Where a client starts when nothing says otherwise.
-pub const BOOTSTRAP_DEFAULT: &str = "127.0.0.1:9092";
-/// The port of an address that names none.
-const PORT_DEFAULT: u16 = 9092;
+pub use client::BOOTSTRAP_DEFAULT;
+
 /// How long a command may take when nothing says otherwise.
 const TIMEOUT_DEFAULT: Duration = Duration::from_secs(30);
 
-/// A client setting that kq knows: Kafka's name, default, meaning.
-pub struct Known {
-    /// Kafka's name.
-    pub name: &'static str,
-    /// The default.
-    pub default: &'static str,
-    /// What it does.
-    pub about: &'static str,
+/// A file with more unknown keys than this is refused.
+const UNKNOWN_MAX: usize = 500;
+
+/// The client settings that kq acts on, by name.
+pub fn known_settings() -> impl Iterator<Item = &'static kq::config::Setting> {
+    client::all().iter().filter(|setting| client::is_used(setting.name))
 }
 
-const fn known(name: &'static str, default: &'static str, about: &'static str) -> Known {
-    Known { name, default, about }
+/// Refuses a name on the command line that Kafka's clients do not know.
+///
+/// # Errors
+/// A usage failure with a suggestion.
+pub fn check_name(name: &str) -> Result<(), Failure> {
+    if client::is_known(name) {
+        return Ok(());
+    }
+    let near = client::suggestion(name).map(|near| format!("did you mean {near}? ")).unwrap_or_default();
+    Err(Failure::usage(format!("-X {}: no such client setting", excerpt(name)))
+        .hint(format!("{near}`-X list` shows all")))
 }
-
-/// Every setting that `-X` takes.
-pub const KNOWN: &[Known] = &[
-    known("acks", "all", "console-producer, bench produce: who must have a record before it counts (all, 1, 0)"),
-    known("auto.commit.interval.ms", "5000", "console-consumer --group: how often to commit"),
-    known("auto.offset.reset", "latest", "console-consumer: where to begin without a position"),
-    known("batch.size", "16384", "producers: bytes of records to collect for one request"),
-    known("bootstrap.servers", BOOTSTRAP_DEFAULT, "brokers to start from"),
-    known("client.id", "kq", "the client's name in the broker's logs and metrics"),
-    known("compression.type", "none", "producers: none, gzip, snappy, lz4, zstd"),
-    known("default.api.timeout.ms", "30000", "how long a command may take (as --timeout)"),
-    known("delivery.timeout.ms", "120000", "producers: give a record up after this long"),
-    known("enable.auto.commit", "true", "console-consumer --group: commit what was shown"),
-    known("enable.idempotence", "true", "producers: no duplicates and no reordering on retries"),
-    known("fetch.max.bytes", "52428800", "consumers: most bytes in one answer"),
-    known("fetch.max.wait.ms", "500", "consumers: how long the broker may wait for data"),
-    known("fetch.min.bytes", "1", "consumers: how much data the broker should wait for"),
-    known("group.id", "", "console-consumer: as --group"),
-    known("group.instance.id", "", "console-consumer --group: a static member's name"),
-    known(
-        "heartbeat.interval.ms",
-        "3000",
-        "console-consumer --group: how often to tell the coordinator that it is alive",
-    ),
-    known("isolation.level", "read_uncommitted", "consumers: read_committed hides aborted transactions"),
-    known("linger.ms", "5", "producers: how long to wait for more records"),
-    known("max.in.flight.requests.per.connection", "5", "producers: requests sent ahead of their answers"),
-    known("max.partition.fetch.bytes", "1048576", "consumers: most bytes of one partition in one answer"),
-    known("max.poll.interval.ms", "300000", "console-consumer --group: how long a rebalance waits for a member"),
-    known("max.request.size", "1048576", "producers: largest record and request in bytes"),
-    known("metadata.max.age.ms", "300000", "refresh what is known of the cluster after this long"),
-    known("request.timeout.ms", "30000", "how long one request may take"),
-    known("retries", "2147483647", "producers: attempts after the first, within delivery.timeout.ms"),
-    known("retry.backoff.ms", "100", "pause before trying again"),
-    known("security.protocol", "PLAINTEXT", "PLAINTEXT is what this version speaks"),
-    known("session.timeout.ms", "45000", "console-consumer --group: a member not heard of for so long is out"),
-    known("socket.connection.setup.timeout.ms", "5000", "how long connecting may take"),
-];
 
 /// A setting in force, and where it came from.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -87,6 +56,8 @@ pub struct Settings {
     pub request_timeout: Duration,
     /// How long connecting may take.
     pub connect_timeout: Duration,
+    /// Settings that were given and have no effect.
+    pub warnings: Vec<String>,
 }
 
 impl Settings {
@@ -110,10 +81,31 @@ impl Settings {
                 is_named = args.cluster.is_some();
             }
         }
+        let mut warnings = Vec::new();
+        // Why the default address would be a surprise.
+        let mut no_address =
+            profiles.current.as_ref().filter(|name| !profiles.profiles.contains_key(*name)).map(|name| {
+                let failure = Failure { kind: Kind::Usage, ..profiles.unknown(name) };
+                failure.because("it is the current profile; choose another with `kq profile use`, or give -b")
+            });
         if let Some(path) = &args.command_config {
-            for (name, value) in read_properties(path)? {
-                set(&name, &value, &path.display().to_string());
-                is_named |= name == "bootstrap.servers";
+            for entry in read_client_config(path)? {
+                let place = format!("{}: line {}", path.display(), entry.line);
+                if let Some(warning) = client::warning(&entry.key).filter(|_| !client::is_known(&entry.key)) {
+                    match client::suggestion(&entry.key) {
+                        Some("bootstrap.servers") => no_address = Some(Failure::usage(format!("{place}: {warning}"))),
+                        Some("security.protocol") => return Err(Failure::usage(format!("{place}: {warning}"))),
+                        _ => {}
+                    }
+                    warnings.push(format!("{place}: {warning}"));
+                    if warnings.len() > UNKNOWN_MAX {
+                        return Err(Failure::usage(format!(
+                            "{place}: too many unknown settings; is this a client configuration?"
+                        )));
+                    }
+                }
+                set(&entry.key, &entry.value, &path.display().to_string());
+                is_named |= entry.key == "bootstrap.servers";
             }
         }
         if let Some(servers) = env("KQ_BOOTSTRAP_SERVER").filter(|_| !is_named) {
@@ -121,9 +113,8 @@ impl Settings {
         }
         for text in &args.settings {
             let (name, value) = key_value("-X", text)?;
-            if !KNOWN.iter().any(|known| known.name == name) {
-                return Err(Failure::usage(format!("-X {name}: no such client setting")).hint(nearest(name)));
-            }
+            check_name(name)?;
+            warnings.extend(client::warning(name));
             set(name, value, "-X");
         }
         if let Some(servers) = &args.bootstrap_server {
@@ -131,6 +122,15 @@ impl Settings {
         }
         if let Some(timeout) = timeout {
             set("default.api.timeout.ms", &timeout.as_millis().to_string(), "flag --timeout");
+        }
+        if let Some(failure) = no_address.filter(|_| !all.contains_key("bootstrap.servers")) {
+            return Err(failure);
+        }
+        for (name, origin) in &mut all {
+            // kq's own form of a codec, `zstd:9`, is checked where it is used.
+            if name != "compression.type" || !origin.value.contains(':') {
+                origin.value = client::check(name, &origin.value).map_err(|error| invalid(&origin.from, error))?;
+            }
         }
         let security = all.get("security.protocol").map_or("PLAINTEXT", |origin| &origin.value);
         if security != "PLAINTEXT" {
@@ -144,6 +144,7 @@ impl Settings {
             timeout: TIMEOUT_DEFAULT,
             request_timeout: Duration::from_secs(30),
             connect_timeout: Duration::from_secs(5),
+            warnings,
         };
         settings.timeout = settings.millis("default.api.timeout.ms", settings.timeout)?;
         settings.request_timeout = settings.millis("request.timeout.ms", settings.request_timeout)?;
@@ -176,9 +177,9 @@ impl Settings {
     pub fn number(&self, name: &str) -> Result<Option<u64>, Failure> {
         let Some(origin) = self.all.get(name) else { return Ok(None) };
         let parsed = origin.value.parse();
-        parsed
-            .map(Some)
-            .map_err(|_| Failure::usage(format!("{name}={} ({}): expected a whole number", origin.value, origin.from)))
+        parsed.map(Some).map_err(|_| {
+            Failure::usage(format!("{name}={} ({}): expected a whole number", excerpt(&origin.value), origin.from))
+        })
     }
 }
 
@@ -187,7 +188,7 @@ fn chosen<'p>(args: &ConnectArgs, profiles: &'p Profiles) -> Result<Option<(&'p 
     let Some(name) = named.as_ref().or(profiles.current.as_ref()) else { return Ok(None) };
     match profiles.profiles.get_key_value(name) {
         Some((name, profile)) => Ok(Some((name, profile))),
-        // The current profile went away: as if none was chosen.
+        // The current profile went away, which matters only if nothing else names a broker.
         None if named.is_none() => Ok(None),
         // Only the environment has it, and it is not needed.
         None if args.cluster.is_none() && args.bootstrap_server.is_some() => Ok(None),
@@ -197,70 +198,71 @@ fn chosen<'p>(args: &ConnectArgs, profiles: &'p Profiles) -> Result<Option<(&'p 
 }
 
 fn env(name: &str) -> Option<String> {
-    std::env::var(name).ok().filter(|value| !value.trim().is_empty())
+    std::env::var_os(name).map(|value| value.to_string_lossy().into_owned()).filter(|value| !value.trim().is_empty())
 }
 
-fn nearest(name: &str) -> String {
-    let tail = |text: &str| text.rsplit('.').next().unwrap_or_default().to_string();
-    let close = KNOWN.iter().find(|known| known.name.contains(name) || tail(known.name) == tail(name));
-    match close {
-        Some(known) => format!("did you mean {}? `-X list` shows all", known.name),
-        None => "`-X list` shows all".into(),
+fn invalid(place: &str, error: ConfigError) -> Failure {
+    let hint = error.hint.clone();
+    Failure { hint, ..Failure::usage(format!("{place}: {}", ConfigError { hint: None, ..error })) }
+}
+
+/// The entries of a client's properties file, with config providers resolved.
+fn read_client_config(path: &Path) -> Result<Vec<Entry>, Failure> {
+    let mut entries = kqd::input::read_properties(path).map_err(|error| {
+        Failure::usage(format!("--command-config {}: cannot be read", path.display())).because(error)
+    })?;
+    match provider::resolve(&mut entries, &kqd::input::Process, client::is_used).into_iter().next() {
+        Some(error) => Err(invalid(&path.display().to_string(), error)),
+        None => Ok(entries),
     }
 }
 
-fn read_properties(path: &std::path::Path) -> Result<Vec<(String, String)>, Failure> {
-    let text = std::fs::read_to_string(path).map_err(|error| {
-        Failure::usage(format!("--command-config {}: cannot be read", path.display())).because(error)
-    })?;
-    let line = |line: &str| {
-        let line = line.trim();
-        let (name, value) = line.split_once(['=', ':']).unwrap_or((line, ""));
-        (!line.is_empty() && !line.starts_with(['#', '!'])).then(|| (name.trim().into(), value.trim().into()))
-    };
-    Ok(text.lines().filter_map(line).collect())
-}
-
-/// Reads `host:port,[::1]:port,host`.
+/// Reads broker addresses: `host:port,[::1]:port,host`.
 ///
 /// # Errors
 /// A usage failure that shows the part that is wrong.
 pub fn parse_seeds(text: &str) -> Result<Vec<(String, u16)>, Failure> {
-    let wrong = |part: &str| {
-        Failure::usage(format!("`{part}` is no broker address")).hint("write HOST:PORT, several with commas")
-    };
-    let mut seeds = Vec::new();
-    for part in text.split(',').map(str::trim).filter(|part| !part.is_empty()) {
-        let (host, port) = match part.strip_prefix('[') {
-            Some(rest) => {
-                let (host, port) = rest.split_once(']').ok_or_else(|| wrong(part))?;
-                (host, port.strip_prefix(':'))
-            }
-            None => match part.rsplit_once(':') {
-                Some((host, port)) => (host, Some(port)),
-                None => (part, None),
-            },
-        };
-        let port = port.map_or(Ok(PORT_DEFAULT), str::parse).map_err(|_| wrong(part))?;
-        if host.is_empty() || port == 0 || host.contains(['/', ' ']) {
-            return Err(wrong(part));
-        }
-        seeds.push((host.to_string(), port));
-    }
-    if seeds.is_empty() { Err(wrong(text)) } else { Ok(seeds) }
+    client::parse_servers(text).map_err(|error| Failure { hint: error.hint, ..Failure::usage(error.message) })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
+    fn from_file(bytes: &[u8]) -> Result<Settings, Failure> {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, bytes).unwrap();
+        let args = ConnectArgs { command_config: Some(file.path().into()), ..Default::default() };
+        Settings::resolve(&args, None, &Profiles::default())
+    }
+
     #[test]
-    fn addresses() {
-        let seeds = parse_seeds("a:1, [::1]:2,b").unwrap();
-        assert_eq!(seeds, [("a".into(), 1), ("::1".into(), 2), ("b".into(), 9092)]);
-        for wrong in ["", "a:x", "a:0", ":1", "a:70000", "[::1", "http://a:1"] {
-            assert!(parse_seeds(wrong).is_err(), "{wrong}");
+    fn files_are_read_as_java_reads_them() {
+        for text in [
+            &b"bootstrap.servers h:21500"[..],
+            b"\xef\xbb\xbfbootstrap.servers=h:21500\r\n",
+            b"# \xc4\xac\xc8\xcf\rsecurity.protocol = plaintext \rbootstrap.servers: PLAINTEXT://h\\:21500,\\\r  ",
+        ] {
+            let settings = from_file(text).unwrap();
+            assert_eq!((settings.seeds, settings.warnings), (vec![("h".into(), 21500)], Vec::new()));
         }
+        let settings = from_file(b"bootstrap.servers=h\nenable.idempotence=FALSE\nlinger.mss=1").unwrap();
+        assert_eq!(settings.get("enable.idempotence"), Some("false"));
+        assert!(
+            settings.warnings[0]
+                .ends_with("line 3: linger.mss is not a known client setting (did you mean linger.ms?)")
+        );
+    }
+
+    #[test]
+    fn the_default_address_is_never_a_silent_fallback() {
+        for text in
+            ["bootstrap.server=h:1", "metadata.broker.list=h:1", "bootstrap.servers=", "b\0o\0", "security.protocl=SSL"]
+        {
+            assert!(from_file(text.as_bytes()).is_err(), "{text}");
+        }
+        let profiles = Profiles { current: Some("gone".into()), ..Default::default() };
+        assert!(Settings::resolve(&ConnectArgs::default(), None, &profiles).is_err());
     }
 
     #[test]

@@ -40,6 +40,15 @@ pub trait Step: Send + Sync {
     /// # Errors
     /// Why not, and what to do next.
     fn apply(&self, site: &mut Site<'_>) -> Result<String, Failure>;
+
+    /// Stands in for [`Step::apply`] in a dry run: makes the checks that it would make, and notes its effect in
+    /// [`Site::planned`] so that later steps decide as they would in the real run.
+    ///
+    /// # Errors
+    /// What the real run would fail with.
+    fn rehearse(&self, _: &mut Site<'_>) -> Result<String, Failure> {
+        Ok(String::new())
+    }
 }
 
 /// A step and the hosts it concerns, by their places in the plan.

@@ -125,7 +125,7 @@ fn one(planned: &Planned, site: &mut Site<'_>, dry_run: bool) -> (Outcome, Optio
     let step = planned.step.as_ref();
     let result = site.check_lock().and_then(|()| match step.done(site)? {
         Some(why) => Ok((Word::Already, why)),
-        None if dry_run => Ok((Word::Due, String::new())),
+        None if dry_run => Ok((Word::Due, step.rehearse(site)?)),
         None => Ok((Word::Done, step.apply(site)?)),
     });
     let failure = result.as_ref().err().map(|failure| {

@@ -4,7 +4,7 @@ use super::journal::{Outcome, Word};
 use super::lock::Held;
 use super::story::Story;
 use crate::agent::lock::Holder;
-use crate::agent::service::{Config, Place};
+use crate::agent::service::{Config, Place, Standing, State};
 use crate::failure::{Failure, Kind};
 use crate::host::{Agent, Host, Reach, connect};
 use crate::time::now_ms;
@@ -23,11 +23,24 @@ pub struct Site<'a> {
     pub place: Place,
     /// Whether the run had begun before, and was broken off.
     pub resumed: bool,
+    /// In a dry run, what earlier steps would have changed.
+    pub planned: PlannedChanges,
     /// The steps that this host was through with by then.
     through: Vec<String>,
     began_ms: i64,
     lock: Option<Held>,
     story: &'a Story<'a>,
+}
+
+/// Changes to a host that a dry run has only pretended to make.
+#[derive(Debug, Default)]
+pub struct PlannedChanges {
+    /// The configuration was rewritten.
+    pub config: bool,
+    /// This release was put in use.
+    pub release: Option<String>,
+    /// kqd was stopped.
+    pub stopped: bool,
 }
 
 /// How the run began.
@@ -111,7 +124,36 @@ impl<'a> Site<'a> {
         let through = of_host.filter(|outcome| matches!(outcome.result, Word::Done | Word::Already));
         let through = through.map(|outcome| outcome.step.clone()).collect();
         let resumed = begin.resumed;
-        Ok(Site { cluster, node, agent, place, resumed, through, began_ms: begin.at_ms, lock, story })
+        Ok(Site {
+            cluster,
+            node,
+            agent,
+            place,
+            resumed,
+            planned: PlannedChanges::default(),
+            through,
+            began_ms: begin.at_ms,
+            lock,
+            story,
+        })
+    }
+
+    /// The state of kqd on the host; in a dry run, as it would be after the earlier steps.
+    ///
+    /// # Errors
+    /// When the host does not answer.
+    pub fn state(&mut self) -> Result<Standing, Failure> {
+        let mut state = self.agent.ask(&State(self.place.clone()))?;
+        let planned = &self.planned;
+        state.release = planned.release.clone().or(state.release);
+        state.whole |= state.release.is_some() && (planned.config || planned.release.is_some());
+        if planned.stopped {
+            (state.running, state.kept, state.restarting) = (None, false, false);
+        }
+        if let Some(running) = state.running.as_mut().filter(|_| planned.config) {
+            running.outdated.get_or_insert_with(|| "its configuration was changed".to_owned());
+        }
+        Ok(state)
     }
 
     /// Tells the user something that happens in the middle of a step.

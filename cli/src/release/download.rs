@@ -5,7 +5,7 @@ use crate::failure::{Failure, Kind};
 use crate::ui::Ui;
 use reqwest::StatusCode;
 use reqwest::blocking::{Client, Response};
-use reqwest::header::{CONTENT_RANGE, RANGE};
+use reqwest::header::{CONTENT_RANGE, RANGE, RETRY_AFTER};
 use std::fs::{self, OpenOptions};
 use std::io::{self, Read, Write};
 use std::path::Path;
@@ -24,13 +24,18 @@ const TRIES: u32 = 4;
 fn client(url: &str) -> Result<Client, Failure> {
     // A second call finds it installed.
     let _ = rustls::crypto::ring::default_provider().install_default();
-    let client = Client::builder()
-        .user_agent(concat!("kq/", env!("CARGO_PKG_VERSION")))
-        .connect_timeout(SILENCE)
-        .timeout(SILENCE);
-    // A machine without certificates can still ask a plain server: what comes is signed.
-    let client = if url.starts_with("http://") { client.tls_certs_only([]) } else { client };
-    client.build().map_err(|error| failed(url, &error))
+    let builder = || {
+        Client::builder()
+            .user_agent(concat!("kq/", env!("CARGO_PKG_VERSION")))
+            .connect_timeout(SILENCE)
+            .timeout(SILENCE)
+    };
+    // An http mirror may redirect to https. A machine without CA certificates can still use a plain one: releases are signed.
+    let client = match builder().build() {
+        Err(_) if url.starts_with("http://") => builder().tls_certs_only([]).build(),
+        client => client,
+    };
+    client.map_err(|error| failed(url, &error))
 }
 
 /// A small text.
@@ -38,25 +43,45 @@ fn client(url: &str) -> Result<Client, Failure> {
 /// # Errors
 /// [`Kind::Unreachable`] when nobody answers; else what the server says.
 pub fn text(url: &str) -> Result<String, Failure> {
-    let response = client(url)?.get(url).send().map_err(|error| failed(url, &error))?;
-    let mut text = String::new();
-    let read = good(url, response)?.take(TEXT_MAX).read_to_string(&mut text);
-    read.map_err(|error| failed(url, &error))?;
-    Ok(text)
+    let client = client(url)?;
+    let get = || {
+        let mut text = String::new();
+        let response = good(url, client.get(url).send().map_err(|error| failed(url, &error))?)?;
+        response.take(TEXT_MAX + 1).read_to_string(&mut text).map_err(|error| failed(url, &error))?;
+        match text.len() as u64 > TEXT_MAX {
+            true => Err(Failure::new("MIRROR", format!("{url} is larger than the limit of {} MiB", TEXT_MAX >> 20))),
+            false => Ok(text),
+        }
+    };
+    for attempt in 1..TRIES {
+        match get() {
+            Err(failure) if failure.kind == Kind::Unreachable => back_off(attempt),
+            result => return result,
+        }
+    }
+    get()
 }
 
-/// A file to `path`, from where the file there ends.
+/// A file to `path`, from where the file there ends. `is_complete` decides where the server does not give the length.
 ///
 /// # Errors
 /// As [`text`], when several connections in a row brought nothing; `path` has what came, for the next time.
-pub fn file(url: &str, path: &Path, ui: &Ui) -> Result<(), Failure> {
+pub fn file(url: &str, path: &Path, ui: &Ui, is_complete: impl Fn() -> bool) -> Result<(), Failure> {
     let client = client(url)?;
-    let mut fruitless = 0;
+    let size = || fs::metadata(path).map_or(0, |meta| meta.len());
+    let (mut fruitless, mut furthest) = (0, size());
     loop {
-        let before = fs::metadata(path).map_or(0, |meta| meta.len());
-        let Err(failure) = piece(&client, url, path, before, ui) else { return Ok(()) };
-        let now = fs::metadata(path).map_or(0, |meta| meta.len());
-        fruitless = if now > before { 0 } else { fruitless + 1 };
+        let result = piece(&client, url, path, size(), ui);
+        let now = size();
+        fruitless = if now > furthest { 0 } else { fruitless + 1 };
+        furthest = furthest.max(now);
+        let failure = match result {
+            Ok(Some(total)) if now >= total => return Ok(()),
+            // If retries change nothing, the caller reports the wrong checksum.
+            Ok(None) if fruitless >= TRIES || is_complete() => return Ok(()),
+            Ok(_) => failed(url, &io::Error::other(format!("the response ended at byte {now}"))),
+            Err(failure) => failure,
+        };
         if failure.kind != Kind::Unreachable || fruitless >= TRIES {
             return Err(match now {
                 0 => failure,
@@ -64,12 +89,16 @@ pub fn file(url: &str, path: &Path, ui: &Ui) -> Result<(), Failure> {
             });
         }
         ui.detail(format!("{}; going on at byte {now}", failure.message));
-        std::thread::sleep(Duration::from_millis(100 << fruitless));
+        back_off(fruitless);
     }
 }
 
-/// What one connection brings.
-fn piece(client: &Client, url: &str, path: &Path, from: u64, ui: &Ui) -> Result<(), Failure> {
+fn back_off(failures: u32) {
+    std::thread::sleep(Duration::from_millis(100 << failures));
+}
+
+/// Appends what one response brings. Returns the length of the whole file, if the server gives it.
+fn piece(client: &Client, url: &str, path: &Path, from: u64, ui: &Ui) -> Result<Option<u64>, Failure> {
     let mut request = client.get(url);
     if from > 0 {
         request = request.header(RANGE, format!("bytes={from}-"));
@@ -77,22 +106,26 @@ fn piece(client: &Client, url: &str, path: &Path, from: u64, ui: &Ui) -> Result<
     let response = request.send().map_err(|error| failed(url, &error))?;
     // Nothing is left to send: the file's sum will tell whether it is the right one.
     if response.status() == StatusCode::RANGE_NOT_SATISFIABLE && from > 0 {
-        return Ok(());
+        return Ok(Some(from));
     }
     let mut response = good(url, response)?;
     let range = response.headers().get(CONTENT_RANGE).and_then(|range| range.to_str().ok());
     let goes_on = response.status() == StatusCode::PARTIAL_CONTENT
         && range.is_some_and(|range| range.starts_with(&format!("bytes {from}-")));
+    let total = match response.status() {
+        StatusCode::PARTIAL_CONTENT => range.and_then(|range| range.rsplit_once('/')?.1.parse().ok()),
+        _ => response.content_length(),
+    };
     let mut at = if goes_on { from } else { 0 };
     let mut file = OpenOptions::new().create(true).append(true).open(path).map_err(|e| cannot("write", path, &e))?;
     file.set_len(at).map_err(|error| cannot("write", path, &error))?;
-    let progress = ui.transfer("Getting the release", response.content_length().map_or(0, |left| at + left));
+    let progress = ui.transfer("Getting the release", total.unwrap_or(0));
     let mut buffer = vec![0; 256 << 10];
     loop {
         progress.at(at);
         let read = response.read(&mut buffer).map_err(|error| failed(url, &error))?;
         if read == 0 {
-            return Ok(());
+            return Ok(total);
         }
         at += read as u64;
         if at > FILE_MAX {
@@ -106,7 +139,14 @@ fn good(url: &str, response: Response) -> Result<Response, Failure> {
     let status = response.status();
     match status.is_success() {
         true => Ok(response),
-        false if status.is_server_error() => Err(failed(url, &io::Error::other(format!("it answers {status}")))),
+        false
+            if status.is_server_error()
+                || matches!(status, StatusCode::REQUEST_TIMEOUT | StatusCode::TOO_MANY_REQUESTS) =>
+        {
+            let seconds = response.headers().get(RETRY_AFTER).and_then(|value| value.to_str().ok()?.parse().ok());
+            std::thread::sleep(Duration::from_secs(seconds.unwrap_or(0)).min(SILENCE));
+            Err(failed(url, &io::Error::other(format!("it answers {status}"))))
+        }
         false => Err(Failure::new("MIRROR", format!("{url}: {status}"))
             .hint("is the address that of a mirror? There must be a SHA256SUMS, as `kq release pack` writes it")),
     }
@@ -132,4 +172,44 @@ fn refused(error: &(dyn std::error::Error + 'static)) -> Option<String> {
     }
     let error = error.downcast_ref::<rustls::Error>()?;
     matches!(error, rustls::Error::InvalidCertificate(_)).then(|| error.to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::io::{BufRead, BufReader};
+    use std::net::TcpListener;
+
+    /// The URL of a server that gives these responses, one a connection.
+    fn serve(responses: &'static [&'static str]) -> String {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let url = format!("http://{}/f", listener.local_addr().unwrap());
+        std::thread::spawn(move || {
+            for response in responses {
+                let (mut stream, _) = listener.accept().unwrap();
+                BufReader::new(&stream).lines().map_while(Result::ok).find(String::is_empty);
+                write!(stream, "HTTP/1.1 {}", response.replacen("\r\n", "\r\nConnection: close\r\n", 1)).unwrap();
+            }
+        });
+        url
+    }
+
+    #[test]
+    fn busy_servers_are_asked_again() {
+        let url = serve(&["408 Timeout\r\n\r\n", "429 Busy\r\nRetry-After: 0\r\n\r\n", "200 OK\r\n\r\nlist"]);
+        assert_eq!(text(&url).unwrap(), "list");
+    }
+
+    #[test]
+    fn a_short_body_is_continued() {
+        let url = serve(&[
+            "200 OK\r\n\r\nab",
+            "429 Busy\r\n\r\n",
+            "206 Partial\r\nContent-Range: bytes 2-3/6\r\nContent-Length: 2\r\n\r\ncd",
+            "206 Partial\r\nContent-Range: bytes 4-5/6\r\nContent-Length: 2\r\n\r\nef",
+        ]);
+        let target = tempfile::NamedTempFile::new().unwrap();
+        file(&url, target.path(), &Ui::new("test", Default::default()), || false).unwrap();
+        assert_eq!(fs::read(&target).unwrap(), b"abcdef");
+    }
 }

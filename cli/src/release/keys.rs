@@ -82,7 +82,7 @@ impl Keys {
 
     fn secret(&self) -> Result<SigningKey, Failure> {
         let path = self.secret_path();
-        let text = fs::read_to_string(&path).map_err(|error| cannot("read", &path, &error))?;
+        let text = kqd::input::read_config(&path).map_err(|error| cannot("read", &path, &error))?;
         let seed = unhex(text.trim()).and_then(|bytes| <[u8; 32]>::try_from(bytes).ok());
         seed.map(|seed| SigningKey::from_bytes(&seed)).ok_or_else(|| {
             Failure::new("KEY", format!("{} is no key", path.display()))
@@ -128,7 +128,7 @@ impl Keys {
     /// When the file cannot be read, or a line of it is none.
     pub fn trusted(&self) -> Result<Vec<(Key, String)>, Failure> {
         let path = self.trusted_path();
-        let text = match fs::read_to_string(&path) {
+        let text = match kqd::input::read_config(&path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
             text => text.map_err(|error| cannot("read", &path, &error))?,
         };

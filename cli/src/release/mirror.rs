@@ -69,7 +69,7 @@ impl Mirror {
     /// When it cannot be reached, or has no list.
     pub fn offers(&self) -> Result<Vec<Offer>, Failure> {
         let text = match self {
-            Mirror::Directory(dir) => fs::read_to_string(dir.join(LIST)).map_err(|error| {
+            Mirror::Directory(dir) => kqd::input::read_config(&dir.join(LIST)).map_err(|error| {
                 cannot("read", &dir.join(LIST), &error).hint("`kq release pack --to DIR` packs a release and lists it")
             })?,
             Mirror::Web(url) => download::text(&format!("{url}/{LIST}"))?,
@@ -113,7 +113,9 @@ impl Mirror {
                 fs::create_dir_all(&dir).map_err(|error| cannot("make", &dir, &error))?;
                 // Another archive under the same name is another file here: parts of two are never put together.
                 let path = dir.join(format!("{}.{}.partial", offer.file, &offer.sum[..16]));
-                download::file(&format!("{url}/{}", offer.file), &path, ui)?;
+                download::file(&format!("{url}/{}", offer.file), &path, ui, || {
+                    sum_of(&path).is_ok_and(|sum| sum == offer.sum)
+                })?;
                 Fetched { path, ours: true }
             }
         };

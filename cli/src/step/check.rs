@@ -1,6 +1,6 @@
 //! Before anything is put on a host or started there: is there room for kqd?
 
-use crate::agent::service::{Ports, State};
+use crate::agent::service::Ports;
 use crate::failure::{Failure, Kind};
 use crate::plan::{Site, Step};
 use kq::config::BrokerSettings;
@@ -17,7 +17,7 @@ impl Step for Check {
     }
 
     fn done(&self, site: &mut Site<'_>) -> Result<Option<String>, Failure> {
-        let state = site.agent.ask(&State(site.place.clone()))?;
+        let state = site.state()?;
         if let Some(running) = state.running {
             let release = running.release.as_deref().unwrap_or("a release that is gone");
             match &self.version {
@@ -53,7 +53,7 @@ impl Step for IsRelease {
     }
 
     fn done(&self, site: &mut Site<'_>) -> Result<Option<String>, Failure> {
-        let state = site.agent.ask(&State(site.place.clone()))?;
+        let state = site.state()?;
         let Some(other) = state.release.filter(|release| *release != self.0) else {
             return Ok(Some("it is".to_owned()));
         };

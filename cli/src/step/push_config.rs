@@ -19,6 +19,12 @@ impl Step for PushConfig {
         Ok((there.as_deref() == Some(&site.cluster.server_properties(site.node))).then(|| "the same".to_owned()))
     }
 
+    fn rehearse(&self, site: &mut Site<'_>) -> Result<String, Failure> {
+        site.planned.config = true;
+        let (before, text) = (site.agent.ask(&Config(site.place.clone()))?, site.cluster.server_properties(site.node));
+        Ok(before.map(|before| format!("changes {}", differing(&before, &text).join(", "))).unwrap_or_default())
+    }
+
     fn apply(&self, site: &mut Site<'_>) -> Result<String, Failure> {
         let (path, text) = (site.place.config(), site.cluster.server_properties(site.node));
         let before = site.agent.ask(&Config(site.place.clone()))?;

@@ -3,7 +3,7 @@
 use crate::failure::Failure;
 use crate::plan::{Site, Step};
 use crate::release::{Home, Release};
-use crate::sync::{Item, Options, Outcome, Source};
+use crate::sync::{Excludes, Item, Options, Outcome, Source};
 use crate::topology::Topology;
 
 /// Copies what is missing of it, so that it is there whole or not at all. The release in use stays the one it was.
@@ -20,7 +20,7 @@ impl PushRelease {
     pub fn new(release: Release, cluster: &Topology, hosts: usize) -> Result<PushRelease, Failure> {
         let to = Home::at(&cluster.global.deploy_dir).release(&release.version.parse()?);
         let item = Item { from: release.dir.clone(), to };
-        let source = Source::scan(&[item], &Options::default(), hosts)?;
+        let source = Source::scan(&[item], &Excludes::default(), &Options::default(), hosts)?;
         Ok(PushRelease { release, source })
     }
 

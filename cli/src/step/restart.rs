@@ -4,7 +4,7 @@ use super::hook::Hooks;
 use super::start::start;
 use super::switch::switch;
 use crate::agent::inspect::Doors;
-use crate::agent::service::{BAD_CONFIG, LastLines, Place, Probe, Ready, Running, State, Stop};
+use crate::agent::service::{BAD_CONFIG, LastLines, Place, Probe, Ready, Running, Stop};
 use crate::failure::{Failure, Kind};
 use crate::plan::{Site, Step};
 use crate::topology::{Node, Role};
@@ -133,7 +133,7 @@ impl Step for Restart {
     }
 
     fn done(&self, site: &mut Site<'_>) -> Result<Option<String>, Failure> {
-        let state = site.agent.ask(&State(site.place.clone()))?;
+        let state = site.state()?;
         let Some(running) = state.running else {
             // Down by somebody's will, unless this very run was broken off between its end and its start.
             let leave = self.when == When::Outdated && !site.resumed && !state.restarting;
@@ -156,8 +156,18 @@ impl Step for Restart {
         !self.probes && self.place.is_none()
     }
 
+    fn rehearse(&self, site: &mut Site<'_>) -> Result<String, Failure> {
+        site.planned.release = self.release.clone();
+        let state = site.state()?;
+        state.require_deployed(&site.place)?;
+        if state.running.is_some_and(|running| self.is_due(site, &running)) {
+            self.probe_before(site)?;
+        }
+        Ok(String::new())
+    }
+
     fn apply(&self, site: &mut Site<'_>) -> Result<String, Failure> {
-        let state = site.agent.ask(&State(site.place.clone()))?;
+        let state = site.state()?;
         let running = state.running;
         if let Some(running) = running.as_ref().filter(|running| !self.is_due(site, running)) {
             if let Some(version) = self.release.as_ref().filter(|release| state.release.as_ref() != Some(*release)) {

@@ -1,6 +1,6 @@
 //! kqd runs and serves.
 
-use crate::agent::service::{self, HandOver, Ready, State, Stop};
+use crate::agent::service::{self, HandOver, Ready, Stop};
 use crate::failure::{Failure, Kind};
 use crate::plan::{Site, Step};
 use std::time::Duration;
@@ -17,7 +17,7 @@ impl Step for Start {
     }
 
     fn done(&self, site: &mut Site<'_>) -> Result<Option<String>, Failure> {
-        let Some(running) = site.agent.ask(&State(site.place.clone()))?.running else { return Ok(None) };
+        let Some(running) = site.state()?.running else { return Ok(None) };
         // It may have been started a moment ago, by the run that this one continues.
         site.agent.ask(&Ready { place: site.place.clone(), within: self.within })?;
         let outdated = running.outdated.map(|why| format!("; {why}: `kq cluster restart --rolling`"));
@@ -27,6 +27,10 @@ impl Step for Start {
     /// Nobody serves before the quorum has a leader.
     fn together(&self) -> bool {
         true
+    }
+
+    fn rehearse(&self, site: &mut Site<'_>) -> Result<String, Failure> {
+        site.state()?.require_deployed(&site.place).map(|()| String::new())
     }
 
     fn apply(&self, site: &mut Site<'_>) -> Result<String, Failure> {

@@ -1,6 +1,6 @@
 //! kqd is down, cleanly.
 
-use crate::agent::service::{self, State};
+use crate::agent::service::{self};
 use crate::failure::Failure;
 use crate::plan::{Site, Step};
 use std::time::Duration;
@@ -21,12 +21,17 @@ impl Step for Stop {
     }
 
     fn done(&self, site: &mut Site<'_>) -> Result<Option<String>, Failure> {
-        let state = site.agent.ask(&State(site.place.clone()))?;
+        let state = site.state()?;
         let release = state.running.as_ref().and_then(|running| running.release.as_ref());
         if let Some(release) = release.filter(|release| self.unless.as_ref() == Some(release)) {
             return Ok(Some(format!("it runs {release}")));
         }
         Ok((state.running.is_none() && !state.kept && !state.restarting).then(|| "it does not run".to_owned()))
+    }
+
+    fn rehearse(&self, site: &mut Site<'_>) -> Result<String, Failure> {
+        site.planned.stopped = true;
+        Ok(String::new())
     }
 
     fn apply(&self, site: &mut Site<'_>) -> Result<String, Failure> {

@@ -1,6 +1,5 @@
 //! Which release the next start takes.
 
-use crate::agent::service::State;
 use crate::failure::Failure;
 use crate::plan::{Site, Step};
 use crate::sync;
@@ -17,12 +16,17 @@ impl Step for Switch {
     }
 
     fn done(&self, site: &mut Site<'_>) -> Result<Option<String>, Failure> {
-        let state = site.agent.ask(&State(site.place.clone()))?;
+        let state = site.state()?;
         Ok((state.release.as_ref() == Some(&self.version)).then(|| "in use".to_owned()))
     }
 
+    fn rehearse(&self, site: &mut Site<'_>) -> Result<String, Failure> {
+        site.planned.release = Some(self.version.clone());
+        Ok(String::new())
+    }
+
     fn apply(&self, site: &mut Site<'_>) -> Result<String, Failure> {
-        let before = site.agent.ask(&State(site.place.clone()))?.release;
+        let before = site.state()?.release;
         switch(site, &self.version)?;
         Ok(before.map(|before| format!("instead of {before}")).unwrap_or_default())
     }

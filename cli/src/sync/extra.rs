@@ -21,6 +21,11 @@ impl Extras {
         Extras { keep: keep.into_iter().collect(), ..Extras::default() }
     }
 
+    /// One more path that is not an extra.
+    pub fn keep(&mut self, path: PathBuf) {
+        self.keep.insert(path);
+    }
+
     /// The next entry of the listing. What is in a folder follows it; something may be told twice.
     pub fn see(&mut self, entry: &Entry) {
         while self.open.last().is_some_and(|(folder, _)| entry.path.parent() != Some(folder)) {

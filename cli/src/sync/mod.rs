@@ -15,6 +15,7 @@ mod op;
 mod pace;
 mod pieces;
 mod place;
+mod protect;
 mod put;
 mod replace;
 mod room;
@@ -23,6 +24,7 @@ mod source;
 mod switch;
 mod take;
 
+pub use protect::Excludes;
 pub use put::{Put, put, put_with};
 pub use source::Source;
 pub use switch::Switch;
@@ -68,6 +70,10 @@ pub struct Outcome {
     pub failed: u64,
     /// What is not here, and not there any more; a folder counts as one.
     pub deleted: u64,
+    /// Those that were left alone because they are in a data directory there.
+    pub skipped: u64,
+    /// The data directories that were left alone.
+    pub data_dirs: Vec<PathBuf>,
     /// Bytes that went over the line for the content of files.
     pub sent_bytes: u64,
     /// Why some failed: the first of them.

@@ -47,7 +47,17 @@ impl Source {
     fn push_with(&self, agent: &mut Agent, options: &Options, whole: Vec<PathBuf>) -> Result<Outcome, Failure> {
         let delete = options.delete && self.complete;
         let keep = if delete { self.kept.clone() } else { Vec::new() };
-        agent.begin(&Take { checksum: options.checksum, delete, dry_run: options.dry_run, whole, keep })?;
+        let (roots, excludes) =
+            (self.items.iter().map(|item| item.to.clone()).collect(), self.excludes.patterns().to_vec());
+        agent.begin(&Take {
+            checksum: options.checksum,
+            delete,
+            dry_run: options.dry_run,
+            whole,
+            keep,
+            roots,
+            excludes,
+        })?;
         let mut sender = Sender { source: self, sent: 0, pending: 0 };
         let mut diffs = Vec::new();
         let mut said = Ok(());
@@ -62,7 +72,8 @@ impl Source {
         let outcome = agent.end::<Take>()?;
         let name = agent.host().name();
         let failures = outcome.failures.into_iter().map(|failure| failure.on(name)).collect();
-        let failed = outcome.failed + self.entries.saturating_sub(outcome.changed + outcome.unchanged);
+        let failed =
+            outcome.failed + self.entries.saturating_sub(outcome.changed + outcome.unchanged + outcome.skipped);
         Ok(Outcome { sent_bytes: sender.sent, failed, diffs, failures, ..outcome })
     }
 }

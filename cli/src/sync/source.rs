@@ -5,6 +5,7 @@ use super::blocks::WORTH_BYTES;
 use super::entry::{Entry, Kind, Meta, encode, sum};
 use super::pace::Pace;
 use super::pieces::Pieces;
+use super::protect::{Excludes, enclosing_data_dir, is_data_dir};
 use super::replace::PARTIAL;
 use super::{Item, Options};
 use crate::failure::Failure;
@@ -37,7 +38,10 @@ pub struct Source {
     pub complete: bool,
     /// Sockets, pipes and devices, which are left out.
     pub special: Vec<PathBuf>,
-    /// Their places on hosts, where there may be such things, too.
+    /// Brokers' data directories, which are left out.
+    pub data_dirs: Vec<PathBuf>,
+    pub(super) excludes: Excludes,
+    /// The places on hosts of all that is left out: nothing is deleted there.
     pub(super) kept: Vec<PathBuf>,
     /// Bytes of files that have gone to hosts.
     pub passed: AtomicU64,
@@ -58,7 +62,7 @@ impl Source {
     /// # Errors
     /// When an item is not there, or cannot be copied to where it should go. What cannot be read below one is told by
     /// [`Source::troubles`], and the rest is copied.
-    pub fn scan(items: &[Item], options: &Options, hosts: usize) -> Result<Source, Failure> {
+    pub fn scan(items: &[Item], excludes: &Excludes, options: &Options, hosts: usize) -> Result<Source, Failure> {
         let mut source = Source {
             items: items.to_vec(),
             batches: Vec::new(),
@@ -67,6 +71,8 @@ impl Source {
             entries: 0,
             complete: true,
             special: Vec::new(),
+            data_dirs: Vec::new(),
+            excludes: excludes.clone(),
             kept: Vec::new(),
             passed: AtomicU64::new(0),
             troubles: Mutex::default(),
@@ -78,7 +84,10 @@ impl Source {
                 let message = format!("{} cannot be copied", item.from.display());
                 Failure { kind: crate::failure::Kind::Usage, ..Failure::new("FILE", message) }.because(error)
             })?;
-            source.walk(item, number, meta, &mut found);
+            match enclosing_data_dir(&item.from) {
+                Some(dir) => source.data_dirs.push(dir),
+                None => source.walk(item, number, meta, &mut found),
+            }
         }
         if options.checksum {
             source.sum_up(&mut found);
@@ -106,6 +115,12 @@ impl Source {
     fn walk(&mut self, item: &Item, number: u32, meta: Metadata, found: &mut Vec<(Entry, u32)>) {
         let mut open = vec![(item.from.clone(), item.to.clone(), meta)];
         while let Some((from, path, meta)) = open.pop() {
+            let is_excluded = from != item.from && self.excludes.matches(&item.from, &from);
+            if is_excluded || (meta.is_dir() && is_data_dir(&from)) {
+                self.data_dirs.extend((!is_excluded).then_some(from));
+                self.kept.push(path);
+                continue;
+            }
             let own = Meta::of(&meta);
             let kind = if meta.is_dir() {
                 match within(&from) {

@@ -7,6 +7,7 @@ use super::compare::{Lack, State, state, there};
 use super::entry::{Entry, Kind, Meta, decode};
 use super::extra::Extras;
 use super::place::{make_folder, remove, touch, with_parent};
+use super::protect::{Excludes, Protected, enclosing_data_dir, find_protected, is_data_dir};
 use super::replace::{Replacing, io_failure, is_fatal};
 use super::room::full;
 use crate::agent::{Ask, Link};
@@ -34,6 +35,10 @@ pub struct Take {
     pub whole: Vec<PathBuf>,
     /// Not in the listing, and not to be deleted either: what cannot be copied.
     pub keep: Vec<PathBuf>,
+    /// Where the copied items go.
+    pub roots: Vec<PathBuf>,
+    /// Patterns of paths that are not deleted.
+    pub excludes: Vec<String>,
 }
 
 impl Ask for Take {
@@ -51,6 +56,8 @@ impl Ask for Take {
         let mut taking = Taking {
             aside: Vec::new(),
             seen: 0,
+            excludes: Excludes::new(&self.excludes)?,
+            skipping: None,
             how: self,
             outcome: Outcome::default(),
             replacing: Replacing::default(),
@@ -82,6 +89,9 @@ pub(super) struct Taking {
     aside: Vec<Aside>,
     seen: u64,
     extras: Extras,
+    excludes: Excludes,
+    /// The entry that must not be replaced: it is left alone with everything below it.
+    skipping: Option<PathBuf>,
     /// The folder that was not there: nothing below it can be.
     missing: Option<PathBuf>,
     /// The folder that could not be made: that it is told is enough.
@@ -103,7 +113,7 @@ impl Taking {
                 self.aside.iter().for_each(|aside| aside.lead(&mut entry.path));
             }
             let mut states: Vec<State> = entries.iter().map(|entry| self.compare(entry)).collect();
-            if let Some(failure) = full(&entries, &states).filter(|_| !self.how.dry_run) {
+            if let Some(failure) = full(&entries, &states) {
                 self.stop(failure);
             }
             if self.stopped {
@@ -121,7 +131,45 @@ impl Taking {
         }
     }
 
+    /// Whether an entry would be written into a data directory, or would replace a path that must stay.
+    fn must_skip(&mut self, entry: &Entry) -> bool {
+        let path = &entry.path;
+        if self.skipping.as_ref().is_some_and(|skipped| path.starts_with(skipped)) {
+            return true;
+        }
+        let enclosing = if self.how.roots.contains(path) { enclosing_data_dir(path) } else { None };
+        let protected = match enclosing {
+            Some(dir) => Some(Protected::Data(dir)),
+            None if entry.kind == Kind::Folder => is_data_dir(path).then(|| Protected::Data(path.clone())),
+            None if path.is_dir() => self.find_protected(path),
+            None => None,
+        };
+        let Some(protected) = protected else { return false };
+        self.report(protected);
+        self.extras.keep(path.clone());
+        self.skipping = Some(path.clone());
+        true
+    }
+
+    fn find_protected(&self, path: &Path) -> Option<Protected> {
+        find_protected(path, &|path| {
+            self.how.roots.iter().any(|root| path != root && self.excludes.matches(root, path))
+        })
+    }
+
+    fn report(&mut self, protected: Protected) {
+        if let Protected::Data(dir) = protected
+            && !self.outcome.data_dirs.contains(&dir)
+        {
+            self.outcome.data_dirs.push(dir);
+        }
+    }
+
     fn compare(&mut self, entry: &Entry) -> State {
+        if self.must_skip(entry) {
+            self.outcome.skipped += 1;
+            return State::Blocked;
+        }
         if self.how.delete {
             self.extras.see(entry);
         }
@@ -215,6 +263,10 @@ impl Taking {
         for path in std::mem::take(&mut self.extras).all() {
             if self.stopped {
                 break;
+            }
+            if let Some(protected) = self.find_protected(&path) {
+                self.report(protected);
+                continue;
             }
             match if self.how.dry_run { Ok(()) } else { remove(&path) } {
                 Ok(()) => {

@@ -121,7 +121,7 @@ impl Topology {
     /// A usage failure that names the file, the line and what is wrong there.
     pub fn load(flag: Option<&Path>, cluster: Option<&str>) -> Result<Topology, Failure> {
         let path = find(flag, cluster)?;
-        let text = std::fs::read_to_string(&path).map_err(|error| {
+        let text = kqd::input::read_config(&path).map_err(|error| {
             Failure::usage(format!("{} cannot be read", path.display()))
                 .because(error)
                 .hint("`kq cluster init` writes one")

@@ -2,7 +2,8 @@
 
 use super::{Global, Node, Role, Service, Topology};
 use crate::failure::Failure;
-use kq::config::{BrokerSettings, Entry};
+use kq::config::text::LineIndex;
+use kq::config::{BrokerSettings, Entry, excerpt};
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -62,12 +63,12 @@ struct NodeTable {
 /// A place in the file, for messages.
 struct Source<'a> {
     path: &'a Path,
-    text: &'a str,
+    lines: LineIndex,
 }
 
 impl Source<'_> {
     fn line(&self, at: usize) -> usize {
-        1 + self.text.bytes().take(at).filter(|byte| *byte == b'\n').count()
+        self.lines.line_of(at)
     }
 
     fn wrong(&self, line: usize, what: impl std::fmt::Display) -> Failure {
@@ -96,10 +97,12 @@ impl Source<'_> {
 
 /// Reads the text of the file at `path`.
 pub fn read(path: &Path, text: &str) -> Result<Topology, Failure> {
-    let source = Source { path, text };
+    let source = Source { path, lines: LineIndex::new(text) };
     let file: File = toml::from_str(text).map_err(|error| {
         let line = source.line(error.span().map_or(0, |span| span.start));
-        source.wrong(line, error.message().trim()).hint("`kq cluster init --help` shows what a topology consists of")
+        source
+            .wrong(line, excerpt(error.message().trim()))
+            .hint("`kq cluster init --help` shows what a topology consists of")
     })?;
     let name = file.cluster.name;
     if name.get_ref().is_empty() || !name.get_ref().chars().all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c)) {

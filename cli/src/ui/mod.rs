@@ -12,6 +12,7 @@ mod text;
 pub use column::{Column, Section, section};
 pub use paint::Paint;
 pub use progress::Progress;
+pub use text::printable;
 
 #[cfg(test)]
 pub use text::table as text_table;
@@ -226,8 +227,13 @@ impl Ui {
     /// A notice: what happened, to stderr.
     pub fn note(&self, text: impl AsRef<str>) {
         if self.settings.loudness >= Loudness::Normal {
-            eprintln!("{}", text.as_ref());
+            eprintln!("{}", printable(text.as_ref()));
         }
+    }
+
+    /// A notice of several lines.
+    pub fn note_lines(&self, text: impl AsRef<str>) {
+        text.as_ref().lines().for_each(|line| self.note(line));
     }
 
     /// Whether notices are told.
@@ -238,25 +244,25 @@ impl Ui {
     /// Something to be careful about, to stderr.
     pub fn warn(&self, text: impl AsRef<str>) {
         if self.settings.loudness >= Loudness::Normal {
-            eprintln!("{} {}", self.painted("33", "warning:"), text.as_ref());
+            eprintln!("{} {}", self.painted("33", "warning:"), printable(text.as_ref()));
         }
     }
 
     /// What is being done, to stderr with -v.
     pub fn detail(&self, text: impl AsRef<str>) {
         if self.settings.loudness >= Loudness::Verbose {
-            eprintln!("{}", self.painted("2", text.as_ref()));
+            eprintln!("{}", self.painted("2", &printable(text.as_ref())));
         }
     }
 
     /// An error that does not end the command, to stderr.
     pub fn error(&self, failure: &Failure) {
-        eprintln!("{} {}", self.painted("1;31", "error:"), failure.message);
+        eprintln!("{} {}", self.painted("1;31", "error:"), printable(&failure.message));
         for cause in &failure.causes {
-            eprintln!("  cause: {cause}");
+            eprintln!("  cause: {}", text::indented(cause));
         }
         if let Some(hint) = &failure.hint {
-            eprintln!("  {}  {hint}", self.painted("36", "hint:"));
+            eprintln!("  {}  {}", self.painted("36", "hint:"), printable(hint));
         }
     }
 
@@ -279,7 +285,7 @@ impl Ui {
             return Err(Failure::usage(format!("{question}: refused, as nobody can be asked here"))
                 .hint("add -y to go ahead without being asked"));
         }
-        eprint!("{question} [y/N] ");
+        eprint!("{} [y/N] ", printable(question));
         let mut line = String::new();
         let read = io::stdin().read_line(&mut line);
         match read {
@@ -296,7 +302,7 @@ impl Ui {
         if !(io::stdin().is_terminal() && io::stderr().is_terminal()) {
             return Err(Failure::usage(format!("{question} refused, as nobody can be asked here")).hint(instead));
         }
-        eprint!("{question} ");
+        eprint!("{} ", printable(question));
         let mut line = String::new();
         io::stdin().read_line(&mut line).map_err(|error| Failure::usage("not done: no answer").because(error))?;
         Ok(line.trim().to_owned())
@@ -337,7 +343,7 @@ impl Ui {
             }
         }
         match format {
-            Format::Json => self.text(&format!("{document:#}\n")),
+            Format::Json => self.text(&text::escape_json(&format!("{document:#}\n"))),
             _ => self.text(&text::yaml(&document)),
         }
     }

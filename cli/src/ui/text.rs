@@ -55,7 +55,36 @@ pub fn table(section: &Section, wide: bool, color: bool) -> String {
 
 /// Line breaks, tabs and other control characters would break the columns.
 fn one_line(text: &str) -> String {
-    text.chars().map(|c| if c.is_control() { ' ' } else { c }).collect()
+    text.chars().map(|c| if is_unprintable(c) { ' ' } else { c }).collect()
+}
+
+/// Characters that a terminal or a YAML reader acts on: controls, line separators, and bidirectional overrides.
+fn is_unprintable(c: char) -> bool {
+    c.is_control()
+        || matches!(c, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}' | '\u{feff}' | '\u{fffe}' | '\u{ffff}')
+}
+
+/// Text for one line of a message. It may hold names from a broker or a host, so unprintable characters are escaped.
+pub fn printable(text: &str) -> String {
+    let mut out = String::with_capacity(text.len());
+    for c in text.chars() {
+        if is_unprintable(c) && c != '\t' { out.extend(c.escape_default()) } else { out.push(c) }
+    }
+    out
+}
+
+/// Text of several lines inside a message. All but the first are indented, so none can pass for a message of its own.
+pub fn indented(text: &str) -> String {
+    text.lines().map(|line| printable(line.strip_prefix("    ").unwrap_or(line))).collect::<Vec<_>>().join("\n    ")
+}
+
+/// Serialized JSON with every unprintable character in its strings escaped; `serde_json` escapes only those below 0x20.
+pub fn escape_json(json: &str) -> String {
+    let mut out = String::with_capacity(json.len());
+    for c in json.chars() {
+        if is_unprintable(c) && c != '\n' { _ = write!(out, "\\u{:04x}", u32::from(c)) } else { out.push(c) }
+    }
+    out
 }
 
 /// One line a row, tabs between, every column, nothing for what is absent.
@@ -133,7 +162,7 @@ fn yaml_scalar(value: &Value) -> String {
     if starts && text.chars().all(safe) && !word.contains(&text.to_lowercase().as_str()) {
         text.clone()
     } else {
-        value.to_string()
+        escape_json(&value.to_string())
     }
 }
 
@@ -190,5 +219,15 @@ mod tests {
             e: []
         "#]]
         .assert_eq(&yaml(&value));
+    }
+
+    #[test]
+    fn names_stay_text() {
+        let name = "g\u{1b}[2J\nerror: x\u{85}\u{9b}\u{7f}\u{2028}é";
+        assert_eq!(printable(name), r"g\u{1b}[2J\nerror: x\u{85}\u{9b}\u{7f}\u{2028}é");
+        assert_eq!(indented("a\nerror: \u{1b}"), "a\n    error: \\u{1b}");
+        let quoted = yaml(&json!(name));
+        assert_eq!(quoted.trim_end(), r#""g\u001b[2J\nerror: x\u0085\u009b\u007f\u2028é""#);
+        assert_eq!(serde_json::from_str::<String>(&quoted).unwrap(), name);
     }
 }

@@ -102,6 +102,9 @@ fn apply(stage: &mut Stage) {
     let text = std::fs::read_to_string(stage.home.join("cluster.toml")).expect("the topology");
     let changed = text.replace("id = 2\n", "id = 2\nserver = { \"log.retention.hours\" = 72 }\n");
     stage.write("cluster.toml", &changed);
+    let plan = stage.kq(&["cluster", "apply", "--dry-run", "-o", "tsv"]).ends_with(0);
+    let restarts = plan.stdout.lines().filter(|line| line.starts_with("Restart kqd") && line.contains("\tdue\t"));
+    assert_eq!(restarts.map(|line| line.split('\t').nth(1)).collect::<Vec<_>>(), [Some("kq2")], "{}", plan.stdout);
     stage.kq(&["cluster", "apply", "--no-restart"]).ends_with(0).says("changed log.retention.hours");
     stage.kq(&["cluster", "status"]).ends_with(0).says("outdated");
     stage.kq(&["cluster", "apply"]).ends_with(0);

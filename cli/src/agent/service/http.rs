@@ -3,7 +3,7 @@
 use super::{Place, state};
 use crate::agent::daemons;
 use crate::failure::Failure;
-use kq::config::{BrokerSettings, parse_properties};
+use kq::config::BrokerSettings;
 use std::io::{Read, Write};
 use std::net::{TcpStream, ToSocketAddrs};
 use std::path::PathBuf;
@@ -22,9 +22,9 @@ pub fn settings(place: &Place) -> Result<BrokerSettings, Failure> {
             .because(why)
             .hint("`kq cluster apply` writes it anew")
     };
-    let text = std::fs::read_to_string(&path).map_err(|error| wrong(&error))?;
-    let entries = parse_properties(&text).map_err(|error| wrong(&error))?;
-    Ok(BrokerSettings::load(&entries).map_err(|error| wrong(&error))?.0)
+    let entries = kqd::input::read_properties(&path).map_err(|error| wrong(&error))?;
+    let report = BrokerSettings::check(&entries, |_| true);
+    report.settings.ok_or_else(|| wrong(&report.errors[0]))
 }
 
 /// A page's status and text; `None` while nobody answers.

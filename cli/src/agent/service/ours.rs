@@ -20,7 +20,7 @@ pub fn is_data(path: &Path) -> bool {
 /// Whether it is what kqd says, in the folder of its log.
 pub fn is_log(path: &Path) -> bool {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
-    name.starts_with("server.log") || name == "kqd.err"
+    name.starts_with("server.log") || name.starts_with("kqd.err")
 }
 
 fn is_deployed(path: &Path) -> bool {

@@ -109,9 +109,9 @@ fn is_locked_by(dir: &Path, pid: Pid) -> bool {
 
 /// The data directories of the configuration that is in place.
 fn log_dirs(place: &Place) -> Vec<PathBuf> {
-    let config = fs::read_to_string(place.config()).unwrap_or_default();
-    let dirs = config.lines().find_map(|line| line.strip_prefix("log.dirs="));
-    dirs.into_iter().flat_map(|dirs| dirs.split(',')).map(PathBuf::from).collect()
+    let entries = kqd::input::read_properties(&place.config()).unwrap_or_default();
+    let dirs = entries.iter().rfind(|entry| entry.key == "log.dirs");
+    dirs.into_iter().flat_map(|dirs| kq::config::setting::list(&dirs.value)).map(PathBuf::from).collect()
 }
 
 /// A data directory of the configuration that is in place and not of the next one, with logs in it.

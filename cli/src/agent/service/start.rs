@@ -22,13 +22,14 @@ impl Ask for Start {
 
     fn answer(self, _: &mut Link) -> Result<(), Failure> {
         let place = self.0;
-        if !standing(&place).whole {
-            let message = format!("there is no whole release with a configuration in {}", place.deploy_dir.display());
-            return Err(Failure::new("NOT_DEPLOYED", message).hint("`kq cluster deploy` puts it there"));
-        }
+        standing(&place).require_deployed(&place)?;
         let _ = fs::remove_file(place.restarting());
         if kqd(&place).is_some() {
             return Ok(());
+        }
+        // The last run's panic stays readable, but must not be taken for this run's.
+        if fs::metadata(place.words()).is_ok_and(|meta| meta.len() > 0) {
+            let _ = fs::rename(place.words(), place.words().with_added_extension("1"));
         }
         let _ = fs::remove_file(place.words());
         if place.systemd {

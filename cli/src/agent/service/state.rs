@@ -46,6 +46,20 @@ pub struct Running {
     pub outdated: Option<String>,
 }
 
+impl Standing {
+    /// Checks that there is something to start.
+    ///
+    /// # Errors
+    /// When the release or the configuration is missing.
+    pub fn require_deployed(&self, place: &Place) -> Result<(), Failure> {
+        if self.whole {
+            return Ok(());
+        }
+        let message = format!("there is no whole release with a configuration in {}", place.deploy_dir.display());
+        Err(Failure::new("NOT_DEPLOYED", message).hint("`kq cluster deploy` puts it there"))
+    }
+}
+
 impl Ask for State {
     const NAME: &'static str = "state";
     type Answer = Standing;

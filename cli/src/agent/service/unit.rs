@@ -4,6 +4,7 @@ use super::Place;
 use crate::agent::{Ask, Link};
 use crate::failure::{Failure, Kind};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 use std::process::Command;
@@ -16,16 +17,22 @@ const UNITS: &str = "/etc/systemd/system";
 /// The text of the unit.
 fn text(place: &Place) -> String {
     let user = place.user.as_ref().map(|user| format!("User={user}\n")).unwrap_or_default();
-    let written = place.data_dirs.iter().chain([&place.log_dir]);
-    let written: Vec<String> = written.map(|path| word(path)).collect();
+    // kqd runs without a failed data directory, except the first, which holds the metadata. For the others the unit only
+    // waits until their mounts have succeeded or failed, and a leading `-` lets their paths be missing.
+    let (first, others) = place.data_dirs.split_at(place.data_dirs.len().min(1));
+    let required: Vec<String> = first.iter().chain([&place.log_dir]).map(|path| word(path)).collect();
+    let optional = others.iter().map(|dir| word(Path::new(&format!("-{}", dir.display()))));
+    let written: Vec<String> = required.iter().cloned().chain(optional).collect();
+    let above = others.iter().flat_map(|dir| dir.ancestors()).filter(|path| path.parent().is_some());
+    let mounts: BTreeSet<String> = above.map(|path| format!(" {}", mount_unit(path))).collect();
     let in_home = place.folders().any(|folder| ["/home", "/root", "/run/user"].iter().any(|h| folder.starts_with(h)));
     let home = if in_home { "" } else { "ProtectHome=yes\n" };
     format!(
         "# {owner}\n# Made by kq: `kq cluster deploy` writes it anew.\n\n\
-         [Unit]\nDescription=kqd, a Kafka-compatible broker\nAfter=network-online.target\n\
-         Wants=network-online.target\nRequiresMountsFor={written}\nStartLimitIntervalSec=0\n\n\
+         [Unit]\nDescription=kqd, a Kafka-compatible broker\nAfter=network-online.target{mounts}\n\
+         Wants=network-online.target\nRequiresMountsFor={required}\nStartLimitIntervalSec=0\n\n\
          [Service]\nExecStart={program} --config {config} --quiet\n{user}WorkingDirectory={dir}\n\
-         StandardError=truncate:{words}\n\
+         StandardError=append:{words}\n\
          # SIGTERM flushes, writes checkpoints and the mark that lets the next start skip recovery.\n\
          KillSignal=SIGTERM\nTimeoutStopSec=600\nRestart=on-failure\nRestartSec=2\nRestartPreventExitStatus=2\n\
          LimitNOFILE=1000000\nNoNewPrivileges=yes\nProtectSystem=strict\nReadWritePaths={written}\n{home}\
@@ -37,7 +44,20 @@ fn text(place: &Place) -> String {
         dir = place.deploy_dir.display().to_string().replace('%', "%%"),
         words = place.words().display().to_string().replace('%', "%%"),
         written = written.join(" "),
+        required = required.join(" "),
+        mounts = String::from_iter(mounts),
     )
+}
+
+/// The name of the unit that mounts a file system at `path`, as `systemd-escape --path --suffix=mount` gives it.
+fn mount_unit(path: &Path) -> String {
+    let escape = |(at, byte): (usize, u8)| match byte {
+        b'/' => "-".to_owned(),
+        b'.' if at > 0 => ".".to_owned(),
+        _ if byte.is_ascii_alphanumeric() || b":_".contains(&byte) => char::from(byte).to_string(),
+        _ => format!("\\x{byte:02x}"),
+    };
+    path.to_string_lossy().trim_matches('/').bytes().enumerate().map(escape).collect::<String>() + ".mount"
 }
 
 fn owner(place: &Place) -> String {
@@ -213,7 +233,14 @@ mod tests {
             systemd: true,
         };
         let unit = text(&place);
-        assert!(unit.contains("ReadWritePaths=/var/lib/kq \"/data 2/100%%\" /var/log/kq\n"), "{unit}");
+        for line in [
+            r#"ReadWritePaths=/var/lib/kq /var/log/kq "-/data 2/100%%""#,
+            "RequiresMountsFor=/var/lib/kq /var/log/kq",
+            r"After=network-online.target data\x202-100\x25.mount data\x202.mount",
+        ] {
+            assert!(unit.lines().any(|other| other == line), "{line} is missing in\n{unit}");
+        }
+        assert!(unit.contains("StandardError=append:"), "{unit}");
         let path: PathBuf = dir.path().join(UNIT);
         fs::write(&path, &unit).unwrap();
         let Ok(said) = Command::new("systemd-analyze").args(["verify", "--man=no"]).arg(&path).output() else { return };

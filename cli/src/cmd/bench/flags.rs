@@ -2,8 +2,8 @@
 
 use crate::args::{ConnectArgs, key_value};
 use crate::failure::Failure;
+use crate::kafka::Kafka;
 use crate::kafka::offsets::{LATEST, TopicPartition};
-use crate::kafka::{KNOWN, Kafka};
 use crate::ui::Ui;
 use kq::error::ErrorCode;
 use kq::types::NodeId;
@@ -64,7 +64,7 @@ impl KafkaArgs {
         let mut settings = Vec::new();
         for text in &self.command_property {
             let (name, _) = key_value("--command-property", text)?;
-            if KNOWN.iter().any(|known| known.name == name) {
+            if kq::config::client::is_used(name) {
                 settings.push(text.clone());
             } else {
                 ui.warn(format!("--command-property {name}: not a setting of kq's clients, passed over"));

@@ -7,6 +7,9 @@ use std::path::Path;
 
 /// Bytes of different records that are kept ready.
 const READY_BYTES_MAX: usize = 32 << 20;
+/// The largest payload file, in bytes and in values.
+const PAYLOAD_BYTES_MAX: u64 = 512 << 20;
+const PAYLOADS_MAX: usize = 5_000_000;
 /// Bytes of made-up texts.
 const TEXT_BYTES_MAX: usize = 4 << 20;
 
@@ -40,11 +43,14 @@ impl Values {
     /// # Errors
     /// When it cannot be read, or has nothing in it.
     pub fn of_file(path: &Path, delimiter: &str) -> Result<Values, Failure> {
-        let bytes = std::fs::read(path).map_err(|error| {
+        let bytes = kqd::input::read_bytes(path, PAYLOAD_BYTES_MAX).map_err(|error| {
             Failure::usage(format!("--payload-file {}: cannot be read", path.display())).because(error)
         })?;
         let delimiter = delimiter.replace("\\n", "\n").replace("\\t", "\t").replace("\\0", "\0").into_bytes();
-        let values: Vec<Vec<u8>> = split(&bytes, &delimiter).map(<[u8]>::to_vec).collect();
+        let values: Vec<Vec<u8>> = split(&bytes, &delimiter).take(PAYLOADS_MAX + 1).map(<[u8]>::to_vec).collect();
+        if values.len() > PAYLOADS_MAX {
+            return Err(Failure::usage(format!("--payload-file {}: more than {PAYLOADS_MAX} values", path.display())));
+        }
         if values.is_empty() {
             return Err(Failure::usage(format!("--payload-file {}: nothing in it", path.display())));
         }

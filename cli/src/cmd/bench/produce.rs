@@ -169,7 +169,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let figures = steady.unwrap_or(&writing.all);
     if (args.histogram || ui.is_for_people()) && figures.records > 0 {
         let story = figures.story("latency of records");
-        if args.histogram { eprintln!("{story}") } else { ui.note(story) }
+        if args.histogram { eprintln!("{story}") } else { ui.note_lines(story) }
     }
     match ui.format() {
         Format::Json | Format::Yaml => ui.document(Value::Object(document))?,

@@ -97,6 +97,7 @@ fn change(
             .hint(format!("put {name} into the broker's configuration file, then restart it")));
     }
     kafka.alter_configs(entity, changes, validate)?;
+    kafka.warn_ineffective(ui, entity, changes.iter().filter(|change| change.2.is_some()).map(|change| &*change.1));
     let row = |(change, name, value): &(Change, String, Option<String>)| {
         let setting = find(name);
         Row {

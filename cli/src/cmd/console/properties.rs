@@ -10,6 +10,8 @@ use std::path::Path;
 #[derive(Clone, Debug, Default)]
 pub struct Properties {
     by_name: BTreeMap<String, String>,
+    /// The same values as bytes, with the escapes of their source resolved once.
+    unescaped: BTreeMap<String, Vec<u8>>,
 }
 
 impl Properties {
@@ -19,23 +21,22 @@ impl Properties {
     /// # Errors
     /// A usage failure for a file that cannot be read, or a flag without `=`.
     pub fn load(file: Option<&Path>, flag: &str, flags: &[String]) -> Result<Self, Failure> {
-        let mut by_name = BTreeMap::new();
+        let mut properties = Properties::default();
         if let Some(path) = file {
-            let text = std::fs::read_to_string(path)
-                .map_err(|error| Failure::usage(format!("{}: cannot be read", path.display())).because(error))?;
-            for line in
-                text.lines().map(str::trim_start).filter(|line| !line.is_empty() && !line.starts_with(['#', '!']))
-            {
-                let (name, value) = line.split_once('=').unwrap_or((line, ""));
-                by_name.insert(name.trim().to_string(), value.to_string());
+            let unreadable =
+                |error: std::io::Error| Failure::usage(format!("{}: cannot be read", path.display())).because(error);
+            for entry in kqd::input::read_properties(path).map_err(unreadable)? {
+                properties.unescaped.insert(entry.key.clone(), entry.value.clone().into_bytes());
+                properties.by_name.insert(entry.key, entry.value);
             }
         }
         for text in flags {
             let (name, _) = key_value(flag, text)?;
             let value = text.split_once('=').map_or("", |(_, value)| value);
-            by_name.insert(name.to_string(), value.to_string());
+            properties.unescaped.insert(name.to_string(), unescape(value));
+            properties.by_name.insert(name.to_string(), value.to_string());
         }
-        Ok(Properties { by_name })
+        Ok(properties)
     }
 
     /// A property as text.
@@ -45,7 +46,7 @@ impl Properties {
 
     /// A property that is a separator or marker: backslash sequences are meant.
     pub fn bytes(&self, name: &str, default: &str) -> Vec<u8> {
-        unescape(self.get(name).unwrap_or(default))
+        self.unescaped.get(name).cloned().unwrap_or_else(|| unescape(default))
     }
 
     /// A property that is true or false; anything but `true` is false, as in Kafka's tools.
@@ -61,11 +62,13 @@ mod tests {
     #[test]
     fn flags_stand_above_the_file() {
         let mut file = tempfile::NamedTempFile::new().unwrap();
-        std::io::Write::write_all(&mut file, b"# comment\nparse.key=true\nkey.separator=:\n").unwrap();
+        std::io::Write::write_all(&mut file, b"# comment\nparse.key: true\nkey.separator=:\nline.separator \\\\n\\t")
+            .unwrap();
         let flags = [r"key.separator=\t ".to_string()];
         let properties = Properties::load(Some(file.path()), "--reader-property", &flags).unwrap();
         assert!(properties.flag("parse.key", "false"));
         assert_eq!(properties.bytes("key.separator", ","), b"\t ");
+        assert_eq!(properties.bytes("line.separator", ""), b"\\n\t");
         assert_eq!(properties.bytes("null.marker", "x"), b"x");
         assert!(Properties::load(None, "--property", &["nothing".to_string()]).is_err());
     }

@@ -95,7 +95,7 @@ pub struct ConsumerArgs {
     /// Topic, partition, offset, timestamp, key size, value size, number of headers; no content
     #[arg(long, conflicts_with_all = ["output", "format", "print"], help_heading = "Output")]
     pub meta_only: bool,
-    /// Skip records that the deserializer does not take
+    /// Skip records that the deserializer rejects and batches that cannot be read, with a warning
     #[arg(long, help_heading = "Output")]
     pub skip_message_on_error: bool,
     /// Kafka's class for keys (String, Long, …)

@@ -30,6 +30,8 @@ pub struct Limits {
     pub partition_max_bytes: i32,
     /// 0 for all records, 1 for committed ones
     pub isolation_level: i8,
+    /// A batch that cannot be read is reported and skipped
+    pub skip_unreadable: bool,
 }
 
 /// A partition being read.
@@ -235,7 +237,14 @@ impl Fetcher {
                 last = after;
                 Ok(next)
             };
-            let next = hand_out(batch, reading.end, bytes, &aborted, &mut counted);
+            let mut unreadable = |failure: Failure| {
+                if !self.limits.skip_unreadable {
+                    return Err(failure.hint("--skip-message-on-error goes on after such batches"));
+                }
+                ui.warn(format!("{failure} skipped: {}", failure.causes.join(": ")));
+                Ok(())
+            };
+            let next = hand_out(batch, reading.end, bytes, &aborted, &mut counted, &mut unreadable);
             // What follows the last record of a batch (markers, aborted records) is read, too.
             let whole = matches!(next, Ok(Next::More));
             let end = reading.end.unwrap_or(i64::MAX);
@@ -385,6 +394,7 @@ fn hand_out(
     bytes: &[u8],
     aborted: &[(i64, i64)],
     show: &mut dyn FnMut(Fetched<'_>) -> Result<Next, Failure>,
+    unreadable: &mut dyn FnMut(Failure) -> Result<(), Failure>,
 ) -> Result<Next, Failure> {
     let (topic, partition) = (batch.place.0.as_str(), batch.place.1);
     let mut begun = aborted.iter().copied().peekable();
@@ -404,10 +414,22 @@ fn hand_out(
         if header.is_transactional() && open.contains(&header.producer_id) {
             continue;
         }
-        let decoded = decode(bytes, BATCH_BYTES_MAX).map_err(|error| damaged(header.base_offset, &error))?;
+        let decoded = match decode(bytes, BATCH_BYTES_MAX) {
+            Ok(decoded) => decoded,
+            Err(error) => {
+                unreadable(damaged(header.base_offset, &error))?;
+                continue;
+            }
+        };
         let (leader_epoch, timestamp_type) = (header.leader_epoch, header.timestamp_type());
         for record in &decoded {
-            let record = record.map_err(|error| damaged(header.base_offset, &error))?;
+            let record = match record {
+                Ok(record) => record,
+                Err(error) => {
+                    unreadable(damaged(header.base_offset, &error))?;
+                    break;
+                }
+            };
             if record.offset < batch.from {
                 continue;
             }
@@ -447,7 +469,7 @@ mod tests {
             seen += &String::from_utf8_lossy(fetched.record.value.unwrap_or_default());
             Ok(Next::More)
         };
-        hand_out(&Batch { place: ("t".into(), 0), from, at: (0, 0, 0) }, end, bytes, aborted, &mut show)?;
+        hand_out(&Batch { place: ("t".into(), 0), from, at: (0, 0, 0) }, end, bytes, aborted, &mut show, &mut Err)?;
         Ok(seen)
     }
 

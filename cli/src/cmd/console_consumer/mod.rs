@@ -184,6 +184,7 @@ fn limits(args: &ConsumerArgs, kafka: &Kafka) -> Result<Limits, Failure> {
         min_bytes: number("fetch.min.bytes", 1)?,
         max_bytes: number("fetch.max.bytes", 50 << 20)?,
         partition_max_bytes: number("max.partition.fetch.bytes", 4 << 20)?,
+        skip_unreadable: args.skip_message_on_error,
         isolation_level: match isolation {
             Isolation::ReadUncommitted => 0,
             Isolation::ReadCommitted => 1,

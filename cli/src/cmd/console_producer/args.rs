@@ -25,7 +25,7 @@ pub enum Form {
     Raw,
     /// One JSON object a line, as `kq console-consumer --output json` writes them
     Json,
-    /// Comma-separated with a heading: key, value, partition, timestamp, header.NAME
+    /// CSV (comma, semicolon or tab) with a heading: key, value, partition, timestamp, header.NAME
     Csv,
 }
 
@@ -259,7 +259,11 @@ impl ProducerArgs {
         let compression = match (self.compression_codec, settings.get("compression.type")) {
             (Some(compression), _) => compression,
             (None, Some(text)) => {
-                text.parse().map_err(|why| Failure::usage(format!("compression.type={text}: {why}")))?
+                let Compression { codec, level } =
+                    text.parse().map_err(|why| Failure::usage(format!("compression.type={text}: {why}")))?;
+                // -1 is gzip's default level.
+                let set = settings.get(&format!("compression.{codec}.level")).and_then(|level| level.parse().ok());
+                Compression { codec, level: level.or(set.filter(|level| codec != Codec::Gzip || *level != -1)) }
             }
             (None, None) => Compression { codec: Codec::None, level: None },
         };
@@ -289,7 +293,7 @@ impl ProducerArgs {
             },
             delivery_timeout: settings.millis("delivery.timeout.ms", DELIVERY_DEFAULT)?,
             in_flight_max: bytes("max.in.flight.requests.per.connection", 5)?.clamp(1, 5),
-            memory_bytes: self.max_memory_bytes.unwrap_or(32 << 20),
+            memory_bytes: self.max_memory_bytes.unwrap_or(bytes("buffer.memory", 32 << 20)?),
             request_bytes_max,
         })
     }

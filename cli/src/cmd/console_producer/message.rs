@@ -1,10 +1,14 @@
 //! A record as it was read, and how text becomes one.
 
 use crate::cmd::console::template::{Field, Piece};
-use crate::cmd::console::{Properties, Template, base64};
+use crate::cmd::console::{Properties, Template};
+use crate::time::parse_date;
+use kq::config::excerpt;
 use kq::record::builder::HeaderRef;
-use serde_json::Value;
 use std::borrow::Cow;
+
+/// Most headers of one record.
+pub const HEADERS_MAX: usize = 100_000;
 
 /// Bytes or null, borrowed from the input where that is possible.
 pub type Text<'a> = Option<Cow<'a, [u8]>>;
@@ -24,7 +28,19 @@ pub struct Message<'a> {
     pub timestamp: Option<i64>,
 }
 
-impl Message<'_> {
+impl<'a> Message<'a> {
+    /// Adds a header.
+    ///
+    /// # Errors
+    /// When there are too many.
+    pub fn push_header(&mut self, key: Cow<'a, [u8]>, value: Text<'a>) -> Result<(), String> {
+        if self.headers.len() >= HEADERS_MAX {
+            return Err(format!("more than {HEADERS_MAX} headers"));
+        }
+        self.headers.push((key, value));
+        Ok(())
+    }
+
     /// The headers, borrowed.
     pub fn header_refs(&self) -> Vec<HeaderRef<'_>> {
         self.headers.iter().map(|(key, value)| (&key[..], value.as_deref())).collect()
@@ -89,7 +105,7 @@ impl Lines {
 
     fn cut<'a>(&self, text: &'a [u8], at: &[u8], what: &str) -> Result<Cut<'a>, String> {
         match split_once(text, at) {
-            None if !self.ignore_error => Err(format!("no {what} found: '{}'", String::from_utf8_lossy(text))),
+            None if !self.ignore_error => Err(format!("no {what} found: '{}'", quoted(text))),
             found => Ok(found),
         }
     }
@@ -102,13 +118,13 @@ impl Lines {
                 None => (text, None),
             };
             rest = tail;
-            let shown = || String::from_utf8_lossy(pair);
+            let shown = || quoted(pair);
             match split_once(pair, &self.headers_key_separator) {
                 Some((key, _)) if self.is_null(key) => {
                     return Err(format!("a header's key cannot be null: '{}'", shown()));
                 }
-                Some((key, value)) => message.headers.push((key.into(), self.nullable(value))),
-                None if self.ignore_error => message.headers.push((pair.into(), None)),
+                Some((key, value)) => message.push_header(key.into(), self.nullable(value))?,
+                None if self.ignore_error => message.push_header(pair.into(), None)?,
                 None => return Err(format!("no header key separator found in pair '{}'", shown())),
             }
         }
@@ -135,7 +151,7 @@ pub fn by_template<'a>(pieces: &[Piece], record: &'a [u8]) -> Result<Message<'a>
         match piece {
             Piece::Bytes(bytes) => {
                 rest = rest.strip_prefix(&bytes[..]).ok_or_else(|| {
-                    let (wanted, record) = (String::from_utf8_lossy(bytes), String::from_utf8_lossy(record));
+                    let (wanted, record) = (String::from_utf8_lossy(bytes), quoted(record));
                     format!("'{wanted}' is missing: '{record}'")
                 })?;
             }
@@ -143,7 +159,7 @@ pub fn by_template<'a>(pieces: &[Piece], record: &'a [u8]) -> Result<Message<'a>
                 let text = match pieces.get(index + 1) {
                     Some(Piece::Bytes(end)) => {
                         let at = find(rest, end).ok_or_else(|| {
-                            let (wanted, record) = (String::from_utf8_lossy(end), String::from_utf8_lossy(record));
+                            let (wanted, record) = (String::from_utf8_lossy(end), quoted(record));
                             format!("'{wanted}' is missing: '{record}'")
                         })?;
                         let (text, tail) = rest.split_at(at);
@@ -157,27 +173,22 @@ pub fn by_template<'a>(pieces: &[Piece], record: &'a [u8]) -> Result<Message<'a>
         }
     }
     if !rest.is_empty() {
-        return Err(format!("'{}' is left over", String::from_utf8_lossy(rest)));
+        return Err(format!("'{}' is left over", quoted(rest)));
     }
     Ok(message)
 }
 
 fn set<'a>(message: &mut Message<'a>, field: Field, text: &'a [u8]) -> Result<(), String> {
-    let shown = || String::from_utf8_lossy(text);
-    let number = || std::str::from_utf8(text).ok().and_then(|text| text.trim().parse::<i64>().ok());
     match field {
         Field::Key => message.key = Some(text.into()),
         Field::Value => message.value = Some(text.into()),
-        Field::Timestamp => message.timestamp = Some(number().ok_or(format!("'{}' is no timestamp", shown()))?),
-        Field::Partition => {
-            let partition = number().and_then(|number| i32::try_from(number).ok());
-            message.partition = Some(partition.ok_or(format!("'{}' is no partition", shown()))?);
-        }
+        Field::Timestamp => message.timestamp = Some(timestamp(text)?),
+        Field::Partition => message.partition = Some(partition(text)?),
         Field::Headers => {
             for pair in text.split(|&b| b == b',').filter(|pair| !pair.is_empty()) {
                 let (key, value) =
-                    split_once(pair, b"=").ok_or(format!("no = in header '{}'", String::from_utf8_lossy(pair)))?;
-                message.headers.push((key.into(), Some(value.into())));
+                    split_once(pair, b"=").ok_or_else(|| format!("no = in header '{}'", quoted(pair)))?;
+                message.push_header(key.into(), Some(value.into()))?;
             }
         }
         Field::Topic | Field::Offset | Field::KeyLength | Field::ValueLength => {}
@@ -197,141 +208,36 @@ pub fn split_end(template: &Template) -> (Vec<Piece>, Vec<u8>) {
     }
 }
 
-/// Reads one JSON object, as `kq console-consumer --output json` writes them. Values that are neither text, null nor
-/// `{"base64":…}` are sent as JSON.
-///
-/// # Errors
-/// Says what is wrong with it.
-pub fn by_json(line: &[u8]) -> Result<Message<'static>, String> {
-    let value: Value = serde_json::from_slice(line).map_err(|error| format!("no JSON: {error}"))?;
-    let Value::Object(mut fields) = value else { return Err("no JSON object".into()) };
-    if !fields.contains_key("value") {
-        // A document of somebody's own would be written as the deletion of its key.
-        return Err("no \"value\" in it; {\"value\":…} sends a document, and \"value\":null a deletion".into());
-    }
-    let mut take = |name: &str| fields.remove(name).unwrap_or(Value::Null);
-    let (key, value) = (bytes_of(take("key"))?, bytes_of(take("value"))?);
-    let (partition, timestamp) = (take("partition"), take("timestamp"));
-    let mut message = Message {
-        key,
-        value,
-        partition: partition.as_i64().and_then(|n| i32::try_from(n).ok()),
-        timestamp: timestamp.as_i64(),
-        headers: Vec::new(),
-    };
-    match take("headers") {
-        Value::Null => {}
-        Value::Array(headers) => {
-            for header in headers {
-                let Value::Object(mut header) = header else { return Err("a header that is no object".into()) };
-                let Some(key) = bytes_of(header.remove("key").unwrap_or(Value::Null))? else {
-                    return Err("a header without a key".into());
-                };
-                message.headers.push((key, bytes_of(header.remove("value").unwrap_or(Value::Null))?));
-            }
-        }
-        Value::Object(headers) => {
-            for (key, value) in headers {
-                message.headers.push((key.into_bytes().into(), bytes_of(value)?));
-            }
-        }
-        _ => return Err("headers are a list of {\"key\":…,\"value\":…}".into()),
-    }
-    Ok(message)
+/// The beginning of some input, for an error message.
+pub fn quoted(bytes: &[u8]) -> String {
+    excerpt(&String::from_utf8_lossy(&bytes[..bytes.len().min(1024)]))
 }
 
-fn bytes_of(value: Value) -> Result<Text<'static>, String> {
-    Ok(match value {
-        Value::Null => None,
-        Value::String(text) => Some(text.into_bytes().into()),
-        Value::Object(fields) if fields.len() == 1 && fields.contains_key("base64") => {
-            let bytes = fields["base64"].as_str().and_then(base64::decode);
-            Some(bytes.ok_or("what stands under \"base64\" is no base64")?.into())
-        }
-        other => Some(other.to_string().into_bytes().into()),
+/// A whole number. Spreadsheets and data frames write one as `1.0`.
+fn integer(text: &[u8]) -> Option<i64> {
+    let text = std::str::from_utf8(text).ok()?.trim();
+    match text.split_once('.') {
+        Some((whole, fraction)) if fraction.bytes().all(|digit| digit == b'0') => whole.parse().ok(),
+        _ => text.parse().ok(),
+    }
+}
+
+/// A partition number.
+///
+/// # Errors
+/// Quotes the text.
+pub fn partition(text: &[u8]) -> Result<i32, String> {
+    integer(text).and_then(|number| number.try_into().ok()).ok_or_else(|| format!("'{}' is no partition", quoted(text)))
+}
+
+/// A timestamp: milliseconds since 1970, or an ISO 8601 time.
+///
+/// # Errors
+/// Quotes the text.
+pub fn timestamp(text: &[u8]) -> Result<i64, String> {
+    integer(text).or_else(|| parse_date(std::str::from_utf8(text).ok()?.trim())).ok_or_else(|| {
+        format!("'{}' is no timestamp: write milliseconds since 1970, or 2026-11-23T01:02:03Z", quoted(text))
     })
-}
-
-/// What a column of a CSV file holds.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Column {
-    /// `key`
-    Key,
-    /// `value`
-    Value,
-    /// `partition`
-    Partition,
-    /// `timestamp`
-    Timestamp,
-    /// `header.NAME`
-    Header(String),
-}
-
-/// Reads the heading of a CSV file.
-///
-/// # Errors
-/// Says which column is not known.
-pub fn csv_heading(row: &[u8]) -> Result<Vec<Column>, String> {
-    let columns: Result<Vec<Column>, String> = csv_cells(row)
-        .into_iter()
-        .map(|(name, _)| match String::from_utf8_lossy(&name).trim() {
-            "key" => Ok(Column::Key),
-            "value" => Ok(Column::Value),
-            "partition" => Ok(Column::Partition),
-            "timestamp" => Ok(Column::Timestamp),
-            name => match name.strip_prefix("header.") {
-                Some(name) => Ok(Column::Header(name.into())),
-                None => Err(format!("column '{name}': there are key, value, partition, timestamp and header.NAME")),
-            },
-        })
-        .collect();
-    columns
-}
-
-/// Reads a row of a CSV file. A cell that is empty and not quoted is nothing at all, but for the value.
-///
-/// # Errors
-/// Says which cell is wrong.
-pub fn by_csv(columns: &[Column], row: &[u8]) -> Result<Message<'static>, String> {
-    let cells = csv_cells(row);
-    if cells.len() != columns.len() {
-        return Err(format!("{} cells under {} columns", cells.len(), columns.len()));
-    }
-    let mut message = Message::default();
-    for (column, (cell, quoted)) in columns.iter().zip(cells) {
-        let number = || String::from_utf8_lossy(&cell).trim().parse::<i64>().map_err(|_| "a cell that is no number");
-        let absent = cell.is_empty() && !quoted;
-        match column {
-            Column::Value => message.value = Some(cell.into()),
-            _ if absent => {}
-            Column::Key => message.key = Some(cell.into()),
-            Column::Timestamp => message.timestamp = Some(number()?),
-            Column::Partition => message.partition = i32::try_from(number()?).ok(),
-            Column::Header(name) => message.headers.push((name.clone().into_bytes().into(), Some(cell.into()))),
-        }
-    }
-    Ok(message)
-}
-
-/// The cells of a row, unquoted, and whether they were quoted (RFC 4180).
-fn csv_cells(row: &[u8]) -> Vec<(Vec<u8>, bool)> {
-    let mut cells = vec![(Vec::new(), false)];
-    let mut inside = false;
-    let mut bytes = row.iter().copied().peekable();
-    while let Some(byte) = bytes.next() {
-        let Some((cell, quoted)) = cells.last_mut() else { break };
-        match byte {
-            b'"' if inside && bytes.peek() == Some(&b'"') => {
-                bytes.next();
-                cell.push(b'"');
-            }
-            b'"' if inside => inside = false,
-            b'"' if cell.is_empty() => (inside, *quoted) = (true, true),
-            b',' if !inside => cells.push((Vec::new(), false)),
-            byte => cell.push(byte),
-        }
-    }
-    cells
 }
 
 /// Where `what` begins in `text`.
@@ -358,7 +264,7 @@ fn split_once<'a>(text: &'a [u8], at: &[u8]) -> Cut<'a> {
 }
 
 #[cfg(test)]
-mod tests {
+pub mod tests {
     use super::*;
 
     fn lines(flags: &[&str]) -> Lines {
@@ -367,7 +273,7 @@ mod tests {
     }
 
     /// `key|value|header=value…`, null as NULL.
-    fn show(message: &Message<'_>) -> String {
+    pub fn show(message: &Message<'_>) -> String {
         let text = |bytes: &Option<Cow<'_, [u8]>>| {
             bytes.as_ref().map_or("NULL".to_string(), |bytes| String::from_utf8_lossy(bytes).into_owned())
         };
@@ -405,34 +311,5 @@ mod tests {
         assert!(read(r"[%k]%v\n", "a]b").is_err());
         assert_eq!(split_end(&"%v".parse().unwrap()).1, b"\n");
         assert_eq!(split_end(&"%v;;".parse().unwrap()).1, b";;");
-    }
-
-    #[test]
-    fn json() {
-        let read = |text: &str| by_json(text.as_bytes()).map(|m| show(&m));
-        assert_eq!(
-            read(r#"{"key":"k","value":{"base64":"Zm9v"},"headers":[{"key":"h","value":null}],"offset":4}"#),
-            Ok("k|foo|h=NULL".into())
-        );
-        assert_eq!(read(r#"{"value":{"a":1},"headers":{"h":"v"}}"#), Ok(r#"NULL|{"a":1}|h=v"#.into()));
-        assert_eq!(read(r#"{"value":null}"#), Ok("NULL|NULL".into()));
-        assert_eq!(
-            by_json(br#"{"value":"v","partition":3,"timestamp":5}"#).map(|m| (m.partition, m.timestamp)),
-            Ok((Some(3), Some(5)))
-        );
-        let headers = [r#"{"value":1,"headers":[1]}"#, r#"{"value":1,"headers":1}"#];
-        for wrong in ["", "[]", "{", r#"{"value":{"base64":"*"}}"#, r#"{"id":1,"name":"x"}"#].iter().chain(&headers) {
-            assert!(read(wrong).is_err(), "{wrong}");
-        }
-    }
-
-    #[test]
-    fn csv() {
-        let columns = csv_heading(b"key,value,header.h").unwrap();
-        let read = |row: &str| by_csv(&columns, row.as_bytes()).map(|m| show(&m));
-        assert_eq!(read(r#"k,"a ""b"", c",x"#), Ok(r#"k|a "b", c|h=x"#.into()));
-        assert_eq!(read(",,"), Ok("NULL|".into()));
-        assert!(read("a,b").is_err());
-        assert!(csv_heading(b"colour").is_err());
     }
 }

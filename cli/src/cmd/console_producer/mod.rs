@@ -4,6 +4,8 @@
 //! a record that could not be sent makes the exit code 1.
 
 mod args;
+mod csv;
+mod json;
 mod lane;
 mod message;
 mod partitioner;
@@ -20,7 +22,7 @@ use crate::kafka::Kafka;
 use crate::time::now_ms;
 use crate::ui::Ui;
 use args::Form;
-use message::{Column, Lines, Message};
+use message::{Lines, Message};
 use sender::Sender;
 use source::{Cut, Source};
 use std::borrow::Cow;
@@ -37,7 +39,7 @@ enum Reader {
     Lines(Lines),
     Template(Vec<Piece>),
     Json,
-    Csv(Option<Vec<Column>>),
+    Csv(Option<Box<csv::Table>>),
 }
 
 impl Reader {
@@ -47,10 +49,12 @@ impl Reader {
             Reader::Lines(lines) => lines.parse(bytes).map(Some),
             Reader::Template(pieces) => message::by_template(pieces, bytes).map(Some),
             Reader::Json | Reader::Csv(_) if bytes.trim_ascii().is_empty() => Ok(None),
-            Reader::Json => message::by_json(bytes).map(Some),
-            Reader::Csv(Some(columns)) => message::by_csv(columns, bytes).map(Some),
+            // Excel announces a delimiter so; the heading shows it too.
+            Reader::Csv(None) if matches!(bytes, [b's', b'e', b'p', b'=', _]) => Ok(None),
+            Reader::Json => json::parse(bytes).map(Some),
+            Reader::Csv(Some(table)) => table.parse(bytes).map(Some),
             Reader::Csv(none) => {
-                *none = Some(message::csv_heading(bytes)?);
+                *none = Some(Box::new(csv::Table::new(bytes)?));
                 Ok(None)
             }
         }
@@ -72,8 +76,8 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &ProducerArgs) -> Result<(), Failure> {
             (Reader::Template(pieces), if end == b"\n" { Cut::Line } else { Cut::Bytes(end) })
         }
         (None, Form::Raw) => (Reader::Lines(Lines::new(&properties)), Cut::Line),
-        (None, Form::Json) => (Reader::Json, Cut::Line),
-        (None, Form::Csv) => (Reader::Csv(None), Cut::CsvRow),
+        (None, Form::Json) => (Reader::Json, Cut::TextLine),
+        (None, Form::Csv) => (Reader::Csv(None), Cut::TextLine),
     };
     let mut source = Source::open(args.file.as_deref(), cut)?;
     let mut kafka = ctx.kafka(ui, &args.connect(), args.max_block_ms.map(Duration::from_millis))?;
@@ -117,7 +121,11 @@ impl Job<'_> {
         let progress = source.size().map(|bytes| ui.progress("bytes of input", bytes));
         while !source.is_done() && !self.interrupted.load(Ordering::Relaxed) {
             while let Some(range) = source.next() {
+                let lacked_heading = matches!(self.reader, Reader::Csv(None));
                 self.take(ui, kafka, sender, source.bytes(range))?;
+                if let (true, Reader::Csv(Some(table))) = (lacked_heading, &self.reader) {
+                    source.cut_rows(table.delimiter());
+                }
                 if self.interrupted.load(Ordering::Relaxed) {
                     return Ok(());
                 }

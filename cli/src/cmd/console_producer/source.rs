@@ -2,6 +2,8 @@
 
 use super::message::find;
 use crate::failure::Failure;
+use csv_core::ReadFieldResult;
+use kq::config::text::{Utf16, strip_bom};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use std::fs::File;
 use std::io::{ErrorKind, Read};
@@ -14,22 +16,38 @@ use std::time::Duration;
 const READ_BYTES: usize = 256 << 10;
 /// The largest record, in bytes.
 const RECORD_BYTES_MAX: usize = 256 << 20;
+/// The largest JSON line or CSV row, in bytes. Parsing copies it.
+const TEXT_BYTES_MAX: usize = 64 << 20;
 
 /// How records end.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub enum Cut {
     /// After a line break, with or without a carriage return.
     Line,
     /// After these bytes.
     Bytes(Vec<u8>),
-    /// After a line break outside of quotes.
-    CsvRow,
+    /// After any line end, in text that may begin with a byte order mark.
+    TextLine,
+    /// Where this parser ends a row.
+    CsvRow(Box<csv_core::Reader>),
+}
+
+/// How the bytes of the input are encoded.
+enum Encoding {
+    /// Text whose first bytes have not been seen yet.
+    Unknown,
+    /// They are taken as they are.
+    Bytes,
+    /// UTF-16, with the bytes of an incomplete character.
+    Utf16(Utf16, Vec<u8>),
 }
 
 /// Where records come from.
 pub struct Source {
     file: File,
     cut: Cut,
+    encoding: Encoding,
+    bytes_max: usize,
     buffer: Vec<u8>,
     start: usize,
     end: usize,
@@ -53,7 +71,27 @@ impl Source {
                 File::from(fd.map_err(|error| Failure::new("STDIN", "standard input cannot be read").because(error))?)
             }
         };
-        Ok(Source { file, cut, buffer: Vec::new(), start: 0, end: 0, searched: 0, ended: false, read_bytes: 0 })
+        let (encoding, bytes_max) = match cut {
+            Cut::TextLine | Cut::CsvRow(_) => (Encoding::Unknown, TEXT_BYTES_MAX),
+            Cut::Line | Cut::Bytes(_) => (Encoding::Bytes, RECORD_BYTES_MAX),
+        };
+        Ok(Source {
+            file,
+            cut,
+            encoding,
+            bytes_max,
+            buffer: Vec::new(),
+            start: 0,
+            end: 0,
+            searched: 0,
+            ended: false,
+            read_bytes: 0,
+        })
+    }
+
+    /// From the next record on, records are CSV rows.
+    pub fn cut_rows(&mut self, delimiter: u8) {
+        self.cut = Cut::CsvRow(Box::new(super::csv::parser(delimiter)));
     }
 
     /// Its size, for files.
@@ -64,13 +102,18 @@ impl Source {
     /// Where the next record stands in the buffer, if it is there already. Read it with [`Source::bytes`].
     pub fn next(&mut self) -> Option<Range<usize>> {
         let held = &self.buffer[self.start..self.end];
-        let found = match &self.cut {
+        let found = match &mut self.cut {
+            _ if matches!(self.encoding, Encoding::Unknown) => return None,
+            Cut::TextLine => {
+                let at = held[self.searched..].iter().position(|byte| matches!(byte, b'\n' | b'\r'));
+                at.map(|at| self.searched + at).map(|at| (at, if held[at..].starts_with(b"\r\n") { 2 } else { 1 }))
+            }
             Cut::Line => find(&held[self.searched..], b"\n").map(|at| (self.searched + at, 1)),
             Cut::Bytes(end) => {
                 let from = self.searched.saturating_sub(end.len());
                 find(&held[from..], end).map(|at| (from + at, end.len()))
             }
-            Cut::CsvRow => csv_end(held).map(|at| (at, 1)),
+            Cut::CsvRow(parser) => csv_end(parser, &held[self.searched..]).map(|at| (self.searched + at, 1)),
         };
         let (mut length, gap) = match found {
             Some(found) => found,
@@ -80,10 +123,14 @@ impl Source {
                 return None;
             }
         };
-        let from = self.start;
+        let mut from = self.start;
         self.start += length + gap;
         self.searched = 0;
-        if !matches!(self.cut, Cut::Bytes(_)) && gap > 0 && length > 0 && self.buffer[from + length - 1] == b'\r' {
+        // The parser passes over empty lines, and over the second half of a CRLF.
+        while matches!(self.cut, Cut::CsvRow(_)) && length > 0 && matches!(self.buffer[from], b'\n' | b'\r') {
+            (from, length) = (from + 1, length - 1);
+        }
+        if matches!(self.cut, Cut::Line) && gap > 0 && length > 0 && self.buffer[from + length - 1] == b'\r' {
             length -= 1;
         }
         Some(from..from + length)
@@ -120,13 +167,15 @@ impl Source {
             self.end -= self.start;
             self.start = 0;
         }
-        if self.end > RECORD_BYTES_MAX {
-            return Err(Failure::new("RECORD_TOO_LARGE", format!("a record of more than {RECORD_BYTES_MAX} bytes"))
-                .hint("is the separator between records right?"));
+        if self.end > self.bytes_max {
+            let message = format!("a record of the input is larger than the limit of {} MiB", self.bytes_max >> 20);
+            return Err(Failure::new("RECORD_TOO_LARGE", message)
+                .hint("is the separator between records right, and is every quote closed?"));
         }
         if self.buffer.len() < self.end + READ_BYTES {
-            self.buffer.resize((self.end + READ_BYTES).max(self.end * 2), 0);
+            self.buffer.resize((self.end * 2).min(self.bytes_max).max(self.end + READ_BYTES), 0);
         }
+        let before = self.end;
         loop {
             match self.file.read(&mut self.buffer[self.end..]) {
                 Ok(0) => self.ended = true,
@@ -137,18 +186,44 @@ impl Source {
                 Err(error) if error.kind() == ErrorKind::Interrupted => continue,
                 Err(error) => return Err(Failure::new("STDIN", "the input cannot be read").because(error)),
             }
-            return Ok(());
+            return self.decode(before);
         }
+    }
+
+    /// Drops a byte order mark, and turns the bytes from `from` on into UTF-8 if they are UTF-16.
+    fn decode(&mut self, mut from: usize) -> Result<(), Failure> {
+        if matches!(self.encoding, Encoding::Unknown) {
+            if self.end < 3 && !self.ended {
+                return Ok(());
+            }
+            let (utf16, rest) = strip_bom(&self.buffer[..self.end]);
+            from = self.end - rest.len();
+            self.start = from;
+            self.encoding = utf16.map_or(Encoding::Bytes, |order| Encoding::Utf16(order, Vec::new()));
+        }
+        if let Encoding::Utf16(order, pending) = &mut self.encoding {
+            pending.extend_from_slice(&self.buffer[from..self.end]);
+            self.buffer.truncate(from);
+            let used = order.decode(pending, &mut self.buffer).filter(|used| !self.ended || *used == pending.len());
+            pending.drain(..used.ok_or_else(|| Failure::new("BAD_INPUT", "the input is not valid UTF-16"))?);
+            self.end = self.buffer.len();
+        }
+        Ok(())
     }
 }
 
-/// The first line break outside of quotes.
-fn csv_end(held: &[u8]) -> Option<usize> {
-    let mut inside = false;
-    held.iter().position(|&byte| {
-        inside ^= byte == b'"';
-        byte == b'\n' && !inside
-    })
+/// Feeds new bytes to the parser, and returns the position of the line end that completes a row.
+fn csv_end(parser: &mut csv_core::Reader, bytes: &[u8]) -> Option<usize> {
+    let (mut at, mut discarded) = (0, [0; 256]);
+    // Empty input would mean the end of the file to the parser.
+    while at < bytes.len() {
+        let (result, read, _) = parser.read_field(&bytes[at..], &mut discarded);
+        at += read;
+        if result == (ReadFieldResult::Field { record_end: true }) {
+            return Some(at - 1);
+        }
+    }
+    None
 }
 
 #[cfg(test)]
@@ -156,9 +231,9 @@ mod tests {
     use super::*;
     use std::io::Write;
 
-    fn records(text: &str, cut: Cut) -> Vec<String> {
+    fn records(text: impl AsRef<[u8]>, cut: Cut) -> Vec<String> {
         let mut file = tempfile::NamedTempFile::new().unwrap();
-        file.write_all(text.as_bytes()).unwrap();
+        file.write_all(text.as_ref()).unwrap();
         let mut source = Source::open(Some(file.path()), cut).unwrap();
         let mut found = Vec::new();
         while !source.is_done() {
@@ -176,13 +251,26 @@ mod tests {
         assert_eq!(records("a\r\nb\n\nc", Cut::Line), ["a", "b", "", "c"]);
         assert_eq!(records("", Cut::Line), [""; 0]);
         assert_eq!(records("a;;b;c;;", Cut::Bytes(b";;".to_vec())), ["a", "b;c"]);
-        assert_eq!(records("a,\"b\nc\"\r\nd,e", Cut::CsvRow), ["a,\"b\nc\"", "d,e"]);
+        let rows = || Cut::CsvRow(Box::new(super::super::csv::parser(b',')));
+        assert_eq!(records("a,\"b\nc\"\r\n\r\nd,e\rf", rows()), ["a,\"b\nc\"", "d,e", "f"]);
+        assert_eq!(records("5\" disk\ntwo\nthree\n", rows()), ["5\" disk", "two", "three"]);
+    }
+
+    #[test]
+    fn text_has_any_line_ends_and_byte_order_mark() {
+        let long = "😀".repeat(READ_BYTES);
+        let text = format!("\u{feff}a\r\nb\r{long}\n");
+        let utf16: Vec<u8> = text.encode_utf16().flat_map(u16::to_be_bytes).collect();
+        assert!(
+            records(&text, Cut::TextLine) == ["a", "b", &long] && records(utf16, Cut::TextLine) == ["a", "b", &long]
+        );
+        assert_eq!(records("a", Cut::TextLine), ["a"]);
     }
 
     #[test]
     fn long_records_come_whole() {
         let long = "x".repeat(READ_BYTES * 3 + 7);
-        let found = records(&format!("{long}\nshort\n"), Cut::Line);
+        let found = records(format!("{long}\nshort\n"), Cut::Line);
         assert_eq!((found.len(), found[0].len()), (2, long.len()));
     }
 }

@@ -40,7 +40,7 @@ fn time_entries(bytes: &[u8], base: i64) -> Vec<(i64, i64)> {
 }
 
 fn read(path: &Path) -> Result<Vec<u8>, Failure> {
-    std::fs::read(path).map_err(|error| unreadable(path, &error))
+    kqd::input::read_bytes(path, super::SIDE_FILE_BYTES_MAX).map_err(|error| unreadable(path, &error))
 }
 
 fn sane(ui: &mut Ui, path: &Path, bytes: &[u8], entry_bytes: usize, ordered: bool) -> Result<(), Failure> {

@@ -15,6 +15,9 @@ use crate::failure::Failure;
 use crate::ui::Ui;
 use std::path::{Path, PathBuf};
 
+/// The largest index or producer snapshot that is read, in bytes.
+const SIDE_FILE_BYTES_MAX: u64 = 256 << 20;
+
 /// Show what stands in log segments, indexes and snapshots
 ///
 /// Takes the flags of Kafka's kafka-dump-log.sh and prints the same lines. Works on files of kqd and of Apache Kafka,

@@ -13,7 +13,7 @@ const TXN_ENTRY_BYTES: usize = 34;
 
 /// Prints a snapshot of producers' state.
 pub fn dump_producers(ui: &mut Ui, path: &Path) -> Result<(), Failure> {
-    let bytes = std::fs::read(path).map_err(|error| unreadable(path, &error))?;
+    let bytes = kqd::input::read_bytes(path, super::SIDE_FILE_BYTES_MAX).map_err(|error| unreadable(path, &error))?;
     let entries = Producers::decode_entries(&bytes).map_err(|error| unreadable(path, &error))?;
     for p in &entries {
         let txn = optional_long(p.txn_first_offset);
@@ -35,7 +35,7 @@ pub fn dump_producers(ui: &mut Ui, path: &Path) -> Result<(), Failure> {
 
 /// Prints an index of aborted transactions.
 pub fn dump_transactions(ui: &mut Ui, path: &Path) -> Result<(), Failure> {
-    let bytes = std::fs::read(path).map_err(|error| unreadable(path, &error))?;
+    let bytes = kqd::input::read_bytes(path, super::SIDE_FILE_BYTES_MAX).map_err(|error| unreadable(path, &error))?;
     for entry in bytes.chunks_exact(TXN_ENTRY_BYTES) {
         ui.text(&transaction(entry).map_err(|error| unreadable(path, &error))?)?;
     }

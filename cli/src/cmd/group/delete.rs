@@ -3,7 +3,9 @@
 use crate::args::{ChangeArgs, CommonArgs};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
+use crate::kafka::groups::explain;
 use crate::ui::{Column, Ui};
+use kq::error::ErrorCode;
 use serde_json::json;
 
 /// Delete groups and all that they have committed
@@ -64,7 +66,12 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let (mut rows, mut failures) = (Vec::new(), Vec::new());
     for (group, result) in told {
         let result = match result {
-            Ok(word) => word,
+            Ok(word) => {
+                failures.extend(
+                    (word == "active").then(|| explain(ErrorCode::NonEmptyGroup, format!("group {group}"), None)),
+                );
+                word
+            }
             Err(failure) if failure.code == "GROUP_ID_NOT_FOUND" && args.if_exists => "absent".into(),
             Err(failure) => {
                 let code = failure.code.clone();

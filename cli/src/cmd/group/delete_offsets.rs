@@ -5,8 +5,10 @@ use crate::args::{ChangeArgs, CommonArgs};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::kafka::groups::Offsets;
+use crate::kafka::groups::explain;
 use crate::kafka::offsets::TopicPartition;
 use crate::ui::{Column, Ui};
+use kq::error::ErrorCode;
 use serde_json::json;
 use std::collections::BTreeSet;
 
@@ -51,7 +53,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let group = args.group.as_ref().or(args.named.as_ref()).ok_or_else(|| Failure::usage("which group?"))?;
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let names = std::slice::from_ref(group);
-    kafka.describe_groups(names)?.remove(group).transpose()?;
+    let described = kafka.describe_groups(names)?.remove(group).transpose()?;
     let current = kafka.committed(names)?.remove(group).unwrap_or_else(|| Ok(Offsets::new()))?;
     // What was named counts even where nothing is committed; a whole topic means what is.
     let mut places: BTreeSet<TopicPartition> = chosen(&args.topics, current.keys().cloned()).into_iter().collect();
@@ -66,8 +68,19 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let mut failures = Vec::new();
     let offset = |place: &TopicPartition| current.get(place).map(|committed| committed.offset);
     let rows: Vec<Row> = if args.change.dry_run {
-        let row =
-            |place: &TopicPartition| Row { place: place.clone(), offset: offset(place), result: "planned".into() };
+        kafka.refresh(&places.iter().map(|place| &place.0).collect::<Vec<_>>())?;
+        let members = described.map(|described| described.members).unwrap_or_default();
+        let row = |place: &TopicPartition| {
+            let (topic, partition) = place;
+            let exists = kafka.topic(topic).is_ok_and(|topic| topic.partitions.iter().any(|p| p.index == *partition));
+            let is_read = members.iter().any(|m| m.subscribed.contains(topic) || m.assigned.contains_key(topic));
+            let code = match exists {
+                false => Some(ErrorCode::UnknownTopicOrPartition),
+                true => is_read.then_some(ErrorCode::GroupSubscribedToTopic),
+            };
+            failures.extend(code.map(|code| explain(code, format!("topic {topic}, partition {partition}"), None)));
+            Row { place: place.clone(), offset: offset(place), result: code.map_or("planned", ErrorCode::name).into() }
+        };
         places.iter().map(row).collect()
     } else {
         args.change.confirm(ui, &format!("delete the offsets of group {group} in {} partition(s)?", places.len()))?;

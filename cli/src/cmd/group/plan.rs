@@ -7,8 +7,12 @@ use crate::kafka::Kafka;
 use crate::kafka::groups::Offsets;
 use crate::kafka::offsets::{EARLIEST, Found, LATEST, TopicPartition};
 use crate::ui::Ui;
+use kq::config::excerpt;
 use kq::error::ErrorCode;
 use std::collections::BTreeMap;
+
+/// The longest line of an offsets file, in bytes: a group id has at most 32,767.
+const CSV_LINE_BYTES_MAX: usize = 64 << 10;
 
 /// New offsets by partition.
 pub type Plan = BTreeMap<TopicPartition, i64>;
@@ -27,7 +31,7 @@ pub fn plan(
 ) -> Result<Plan, Failure> {
     let wished: Plan = match target {
         Target::File(path) => {
-            let text = std::fs::read_to_string(path).map_err(|error| {
+            let text = crate::args::read_plan(path).map_err(|error| {
                 Failure::usage(format!("--to file:{}: cannot be read", path.display())).because(error)
             })?;
             let rows = read_csv(&text, group).map_err(|why| Failure::usage(format!("{}: {why}", path.display())))?;
@@ -98,25 +102,40 @@ fn found(found: BTreeMap<TopicPartition, Result<Found, ErrorCode>>) -> Result<BT
     found.into_iter().map(one).collect()
 }
 
-/// Reads Kafka's CSV: `topic,partition,offset`, or `group,topic,partition,offset`, of which only this group's lines count.
+/// Reads Kafka's CSV: `topic,partition,offset`, or `group,topic,partition,offset`, of which only this group's rows count.
+/// A heading with these names is allowed, and so are the semicolons or tabs that spreadsheets write.
 fn read_csv(text: &str, group: &str) -> Result<Plan, String> {
+    let first = text.lines().find(|line| !line.trim().is_empty()).unwrap_or_default();
+    // Read from the right: only the group id, on the left, can contain a delimiter.
+    let delimiter = first.bytes().rfind(|byte| b",;\t".contains(byte)).unwrap_or(b',');
+    if let Some(at) = text.lines().position(|line| line.len() > CSV_LINE_BYTES_MAX) {
+        return Err(format!("line {} is longer than {CSV_LINE_BYTES_MAX} bytes", at + 1));
+    }
+    let mut reader = csv::ReaderBuilder::new();
+    reader.has_headers(false).flexible(true).delimiter(delimiter).trim(csv::Trim::All);
     let mut plan = Plan::new();
-    for (at, line) in text.lines().enumerate().filter(|(_, line)| !line.trim().is_empty()) {
-        let parts: Vec<&str> = line.split(',').map(|part| part.trim().trim_matches('"')).collect();
-        let (topic, partition, offset) = match parts[..] {
-            [topic, partition, offset] => (topic, partition, offset),
-            [of, topic, partition, offset] if of == group => (topic, partition, offset),
-            [_, _, _, _] => continue,
-            _ => ("", "", ""),
+    for row in reader.from_reader(text.as_bytes()).records() {
+        let row = row.map_err(|error| error.to_string())?;
+        let cells: Vec<&str> = row.iter().map(|cell| cell.trim_matches('"')).collect();
+        let wrong = |why: &str| {
+            let line = row.position().map_or(0, csv::Position::line);
+            format!("line {line}: `{}` {why}", excerpt(&cells.join(",")))
+        };
+        let (owner, topic, partition, offset) = match cells[..] {
+            _ if cells.iter().all(|cell| cell.is_empty()) => continue,
+            [topic, partition, offset] => (group, topic, partition, offset),
+            [owner, topic, partition, offset] => (owner, topic, partition, offset),
+            _ => ("", "", "", ""),
         };
         match (partition.parse(), offset.parse()) {
-            (Ok(partition), Ok(offset)) if !topic.is_empty() && partition >= 0 && offset >= 0 => {
-                plan.insert((topic.to_string(), partition), offset);
+            (Ok(partition @ 0..), Ok(offset @ 0..)) if !topic.is_empty() => {
+                if owner == group && plan.insert((topic.into(), partition), offset).is_some_and(|other| other != offset)
+                {
+                    return Err(wrong("contradicts an earlier line"));
+                }
             }
-            _ => {
-                let line = line.trim();
-                return Err(format!("line {}: `{line}` is no TOPIC,PARTITION,OFFSET", at + 1));
-            }
+            _ if partition.eq_ignore_ascii_case("partition") && offset.eq_ignore_ascii_case("offset") => {}
+            _ => return Err(wrong("is no TOPIC,PARTITION,OFFSET")),
         }
     }
     Ok(plan)
@@ -138,7 +157,9 @@ mod tests {
         assert_eq!(read_csv(&to_csv(&plan), "g"), Ok(plan));
         let several = "g,a,0,7\nother,a,0,8\n\n\"g\",\"b\",1,9\r\n";
         assert_eq!(read_csv(several, "g").map(|plan| to_csv(&plan)), Ok("a,0,7\nb,1,9\n".into()));
-        for wrong in ["a", "a,0", "a,0,x", "a,-1,5", "a,0,-5", ",0,5", "1,2,3,4,5"] {
+        let spreadsheet = "Group;Topic;Partition;Offset\n\"g;1,2\";a;0;7\n;;;\n";
+        assert_eq!(read_csv(spreadsheet, "g;1,2").map(|plan| to_csv(&plan)), Ok("a,0,7\n".into()));
+        for wrong in ["a,0,1\na,0,2", "other,a,0,x", "a", "a,0", "a,0,x", "a,-1,5", "a,0,-5", ",0,5", "1,2,3,4,5"] {
             assert!(read_csv(wrong, "g").is_err(), "{wrong}");
         }
     }

@@ -3,7 +3,7 @@
 use super::{Ctx, perform};
 use crate::args::{ConnectArgs, OutputArgs, key_value};
 use crate::failure::Failure;
-use crate::kafka::{KNOWN, Settings, parse_seeds};
+use crate::kafka::{Settings, check_name, known_settings, parse_seeds};
 use crate::profile::{Profile, Profiles, path};
 use crate::ui::{Column, Ui};
 use clap::Subcommand;
@@ -110,10 +110,8 @@ fn create(ui: &mut Ui, name: &str, servers: Option<String>, settings: &[String])
     let mut profile = Profile { bootstrap_server: servers, ..Default::default() };
     for text in settings {
         let (key, value) = key_value("-X", text)?;
-        if !KNOWN.iter().any(|known| known.name == key) {
-            return Err(Failure::usage(format!("-X {key}: no such client setting"))
-                .hint("`kq profile create -X list` shows them"));
-        }
+        check_name(key)?;
+        kq::config::client::warning(key).iter().for_each(|warning| ui.warn(warning));
         profile.settings.insert(key.to_string(), value.to_string());
     }
     let mut profiles = Profiles::load()?;
@@ -167,11 +165,11 @@ fn print_resolved(ui: &mut Ui, name: Option<String>) -> Result<(), Failure> {
     }
     let args = ConnectArgs { cluster: name, ..Default::default() };
     let settings = Settings::resolve(&args, None, &Profiles::load()?)?;
-    let row = |known: &crate::kafka::Known| match settings.all.get(known.name) {
+    let row = |known: &kq::config::Setting| match settings.all.get(known.name) {
         Some(origin) => Resolved { name: known.name, value: origin.value.clone(), from: origin.from.clone() },
-        None => Resolved { name: known.name, value: known.default.into(), from: "default".into() },
+        None => Resolved { name: known.name, value: known.default.unwrap_or_default().into(), from: "default".into() },
     };
-    ui.rows(RESOLVED, &KNOWN.iter().map(row).collect::<Vec<_>>())
+    ui.rows(RESOLVED, &known_settings().map(row).collect::<Vec<_>>())
 }
 
 fn edit(ui: &mut Ui) -> Result<(), Failure> {

@@ -120,6 +120,10 @@ pub fn remove(ui: &mut Ui, ctx: &Ctx, args: &RemoveArgs) -> Result<(), Failure> 
         return ui.rows(COLUMNS, &[Row { id: args.id, result: "same" }]);
     };
     if args.dry_run {
+        if members.iter().all(|member| member.id == args.id || member.role == OBSERVER) {
+            let why = format!("Cannot remove node {}: it is the only voter.", args.id);
+            return Err(Failure::answered(ErrorCode::VoterNotFound, format!("node {}", args.id), Some(&why)));
+        }
         return ui.rows(COLUMNS, &[Row { id: args.id, result: "planned" }]);
     }
     let request = RemoveRaftVoterRequest { cluster_id: None, voter_id: args.id, voter_directory_id: voter.directory };

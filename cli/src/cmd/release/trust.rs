@@ -36,8 +36,8 @@ pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
     let (key, remark) = match given.parse::<Key>() {
         Ok(key) => (key, "by hand".to_owned()),
         Err(failure) => {
-            let text =
-                std::fs::read_to_string(given).map_err(|error| failure.clone().because(format!("{given}: {error}")))?;
+            let text = kqd::input::read_config(given.as_ref())
+                .map_err(|error| failure.clone().because(format!("{given}: {error}")))?;
             (text.trim().parse().map_err(|_| failure)?, format!("from {given}"))
         }
     };

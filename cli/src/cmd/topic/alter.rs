@@ -98,6 +98,8 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         rows.push(Row { topic: name.clone(), result: word });
         failures.extend(result.err());
     }
+    let set = changes.iter().filter(|change| change.2.is_some()).map(|change| &*change.1);
+    kafka.warn_ineffective(ui, &Entity::Topic(String::new()), set);
     ui.rows(COLUMNS, &rows)?;
     Failure::of_many(failures, args.names.len())
 }

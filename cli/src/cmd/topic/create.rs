@@ -4,6 +4,7 @@ use crate::args::{CommonArgs, key_value};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::kafka::To;
+use crate::kafka::configs::Entity;
 use crate::ui::{Column, Ui};
 use kq::api::create_topics::{
     CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig, CreateTopics, CreateTopicsRequest,
@@ -135,6 +136,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         rows.sort_by_key(|row| args.names.iter().position(|name| *name == row.topic));
         break (rows, failures);
     };
+    kafka.warn_ineffective(ui, &Entity::Topic(String::new()), configs.iter().map(|(name, _)| *name));
     if args.wait {
         let there = rows.iter().filter(|row| matches!(row.result.as_str(), "created" | "exists"));
         kafka.await_topics(&there.map(|row| row.topic.clone()).collect::<Vec<_>>())?;

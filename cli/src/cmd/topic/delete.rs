@@ -4,7 +4,9 @@ use super::matching;
 use crate::args::{ChangeArgs, CommonArgs};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
+use crate::kafka::Kafka;
 use crate::kafka::To;
+use crate::kafka::configs::{Documented, Entity};
 use crate::ui::{Column, Ui};
 use kq::api::delete_topics::{DeleteTopicState, DeleteTopics, DeleteTopicsRequest};
 use kq::client::{Verdict, verdict};
@@ -66,7 +68,14 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
             topic: name.clone(),
             result: if existed.contains(&name) { "exists" } else { "absent" },
         };
-        return ui.rows(COLUMNS, &names.iter().map(row).collect::<Vec<_>>());
+        ui.rows(COLUMNS, &names.iter().map(row).collect::<Vec<_>>())?;
+        let is_disabled = is_deletion_disabled(&mut kafka);
+        let failure = |name: &String| match existed.contains(&name) {
+            _ if is_disabled => Some(refused(ErrorCode::TopicDeletionDisabled, name)),
+            false if !args.if_exists => Some(refused(ErrorCode::UnknownTopicOrPartition, name)),
+            _ => None,
+        };
+        return Failure::of_many(names.iter().filter_map(failure).collect(), names.len());
     }
     args.change.confirm_delete(ui, "topic", &names, "all records")?;
     kafka.begin_anew();
@@ -99,11 +108,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
             }
             let fine = code.is_none() || (missing && args.if_exists);
             if !fine {
-                let mut failure = Failure::answered(code, format!("topic {name}"), None);
-                if missing {
-                    failure = failure.hint("--if-exists makes this no error");
-                }
-                failures.push(failure);
+                failures.push(refused(code, &name));
             }
             let result = match code {
                 ErrorCode::None => "deleted",
@@ -120,4 +125,18 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     rows.sort_by_key(|row| names.iter().position(|name| *name == row.topic));
     ui.rows(COLUMNS, &rows)?;
     Failure::of_many(failures, names.len())
+}
+
+fn refused(code: ErrorCode, topic: &str) -> Failure {
+    let failure = Failure::answered(code, format!("topic {topic}"), None);
+    if code == ErrorCode::UnknownTopicOrPartition { failure.hint("--if-exists makes this no error") } else { failure }
+}
+
+/// Whether a broker has `delete.topic.enable=false`, as far as its settings can be read.
+fn is_deletion_disabled(kafka: &mut Kafka) -> bool {
+    let brokers: Vec<Entity> = kafka.cluster.brokers.keys().take(1).map(|id| Entity::Broker(*id)).collect();
+    let mut settings = kafka.describe_configs(&brokers, Documented::No).into_iter().flatten().flatten().flatten();
+    settings.any(|setting| {
+        setting.name == "delete.topic.enable" && setting.value.is_some_and(|value| value.eq_ignore_ascii_case("false"))
+    })
 }

@@ -98,6 +98,23 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         said = kafka.elect(kind, &wanted)?;
         see(&mut kafka, &said)?;
     }
+    for (place, partition) in scope.iter().filter(|(_, partition)| args.change.dry_run && needed(partition)) {
+        // ElectLeaders cannot validate only, so the controller's check is made here.
+        let is_up = |id: &i32| kafka.cluster.brokers.contains_key(id) && !partition.offline.contains(id);
+        let code = match args.kind {
+            Kind::Preferred
+                if !partition.replicas.first().is_some_and(|id| is_up(id) && partition.isr.contains(id)) =>
+            {
+                ErrorCode::PreferredLeaderNotAvailable
+            }
+            Kind::Unclean if !partition.replicas.iter().any(is_up) => ErrorCode::EligibleLeadersNotAvailable,
+            _ => continue,
+        };
+        said.insert(
+            place.clone(),
+            Err(Failure::answered(code, format!("topic {}, partition {}", place.0, place.1), None)),
+        );
+    }
     let mut failures = Vec::new();
     let mut rows = Vec::new();
     for (place, before) in &scope {

@@ -1,14 +1,17 @@
 //! Where partitions are to be, as Kafka's reassignment tool reads and writes it:
 //! `{"version":1,"partitions":[{"topic":"t","partition":0,"replicas":[1,2],"log_dirs":["any","any"]}]}`.
 
-use crate::failure::Failure;
+use crate::failure::{Failure, json_error};
 use crate::placement::Assignments;
+use kq::config::excerpt;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{ErrorKind, Write};
 use std::path::Path;
 
 #[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
 struct Plan {
     #[serde(default = "one")]
     version: i32,
@@ -16,6 +19,7 @@ struct Plan {
 }
 
 #[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
 struct Part {
     topic: String,
     partition: i32,
@@ -34,7 +38,7 @@ fn one() -> i32 {
 /// Says what is wrong with it.
 pub fn read(path: &Path) -> Result<Assignments, Failure> {
     let name = path.display();
-    let text = std::fs::read_to_string(path)
+    let text = crate::args::read_plan(path)
         .map_err(|error| Failure::new("FILE", format!("cannot read {name}")).because(error))?;
     parse(&text).map_err(|why| {
         Failure::new("FILE", format!("{name}: {why}"))
@@ -43,18 +47,18 @@ pub fn read(path: &Path) -> Result<Assignments, Failure> {
 }
 
 fn parse(text: &str) -> Result<Assignments, String> {
-    let plan: Plan = serde_json::from_str(text).map_err(|error| format!("not a plan: {error}"))?;
+    let plan: Plan = serde_json::from_str(text).map_err(|error| format!("not a plan: {}", json_error(&error)))?;
     if plan.version != 1 {
         return Err(format!("version {} is not known, only 1", plan.version));
     }
     let mut wanted = Assignments::new();
     for part in plan.partitions {
         let place = (part.topic, part.partition);
-        let what = format!("{}-{}", place.0, place.1);
+        let what = format!("{}-{}", excerpt(&place.0), place.1);
         if part.replicas.is_empty() {
             return Err(format!("{what} has no replicas"));
         }
-        if (1..part.replicas.len()).any(|at| part.replicas[..at].contains(&part.replicas[at])) {
+        if part.replicas.iter().collect::<BTreeSet<_>>().len() < part.replicas.len() {
             return Err(format!("{what} names a broker twice"));
         }
         if part.log_dirs.iter().any(|dir| dir != "any") {

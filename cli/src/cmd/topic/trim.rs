@@ -4,8 +4,10 @@ use super::offsets::{chosen, split};
 use crate::args::{ChangeArgs, CommonArgs};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
+use crate::kafka::Kafka;
 use crate::kafka::To;
-use crate::kafka::offsets::{LATEST, TopicPartition};
+use crate::kafka::configs::{Documented, Entity};
+use crate::kafka::offsets::{EARLIEST, LATEST, TopicPartition};
 use crate::time::{now_ms, parse_time};
 use crate::ui::{Column, Ui};
 use kq::api::delete_records::{DeleteRecords, DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic};
@@ -81,9 +83,9 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         None => targets.extend(wanted.iter().map(|key| (key.clone(), number.unwrap_or(0)))),
     }
     if args.change.dry_run {
-        let row =
-            |(key, offset): (&TopicPartition, &i64)| Row { partition: key.1, start: Some(*offset), result: "valid" };
-        return ui.rows(COLUMNS, &targets.iter().map(row).collect::<Vec<_>>());
+        let rows = rehearse(&mut kafka, &args.name, &targets, &mut failures)?;
+        ui.rows(COLUMNS, &rows)?;
+        return Failure::of_many(failures, wanted.len());
     }
     let (name, to, count) = (&args.name, &args.to, targets.len());
     args.change.confirm(ui, &format!("delete the records of topic {name} below {to} in {count} partition(s)?"))?;
@@ -109,12 +111,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         for result in results {
             let code = ErrorCode::from_code(result.error_code);
             if !code.is_none() {
-                let what = format!("topic {}, partition {}", args.name, result.partition_index);
-                let hint = match code {
-                    ErrorCode::PolicyViolation => "only topics whose cleanup.policy has delete can be trimmed",
-                    _ => "`kq topic offsets` shows what there is",
-                };
-                failures.push(Failure::answered(code, what, None).hint(hint));
+                failures.push(refused(code, &args.name, result.partition_index));
             }
             rows.push(Row {
                 partition: result.partition_index,
@@ -126,4 +123,36 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     rows.sort_by_key(|row| row.partition);
     ui.rows(COLUMNS, &rows)?;
     Failure::of_many(failures, wanted.len())
+}
+
+fn refused(code: ErrorCode, topic: &str, partition: i32) -> Failure {
+    Failure::answered(code, format!("topic {topic}, partition {partition}"), None).hint(match code {
+        ErrorCode::PolicyViolation => "only topics whose cleanup.policy has delete can be trimmed",
+        _ => "`kq topic offsets` shows what there is",
+    })
+}
+
+/// The rows that the real run would give. DeleteRecords cannot validate only, so the broker's checks are made here.
+fn rehearse(
+    kafka: &mut Kafka,
+    topic: &str,
+    targets: &BTreeMap<TopicPartition, i64>,
+    failures: &mut Vec<Failure>,
+) -> Result<Vec<Row>, Failure> {
+    let configs = kafka.describe_configs(&[Entity::Topic(topic.into())], Documented::No)?.remove(0)?;
+    let policy = configs.into_iter().find(|config| config.name == "cleanup.policy").and_then(|config| config.value);
+    let only_compacts = policy.is_some_and(|policy| policy.contains("compact") && !policy.contains("delete"));
+    let places: Vec<TopicPartition> = targets.keys().cloned().collect();
+    let (starts, ends) = (kafka.list_offsets(&places, EARLIEST)?, kafka.list_offsets(&places, LATEST)?);
+    let row = |(place, &offset): (&TopicPartition, &i64)| {
+        let start = match (starts.get(place), ends.get(place)) {
+            _ if only_compacts => Err(ErrorCode::PolicyViolation),
+            (Some(Ok((start, _))), Some(Ok((end, _)))) if offset <= *end => Ok(offset.max(*start)),
+            (Some(Err(code)), _) | (_, Some(Err(code))) => Err(*code),
+            _ => Err(ErrorCode::OffsetOutOfRange),
+        };
+        failures.extend(start.err().map(|code| refused(code, topic, place.1)));
+        Row { partition: place.1, start: start.ok(), result: start.map_or_else(ErrorCode::name, |_| "valid") }
+    };
+    Ok(targets.iter().map(row).collect())
 }

@@ -97,7 +97,7 @@ impl Screen {
     pub fn lost(&self, ui: &mut Ui, at: usize, failure: &Failure) {
         let _ = ui.flush();
         let prefix = &self.prefixes[at].1;
-        eprintln!("{prefix}{}", failure.causes.last().unwrap_or(&failure.message));
+        eprintln!("{prefix}{}", crate::ui::printable(failure.causes.last().unwrap_or(&failure.message)));
         if let Some(hint) = &failure.hint {
             eprintln!("{prefix}hint: {hint}");
         }

@@ -122,7 +122,6 @@ impl Site {
         };
         if self.kind == Kind::Kqd {
             command.arg("--config").arg(self.config()).args(["--quiet", "--exit-with-parent"]);
-            command.envs(bench.cubic.then_some(("KQD_TCP_CONGESTION", super::congestion::CUBIC)));
         }
         Ok(command)
     }

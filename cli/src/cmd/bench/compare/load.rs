@@ -3,7 +3,6 @@
 use super::Bench;
 use super::broker::Kind;
 use super::child::{last_lines, run};
-use super::congestion::CUBIC;
 use super::measure::Measure::*;
 use super::plan::Produce;
 use super::target::Sample;
@@ -73,9 +72,6 @@ fn own(
     let mut command = Command::new(&bench.program);
     command.args(words).args(["-q", "-o", "json", "--reporting-interval", "60000"]);
     command.args(["-t", topic, "-b", &broker.bootstrap()]);
-    if bench.cubic {
-        command.args(["--tcp-congestion", CUBIC]);
-    }
     let planned = match length {
         Length::Time(seconds) => Duration::from_secs_f64(seconds),
         Length::Records(_) => Duration::ZERO,

@@ -4,7 +4,6 @@
 mod args;
 pub mod broker;
 pub mod child;
-mod congestion;
 pub mod disk;
 mod groups;
 mod jars;
@@ -51,8 +50,6 @@ pub struct Bench<'a> {
     kqd: Option<PathBuf>,
     /// Set by Ctrl-C.
     pub stop: Arc<AtomicBool>,
-    /// The system has cubic.
-    cubic: bool,
     /// As in [`SiteArgs`].
     pub seconds: f64,
     warm_seconds: f64,
@@ -81,7 +78,6 @@ impl<'a> Bench<'a> {
             program: std::env::current_exe().map_err(failed)?,
             kqd: args.kqd.as_ref().map(absolute),
             stop: stop_flag()?,
-            cubic: congestion::is_available(),
             seconds: args.seconds,
             warm_seconds: args.warm_seconds,
             warm_bytes: args.warm_bytes,
@@ -114,9 +110,10 @@ pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
     if args.only != Some(Kind::Kqd) {
         bench.jars()?;
     }
-    // kqd and our clients are told; only Kafka needs the system's help.
-    let preference = (args.only != Some(Kind::Kqd)).then(congestion::prefer);
-    let notes: Vec<String> = preference.iter().map(|(_, text)| text.clone()).collect();
+    // Kafka's sockets can only have the system's default, so all others keep it too.
+    let congestion = std::fs::read_to_string("/proc/sys/net/ipv4/tcp_congestion_control").into_iter();
+    let notes: Vec<String> =
+        congestion.map(|name| format!("{} on both ends: the system's preference", name.trim())).collect();
     notes.iter().for_each(|note| ui.note(note));
     let mut outcomes: Vec<Outcome> = Vec::new();
     let mut failures: Vec<Failure> = Vec::new();

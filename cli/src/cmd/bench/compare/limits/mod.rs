@@ -4,14 +4,13 @@ mod echo;
 
 use super::Bench;
 use super::child::unless_stopped;
-use super::congestion::CUBIC;
 use super::disk::fresh;
 use super::measure::Measure;
 use super::plan::Bound;
 use super::report::Limit;
 use crate::cmd::bench::histogram::Histogram;
 use crate::failure::Failure;
-use rustix::net::sockopt::{set_tcp_congestion, set_tcp_nodelay};
+use rustix::net::sockopt::set_tcp_nodelay;
 use std::fs::File;
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, TcpListener, TcpStream};
@@ -42,8 +41,6 @@ fn pair() -> Result<(TcpStream, TcpStream), Failure> {
     let near = TcpStream::connect(listener.local_addr().map_err(failed)?).map_err(failed)?;
     let (far, _) = listener.accept().map_err(failed)?;
     for stream in [&near, &far] {
-        // Where the system has no cubic, nobody has.
-        let _ = set_tcp_congestion(stream, CUBIC);
         set_tcp_nodelay(stream, true).map_err(failed)?;
         for time in [TcpStream::set_read_timeout, TcpStream::set_write_timeout] {
             time(stream, Some(TIME * 5)).map_err(failed)?;

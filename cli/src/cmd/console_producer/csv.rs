@@ -1,0 +1,152 @@
+//! `--input csv`: a heading, then one record a row (RFC 4180).
+//!
+//! Rows are parsed with `csv-core`, the engine of the `csv` crate. It takes input as it arrives, so records do not wait
+//! for a pipe to fill, and it shows which cells were quoted.
+
+use super::message::{HEADERS_MAX, Message, partition, quoted, timestamp};
+use csv_core::{ReadFieldResult, Reader, ReaderBuilder};
+
+/// What a column holds.
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum Column {
+    Key,
+    Value,
+    Partition,
+    Timestamp,
+    Header(Vec<u8>),
+}
+
+/// The rows under one heading.
+#[derive(Debug)]
+pub struct Table {
+    delimiter: u8,
+    parser: Reader,
+    columns: Vec<Column>,
+}
+
+/// A parser for rows with this delimiter.
+pub fn parser(delimiter: u8) -> Reader {
+    ReaderBuilder::new().delimiter(delimiter).build()
+}
+
+impl Table {
+    /// Reads the heading. Its first comma, semicolon or tab is the delimiter.
+    ///
+    /// # Errors
+    /// Names the column that is unknown or repeated.
+    pub fn new(heading: &[u8]) -> Result<Table, String> {
+        let delimiter = heading.iter().copied().find(|byte| b",;\t".contains(byte)).unwrap_or(b',');
+        let mut table = Table { delimiter, parser: parser(delimiter), columns: Vec::new() };
+        for (name, _) in table.cells(heading, HEADERS_MAX)? {
+            let name = name.trim_ascii();
+            let column = match &name.to_ascii_lowercase()[..] {
+                b"key" => Column::Key,
+                b"value" => Column::Value,
+                b"partition" => Column::Partition,
+                b"timestamp" => Column::Timestamp,
+                lower => match lower.strip_prefix(b"header.") {
+                    Some(rest) => Column::Header(name[name.len() - rest.len()..].to_vec()),
+                    None => {
+                        let known = "key, value, partition, timestamp and header.NAME";
+                        return Err(format!("column '{}': there are {known}", quoted(name)));
+                    }
+                },
+            };
+            if !matches!(column, Column::Header(_)) && table.columns.contains(&column) {
+                return Err(format!("column '{}' is there twice", quoted(name)));
+            }
+            table.columns.push(column);
+        }
+        Ok(table)
+    }
+
+    /// The byte between cells.
+    pub fn delimiter(&self) -> u8 {
+        self.delimiter
+    }
+
+    /// Reads a row. An empty cell without quotes is absent, except for the value.
+    ///
+    /// # Errors
+    /// Says which cell is wrong.
+    pub fn parse(&mut self, row: &[u8]) -> Result<Message<'static>, String> {
+        let cells = self.cells(row, self.columns.len())?;
+        if cells.len() != self.columns.len() {
+            return Err(format!("{} cells under {} columns", cells.len(), self.columns.len()));
+        }
+        let mut message = Message::default();
+        for (column, (cell, is_quoted)) in self.columns.iter().zip(cells) {
+            match column {
+                Column::Value => message.value = Some(cell.into()),
+                _ if cell.is_empty() && !is_quoted => {}
+                Column::Key => message.key = Some(cell.into()),
+                Column::Timestamp => message.timestamp = Some(timestamp(&cell)?),
+                Column::Partition => message.partition = Some(partition(&cell)?),
+                Column::Header(name) => message.push_header(name.clone().into(), Some(cell.into()))?,
+            }
+        }
+        Ok(message)
+    }
+
+    /// The cells of a row, each with whether it was quoted.
+    fn cells(&mut self, row: &[u8], cells_max: usize) -> Result<Vec<(Vec<u8>, bool)>, String> {
+        self.parser.reset();
+        // An empty line first: the parser drops a byte order mark at its very start, and here that would be data.
+        self.parser.read_field(b"\n", &mut [0]);
+        let (mut cells, mut buffer, mut rest) = (Vec::new(), vec![0; row.len() + 1], row);
+        loop {
+            let (result, read, written) = self.parser.read_field(rest, &mut buffer);
+            let has_delimiter = matches!(result, ReadFieldResult::Field { record_end: false });
+            let (raw, cell) = (&rest[..read - usize::from(has_delimiter)], &buffer[..written]);
+            let is_quoted = raw.starts_with(b"\"");
+            // The parser is lenient: it would drop a stray quote, or take the rest of the input for one cell.
+            let quotes = cell.iter().filter(|byte| **byte == b'"').count();
+            if is_quoted && (raw.len() != cell.len() + quotes + 2 || !raw.ends_with(b"\"")) {
+                return Err(format!("the quotes of cell {} do not enclose it: {}", cells.len() + 1, quoted(raw)));
+            }
+            cells.push((cell.to_vec(), is_quoted));
+            rest = &rest[read..];
+            if !has_delimiter {
+                return Ok(cells);
+            }
+            if cells.len() == cells_max {
+                return Err(format!("more cells than the {cells_max} columns"));
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::message::tests::show;
+    use super::*;
+
+    fn read(heading: &str, row: &str) -> Result<String, String> {
+        Table::new(heading.as_bytes())?.parse(row.as_bytes()).map(|message| show(&message))
+    }
+
+    #[test]
+    fn cells_and_delimiters() {
+        assert_eq!(read("key,value,header.h", r#"k,"a ""b"", c",x"#), Ok(r#"k|a "b", c|h=x"#.into()));
+        assert_eq!(read("key,value,header.h", ",,"), Ok("NULL|".into()));
+        assert_eq!(read("key,value", r#""",5" disk"#), Ok(r#"|5" disk"#.into()));
+        assert_eq!(read("\"Key\"; Value;Header.Id", "a,b;\"c;\nd\";e"), Ok("a,b|c;\nd|Id=e".into()));
+    }
+
+    #[test]
+    fn nothing_is_guessed() {
+        for (heading, row) in [
+            ("key,value", "a"),
+            ("key,value", "a,b,"),
+            ("colour", "a"),
+            ("value,value", "a,b"),
+            ("value", r#""5" disk"#),
+            ("value", "\"open\nrest"),
+            ("value", "\""),
+            ("value,partition", "a,4294967296"),
+            ("value,timestamp", "a,1.7E+12"),
+        ] {
+            assert!(read(heading, row).is_err(), "{heading}: {row}");
+        }
+    }
+}
