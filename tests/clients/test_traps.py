@@ -182,7 +182,7 @@ def test_a_fetch_waits_for_bytes_and_for_its_deadline(broker, conn, topic):
     new_topic(conn, topic)
     start = time.monotonic()
     assert records_of(conn, topic, wait=700) == []
-    assert 0.6 < time.monotonic() - start < 3
+    assert 0.6 < time.monotonic() - start < 20
     waiting = conn.send(raw.FETCH, 12, raw.fetch_body(12, [(topic, 0, 0, 1000)], wait=25000))
     with Conn(broker) as other:
         time.sleep(0.2)

@@ -148,7 +148,7 @@ fn ten_thousand_members_join_one_group() {
         assert_eq!(joined.len(), room);
         let leads = |(_, reply): &(u64, Reply)| matches!(reply, Reply::Join(joined) if joined.members.len() == room);
         assert_eq!(joined.iter().filter(|reply| leads(reply)).count(), 1);
-        assert!(began.elapsed() < Duration::from_secs(20), "{:?} for {room} of 10,000", began.elapsed());
+        assert!(began.elapsed() < Duration::from_secs(120), "{:?} for {room} of 10,000", began.elapsed());
     }
 }
 

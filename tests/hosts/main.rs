@@ -2,7 +2,7 @@
 //! read; what the clients saw must hold.
 //!
 //! Without settings, four runs of 45 s with faults by chance. `KQ_FAULT_ROWS=1,3` takes rows of the fault matrix (`mixed`
-//! is chance), `KQ_FAULT_RUNS` so many runs of each, `KQ_FAULT_SECONDS` so long, `KQ_FAULT_SEED` from this seed on,
+//! is chance, `all` every row), `KQ_FAULT_RUNS` so many runs of each, `KQ_FAULT_SECONDS` so long, `KQ_FAULT_SEED` from this seed on,
 //! `KQ_FAULT_AT_ONCE` so many at a time. The table of what came out goes to stdout, the stories to stderr. Exit 0: nothing was
 //! wrong; 1: something was, or the machine lacks something.
 
@@ -106,6 +106,10 @@ fn plan() -> Result<Plan, String> {
     let rows = std::env::var("KQ_FAULT_ROWS").unwrap_or_else(|_| "mixed".to_owned());
     let mut found = Vec::new();
     for text in rows.split(',') {
+        if text == "all" {
+            found.extend(ROWS);
+            continue;
+        }
         let row = ROWS.iter().find(|row| row.number == text.trim());
         found.push(row.ok_or_else(|| format!("KQ_FAULT_ROWS: there is no row {text}"))?);
     }

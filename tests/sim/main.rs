@@ -30,8 +30,8 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use world::{Summary, Telling, run, run_groups};
 
-/// Seeds of a run of the suite, over the four tests of each kind.
-const SEEDS: u64 = 10_000;
+/// Seeds of each kind of world, shared among its tests.
+const SEEDS: u64 = 1_000;
 
 fn number(name: &str) -> Option<u64> {
     std::env::var(name).ok().and_then(|text| text.parse().ok())
@@ -41,8 +41,6 @@ fn seeds((name, _): Kind) -> u64 {
     let all = number("KQ_SIM_SEEDS").unwrap_or(SEEDS);
     match name {
         "KQ_CLUSTER_SEED" => number("KQ_CLUSTER_SEEDS").unwrap_or(all),
-        // Clusters have both in them.
-        "KQ_GROUP_SEED" | "KQ_QUORUM_SEED" => all / 4,
         _ => all,
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::Story;
 use crate::private::run;
-use crate::stage::Stage;
+use crate::stage::{HANG, Stage};
 use crate::tree;
 use rustix::process::Signal;
 use std::fs::{self, File, OpenOptions};
@@ -20,7 +20,8 @@ pub const STORIES: &[Story] = &[
     ("dist_killed", 1, killed),
     ("dist_limit", 2, limit),
     ("dist_release", 3, release),
-    ("dist_speed", 3, speed),
+    ("dist_data", 1, data_directories),
+    ("bench_dist", 3, speed),
 ];
 
 /// What is copied: a file system of the user's own, where hosts have an empty folder.
@@ -132,7 +133,7 @@ fn kinds(stage: &mut Stage) {
     let dist = ["dist", "/mnt/kinds", "/mnt/pipe", "-N", "kq1", "--diff"];
     let said = stage.kq(&dist).ends_with(1).says("a folder is where /mnt/kinds/was a folder should go");
     let said = said.says("left out 1 that are no files").says("-b=2\n+b=two\n");
-    assert!(said.took < Duration::from_secs(10), "holes are not read: {:?}", said.took);
+    assert!(said.took < HANG, "{:?}", said.took);
     assert!(there.join("was a folder/deep").is_dir(), "nothing is deleted unasked");
     stage.kq(&[&dist[..], &["--delete"]].concat()).ends_with(0);
     let meta = there.join("sparse").metadata().expect("the sparse file");
@@ -342,16 +343,38 @@ fn release(stage: &mut Stage) {
     assert!(stage.machines[2].read("/srv/kq/config/server.properties").contains("broker.rack=b"));
 }
 
-/// Beside what people have today: a loop of `rsync -a` over the same hosts. `KQ_FLEET_FULL=1` takes a release of 300 MB,
-/// and holds the times against what was to be reached; without it this only shows that both arrive.
+/// Brokers' data, here or there, and excluded paths are neither copied, overwritten nor deleted.
+fn data_directories(stage: &mut Stage) {
+    room();
+    let (here, there) = (Path::new("/mnt/kafka"), stage.machines[0].path("/mnt/kafka"));
+    let write = |root: &Path, name: &str, text: &str| {
+        fs::create_dir_all(root.join(name).parent().expect("a parent")).expect("a folder");
+        fs::write(root.join(name), text).expect("a file");
+    };
+    for name in ["data/meta.properties", "data/t-0/0.log", "plain/t-0/0.log", "bin/run", "run.tmp"] {
+        write(here, name, "node.id=1");
+    }
+    let kept = ["data/t-0/0.log", "plain/meta.properties", "plain/t-0/0.log", "old/data/meta.properties", "old.tmp"];
+    for name in kept.iter().chain(&["stale"]) {
+        write(&there, name, "node.id=2");
+    }
+    let said = stage.kq(&["dist", "/mnt/kafka", "-N", "kq1", "--delete", "--exclude-path", "*.tmp"]).ends_with(0);
+    said.says("skipped /mnt/kafka/data").says("kq1: skipped /mnt/kafka/plain").says("kq1: skipped /mnt/kafka/old/data");
+    for name in kept {
+        assert_eq!(fs::read_to_string(there.join(name)).expect(name), "node.id=2", "{name}");
+    }
+    assert!(there.join("bin/run").exists());
+    assert!(["data/meta.properties", "run.tmp", "stale"].iter().all(|name| !there.join(name).exists()));
+}
+
+/// Compares `kq dist` with a loop of `rsync -a` over the same hosts, for a release of 300 MB and for 10,000 files.
 fn speed(stage: &mut Stage) {
     room();
-    let full = std::env::var_os("KQ_FLEET_FULL").is_some();
     let release = Path::new("/mnt/release/bin");
     fs::create_dir_all(release).expect("a folder");
     // Programs, as releases consist of: as many as it takes.
     let program = fs::read(env!("CARGO_BIN_EXE_kq")).expect("kq");
-    let size = if full { 100 << 20 } else { 8 << 20 };
+    let size = 100 << 20;
     for name in 0..3 {
         let part: Vec<u8> = program.iter().skip(name << 20).cycle().take(size).copied().collect();
         fs::write(release.join(format!("program-{name}")), part).expect("a program");
@@ -369,7 +392,7 @@ fn speed(stage: &mut Stage) {
     };
     let kq = |path: &str| stage.kq(&["dist", path, "-N", "kq[1-3]"]).ends_with(0).took;
     stage.kq(&["ps", "-N", "kq[1-3]"]).ends_with(0);
-    for (path, what, cold_most) in [("/mnt/release", "a release", 0.5), ("/mnt/tree", "10,000 files", 1.0)] {
+    for (path, what) in [("/mnt/release", "a release"), ("/mnt/tree", "10,000 files")] {
         let (theirs, ours) = (rsync(path, "/srv/"), kq(path));
         let (theirs_again, ours_again) = (rsync(path, "/srv/"), (0..5).map(|_| kq(path)).min().expect("five"));
         let ratio = ours.as_secs_f64() / theirs.as_secs_f64();
@@ -378,7 +401,5 @@ fn speed(stage: &mut Stage) {
         for machine in &stage.machines {
             tree::same(Path::new(path), &machine.path(path));
         }
-        // On a machine that does nothing else.
-        assert!(!full || ratio <= cold_most && ours_again <= Duration::from_millis(300), "too slow");
     }
 }

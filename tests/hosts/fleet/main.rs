@@ -1,7 +1,8 @@
 //! `kq` and whole machines: each test host has a network address, a name, a process table and a writable root of its own,
 //! and a real sshd. Stories go from bare hosts to what a user would see; each has hosts that nobody else has used.
 //!
-//! Words after `--` choose stories by a part of their name. `KQ_FLEET_KEEP=1` keeps the files of a story that failed.
+//! Words after `--` choose stories by a part of their name; those named `bench_…` measure speed and run only when asked
+//! for. `KQ_FLEET_KEEP=1` keeps the files of a story that failed.
 
 #[path = "../net.rs"]
 mod net;
@@ -79,18 +80,21 @@ fn main() -> ExitCode {
 
 /// Stories that hold a clock against what they do, or stop what others need: they are told when the others are done.
 const ALONE: &[&str] = &[
+    "bench_dist",
+    "bench_xcall",
     "cluster_hangs",
     "dist_limit",
-    "dist_speed",
     "logs_followed",
     "reach_trouble",
     "xcall_ends",
-    "xcall_fast",
-    "xcall_fast_many",
+    "xcall_many",
     "xcall_outcomes",
 ];
 
 fn is_wanted(name: &str, words: &[&str]) -> bool {
+    if name.starts_with("bench_") {
+        return words.iter().any(|word| word.starts_with("bench") && name.contains(word));
+    }
     words.is_empty() || words.iter().any(|word| name.contains(word))
 }
 

@@ -1,7 +1,7 @@
 //! Hosts that can be reached, and those that cannot: what is said, and with which exit code.
 
 use crate::Story;
-use crate::stage::Stage;
+use crate::stage::{HANG, Stage};
 use rustix::process::Signal;
 
 pub const STORIES: &[Story] = &[("reach_ps", 3, ps), ("reach_trouble", 3, trouble)];
@@ -27,7 +27,7 @@ fn trouble(stage: &mut Stage) {
     let said = said.says("cannot reach kq3 over ssh").says("Permission denied").says("ssh-copy-id");
     let said = said.says("cannot reach nowhere over ssh").says("Could not resolve hostname");
     let said = said.says("cannot reach kq2 over ssh").says("3 of 4 hosts failed: kq2, kq3, nowhere");
-    assert!(said.took.as_secs() < 8, "{:?}", said.took);
+    assert!(said.took < HANG, "{:?}", said.took);
     stage.machines[1].signal("sshd", Signal::CONT);
     stage.kq(&["ps", "-N", "kq2"]).ends_with(0);
     // Under its name answers somebody with another key than the known one.

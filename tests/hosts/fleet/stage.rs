@@ -10,6 +10,9 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
+/// A command that takes longer hangs. Speed is for the `bench_` stories.
+pub const HANG: Duration = Duration::from_secs(60);
+
 /// The machines and the user of one story.
 pub struct Stage {
     /// The user's home and working directory.

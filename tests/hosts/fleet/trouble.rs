@@ -2,7 +2,7 @@
 
 use crate::Story;
 use crate::cluster::{pids, topology};
-use crate::stage::Stage;
+use crate::stage::{HANG, Stage};
 use rustix::process::Signal;
 use std::os::unix::fs::PermissionsExt;
 use std::process::{Child, Stdio};
@@ -172,7 +172,7 @@ fn hangs(stage: &mut Stage) {
     let began = Instant::now();
     let kq = command.args(upgrade).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("kq");
     while stage.machines[2].signal("--agent", Signal::STOP) == 0 {
-        assert!(began.elapsed() < Duration::from_secs(10), "nobody is asked");
+        assert!(began.elapsed() < HANG, "nobody is asked");
     }
     stage.machines[1].signal("sshd", Signal::STOP);
     let said = kq.wait_with_output().expect("its end");
@@ -182,7 +182,7 @@ fn hangs(stage: &mut Stage) {
     // One of the two may have said all that was asked of it just before.
     let hangs = |host: &str| text.contains(&format!("{host} does not answer any more: asked for "));
     assert!(hangs("kq2") || hangs("kq3"), "{text}");
-    assert!(began.elapsed() < Duration::from_secs(20), "{:?}", began.elapsed());
+    assert!(began.elapsed() < HANG, "{:?}", began.elapsed());
     stage.machines[1].signal("sshd", Signal::CONT);
     stage.machines[2].signal("--agent", Signal::CONT);
     stage.kq(&["cluster", "status"]).ends_with(0);

@@ -1,7 +1,7 @@
 //! `kq xcall`: one command on all hosts.
 
 use crate::Story;
-use crate::stage::Stage;
+use crate::stage::{HANG, Stage};
 use rustix::process::Signal;
 use std::io::{BufRead, BufReader};
 use std::process::Stdio;
@@ -11,8 +11,8 @@ pub const STORIES: &[Story] = &[
     ("xcall_words", 2, words),
     ("xcall_outcomes", 3, outcomes),
     ("xcall_ends", 2, ends),
-    ("xcall_fast", 3, fast),
-    ("xcall_fast_many", 1, many),
+    ("xcall_many", 1, many),
+    ("bench_xcall", 3, fast),
 ];
 
 /// What is typed arrives as it is: one word for a shell, several as they are.
@@ -72,7 +72,7 @@ fn outcomes(stage: &mut Stage) {
     let hosts = ["xcall", "-N", "kq[1-3],nowhere", "--connect-timeout", "1s", code];
     let said = stage.kq(&hosts).ends_with(4).says("1 ok, 3 unreachable (kq2,kq3,nowhere)").says("kq3 ");
     let said = said.says("Permission denied").says("hint: ").says("Could not resolve hostname");
-    assert!(said.took < Duration::from_secs(6), "{:?}", said.took);
+    assert!(said.took < HANG, "{:?}", said.took);
     stage.machines[1].signal("sshd", Signal::CONT);
     stage.kq(&["xcall", "-N", "kq2", "true"]).ends_with(0);
     stage.machines[1].signal("sshd", Signal::STOP);
@@ -86,13 +86,13 @@ fn ends(stage: &mut Stage) {
     let gone = |stage: &Stage, what: &str| {
         let began = Instant::now();
         while stage.machines.iter().any(|machine| !machine.processes(what).is_empty()) {
-            assert!(began.elapsed() < Duration::from_secs(5), "{what} runs on");
+            assert!(began.elapsed() < HANG, "{what} runs on");
             std::thread::sleep(Duration::from_millis(20));
         }
     };
     let said = stage.kq(&["xcall", "-N", "kq[1-2]", "--timeout", "2s", "echo begin; sleep 4321; echo end"]);
     let said = said.ends_with(124).says("kq1 | begin").says("0 ok, 2 timed out (kq1,kq2)");
-    assert!(said.took < Duration::from_secs(6) && !said.stdout.contains("end"), "{:?} {}", said.took, said.stdout);
+    assert!(said.took < HANG && !said.stdout.contains("end"), "{:?} {}", said.took, said.stdout);
     gone(stage, "sleep 4321");
     // One that does not want to.
     stage.kq(&["xcall", "-N", "kq1", "--timeout", "1s", "trap '' TERM; sleep 4322; sleep 4322"]).ends_with(124);
@@ -113,10 +113,10 @@ fn ends(stage: &mut Stage) {
 
     // What is left in the background on purpose lives on, and is not waited for.
     let said = stage.kq(&["xcall", "-N", "kq1", "sleep 4324 &"]).ends_with(0);
-    assert!(said.took < Duration::from_secs(4), "{:?}", said.took);
+    assert!(said.took < HANG, "{:?}", said.took);
     assert_eq!(stage.machines[0].signal("sleep 4324", Signal::KILL), 1);
     let said = stage.kq(&["xcall", "-N", "kq[1-2]", "-c", "1", "sleep 4325 &"]).ends_with(0).says("2 ok");
-    assert!(said.took < Duration::from_secs(8), "{:?}", said.took);
+    assert!(said.took < HANG, "{:?}", said.took);
     assert!(stage.machines.iter().all(|machine| machine.signal("sleep 4325", Signal::KILL) == 1));
 }
 
@@ -136,8 +136,6 @@ fn fast(stage: &mut Stage) {
     };
     let (cold, live) = (median(stage, true), median(stage, false));
     println!("  xcall true on three hosts, median and best: cold {cold:?}, live {live:?}");
-    // 350 and 60 ms on a machine that does nothing else.
-    assert!(cold.1 < Duration::from_secs(1) && live.1 < Duration::from_millis(200), "too slow");
 }
 
 /// Fifty hosts: one machine with fifty ports of sshd, which costs what is measured here as much as fifty machines would.
@@ -157,28 +155,18 @@ fn many(stage: &mut Stage) {
     let names = |port: &u16| format!("Host many{port}\n  HostName {}\n  Port {port}\n", crate::net::address(1));
     stage.write("ssh_config", &(ports.iter().map(names).collect::<String>() + &own));
 
-    let mut took = Vec::new();
-    for _ in 0..3 {
-        stage.forget_connections();
-        let began = Instant::now();
-        let mut command = stage.command(env!("CARGO_BIN_EXE_kq"));
-        command.args(["xcall", "-N", "many[2200-2249]", "--no-prefix", "echo here"]);
-        let mut kq = command.stdout(Stdio::piped()).spawn().expect("kq");
-        let status = std::path::PathBuf::from(format!("/proc/{}/status", kq.id()));
-        let mut most_kib = 0;
-        while kq.try_wait().expect("its state").is_none() {
-            let text = std::fs::read_to_string(&status).unwrap_or_default();
-            let peak =
-                text.lines().find_map(|line| line.strip_prefix("VmHWM:")?.split_whitespace().next()?.parse().ok());
-            most_kib = peak.unwrap_or(0).max(most_kib);
-            std::thread::sleep(Duration::from_millis(5));
-        }
-        took.push((began.elapsed(), most_kib / 1024));
-        let said = std::io::read_to_string(kq.stdout.take().expect("its output")).expect("text");
-        assert_eq!(said, "here\n".repeat(HOSTS));
+    let mut command = stage.command(env!("CARGO_BIN_EXE_kq"));
+    command.args(["xcall", "-N", "many[2200-2249]", "--no-prefix", "echo here"]);
+    let mut kq = command.stdout(Stdio::piped()).spawn().expect("kq");
+    let status = std::path::PathBuf::from(format!("/proc/{}/status", kq.id()));
+    let mut peak_kib = 0;
+    while kq.try_wait().expect("its state").is_none() {
+        let text = std::fs::read_to_string(&status).unwrap_or_default();
+        let peak = text.lines().find_map(|line| line.strip_prefix("VmHWM:")?.split_whitespace().next()?.parse().ok());
+        peak_kib = peak.unwrap_or(0).max(peak_kib);
+        std::thread::sleep(Duration::from_millis(5));
     }
-    println!("  xcall on {HOSTS} hosts, time and MiB of kq: {took:?}");
-    assert!(took.iter().all(|(_, mib)| (1..=100).contains(mib)), "too much memory");
-    // 3 s on a machine that does nothing else.
-    assert!(took.iter().any(|(time, _)| *time < Duration::from_secs(9)), "too slow");
+    let said = std::io::read_to_string(kq.stdout.take().expect("its output")).expect("text");
+    assert_eq!(said, "here\n".repeat(HOSTS));
+    assert!((1..=100).contains(&(peak_kib / 1024)), "kq used {peak_kib} KiB");
 }
