@@ -1,12 +1,12 @@
-//! Where new partitions go: Kafka's `StripedReplicaPlacer`, except that no broker leads twice before all have led.
+//! Where new partitions go.
 //!
-//! Leaders and replicas go round the brokers and the racks, so that every broker leads and follows about as much as any
-//! other; a partition has its replicas in as many racks as there are; a fenced broker never leads, and is used only where
-//! its rack has no other broker left. A cluster without racks is one rack.
+//! No broker leads twice before all have led, and a partition has its replicas in as many racks as possible. Within those
+//! rules each replica goes to the broker that holds the fewest of the new ones. A fenced broker never leads, and is used
+//! only where its rack has no other broker left. A cluster without racks is one rack.
 
 use super::splitmix;
 use crate::types::NodeId;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 /// A broker that may hold replicas.
 #[derive(Clone, Debug)]
@@ -15,6 +15,14 @@ pub(super) struct Usable {
     pub rack: Option<String>,
     /// Whether it may lead.
     pub active: bool,
+}
+
+struct Candidate {
+    id: NodeId,
+    rack: usize,
+    active: bool,
+    /// How many of the new partitions it holds, those that it will lead included.
+    replicas: usize,
 }
 
 /// Replicas of `partitions` new partitions, `factor` each, the leader first.
@@ -28,11 +36,10 @@ pub(super) fn place(
     seed: &mut u64,
 ) -> Result<Vec<Vec<NodeId>>, String> {
     let total = brokers.len();
-    let mut racks = Racks::new(brokers, seed);
     if factor == 0 {
         return Err("Invalid replication factor 0: the replication factor must be positive.".to_owned());
     }
-    if racks.active == 0 {
+    if !brokers.iter().any(|broker| broker.active) {
         return Err("All brokers are currently fenced.".to_owned());
     }
     if factor > total {
@@ -40,133 +47,53 @@ pub(super) fn place(
             "The target replication factor of {factor} cannot be reached because only {total} broker(s) are registered."
         ));
     }
-    Ok((0..partitions).map(|_| racks.place(factor, seed)).collect())
-}
-
-/// Brokers that take turns. A round is one partition: in each, every broker comes once, beginning one further on.
-#[derive(Debug, Default)]
-struct Turns {
-    brokers: Vec<NodeId>,
-    index: usize,
-    offset: usize,
-    round: u64,
-}
-
-impl Turns {
-    fn begin(&mut self, seed: &mut u64) {
-        self.brokers.sort_unstable();
-        self.offset = below(self.brokers.len(), seed);
+    let mut ring = alternate_racks(brokers, seed);
+    let active: Vec<usize> = (0..total).filter(|at| ring[*at].active).collect();
+    let mut placed = Vec::with_capacity(partitions);
+    while placed.len() < partitions {
+        let leaders = &active[..active.len().min(partitions - placed.len())];
+        leaders.iter().for_each(|leader| ring[*leader].replicas += 1);
+        // Another step in each round gives a broker's partitions different followers, which share its load when it fails.
+        let step = 1 + below(total - 1, seed);
+        placed.extend(leaders.iter().map(|leader| with_followers(&mut ring, *leader, factor, step)));
     }
-
-    /// Begins `round` with the next broker that is not in `led`.
-    fn next_leader(&mut self, round: u64, led: &BTreeSet<NodeId>) -> Option<NodeId> {
-        let count = self.brokers.len();
-        self.offset =
-            (1..=count).map(|step| (self.offset + step) % count).find(|at| !led.contains(&self.brokers[*at]))?;
-        (self.round, self.index) = (round, 1);
-        Some(self.brokers[self.offset])
-    }
-
-    fn next(&mut self, round: u64) -> Option<NodeId> {
-        let count = self.brokers.len();
-        if count == 0 {
-            return None;
-        }
-        if self.round != round {
-            self.round = round;
-            self.index = 0;
-            self.offset = (self.offset + 1) % count;
-        }
-        if self.index >= count {
-            return None;
-        }
-        self.index += 1;
-        Some(self.brokers[(self.index - 1 + self.offset) % count])
-    }
+    Ok(placed)
 }
 
-#[derive(Debug, Default)]
-struct Rack {
-    active: Turns,
-    others: Turns,
-}
-
-impl Rack {
-    fn next(&mut self, round: u64) -> Option<NodeId> {
-        self.active.next(round).or_else(|| self.others.next(round))
+/// The brokers in random order, with neighbours from different racks as far as possible.
+fn alternate_racks(brokers: Vec<Usable>, seed: &mut u64) -> Vec<Candidate> {
+    let mut by_name: BTreeMap<Option<String>, Vec<Usable>> = BTreeMap::new();
+    brokers.into_iter().for_each(|broker| by_name.entry(broker.rack.clone()).or_default().push(broker));
+    let mut racks: Vec<Vec<Usable>> = by_name.into_values().collect();
+    shuffle(&mut racks, seed);
+    let mut ring = Vec::new();
+    for (rack, mut members) in racks.into_iter().enumerate() {
+        shuffle(&mut members, seed);
+        let candidates =
+            members.iter().map(|broker| Candidate { id: broker.id, rack, active: broker.active, replicas: 0 });
+        ring.extend(candidates.enumerate());
     }
+    ring.sort_by_key(|(turn, _)| *turn);
+    ring.into_iter().map(|(_, candidate)| candidate).collect()
 }
 
-#[derive(Debug)]
-struct Racks {
-    racks: Vec<Rack>,
-    /// Brokers that may lead.
-    active: usize,
-    round: u64,
-    /// Leaders of the partitions placed since the last shuffle.
-    led: BTreeSet<NodeId>,
-    /// The rack that the next partition begins with.
-    offset: usize,
-}
-
-impl Racks {
-    fn new(brokers: Vec<Usable>, seed: &mut u64) -> Racks {
-        let active = brokers.iter().filter(|broker| broker.active).count();
-        let mut racks: BTreeMap<Option<String>, Rack> = BTreeMap::new();
-        for broker in brokers {
-            let rack = racks.entry(broker.rack).or_default();
-            let turns = if broker.active { &mut rack.active } else { &mut rack.others };
-            turns.brokers.push(broker.id);
-        }
-        let mut racks: Vec<Rack> = racks.into_values().collect();
-        for rack in &mut racks {
-            rack.active.begin(seed);
-            rack.others.begin(seed);
-        }
-        let offset = below(racks.len(), seed);
-        Racks { racks, active, round: 0, led: BTreeSet::new(), offset }
-    }
-
-    /// The caller has seen to it that some broker may lead, and that there are at least `factor` brokers.
-    fn place(&mut self, factor: usize, seed: &mut u64) -> Vec<NodeId> {
-        self.round += 1;
-        // After as many partitions as there are leaders the same assignments would come again.
-        if self.led.len() == self.active {
-            self.shuffle(seed);
-            self.led.clear();
-        }
-        let count = self.racks.len();
-        let begin = self.offset % count;
-        self.offset = (begin + 1) % count;
-        let mut replicas = Vec::with_capacity(factor);
-        let mut leaders = (0..count).map(|step| (begin + step) % count);
-        let found = leaders.find_map(|at| Some((at, self.racks[at].active.next_leader(self.round, &self.led)?)));
-        let (mut first, leader) = match found {
-            Some((at, leader)) => (Some(at), leader),
-            None => unreachable!("some active broker has not led since the last shuffle"),
+/// One partition's replicas. Among equal candidates, the first from `step` places after the leader is taken.
+fn with_followers(ring: &mut [Candidate], leader: usize, factor: usize, step: usize) -> Vec<NodeId> {
+    let mut replicas = vec![ring[leader].id];
+    let mut in_rack = vec![0; ring.len()];
+    let mut is_taken = vec![false; ring.len()];
+    (in_rack[ring[leader].rack], is_taken[leader]) = (1, true);
+    for _ in 1..factor {
+        let free = (0..ring.len()).map(|at| (leader + step + at) % ring.len()).filter(|at| !is_taken[*at]);
+        let Some(next) = free.min_by_key(|at| (in_rack[ring[*at].rack], !ring[*at].active, ring[*at].replicas)) else {
+            break;
         };
-        self.led.insert(leader);
-        replicas.push(leader);
-        let mut at = begin;
-        while replicas.len() < factor {
-            // The leader's rack has had its turn in the first time round.
-            if first == Some(at) {
-                first = None;
-            } else {
-                replicas.extend(self.racks[at].next(self.round));
-            }
-            at = (at + 1) % count;
-        }
-        replicas
+        in_rack[ring[next].rack] += 1;
+        is_taken[next] = true;
+        ring[next].replicas += 1;
+        replicas.push(ring[next].id);
     }
-
-    fn shuffle(&mut self, seed: &mut u64) {
-        shuffle(&mut self.racks, seed);
-        for rack in &mut self.racks {
-            shuffle(&mut rack.active.brokers, seed);
-            shuffle(&mut rack.others.brokers, seed);
-        }
-    }
+    replicas
 }
 
 /// A number below `count`; 0 where there is none.
@@ -183,6 +110,7 @@ fn shuffle<T>(items: &mut [T], seed: &mut u64) {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::collections::BTreeSet;
 
     fn brokers(racks: &[Option<&str>], fenced: &[NodeId]) -> Vec<Usable> {
         let broker = |(id, rack): (usize, &Option<&str>)| Usable {
@@ -253,6 +181,23 @@ mod tests {
                 for cycle in placed.chunks(count as usize) {
                     let leaders: BTreeSet<NodeId> = cycle.iter().map(|replicas| replicas[0]).collect();
                     assert_eq!(leaders.len(), count as usize, "{placed:?}");
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn replicas_are_even_across_equal_racks() {
+        for (count, racks, factor, partitions) in
+            [(4, 2, 2, 8), (6, 3, 3, 6), (6, 3, 3, 60), (3, 1, 2, 30), (5, 1, 3, 50)]
+        {
+            for mut seed in 0..50 {
+                let broker = |id: NodeId| Usable { id, rack: Some((id % racks).to_string()), active: true };
+                let placed = place((0..count).map(broker).collect(), partitions, factor, &mut seed).unwrap();
+                let even = partitions * factor / count as usize;
+                for id in 0..count {
+                    let holds = placed.iter().filter(|replicas| replicas.contains(&id)).count();
+                    assert!(holds.abs_diff(even) <= usize::from(racks == 1), "broker {id} holds {holds}: {placed:?}");
                 }
             }
         }
