@@ -3,7 +3,7 @@
 use crate::api;
 use crate::broker::{AfterRestart, BeforeRestart, Broker, Endpoint};
 use crate::config::BrokerSettings;
-use crate::event::{Effect, Input};
+use crate::event::{Effect, Input, Level};
 use crate::group::Kept;
 use crate::types::{Millis, Uuid};
 use std::sync::Arc;
@@ -59,6 +59,21 @@ impl Node {
     /// it had (KIP-858).
     pub fn set_log_dirs(&mut self, ids: Vec<Uuid>) {
         self.broker.set_log_dirs(ids);
+    }
+
+    /// The real path of each entry of `log.dirs`, in that order: storage reports directories by these paths.
+    pub fn set_real_paths(&mut self, paths: Vec<String>) {
+        self.broker.set_real_paths(paths);
+    }
+
+    /// The lowest level that is to be logged. Clients change it through the broker's `root` logger.
+    pub fn log_level(&self) -> Level {
+        self.broker.log_level
+    }
+
+    /// The log level to begin with.
+    pub fn set_log_level(&mut self, level: Level) {
+        self.broker.log_level = level;
     }
 
     /// Some of the log directories that this node should have cannot be used: what lies there stays out of service.

@@ -172,6 +172,7 @@ impl Drive {
                     on_ready(&mut self.shell);
                 }
             }
+            self.shell.notes.set_level(self.node.log_level());
             self.settle();
             if let Some(end) = self.end()? {
                 return Ok(end);

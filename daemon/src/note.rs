@@ -15,7 +15,8 @@ pub struct Notes {
     stderr: bool,
     /// Nobody reads stderr: it is not waited for again.
     stuck: bool,
-    debug: bool,
+    /// The lowest level that is written; `Info` if none is set.
+    level: Option<Level>,
     line: String,
 }
 
@@ -47,8 +48,13 @@ impl Notes {
 
     /// Writes notes of level debug as well.
     pub fn with_debug(mut self) -> Notes {
-        self.debug = true;
+        self.set_level(Level::Debug);
         self
+    }
+
+    /// Writes nothing below this level.
+    pub fn set_level(&mut self, level: Level) {
+        self.level = Some(level);
     }
 
     /// Appends to the file at `path` from here on; at `max_bytes` it becomes `path.1`, and so on up to `path.keep`.
@@ -64,7 +70,7 @@ impl Notes {
 
     /// Writes one line. Line breaks in the message become spaces: one note is one line.
     pub fn write(&mut self, level: Level, message: &str) {
-        if level == Level::Debug && !self.debug {
+        if level < self.level.unwrap_or(Level::Info) {
             return;
         }
         let name = match level {

@@ -84,7 +84,7 @@ pub struct Shell {
 impl Shell {
     /// A shell without connections.
     pub fn new(mut store: Store, mailbox: Mailbox<Done>, settings: Arc<BrokerSettings>, notes: Notes) -> Shell {
-        store.compaction_enabled = settings.log_cleaner_enable;
+        store.configure(&settings);
         store.is_alone = !settings.cluster.is_cluster();
         let readers = Helpers::new("kqd-read", usize::try_from(settings.num_io_threads).unwrap_or(1));
         Shell {
@@ -157,7 +157,7 @@ impl Shell {
                         }
                     }
                     Effect::Settings { settings } => {
-                        self.store.compaction_enabled = settings.log_cleaner_enable;
+                        self.store.configure(&settings);
                         self.readers.limit(usize::try_from(settings.num_io_threads).unwrap_or(1));
                         self.settings = settings;
                     }

@@ -7,7 +7,7 @@ use crate::listen::{SocketSizes, bind_all};
 use crate::mailbox::Mailbox;
 use crate::note::Notes;
 use crate::shell::Shell;
-use crate::store::{self, LogDir, Store};
+use crate::store::{self, LogDir, Store, real_path};
 use crate::zookeeper;
 use kq::broker::Endpoint;
 use kq::config::{BrokerSettings, Listener};
@@ -78,9 +78,12 @@ pub fn run(options: &Options, loaded: Loaded, on_ready: impl FnOnce(&Addresses))
     let unusable: Vec<PathBuf> = identity.unusable.into_iter().map(|(path, _)| path).collect();
     let is_incomplete = !unusable.is_empty();
     let store = Store::new(dirs, unusable, mailbox.clone());
+    let real_paths = settings.log_dirs.iter().map(|dir| real_path(dir).display().to_string()).collect();
     let shell = Shell::new(store, mailbox, settings, notes);
     let mut node = Node::new(config);
     node.set_log_dirs(identity.log_dirs);
+    node.set_real_paths(real_paths);
+    node.set_log_level(if options.debug { Level::Debug } else { Level::Info });
     if is_incomplete {
         node.lacks_log_dirs();
     }

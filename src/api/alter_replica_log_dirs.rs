@@ -79,6 +79,9 @@ pub(super) fn handle(
                         ErrorCode::NotLeaderOrFollower => ErrorCode::ReplicaNotAvailable,
                         code => code,
                     })?;
+                    if broker.is_cordoned(&path) && broker.hosted(log).is_some_and(|hosted| hosted.dir != Some(dir)) {
+                        return Err(ErrorCode::InvalidReplicaAssignment);
+                    }
                     broker.carry(log, dir, out)
                 });
                 let error_code = moved.err().unwrap_or(ErrorCode::None).code();

@@ -8,7 +8,7 @@ use crate::broker::{Broker, ReplyTo};
 use crate::error::ErrorCode;
 use crate::event::Effect;
 use crate::message;
-use crate::meta::feature::{FEATURES, Feature};
+use crate::meta::feature::{Feature, SUPPORTED};
 use crate::wire::Str;
 
 /// ApiVersions's place in the table.
@@ -65,15 +65,17 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: ApiVersionsR
         }
         _ => ErrorCode::None,
     };
-    answer(broker, cx.to, cx.peer.listener, code, out);
+    // kafka-python's `api_versions()` raises an error for a key that Kafka does not have.
+    let own = if request.client_software_name == "kafka-python" { &[] } else { OWN };
+    answer(broker, cx.to, cx.peer.listener, code, own, out);
 }
 
 /// The answer to a version that nobody knows yet: the ranges all the same (KIP-511).
 pub(super) fn refuse(broker: &Broker, to: ReplyTo, listener: usize, out: &mut Vec<Effect<'_>>) {
-    answer(broker, to, listener, ErrorCode::UnsupportedVersion, out);
+    answer(broker, to, listener, ErrorCode::UnsupportedVersion, &[], out);
 }
 
-fn answer(broker: &Broker, to: ReplyTo, listener: usize, code: ErrorCode, out: &mut Vec<Effect<'_>>) {
+fn answer(broker: &Broker, to: ReplyTo, listener: usize, code: ErrorCode, own: &[Row], out: &mut Vec<Effect<'_>>) {
     let here = match broker.settings.is_controller_listener(listener) {
         true => Row::is_for_nodes,
         false => Row::is_for_clients,
@@ -82,7 +84,7 @@ fn answer(broker: &Broker, to: ReplyTo, listener: usize, code: ErrorCode, out: &
         ErrorCode::InvalidRequest => Vec::new(),
         _ => TABLE
             .iter()
-            .chain(OWN)
+            .chain(own)
             .filter(|row| here(row))
             .map(|row| ApiVersion { api_key: row.key, min_version: row.advertised_min, max_version: row.served.1 })
             .collect(),
@@ -97,9 +99,9 @@ fn answer(broker: &Broker, to: ReplyTo, listener: usize, code: ErrorCode, out: &
     let response = ApiVersionsResponse {
         error_code: code.code(),
         api_keys,
-        supported_features: FEATURES.into_iter().filter(is_told).map(supported).collect(),
+        supported_features: SUPPORTED.iter().copied().filter(is_told).map(supported).collect(),
         finalized_features_epoch: broker.metadata_end(),
-        finalized_features: FEATURES.into_iter().map(finalized).filter(|f| f.max_version_level > 0).collect(),
+        finalized_features: SUPPORTED.iter().copied().map(finalized).filter(|f| f.max_version_level > 0).collect(),
         ..Default::default()
     };
     broker.reply(to, &response, out);

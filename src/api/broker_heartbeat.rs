@@ -1,6 +1,7 @@
 //! BrokerHeartbeat (63), v0–v2. A broker tells the active controller that it lives, and what it wants (KIP-500).
 //!
-//! Since 1 it names its log directories that are out of service (KIP-858). The cordoned ones of 2 are read and not used.
+//! Since 1 it names its log directories that are out of service (KIP-858). The cordoned ones of 2 are not used:
+//! the controller knows them from the broker's configuration.
 //! `kq_log_ends` is ours, under a tag that others pass over: an unclean election takes the replica that has most.
 
 use super::{Api, At, Context};

@@ -4,10 +4,12 @@
 
 use super::{Api, Context, GROUP_OPERATIONS, code_of, each_once};
 use crate::broker::{Broker, GroupResult};
+use crate::error::ErrorCode;
 use crate::event::Effect;
 use crate::group::consumer::Partitions;
 use crate::group::{Command, Reply};
 use crate::message;
+use crate::meta::feature;
 use crate::types::Uuid;
 use crate::wire::Str;
 use std::collections::BTreeSet;
@@ -79,6 +81,10 @@ pub(super) fn handle(
 ) {
     let to = cx.to;
     let names = each_once(request.group_ids);
+    if !broker.settings.groups.consumer_protocol || feature::GROUP.level(&broker.image) == 0 {
+        let groups = names.into_iter().map(|name| one(broker, name, Err(ErrorCode::UnsupportedVersion))).collect();
+        return broker.reply(to, &ConsumerGroupDescribeResponse { groups, ..Default::default() }, out);
+    }
     let operations = if request.include_authorized_operations { GROUP_OPERATIONS } else { i32::MIN };
     let commands = names.iter().map(|name| (name.clone(), Command::DescribeConsumer)).collect();
     let then = move |broker: &mut Broker, results: Vec<GroupResult>, out: &mut Vec<Effect<'_>>| {
@@ -113,7 +119,7 @@ fn one(broker: &Broker, name: String, result: GroupResult) -> DescribedGroup<'st
         client_id: m.client_id.into(),
         client_host: m.client_host.into(),
         subscribed_topic_names: m.topic_names.into_iter().map(Into::into).collect(),
-        subscribed_topic_regex: (!m.topic_regex.is_empty()).then(|| m.topic_regex.into()),
+        subscribed_topic_regex: Some(m.topic_regex.into()),
         assignment: named(broker, m.assignment),
         target_assignment: named(broker, m.target),
         member_type: if m.is_classic { CLASSIC_MEMBER } else { CONSUMER_MEMBER },

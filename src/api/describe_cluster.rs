@@ -69,9 +69,11 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: DescribeClus
             response.cluster_authorized_operations = CLUSTER_OPERATIONS;
         }
     } else {
-        let whose = if here == CONTROLLERS { "controller" } else { "broker" };
+        let (is, wanted) = if here == CONTROLLERS { ("CONTROLLER", "BROKER") } else { ("BROKER", "CONTROLLER") };
+        let message =
+            format!("The request was sent to an endpoint of type {is}, but we wanted an endpoint of type {wanted}");
         response.error_code = ErrorCode::MismatchedEndpointType.code();
-        response.error_message = Some(format!("this listener is a {whose}'s: ask for endpoint type {here}").into());
+        response.error_message = Some(message.into());
     }
     broker.reply(cx.to, &response, out);
 }

@@ -1,8 +1,8 @@
-//! DescribeConfigs (32), v1–v4. Tells the settings of topics, brokers and groups.
+//! DescribeConfigs (32), v1–v4. Tells the settings of topics, brokers, groups, loggers and client metrics.
 //!
 //! Synonyms since 1 (KIP-226), types and documentation since 3 (KIP-569).
 
-use super::{Api, Context};
+use super::{Api, Context, loggers};
 use crate::broker::Broker;
 use crate::config::{self, Described};
 use crate::error::ErrorCode;
@@ -85,8 +85,9 @@ pub(super) fn handle(
         };
         // An empty list of keys means all of them, as null does.
         let keys = resource.configuration_keys.unwrap_or_default();
-        let wanted = |setting: &Described| keys.is_empty() || keys.iter().any(|key| *key == setting.name);
-        let configs = settings.into_iter().filter(wanted).map(|setting| one(setting, synonyms, docs)).collect();
+        let known = settings.into_iter().map(|setting| one(setting, synonyms, docs));
+        let custom = custom_configs(broker, resource.resource_type, &resource.resource_name).filter(|_| code.is_none());
+        let configs = known.chain(custom).filter(|config| keys.is_empty() || keys.contains(&config.name)).collect();
         DescribeConfigsResult {
             error_code: code.code(),
             error_message: message,
@@ -130,10 +131,35 @@ fn describe(broker: &Broker, kind: i8, name: &str) -> Result<Vec<Described>, Ref
         Some(ResourceType::Group) => {
             Ok(config::describe_group(&broker.settings, broker.image.overrides(ResourceType::Group, name)))
         }
+        Some(ResourceType::ClientMetrics) if name.is_empty() => {
+            Err(Refusal::new(ErrorCode::InvalidRequest, "Client metrics subscription name must not be empty"))
+        }
+        Some(ResourceType::ClientMetrics) => {
+            Ok(config::client_metrics::describe(broker.image.overrides(ResourceType::ClientMetrics, name)))
+        }
+        None if kind == loggers::BROKER_LOGGER => loggers::describe(broker, name),
         None => {
             Err(Refusal::new(ErrorCode::InvalidRequest, format!("kq has no configuration of resource type {kind}")))
         }
     }
+}
+
+/// A broker's dynamic configs that have no row in the table. Any of them could be a secret, so values are hidden, as in Kafka.
+fn custom_configs(
+    broker: &Broker,
+    kind: i8,
+    name: &str,
+) -> impl Iterator<Item = DescribeConfigsResourceResult<'static>> {
+    let source = if name.is_empty() { config::Source::DynamicDefaultBroker } else { config::Source::DynamicBroker };
+    let own = (kind == ResourceType::Broker.code()).then(|| broker.image.overrides(ResourceType::Broker, name));
+    let names = own.into_iter().flat_map(|own| own.keys()).filter(|name| config::table::find(name).is_none());
+    names.map(move |name| DescribeConfigsResourceResult {
+        name: name.clone().into(),
+        value: None,
+        config_source: source as i8,
+        is_sensitive: true,
+        ..Default::default()
+    })
 }
 
 fn cluster_wide(mut setting: Described, cluster: &crate::meta::Overrides) -> Option<Described> {

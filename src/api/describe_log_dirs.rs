@@ -115,10 +115,10 @@ fn describe(broker: &Broker, dir: DirUse, wanted: &Wanted) -> DescribeLogDirsRes
     }
     DescribeLogDirsResult {
         error_code: 0,
+        is_cordoned: broker.is_cordoned(&dir.path),
         log_dir: dir.path.into(),
         topics,
         total_bytes: dir.total_bytes,
         usable_bytes: dir.usable_bytes,
-        is_cordoned: false,
     }
 }

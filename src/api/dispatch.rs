@@ -1,5 +1,6 @@
 //! From a frame to its handler: header, version, body. What cannot be answered closes the connection, as in Kafka.
 
+use super::incremental_alter_configs::{self, IncrementalAlterConfigs};
 use super::observe_quorum::{self, ObserveQuorumRequest};
 use super::quorum_message::{self, QuorumMessageRequest};
 use super::{Api, At, Visitor, alter_partition, api_versions, find, handle, produce, visit};
@@ -106,7 +107,9 @@ fn try_dispatch<'a>(
     if key == produce::Produce::KEY && broker.turns.waits(Line::Produce, frame.conn, frame.slot, || frame.kept()) {
         return Ok(());
     }
-    if row.at == At::Controller && !of_node && broker.settings.cluster.is_cluster() {
+    let is_local = key == IncrementalAlterConfigs::KEY && incremental_alter_configs::is_local(body, version);
+    let for_controller = row.at == At::Controller && !is_local;
+    if for_controller && !of_node && broker.settings.cluster.is_cluster() {
         if broker.turns.waits(Line::Controller, frame.conn, frame.slot, || frame.kept()) {
             return Ok(());
         }
@@ -116,19 +119,19 @@ fn try_dispatch<'a>(
     // A node that is alone finds no other controller: its handler says what is wrong.
     let elsewhere = broker.settings.cluster.is_cluster() && !broker.is_controller();
     // A leader asks with it, too, whether it is one still.
-    let asks = row.at == At::Controller || key == alter_partition::AlterPartition::KEY;
+    let asks = for_controller || key == alter_partition::AlterPartition::KEY;
     let certain = asks && broker.is_certain(frame.conn, frame.slot);
-    if row.at == At::Controller && !of_node && elsewhere {
+    if for_controller && !of_node && elsewhere {
         // The controller would close the connection on which others' requests come, too.
         visit(key, Check { body, version }).unwrap_or(Ok(())).map_err(bad_body)?;
         broker.pass_on(now, frame.kept(), out);
         return Ok(());
     }
-    if row.at == At::Controller && elsewhere && broker.is_client_of_controllers(frame.conn) {
+    if for_controller && elsewhere && broker.is_client_of_controllers(frame.conn) {
         // It looks for the controller anew when it has to connect again.
         return Err(format!("{} is for the controller, which is another node", row.name));
     }
-    if row.at == At::Controller && of_node && elsewhere {
+    if for_controller && of_node && elsewhere {
         // Nor is it looked at: what is known here may be old. An answer without a body sends it on to the controller.
         let chunks = vec![Chunk::Bytes(correlation_id.to_be_bytes().to_vec())];
         out.push(Effect::Reply { conn: frame.conn, slot: frame.slot, chunks, throttle_ms: 0 });
@@ -139,7 +142,7 @@ fn try_dispatch<'a>(
         return Ok(());
     }
     let cx = Context { now, to, peer: frame.peer, client_id: header.client_id.as_deref().unwrap_or_default() };
-    if row.at == At::Controller && broker.settings.cluster.is_cluster() {
+    if for_controller && broker.settings.cluster.is_cluster() {
         broker.decides_for(frame.kept());
     }
     let handled = handle(key, broker, cx, body, out);

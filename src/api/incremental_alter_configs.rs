@@ -2,17 +2,22 @@
 //!
 //! Operations: 0 set, 1 delete, 2 append, 3 subtract.
 
+use super::loggers::{self, BROKER_LOGGER};
 use super::{Api, At, Context};
 use crate::broker::Broker;
 use crate::config::change::{Layer, Resource};
-use crate::config::{Op, TopicSettings, apply_op, describe_broker, describe_group, describe_topic, group_config};
+use crate::config::cordon::{self, CORDONED_LOG_DIRS};
+use crate::config::{
+    Op, TopicSettings, apply_op, client_metrics, describe_broker, describe_group, describe_topic, group_config,
+};
 use crate::error::ErrorCode;
 use crate::event::Effect;
 use crate::message;
+use crate::meta::controller::cordon::registered_log_dirs;
 use crate::meta::{Command, ConfigChange, DryRun, Overrides, Refusal, Reply, ResourceType};
 use crate::parked::Then;
 use crate::types::NodeId;
-use crate::wire::Str;
+use crate::wire::{Message, Str};
 use std::collections::BTreeSet;
 
 /// IncrementalAlterConfigs's place in the table.
@@ -98,6 +103,14 @@ pub(super) fn handle(
     alter(broker, cx, changes.collect(), dry_run, Box::new(then), out);
 }
 
+/// Whether a request changes only log levels. Those belong to the node that is asked, so it is not forwarded.
+pub(super) fn is_local(body: &[u8], version: i16) -> bool {
+    IncrementalAlterConfigsRequest::read_prefix(body, version).is_ok_and(|request| {
+        !request.resources.is_empty()
+            && request.resources.iter().all(|resource| resource.resource_type == BROKER_LOGGER)
+    })
+}
+
 /// What is asked of one resource's settings, by either of the two keys.
 #[derive(Clone, Debug)]
 pub(super) struct Change {
@@ -133,11 +146,20 @@ pub(super) fn alter(
     let mut records = Vec::new();
     let mut results = Vec::new();
     let mut seen: BTreeSet<(i8, String)> = BTreeSet::new();
+    if !changes.is_empty() && changes.iter().all(|change| change.kind == BROKER_LOGGER) {
+        let altered = |change: Change| {
+            let result = loggers::alter(broker, &change, dry_run);
+            (change, result)
+        };
+        let results = changes.into_iter().map(altered).collect();
+        return then(broker, results, out);
+    }
+    let is_direct = broker.is_client_of_controllers(cx.to.conn);
     // Each change builds on those before it, though they be on their way to the disk still.
     broker.may_decide(out);
     for change in changes {
         let result = if seen.insert((change.kind, change.name.clone())) {
-            check(broker, &change)
+            check(broker, &change, is_direct)
         } else {
             Err(Refusal::new(ErrorCode::InvalidRequest, "The resource is named twice in this request."))
         };
@@ -170,8 +192,11 @@ pub(super) fn alter(
     broker.command(cx.now, Command::SetConfigs(records), Box::new(done), out);
 }
 
-/// The settings that would change, with their new values.
-fn check(broker: &Broker, change: &Change) -> Result<ConfigChange, Refusal> {
+/// The settings that would change, with their new values. `is_direct`: the client is connected to the controller itself.
+fn check(broker: &Broker, change: &Change, is_direct: bool) -> Result<ConfigChange, Refusal> {
+    if change.kind == BROKER_LOGGER {
+        return Err(Refusal::new(ErrorCode::InvalidRequest, "Log levels must be changed in a request of their own."));
+    }
     let invalid = |message: String| Refusal::new(ErrorCode::InvalidConfig, message);
     let kind = ResourceType::from_code(change.kind).ok_or_else(|| {
         Refusal::new(ErrorCode::InvalidRequest, format!("kq has no configuration of resource type {}", change.kind))
@@ -194,6 +219,12 @@ fn check(broker: &Broker, change: &Change) -> Result<ConfigChange, Refusal> {
             let message =
                 format!("Unexpected broker id, expected {} or empty string, but received {}", broker.node, change.name);
             return Err(Refusal::new(ErrorCode::InvalidRequest, message));
+        }
+        ResourceType::ClientMetrics if change.name.is_empty() => {
+            return Err(Refusal::new(ErrorCode::InvalidRequest, "Subscription name can't be empty"));
+        }
+        ResourceType::ClientMetrics => {
+            (Resource::ClientMetrics, client_metrics::describe(broker.latest().overrides(kind, &change.name)))
         }
         ResourceType::Group if change.name.is_empty() => {
             return Err(Refusal::new(ErrorCode::InvalidRequest, "Default group resources are not allowed."));
@@ -220,7 +251,11 @@ fn check(broker: &Broker, change: &Change) -> Result<ConfigChange, Refusal> {
             TopicSettings::resolve(&broker.settings, &after).map_err(|e| invalid(e.to_string()))?;
         }
         Resource::Group => group_config::check(&broker.settings, &after).map_err(|e| invalid(e.to_string()))?,
+        Resource::ClientMetrics => {}
         Resource::Broker(layer) => {
+            if let Some(value) = after.get(CORDONED_LOG_DIRS).filter(|_| named.contains(CORDONED_LOG_DIRS)) {
+                check_cordoned(broker, &change.name, value, is_direct)?;
+            }
             // What is for the whole cluster has to hold without this broker's own values, too.
             let nothing = Overrides::new();
             let (cluster, own) = match layer {
@@ -234,6 +269,24 @@ fn check(broker: &Broker, change: &Change) -> Result<ConfigChange, Refusal> {
     let set = set.map(|(name, value)| (name.clone(), Some(value.clone())));
     let gone = before.keys().filter(|name| !after.contains_key(*name)).map(|name| (name.clone(), None));
     Ok(ConfigChange { resource: kind, name: change.name.clone(), values: set.chain(gone).collect() })
+}
+
+fn check_cordoned(broker: &Broker, id: &str, value: &str, is_direct: bool) -> Result<(), Refusal> {
+    let image = broker.latest();
+    let Some(target) = id.parse().ok().and_then(|id| image.broker(id)) else { return Ok(()) };
+    let dirs = registered_log_dirs(image, target);
+    if dirs.is_empty() && cordon::entries(value).next().is_some() {
+        let message = format!("Broker {id} cannot cordon log directories. Upgrade it first.");
+        return Err(Refusal::new(ErrorCode::InvalidConfig, message));
+    }
+    let names: Vec<&str> = dirs.iter().map(|(dir, _)| *dir).collect();
+    cordon::check(value, &names).map_err(|error| Refusal::new(ErrorCode::InvalidRequest, error.to_string()))?;
+    // As in Kafka.
+    if is_direct && dirs.iter().any(|(dir, is_cordoned)| !is_cordoned && cordon::covers(value, dir)) {
+        let message = "Log directories can be uncordoned through a controller, but cordoned only through a broker.";
+        return Err(Refusal::new(ErrorCode::InvalidConfig, message));
+    }
+    Ok(())
 }
 
 fn is_broker(broker: &Broker, name: &str) -> bool {

@@ -78,7 +78,7 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: JoinGroupReq
         return refuse(broker, to, code, member_id, out);
     }
     let join = Join {
-        member_id: member_id.clone(),
+        member_id,
         instance_id: request.group_instance_id.map(|id| id.into_owned()),
         client_id: cx.client_id.to_owned(),
         client_host: cx.client_host(),
@@ -99,7 +99,7 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: JoinGroupReq
                     ErrorCode::RebalanceInProgress if to.version <= 7 => ErrorCode::CoordinatorLoadInProgress,
                     code => code,
                 };
-                return refuse(broker, to, code, member_id, out);
+                return refuse(broker, to, code, String::new(), out);
             }
         };
         if !joined.code.is_none() {

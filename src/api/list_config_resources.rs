@@ -2,6 +2,7 @@
 //!
 //! In version 0 only client metrics (KIP-714); since 1 the types can be named.
 
+use super::loggers::BROKER_LOGGER;
 use super::{Api, Context};
 use crate::broker::Broker;
 use crate::error::ErrorCode;
@@ -43,7 +44,6 @@ message! {
 
 const TOPIC: i8 = 2;
 const BROKER: i8 = 4;
-const BROKER_LOGGER: i8 = 8;
 const CLIENT_METRICS: i8 = 16;
 const GROUP: i8 = 32;
 
@@ -68,9 +68,11 @@ pub(super) fn handle(
     if wanted.contains(&TOPIC) {
         response.config_resources.extend(broker.image.topics().map(|topic| resource(topic.name.clone(), TOPIC)));
     }
-    if wanted.contains(&GROUP) {
-        let groups = broker.image.configured(ResourceType::Group);
-        response.config_resources.extend(groups.map(|group| resource(group.to_owned(), GROUP)));
+    for kind in [ResourceType::Group, ResourceType::ClientMetrics] {
+        if wanted.contains(&kind.code()) {
+            let names = broker.image.configured(kind);
+            response.config_resources.extend(names.map(|name| resource(name.to_owned(), kind.code())));
+        }
     }
     for kind in [BROKER, BROKER_LOGGER] {
         if wanted.contains(&kind) {

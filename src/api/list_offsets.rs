@@ -9,6 +9,7 @@ use crate::error::ErrorCode;
 use crate::event::{Answer, Effect, Question};
 use crate::message;
 use crate::meta::TOPIC_NAME_BYTES_MAX;
+use crate::replica::Copy;
 use crate::types::LogId;
 use crate::wire::Str;
 use std::collections::BTreeSet;
@@ -77,9 +78,15 @@ struct Lookups {
     questions: Vec<((usize, usize), LogId, Question)>,
 }
 
+/// The replica id with which tools ask any replica, leader or not.
+const DEBUGGING_REPLICA: i32 = -2;
+
 pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: ListOffsetsRequest<'_>, out: &mut Vec<Effect<'_>>) {
     // A follower may know what is not committed yet.
-    let reader = if request.replica_id >= 0 { Reader::Replica(request.replica_id) } else { Reader::Consumer };
+    let reader = match request.replica_id {
+        id @ (0.. | DEBUGGING_REPLICA) => Reader::Replica(id),
+        _ => Reader::Consumer,
+    };
     let mut lookups = Lookups { to: cx.to, response: ListOffsetsResponse::default(), questions: Vec::new() };
     let mut named = BTreeSet::new();
     let possible = request.topics.into_iter().filter(|topic| topic.name.len() <= TOPIC_NAME_BYTES_MAX);
@@ -139,17 +146,23 @@ fn one(
 ) -> (ListOffsetsPartitionResponse, Option<(LogId, Question)>) {
     let mut answer = refused(wanted, ErrorCode::None);
     let found = broker.log_of_name(topic, wanted.partition_index);
-    let found = found.and_then(|log| Ok((log, broker.leader_at(log, wanted.current_leader_epoch)?)));
-    let (log, leader) = match found {
+    let found = found.and_then(|log| match reader {
+        Reader::Replica(DEBUGGING_REPLICA) => Ok((log, broker.copy_at(log, wanted.current_leader_epoch)?)),
+        _ => Ok((log, Copy::Leader(broker.leader_at(log, wanted.current_leader_epoch)?))),
+    });
+    let (log, copy) = match found {
         Ok(found) => found,
         Err(code) => {
             answer.error_code = code.code();
             return (answer, None);
         }
     };
-    let (upto, is_known) = match reader {
-        Reader::Consumer => (leader.high_watermark(), leader.knows_high_watermark()),
-        Reader::Replica(_) => (leader.appended(), true),
+    let (upto, is_known, current_epoch, epochs) = match (&copy, reader) {
+        (Copy::Leader(leader), Reader::Consumer) => {
+            (leader.high_watermark(), leader.knows_high_watermark(), leader.epoch, leader.epochs())
+        }
+        (Copy::Leader(leader), Reader::Replica(_)) => (leader.appended(), true, leader.epoch, leader.epochs()),
+        (Copy::Follower(follower), _) => (follower.appended(), true, follower.epoch, follower.epochs()),
     };
     let known_from = match wanted.timestamp {
         MAX_TIMESTAMP => 7,
@@ -173,13 +186,13 @@ fn one(
     }
     let question = match wanted.timestamp {
         LATEST => {
-            (answer.offset, answer.leader_epoch) = (upto, leader.epoch);
+            (answer.offset, answer.leader_epoch) = (upto, current_epoch);
             None
         }
         EARLIEST | EARLIEST_LOCAL => {
-            let start = leader.start();
-            let epoch = leader.epochs().of(start);
-            (answer.offset, answer.leader_epoch) = (start, if epoch < 0 { leader.epoch } else { epoch });
+            let start = copy.start();
+            let epoch = epochs.of(start);
+            (answer.offset, answer.leader_epoch) = (start, if epoch < 0 { current_epoch } else { epoch });
             None
         }
         LATEST_TIERED | EARLIEST_PENDING_UPLOAD => None, // nothing is ever tiered

@@ -171,6 +171,8 @@ fn one(
     if version < 2 {
         answer.topics.clear();
     }
+    // Topics with an unknown id come last, as in Kafka.
+    let unknown = std::mem::take(&mut answer.topics);
     for (name, partitions) in topics {
         let topic_id = broker.image.topic(&name).map(|topic| topic.id).unwrap_or_default();
         if version >= 10 && topic_id.is_zero() {
@@ -188,6 +190,7 @@ fn one(
         });
         answer.topics.push(OffsetFetchResponseTopics { name: name.into(), topic_id, partitions: partitions.collect() });
     }
+    answer.topics.extend(unknown);
     answer
 }
 

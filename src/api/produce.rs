@@ -211,7 +211,10 @@ fn carry_out<'a>(
                     record_errors: refused
                         .records
                         .into_iter()
-                        .map(|batch_index| BatchIndexAndErrorMessage { batch_index, batch_index_error_message: None })
+                        .map(|batch_index| BatchIndexAndErrorMessage {
+                            batch_index,
+                            batch_index_error_message: Some(record_error(refused.code).into()),
+                        })
                         .collect(),
                     error_message: refused.message.map(Into::into),
                     ..Default::default()
@@ -446,11 +449,7 @@ fn prepare<'a>(
             return Err(Refused { records, ..refused });
         }
         Err(Unfit::Timestamps(records)) => {
-            let message = format!(
-                "a record's timestamp is not within message.timestamp.before.max.ms = {} and \
-                 message.timestamp.after.max.ms = {} of the broker's clock",
-                settings.message_timestamp_before_max_ms, settings.message_timestamp_after_max_ms
-            );
+            let message = "One or more records have been rejected due to invalid timestamp";
             return Err(Refused { records, ..Refused::new(ErrorCode::InvalidTimestamp, message) });
         }
     }
@@ -459,4 +458,12 @@ fn prepare<'a>(
         header.max_timestamp = now;
     }
     Ok((bytes, header))
+}
+
+/// What is wrong with each record that a refusal lists.
+fn record_error(code: ErrorCode) -> &'static str {
+    match code {
+        ErrorCode::InvalidTimestamp => "The timestamp is outside message.timestamp.before.max.ms or after.max.ms.",
+        _ => "Compacted topic cannot accept message without key.",
+    }
 }

@@ -23,6 +23,8 @@ const AGAIN_MS: i64 = 500;
 pub(super) struct Dirs {
     /// Their ids, by the index that storage has for them.
     pub(super) ids: Vec<Uuid>,
+    /// The real path of each entry of `log.dirs`.
+    real_paths: Vec<String>,
     /// Logs whose directories are gone are begun anew: the operator says so.
     accepted: bool,
     /// Some that are configured could not be used at the start.
@@ -93,6 +95,16 @@ impl Broker {
     /// what it had.
     pub fn set_log_dirs(&mut self, ids: Vec<Uuid>) {
         self.dirs.ids = ids;
+    }
+
+    pub(crate) fn set_real_paths(&mut self, paths: Vec<String>) {
+        self.dirs.real_paths = paths;
+    }
+
+    /// Whether the log directory with this real path is cordoned.
+    pub(crate) fn is_cordoned(&self, path: &str) -> bool {
+        let mut dirs = self.settings.log_dirs.iter().zip(&self.dirs.real_paths);
+        dirs.any(|(entry, real)| real == path && self.settings.is_cordoned(entry))
     }
 
     /// Some of the log directories that this node should have cannot be used.

@@ -306,7 +306,7 @@ impl Broker {
                 Some(ResourceType::Topic) => topics.push(r.resource_name.to_string()),
                 Some(ResourceType::Broker) => brokers = true,
                 Some(ResourceType::Group) => groups.push(r.resource_name.to_string()),
-                None => {}
+                Some(ResourceType::ClientMetrics) | None => {}
             }
         }
         if brokers {

@@ -8,7 +8,8 @@
 use super::{Broker, Start, State};
 use crate::error::ErrorCode;
 use crate::event::{Effect, Level, Loss};
-use crate::meta::feature::FEATURES;
+use crate::meta::controller::cordon::log_dir_features;
+use crate::meta::feature::SUPPORTED;
 use crate::meta::{BrokerImage, Command, Heartbeat, MetaLog, Registration, Reply, splitmix, told_by_file};
 use crate::types::{ConnId, Millis, NodeId, Uuid};
 use std::collections::{BTreeMap, BTreeSet};
@@ -326,7 +327,7 @@ impl Broker {
 
     fn register(&mut self, now: Millis, out: &mut Vec<Effect<'_>>) {
         let names = self.settings.listeners.iter().map(|listener| listener.name.clone());
-        let features = FEATURES.iter().map(|known| (known.name.to_owned(), known.min, known.max));
+        let features = SUPPORTED.iter().map(|known| (known.name.to_owned(), known.min, known.max));
         let registration = Registration {
             id: self.node,
             incarnation: self.membership.incarnation,
@@ -334,7 +335,10 @@ impl Broker {
             rack: self.settings.rack.clone(),
             previous_epoch: self.membership.previous_epoch,
             log_dirs: self.dirs.online(),
-            features: features.chain(told_by_file(&self.file_settings)).collect(),
+            features: features
+                .chain(told_by_file(&self.file_settings))
+                .chain(log_dir_features(&self.file_settings))
+                .collect(),
         };
         self.membership.asking = true;
         let then = |broker: &mut Broker, reply: Option<Reply>, out: &mut Vec<Effect<'_>>| broker.registered(reply, out);

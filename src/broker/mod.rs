@@ -124,6 +124,7 @@ pub struct Broker {
     generations: u32,
     /// Everything that was here at the start was closed cleanly, the metadata log among it.
     stopped_cleanly: bool,
+    pub(crate) log_level: crate::event::Level,
     membership: membership::Membership,
     control: control::Control,
     certainty: certain::Certainty,
@@ -190,6 +191,7 @@ impl Broker {
             resignations: resign::Resignations::default(),
             generations: 0,
             stopped_cleanly: true,
+            log_level: crate::event::Level::Info,
             membership: membership::Membership::new(seed),
             control: control::Control::default(),
             certainty: certain::Certainty::default(),

@@ -4,6 +4,7 @@
 //! defaults. Within a layer `log.retention.ms` beats `.minutes` beats `.hours`, and so for the other families.
 
 use super::cluster::{Addresses, ClusterSettings};
+use super::cordon;
 use super::error::ConfigError;
 use super::group::GroupSettings;
 use super::listener::{Listener, SecurityProtocol, parse_listeners, parse_protocol_map, split_host_port};
@@ -342,6 +343,9 @@ impl Reader<'_> {
         if dirs.is_empty() {
             return Err(ConfigError::invalid(name, text, "At least one log directory must be defined"));
         }
+        // Only the file's value: a dynamic one may name a directory that has since been drained and removed.
+        let cordoned = self.layers[2].get(cordon::CORDONED_LOG_DIRS).unwrap_or_default();
+        cordon::check(cordoned, &dirs.iter().map(String::as_str).collect::<Vec<_>>())?;
         let twice = dirs.iter().enumerate().find(|(at, dir)| dirs.iter().take(*at).any(|other| other == *dir));
         match twice {
             Some((_, dir)) => Err(ConfigError::invalid(name, text, format!("{dir} is there twice"))),

@@ -3,7 +3,7 @@
 use super::error::ConfigError;
 use super::nearest::nearest;
 use super::setting::{Dynamic, Kind, Setting, list};
-use super::{group_config, table, topic};
+use super::{client_metrics, group_config, table, topic};
 use std::collections::BTreeMap;
 
 /// One operation of IncrementalAlterConfigs, with Kafka's numbers.
@@ -44,6 +44,8 @@ pub enum Resource {
     Broker(Layer),
     /// A group's own configs.
     Group,
+    /// A client metrics subscription.
+    ClientMetrics,
 }
 
 /// Applies one operation to a resource's own values. `inherited` is the value in force when the resource has none of its
@@ -111,29 +113,34 @@ pub fn check_change(resource: Resource, name: &str, value: &str) -> Result<(), C
     match resource {
         Resource::Topic => topic::find(name).ok_or_else(|| topic::unknown(name))?.check(value),
         Resource::Broker(layer) => check_dynamic(layer, name, value),
+        Resource::ClientMetrics => client_metrics::check(name, value),
         Resource::Group => group_config::find(name).ok_or_else(|| group_config::unknown(name))?.check(value),
     }
 }
 
+/// Refuses a name that no broker setting has. The broker accepts such names, as Kafka does for its plugins; `kq` does not.
+///
+/// # Errors
+/// With the nearest known name.
+pub fn check_broker_name(name: &str) -> Result<(), ConfigError> {
+    if table::known(name).is_some() {
+        return Ok(());
+    }
+    let error = ConfigError::new(format!("Unknown broker config name: {name}"));
+    Err(match nearest(name, table::all().map(|setting| setting.name)) {
+        Some(near) => error.hint(format!("did you mean {near}?")),
+        None => error,
+    })
+}
+
 /// Checks one dynamic broker value.
 pub(super) fn check_dynamic(layer: Layer, name: &str, value: &str) -> Result<(), ConfigError> {
-    let Some(setting) = table::find(name) else {
-        if table::known(name).is_some() {
-            return Ok(());
-        }
-        let error = ConfigError::new(format!("Unknown broker config name: {name}"));
-        return Err(match nearest(name, table::all().map(|setting| setting.name)) {
-            Some(near) => error.hint(format!("did you mean {near}?")),
-            None => error,
-        });
-    };
+    let Some(setting) = table::find(name) else { return Ok(()) };
     match (setting.dynamic, layer) {
-        (Dynamic::ReadOnly, _) => {
-            Err(ConfigError::new(format!("Cannot update these configs dynamically: Set({name})"))
-                .hint("set it in the broker's file and restart"))
-        }
+        (Dynamic::ReadOnly, _) => Err(ConfigError::new(format!("Cannot update these configs dynamically: [{name}]"))
+            .hint("set it in the broker's file and restart")),
         (Dynamic::PerBroker, Layer::Cluster) => Err(ConfigError::new(format!(
-            "Cannot update these configs at default cluster level, broker id must be specified: Set({name})"
+            "Cannot update these configs at default cluster level, broker id must be specified: [{name}]"
         ))),
         // The controller decides by it who may lead, and the leader what is acknowledged: it must be the same for both.
         (_, Layer::Broker) if name == "min.insync.replicas" => {
@@ -153,6 +160,7 @@ fn row(resource: Resource, name: &str) -> Option<&'static Setting> {
         Resource::Topic => topic::find(name),
         Resource::Broker(_) => table::find(name),
         Resource::Group => group_config::find(name),
+        Resource::ClientMetrics => client_metrics::find(name),
     }
 }
 
@@ -162,7 +170,7 @@ fn join<'a>(items: impl Iterator<Item = &'a str>) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::{Layer, Op, Resource, apply_op};
+    use super::{Layer, Op, Resource, apply_op, check_broker_name};
     use std::collections::BTreeMap;
 
     fn topic(values: &mut BTreeMap<String, String>, name: &str, op: Op, value: &str) -> Result<(), String> {
@@ -195,7 +203,8 @@ mod tests {
         };
         assert!(broker(Layer::Broker, "node.id").expect_err("x").contains("Cannot update these configs dynamically"));
         assert!(broker(Layer::Cluster, "cordoned.log.dirs").expect_err("x").contains("broker id must be specified"));
-        assert!(broker(Layer::Cluster, "num.io.thread").expect_err("x").contains("Unknown broker config name"));
+        assert!(broker(Layer::Cluster, "num.io.thread").is_ok());
+        assert!(check_broker_name("num.io.thread").unwrap_err().to_string().contains("did you mean num.io.threads?"));
         broker(Layer::Cluster, "num.io.threads").expect("dynamic for all");
         broker(Layer::Broker, "log.retention.ms").expect("dynamic for one");
         assert_eq!(Op::from_code(3), Some(Op::Subtract));

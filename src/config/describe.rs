@@ -18,6 +18,10 @@ pub enum Source {
     StaticBroker = 4,
     /// Nobody has set it.
     Default = 5,
+    /// A broker's log level.
+    DynamicBrokerLogger = 6,
+    /// Set on a client metrics subscription.
+    DynamicClientMetrics = 7,
     /// Set on the group.
     DynamicGroup = 8,
 }
@@ -106,7 +110,12 @@ pub fn describe_group(settings: &BrokerSettings, own: &BTreeMap<String, String>)
     group_config::all().iter().map(describe).collect()
 }
 
-fn described(setting: &'static Setting, value: Option<String>, read_only: bool, synonyms: Vec<Synonym>) -> Described {
+pub(super) fn described(
+    setting: &'static Setting,
+    value: Option<String>,
+    read_only: bool,
+    synonyms: Vec<Synonym>,
+) -> Described {
     let source = synonyms.first().map_or(Source::Default, |first| first.source);
     Described {
         name: setting.name,

@@ -7,7 +7,9 @@
 pub mod broker;
 pub mod change;
 pub mod client;
+pub(crate) mod client_metrics;
 pub mod cluster;
+pub mod cordon;
 pub mod describe;
 mod duration;
 mod error;

@@ -19,13 +19,19 @@ pub const ELIGIBLE_LEADER_REPLICAS: Feature = Feature { name: "eligible.leader.r
 /// Groups whose partitions the coordinator shares out (KIP-848); 0 is without.
 pub const GROUP: Feature = Feature { name: "group.version", min: 0, max: 1 };
 
+/// The Kafka release whose behaviour kqd follows, 4.3-IV0. Tools ask for it; it has one level, and nothing depends on it.
+pub const METADATA: Feature = Feature { name: "metadata.version", min: 30, max: 30 };
+
 /// All, by name.
+pub const SUPPORTED: &[Feature] = &[ELIGIBLE_LEADER_REPLICAS, GROUP, METADATA];
+/// The features of release 0.1.0.
+#[deprecated(note = "use SUPPORTED, which lists every feature")]
 pub const FEATURES: [Feature; 2] = [ELIGIBLE_LEADER_REPLICAS, GROUP];
 
 impl Feature {
     /// The feature of a name.
     pub fn find(name: &str) -> Option<Feature> {
-        FEATURES.into_iter().find(|feature| feature.name == name)
+        SUPPORTED.iter().copied().find(|feature| feature.name == name)
     }
 
     /// The cluster's level; 0 is off.

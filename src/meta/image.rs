@@ -15,6 +15,8 @@ pub enum ResourceType {
     Broker,
     /// A group of consumers, whether it is there or not.
     Group,
+    /// A client metrics subscription.
+    ClientMetrics,
 }
 
 impl ResourceType {
@@ -23,6 +25,7 @@ impl ResourceType {
         match code {
             2 => Some(ResourceType::Topic),
             4 => Some(ResourceType::Broker),
+            16 => Some(ResourceType::ClientMetrics),
             32 => Some(ResourceType::Group),
             _ => None,
         }
@@ -33,6 +36,7 @@ impl ResourceType {
         match self {
             ResourceType::Topic => 2,
             ResourceType::Broker => 4,
+            ResourceType::ClientMetrics => 16,
             ResourceType::Group => 32,
         }
     }

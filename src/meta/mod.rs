@@ -1,7 +1,7 @@
 //! The cluster's metadata as a log of records: who decides them ([`Controller`]) and what they make ([`Image`]).
 
 mod backend;
-mod controller;
+pub(crate) mod controller;
 pub mod directory;
 pub mod ensemble;
 pub mod feature;

@@ -45,7 +45,7 @@ fn topics_are_made_once_and_names_are_checked() {
         (topic("a/b", 1), ErrorCode::InvalidTopicException),
         (topic("", 1), ErrorCode::InvalidTopicException),
         (topic(&"x".repeat(250), 1), ErrorCode::InvalidTopicException),
-        (topic("__cluster_metadata", 1), ErrorCode::InvalidTopicException),
+        (topic("__cluster_metadata", 1), ErrorCode::InvalidRequest),
         (topic("zero", 0), ErrorCode::InvalidPartitions),
         (topic("many", TOPIC_PARTITIONS_MAX + 1), ErrorCode::InvalidPartitions),
         (NewTopic { replication_factor: 3, ..topic("rf", 1) }, ErrorCode::InvalidReplicationFactor),

@@ -22,6 +22,7 @@ fn features_of_the_cluster() {
             FEATURE                           LEVEL  MIN  MAX
             eligible.leader.replicas.version  1      1    1
             group.version                     1      0    1
+            metadata.version                  30     30   30
             exit 0
             $ kq feature downgrade group.version=0 --dry-run
             FEATURE        BEFORE  AFTER  RESULT
@@ -38,6 +39,7 @@ fn features_of_the_cluster() {
             $ kq feature list -o tsv
             eligible.leader.replicas.version	1	1	1
             group.version	0	0	1
+            metadata.version	30	30	30
             exit 0
             $ kq feature upgrade
             FEATURE        BEFORE  AFTER  RESULT

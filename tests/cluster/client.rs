@@ -5,8 +5,12 @@ use kq::api::create_topics::{CreatableTopic, CreatableTopicConfig, CreateTopics,
 use kq::api::delete_records::{DeleteRecords, DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic};
 use kq::api::delete_topics::{DeleteTopics, DeleteTopicsRequest};
 use kq::api::fetch::{Fetch, FetchPartition, FetchRequest, FetchTopic};
+use kq::api::incremental_alter_configs::{
+    AlterConfigsResource, AlterableConfig, IncrementalAlterConfigs, IncrementalAlterConfigsRequest,
+};
 use kq::api::list_offsets::{ListOffsets, ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
 use kq::api::produce::{PartitionProduceData, Produce, ProduceRequest, TopicProduceData};
+use kq::error::ErrorCode;
 use kq::record::batch::batches;
 use kq::record::builder::Builder;
 use kq::record::compress::Codec;
@@ -95,6 +99,22 @@ impl Client {
         };
         let request = CreateTopicsRequest { topics: vec![topic], timeout_ms: 10_000, ..Default::default() };
         self.call::<CreateTopics, _>(4, &request, |response| response.topics[0].error_code)
+    }
+
+    /// Sets (a value) or deletes (`None`) configs of a resource: code and message.
+    pub fn alter_configs(&mut self, kind: i8, resource: &str, changes: &[(&str, Option<&str>)]) -> (ErrorCode, String) {
+        let one = |(name, value): &(&str, Option<&str>)| AlterableConfig {
+            name: name.to_string().into(),
+            config_operation: i8::from(value.is_none()),
+            value: value.map(|value| value.to_owned().into()),
+        };
+        let configs = changes.iter().map(one).collect();
+        let resource = AlterConfigsResource { resource_type: kind, resource_name: resource.into(), configs };
+        let request = IncrementalAlterConfigsRequest { resources: vec![resource], validate_only: false };
+        self.call::<IncrementalAlterConfigs, _>(1, &request, |response| {
+            let only = &response.responses[0];
+            (ErrorCode::from_code(only.error_code), only.error_message.as_deref().unwrap_or_default().to_owned())
+        })
     }
 
     /// Deletes a topic; the error code.

@@ -5,9 +5,6 @@ use crate::client::Client;
 use crate::member::{coordinator, enter, stay};
 use kq::api::alter_configs::{self, AlterConfigs, AlterConfigsRequest};
 use kq::api::describe_configs::{DescribeConfigs, DescribeConfigsRequest, DescribeConfigsResource};
-use kq::api::incremental_alter_configs::{
-    AlterConfigsResource, AlterableConfig, IncrementalAlterConfigs, IncrementalAlterConfigsRequest,
-};
 use kq::api::list_config_resources::{ListConfigResources, ListConfigResourcesRequest};
 use kq::error::ErrorCode;
 
@@ -18,18 +15,7 @@ const BEAT: &str = "consumer.heartbeat.interval.ms";
 
 /// Sets (a value) or takes back (`None`) settings of a group: code and message.
 fn alter(client: &mut Client, group: &str, changes: &[(&str, Option<&str>)]) -> (ErrorCode, String) {
-    let one = |(name, value): &(&str, Option<&str>)| AlterableConfig {
-        name: name.to_string().into(),
-        config_operation: i8::from(value.is_none()),
-        value: value.map(|value| value.to_owned().into()),
-    };
-    let configs = changes.iter().map(one).collect();
-    let resource = AlterConfigsResource { resource_type: GROUP, resource_name: group.into(), configs };
-    let request = IncrementalAlterConfigsRequest { resources: vec![resource], validate_only: false };
-    client.call::<IncrementalAlterConfigs, _>(1, &request, |response| {
-        let only = &response.responses[0];
-        (ErrorCode::from_code(only.error_code), only.error_message.as_deref().unwrap_or_default().to_owned())
-    })
+    client.alter_configs(GROUP, group, changes)
 }
 
 /// Value, source and synonyms of one setting of a group; how many it has in all.

@@ -5,6 +5,7 @@ mod client;
 mod member;
 
 mod config_files;
+mod config_resources;
 mod damage;
 mod dirs;
 mod durability;

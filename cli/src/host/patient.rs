@@ -88,7 +88,6 @@ impl Write for Patient<PipeWriter> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::time::Instant;
 
     #[test]
     fn a_silence_ends_and_what_comes_in_time_arrives() {

@@ -233,13 +233,34 @@ impl Kafka {
                     table::Known::Prefix(why) => Use::Accepted(why),
                 }),
             };
-            // Only kqd offers this API.
             if let Some(Use::Accepted(why)) = usage
-                && self.link(To::Any).is_ok_and(|link| link.connection().version_of::<TransferQuorumLeader>().is_ok())
+                && self.is_kqd()
             {
                 ui.warn(format!("{name} has no effect: {why}"));
             }
         }
+    }
+
+    /// Refuses names that kqd does not know. It would store them without effect, as Kafka does for its plugins.
+    ///
+    /// # Errors
+    /// `INVALID_CONFIG`, with the nearest known name.
+    pub fn check_names<'a>(
+        &mut self,
+        entity: &Entity,
+        names: impl IntoIterator<Item = &'a str>,
+    ) -> Result<(), Failure> {
+        match names.into_iter().find_map(|name| kq::config::change::check_broker_name(name).err()) {
+            Some(error) if matches!(entity, Entity::Broker(_) | Entity::Cluster) && self.is_kqd() => {
+                Err(Failure::answered(ErrorCode::InvalidConfig, entity.to_string(), Some(&error.to_string())))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Only kqd offers this API.
+    fn is_kqd(&mut self) -> bool {
+        self.link(To::Any).is_ok_and(|link| link.connection().version_of::<TransferQuorumLeader>().is_ok())
     }
 
     /// Changes settings of one entity.

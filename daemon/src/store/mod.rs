@@ -92,6 +92,8 @@ pub struct Store {
     loaded: Vec<(FileRange, Vec<u8>)>,
     /// `log.cleaner.enable`.
     pub compaction_enabled: bool,
+    /// The real paths of the directories that take no new logs.
+    cordoned: Vec<PathBuf>,
     /// This node is not part of a cluster: nobody else has copies.
     pub is_alone: bool,
     /// By which records are old: what waits goes by another clock, which never turns back.
@@ -150,6 +152,11 @@ pub struct PendingAppend<'a> {
     pub batch: std::borrow::Cow<'a, [u8]>,
 }
 
+/// An entry of `log.dirs` as [`LogDir`] has it.
+pub fn real_path(dir: &str) -> PathBuf {
+    std::fs::canonicalize(dir).unwrap_or_else(|_| dir.into())
+}
+
 impl Store {
     /// A store over directories that [`open_all`] has opened.
     /// `unusable` are those that it could not open.
@@ -180,9 +187,17 @@ impl Store {
             cleaners: Helpers::new("kqd-clean", 1),
             loaded: Vec::new(),
             compaction_enabled: true,
+            cordoned: Vec::new(),
             is_alone: false,
             clock: 0,
         }
+    }
+
+    /// Takes over the broker's settings, at the start and whenever they change.
+    pub fn configure(&mut self, settings: &kq::config::BrokerSettings) {
+        self.compaction_enabled = settings.log_cleaner_enable;
+        self.cordoned =
+            settings.log_dirs.iter().filter(|dir| settings.is_cordoned(dir)).map(|dir| real_path(dir)).collect();
     }
 
     /// Appends one log's batches of a pass in one write. `batches` all name the same log, in order.

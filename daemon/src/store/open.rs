@@ -114,7 +114,7 @@ impl Store {
     }
 
     /// Where a log is: as the metadata have it, if there are several. A new one goes where they want it, or else to the
-    /// directory with the fewest logs.
+    /// directory with the fewest logs; to a cordoned one only if no other is in service.
     fn choose_dir(&mut self, name: &LogName, wanted: Option<usize>, must_exist: bool) -> Option<usize> {
         let wanted = wanted.filter(|dir| *dir < self.dirs.len());
         let folder = name.dir_name();
@@ -133,7 +133,9 @@ impl Store {
             return None;
         }
         let online = (0..self.dirs.len()).filter(|dir| self.dirs[*dir].online);
-        let dir = wanted.or_else(|| online.min_by_key(|dir| self.dirs[*dir].logs))?;
+        let dir = wanted.or_else(|| {
+            online.min_by_key(|dir| (self.cordoned.contains(&self.dirs[*dir].path), self.dirs[*dir].logs))
+        })?;
         self.dirs[dir].logs += 1;
         Some(dir)
     }

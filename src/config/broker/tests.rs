@@ -208,6 +208,7 @@ const EFFECTS_ELSEWHERE: &[&str] = &[
     "controller.quorum.auto.join.enable",
     "controller.quorum.bootstrap.servers",
     "controller.quorum.voters",
+    "cordoned.log.dirs",
     "host.name",
     "inter.broker.listener.name",
     "listener.security.protocol.map",

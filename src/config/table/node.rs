@@ -13,7 +13,7 @@ pub(super) const ROWS: &[Setting] = &[
     Setting::new("client.quota.callback.class", Kind::Class, None, Rule::Any, "Class that computes client quotas.").accepted(QUOTAS),
     Setting::new("config.providers", Kind::List, Some(""), Rule::Any, "Providers for ${name:key} references in this file: Kafka's env, file and directory providers.").cluster_wide(),
     Setting::new("connections.max.idle.ms", Kind::Long, Some("600000"), Rule::Any, "An idle connection is closed after this; negative for never."),
-    Setting::new("cordoned.log.dirs", Kind::List, Some(""), Rule::Any, "Data directories that take no new partitions.").per_broker().accepted("directories cannot be cordoned yet"),
+    Setting::new("cordoned.log.dirs", Kind::List, Some(""), Rule::Any, "Entries of log.dirs that take no new partitions, or * for all.").per_broker(),
     Setting::new("create.topic.policy.class.name", Kind::Class, None, Rule::Any, "Class that may refuse a new topic.").accepted("kq cannot load Java classes, and refuses to start with one"),
     Setting::new("delete.records.purgatory.purge.interval.requests", Kind::Int, Some("1"), Rule::Any, "Finished DeleteRecords requests are swept after so many.").accepted(PURGATORY),
     Setting::new("delete.topic.enable", Kind::Boolean, Some("true"), Rule::Any, "Topics can be deleted."),

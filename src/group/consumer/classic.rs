@@ -53,17 +53,18 @@ impl ConsumerGroup {
             members: Vec::new(),
         };
         let said = request.protocols.first().map_or(&[][..], |(_, said)| said);
-        let (_, said) = ConsumerProtocolSubscription::from_bytes(said).map_err(|error| {
-            let text = format!("Malformed embedded consumer protocol in subscription deserialization: {error}.");
-            Refusal::new(ErrorCode::UnknownServerError, text)
-        })?;
+        let said = ConsumerProtocolSubscription::from_bytes(said).map(|(_, said)| said);
         // Who goes on saying what it owned has been told of its end: with an id it would be told that again, for ever.
-        let may_be_asked = is_unknown && said.owned_partitions.is_empty();
+        let may_be_asked = is_unknown && !said.as_ref().is_ok_and(|said| !said.owned_partitions.is_empty());
         if request.needs_member_id && may_be_asked && request.instance_id.is_none() {
             (reply.code, reply.generation) = (ErrorCode::MemberIdRequired, -1);
             reply.protocol = Some(String::new());
             return Ok(self.decided(cx, Vec::new(), &[], Answer::plain(reply)));
         }
+        let said = said.map_err(|error| {
+            let text = format!("Malformed embedded consumer protocol in subscription deserialization: {error}.");
+            Refusal::new(ErrorCode::UnknownServerError, text)
+        })?;
         if !is_unknown && request.instance_id.is_none() && !said.owned_partitions.is_empty() {
             // Its session has ended, and others may have what it believes to own: it must know that before it goes on.
             // Kafka takes it in as a new member.

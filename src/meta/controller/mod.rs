@@ -10,6 +10,7 @@
 mod alter;
 mod brokers;
 mod command;
+pub(crate) mod cordon;
 mod dirs;
 mod elect;
 mod features;

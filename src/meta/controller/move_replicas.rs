@@ -61,6 +61,7 @@ impl Controller {
             None => original.clone(),
             Some(target) => {
                 self.check_replicas(&target, None)?;
+                self.check_not_cordoned(target.iter().copied().filter(|id| !partition.replicas.contains(id)))?;
                 if factor_change == FactorChange::Forbidden && target.len() != original.len() {
                     let message =
                         format!("The replication factor is changed from {} to {}", original.len(), target.len());

@@ -1,6 +1,7 @@
 //! Topics: made, given more partitions, deleted.
 
 use super::command::{Created, DryRun, MorePartitions, NewTopic, Refusal, Reply};
+use super::cordon::is_fully_cordoned;
 use super::place::{Usable, place};
 use super::room::Room;
 use super::{Controller, splitmix};
@@ -51,6 +52,10 @@ impl Controller {
         room: &mut Room,
         records: &mut Vec<Record>,
     ) -> Result<Created, Refusal> {
+        if topic.name == crate::meta::METADATA_TOPIC {
+            let message = format!("Creation of internal topic {} is prohibited.", topic.name);
+            return Err(Refusal::new(ErrorCode::InvalidRequest, message));
+        }
         check_topic_name(&topic.name)?;
         if self.state.topic(&topic.name).is_some() {
             return Err(Refusal::new(ErrorCode::TopicAlreadyExists, format!("Topic '{}' already exists.", topic.name)));
@@ -138,6 +143,7 @@ impl Controller {
                 return refuse("partitions should be a consecutive 0-based integer sequence".to_owned());
             }
             self.check_replicas(replicas, factor)?;
+            self.check_not_cordoned(replicas.iter().copied())?;
             factor = Some(replicas.len());
             placed.push(self.manual(*index, replicas.clone())?);
         }
@@ -166,6 +172,18 @@ impl Controller {
         replicas.iter().copied().filter(|id| self.is_active_broker(*id)).collect()
     }
 
+    fn is_cordoned(&self, id: NodeId) -> bool {
+        self.state.broker(id).is_some_and(|broker| is_fully_cordoned(&self.state, broker))
+    }
+
+    /// Refuses to put a new replica on a broker whose log directories are all cordoned.
+    pub(super) fn check_not_cordoned(&self, mut added: impl Iterator<Item = NodeId>) -> Result<(), Refusal> {
+        let Some(id) = added.find(|id| self.is_cordoned(*id)) else { return Ok(()) };
+        let message =
+            format!("The manual partition assignment includes broker {id}, but all its log directories are cordoned.");
+        Err(Refusal::new(ErrorCode::InvalidReplicaAssignment, message))
+    }
+
     /// Replicas for new partitions, as even as can be.
     fn place(&mut self, partitions: usize, factor: usize) -> Result<Vec<Placed>, String> {
         let usable = |broker: &crate::meta::BrokerImage| Usable {
@@ -177,6 +195,11 @@ impl Controller {
         if brokers.is_empty() {
             // So it is until the node registers itself like every other: see `is_active_broker`.
             brokers.push(Usable { id: self.node, rack: None, active: true });
+        }
+        let total = brokers.len();
+        brokers.retain(|broker| !self.is_cordoned(broker.id));
+        if brokers.len() < factor.min(total) {
+            return Err(format!("{} of {total} broker(s) have only cordoned log directories.", total - brokers.len()));
         }
         let placed = place(brokers, partitions, factor, &mut self.place_seed)?;
         let with_isr = |replicas: Vec<NodeId>| {
@@ -299,6 +322,7 @@ impl Controller {
                 }
                 let placed = (have..).zip(assignments).map(|(index, replicas)| {
                     self.check_replicas(&replicas, Some(factor))?;
+                    self.check_not_cordoned(replicas.iter().copied())?;
                     self.manual(index, replicas)
                 });
                 placed.collect::<Result<Vec<Placed>, Refusal>>()?

@@ -20,7 +20,9 @@ import org.apache.kafka.common.errors.BrokerIdNotRegisteredException;
 import org.apache.kafka.common.errors.InconsistentClusterIdException;
 import org.apache.kafka.common.errors.InvalidUpdateVersionException;
 import org.apache.kafka.common.errors.LogDirNotFoundException;
+import org.apache.kafka.common.errors.TimeoutException;
 import org.apache.kafka.common.errors.UnsupportedVersionException;
+import org.apache.kafka.common.errors.VoterNotFoundException;
 
 public final class ClusterCalls extends Calls {
     private static final String FEATURE = "group.version";
@@ -51,21 +53,26 @@ public final class ClusterCalls extends Calls {
         assertEquals(List.of("CONTROLLER"), quorum.nodes().get(1).endpoints().stream().map(RaftVoterEndpoint::listener).toList());
     }
 
-    /** `controller.quorum.voters` configures a static quorum, whose voters cannot be changed (KIP-853). */
+    /** Kafka refuses to change a static quorum (KIP-853). kqd's voters can always change, so it looks for node 2 and fails. */
     public void addRaftVoter() throws Exception {
         var broker = get(admin.describeCluster().controller());
         var endpoints = Set.of(new RaftVoterEndpoint("CONTROLLER", broker.host(), broker.port()));
         var otherCluster = new AddRaftVoterOptions().setClusterId(Optional.of(Uuid.randomUuid().toString()));
         assertFails(InconsistentClusterIdException.class, admin.addRaftVoter(2, Uuid.randomUuid(), endpoints, otherCluster).all());
-        assertFails(UnsupportedVersionException.class, admin.addRaftVoter(2, Uuid.randomUuid(), endpoints).all());
+        assertFails(isStatic() ? UnsupportedVersionException.class : TimeoutException.class, admin.addRaftVoter(2, Uuid.randomUuid(), endpoints).all());
         assertEquals(List.of(1), voters());
     }
 
     public void removeRaftVoter() throws Exception {
         var otherCluster = new RemoveRaftVoterOptions().setClusterId(Optional.of(Uuid.randomUuid().toString()));
         assertFails(InconsistentClusterIdException.class, admin.removeRaftVoter(2, Uuid.randomUuid(), otherCluster).all());
-        assertFails(UnsupportedVersionException.class, admin.removeRaftVoter(2, Uuid.randomUuid()).all());
+        assertFails(isStatic() ? UnsupportedVersionException.class : VoterNotFoundException.class, admin.removeRaftVoter(2, Uuid.randomUuid()).all());
         assertEquals(List.of(1), voters());
+    }
+
+    /** The voters of a static quorum have no directory ids. */
+    private boolean isStatic() throws Exception {
+        return get(admin.describeMetadataQuorum().quorumInfo()).voters().get(0).replicaDirectoryId().equals(Uuid.ZERO_UUID);
     }
 
     public void unregisterBroker() {

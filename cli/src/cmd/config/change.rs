@@ -96,8 +96,10 @@ fn change(
         return Err(Failure::new("READ_ONLY", format!("{entity}: {name} cannot be changed while the broker runs"))
             .hint(format!("put {name} into the broker's configuration file, then restart it")));
     }
+    let set = changes.iter().filter(|change| change.2.is_some()).map(|change| &*change.1);
+    kafka.check_names(entity, set.clone())?;
     kafka.alter_configs(entity, changes, validate)?;
-    kafka.warn_ineffective(ui, entity, changes.iter().filter(|change| change.2.is_some()).map(|change| &*change.1));
+    kafka.warn_ineffective(ui, entity, set);
     let row = |(change, name, value): &(Change, String, Option<String>)| {
         let setting = find(name);
         Row {

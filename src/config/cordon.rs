@@ -1,0 +1,34 @@
+//! `cordoned.log.dirs` (KIP-1066): log directories that keep their replicas and take no new ones.
+
+use super::broker::BrokerSettings;
+use super::error::ConfigError;
+use super::setting::list;
+
+/// The setting's name.
+pub const CORDONED_LOG_DIRS: &str = "cordoned.log.dirs";
+
+/// The directories that a value of the setting names, or `*` for all.
+pub(crate) fn entries(value: &str) -> impl Iterator<Item = &str> {
+    list(value).filter(|entry| !entry.is_empty())
+}
+
+/// Whether `value` cordons `dir`, an entry of `log.dirs`.
+pub(crate) fn covers(value: &str, dir: &str) -> bool {
+    entries(value).any(|entry| entry == "*" || entry == dir)
+}
+
+/// Refuses a value that names anything but entries of `log_dirs`.
+pub(crate) fn check(value: &str, log_dirs: &[&str]) -> Result<(), ConfigError> {
+    let Some(unknown) = entries(value).find(|entry| value.trim() != "*" && !log_dirs.contains(entry)) else {
+        return Ok(());
+    };
+    let error = ConfigError::invalid(CORDONED_LOG_DIRS, unknown, "It is not an entry of log.dirs");
+    Err(error.hint(format!("write * alone, or some of {}", log_dirs.join(","))))
+}
+
+impl BrokerSettings {
+    /// Whether an entry of `log.dirs` is cordoned.
+    pub fn is_cordoned(&self, dir: &str) -> bool {
+        covers(self.value(CORDONED_LOG_DIRS).unwrap_or_default(), dir)
+    }
+}
