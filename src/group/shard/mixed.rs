@@ -92,7 +92,7 @@ impl Shard {
     pub(super) fn join_mixed(&mut self, cx: &Cx<'_>, id: &GroupId, request: Join, all: &mut Outcome) -> Reply {
         let Some(Group::Consumer(group)) = self.groups.get_mut(id) else { unreachable!("the caller has looked") };
         match group.join(cx, &request) {
-            Err(refusal) => Joined::refused(refusal.code, &request.member_id),
+            Err(refusal) => Joined::refused(refusal.code, ""),
             Ok(decision) => Reply::Join(Box::new(self.take(cx, id, decision, all))),
         }
     }
