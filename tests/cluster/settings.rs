@@ -269,8 +269,12 @@ fn threads(broker: &Broker, name: &str) -> usize {
 fn threads_that_open_logs() {
     for wanted in [1, 3] {
         with(&[&format!("num.recovery.threads.per.data.dir={wanted}")], |broker, client, _| {
-            assert_eq!(client.create("t", 60, &[]), 0);
-            // They linger for a while when the work is done.
+            // A thread is started only while the others are busy, and lingers when the work is done.
+            let mut topics = (0..).map(|number| format!("t{number}"));
+            eventually("all threads have started", || {
+                assert_eq!(client.create(&topics.next().unwrap(), 60, &[]), 0);
+                threads(broker, "kqd-open-0") >= wanted
+            });
             assert_eq!(threads(broker, "kqd-open-0"), wanted);
         });
     }

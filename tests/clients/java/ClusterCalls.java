@@ -70,9 +70,9 @@ public final class ClusterCalls extends Calls {
         assertEquals(List.of(1), voters());
     }
 
-    /** The voters of a static quorum have no directory ids. */
+    /** Kafka has the feature that makes a quorum dynamic, and it is off. kqd has no such switch. */
     private boolean isStatic() throws Exception {
-        return get(admin.describeMetadataQuorum().quorumInfo()).voters().get(0).replicaDirectoryId().equals(Uuid.ZERO_UUID);
+        return get(admin.describeFeatures().featureMetadata()).supportedFeatures().containsKey("kraft.version");
     }
 
     public void unregisterBroker() {
