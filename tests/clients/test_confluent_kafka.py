@@ -5,6 +5,7 @@ import re
 import subprocess
 
 import pytest
+from calls import RECORDS, WAIT_SECONDS, create_filled, eventually, values
 from confluent_kafka import (
     OFFSET_BEGINNING,
     OFFSET_END,
@@ -33,7 +34,6 @@ from confluent_kafka.admin import (
 )
 
 from broker import BIN, free_port
-from calls import RECORDS, WAIT_SECONDS, create_filled, eventually, values
 
 PROTOCOLS = ["classic", "consumer"]
 

@@ -2,9 +2,9 @@
 import re
 
 import pytest
+from calls import create_filled
 
 from broker import HERE, Broker
-from calls import create_filled
 
 
 def methods(java_class):

@@ -5,6 +5,7 @@ import re
 import uuid
 
 import pytest
+from calls import RECORDS, WAIT_SECONDS, create_filled, eventually, values
 from kafka import (
     ConsumerRebalanceListener,
     KafkaAdminClient,
@@ -27,8 +28,6 @@ from kafka.admin import (
 from kafka.protocol.admin import ElectionType
 from kafka.protocol.api_key import ApiKey
 from kafka.structs import TopicPartitionReplica
-
-from calls import RECORDS, WAIT_SECONDS, create_filled, eventually, values
 
 WAIT_MS = WAIT_SECONDS * 1000
 
