@@ -69,6 +69,10 @@ pub(super) fn handle(
                 responses.push(refused(name, id, refusal));
             }
             Ok(found) => ids.push(found),
+            // Clients know this code from version 3 on.
+            Err(refusal) if refusal.code == ErrorCode::TopicDeletionDisabled && cx.to.version < 3 => {
+                responses.push(refused(name, id, Refusal::new(ErrorCode::InvalidRequest, refusal.message)));
+            }
             Err(refusal) => responses.push(refused(name, id, refusal)),
         }
     }

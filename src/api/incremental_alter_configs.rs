@@ -202,6 +202,9 @@ fn check(broker: &Broker, change: &Change, is_direct: bool) -> Result<ConfigChan
         Refusal::new(ErrorCode::InvalidRequest, format!("kq has no configuration of resource type {}", change.kind))
     })?;
     let (resource, described) = match kind {
+        ResourceType::Topic if change.name.is_empty() => {
+            return Err(Refusal::new(ErrorCode::InvalidRequest, "Default topic resources are not allowed."));
+        }
         ResourceType::Topic if broker.latest().topic(&change.name).is_none() => {
             return Err(Refusal::new(ErrorCode::UnknownTopicOrPartition, "The topic does not exist."));
         }

@@ -6,6 +6,7 @@ use kq::api::describe_configs::{DescribeConfigs, DescribeConfigsRequest, Describ
 use kq::api::describe_log_dirs::{DescribeLogDirs, DescribeLogDirsRequest};
 use kq::error::ErrorCode;
 
+const TOPIC: i8 = 2;
 const BROKER: i8 = 4;
 const BROKER_LOGGER: i8 = 8;
 const CLIENT_METRICS: i8 = 16;
@@ -50,6 +51,7 @@ fn subscriptions_and_custom_configs_are_kept() {
         assert_eq!(set(&mut client, CLIENT_METRICS, "s", name, value), ErrorCode::InvalidConfig, "{name}");
     }
     assert_eq!(set(&mut client, CLIENT_METRICS, "s", "match", "client_id=a.*"), ErrorCode::None);
+    assert_eq!(set(&mut client, TOPIC, "", "retention.ms", "1"), ErrorCode::InvalidRequest);
     assert_eq!(set(&mut client, BROKER, "", "plugin.token", "secret"), ErrorCode::None);
     assert_eq!(broker.stop(), Some(0));
 

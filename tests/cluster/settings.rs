@@ -2,6 +2,7 @@
 
 use crate::broker::{Broker, eventually};
 use crate::client::{Client, batch, batch_at, fetch, frame, keyed_batch, produce};
+use kq::api::delete_topics::{DeleteTopics, DeleteTopicsRequest};
 use kq::api::describe_configs::{DescribeConfigs, DescribeConfigsRequest, DescribeConfigsResource};
 use kq::api::fetch::Fetch;
 use kq::api::metadata::{Metadata, MetadataRequest, MetadataRequestTopic};
@@ -40,6 +41,17 @@ fn topics_that_make_themselves() {
     with(&["auto.create.topics.enable=false"], |_, client, _| {
         assert_eq!(metadata(client, "unmade"), (3, 0));
         assert_eq!(metadata(client, "unmade"), (3, 0));
+    });
+}
+
+#[test]
+fn disabled_deletion_is_refused_with_a_code_that_the_version_knows() {
+    with(&["delete.topic.enable=false"], |_, client, _| {
+        assert_eq!(client.create("t", 1, &[]), 0);
+        let request = DeleteTopicsRequest { topic_names: vec!["t".into()], timeout_ms: 1_000, ..Default::default() };
+        let code =
+            |version| client.call::<DeleteTopics, _>(version, &request, |response| response.responses[0].error_code);
+        assert_eq!([2, 3].map(code), [42, 73]);
     });
 }
 
