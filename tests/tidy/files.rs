@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 const LINES_MAX: usize = 600;
 
 /// What the user finds at the top, and what tools force.
-const TOP_LEVEL: [&str; 12] = [
+const TOP_LEVEL: [&str; 13] = [
     "CHANGELOG.md",
     "Cargo.lock",
     "Cargo.toml",
@@ -17,6 +17,7 @@ const TOP_LEVEL: [&str; 12] = [
     "completions",
     "config",
     "daemon",
+    "docs",
     "rustfmt.toml",
     "src",
     "tests",
