@@ -1,4 +1,4 @@
-//! DescribeConfigs (32), v1–v4. Tells the settings of topics, brokers, groups, loggers and client metrics.
+//! DescribeConfigs (32), v1–v4. Returns the configs of topics, brokers, groups, loggers and client metrics.
 //!
 //! Synonyms since 1 (KIP-226), types and documentation since 3 (KIP-569).
 

@@ -92,6 +92,8 @@ pub struct Store {
     loaded: Vec<(FileRange, Vec<u8>)>,
     /// `log.cleaner.enable`.
     pub compaction_enabled: bool,
+    /// The real path of each entry of `log.dirs`, resolved at the start: a cordoned disk may be one that hangs.
+    pub real_paths: Vec<PathBuf>,
     /// The real paths of the directories that take no new logs.
     cordoned: Vec<PathBuf>,
     /// This node is not part of a cluster: nobody else has copies.
@@ -152,11 +154,6 @@ pub struct PendingAppend<'a> {
     pub batch: std::borrow::Cow<'a, [u8]>,
 }
 
-/// An entry of `log.dirs` as [`LogDir`] has it.
-pub fn real_path(dir: &str) -> PathBuf {
-    std::fs::canonicalize(dir).unwrap_or_else(|_| dir.into())
-}
-
 impl Store {
     /// A store over directories that [`open_all`] has opened.
     /// `unusable` are those that it could not open.
@@ -187,6 +184,7 @@ impl Store {
             cleaners: Helpers::new("kqd-clean", 1),
             loaded: Vec::new(),
             compaction_enabled: true,
+            real_paths: Vec::new(),
             cordoned: Vec::new(),
             is_alone: false,
             clock: 0,
@@ -196,8 +194,8 @@ impl Store {
     /// Takes over the broker's settings, at the start and whenever they change.
     pub fn configure(&mut self, settings: &kq::config::BrokerSettings) {
         self.compaction_enabled = settings.log_cleaner_enable;
-        self.cordoned =
-            settings.log_dirs.iter().filter(|dir| settings.is_cordoned(dir)).map(|dir| real_path(dir)).collect();
+        let dirs = settings.log_dirs.iter().zip(&self.real_paths);
+        self.cordoned = dirs.filter(|(entry, _)| settings.is_cordoned(entry)).map(|(_, path)| path.clone()).collect();
     }
 
     /// Appends one log's batches of a pass in one write. `batches` all name the same log, in order.

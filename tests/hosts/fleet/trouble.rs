@@ -172,7 +172,7 @@ fn hangs(stage: &mut Stage) {
     let began = Instant::now();
     let kq = command.args(upgrade).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("kq");
     while stage.machines[2].signal("--agent", Signal::STOP) == 0 {
-        assert!(began.elapsed() < HANG, "nobody is asked");
+        assert!(began.elapsed() < HANG, "the agent did not start");
     }
     stage.machines[1].signal("sshd", Signal::STOP);
     let said = kq.wait_with_output().expect("its end");

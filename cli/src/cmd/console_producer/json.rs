@@ -79,7 +79,7 @@ fn bytes_of(raw: &RawValue) -> Result<Text<'static>, String> {
         b'{' => match serde_json::from_str::<Binary<'_>>(text) {
             Ok(binary) => {
                 let decoded = string(binary.base64.get()).ok().as_deref().and_then(base64::decode);
-                decoded.ok_or("what stands under \"base64\" is no base64")?
+                decoded.ok_or("the value of \"base64\" is not valid base64")?
             }
             Err(_) => compact(text)?,
         },
