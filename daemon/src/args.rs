@@ -1,73 +1,73 @@
-//! The command line: kqd's own flags, and the shape of Kafka's start script (`server.properties --override key=value`).
+//! Command-line parsing: kqd's own flags, plus the syntax of Kafka's start script (`server.properties --override
+//! key=value`).
 
 use crate::input;
 use kq::config::{BrokerSettings, ConfigError, Entry, load, parse_toml, provider};
 use std::ffi::OsString;
 use std::path::PathBuf;
 
-/// What `--help` prints.
+/// The `--help` text.
 pub const HELP: &str = "\
-kqd: a broker that Kafka clients use unchanged
+kqd: a Kafka-compatible broker
 
 Usage: kqd [OPTIONS] [FILE]
 
-  FILE                     the configuration, as --config
-  --config FILE            server.toml, or an existing Kafka server.properties; without one the defaults hold
-  --override KEY=VALUE     set one setting over the file's value; may be given several times
+  FILE                     configuration file; same as --config
+  --config FILE            server.toml or a Kafka server.properties; without a file, the defaults apply
+  --override KEY=VALUE     override one setting from the file; may be repeated
   --data-dir DIR           short for --override log.dirs=DIR
-  --check-config           report every problem of the configuration and exit; no port or directory is touched
-  --ready                  print one line on stdout once clients may come:
+  --check-config           report all configuration problems and exit without touching ports or directories
+  --ready                  print one line to stdout when the broker accepts clients:
                            READY NAME://HOST:PORT[,NAME://HOST:PORT...] http=HOST:PORT (or http=off)
-  --quiet                  notes go to server.log only, not to stderr as well
-  --debug                  write notes of level DEBUG too
+  --quiet                  log to server.log only, not to stderr
+  --debug                  include DEBUG messages in the log
   --accept-damaged-metadata
-                           start on what is left of a metadata log that lacks what had been on disk; logs of topics
-                           that it does not know are set aside
-  --accept-lost-logs       begin partitions anew whose only copy was in a log directory that is gone
-  --exit-with-parent       stop (as with SIGTERM) when the process that started this one ends
+                           start even if the metadata log has lost flushed records; logs of topics missing
+                           from the remaining metadata are set aside
+  --accept-lost-logs       recreate partitions as empty if their only replica was in a lost log directory
+  --exit-with-parent       shut down (as on SIGTERM) when the parent process exits
   --version                print the version
-  --help                   print this
+  --help                   print this help
 
-SIGTERM and SIGINT stop cleanly; a second one stops at once.
-Exit codes: 0 stopped cleanly, 1 could not start or failed, 2 wrong usage or configuration.
+SIGTERM and SIGINT start a clean shutdown; a second signal exits immediately.
+Exit codes: 0 stopped cleanly, 1 startup or runtime failure, 2 invalid usage or configuration.
 ";
 
-/// What was asked for.
+/// Parsed command-line options.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Options {
-    /// The configuration file.
     pub config: Option<PathBuf>,
-    /// Settings over the file's: key and value.
+    /// Key-value pairs that override the configuration file.
     pub overrides: Vec<(String, String)>,
     /// Check the configuration instead of running.
     pub check_config: bool,
-    /// Print a line when clients may come.
+    /// Print the `READY` line when the broker accepts clients.
     pub ready_line: bool,
-    /// Keep stderr for errors at the start.
+    /// Write only startup errors to stderr.
     pub quiet: bool,
-    /// Write debug notes.
+    /// Log debug messages.
     pub debug: bool,
-    /// What is left of a damaged metadata log counts.
+    /// Start with the remainder of a damaged metadata log.
     pub accept_damaged_metadata: bool,
-    /// Logs whose directories are gone are begun anew.
+    /// Recreate logs from lost directories as empty.
     pub accept_lost_logs: bool,
-    /// Stop when the parent process ends.
+    /// Shut down when the parent process exits.
     pub exit_with_parent: bool,
 }
 
-/// What to do.
+/// The action selected on the command line.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Command {
     /// Run the broker.
     Run(Options),
-    /// Print a text and leave.
+    /// Print the text and exit.
     Print(String),
 }
 
-/// Reads the arguments, without the program's name.
+/// Parses the arguments, excluding the program name.
 ///
 /// # Errors
-/// One line for stderr.
+/// Returns a one-line usage error for stderr.
 pub fn parse(args: impl IntoIterator<Item = OsString>) -> Result<Command, String> {
     let mut options = Options::default();
     let mut args = args.into_iter();
@@ -104,7 +104,7 @@ pub fn parse(args: impl IntoIterator<Item = OsString>) -> Result<Command, String
 fn set_config(options: &mut Options, file: PathBuf) -> Result<(), String> {
     match options.config.replace(file) {
         None => Ok(()),
-        Some(first) => Err(format!("two configuration files: {} came first", first.display())),
+        Some(first) => Err(format!("more than one configuration file given (the first is {})", first.display())),
     }
 }
 
@@ -117,18 +117,17 @@ fn pair(value: OsString) -> Result<(String, String), String> {
 /// A valid configuration.
 #[derive(Debug)]
 pub struct Loaded {
-    /// The settings.
     pub settings: BrokerSettings,
     /// Lines to log as warnings.
     pub warnings: Vec<String>,
-    /// Lines to log as information.
+    /// Lines to log at INFO level.
     pub notes: Vec<String>,
 }
 
-/// Reads the file, puts the overrides over it, and resolves config providers.
+/// Reads the configuration file, applies the overrides and resolves config providers.
 ///
 /// # Errors
-/// One line for each problem: the file and line, what is wrong, and what to do. Warnings come first.
+/// Returns one line per problem, with its location and a suggested fix. Warnings come first.
 pub fn settings(options: &Options) -> Result<Loaded, Vec<String>> {
     let (mut entries, mut place, mut is_toml) = (Vec::new(), String::new(), false);
     if let Some(file) = &options.config {
@@ -147,7 +146,8 @@ pub fn settings(options: &Options) -> Result<Loaded, Vec<String>> {
         entries.push(Entry { line: 0, key: key.clone(), value: value.clone() });
     }
     let mut errors = provider::resolve(&mut entries, &input::Process, load::is_used);
-    // Kafka ignores unknown keys in its own format. TOML and overrides are written for kqd, so there they are mistakes.
+    // Kafka ignores unknown keys in properties files. TOML and overrides are written for kqd, so unknown keys there are
+    // errors.
     let mut report = BrokerSettings::check(&entries, |entry| !is_toml && entry.line > 0);
     report.errors.retain(|error| error.name.is_none() || errors.iter().all(|unresolved| unresolved.name != error.name));
     errors.append(&mut report.errors);
@@ -165,7 +165,7 @@ pub fn settings(options: &Options) -> Result<Loaded, Vec<String>> {
     }
 }
 
-/// Whether a value given for `key` takes the place of the file's `other`.
+/// Whether an override of `key` replaces the file's entry for `other`.
 fn replaces(key: &str, other: &str) -> bool {
     let same = |a: &str, b: &str| (key == a && other == b) || (key == b && other == a);
     key == other || same("log.dir", "log.dirs") || same("node.id", "broker.id")
@@ -193,7 +193,7 @@ mod tests {
         assert_eq!(run(&["--override"]), Err("--override needs a value".into()));
         assert_eq!(run(&["--override", "a"]), Err("--override a: expected KEY=VALUE".into()));
         assert_eq!(run(&["--wat"]), Err("unknown option --wat".into()));
-        assert_eq!(run(&["a", "--config", "b"]), Err("two configuration files: a came first".into()));
+        assert_eq!(run(&["a", "--config", "b"]), Err("more than one configuration file given (the first is a)".into()));
         assert_eq!(run(&["--version"]), Err(format!("kqd {}\n", env!("CARGO_PKG_VERSION"))));
     }
 

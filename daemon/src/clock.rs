@@ -1,35 +1,35 @@
-//! The clock: milliseconds since the Unix epoch that never run backwards.
+//! A monotonic clock in milliseconds since the Unix epoch.
 //!
-//! The core's deadlines and timestamps share one clock, so a step of the wall clock must neither fire nor delay what
-//! waits: a broker whose clock was set a day ahead once fenced all others and forgot their producers. Time runs with the
-//! time since boot, in which a machine's sleep counts, and leans towards the wall clock by at most an eighth of what
-//! passes. Only a wall clock that is more than a year ahead (a machine that booted without one) is followed at once.
+//! The core uses one clock for deadlines and timestamps, so a wall-clock jump must neither fire nor delay timers.
+//! Otherwise a broker whose clock is set a day ahead would fence all other brokers and expire their producers. This
+//! clock follows `CLOCK_BOOTTIME`, which includes suspend, and slews towards the wall clock by at most an eighth of the
+//! elapsed time. It jumps only if the wall clock is more than a year ahead (the machine booted without the time).
 
 use kq::types::Millis;
 use rustix::time::{ClockId, clock_gettime};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 const JUMP_US: i64 = 365 * 24 * 3_600_000_000;
-/// A wall clock that has been ahead for so long is right.
+/// The wall clock is trusted once it has been ahead for this long.
 const STEADY: Duration = Duration::from_secs(3_600);
 
-/// See the file's promise.
+/// A monotonic clock that slews towards the wall clock.
 #[derive(Debug)]
 pub struct Clock {
     last: Duration,
     now_us: i64,
     wall_us: i64,
-    /// Since when the wall clock is ahead, in time since boot.
+    /// Time since boot at which the wall clock got ahead of this clock.
     ahead_since: Option<Duration>,
 }
 
 impl Clock {
-    /// A clock that begins at the wall clock's time.
+    /// Creates a clock set to the current wall-clock time.
     pub fn start() -> Clock {
         Clock { last: since_boot(), now_us: wall_us(), wall_us: wall_us(), ahead_since: None }
     }
 
-    /// The time now.
+    /// Advances the clock and returns the current time.
     pub fn now(&mut self) -> Millis {
         let since_boot = since_boot();
         let elapsed = since_boot.saturating_sub(self.last);
@@ -39,13 +39,14 @@ impl Clock {
         self.now_us / 1000
     }
 
-    /// What the wall clock said at the last look at the time, in milliseconds since the Unix epoch.
+    /// Wall-clock time at the last call to [`Clock::now`], in milliseconds since the Unix epoch.
     pub fn wall(&self) -> Millis {
         self.wall_us / 1000
     }
 
-    /// The time by which records are old, in milliseconds since the Unix epoch: the earlier of the two clocks, so that
-    /// none goes too soon; but the wall clock's where it has been ahead for long, so that none stays for ever.
+    /// The time used to compute the age of records, in milliseconds since the Unix epoch. It is the earlier of the two
+    /// clocks, so that records never expire early. Once the wall clock has been ahead for [`STEADY`], it is used
+    /// instead, so that records do expire eventually.
     pub fn of_records(&self) -> Millis {
         let is_steady = self.ahead_since.is_some_and(|since| self.last.saturating_sub(since) >= STEADY);
         if is_steady { self.wall_us / 1000 } else { self.now_us.min(self.wall_us) / 1000 }
@@ -106,8 +107,8 @@ mod tests {
             (clock.of_records() - clock.now_us / 1000, clock.of_records() == wall_us / 1000)
         };
         assert!(pass(Duration::from_secs(8), 20 * hour_us).1, "set back by ten hours");
-        assert_eq!(pass(Duration::from_secs(8), 60 * hour_us).0, 0, "set forward just now");
-        assert!(pass(hour, 61 * hour_us).1, "and still so an hour later");
+        assert_eq!(pass(Duration::from_secs(8), 60 * hour_us).0, 0, "just set forward");
+        assert!(pass(hour, 61 * hour_us).1, "still ahead an hour later");
     }
 
     #[test]

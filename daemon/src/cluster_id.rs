@@ -1,5 +1,5 @@
-//! Which cluster a node with new directories belongs to: a controller tells it. Who begins a cluster together with others
-//! asks first, because there may be one already; who does not waits until somebody answers.
+//! Discovers the cluster id for a node with new log directories by asking the controllers. A founding controller asks
+//! before it creates a cluster, because one may already exist. Any other node waits for a controller to respond.
 
 use kq::api::describe_cluster::{DescribeCluster, DescribeClusterRequest};
 use kq::client::{Connection, Handshake, frame_length};
@@ -11,22 +11,22 @@ use std::net::{TcpStream, ToSocketAddrs};
 use std::os::unix::net::UnixStream;
 use std::time::{Duration, Instant};
 
-/// A controller has so long to accept a connection, and to answer.
+/// Connect and read timeout for one controller.
 const PATIENCE: Duration = Duration::from_millis(250);
-/// From one round to the next.
+/// Delay between discovery rounds.
 const AGAIN: Duration = Duration::from_millis(50);
-/// Who may begin a cluster waits so long for machines that cannot be reached.
+/// How long a founding controller waits for unreachable hosts before it creates a cluster.
 const WAIT_TO_BEGIN: Duration = Duration::from_secs(3);
-/// Nobody waits longer than this.
+/// Overall discovery timeout.
 const WAIT_MAX: Duration = Duration::from_secs(60);
-/// The endpoints that are asked for: those of controllers.
+/// The DescribeCluster endpoint type for controllers.
 const CONTROLLERS: i8 = 2;
 
-/// The id of the cluster of a node that has none yet. `new_id` makes one where the node begins it alone; a byte in `signals`
-/// ends the wait.
+/// Returns the cluster id for a node that has none yet. `new_id` generates one if the node creates the cluster alone. A
+/// byte in `signals` aborts the wait.
 ///
 /// # Errors
-/// One line: nobody answers, or the node is to stop.
+/// Returns a one-line message if no controller responds or a stop signal arrives.
 pub fn of_new_node(
     settings: &BrokerSettings,
     signals: &UnixStream,
@@ -45,7 +45,7 @@ pub fn of_new_node(
                 Err(Nobody::Answers) => silent = true,
             }
         }
-        // Where nobody listens there is no cluster. A machine that cannot be reached just now may have one.
+        // A refused connection means that no controller runs there. An unreachable host may still have a cluster.
         if begins && (!silent || since.elapsed() >= WAIT_TO_BEGIN) {
             return cluster.new_cluster_id().map_or_else(new_id, Ok);
         }
@@ -55,8 +55,8 @@ pub fn of_new_node(
         if since.elapsed() >= WAIT_MAX {
             let names: Vec<String> = others.iter().map(|(host, port)| format!("{host}:{port}")).collect();
             return Err(format!(
-                "no controller answers at {} within {} s (hint: start the controllers first; controller.quorum.voters or \
-                 controller.quorum.bootstrap.servers says where they are)",
+                "no controller responded at {} within {} s (hint: start the controllers first, and check \
+                 controller.quorum.voters or controller.quorum.bootstrap.servers)",
                 names.join(", "),
                 WAIT_MAX.as_secs()
             ));
@@ -70,18 +70,18 @@ pub fn is_signalled(signals: &UnixStream) -> bool {
     recv(signals, &mut [0; 1], RecvFlags::PEEK | RecvFlags::DONTWAIT).is_ok()
 }
 
-/// Where other controllers are.
+/// Addresses of the other controllers.
 fn others(cluster: &ClusterSettings) -> Vec<(String, u16)> {
     let voters = cluster.voters.iter().map(|voter| (voter.host.clone(), voter.port));
     let all = voters.chain(cluster.bootstrap_servers.iter().cloned());
     all.filter(|address| cluster.controller_address.as_ref() != Some(address)).collect()
 }
 
-/// Why a controller has told no id.
+/// Why a controller did not return a cluster id.
 enum Nobody {
-    /// Its host is there, and no process at that port.
+    /// The host is up, but no process listens on the port.
     Listens,
-    /// Anything else.
+    /// Any other failure.
     Answers,
 }
 

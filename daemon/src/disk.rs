@@ -1,4 +1,4 @@
-//! `RealDisk`: one log directory on a real file system. Every error names the operation and the whole path.
+//! `RealDisk`: one log directory on a real file system. Every error names the operation and the full path.
 
 use crate::helpers::Helpers;
 use kq::log::{Disk, DiskError, DiskErrorKind, DiskFile, DiskResult, parse_dir_name};
@@ -10,19 +10,19 @@ use std::io::{IoSlice, IoSliceMut};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// Parts in one system call; Linux takes no more.
+/// Linux's limit on the number of buffers in one vectored write.
 const IOV_MAX: usize = 1024;
 /// The magic numbers of ext4, XFS and Btrfs. On others `syncfs` may do less than `fdatasync`; on FUSE it does nothing.
 const SYNCFS_FILE_SYSTEMS: [u32; 3] = [0xef53, 0x5846_5342, 0x9123_683e];
 /// The first Linux version whose `syncfs` reports every failure, those of the file system's journal included.
 const SYNCFS_LINUX_MIN: (u32, u32) = (5, 17);
 
-/// A log directory, held open.
+/// An open log directory.
 #[derive(Clone)]
 pub struct RealDisk {
     root: Arc<PathBuf>,
     dir: Arc<OwnedFd>,
-    /// Lets go of removed files: freeing a large one's blocks takes long.
+    /// Closes removed files in the background, because freeing the blocks of a large file is slow.
     reaper: Helpers,
     /// Whether a successful `syncfs` is as good as an `fdatasync` of every file.
     trusts_syncfs: bool,
@@ -35,33 +35,33 @@ pub struct RealFile {
     path: Arc<PathBuf>,
 }
 
-/// The error of an operation on a path.
+/// Converts the `errno` of an operation on `path` to a [`DiskError`].
 pub fn fault(errno: Errno, operation: &str, path: &Path) -> DiskError {
     let kind = match errno {
         Errno::NOENT => DiskErrorKind::NotFound,
         Errno::EXIST | Errno::NOTEMPTY => DiskErrorKind::Exists,
-        // EFBIG: the process may not make files that long (RLIMIT_FSIZE): no more room for us, nothing is broken.
+        // EFBIG means that RLIMIT_FSIZE was reached. Like a full disk, it is not a disk failure.
         Errno::NOSPC | Errno::DQUOT | Errno::FBIG => DiskErrorKind::Full,
-        // Nor is the disk broken where the process has too many files open.
+        // Running out of file descriptors is not a disk failure either.
         Errno::MFILE | Errno::NFILE => DiskErrorKind::Full,
         _ => DiskErrorKind::Io,
     };
     DiskError { kind, what: format!("cannot {operation} {}: {errno}", path.display()) }
 }
 
-/// A log that was deleted or went over to another directory meanwhile has nothing here that could be lost.
+/// Treats `NotFound` as success: a log that was deleted or moved to another directory has no data to lose here.
 ///
 /// # Errors
-/// Any other one.
+/// Passes on any other error.
 pub fn unless_gone(done: DiskResult<()>) -> DiskResult<()> {
     done.or_else(|error| if error.kind == DiskErrorKind::NotFound { Ok(()) } else { Err(error) })
 }
 
 impl RealDisk {
-    /// Opens a directory that exists.
+    /// Opens an existing directory.
     ///
     /// # Errors
-    /// When it cannot be opened.
+    /// Fails if the directory cannot be opened.
     pub fn open_root(root: &Path) -> DiskResult<RealDisk> {
         let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC;
         let dir = rustix::fs::open(root, flags, Mode::empty()).map_err(|e| fault(e, "open", root))?;
@@ -71,47 +71,47 @@ impl RealDisk {
         Ok(RealDisk { root, dir: Arc::new(dir), reaper, trusts_syncfs })
     }
 
-    /// Whether `syncfs` can stand in for syncing each file.
+    /// Whether `syncfs` can replace syncing each file.
     pub fn syncs_as_one(&self) -> bool {
         self.trusts_syncfs
     }
 
-    /// Syncs the whole file system, and returns whether that put everything on disk. A failure says nothing about this
-    /// directory, because `syncfs` also reports other programs' write errors: sync each file then, and go by that.
+    /// Syncs the whole file system and returns whether all data is durable. `syncfs` also reports write errors of other
+    /// programs, so on failure the caller should sync each file and use those results.
     pub fn try_syncfs(&self) -> bool {
         self.trusts_syncfs && rustix::fs::syncfs(&*self.dir).is_ok()
     }
 
-    /// Puts everything in this directory on disk.
+    /// Flushes everything in this directory to disk.
     ///
     /// # Errors
-    /// When one of its files cannot be synced.
+    /// Fails if a file cannot be synced.
     pub fn sync_file_system(&self) -> DiskResult<()> {
         if self.try_syncfs() { Ok(()) } else { self.sync_each() }
     }
 
-    /// The folders that are called like a log's. A file may be called so, too.
+    /// Lists the subdirectories that are named like a partition log, skipping regular files with such names.
     ///
     /// # Errors
-    /// When the directory cannot be listed.
+    /// Fails if the directory cannot be listed.
     pub fn log_folders(&self) -> DiskResult<Vec<String>> {
         let mut names = self.list("")?;
         names.retain(|name| parse_dir_name(name).is_some() && self.is_folder(name));
         Ok(names)
     }
 
-    /// Whether there is a folder of that name.
+    /// Whether `path` is a directory.
     pub fn is_folder(&self, path: &str) -> bool {
         let kind =
             rustix::fs::statat(&*self.dir, path, AtFlags::empty()).map(|stat| FileType::from_raw_mode(stat.st_mode));
         kind == Ok(FileType::Directory)
     }
 
-    /// Every log's files and folder on their own; what lies beside them is synced as it is written. What is removed meanwhile
-    /// is not missed.
+    /// Syncs the files and the directory of every log one by one, ignoring any that are removed concurrently. Files
+    /// outside the logs are synced when they are written.
     ///
     /// # Errors
-    /// When a file cannot be synced.
+    /// Fails if a file cannot be synced.
     pub fn sync_each(&self) -> DiskResult<()> {
         for name in self.log_folders()? {
             for file in self.list(&name).unwrap_or_default() {
@@ -144,7 +144,7 @@ fn is_syncfs_reliable(file_system_magic: u32, kernel_release: &str) -> bool {
     SYNCFS_FILE_SYSTEMS.contains(&file_system_magic) && is_at_least(kernel_release, SYNCFS_LINUX_MIN)
 }
 
-/// Whether a kernel's release, like `6.1.0-13-amd64`, is this version or a later one. One that cannot be read is not.
+/// Whether a kernel release such as `6.1.0-13-amd64` is at least `version`. False if it cannot be parsed.
 fn is_at_least(release: &str, version: (u32, u32)) -> bool {
     let mut numbers = release.split(|c: char| !c.is_ascii_digit()).map(str::parse);
     matches!((numbers.next(), numbers.next()), (Some(Ok(major)), Some(Ok(minor))) if (major, minor) >= version)
@@ -166,7 +166,7 @@ impl Disk for RealDisk {
         let mut names = Vec::new();
         for entry in dir {
             let entry = entry.map_err(|e| fault(e, "list", &whole))?;
-            // Names that are not UTF-8 are nothing that a log has made.
+            // Logs never create names that are not UTF-8.
             if let Ok(name) = entry.file_name().to_str()
                 && name != "."
                 && name != ".."
@@ -192,7 +192,7 @@ impl Disk for RealDisk {
     }
 
     fn remove(&self, path: &str) -> DiskResult<()> {
-        // The blocks of an open file are freed by who closes it last.
+        // The last close frees the blocks, so hold the file open and close it on the reaper thread.
         let held = self.open_with(path, OFlags::empty(), "open").ok();
         rustix::fs::unlinkat(&*self.dir, path, AtFlags::empty())
             .map_err(|e| fault(e, "remove", &self.root.join(path)))?;
@@ -211,7 +211,7 @@ impl Disk for RealDisk {
     fn sync_dir(&self, path: &str) -> DiskResult<()> {
         match self.open_dir(path) {
             Ok(dir) => rustix::fs::fsync(&dir).map_err(|e| fault(e, "sync", &self.root.join(path))),
-            // The process has too many files open: that way takes no more of them.
+            // Out of file descriptors: `syncfs` does not need a new one.
             Err(error) if error.kind == DiskErrorKind::Full && self.try_syncfs() => Ok(()),
             Err(error) => Err(error),
         }
@@ -219,31 +219,31 @@ impl Disk for RealDisk {
 }
 
 impl RealFile {
-    /// Its absolute path when it was opened.
+    /// The absolute path at the time the file was opened.
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// What the page cache has of it and takes for written is read from the disk the next time.
+    /// Drops the file's clean pages from the page cache, so that the next read comes from disk.
     pub fn forget_cached(&self) {
-        // Advice: what cannot be dropped was not written yet, and will be.
+        // This is only advice. Pages that cannot be dropped are dirty and will still be written.
         let _ = rustix::fs::fadvise(&*self.fd, 0, None, rustix::fs::Advice::DontNeed);
     }
 
-    /// Sets room aside for what is written to it next, without making it longer.
+    /// Preallocates `bytes` of disk space without changing the file's length.
     pub fn reserve(&self, bytes: u64) {
-        // Where that is not possible, a full disk stops it like all others.
+        // If preallocation fails, a full disk affects this file like any other.
         let _ = rustix::fs::fallocate(&*self.fd, rustix::fs::FallocateFlags::KEEP_SIZE, 0, bytes);
     }
 
-    /// Starts writing dirty pages to disk without waiting: the fdatasync that follows finds less to do.
+    /// Starts writing dirty pages without waiting, which shortens the following fdatasync.
     pub fn start_writeback(&self) {
         use std::os::fd::AsRawFd;
         // rustix has no sync_file_range.
         #[allow(unsafe_code, reason = "one system call on a file descriptor that this handle keeps open")]
         // SAFETY: the descriptor is open while `self.fd` lives; the call touches no memory of ours.
         unsafe {
-            // A failure is told again by the fdatasync that follows.
+            // The following fdatasync reports any failure again.
             let _ = libc::sync_file_range(self.fd.as_raw_fd(), 0, 0, libc::SYNC_FILE_RANGE_WRITE);
         }
     }

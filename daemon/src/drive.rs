@@ -1,8 +1,10 @@
-//! THE loop: wait, read, step, perform, write. One thread owns the sockets, the core and the clock.
+//! The event loop: wait, read, step the core, execute effects, write. One thread owns the sockets, the core and the
+//! clock.
 //!
-//! A pass: what is ready is read and parsed into whole frames; they are staged, stepped together, and their appends
-//! coalesced into one write a log ([`crate::shell`]); then every connection with ready replies is written to once. A
-//! stage ends early at its byte bound, and after a connection with a large frame, so that large buffers are used again.
+//! Each pass reads the ready sockets and stages the complete frames. The staged frames are passed to the core together,
+//! and their appends are coalesced into one write per log ([`crate::shell`]). Then every connection with ready
+//! responses is written to once. The stage is processed early when it reaches its size limit, and after a connection
+//! with a large frame, so that large buffers are reused.
 
 mod door;
 mod peers;
@@ -28,54 +30,53 @@ use rustix::io::Errno;
 use std::ops::Range;
 use std::time::{Duration, Instant};
 
-/// A frame that is stepped straight after its connection was read, in bytes.
+/// A frame of at least this size is processed as soon as its connection has been read.
 const LARGE_FRAME_BYTES: usize = 64 * 1024;
-/// Frames that are staged before they are stepped, in bytes.
+/// Total size at which staged frames are processed.
 const STAGED_BYTES_MAX: usize = 1024 * 1024;
-/// Events taken from the kernel at a time.
+/// Maximum number of events per `epoll_wait` call.
 const EVENTS_MAX: usize = 512;
 
-/// A shutdown may signal a process and its parent, who passes it on: what comes within this time is the same one.
+/// Signals within this interval count as one, because a shutdown may signal both kqd and a parent that forwards it.
 pub const ONE_SHUTDOWN: Duration = Duration::from_secs(1);
 
-/// What an epoll event belongs to: the two highest bits, the rest is the number.
+/// The two highest bits of an epoll token give the kind of event source. The rest identify the source.
 const KIND: u64 = 3 << 62;
 const KIND_HTTP: u64 = 1 << 62;
 const KIND_LISTENER: u64 = 2 << 62;
 const KIND_OTHER: u64 = 3 << 62;
 const MAILBOX: u64 = KIND_OTHER;
 const SIGNAL: u64 = KIND_OTHER | 1;
-/// A connection to another node, with its number in the lower bits.
+/// A connection to another node, with its id in the lower bits.
 const PEER: u64 = KIND_OTHER | 1 << 61;
 
 /// A listener's socket.
 pub struct ListenSocket {
     /// The listener's index in the settings; `None` for HTTP.
     pub listener: Option<usize>,
-    /// The socket.
     pub socket: OwnedFd,
-    /// Connections that wait for being accepted.
+    /// Length of the accept queue.
     pub backlog: i32,
 }
 
-/// The loop's state.
+/// State of the event loop.
 pub struct Drive {
     node: Node,
     clock: Clock,
     epoll: OwnedFd,
     sockets: Vec<ListenSocket>,
-    /// Whether each kind of visitor may come in.
+    /// Whether each [`ListenerKind`] is accepting connections.
     open_doors: [bool; 3],
     signals: std::os::unix::net::UnixStream,
     signals_seen: usize,
-    /// When the first one came.
+    /// When the first stop signal arrived.
     signalled: Option<Instant>,
     congestion: Option<String>,
     shell: Shell,
     pages: Pages,
     inbounds: Vec<Option<Inbound>>,
     buffers: Buffers,
-    /// A [`Timer::Room`] is set.
+    /// Whether a [`Timer::StalledRequests`] is pending.
     room_watched: bool,
     events: Vec<Event>,
     readable: Vec<ConnId>,
@@ -86,12 +87,12 @@ pub struct Drive {
     mail: Vec<Done>,
 }
 
-/// Whether the stage took all that it was given.
+/// Outcome of staging a connection's frames.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Stage {
-    /// It did.
+    /// All frames that can be taken now were staged.
     Open,
-    /// It was full and has been stepped: there may be more.
+    /// The stage filled up and was processed. More frames may remain.
     Full,
 }
 
@@ -104,17 +105,17 @@ struct Staged {
 /// How the loop ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum End {
-    /// Everything that was asked is answered.
+    /// Clean shutdown: all pending requests were answered.
     Stopped,
-    /// A second signal: at once.
+    /// A second signal forced an immediate exit.
     Killed,
 }
 
 impl Drive {
-    /// Puts the parts together.
+    /// Creates the event loop.
     ///
     /// # Errors
-    /// When the kernel refuses an epoll.
+    /// Fails if the epoll instance cannot be set up.
     pub fn new(
         node: Node,
         shell: Shell,
@@ -151,10 +152,10 @@ impl Drive {
         })
     }
 
-    /// Runs until the node has stopped. `on_ready` is called once, when clients may come.
+    /// Runs until the node has stopped. `on_ready` is called once, when the node accepts clients.
     ///
     /// # Errors
-    /// What made it impossible to go on.
+    /// Returns the fatal error that ended the loop.
     pub fn run(&mut self, on_ready: impl FnOnce(&mut Shell)) -> Result<End, String> {
         let mut on_ready = Some(on_ready);
         self.shell.now = self.clock.now();
@@ -164,7 +165,7 @@ impl Drive {
         loop {
             if on_ready.is_some() && self.node.is_ready() {
                 self.shell.ready = true;
-                // Whoever hears of it may come at once.
+                // Listen first: a client may connect as soon as readiness is announced.
                 self.mind_the_door();
                 if self.shell.fatal.is_none()
                     && let Some(on_ready) = on_ready.take()
@@ -193,13 +194,13 @@ impl Drive {
         }
     }
 
-    /// Whether the logs can be closed as after a life in good order. One that never got to serve after a crash, for want of
-    /// the others perhaps, leaves no mark that would hide it.
+    /// Whether the logs may be marked as cleanly shut down. A node that restarted after a crash and never became ready
+    /// (for example, without a quorum) must not write a marker that hides the crash.
     pub fn has_begun(&self) -> bool {
         self.shell.ready || (self.node.is_whole() && self.shell.store.was_clean())
     }
 
-    /// Hands the shell over, to close the logs.
+    /// Returns the executor, so that the caller can close the logs.
     pub fn into_shell(self) -> Shell {
         self.shell
     }
@@ -211,7 +212,7 @@ impl Drive {
         if self.signals_seen > 1 {
             return Ok(Some(End::Killed));
         }
-        // A broker that is still opening its logs has nothing to finish.
+        // A broker that is still opening its logs has no requests to finish.
         let stopped = self.shell.stopped || (self.signals_seen > 0 && !self.shell.ready);
         Ok(stopped.then_some(End::Stopped))
     }
@@ -221,7 +222,7 @@ impl Drive {
         let timeout = if self.resumed.is_empty() {
             let next = [self.node.deadline(), self.shell.timers.next(), self.peers_next()];
             let next = next.into_iter().flatten().min();
-            // A deadline that the last tick did not move must not make the loop spin.
+            // Wait at least 1 ms, so that a deadline that the last tick did not advance cannot make the loop spin.
             next.map(|at| at.saturating_sub(now).max(i64::from(at <= now)))
         } else {
             Some(0)
@@ -258,7 +259,7 @@ impl Drive {
                 self.readable.push(id);
             }
         } else if flags.intersects(EventFlags::HUP | EventFlags::ERR) {
-            // Nobody is there to be answered, and nothing is being read.
+            // The client is gone, and no read is pending that would detect it.
             self.gone.push(id);
         }
         if flags.contains(EventFlags::OUT) {
@@ -289,7 +290,7 @@ impl Drive {
         self.signals_seen += 1;
         if self.signals_seen == 1 {
             self.signalled = Some(Instant::now());
-            self.shell.notes.info("stopping: a signal came; finishing what is under way");
+            self.shell.notes.info("stopping: received a signal; finishing requests in progress");
             self.step(Input::Stop);
         }
     }
@@ -327,7 +328,7 @@ impl Drive {
     fn check_idle(&mut self, id: ConnId) {
         let (now, idle_ms) = (self.shell.now, self.shell.settings.connections_max_idle_ms);
         let Some(link) = self.shell.links.get(id) else { return };
-        // A request that is held back is no idleness of the client's.
+        // A client that is waiting for the broker is not idle.
         let busy = (link.crowded || link.out.waiting() > 0 && !link.out.has_unsent()) && idle_ms >= 0;
         let due = if busy { now + idle_ms.max(1) } else { link.last_active.saturating_add(idle_ms.max(0)) };
         if idle_ms < 0 {
@@ -340,7 +341,7 @@ impl Drive {
         }
     }
 
-    /// Reads what is ready, and takes the frames.
+    /// Reads the ready connections and stages their frames.
     fn receive(&mut self) {
         for id in std::mem::take(&mut self.resumed) {
             self.take_frames(id);
@@ -363,7 +364,7 @@ impl Drive {
                 ReadEnd::Drained | ReadEnd::More => {}
                 ReadEnd::Crowded => self.wait_for_room(id),
                 ReadEnd::Closed => {
-                    // What it asked before is still stepped; nothing can be sent any more once it is gone for good.
+                    // Process the requests it has already sent before the connection is removed.
                     self.run_stage();
                     self.gone.push(id);
                 }
@@ -372,8 +373,8 @@ impl Drive {
         self.readable = readable;
     }
 
-    /// Takes whole frames out of a connection's buffer, as many as it may have under way; a full stage is stepped in
-    /// between.
+    /// Stages complete frames from a connection's buffer, up to its in-flight limit. Processes the stage whenever it
+    /// fills up.
     fn take_frames(&mut self, id: ConnId) {
         while self.stage_frames(id) == Stage::Full {}
     }
@@ -384,7 +385,7 @@ impl Drive {
         let Some(inbound) = self.inbounds.get_mut(index_of(id)).and_then(Option::as_mut) else { return Stage::Open };
         let Some(link) = self.shell.links.get(id) else { return Stage::Open };
         let (mut large, mut took) = (false, false);
-        // The limit is meant for clients: a node that has to hear of everything is not to be kept from it.
+        // The limit is meant for clients. It must not block messages between nodes.
         let settings = &self.shell.settings;
         let max = match settings.is_for_nodes(inbound.peer.listener) {
             true => settings.socket_request_max_bytes.max(NODE_FRAME_BYTES_MAX),
@@ -432,13 +433,13 @@ impl Drive {
         if large || self.staged_bytes >= STAGED_BYTES_MAX || full {
             self.run_stage();
         } else if !took {
-            // Nothing whole came: the buffer may still be empty and go back.
+            // No complete frame arrived. If the buffer is empty, return it to the pool.
             self.consume(id);
         }
         if full { Stage::Full } else { Stage::Open }
     }
 
-    /// Steps what is staged.
+    /// Passes the staged frames to the core and executes the effects.
     fn run_stage(&mut self) {
         if self.stage.is_empty() {
             return;
@@ -471,7 +472,7 @@ impl Drive {
         }
     }
 
-    /// Writes what is ready, and lets go of connections that are over, until nothing new comes of it.
+    /// Writes ready responses and removes closed connections, repeating until no more work results.
     fn settle(&mut self) {
         loop {
             self.settle_peers();
@@ -549,11 +550,11 @@ impl Drive {
     }
 }
 
-/// Who speaks another protocol is told so, in the log.
+/// A hint for the log message if the bytes look like another protocol.
 fn hint_for(bytes: &[u8]) -> &'static str {
     match bytes {
         [b'G', b'E', b'T', b' ', ..] | [b'P', b'O', b'S', b'T', ..] | [b'H', b'E', b'A', b'D', ..] => {
-            " (hint: this looks like HTTP; http.listener answers that)"
+            " (hint: this looks like HTTP, which is served on http.listener)"
         }
         [0x16, 0x03, ..] => " (hint: this looks like TLS; the listener is plaintext)",
         _ => "",

@@ -1,4 +1,4 @@
-//! Helper threads for what may block. They are started when there is work and leave when there is none for a while.
+//! A thread pool for blocking work. Threads start on demand and exit after an idle period.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -10,7 +10,7 @@ const LINGER: Duration = Duration::from_secs(5);
 
 type Job = Box<dyn FnOnce() + Send>;
 
-/// A queue of jobs with at most so many threads. Cloning gives another handle.
+/// A job queue with a bounded number of threads. Clones share the same pool.
 #[derive(Clone)]
 pub struct Helpers {
     shared: Arc<Shared>,
@@ -39,7 +39,7 @@ impl Shared {
 }
 
 impl Helpers {
-    /// No thread yet. `name` shows in `top -H`.
+    /// Creates a pool with no threads yet. `name` is the thread name shown by `top -H`.
     pub fn new(name: &str, threads_max: usize) -> Helpers {
         let shared = Shared {
             name: name.to_owned(),
@@ -51,12 +51,12 @@ impl Helpers {
         Helpers { shared: Arc::new(shared) }
     }
 
-    /// From now on there are so many threads at most; those that are there already leave when there is nothing to do.
+    /// Changes the thread limit. Existing threads exit only when they become idle.
     pub fn limit(&self, threads_max: usize) {
         self.shared.threads_max.store(threads_max.max(1), Ordering::Relaxed);
     }
 
-    /// Runs `job` on a helper thread; here and now when no thread can be had.
+    /// Runs `job` on a pool thread, or on the calling thread if the pool has none and cannot spawn one.
     pub fn run(&self, job: impl FnOnce() + Send + 'static) {
         let mut state = self.shared.lock();
         state.jobs.push_back(Box::new(job));
@@ -97,7 +97,7 @@ fn work(shared: &Shared) {
         if let Some(job) = state.jobs.pop_front() {
             state.running += 1;
             drop(state);
-            // A job that panics must not take its thread's place in the count with it.
+            // Catch panics so that the thread and job counts stay correct.
             let _ = std::panic::catch_unwind(std::panic::AssertUnwindSafe(job));
             state = shared.lock();
             state.running -= 1;

@@ -1,11 +1,10 @@
-//! Durations counted in buckets that double: 100 µs, 200 µs, … 52 s, in Prometheus' text form.
+//! Duration histogram with doubling buckets (100 µs, 200 µs, … 52 s), rendered in the Prometheus text format.
 
 use std::fmt::Write as _;
 
 const BUCKETS: usize = 20;
 const FIRST_US: u64 = 100;
 
-/// Counts of durations.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Histogram {
     buckets: [u64; BUCKETS + 1],
@@ -14,7 +13,7 @@ pub struct Histogram {
 }
 
 impl Histogram {
-    /// Counts one duration, in microseconds.
+    /// Records one duration, in microseconds.
     pub fn record(&mut self, us: u64) {
         let index = us.saturating_sub(1) / FIRST_US;
         let index = (u64::BITS - index.leading_zeros()) as usize;
@@ -23,7 +22,7 @@ impl Histogram {
         self.sum_us = self.sum_us.saturating_add(us);
     }
 
-    /// How many were counted.
+    /// Number of recorded durations.
     pub fn count(&self) -> u64 {
         self.count
     }

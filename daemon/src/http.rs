@@ -1,73 +1,69 @@
-//! HTTP for health, metrics and rolling restarts: `/healthz`, `/readyz`, `/metrics`, `/probe/pre-restart`,
-//! `/probe/post-restart`, each connection one request. Bounded in the number of connections, the size of a request and the
-//! time it may take; nothing it does can hold up the broker.
+//! HTTP endpoints for health checks, metrics and rolling restarts: `/healthz`, `/readyz`, `/metrics`,
+//! `/probe/pre-restart` and `/probe/post-restart`. Each connection serves one request. Connection count, request size
+//! and request time are limited, so that HTTP clients cannot stall the broker.
 
 use rustix::fd::{AsFd, OwnedFd};
 use rustix::io::Errno;
 use rustix::net::{SendFlags, send};
 
-/// Connections at a time; more are closed at once.
+/// Maximum number of open connections. Beyond it, the oldest one is closed.
 pub const HTTP_CONNECTIONS_MAX: usize = 32;
-/// From the first byte to the end of the reply, in milliseconds.
+/// Time limit from accepting a connection to the end of its response.
 pub const HTTP_TIME_MS_MAX: i64 = 10_000;
 const REQUEST_BYTES_MAX: usize = 8 * 1024;
 const HEADERS_MAX: usize = 64;
 const NOT_FOUND: &str = "try /healthz, /readyz, /metrics, /probe/pre-restart or /probe/post-restart\n";
 
-/// What a client asks for.
+/// The requested endpoint.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Page {
-    /// Is the process alive?
+    /// Whether the process is alive.
     Health,
-    /// Does it serve clients?
+    /// Whether the broker is serving clients.
     Ready,
-    /// Prometheus text.
+    /// Metrics in the Prometheus text format.
     Metrics,
-    /// May it be stopped?
+    /// Whether the broker can be stopped safely.
     PreRestart,
-    /// Has it caught up since its start?
+    /// Whether the broker has caught up since it started.
     PostRestart,
 }
 
-/// One connection.
+/// An HTTP connection, which serves one request.
 #[derive(Debug)]
 pub struct HttpConnection {
-    /// The socket.
     pub socket: OwnedFd,
     request: Vec<u8>,
     reply: Vec<u8>,
     sent: usize,
 }
 
-/// What is to be done next with a connection.
+/// The next action for a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum HttpStep {
-    /// Wait until it can be read.
+    /// Wait until the socket is readable.
     Read,
-    /// Give the page to [`HttpConnection::answer`]; the flag of HEAD is kept.
+    /// Render the endpoint and pass the result to [`HttpConnection::respond`], along with the method.
     Answer(Page, Method),
-    /// Wait until it can be written.
+    /// Wait until the socket is writable.
     Write,
-    /// Done, or broken: drop it.
+    /// The connection is finished or has failed.
     Close,
 }
 
-/// How it was asked.
+/// The HTTP request method.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Method {
-    /// With the body.
     Get,
-    /// Without.
     Head,
 }
 
 impl HttpConnection {
-    /// A connection that has sent nothing yet.
     pub fn new(socket: OwnedFd) -> HttpConnection {
         HttpConnection { socket, request: Vec::new(), reply: Vec::new(), sent: 0 }
     }
 
-    /// The socket is ready for something.
+    /// Reads or writes after the socket became ready.
     pub fn advance(&mut self) -> HttpStep {
         if !self.reply.is_empty() {
             return self.write();
@@ -75,7 +71,7 @@ impl HttpConnection {
         let mut buffer = [0; 2048];
         loop {
             match rustix::io::read(self.socket.as_fd(), &mut buffer[..]) {
-                // Whoever has said all may still listen.
+                // A client that has closed its write side can still read the response.
                 Ok(0) => match self.parse() {
                     HttpStep::Read => return HttpStep::Close,
                     step => return step,
@@ -116,7 +112,7 @@ impl HttpConnection {
         }
     }
 
-    /// Answers, and sends what can be sent now.
+    /// Builds the response and sends as much of it as the socket accepts.
     pub fn answer(&mut self, status: &str, content_type: &str, body: &str, method: Method) -> HttpStep {
         let head = format!(
             "HTTP/1.1 {status}\r\nContent-Type: {content_type}\r\nContent-Length: {}\r\nConnection: close\r\n\r\n",

@@ -1,5 +1,5 @@
-//! What a connection has received: bytes until they are frames. No memory is reserved for what has not arrived, and a
-//! connection that says nothing holds no buffer.
+//! Buffers a connection's incoming bytes and splits them into frames. Memory is allocated only as bytes arrive, and an
+//! idle connection holds no buffer.
 
 use crate::buffers::{BUFFER_BYTES, Buffers, SPARE_BYTES_MAX};
 use kq::event::Peer;
@@ -8,57 +8,57 @@ use rustix::fd::AsFd;
 use rustix::io::Errno;
 use std::ops::Range;
 
-/// What one connection may be read in one pass, in bytes.
+/// Maximum number of bytes read from one connection per pass.
 const READ_BYTES_MAX: usize = 1024 * 1024;
 
 /// The receiving half of a connection.
 #[derive(Debug)]
 pub struct Inbound {
-    /// The other end.
+    /// The remote end of the connection.
     pub peer: Peer,
     buffer: Vec<u8>,
     taken: usize,
     frames: u64,
-    /// Room that the frame in front has taken, in bytes; `None` where large frames need not ask.
+    /// Bytes of the memory budget reserved for the first frame. `None` if the connection is exempt from the budget.
     room: Option<usize>,
 }
 
-/// What a read ended with.
+/// Why a read stopped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReadEnd {
-    /// The socket has no more for now.
+    /// The socket has no more data.
     Drained,
-    /// There may be more; the next pass goes on.
+    /// More data may be available. The next pass continues.
     More,
-    /// The frame is large, and there is no room for it now.
+    /// The frame is large and the memory budget is exhausted.
     Crowded,
-    /// The client has closed its side, or the connection broke.
+    /// The client closed its side, or the connection failed.
     Closed,
 }
 
 /// The next frame of a connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Next {
-    /// A whole frame: its slot, and where its bytes are in the buffer.
+    /// A complete frame: its slot number and its range in the buffer.
     Frame(u64, Range<usize>),
-    /// Not all of it is here.
+    /// The frame is incomplete.
     Partial,
-    /// The claimed length is outside what is allowed.
+    /// The length prefix is negative or exceeds the limit.
     BadLength(i32),
 }
 
 impl Inbound {
-    /// A client's connection that has sent nothing yet.
+    /// Creates the state for a client connection.
     pub fn new(peer: Peer) -> Inbound {
         Inbound { peer, buffer: Vec::new(), taken: 0, frames: 0, room: Some(0) }
     }
 
-    /// As [`Inbound::new`], from another node: it does not wait for room that clients take.
+    /// Like [`Inbound::new`], for a connection with another node, which is exempt from the memory budget.
     pub fn from_node(peer: Peer) -> Inbound {
         Inbound { room: None, ..Inbound::new(peer) }
     }
 
-    /// Reads what is there, within a pass's share. Returns the bytes read.
+    /// Reads available data, up to the per-pass limit. Returns the number of bytes read and why reading stopped.
     pub fn read(&mut self, socket: impl AsFd, buffers: &mut Buffers) -> (usize, ReadEnd) {
         let mut total = 0;
         loop {
@@ -70,7 +70,7 @@ impl Inbound {
                 Ok(0) => return (total, ReadEnd::Closed),
                 Ok(n) => {
                     total += n;
-                    // A short read has emptied the socket: no second call just to hear EAGAIN.
+                    // A short read drained the socket, so skip the call that would return EAGAIN.
                     if n < room {
                         return (total, ReadEnd::Drained);
                     }
@@ -88,7 +88,7 @@ impl Inbound {
         }
     }
 
-    /// Takes the next whole frame, if there is one. Its bytes stay until [`Inbound::consume`].
+    /// Returns the next complete frame, if any. Its bytes stay in the buffer until [`Inbound::consume`].
     pub fn next(&mut self, request_bytes_max: i32) -> Next {
         let Some(length) = self.claimed() else { return Next::Partial };
         if length < 0 || length > request_bytes_max {
@@ -104,12 +104,12 @@ impl Inbound {
         Next::Frame(self.frames - 1, start..end)
     }
 
-    /// The bytes of a frame that [`Inbound::next`] found.
+    /// The bytes of a frame returned by [`Inbound::next`].
     pub fn bytes(&self, frame: Range<usize>) -> &[u8] {
         &self.buffer[frame]
     }
 
-    /// Forgets the frames taken so far; an empty buffer goes back.
+    /// Discards the frames returned so far. Returns the buffer to the pool if it is empty.
     pub fn consume(&mut self, buffers: &mut Buffers) {
         if self.taken > 0 {
             self.buffer.drain(..self.taken);
@@ -119,13 +119,13 @@ impl Inbound {
         self.give_back(buffers);
         let frame = self.frame_bytes();
         let most = if frame < BUFFER_BYTES { SPARE_BYTES_MAX } else { BUFFER_BYTES };
-        // What a large frame needed is not held for the small ones that follow it, nor for a large one that has to wait.
+        // Shrink a grown buffer if the next frame is small or has to wait for memory.
         if self.buffer.capacity() > most && (frame < BUFFER_BYTES || !self.asks(buffers)) {
             self.buffer.shrink_to(BUFFER_BYTES);
         }
     }
 
-    /// Takes room for the frame in front: its turn has come.
+    /// Reserves memory for the first frame, regardless of the budget.
     pub fn admit(&mut self, buffers: &mut Buffers) {
         let frame = self.frame_bytes();
         if let Some(room) = &mut self.room {
@@ -134,19 +134,19 @@ impl Inbound {
         }
     }
 
-    /// Gives back what the frame in front has taken.
+    /// Releases the first frame's reservation.
     pub fn release(&mut self, buffers: &mut Buffers) {
         if let Some(room) = &mut self.room {
             buffers.release(std::mem::take(room));
         }
     }
 
-    /// Whether the frame in front has taken room.
+    /// Whether the first frame holds a reservation.
     pub fn has_room(&self) -> bool {
         self.room.is_some_and(|bytes| bytes > 0)
     }
 
-    /// Whether a large frame may grow the buffer. Who has room for a part of it can finish.
+    /// Tries to reserve memory for a large frame. Always succeeds for a frame that already holds a reservation.
     fn asks(&mut self, buffers: &mut Buffers) -> bool {
         let may = self.room != Some(0) || buffers.has_room();
         if may {
@@ -155,12 +155,12 @@ impl Inbound {
         may
     }
 
-    /// Bytes that belong to no whole frame yet.
+    /// Number of buffered bytes not yet returned as frames.
     pub fn unread(&self) -> usize {
         self.buffer.len() - self.taken
     }
 
-    /// The bytes that are here but in no frame yet: for telling who speaks another protocol.
+    /// The buffered bytes not yet returned as frames. Used to recognize other protocols.
     pub fn rest(&self) -> &[u8] {
         &self.buffer[self.taken..]
     }
@@ -170,18 +170,18 @@ impl Inbound {
         Some(i32::from_be_bytes(*length))
     }
 
-    /// Bytes of the frame at the front, as far as it says.
+    /// Size of the first frame according to its length prefix, including the prefix.
     fn frame_bytes(&self) -> usize {
         self.claimed().map_or(0, |length| usize::try_from(length).unwrap_or(0) + 4)
     }
 
-    /// True while the frame at the front is larger than what is here.
+    /// Whether the first frame is still incomplete.
     fn wants_more(&self) -> bool {
         self.claimed().is_some_and(|length| length as usize + 4 > self.unread())
     }
 
-    /// Room to read into: the spare of the buffer, doubled when it is full, up to the frame that is on its way.
-    /// False when that has to wait.
+    /// Ensures that the buffer has spare capacity. A full buffer doubles, up to the size of the incoming frame. Returns
+    /// false if the frame has to wait for memory.
     fn make_room(&mut self, buffers: &mut Buffers) -> bool {
         if self.buffer.capacity() == 0 {
             self.buffer = buffers.get();
@@ -284,7 +284,7 @@ mod tests {
         theirs.write_all(&frame[..100_000]).unwrap();
         assert_eq!(first.read(&ours, &mut buffers), (100_000, ReadEnd::Drained));
 
-        // The first has taken more than there is: the second is read no further than any small frame.
+        // The first frame exceeded the budget, so the second is read only up to the initial buffer size.
         let (other, mut sender, mut second, _) = inbound();
         sender.write_all(&frame[..100_000]).unwrap();
         assert_eq!(second.read(&other, &mut buffers), (BUFFER_BYTES, ReadEnd::Crowded));
@@ -296,7 +296,7 @@ mod tests {
             first.read(&ours, &mut buffers);
         }
         first.consume(&mut buffers);
-        // Who waits comes before who comes now.
+        // Queued connections have priority over new frames.
         assert!(!buffers.has_room());
         assert_eq!(buffers.next_waiting(), Some(ConnId(2)));
         second.admit(&mut buffers);

@@ -1,17 +1,17 @@
-//! Reads the files that users give to `kqd` and `kq`, each up to a stated size.
+//! Reads user-supplied files for `kqd` and `kq`, with size limits.
 
 use kq::config::provider::Environment;
 use kq::config::text::{Legacy, decode};
 use std::io::{self, ErrorKind, Read};
 use std::path::Path;
 
-/// The largest configuration file (properties, TOML, keys), in bytes.
+/// Maximum size of a configuration file (properties, TOML or keys).
 pub const CONFIG_BYTES_MAX: u64 = 4 << 20;
 
-/// A file's content. It may also be a pipe.
+/// Reads a file or a pipe to its end.
 ///
 /// # Errors
-/// It cannot be read, or is larger than `bytes_max`.
+/// Fails if it cannot be read or is larger than `bytes_max`.
 pub fn read_bytes(path: &Path, bytes_max: u64) -> io::Result<Vec<u8>> {
     let file = std::fs::File::open(path)?;
     let too_large =
@@ -24,26 +24,26 @@ pub fn read_bytes(path: &Path, bytes_max: u64) -> io::Result<Vec<u8>> {
     if bytes.len() as u64 > bytes_max { Err(too_large()) } else { Ok(bytes) }
 }
 
-/// A text file, without a byte order mark and with `\n` for every line end.
+/// Reads a text file, removing any byte order mark and normalizing line endings to `\n`.
 ///
 /// # Errors
-/// As [`read_bytes`], or it is not text.
+/// Fails like [`read_bytes`], or if the content is not text.
 pub fn read_text(path: &Path, bytes_max: u64, legacy: Legacy) -> io::Result<String> {
     decode(&read_bytes(path, bytes_max)?, legacy).map_err(|error| io::Error::new(ErrorKind::InvalidData, error))
 }
 
-/// A configuration file with `#` comments, in which legacy encodings are tolerated.
+/// Reads a configuration file, tolerating legacy encodings in `#` comments.
 ///
 /// # Errors
-/// As [`read_text`].
+/// Fails like [`read_text`].
 pub fn read_config(path: &Path) -> io::Result<String> {
     read_text(path, CONFIG_BYTES_MAX, Legacy::InComments)
 }
 
-/// The entries of a `.properties` file.
+/// Reads the entries of a `.properties` file.
 ///
 /// # Errors
-/// As [`read_text`], or it has a malformed escape.
+/// Fails like [`read_text`], or on a malformed escape sequence.
 pub fn read_properties(path: &Path) -> io::Result<Vec<kq::config::Entry>> {
     let text = read_text(path, CONFIG_BYTES_MAX, Legacy::Latin1)?;
     kq::config::parse_properties(&text).map_err(|error| io::Error::new(ErrorKind::InvalidData, error))

@@ -1,16 +1,16 @@
-//! kqd, the shell around the core: it owns the sockets, the files, the threads and the clock, and decides nothing.
+//! kqd, the I/O layer around the core. It owns the sockets, files, threads and clock, and the core makes all decisions.
 //!
 //! ```text
-//! args, start        from a command line to a running broker
-//! input              files that users give, shared with the CLI
-//! cluster_id         which cluster a node with new directories belongs to
-//! drive              THE loop: wait, read, step, perform, write
-//! shell              performs effects: one match
-//! links inbound buffers outbound listen peers  connections, and those to other nodes
-//! store flusher disk helpers           logs on real files, group commit, threads for what may block
-//! http pages probes metrics histogram note   what can be seen from outside
-//! clock timers mailbox                 time, and news from helper threads
-//! zookeeper                            a session with the ensemble that holds the metadata, if one does
+//! args, start        command line, startup and shutdown
+//! input              reading user-supplied files, shared with the CLI
+//! cluster_id         cluster id discovery for a node with new directories
+//! drive              the event loop: wait, read, step the core, execute effects, write
+//! shell              executes the core's effects
+//! links inbound buffers outbound listen peers  client and inter-node connections
+//! store flusher disk helpers           log storage, group commit, thread pools for blocking work
+//! http pages probes metrics histogram note   HTTP endpoints, metrics and logging
+//! clock timers mailbox                 time, and completions from worker threads
+//! zookeeper                            the ZooKeeper session, if metadata is stored there
 //! ```
 
 mod args;
@@ -45,7 +45,7 @@ use std::ffi::OsString;
 use std::io::Write;
 use std::process::ExitCode;
 
-/// The whole program, from its arguments (without the program's name) to its exit code.
+/// Runs kqd with the given arguments (excluding the program name) and returns its exit code.
 pub fn main(args: impl IntoIterator<Item = OsString>) -> ExitCode {
     let options = match args::parse(args) {
         Ok(args::Command::Run(options)) => options,
@@ -74,7 +74,7 @@ pub fn main(args: impl IntoIterator<Item = OsString>) -> ExitCode {
     let ended = run(&options, loaded, |addresses| {
         if options.ready_line {
             let http = addresses.http.as_deref().unwrap_or("off");
-            // Whoever does not listen does not miss it.
+            // A closed stdout is not an error.
             let _ = writeln!(std::io::stdout(), "READY {} http={http}", addresses.listeners.join(","));
         }
     });

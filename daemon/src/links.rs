@@ -1,4 +1,4 @@
-//! The connections that are open, what each is allowed to do next, and how many there may be.
+//! The table of accepted connections, with their flow-control state and the connection limits.
 
 use crate::outbound::Outbound;
 use kq::config::BrokerSettings;
@@ -8,45 +8,44 @@ use rustix::fd::OwnedFd;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-/// Bits of a [`ConnId`] that are its place in the table; the rest is a serial number that is never used again.
+/// Low bits of a [`ConnId`] that hold its table index. The rest is a serial number that is never reused.
 const INDEX_BITS: u32 = 24;
-/// Bytes of an unfinished frame that count as a sign of life.
+/// Bytes of an incomplete frame that count as activity.
 const PROGRESS_BYTES: usize = 64 * 1024;
 
 /// The sending half of a connection, and its state.
 #[derive(Debug)]
 pub struct Link {
-    /// Its id.
     pub id: ConnId,
-    /// The client's address.
+    /// The client's IP address.
     pub ip: IpAddr,
-    /// Replies on their way.
+    /// Pending responses.
     pub out: Outbound,
-    /// What epoll watches.
+    /// The events registered with epoll.
     pub interest: EventFlags,
-    /// When it last did something.
+    /// Time of the last activity, for the idle timeout.
     pub last_active: Millis,
-    /// Not read before then (KIP-219).
+    /// The connection is throttled and not read until this time (KIP-219).
     pub muted_until: Millis,
-    /// Whole frames are in its buffer that may not be taken yet.
+    /// The buffer holds frames that cannot be processed yet.
     pub backlog: bool,
-    /// Its next request is large and waits for room.
+    /// The next request is large and is waiting for memory.
     pub crowded: bool,
-    /// Its next bytes are being fetched from disk.
+    /// The next response bytes are being loaded into the page cache.
     pub cold: bool,
-    /// Closed once what is ready was sent.
+    /// Close the connection once the ready responses are sent.
     pub closing: bool,
     dirty: bool,
     progress_bytes: usize,
 }
 
 impl Link {
-    /// Whether its frames may be taken now.
+    /// Whether more requests from this connection may be processed now.
     pub fn takes_frames(&self, now: Millis) -> bool {
         !self.closing && !self.out.is_full() && self.muted_until <= now
     }
 
-    /// What epoll is to watch.
+    /// The events that epoll should watch now.
     pub fn wanted(&self, now: Millis) -> EventFlags {
         let mut wanted = EventFlags::empty();
         wanted.set(EventFlags::IN, self.takes_frames(now) && !self.backlog && !self.crowded);
@@ -54,13 +53,13 @@ impl Link {
         wanted
     }
 
-    /// A frame was taken or bytes were sent.
+    /// Records activity: a frame was received or bytes were sent.
     pub fn is_alive(&mut self, now: Millis) {
         self.last_active = now;
         self.progress_bytes = 0;
     }
 
-    /// Bytes came that make no whole frame: enough of them are a sign of life, a trickle is not.
+    /// Records received bytes. Only every [`PROGRESS_BYTES`] count as activity, so a trickle still times out.
     pub fn received(&mut self, bytes: usize, now: Millis) {
         self.progress_bytes += bytes;
         if self.progress_bytes >= PROGRESS_BYTES {
@@ -69,7 +68,7 @@ impl Link {
     }
 }
 
-/// All connections.
+/// All accepted connections.
 #[derive(Debug, Default)]
 pub struct Links {
     table: Vec<Option<Link>>,
@@ -80,43 +79,42 @@ pub struct Links {
     dirty: Vec<ConnId>,
 }
 
-/// A connection's place in the table.
+/// A connection's index in the table.
 pub fn index_of(id: ConnId) -> usize {
     (id.0 & ((1 << INDEX_BITS) - 1)) as usize
 }
 
 impl Links {
-    /// How many are open.
+    /// Number of open connections.
     pub fn len(&self) -> usize {
         self.live
     }
 
-    /// True when none is open.
     pub fn is_empty(&self) -> bool {
         self.live == 0
     }
 
-    /// Tells all clients that nothing more comes: what was sent still arrives.
+    /// Shuts down the write side of every connection. Data that was already sent is still delivered.
     pub fn hang_up(&self) {
         for link in self.table.iter().flatten() {
-            // Who is gone needs no telling.
+            // This fails only if the client is already gone.
             let _ = rustix::net::shutdown(&link.out.socket, rustix::net::Shutdown::Write);
         }
     }
 
-    /// Whether `max.connections` leaves room for one more.
+    /// Whether `max.connections` allows another connection.
     pub fn has_room(&self, settings: &BrokerSettings) -> bool {
         i32::try_from(self.live).unwrap_or(i32::MAX) < settings.max_connections && self.live < 1 << INDEX_BITS
     }
 
-    /// Whether an address may open one more.
+    /// Whether the per-IP limit allows another connection from `ip`.
     pub fn admits(&self, ip: IpAddr, settings: &BrokerSettings) -> bool {
         let text = ip.to_string();
         let limit = settings.max_connections_per_ip_overrides.get(&text).copied();
         self.per_ip.get(&ip).copied().unwrap_or(0) < limit.unwrap_or(settings.max_connections_per_ip)
     }
 
-    /// Takes a new connection in.
+    /// Adds a connection and returns its id.
     pub fn insert(&mut self, socket: OwnedFd, ip: IpAddr, now: Millis) -> ConnId {
         let index = self.free.pop().unwrap_or(self.table.len());
         let id = ConnId(self.serial << INDEX_BITS | index as u64);
@@ -145,12 +143,12 @@ impl Links {
         id
     }
 
-    /// The connection, while it is open.
+    /// Returns the connection if it is still open.
     pub fn get(&mut self, id: ConnId) -> Option<&mut Link> {
         self.table.get_mut(index_of(id))?.as_mut().filter(|link| link.id == id)
     }
 
-    /// The connection in a place of the table.
+    /// Returns the connection at a table index.
     pub fn at(&self, index: usize) -> Option<&Link> {
         self.table.get(index)?.as_ref()
     }
@@ -160,7 +158,7 @@ impl Links {
         self.table.get(index_of(id)).and_then(Option::as_ref).is_some_and(|link| link.id == id)
     }
 
-    /// Closes a connection. False when it was closed already.
+    /// Closes a connection. Returns false if it was already closed.
     pub fn remove(&mut self, id: ConnId) -> bool {
         let Some(link) = self.get(id) else { return false };
         let ip = link.ip;
@@ -177,7 +175,7 @@ impl Links {
         true
     }
 
-    /// Has the connection looked at before the pass ends: something is ready for it, or its state changed.
+    /// Schedules the connection to be flushed in this pass, because a response is ready or its state changed.
     pub fn touch(&mut self, id: ConnId) {
         if let Some(link) = self.table.get_mut(index_of(id)).and_then(Option::as_mut)
             && link.id == id
@@ -188,7 +186,7 @@ impl Links {
         }
     }
 
-    /// The next connection to look at.
+    /// Takes the next connection that needs flushing.
     pub fn next_touched(&mut self) -> Option<ConnId> {
         let id = self.dirty.pop()?;
         if let Some(link) = self.get(id) {
@@ -197,7 +195,7 @@ impl Links {
         Some(id)
     }
 
-    /// Closes a connection once what is ready was sent.
+    /// Closes a connection once its ready responses are sent.
     pub fn close(&mut self, id: ConnId) {
         if let Some(link) = self.get(id) {
             link.closing = true;

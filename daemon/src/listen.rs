@@ -1,4 +1,4 @@
-//! Binds listeners. A port that is taken is named with who has it, when that can be found out.
+//! Binds listeners. If a port is in use, the error names the owning process where possible.
 
 use rustix::fd::OwnedFd;
 use rustix::io::Errno;
@@ -9,39 +9,38 @@ use rustix::net::{AddressFamily, SocketFlags, SocketType, bind, getsockname, lis
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs};
 use std::path::Path;
 
-/// Attempts at finding one free port on every address of a host.
+/// Attempts to find a port that is free on every address of a host.
 const PORT_ATTEMPTS: usize = 8;
 
-/// What the kernel is asked for a listener's connections.
+/// Queue and buffer sizes for a listener's sockets.
 #[derive(Clone, Copy, Debug)]
 pub struct SocketSizes {
-    /// Connections that wait for being accepted; `None` where nobody may come yet ([`rustix::net::listen`] opens it).
+    /// Length of the accept queue. `None` binds without listening, until [`rustix::net::listen`] is called.
     pub backlog: Option<i32>,
-    /// `socket.receive.buffer.bytes`, in bytes; `None` leaves it to the kernel.
+    /// `socket.receive.buffer.bytes`, or `None` for the kernel's default.
     pub receive: Option<usize>,
-    /// `socket.send.buffer.bytes`, in bytes; `None` leaves it to the kernel.
+    /// `socket.send.buffer.bytes`, or `None` for the kernel's default.
     pub send: Option<usize>,
 }
 
 /// A listener's sockets: one for each address of its host, all on one port.
 #[derive(Debug)]
 pub struct Bound {
-    /// The sockets.
     pub sockets: Vec<OwnedFd>,
-    /// The port, found by the kernel when 0 was asked for.
+    /// The bound port, chosen by the kernel if 0 was requested.
     pub port: u16,
 }
 
-/// Listens on every address of `host` (every interface when it is empty).
+/// Binds every address of `host`, or all interfaces if `host` is empty.
 ///
 /// # Errors
-/// One line: what cannot be bound, and why.
+/// Returns a one-line message with the address and the cause.
 pub fn bind_all(host: &str, port: u16, sizes: SocketSizes) -> Result<Bound, String> {
     let mut attempt = 0;
     loop {
         attempt += 1;
         match bind_once(host, port, sizes) {
-            // The free port of the first address may be taken on the second.
+            // The port chosen for the first address may be in use on the second.
             Err(Failure::Address(_, Errno::ADDRINUSE)) if port == 0 && attempt < PORT_ATTEMPTS => {}
             Err(failure) => return Err(failure.text(host, port)),
             Ok(bound) => return Ok(bound),
@@ -82,12 +81,12 @@ fn bind_once(host: &str, port: u16, sizes: SocketSizes) -> Result<Bound, Failure
             Ok((socket, bound_port)) => {
                 actual = bound_port;
                 sockets.push(socket);
-                // One socket on [::] takes IPv4 as well.
+                // One socket on [::] also accepts IPv4.
                 if both_families {
                     break;
                 }
             }
-            // `localhost` may name an IPv6 address on a machine that has none.
+            // `localhost` may resolve to an IPv6 address on a machine without IPv6.
             Err(e @ (Errno::ADDRNOTAVAIL | Errno::AFNOSUPPORT)) => unusable = Some(Failure::Address(*address, e)),
             Err(e) => return Err(Failure::Address(*address, e)),
         }
@@ -103,7 +102,7 @@ fn resolve(host: &str, port: u16) -> Result<Vec<SocketAddr>, String> {
         return Ok(vec![(Ipv6Addr::UNSPECIFIED, port).into(), (Ipv4Addr::UNSPECIFIED, port).into()]);
     }
     let mut found: Vec<SocketAddr> = (host, port).to_socket_addrs().map_err(|e| e.to_string())?.collect();
-    // A hosts file often names only one of the two for localhost; clients may try either.
+    // A hosts file often lists only one address family for localhost, but clients may try either.
     if host == "localhost" {
         found.push((Ipv4Addr::LOCALHOST, port).into());
         found.push((Ipv6Addr::LOCALHOST, port).into());
@@ -124,7 +123,7 @@ fn open(address: SocketAddr, both_families: bool, sizes: SocketSizes) -> Result<
     if address.is_ipv6() {
         set_ipv6_v6only(&socket, !both_families)?;
     }
-    // Accepted connections inherit both; the receive buffer must be set before the window is agreed on.
+    // Accepted connections inherit both sizes. The receive buffer must be set before the TCP window is negotiated.
     if let Some(bytes) = sizes.receive {
         set_socket_recv_buffer_size(&socket, bytes)?;
     }
@@ -134,14 +133,14 @@ fn open(address: SocketAddr, both_families: bool, sizes: SocketSizes) -> Result<
     bind(&socket, &address)?;
     match sizes.backlog {
         Some(backlog) => listen(&socket, backlog)?,
-        // Without a listener the port could be bound twice.
+        // With SO_REUSEADDR, another socket could bind the port until this one listens.
         None => set_socket_reuseaddr(&socket, false)?,
     }
     let port = SocketAddr::try_from(getsockname(&socket)?).map_or(address.port(), |bound| bound.port());
     Ok((socket, port))
 }
 
-/// Who listens on a TCP port: `pid 4211 (java)`. Finds only what this user may see.
+/// The process listening on a TCP port, as `pid 4211 (java)`. Finds only processes that this user may inspect.
 fn owner_of(port: u16) -> Option<String> {
     let inodes: Vec<String> = ["/proc/net/tcp", "/proc/net/tcp6"]
         .iter()

@@ -1,13 +1,14 @@
-//! From helper threads to the loop: a list swapped out whole; the loop is woken only when it was empty.
+//! A queue from worker threads to the event loop. The loop takes all items at once and is woken only when the queue
+//! becomes non-empty.
 //!
-//! Unbounded by type: what helpers may have under way is bounded by what the loop gave them.
+//! The queue needs no limit of its own, because it is bounded by the work that the loop has submitted.
 
 use rustix::event::{EventfdFlags, eventfd};
 use rustix::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::io;
 use std::sync::{Arc, Mutex, PoisonError};
 
-/// A list with an eventfd. Cloning gives another handle.
+/// A queue with an eventfd for wakeups. Clones share the same queue.
 #[derive(Debug)]
 pub struct Mailbox<T> {
     shared: Arc<Shared<T>>,
@@ -27,18 +28,17 @@ impl<T> Clone for Mailbox<T> {
 
 impl<T> Mailbox<T> {
     /// # Errors
-    /// When the process has no file descriptor left.
+    /// Fails if the process is out of file descriptors.
     pub fn new() -> io::Result<Self> {
         let wake = eventfd(0, EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK)?;
         Ok(Mailbox { shared: Arc::new(Shared { items: Mutex::new(Vec::new()), wake }) })
     }
 
-    /// Readable while there is something to take.
+    /// A descriptor that is readable while the queue has items.
     pub fn fd(&self) -> BorrowedFd<'_> {
         self.shared.wake.as_fd()
     }
 
-    /// Adds an item.
     pub fn post(&self, item: T) {
         self.post_all(std::iter::once(item));
     }
@@ -49,12 +49,12 @@ impl<T> Mailbox<T> {
         let was_empty = items.is_empty();
         items.extend(more);
         if was_empty && !items.is_empty() {
-            // Only a counter at 2^64 - 2 could refuse; then the loop is awake anyway.
+            // The write fails only if the counter would overflow, and then a wakeup is already pending.
             let _ = rustix::io::write(&self.shared.wake, &1u64.to_be_bytes());
         }
     }
 
-    /// Takes everything into `out`, which must be empty, and leaves its room for the next items.
+    /// Moves all items into `out`, which must be empty. The allocation of `out` is reused for later items.
     pub fn take(&self, out: &mut Vec<T>) {
         debug_assert!(out.is_empty());
         let mut items = self.shared.items.lock().unwrap_or_else(PoisonError::into_inner);

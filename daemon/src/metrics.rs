@@ -1,72 +1,70 @@
-//! What is counted, and its Prometheus text.
+//! Broker metrics and their rendering in the Prometheus text format.
 
 use crate::histogram::Histogram;
 use kq::api::TABLE;
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
-/// Counts since the start.
+/// Counters and histograms accumulated since startup.
 #[derive(Debug, Default)]
 pub struct Metrics {
     /// Bytes received from clients.
     pub bytes_in: u64,
     /// Bytes sent to clients.
     pub bytes_out: u64,
-    /// Connections that were accepted.
+    /// Accepted connections.
     pub connections_accepted: u64,
-    /// Connections that were refused for a limit.
+    /// Connections refused because of a limit.
     pub connections_refused: u64,
-    /// Connections that were closed for what they sent.
+    /// Connections closed because of an invalid request.
     pub protocol_errors: u64,
-    /// Batches that were appended.
+    /// Record batches appended to logs.
     pub batches_appended: u64,
-    /// Writes that appended them.
+    /// Writes used to append those batches.
     pub append_writes: u64,
     /// Reads that had to wait for the disk.
     pub cold_reads: u64,
-    /// Large requests that had to wait for room in memory.
+    /// Large requests that were throttled by the request memory budget.
     pub requests_crowded: u64,
-    /// From the last byte of a request to the reply's place in the queue, by row of the table; the last for all that
-    /// nobody serves.
+    /// Latency from a request's last byte until its response is queued, indexed like the API table. The last entry
+    /// covers unknown API keys.
     requests: Vec<Histogram>,
-    /// Rounds of fdatasync, by log directory.
+    /// Duration of flush rounds, by log directory.
     syncs: BTreeMap<usize, Histogram>,
 }
 
-/// What is told of a log.
+/// Metrics of one partition log.
 #[derive(Clone, Debug)]
 pub struct LogFigures {
-    /// The topic.
     pub topic: String,
-    /// The partition.
     pub partition: i32,
-    /// Bytes of its segments.
+    /// Total size of the segments.
     pub bytes: u64,
-    /// First and next offset.
+    /// Log start offset and log end offset.
     pub offsets: (i64, i64),
 }
 
-/// What is known only at the moment of asking.
+/// Values sampled at scrape time.
 #[derive(Debug, Default)]
 pub struct Moment {
-    /// Open connections.
+    /// Open client connections.
     pub connections: usize,
     /// Open connections to other nodes.
     pub peers: usize,
-    /// Requests that wait in the core.
+    /// Delayed requests in the core's purgatory.
     pub parked: usize,
-    /// Leaders elected here that may lack acknowledged records.
+    /// Unclean leader elections by this node, which may have lost acknowledged records.
     pub unclean_elections: u64,
     /// When the process started, in seconds since the Unix epoch.
     pub started_seconds: f64,
-    /// All logs.
+    /// Metrics of every log.
     pub logs: Vec<LogFigures>,
-    /// Log directories, and whether each is in service.
+    /// Log directories, and whether each is online.
     pub dirs: Vec<(String, bool)>,
 }
 
 impl Metrics {
-    /// Counts an answered request.
+    /// Records the latency of a completed request, in microseconds.
     pub fn answered(&mut self, api_key: i16, us: u64) {
         if self.requests.is_empty() {
             self.requests = vec![Histogram::default(); TABLE.len() + 1];
@@ -75,18 +73,18 @@ impl Metrics {
         self.requests[row].record(us);
     }
 
-    /// Counts a round of a flusher.
+    /// Records the duration of a flush round, in microseconds.
     pub fn synced(&mut self, dir: usize, us: u64) {
         self.syncs.entry(dir).or_default().record(us);
     }
 
-    /// Kafka's name and the histogram of every API that was asked.
+    /// Kafka's name and the histogram for every API that has received a request.
     fn by_api(&self) -> impl Iterator<Item = (&'static str, &Histogram)> {
         let names = TABLE.iter().map(|row| row.name).chain(["unknown"]);
         names.zip(&self.requests).filter(|(_, histogram)| histogram.count() > 0)
     }
 
-    /// The text of `/metrics`.
+    /// Renders the body of `/metrics`.
     pub fn render(&self, now: &Moment) -> String {
         let mut out = String::new();
         let head = |out: &mut String, name: &str, kind: &str, help: &str| {
@@ -96,11 +94,11 @@ impl Metrics {
         for (api, histogram) in self.by_api() {
             let _ = writeln!(out, "kqd_requests_total{{api=\"{api}\"}} {}", histogram.count());
         }
-        head(&mut out, "kqd_request_seconds", "histogram", "From a request's last byte to its reply, by API.");
+        head(&mut out, "kqd_request_seconds", "histogram", "Time from receiving a request to its response, by API.");
         for (api, histogram) in self.by_api() {
             histogram.render(&mut out, "kqd_request_seconds", &format!("api=\"{api}\""));
         }
-        head(&mut out, "kqd_fsync_seconds", "histogram", "Rounds of group commit, by log directory.");
+        head(&mut out, "kqd_fsync_seconds", "histogram", "Duration of group commit rounds, by log directory.");
         for (dir, histogram) in &self.syncs {
             let path = now.dirs.get(*dir).map_or("", |(path, _)| path);
             histogram.render(&mut out, "kqd_fsync_seconds", &format!("dir=\"{}\"", escape(path)));
@@ -111,19 +109,19 @@ impl Metrics {
             ("kqd_connections", "gauge", "Open client connections.", now.connections as u64),
             ("kqd_peer_connections", "gauge", "Open connections to other nodes.", now.peers as u64),
             ("kqd_connections_accepted_total", "counter", "Connections accepted.", self.connections_accepted),
-            ("kqd_connections_refused_total", "counter", "Connections over a limit.", self.connections_refused),
-            ("kqd_protocol_errors_total", "counter", "Connections closed for what they sent.", self.protocol_errors),
-            ("kqd_requests_parked", "gauge", "Requests that wait for data, disk or time.", now.parked as u64),
+            ("kqd_connections_refused_total", "counter", "Connections refused by a limit.", self.connections_refused),
+            ("kqd_protocol_errors_total", "counter", "Connections closed for invalid requests.", self.protocol_errors),
+            ("kqd_requests_parked", "gauge", "Requests waiting for data, disk or a timeout.", now.parked as u64),
             ("kqd_batches_appended_total", "counter", "Record batches appended.", self.batches_appended),
-            ("kqd_append_writes_total", "counter", "Writes that appended them.", self.append_writes),
-            ("kqd_requests_crowded_total", "counter", "Large requests that waited for room.", self.requests_crowded),
+            ("kqd_append_writes_total", "counter", "Writes used to append record batches.", self.append_writes),
+            ("kqd_requests_crowded_total", "counter", "Large requests that waited for memory.", self.requests_crowded),
             ("kqd_cold_reads_total", "counter", "Reads that waited for the disk.", self.cold_reads),
             ("kqd_unclean_elections_total", "counter", "Elections that may have lost records.", now.unclean_elections),
         ] {
             head(&mut out, name, kind, help);
             let _ = writeln!(out, "{name} {value}");
         }
-        head(&mut out, "kqd_log_dir_online", "gauge", "Whether a log directory is in service.");
+        head(&mut out, "kqd_log_dir_online", "gauge", "Whether a log directory is online.");
         for (path, online) in &now.dirs {
             let _ = writeln!(out, "kqd_log_dir_online{{dir=\"{}\"}} {}", escape(path), u8::from(*online));
         }
@@ -134,9 +132,9 @@ impl Metrics {
                 let _ = writeln!(out, "{name}{{topic=\"{topic}\",partition=\"{partition}\"}} {}", value(log));
             }
         };
-        per_log("kqd_log_size_bytes", "Bytes of a partition's segments.", |log| log.bytes as i64);
-        per_log("kqd_log_start_offset", "First offset of a partition.", |log| log.offsets.0);
-        per_log("kqd_log_end_offset", "Next offset of a partition.", |log| log.offsets.1);
+        per_log("kqd_log_size_bytes", "Total size of a partition's segments.", |log| log.bytes as i64);
+        per_log("kqd_log_start_offset", "Log start offset of a partition.", |log| log.offsets.0);
+        per_log("kqd_log_end_offset", "Log end offset of a partition.", |log| log.offsets.1);
         head(&mut out, "kqd_build_info", "gauge", "Version of this build.");
         let _ = writeln!(out, "kqd_build_info{{version=\"{}\"}} 1", env!("CARGO_PKG_VERSION"));
         head(&mut out, "process_start_time_seconds", "gauge", "When the process started, Unix time.");

@@ -1,4 +1,4 @@
-//! `server.log`: one line a note, rotated by size; never more than `keep + 1` files of `max_bytes` each.
+//! Logging to `server.log`: one line per message, rotated by size into at most `keep + 1` files of `max_bytes` each.
 
 use crate::clock::wall_us;
 use kq::event::Level;
@@ -8,21 +8,21 @@ use std::fs::{File, OpenOptions};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
-/// Where notes go.
+/// Writes log messages to a rotating file and optionally to stderr.
 #[derive(Debug, Default)]
 pub struct Notes {
     file: Option<LogFile>,
     stderr: bool,
-    /// Nobody reads stderr: it is not waited for again.
+    /// Stderr was not writable last time, so the next write does not wait for it.
     stuck: bool,
-    /// The lowest level that is written; `Info` if none is set.
+    /// The lowest level that is written. Defaults to `Info`.
     level: Option<Level>,
     line: String,
 }
 
-/// So long a note waits for whoever reads stderr, in milliseconds: then the broker goes on without.
+/// How long a message waits for stderr to become writable before stderr is skipped.
 const STDERR_WAIT_MS: i64 = 100;
-/// A pipe that takes anything takes so many bytes at once.
+/// `PIPE_BUF`: a writable pipe accepts this many bytes without blocking.
 const STDERR_BYTES_MAX: usize = 4096;
 
 #[derive(Debug)]
@@ -35,32 +35,32 @@ struct LogFile {
 }
 
 impl Notes {
-    /// Notes that go nowhere yet.
+    /// Creates a logger with no output.
     pub fn new() -> Notes {
         Notes::default()
     }
 
-    /// Writes every note to stderr as well.
+    /// Also writes every message to stderr.
     pub fn to_stderr(mut self) -> Notes {
         self.stderr = true;
         self
     }
 
-    /// Writes notes of level debug as well.
+    /// Also writes debug messages.
     pub fn with_debug(mut self) -> Notes {
         self.set_level(Level::Debug);
         self
     }
 
-    /// Writes nothing below this level.
+    /// Sets the lowest level that is written.
     pub fn set_level(&mut self, level: Level) {
         self.level = Some(level);
     }
 
-    /// Appends to the file at `path` from here on; at `max_bytes` it becomes `path.1`, and so on up to `path.keep`.
+    /// Starts appending to `path`. At `max_bytes` the file is rotated to `path.1`, and so on up to `path.keep`.
     ///
     /// # Errors
-    /// When the file cannot be opened for appending.
+    /// Fails if the file cannot be opened for appending.
     pub fn open(&mut self, path: &Path, max_bytes: u64, keep: usize) -> io::Result<()> {
         let file = OpenOptions::new().create(true).append(true).open(path)?;
         let bytes = file.metadata()?.len();
@@ -68,7 +68,7 @@ impl Notes {
         Ok(())
     }
 
-    /// Writes one line. Line breaks in the message become spaces: one note is one line.
+    /// Writes a message as one line. Line breaks and other control characters become spaces.
     pub fn write(&mut self, level: Level, message: &str) {
         if level < self.level.unwrap_or(Level::Info) {
             return;
@@ -96,22 +96,22 @@ impl Notes {
             }
         }
         if let Some(file) = &mut self.file {
-            // A full disk must not stop the broker because of its notes.
+            // A logging failure, such as a full disk, must not stop the broker.
             let _ = file.append(self.line.as_bytes());
         }
     }
 
-    /// A note of normal life.
+    /// Logs a message about normal operation.
     pub fn info(&mut self, message: &str) {
         self.write(Level::Info, message);
     }
 
-    /// Something is off; nothing is lost.
+    /// Logs a problem that did not lose data.
     pub fn warn(&mut self, message: &str) {
         self.write(Level::Warn, message);
     }
 
-    /// Something failed.
+    /// Logs a failure.
     pub fn error(&mut self, message: &str) {
         self.write(Level::Error, message);
     }
@@ -120,7 +120,7 @@ impl Notes {
 impl LogFile {
     fn append(&mut self, line: &[u8]) -> io::Result<()> {
         if self.bytes > 0 && self.bytes + line.len() as u64 > self.max_bytes {
-            // Notes that are too many for their file are better than none.
+            // If rotation fails, an oversized file is better than lost messages.
             let _ = self.rotate();
         }
         self.file.write_all(line)?;
@@ -128,7 +128,7 @@ impl LogFile {
         Ok(())
     }
 
-    /// Where there is no room for a new file, or no descriptor, the old one goes on under its name.
+    /// Rotates the file. If the new file cannot be created (no space or descriptor), the current one keeps its name.
     fn rotate(&mut self) -> io::Result<()> {
         let mut next = self.path.as_os_str().to_owned();
         next.push(".next");
@@ -137,7 +137,7 @@ impl LogFile {
             let _ = std::fs::rename(numbered(&self.path, n), numbered(&self.path, n + 1));
         }
         if self.keep > 0 {
-            // Somebody may have taken it away.
+            // The file may have been moved or deleted.
             let _ = std::fs::rename(&self.path, numbered(&self.path, 1));
         }
         std::fs::rename(&next, &self.path)?;
@@ -156,7 +156,7 @@ fn numbered(path: &Path, n: usize) -> PathBuf {
 /// Appends `2026-01-02T03:04:05.678Z`.
 fn stamp(out: &mut String, ms: i64) {
     let (days, ms) = (ms.div_euclid(86_400_000), ms.rem_euclid(86_400_000));
-    // Days to a civil date, counted in eras of 400 years that begin on 1 March.
+    // Converts days to a civil date, using 400-year eras that begin on 1 March.
     let shifted = days + 719_468;
     let (era, day_of_era) = (shifted.div_euclid(146_097), shifted.rem_euclid(146_097));
     let year_of_era = (day_of_era - day_of_era / 1460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
@@ -202,7 +202,7 @@ mod tests {
         let newest = std::fs::read_to_string(&path).unwrap();
         assert!(newest.ends_with(" INFO  note 99 of several lines\n"), "{newest}");
         assert!(newest.len() <= 1024);
-        // No new file can be made, as on a full disk: notes go on in the old one, and none is lost.
+        // Creating the new file fails, as on a full disk. Logging continues in the old file and loses nothing.
         let next = dir.path().join("server.log.next");
         std::fs::create_dir(&next).unwrap();
         let older = std::fs::read_to_string(dir.path().join("server.log.1")).unwrap();

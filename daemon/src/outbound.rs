@@ -1,5 +1,5 @@
-//! What a connection is to send: replies in the order of their frames, each pass in as few system calls as can be.
-//! The steps may answer frames in any order; only the ready prefix leaves.
+//! A connection's outgoing data: responses in request order, written with as few system calls as possible. The core may
+//! complete requests in any order, so only the ready prefix is sent.
 
 use crate::disk::RealFile;
 use kq::log::DiskFile as _;
@@ -9,47 +9,46 @@ use rustix::net::{SendAncillaryBuffer, SendFlags, sendmsg};
 use std::collections::VecDeque;
 use std::io::IoSlice;
 
-/// Frames of one connection that may wait for their replies.
+/// Maximum number of requests per connection that are waiting for a response.
 pub const IN_FLIGHT_MAX: usize = 64;
-/// Reply bytes in memory at which a connection is read no further, in bytes.
+/// Response bytes in memory at which reading from the connection pauses.
 pub const UNSENT_BYTES_MAX: usize = 4 * 1024 * 1024;
-/// What one connection may be sent in one pass, in bytes.
+/// Maximum number of bytes written to one connection per pass.
 const WRITE_BYTES_MAX: u64 = 4 * 1024 * 1024;
-/// Parts in one system call.
+/// Maximum number of parts in one system call.
 const PARTS_MAX: usize = 256;
-/// Parts that wait to be sent at which a connection is read no further: those of files take no memory, but handles.
+/// Queued parts at which reading from the connection pauses. File parts use no memory, but they hold file handles.
 const UNSENT_PARTS_MAX: usize = 256;
 
-/// A part of what is to be sent.
+/// A piece of an outgoing frame.
 #[derive(Debug)]
 pub enum Part {
-    /// A frame's length.
+    /// A frame's length prefix.
     Length([u8; 4]),
     /// Bytes in memory.
     Bytes(Vec<u8>),
-    /// A run of a file.
+    /// A byte range of a file.
     File(FilePart),
 }
 
-/// A run of bytes that goes from a file to the socket. The handle keeps a deleted segment readable.
+/// A byte range that is sent from a file to the socket. The handle keeps a deleted segment readable.
 #[derive(Debug)]
 pub struct FilePart {
-    /// The file.
     pub file: RealFile,
-    /// Its next byte to send.
+    /// File position of the next byte to send.
     pub position: u64,
-    /// Bytes left.
+    /// Bytes left to send.
     pub left: u64,
-    /// What is before this position was found in the page cache, or fetched into it.
+    /// Data before this position was found in the page cache or loaded into it.
     pub warm_to: u64,
 }
 
-/// A frame that is on its way through the core.
+/// A request that the core is processing.
 #[derive(Debug)]
 pub struct Slot {
-    /// Its key, for the metrics.
+    /// The request's API key, for metrics.
     pub api_key: i16,
-    /// When it was read, in microseconds of the shell's own count.
+    /// When the request was read, in microseconds since startup.
     pub since_us: u64,
     reply: Option<Reply>,
 }
@@ -63,42 +62,40 @@ struct Reply {
 /// The sending half of a connection.
 #[derive(Debug)]
 pub struct Outbound {
-    /// The socket.
     pub socket: OwnedFd,
     first_slot: u64,
     slots: VecDeque<Slot>,
     queue: VecDeque<Part>,
-    /// Bytes of the front part that are sent.
+    /// Bytes of the first queued part that are already sent.
     sent: usize,
     unsent_bytes: usize,
 }
 
-/// What a write ended with.
+/// Why a write stopped.
 #[derive(Debug)]
 pub enum WriteEnd {
-    /// Everything that is ready was sent.
+    /// All ready data was sent.
     Done,
-    /// The socket takes no more for now, or the pass's share is used up.
+    /// The socket buffer is full, or the per-pass limit was reached.
     Blocked,
-    /// The front part has to be fetched from disk first.
+    /// The next part must be loaded from disk first. Holds the file, position and length.
     Cold(RealFile, u64, u64),
-    /// The connection is broken, with the reason.
+    /// The connection failed for the given reason.
     Broken(String),
 }
 
 impl Outbound {
-    /// A connection that owes nothing yet.
     pub fn new(socket: OwnedFd) -> Outbound {
         Outbound { socket, first_slot: 0, slots: VecDeque::new(), queue: VecDeque::new(), sent: 0, unsent_bytes: 0 }
     }
 
-    /// Takes a place for a frame that was read. Slots are numbered from 0, without gaps.
+    /// Reserves the response slot for a request. Slots are numbered from 0, without gaps.
     pub fn expect(&mut self, slot: u64, api_key: i16, since_us: u64) {
         assert_eq!(slot, self.first_slot + self.slots.len() as u64, "frames are expected in order");
         self.slots.push_back(Slot { api_key, since_us, reply: None });
     }
 
-    /// Fills a slot; `None` when it was filled already or was never expected. Returns what is known of the frame.
+    /// Stores the response for a slot and returns the slot. Returns `None` if it is already filled or was not reserved.
     pub fn fill(&mut self, slot: u64, parts: Vec<Part>, throttle_ms: u32) -> Option<&Slot> {
         let index = usize::try_from(slot.checked_sub(self.first_slot)?).ok()?;
         let slot = self.slots.get_mut(index)?;
@@ -110,16 +107,16 @@ impl Outbound {
         Some(slot)
     }
 
-    /// Queues a frame that answers nothing: a request to another node.
+    /// Queues a request to another node. It needs no slot.
     pub fn push(&mut self, frame: Vec<u8>) {
-        // A frame's length is signed: the core never sends more.
+        // The length prefix is an i32, and the core never sends a larger frame.
         let length = i32::try_from(frame.len()).unwrap_or(i32::MAX);
         self.unsent_bytes += 4 + frame.len();
         self.queue.push_back(Part::Length(length.to_be_bytes()));
         self.queue.push_back(Part::Bytes(frame));
     }
 
-    /// Moves the ready prefix into the queue. Returns for how long, in milliseconds, the client is to be muted.
+    /// Moves the ready prefix into the send queue. Returns how long to mute the client, in milliseconds.
     pub fn advance(&mut self) -> u32 {
         let mut throttle_ms = 0;
         while let Some(reply) = self.slots.front_mut().and_then(|slot| slot.reply.take()) {
@@ -130,7 +127,7 @@ impl Outbound {
                 continue;
             }
             let bytes: u64 = reply.parts.iter().map(Part::bytes).sum();
-            // A frame's length is signed: the core never answers with more.
+            // The length prefix is an i32, and the core never builds a larger response.
             let length = i32::try_from(bytes).unwrap_or(i32::MAX);
             self.queue.push_back(Part::Length(length.to_be_bytes()));
             self.unsent_bytes += 4;
@@ -139,36 +136,36 @@ impl Outbound {
         throttle_ms
     }
 
-    /// Frames that wait for an answer.
+    /// Number of requests whose responses are not queued yet.
     pub fn waiting(&self) -> usize {
         self.slots.len()
     }
 
-    /// True while something is to be sent.
+    /// Whether the send queue has data.
     pub fn has_unsent(&self) -> bool {
         !self.queue.is_empty()
     }
 
-    /// Bytes in memory that are to be sent, now or when what was asked before is answered.
+    /// Unsent bytes in memory, including responses that are waiting for earlier ones.
     pub fn unsent_bytes(&self) -> usize {
         self.unsent_bytes
     }
 
-    /// True when no further frame is to be taken for now.
+    /// Whether reading more requests must pause.
     pub fn is_full(&self) -> bool {
         self.slots.len() >= IN_FLIGHT_MAX
             || self.unsent_bytes >= UNSENT_BYTES_MAX
             || self.queue.len() >= UNSENT_PARTS_MAX
     }
 
-    /// What [`WriteEnd::Cold`] named is in the page cache now.
+    /// Records that the range from [`WriteEnd::Cold`] is now in the page cache.
     pub fn warmed(&mut self) {
         if let Some(Part::File(part)) = self.queue.front_mut() {
             part.warm_to = part.position + part.left.min(WRITE_BYTES_MAX);
         }
     }
 
-    /// Nothing more leaves: what has begun cannot be finished.
+    /// Discards all pending output, because a partly sent frame cannot be completed.
     pub fn give_up(&mut self) {
         self.first_slot += self.slots.len() as u64;
         self.slots.clear();
@@ -176,7 +173,7 @@ impl Outbound {
         (self.sent, self.unsent_bytes) = (0, 0);
     }
 
-    /// Sends what is ready, within a pass's share. Returns the bytes sent.
+    /// Sends queued data, up to the per-pass limit. Returns the number of bytes sent and why writing stopped.
     pub fn write(&mut self) -> (u64, WriteEnd) {
         let mut total = 0;
         while let Some(front) = self.queue.front_mut() {
@@ -206,7 +203,7 @@ impl Outbound {
                     if let Some(Part::File(part)) = self.queue.front_mut()
                         && part.warm_to == u64::MAX
                     {
-                        // A slow reader may come back when it is no longer there.
+                        // The pages may be evicted before a slow reader continues, so check again then.
                         part.warm_to = 0;
                     }
                     return (total, WriteEnd::Blocked);
@@ -214,7 +211,7 @@ impl Outbound {
                 Err(SendError::Broken(why)) => return (total, WriteEnd::Broken(why)),
             }
         }
-        // A connection that has said all holds no queue.
+        // Free large queues once everything is sent.
         if self.queue.capacity() > 64 {
             self.queue = VecDeque::new();
         }
@@ -271,7 +268,7 @@ impl Outbound {
 }
 
 impl Part {
-    /// Its length in bytes.
+    /// Length in bytes.
     pub fn bytes(&self) -> u64 {
         match self {
             Part::File(part) => part.left,
@@ -279,7 +276,7 @@ impl Part {
         }
     }
 
-    /// What it holds in memory.
+    /// Bytes held in memory.
     pub fn memory_bytes(&self) -> usize {
         match self {
             Part::Length(bytes) => bytes.len(),
@@ -290,7 +287,7 @@ impl Part {
 }
 
 impl FilePart {
-    /// Looks at the first and the last byte: a hint, the price of being wrong is one blocking read.
+    /// Checks only the first and the last byte. A wrong guess costs one blocking read.
     fn is_cached(&self) -> bool {
         let mut byte = [0];
         self.file.read_cached(&mut byte, self.position) == 1
@@ -316,8 +313,8 @@ fn send_file(socket: &OwnedFd, part: &mut FilePart) -> Result<u64, SendError> {
     let mut position = part.position;
     let wanted = part.left.min(WRITE_BYTES_MAX).min(part.warm_to - part.position) as usize;
     match rustix::fs::sendfile(socket, part.file.as_fd(), Some(&mut position), wanted) {
-        // The file ends early: the frame that was promised cannot be finished.
-        Ok(0) => Err(SendError::Broken(format!("{} is shorter than its log says", part.file.path().display()))),
+        // The file ended early, so the frame cannot reach its announced length.
+        Ok(0) => Err(SendError::Broken(format!("segment file {} is shorter than expected", part.file.path().display()))),
         Ok(n) => {
             part.position += n as u64;
             part.left -= n as u64;

@@ -1,13 +1,13 @@
-//! The HTTP connections that are open: few, and each only for one request.
+//! The set of open HTTP connections. Each serves one request.
 
 use crate::http::{HTTP_CONNECTIONS_MAX, HttpConnection, HttpStep, Page};
 use rustix::fd::OwnedFd;
 use std::collections::BTreeMap;
 
-/// Status line, content type and body of a page.
+/// Status line, content type and body of a response.
 pub type Answer = (&'static str, &'static str, String);
 
-/// Open HTTP connections by number; numbers are never used twice.
+/// Open HTTP connections by number. Numbers are never reused.
 #[derive(Debug, Default)]
 pub struct Pages {
     open: BTreeMap<u64, HttpConnection>,
@@ -15,7 +15,7 @@ pub struct Pages {
 }
 
 impl Pages {
-    /// Takes a connection in. When there are too many, the oldest is closed: one that asks nothing must not keep out who does.
+    /// Adds a connection. At the limit the oldest one is closed, so that idle connections cannot lock out new requests.
     pub fn insert(&mut self, socket: OwnedFd) -> u64 {
         if self.open.len() >= HTTP_CONNECTIONS_MAX {
             self.open.pop_first();
@@ -30,12 +30,12 @@ impl Pages {
         self.open.remove(&number);
     }
 
-    /// Its socket, while it is open.
+    /// Returns the connection's socket if it is still open.
     pub fn socket(&self, number: u64) -> Option<&OwnedFd> {
         self.open.get(&number).map(|connection| &connection.socket)
     }
 
-    /// A connection is ready for something; `answer` makes a page. True when it has to wait until it can be written.
+    /// Handles a ready socket, calling `answer` to build the response. Returns true if it must wait to be writable.
     pub fn advance(&mut self, number: u64, answer: impl FnOnce(Page) -> Answer) -> bool {
         let Some(connection) = self.open.get_mut(&number) else { return false };
         let mut step = connection.advance();

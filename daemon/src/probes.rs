@@ -1,10 +1,10 @@
-//! The probes of rolling restarts as JSON: 200 when it may go on, 503 and the reasons when it has to wait.
+//! JSON responses of the rolling restart probes: 200 if the restart may proceed, or 503 with the reasons to wait.
 
 use crate::pages::Answer;
 use kq::broker::{AfterRestart, BeforeRestart, Places};
 use std::fmt::Write as _;
 
-/// `/probe/pre-restart`: may this broker be stopped?
+/// `/probe/pre-restart`: whether this broker can be stopped safely.
 pub fn pre_restart(found: &BeforeRestart) -> Answer {
     let body = format!(
         "\"leaders\":{},\"unavailable\":{},\"under_min_isr\":{},\"single_replica\":{}",
@@ -16,7 +16,7 @@ pub fn pre_restart(found: &BeforeRestart) -> Answer {
     answer(found.broker, &found.reasons, &body)
 }
 
-/// `/probe/post-restart`: has this broker caught up, so that the next one may be stopped?
+/// `/probe/post-restart`: whether this broker has caught up, so that the next one can be stopped.
 pub fn post_restart(found: &AfterRestart) -> Answer {
     let in_sync = found.replicas - found.out_of_sync.count;
     let out_of_sync = places(&found.out_of_sync);

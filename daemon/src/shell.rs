@@ -1,5 +1,5 @@
-//! Performs effects: one match. Replies go to their connections' slots, appends are coalesced into one write a log, and
-//! what storage answers at once is fed back to the core until nothing more comes of it.
+//! Executes the core's effects. Responses go to their connections' slots, and appends are coalesced into one write per
+//! log. Immediate storage results are fed back to the core until it emits no more effects.
 
 use crate::disk::RealFile;
 use crate::helpers::Helpers;
@@ -26,63 +26,59 @@ use kq::wire::Chunk;
 use std::sync::Arc;
 use std::time::Instant;
 
-/// Runs of a file below this are copied into the reply, in bytes; larger ones go by sendfile.
+/// File ranges smaller than this are copied into the response. Larger ones use sendfile.
 const SENDFILE_BYTES_MIN: u32 = 64 * 1024;
-/// Replies of one connection hold about so much of what was copied, in bytes: its client may not read them for long.
+/// Approximate limit on copied bytes in one connection's responses, because the client may be slow to read them.
 const COPIED_BYTES_MAX: usize = 1024 * 1024;
-/// Names that are looked up at the same time.
+/// Maximum number of concurrent hostname lookups.
 const RESOLVERS: usize = 2;
-/// Requests whose batches are unpacked at the same time; each may take twice the largest batch of memory.
+/// Maximum number of requests being decompressed at once. Each may use memory of twice the maximum batch size.
 const INSPECTORS: usize = 2;
-/// From a sync to the writing of recovery points, in milliseconds.
+/// Delay between a sync and the recovery point checkpoint.
 const CHECKPOINT_MS: i64 = 60_000;
 
-/// Everything outside the core that an effect can touch.
+/// All state outside the core that an effect can act on.
 pub struct Shell {
-    /// The connections.
+    /// Accepted connections.
     pub links: Links,
-    /// The connections to other nodes.
+    /// Outgoing connections to other nodes.
     pub peers: Peers,
-    /// The ensemble that holds the metadata, if one does.
+    /// The ZooKeeper client, if metadata is stored there.
     pub zookeeper: Option<ZooKeeper>,
-    /// The logs.
     pub store: Store,
-    /// What helpers have finished.
+    /// Completions from worker threads.
     pub mailbox: Mailbox<Done>,
-    /// The settings, as last changed.
+    /// The current broker settings.
     pub settings: Arc<BrokerSettings>,
-    /// What the shell waits for.
     pub timers: Timers,
-    /// Counts.
     pub metrics: Metrics,
-    /// `server.log`.
+    /// The logger for `server.log`.
     pub notes: Notes,
-    /// The time of this pass.
+    /// The time at the start of this pass.
     pub now: Millis,
-    /// Microseconds since the start, now.
+    /// Microseconds since startup.
     pub now_us: u64,
-    /// Clients may come.
+    /// The node accepts clients.
     pub ready: bool,
-    /// Everything that was asked before the stop is answered.
+    /// The core has stopped and answered all pending requests.
     pub stopped: bool,
-    /// Nothing can go on, and why.
+    /// A fatal error that ends the event loop.
     pub fatal: Option<String>,
-    /// No new connections for a moment.
+    /// Accepting connections is temporarily paused.
     pub accept_paused: bool,
-    /// Threads for what may wait for the disk.
+    /// Threads for blocking disk reads.
     pub readers: Helpers,
-    /// Threads for what may wait for a name server.
+    /// Threads for blocking hostname lookups.
     pub resolvers: Helpers,
     inspectors: Helpers,
     started: Instant,
     started_seconds: f64,
     checkpoint_due: bool,
-    /// The earliest timer for [`Shell::sweep`].
+    /// The earliest pending timer for [`EffectExecutor::sweep`].
     sweep_at: Option<Millis>,
 }
 
 impl Shell {
-    /// A shell without connections.
     pub fn new(mut store: Store, mailbox: Mailbox<Done>, settings: Arc<BrokerSettings>, notes: Notes) -> Shell {
         store.configure(&settings);
         store.is_alone = !settings.cluster.is_cluster();
@@ -113,13 +109,13 @@ impl Shell {
         }
     }
 
-    /// A pass begins.
+    /// Updates the time at the start of a pass.
     pub fn new_pass(&mut self, now: Millis) {
         self.now = now;
         self.stamp();
     }
 
-    /// Performs effects, and whatever comes of them at once.
+    /// Executes effects, including those that the core emits in response to immediate results.
     pub fn perform<'a>(&mut self, node: &mut Node, mut effects: Vec<Effect<'a>>) {
         let mut appends: Vec<PendingAppend<'a>> = Vec::new();
         let mut syncs: Vec<(LogId, u32)> = Vec::new();
@@ -187,7 +183,7 @@ impl Shell {
         }
     }
 
-    /// Takes in what a helper has finished.
+    /// Handles a completion from a worker thread.
     pub fn take_done(&mut self, done: Done, inputs: &mut Vec<Input<'_>>) {
         let done = match done {
             Done::Answer { token, answer } => return inputs.push(Input::Answer { token, answer }),
@@ -218,7 +214,7 @@ impl Shell {
         self.store.hand_over();
     }
 
-    /// Writes the notes that storage has, and sets the timers it wants.
+    /// Writes the store's log messages and schedules its timers.
     pub fn note_from_store(&mut self) {
         for (level, message) in self.store.take_notes() {
             self.notes.write(level, &message);
@@ -234,17 +230,17 @@ impl Shell {
             self.timers.add(self.now + CHECKPOINT_MS, Timer::Checkpoint);
         }
         if self.store.is_lost() && self.fatal.is_none() {
-            self.fatal = Some("no log directory is left in service".into());
+            self.fatal = Some("all log directories are offline".into());
         }
     }
 
-    /// The recovery points are due.
+    /// Checkpoints the recovery points.
     pub fn checkpoint(&mut self) {
         self.checkpoint_due = false;
         self.store.checkpoint();
     }
 
-    /// Removes files of segments that left their logs.
+    /// Removes the files of deleted segments.
     pub fn sweep(&mut self, inputs: &mut Vec<Input<'_>>) {
         self.sweep_at = None;
         self.store.sweep(self.now, inputs);
@@ -252,7 +248,7 @@ impl Shell {
         self.note_from_store();
     }
 
-    /// No new connections for a moment.
+    /// Stops accepting connections for `ms` milliseconds and logs `why`.
     pub fn pause_accepting(&mut self, ms: i64, why: &str) {
         if !self.accept_paused {
             self.accept_paused = true;
@@ -261,7 +257,7 @@ impl Shell {
         }
     }
 
-    /// Fetches a run of a file into the page cache, on a thread that may wait for the disk.
+    /// Loads a file range into the page cache on a reader thread.
     pub fn warm(&mut self, conn: ConnId, file: RealFile, position: u64, length: u64) {
         let mailbox = self.mailbox.clone();
         self.readers.run(move || {
@@ -283,18 +279,18 @@ impl Shell {
         });
     }
 
-    /// Unpacks and packs producers' batches, on a thread that keeps nobody else waiting.
+    /// Validates and, if needed, recompresses produced batches on a worker thread.
     fn inspect(&self, token: u64, inspection: Inspection) {
         let mailbox = self.mailbox.clone();
         self.inspectors.run(move || {
-            // Should a codec panic, the request is answered all the same: its connection, and a stop, wait for it.
-            let failed = vec![Err(RecordError::BadHeader("its codec failed on it").into()); inspection.0.len()];
+            // Respond even if a codec panics, because the connection and a clean shutdown both wait for this request.
+            let failed = vec![Err(RecordError::BadHeader("the compression codec panicked").into()); inspection.0.len()];
             let findings = std::panic::catch_unwind(|| inspection.run()).unwrap_or(failed);
             mailbox.post(Done::Answer { token, answer: Answer::Inspected(findings) });
         });
     }
 
-    /// Reads a part of a log for the core, on a thread that may wait for the disk.
+    /// Reads part of a log for the core on a reader thread.
     fn read_content(&mut self, token: u64, read: &Read, inputs: &mut Vec<Input<'_>>) {
         let file = match self.store.find(read, inputs) {
             Ok(Some(range)) => self.store.file_of(&range).map(|file| (file, range)).map_err(StorageFault::new),
@@ -308,7 +304,7 @@ impl Shell {
                     let mut bytes = vec![0; range.len as usize];
                     let result = match file.read_at(&mut bytes, range.position) {
                         Ok(n) if n == bytes.len() => Ok(bytes),
-                        Ok(n) => Err(StorageFault::new(format!("{n} of {} bytes are there", bytes.len()))),
+                        Ok(n) => Err(StorageFault::new(format!("short read: got {n} of {} bytes", bytes.len()))),
                         Err(error) => Err(StorageFault::new(error.what)),
                     };
                     mailbox.post(Done::Answer { token, answer: Answer::Content(result) });
@@ -318,7 +314,7 @@ impl Shell {
         }
     }
 
-    /// A page for HTTP.
+    /// Builds the response for an HTTP endpoint.
     pub fn page(&self, page: Page, node: &Node) -> pages::Answer {
         match page {
             Page::Health => ("200 OK", "text/plain", "alive\n".into()),
@@ -345,12 +341,12 @@ impl Shell {
         self.now_us = self.started.elapsed().as_micros() as u64;
     }
 
-    /// One write for each log that has something to append.
+    /// Writes the pending batches with one write per log.
     fn append<'a>(&mut self, appends: &mut Vec<PendingAppend<'a>>, inputs: &mut Vec<Input<'a>>) {
         if appends.is_empty() {
             return;
         }
-        // Stable: the batches of one log stay in order.
+        // The sort is stable, so the batches of one log stay in order.
         appends.sort_by_key(|append| append.log);
         for batches in appends.chunk_by(|a, b| a.log == b.log && a.generation == b.generation) {
             self.store.append(self.now, batches, inputs);
@@ -363,7 +359,7 @@ impl Shell {
 
     fn reply(&mut self, conn: ConnId, slot: u64, chunks: Vec<Chunk>, throttle_ms: u32) {
         let mut parts = Vec::with_capacity(chunks.len());
-        // Who does not read its answers is not given more of them in memory.
+        // Stop copying file data into memory for a client that is not reading its responses.
         let mut copied = self.links.get(conn).map_or(0, |link| link.out.unsent_bytes());
         for chunk in chunks {
             match chunk {
@@ -374,7 +370,7 @@ impl Shell {
                         parts.push(part);
                     }
                     Err(why) => {
-                        self.notes.error(&format!("closed a connection: a fetch cannot be answered: {why}"));
+                        self.notes.error(&format!("closed a connection: cannot build a fetch response: {why}"));
                         self.links.close(conn);
                         return;
                     }

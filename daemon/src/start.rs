@@ -1,4 +1,4 @@
-//! From options to a running broker, and back: everything that is done once.
+//! Broker startup and shutdown.
 
 use crate::args::{Loaded, Options};
 use crate::cluster_id::{is_signalled, of_new_node};
@@ -24,31 +24,31 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
-/// Connections that wait for being accepted unless the user says otherwise: with Kafka's default of 50, clients that all
-/// come back at once wait a second for their next attempt.
+/// Default length of the accept queue. With Kafka's default of 50, clients that reconnect at the same time overflow the
+/// queue and wait a second to retry.
 const BACKLOG: i32 = 1024;
 
-/// Where the broker can be reached.
+/// The addresses at which the broker can be reached.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Addresses {
-    /// What clients of each listener connect to: `NAME://host:port`.
+    /// The advertised address of each listener, as `NAME://host:port`.
     pub listeners: Vec<String>,
-    /// Health and metrics: `host:port`.
+    /// The address for health checks and metrics, as `host:port`.
     pub http: Option<String>,
 }
 
-/// Runs a broker until it is told to stop. `on_ready` is called once, when clients may come.
+/// Runs a broker until it is stopped. `on_ready` is called once, when the broker accepts clients.
 ///
 /// # Errors
-/// One line: what failed, where, what next.
+/// Returns a one-line message for stderr.
 pub fn run(options: &Options, loaded: Loaded, on_ready: impl FnOnce(&Addresses)) -> Result<(), String> {
     let settings = Arc::new(loaded.settings);
     let closing = Arc::new(AtomicBool::new(false));
-    let signals = catch_signals(options, &closing).map_err(|e| format!("cannot catch signals: {e}"))?;
+    let signals = catch_signals(options, &closing).map_err(|e| format!("cannot install signal handlers: {e}"))?;
     raise_open_files();
     let mut random = Random::open()?;
     let seed = [random.number()?, random.number()?];
-    // Directories first: a second kqd on the same data is told so, whatever its ports are.
+    // Open the directories before the ports, so that a second kqd on the same data reports that conflict.
     let mailbox = Mailbox::new().map_err(|e| format!("cannot set up the event loop: {e}"))?;
     let id = |settings: &BrokerSettings, known, new_id: &mut dyn FnMut() -> Result<Uuid, String>| {
         cluster_id(settings, &signals, known, new_id)
@@ -98,14 +98,14 @@ pub fn run(options: &Options, loaded: Loaded, on_ready: impl FnOnce(&Addresses))
     let mut drive = Drive::new(node, shell, sockets, signals)?;
     let end = drive.run(|shell| {
         if options.accept_damaged_metadata {
-            // They may be of topics that the metadata have lost: a new one of the same name would take their place.
+            // Stray logs may belong to topics lost from the metadata. A new topic of the same name would replace them.
             shell.store.set_strays_aside().iter().for_each(|note| shell.notes.warn(note));
         }
         shell.store.know_topics();
         for stray in shell.store.strays() {
             shell
                 .notes
-                .warn(&format!("{stray} belongs to no topic: it is left alone (hint: remove it if you know it)"));
+                .warn(&format!("{stray} belongs to no topic and is ignored (hint: delete it if it is not needed)"));
         }
         let http = addresses.http.as_deref().unwrap_or("off");
         let whom = if shell.settings.listeners.is_empty() { "the quorum" } else { "clients" };
@@ -114,7 +114,7 @@ pub fn run(options: &Options, loaded: Loaded, on_ready: impl FnOnce(&Addresses))
     });
     let has_begun = drive.has_begun();
     let mut shell = drive.into_shell();
-    // Closing the logs may take a while: other brokers can answer meanwhile.
+    // Closing the logs may take a while. Disconnect clients first, so that they move to other brokers.
     shell.links.hang_up();
     if let Some(zookeeper) = &mut shell.zookeeper {
         zookeeper.close();
@@ -125,7 +125,7 @@ pub fn run(options: &Options, loaded: Loaded, on_ready: impl FnOnce(&Addresses))
             Ok(())
         }
         Ok(End::Stopped) => {
-            // From then on another signal ends it at once.
+            // After this delay, another signal exits immediately.
             let later = thread::Builder::new().spawn(move || {
                 thread::sleep(ONE_SHUTDOWN);
                 closing.store(true, Ordering::SeqCst);
@@ -140,18 +140,18 @@ pub fn run(options: &Options, loaded: Loaded, on_ready: impl FnOnce(&Addresses))
             closed
         }
         Ok(End::Killed) => {
-            shell.notes.warn("stopped at once by a second signal: the next start will check the logs");
-            Err("stopped at once by a second signal".into())
+            shell.notes.warn("stopped immediately by a second signal: the next start will check the logs");
+            Err("stopped immediately by a second signal".into())
         }
         Err(why) => {
-            shell.notes.error(&format!("cannot go on: {why}"));
+            shell.notes.error(&format!("fatal error: {why}"));
             Err(why)
         }
     }
 }
 
-/// The id of the cluster: the ensemble's where one holds the metadata, else that of the directories, of the cluster that is
-/// there, or a new one.
+/// Determines the cluster id. It comes from ZooKeeper if metadata is stored there, otherwise from the log directories,
+/// then from a running cluster. If none has one, a new id is generated.
 fn cluster_id(
     settings: &BrokerSettings,
     signals: &UnixStream,
@@ -165,17 +165,18 @@ fn cluster_id(
     }
 }
 
-/// The first signals reach the loop as bytes; once the logs are being `closing`, another one ends the process.
+/// Delivers stop signals to the event loop as bytes on the returned socket. Once `closing` is set, a signal exits the
+/// process.
 fn catch_signals(options: &Options, closing: &Arc<AtomicBool>) -> std::io::Result<UnixStream> {
     let (ours, theirs) = UnixStream::pair()?;
     ours.set_nonblocking(true)?;
-    // Who closes the terminal ends the broker, unless `nohup` started it.
+    // Closing the terminal stops the broker, unless it was started with `nohup`.
     let hangup = (!is_ignored(SIGHUP)).then_some(SIGHUP);
     for signal in [SIGTERM, SIGINT].into_iter().chain(hangup) {
         signal_hook::low_level::pipe::register(signal, theirs.try_clone()?)?;
         signal_hook::flag::register_conditional_shutdown(signal, 1, Arc::clone(closing))?;
     }
-    // A file size limit is then an error of the write, not the end of the process.
+    // Makes a write beyond the file size limit return an error instead of killing the process.
     signal_hook::flag::register(SIGXFSZ, Arc::new(AtomicBool::new(false)))?;
     if options.exit_with_parent {
         set_parent_process_death_signal(Some(Signal::TERM))?;
@@ -190,7 +191,7 @@ fn is_ignored(signal: i32) -> bool {
     mask.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok()).is_some_and(|mask| mask >> (signal - 1) & 1 == 1)
 }
 
-/// As many open files as we may have: connections and segments need them.
+/// Raises the soft limit on open files to the hard limit, for connections and segments.
 fn raise_open_files() {
     let Rlimit { maximum, .. } = getrlimit(Resource::Nofile);
     let _ = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
@@ -206,7 +207,7 @@ fn open_notes(options: &Options, settings: &BrokerSettings) -> Result<Notes, Str
     }
     let dir = settings.server_log_dir();
     let path = Path::new(&dir).join("server.log");
-    std::fs::create_dir_all(&dir).map_err(|e| format!("cannot make the directory {dir} for server.log: {e}"))?;
+    std::fs::create_dir_all(&dir).map_err(|e| format!("cannot create the directory {dir} for server.log: {e}"))?;
     let max_bytes = u64::try_from(settings.server_log_max_bytes).unwrap_or(u64::MAX);
     let keep = usize::try_from(settings.server_log_files).unwrap_or(0);
     notes.open(&path, max_bytes, keep).map_err(|e| format!("cannot write {}: {e}", path.display()))?;
@@ -220,7 +221,7 @@ fn bind(settings: &BrokerSettings, warnings: &mut Vec<String>) -> Result<Binding
         Some(_) => settings.socket_listen_backlog_size,
         None => BACKLOG,
     };
-    // Who finds a port open takes the broker for one that serves: it is, once the drive opens it.
+    // An open port suggests that the broker is ready, so only bind here. The event loop listens later.
     let sizes = SocketSizes {
         backlog: None,
         receive: explicit(settings, "socket.receive.buffer.bytes", settings.socket_receive_buffer_bytes),
@@ -240,7 +241,7 @@ fn bind(settings: &BrokerSettings, warnings: &mut Vec<String>) -> Result<Binding
     for (index, listener) in (settings.listeners.len()..).zip(&settings.cluster.controller_listeners) {
         let bound = bind_all(&listener.host, listener.port, SocketSizes { backlog: Some(backlog), ..sizes })?;
         if settings.listeners.is_empty() {
-            // Nobody else comes to a node that is only a controller.
+            // A controller-only node has no other listener to report.
             addresses.listeners.push(Listener { port: bound.port, ..listener.clone() }.url());
         }
         sockets.extend(bound.sockets.into_iter().map(|socket| ListenSocket { listener: Some(index), socket, backlog }));
@@ -257,10 +258,10 @@ fn bind(settings: &BrokerSettings, warnings: &mut Vec<String>) -> Result<Binding
                 let host = if host.contains(':') { format!("[{host}]") } else { host.clone() };
                 addresses.http = Some(format!("{host}:{}", bound.port));
             }
-            // Kafka's files know nothing of this port, so several brokers on one machine all get the default.
+            // Kafka configuration files do not set this port, so several brokers on one machine all get the default.
             Err(why) if settings.static_values.get("http.listener").is_none() => {
                 warnings
-                    .push(format!("health checks and metrics are off: {why} (hint: set http.listener to a free port)"));
+                    .push(format!("health checks and metrics are disabled: {why} (hint: set http.listener to a free port)"));
             }
             Err(why) => return Err(format!("http.listener: {why}")),
         }
@@ -268,14 +269,15 @@ fn bind(settings: &BrokerSettings, warnings: &mut Vec<String>) -> Result<Binding
     Ok((sockets, endpoints, addresses))
 }
 
-/// A socket buffer's size when the user has set it; the kernel's own tuning is better than Kafka's default of 100 KiB.
+/// Returns a socket buffer size only if the user set it. Kernel autotuning is better than Kafka's default of 100 KiB.
 fn explicit(settings: &BrokerSettings, name: &str, bytes: i32) -> Option<usize> {
     settings.static_values.get(name)?;
     usize::try_from(bytes).ok()
 }
 
-/// What clients are told for a host that means "every interface": this machine's name, when it resolves. In a cluster always: who
-/// starts before the name server does must not send the others to themselves.
+/// The host to advertise. A wildcard becomes this machine's hostname, or `localhost` if that does not resolve. A
+/// cluster node always uses its hostname: if it started before DNS did, `localhost` would point other nodes at
+/// themselves.
 fn reachable(host: &str, in_cluster: bool) -> String {
     let unspecified = host.parse::<IpAddr>().is_ok_and(|ip| ip.is_unspecified());
     if !host.is_empty() && !unspecified {
@@ -306,23 +308,23 @@ fn introduce(
         let state = match (dir.found.len(), dir.clean) {
             (0, _) => "no logs yet".to_owned(),
             (n, true) => format!("{n} logs, cleanly stopped"),
-            (n, false) => format!("{n} logs, not cleanly stopped: they are checked now"),
+            (n, false) => format!("{n} logs, not cleanly stopped: running recovery"),
         };
         notes.info(&format!("data is in {}: {state}", dir.path.display()));
     }
     for (path, why) in &identity.unusable {
-        notes.error(&format!("{} is out of service until the next start, and what lies there: {why}", path.display()));
+        notes.error(&format!("log directory {} and its partitions are offline until restart: {why}", path.display()));
     }
     notes.info(match settings.acknowledged_is_on_disk() {
-        true => "acknowledged means on disk (log.flush.interval.messages = 1: one group commit for all that waits)",
+        true => "writes are acknowledged after fsync (log.flush.interval.messages = 1, with group commit)",
         false => {
-            "acknowledged means in the page cache: a power cut may lose it \
-             (log.flush.interval.messages = 1 promises the disk)"
+            "writes are acknowledged before fsync and may be lost in a power failure (set \
+             log.flush.interval.messages = 1 to prevent this)"
         }
     });
 }
 
-/// The system's randomness.
+/// Reads random bytes from `/dev/urandom`.
 struct Random(std::fs::File);
 
 impl Random {
@@ -341,7 +343,7 @@ impl Random {
         Ok(u64::from_be_bytes(self.bytes()?))
     }
 
-    /// A random id as Kafka makes them: version 4, and never one that begins with a dash, which tools take for a flag.
+    /// Generates a version 4 UUID as Kafka does. It never starts with a dash, which tools would parse as a flag.
     fn id(&mut self) -> Result<Uuid, String> {
         loop {
             let mut bytes: [u8; 16] = self.bytes()?;

@@ -1,42 +1,41 @@
-//! What the shell itself waits for. Nothing ticks: an entry is there only while there is something to wait for.
+//! The daemon's own timers. There is no periodic tick: a timer exists only while something is waiting for it.
 
 use kq::types::{ConnId, Millis};
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
-/// Timers of closed connections that are not worth looking for.
+/// Number of stale timers that is tolerated before they are purged.
 const FORGET_MIN: usize = 4096;
 
-/// What is due.
+/// The action to take when a timer fires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Timer {
-    /// See whether the connection did anything lately.
+    /// Check the connection's idle timeout.
     Idle(ConnId),
-    /// A throttled connection may be read again.
+    /// Resume reading a throttled connection.
     Unmute(ConnId),
-    /// Try to accept again after the process had no file descriptor left.
+    /// Resume accepting after running out of file descriptors.
     Accept,
-    /// See who keeps large requests waiting.
+    /// Close stalled connections that hold request memory.
     Room,
-    /// An HTTP connection has had its time.
+    /// Close an HTTP connection that has reached its time limit.
     Http(u64),
     /// Write the recovery points.
     Checkpoint,
-    /// Files of removed segments have been kept long enough, or checkpoints that had no room are tried again.
+    /// Remove the files of deleted segments, or retry checkpoints that failed on a full disk.
     Chores,
 }
 
-/// The timers, soonest first.
+/// Pending timers, earliest first.
 #[derive(Debug, Default)]
 pub struct Timers(BinaryHeap<Reverse<(Millis, Timer)>>);
 
 impl Timers {
-    /// Adds one.
     pub fn add(&mut self, at: Millis, timer: Timer) {
         self.0.push(Reverse((at, timer)));
     }
 
-    /// Forgets connections that are gone, once there are many of those.
+    /// Removes the timers of closed connections once enough have accumulated.
     pub fn forget(&mut self, open: usize, is_open: impl Fn(ConnId) -> bool) {
         if self.0.len() > 2 * open + FORGET_MIN {
             self.0.retain(|Reverse((_, timer))| match timer {
@@ -46,12 +45,12 @@ impl Timers {
         }
     }
 
-    /// When the next is due.
+    /// The earliest deadline.
     pub fn next(&self) -> Option<Millis> {
         self.0.peek().map(|Reverse((at, _))| *at)
     }
 
-    /// Takes one that is due.
+    /// Removes and returns an expired timer.
     pub fn take(&mut self, now: Millis) -> Option<Timer> {
         if self.next()? > now {
             return None;

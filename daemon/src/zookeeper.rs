@@ -1,7 +1,7 @@
-//! The ZooKeeper ensemble that holds the metadata, for the core: one helper thread keeps a session, asks what the core
-//! asks, and posts what is heard.
+//! The ZooKeeper client for metadata storage. One worker thread maintains the session, sends the core's requests and
+//! posts responses and events.
 //!
-//! Requests leave in the order of asking. A session that is over is followed by another one; nobody asks in between.
+//! Requests are sent in order. An expired session is replaced by a new one, and requests made in between are dropped.
 
 use crate::mailbox::Mailbox;
 use crate::store::Done;
@@ -24,15 +24,16 @@ use zookeeper_client::{
     StateWatcher,
 };
 
-/// After an attempt to get a session failed, the next one is made so much later.
+/// Delay before retrying a failed connection attempt.
 const AGAIN: Duration = Duration::from_millis(200);
-/// The library asks a short list of servers ever more rarely, for up to 13 s; one with so many entries every 2 s at least.
+/// The server list is repeated to this length. The client library backs off for up to 13 s on a short list, but retries
+/// at least every 2 s on one this long.
 const ENTRIES: usize = 32;
-/// Apache Kafka's brokers make it, and kqd never does.
+/// A znode that Apache Kafka creates and kqd never does.
 const KAFKAS: &str = "/brokers/topics";
-/// What no other kind of broker makes.
+/// A znode that only kqd creates.
 const OURS: &str = "/kq";
-/// How long a stop waits until the session is closed, so that what belongs to it is gone at once.
+/// How long shutdown waits for the session to close, which removes its ephemeral znodes immediately.
 const CLOSE: Duration = Duration::from_secs(1);
 /// How often the start checks for a signal while it waits for ZooKeeper.
 const SIGNAL_POLL: Duration = Duration::from_millis(50);
@@ -42,11 +43,11 @@ const OF_SESSION: CreateOptions<'static> = CreateMode::Ephemeral.with_acls(Acls:
 
 enum Order {
     Ask(Ask),
-    /// End the session; say so when it is done.
+    /// Close the session and signal the sender when done.
     Close(mpsc::Sender<()>),
 }
 
-/// The thread's handle. It is started by the first question.
+/// Handle to the ZooKeeper thread, which starts on the first request.
 pub struct ZooKeeper {
     settings: ZooKeeperSettings,
     mailbox: Mailbox<Done>,
@@ -54,26 +55,25 @@ pub struct ZooKeeper {
 }
 
 impl ZooKeeper {
-    /// Nothing is asked yet.
     pub fn new(settings: ZooKeeperSettings, mailbox: Mailbox<Done>) -> ZooKeeper {
         ZooKeeper { settings, mailbox, orders: None }
     }
 
-    /// Asks.
+    /// Sends a request.
     ///
     /// # Errors
-    /// When no thread can be had.
+    /// Fails if the thread cannot be started.
     pub fn ask(&mut self, ask: Ask) -> Result<(), String> {
         let orders = match &self.orders {
             Some(orders) => orders,
             None => self.orders.insert(start(self.settings.clone(), self.mailbox.clone())?),
         };
-        // The thread ends only when it is told to.
+        // The thread exits only on a close command.
         let _ = orders.send(Order::Ask(ask));
         Ok(())
     }
 
-    /// Ends the session, if there is one.
+    /// Closes the session, if there is one.
     pub fn close(&mut self) {
         if let Some(orders) = self.orders.take() {
             let (done, wait) = mpsc::channel();
@@ -83,11 +83,11 @@ impl ZooKeeper {
     }
 }
 
-/// The id of the cluster that an ensemble keeps. `known` is what this node's directories belong to; the first node of a
-/// cluster makes an id.
+/// Reads the cluster id from ZooKeeper. `known` is the id in this node's log directories. The first node of a cluster
+/// creates the id.
 ///
 /// # Errors
-/// One line: an ensemble that cannot be reached or belongs to another cluster, or `is_stopping` became true.
+/// Returns a one-line message if ZooKeeper is unreachable or holds another cluster, or if `is_stopping` becomes true.
 pub fn cluster_id(
     settings: &ZooKeeperSettings,
     known: Option<Uuid>,
@@ -113,7 +113,7 @@ async fn read_cluster_id(
     new_id: impl FnOnce() -> Result<Uuid, String>,
 ) -> Result<Uuid, String> {
     let connect = settings.connect();
-    let failed = |e: Error| format!("cannot read the cluster's id in ZooKeeper at {connect}: {e}");
+    let failed = |e: Error| format!("cannot read the cluster id from ZooKeeper at {connect}: {e}");
     let timeout = Duration::from_millis(settings.connection_timeout_ms.max(1).unsigned_abs());
     let connected = async {
         loop {
@@ -125,8 +125,8 @@ async fn read_cluster_id(
     };
     let client = tokio::time::timeout(timeout, connected).await.map_err(|_| {
         format!(
-            "ZooKeeper at {connect} does not answer within {} ms (hint: is it running? zookeeper.connect and \
-                 zookeeper.connection.timeout.ms say where and how long)",
+            "ZooKeeper at {connect} did not respond within {} ms (hint: check that it is running, and check \
+             zookeeper.connect and zookeeper.connection.timeout.ms)",
             timeout.as_millis()
         )
     })?;
@@ -136,13 +136,13 @@ async fn read_cluster_id(
     match found.map_err(|e| e.unwrap_or_else(failed))? {
         id if known.is_none_or(|known| known == id) => Ok(id),
         id => Err(format!(
-            "ZooKeeper at {connect} keeps cluster {id}, and the log directories belong to another one (hint: is \
-                 zookeeper.connect right, its chroot among it?)"
+            "ZooKeeper at {connect} holds cluster {id}, but the log directories belong to another cluster (hint: \
+             check zookeeper.connect, including its chroot)"
         )),
     }
 }
 
-/// An error of the ensemble, or of something else.
+/// Why the cluster id could not be read or created.
 enum Why {
     Ensemble(Error),
     Other(String),
@@ -165,8 +165,8 @@ async fn find_id(
     let is_there = async |path| client.check_stat(path).await.map(|stat| stat.is_some()).map_err(Why::Ensemble);
     if is_there(KAFKAS).await? && !is_there(OURS).await? {
         return Err(Why::Other(
-            "ZooKeeper keeps a cluster of Apache Kafka there, which kqd cannot join (hint: give kqd a place of its own: \
-             zookeeper.connect = HOST:2181/kq)"
+            "this ZooKeeper path holds an Apache Kafka cluster, which kqd cannot join (hint: give kqd its own \
+             chroot: zookeeper.connect = HOST:2181/kq)"
                 .to_owned(),
         ));
     }
@@ -188,8 +188,8 @@ async fn find_id(
         }
         if let Some(known) = known {
             return Err(Why::Other(format!(
-                "ZooKeeper keeps no cluster there, and the log directories belong to cluster {known} (hint: is \
-                 zookeeper.connect right, its chroot among it?)"
+                "this ZooKeeper path holds no cluster, but the log directories belong to cluster {known} (hint: \
+                 check zookeeper.connect, including its chroot)"
             )));
         }
         if let Some(new_id) = new_id.take() {
@@ -219,12 +219,12 @@ fn start(settings: ZooKeeperSettings, mailbox: Mailbox<Done>) -> Result<Unbounde
     thread::Builder::new()
         .name("kqd-zookeeper".to_owned())
         .spawn(move || {
-            // The library may panic at an answer that no ZooKeeper gives.
+            // The client library may panic on a malformed response.
             while let Err(panic) = catch_unwind(AssertUnwindSafe(|| {
                 runtime.block_on(serve(&settings, &mut orders, &mailbox));
             })) {
                 drop(panic);
-                let message = "ZooKeeper's answer cannot be read: beginning a new session".to_owned();
+                let message = "cannot parse a response from ZooKeeper: starting a new session".to_owned();
                 mailbox.post(Done::Note { level: Level::Error, message });
                 mailbox.post(Done::Ensemble(Heard::Expired));
                 thread::sleep(AGAIN);
@@ -234,12 +234,12 @@ fn start(settings: ZooKeeperSettings, mailbox: Mailbox<Done>) -> Result<Unbounde
     Ok(sender)
 }
 
-/// Connects, goes on with a `former` session if there is one, and makes the chroot.
+/// Connects, resuming the `former` session if there is one, and creates the chroot.
 async fn connect_to(settings: &ZooKeeperSettings, former: Option<SessionInfo>) -> Result<Client, Error> {
     let session_timeout = Duration::from_millis(settings.session_timeout_ms.max(1).unsigned_abs());
-    // Who calls tries again soon; the library would wait longer each time.
+    // Fail fast: the caller retries at a fixed interval, whereas the library would back off.
     let connector = Client::connector().with_session_timeout(session_timeout).with_fail_eagerly();
-    // Several attempts fit into a session, though a server that is gone without a word is tried twice.
+    // Allows several attempts within one session timeout, even though an unresponsive server is tried twice.
     let mut connector = connector.with_connection_timeout(session_timeout / 6);
     if let Some(former) = former {
         connector = connector.with_session(former);
@@ -250,14 +250,14 @@ async fn connect_to(settings: &ZooKeeperSettings, former: Option<SessionInfo>) -
     if settings.chroot.is_empty() {
         return Ok(client);
     }
-    // Who may not write beside it may still use it.
+    // Check first, because a client without permission to create the chroot may still use it.
     if client.check_stat(&settings.chroot).await?.is_none() {
         client.mkdir(&settings.chroot, &LASTING).await?;
     }
-    client.chroot(settings.chroot.clone()).map_err(|_| Error::BadArguments(&"the chroot is no path"))
+    client.chroot(settings.chroot.clone()).map_err(|_| Error::BadArguments(&"the chroot is not a valid path"))
 }
 
-/// Lets a session go, and waits until the ensemble knows.
+/// Closes a session and waits for ZooKeeper to confirm.
 async fn close(client: Client) {
     let mut state = client.state_watcher();
     drop(client);
@@ -265,7 +265,7 @@ async fn close(client: Client) {
     let _ = tokio::time::timeout(CLOSE, over).await;
 }
 
-/// Session after session.
+/// Runs one session after another until the close command arrives.
 async fn serve(settings: &ZooKeeperSettings, orders: &mut UnboundedReceiver<Order>, mailbox: &Mailbox<Done>) {
     let note = |level, message: String| mailbox.post(Done::Note { level, message });
     let connect = settings.connect();
@@ -282,9 +282,9 @@ async fn serve(settings: &ZooKeeperSettings, orders: &mut UnboundedReceiver<Orde
         let client = match client {
             Ok(client) => client,
             Err(Error::SessionExpired) if former.is_some() => {
-                // Now the ensemble says so.
+                // The server has confirmed the expiry.
                 former = None;
-                note(Level::Warn, format!("ZooKeeper at {connect}: the session is over"));
+                note(Level::Warn, format!("ZooKeeper at {connect}: the session expired"));
                 mailbox.post(Done::Ensemble(Heard::Expired));
                 continue;
             }
@@ -300,7 +300,7 @@ async fn serve(settings: &ZooKeeperSettings, orders: &mut UnboundedReceiver<Orde
         };
         said.clear();
         let timeout = client.session_timeout().as_millis();
-        note(Level::Info, format!("ZooKeeper at {connect}: session {} of {timeout} ms", client.session_id()));
+        note(Level::Info, format!("ZooKeeper at {connect}: session {} established, timeout {timeout} ms", client.session_id()));
         match hold(&client, orders, mailbox).await {
             Some(done) => {
                 close(client).await;
@@ -308,21 +308,21 @@ async fn serve(settings: &ZooKeeperSettings, orders: &mut UnboundedReceiver<Orde
                 return;
             }
             None if client.state() == SessionState::Expired => {
-                // The library has waited long enough. But an ensemble that comes back keeps every session for its whole timeout
-                // again, and what belongs to it: this node may go on with it.
+                // Only the client library has expired the session. A restarted ensemble keeps every session and its
+                // ephemeral znodes for another full timeout, so try to resume it.
                 former = Some(client.session().clone());
                 mailbox.post(Done::Ensemble(Heard::Silence));
             }
             None => {
                 former = None;
-                note(Level::Warn, format!("ZooKeeper at {connect}: session {} is over", client.session_id()));
+                note(Level::Warn, format!("ZooKeeper at {connect}: session {} ended", client.session_id()));
                 mailbox.post(Done::Ensemble(Heard::Expired));
             }
         }
     }
 }
 
-/// Waits for the order to close; what is asked without a session is void.
+/// Waits for the close command, dropping requests made while there is no session.
 async fn closed(orders: &mut UnboundedReceiver<Order>) -> mpsc::Sender<()> {
     loop {
         match orders.recv().await {
@@ -335,14 +335,14 @@ async fn closed(orders: &mut UnboundedReceiver<Order>) -> mpsc::Sender<()> {
 
 type Later<'c, T> = Pin<Box<dyn Future<Output = T> + 'c>>;
 
-/// What came of a question; a watch goes on.
+/// The result of a request, and the watch that it set, if any.
 struct Answer {
     id: u64,
     result: Result<Found, Error>,
     watch: Option<(String, OneshotWatcher)>,
 }
 
-/// Keeps a session until it is over, or until the order to close comes.
+/// Serves requests until the session ends or the close command arrives.
 async fn hold(
     client: &Client,
     orders: &mut UnboundedReceiver<Order>,
@@ -389,7 +389,7 @@ async fn hold(
     }
 }
 
-/// Sends a question at once; its answer comes later.
+/// Sends a request immediately and returns a future for its response.
 fn send(client: &Client, ask: Ask) -> Option<Later<'_, Answer>> {
     Some(match ask {
         Ask::Begin => return None,
@@ -405,7 +405,7 @@ fn send(client: &Client, ask: Ask) -> Option<Later<'_, Answer>> {
             })
         }
         Ask::Watch { id, path } => {
-            // Where there is no node, that is all that can be watched; where there is one, its data.
+            // Watch the data of an existing znode, or the creation of a missing one.
             let there = client.check_stat(&path);
             Box::pin(async move {
                 let mut first = there.await.map(|stat| stat.is_some());
@@ -471,7 +471,7 @@ fn fault(error: Error) -> EnsembleFault {
         Error::NoNode => EnsembleFault::Missing,
         Error::NodeExists => EnsembleFault::Exists,
         Error::BadVersion => EnsembleFault::Version,
-        // A reset connection, for one, comes as `Custom`.
+        // A connection reset, for example, is reported as `Custom`.
         Error::ConnectionLoss
         | Error::SessionExpired
         | Error::SessionMoved

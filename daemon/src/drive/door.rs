@@ -1,4 +1,4 @@
-//! Who may come in: `max.connections`, `max.connections.per.ip`, readiness, the end; and the few who ask over HTTP.
+//! Accepts Kafka and HTTP connections, subject to `max.connections`, `max.connections.per.ip`, readiness and shutdown.
 
 use super::{Drive, KIND_HTTP, KIND_LISTENER, ListenSocket};
 use crate::inbound::Inbound;
@@ -15,20 +15,20 @@ use rustix::net::{SocketFlags, acceptfrom_with, listen};
 use rustix::process::{Resource, getrlimit};
 use std::net::{IpAddr, SocketAddr};
 
-/// Connections accepted in one pass from one listener.
+/// Maximum number of connections accepted from one listener per pass.
 const ACCEPTS_MAX: usize = 64;
-/// Connections that are let in even when logs may want their file descriptors: somebody must be able to delete topics.
+/// Connections that may use the file descriptors reserved for logs, so that an administrator can still delete topics.
 const WELCOME_ALWAYS: usize = 64;
-/// One of so many file descriptors is left to logs at least, but no more of them than ...
+/// The file descriptor limit divided by this number is reserved for logs.
 const LEFT_TO_LOGS: u64 = 8;
-/// ... this.
+/// Maximum number of file descriptors reserved for logs.
 const LEFT_TO_LOGS_MAX: u64 = 4_096;
-/// Until the next attempt when the process has no file descriptor left, in milliseconds.
+/// Delay before accepting again after running out of file descriptors.
 const ACCEPT_PAUSE_MS: i64 = 100;
 
 impl Drive {
-    /// Opens or closes the doors: `max.connections`, readiness, and the end. Controllers, and who asks how things are, come
-    /// and go from the start to the end: without nodes there is no quorum to be ready in.
+    /// Enables or disables the listeners according to `max.connections`, readiness and shutdown. Controller and HTTP
+    /// listeners accept from startup to exit, because the node cannot become ready without a quorum.
     pub(super) fn mind_the_door(&mut self) {
         let open = !self.shell.accept_paused;
         let serves = open && self.shell.ready && self.signals_seen == 0;
@@ -50,7 +50,7 @@ impl Drive {
             }
             let changed = match open {
                 true => {
-                    // The first time, this opens it.
+                    // The first call to `listen` opens the port.
                     let opened = set_socket_reuseaddr(&socket.socket, true);
                     if let Err(e) = opened.and_then(|()| listen(&socket.socket, socket.backlog)) {
                         shell.fatal = Some(format!("cannot listen for clients: {e}"));
@@ -64,7 +64,7 @@ impl Drive {
             if let Err(e) = changed
                 && !matches!(e, Errno::EXIST | Errno::NOENT)
             {
-                shell.notes.error(&format!("cannot watch a listener: {e}"));
+                shell.notes.error(&format!("cannot update the epoll registration of a listener: {e}"));
             }
         }
     }
@@ -80,7 +80,7 @@ impl Drive {
             let gives_way = limited && self.shell.links.len() >= WELCOME_ALWAYS;
             let flags = SocketFlags::NONBLOCK | SocketFlags::CLOEXEC;
             match acceptfrom_with(socket, flags) {
-                // A log that cannot open a file is out of service, and a client comes again.
+                // Drop the client: it can reconnect, whereas a log that cannot open a file goes offline.
                 Ok((client, _)) if gives_way && is_wanted_by_logs(&client) => return self.run_out_of_files(),
                 Ok((client, _)) if http => self.accept_page(client),
                 Ok((client, address)) => {
@@ -91,7 +91,7 @@ impl Drive {
                 }
                 Err(Errno::AGAIN) => return,
                 Err(Errno::MFILE | Errno::NFILE | Errno::NOBUFS | Errno::NOMEM) => return self.run_out_of_files(),
-                // The client gave up in the meantime.
+                // The client aborted the connection before it was accepted.
                 Err(_) => {}
             }
         }
@@ -107,14 +107,14 @@ impl Drive {
         let node = shell.settings.is_controller_listener(listener);
         if !shell.settings.is_for_nodes(listener) && !shell.links.admits(ip, &shell.settings) {
             shell.metrics.connections_refused += 1;
-            let message = format!("refused a connection from {ip}: it has max.connections.per.ip open");
+            let message = format!("refused a connection from {ip}: max.connections.per.ip reached");
             shell.notes.write(Level::Debug, &message);
             return;
         }
-        // This is about speed only, and that about clients that are gone without a word.
+        // Both are best effort: TCP_NODELAY lowers latency, and keepalive detects dead clients.
         let _ = (set_tcp_nodelay(&client, true), set_socket_keepalive(&client, true));
         if node {
-            // Speed again: how soon a node whose host is gone counts as gone.
+            // Also best effort: it only shortens the time to detect a dead host.
             let _ = watch_for_silence(&client);
         }
         if let Some(name) = &self.congestion {
@@ -124,7 +124,7 @@ impl Drive {
         let Some(link) = shell.links.get(id) else { return };
         let data = EventData::new_u64(id.0);
         if let Err(e) = epoll::add(&self.epoll, &link.out.socket, data, link.interest) {
-            shell.notes.error(&format!("cannot watch a connection from {ip}: {e}"));
+            shell.notes.error(&format!("cannot register a connection from {ip} with epoll: {e}"));
             shell.links.remove(id);
             return;
         }
@@ -163,12 +163,12 @@ impl Drive {
     }
 }
 
-/// Whom a listener is for.
+/// The kind of peer that a listener serves.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Visitor {
-    /// Controllers, and who asks over HTTP.
+    /// Controller and HTTP listeners, which accept even when the node is not ready.
     Anybody,
-    /// Brokers, where they have a listener of their own: they come only when this one serves, and then always.
+    /// A dedicated inter-broker listener. It accepts only while this broker is serving, but ignores connection limits.
     Broker,
     Client,
 }
@@ -183,7 +183,7 @@ impl Visitor {
     }
 }
 
-/// Whether this is one of the last file descriptors: the system gives out the lowest number that is free.
+/// Whether the socket got one of the descriptors reserved for logs. The kernel assigns the lowest free number.
 fn is_wanted_by_logs(client: &OwnedFd) -> bool {
     let Some(limit) = getrlimit(Resource::Nofile).current else { return false };
     let left = (limit / LEFT_TO_LOGS).min(LEFT_TO_LOGS_MAX);

@@ -1,4 +1,4 @@
-//! The loop's part in the connections to other nodes ([`crate::peers`]): their events, replies and losses.
+//! Event loop handling of connections to other nodes ([`crate::peers`]): epoll events, responses and disconnects.
 
 use super::{Drive, PEER};
 use crate::peers::{Around, Received};
@@ -10,11 +10,11 @@ use rustix::event::epoll::EventFlags;
 use rustix::fd::OwnedFd;
 use std::net::ToSocketAddrs;
 
-/// What a loss makes the core send may be lost as well: the rest of it waits for the next pass.
+/// A disconnect can make the core send again, which can fail again. After this many rounds the rest waits a pass.
 const SETTLE_ROUNDS_MAX: usize = 4;
 
 impl Drive {
-    /// Connects and sends what is to be sent, and tells the core what broke.
+    /// Connects, sends queued frames and reports disconnects to the core.
     pub(super) fn settle_peers(&mut self) {
         for _ in 0..SETTLE_ROUNDS_MAX {
             let Drive { shell, epoll, congestion, .. } = self;
@@ -30,7 +30,7 @@ impl Drive {
         }
     }
 
-    /// When a connection to another node wants to be looked at.
+    /// The earliest deadline of any connection to another node.
     pub(super) fn peers_next(&mut self) -> Option<Millis> {
         let Drive { shell, epoll, congestion, .. } = self;
         with_around(shell, epoll, congestion.as_deref(), |peers, _, around| peers.next(around))
@@ -40,7 +40,8 @@ impl Drive {
         self.shell.peers.event(token & !PEER, flags);
     }
 
-    /// Reads replies, and steps them straight from the buffer: what a leader sent is appended without a copy.
+    /// Reads responses and passes them to the core from the read buffer, so fetched batches are appended without a
+    /// copy.
     pub(super) fn receive_replies(&mut self) {
         while let Some(mut received) = self.shell.peers.receive(&mut self.buffers) {
             let trouble = self.step_replies(&mut received);

@@ -1,15 +1,15 @@
-//! Large requests that wait for room in memory, and those that keep them waiting.
+//! Throttles large requests when the request memory budget is exhausted, and closes stalled connections that hold it.
 
 use super::Drive;
 use crate::links::index_of;
 use crate::timers::Timer;
 use kq::types::{ConnId, Millis};
 
-/// Who has room that others wait for, and does nothing with it for so long, is closed, in milliseconds.
+/// A connection that holds memory without progress for this long is closed if other connections are waiting.
 const STALLED_MS: Millis = 10_000;
 
 impl Drive {
-    /// A large request waits until others are done: its connection is not read meanwhile.
+    /// Stops reading a connection until there is memory for its large request.
     pub(super) fn wait_for_room(&mut self, id: ConnId) {
         if let Some(link) = self.shell.links.get(id) {
             link.crowded = true;
@@ -22,13 +22,13 @@ impl Drive {
         }
     }
 
-    /// Those who waited for room go on, as far as there is some.
+    /// Resumes waiting connections while memory is available.
     pub(super) fn give_room(&mut self) {
         self.buffers.kept = self.node.kept_bytes();
         while let Some(id) = self.buffers.next_waiting() {
             let Some(link) = self.shell.links.get(id) else { continue };
             link.crowded = false;
-            // Its own time begins now.
+            // Time spent waiting does not count as stalled.
             link.is_alive(self.shell.now);
             if let Some(inbound) = self.inbounds.get_mut(index_of(id)).and_then(Option::as_mut) {
                 inbound.admit(&mut self.buffers);
@@ -37,7 +37,7 @@ impl Drive {
         }
     }
 
-    /// Closes connections that have begun a large request and do not go on with it, while others wait.
+    /// Closes connections that have stalled in the middle of a large request while others wait for memory.
     pub(super) fn clear_room(&mut self) {
         self.room_watched = self.buffers.is_waited_for();
         if !self.room_watched {
@@ -47,11 +47,11 @@ impl Drive {
         for (index, inbound) in self.inbounds.iter().enumerate() {
             let Some(inbound) = inbound.as_ref().filter(|inbound| inbound.has_room()) else { continue };
             let Some(link) = self.shell.links.at(index) else { continue };
-            // Whoever is not read, for a quota or because its earlier requests are under way, is not to blame.
+            // A connection that is muted by a quota or by its in-flight requests is not stalled.
             if !link.wanted(now).is_empty() && link.last_active.saturating_add(STALLED_MS) <= now {
                 self.shell.notes.warn(&format!(
-                    "closed a connection from {}: it began a large request, sent no more of it for {STALLED_MS} ms, and others \
-                     wait for the room that it takes (queued.max.request.bytes)",
+                    "closed a connection from {}: its large request stalled for {STALLED_MS} ms while other \
+                     requests were waiting for memory (queued.max.request.bytes)",
                     inbound.peer.host
                 ));
                 self.gone.push(link.id);

@@ -1,5 +1,5 @@
-//! One connection to another node, for one lane. It is made when there is something to send, and made again after a pause
-//! that grows while that fails. When it breaks, what was sent and not answered is lost, and so is what waited.
+//! A connection to another node on one channel. It connects when there is something to send and reconnects with
+//! exponential backoff. When it fails, queued frames and unanswered requests are dropped.
 
 use super::{Around, patience_ms};
 use crate::inbound::Inbound;
@@ -18,43 +18,41 @@ use std::collections::VecDeque;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
-/// Bytes that may wait to be sent on one lane; a single larger frame is let through.
+/// Maximum number of bytes queued on one channel. A single larger frame is allowed.
 pub const QUEUE_BYTES_MAX: usize = 64 * 1024 * 1024;
-/// An attempt to connect is given up after this, in milliseconds: names, and all addresses of the host.
+/// Timeout for a connection attempt, covering name resolution and all addresses of the host.
 const CONNECT_MS_MAX: i64 = 2000;
-/// From a failure to the next attempt, in milliseconds: doubled with each, up to the second.
+/// Initial reconnect backoff. It doubles with each failure, up to [`BACKOFF_MS_MAX`].
 const BACKOFF_MS: i64 = 20;
 const BACKOFF_MS_MAX: i64 = 1000;
-/// A connection that has held for so long, in milliseconds, was a good one: the next pause is a short one again.
+/// A connection that stayed open this long resets the backoff.
 const GOOD_MS: i64 = 1000;
-/// A host that does not acknowledge is given up after this, in milliseconds; the kernel asks it that often when idle.
+/// `TCP_USER_TIMEOUT`: how long a host may leave data unacknowledged. Keepalive probes cover idle connections.
 const SILENT_MS_MAX: u32 = 4000;
 const KEEPALIVE_SECONDS: u64 = 1;
 const KEEPALIVES_MAX: u32 = 3;
 
-/// See the file's promise.
+/// The connection to one node on one channel, with its send queue and reconnect state.
 #[derive(Debug)]
 pub struct Line {
-    /// The node.
     pub node: NodeId,
-    /// The lane.
     pub lane: Lane,
-    /// Names the attempt or connection in hand: never used twice.
+    /// Identifies the current attempt or connection. Ids are never reused.
     pub id: u64,
     host: String,
     port: u16,
     state: State,
-    /// Frames that wait for the connection.
+    /// Frames queued until the connection is open.
     waiting: Vec<Vec<u8>>,
     waiting_bytes: usize,
-    /// When each request was sent that waits for its reply, oldest first.
+    /// Send times of the requests that are waiting for a response, oldest first.
     unanswered: VecDeque<Millis>,
-    /// What the host's name stands for, once it is known.
+    /// The result of resolving the hostname, once available.
     found: Option<Result<Vec<SocketAddr>, String>>,
     resolving: bool,
     failures: u32,
     retry_at: Millis,
-    /// What the last attempt to connect says of the node.
+    /// The disconnect reason implied by the last connection attempt.
     loss: Loss,
 }
 
@@ -76,7 +74,6 @@ struct Open {
 }
 
 impl Line {
-    /// A line without a connection.
     pub fn new(node: NodeId, lane: Lane, host: String, port: u16) -> Line {
         Line {
             node,
@@ -96,17 +93,17 @@ impl Line {
         }
     }
 
-    /// Whether it leads there.
+    /// Whether the connection targets this host and port.
     pub fn leads_to(&self, host: &str, port: u16) -> bool {
         self.host == host && self.port == port
     }
 
-    /// Whether the host has this name.
+    /// Whether the connection targets this hostname.
     pub fn is_at(&self, host: &str) -> bool {
         self.host == host
     }
 
-    /// For the log: `node 2 at host:9093 (control)`.
+    /// A description for log messages: `node 2 at host:9093 (control)`.
     pub fn name(&self) -> String {
         let lane = match self.lane {
             Lane::Quorum => "quorum",
@@ -117,32 +114,31 @@ impl Line {
         format!("node {} at {}:{} ({lane})", self.node, self.host, self.port)
     }
 
-    /// Whether there is a connection.
     pub fn is_open(&self) -> bool {
         matches!(self.state, State::Open(_))
     }
 
-    /// Whether nothing would be lost with it.
+    /// Whether the connection is closed and has no queued frames or pending requests.
     pub fn is_idle(&self) -> bool {
         matches!(self.state, State::Idle) && self.waiting.is_empty() && self.unanswered.is_empty()
     }
 
-    /// Attempts that failed in a row.
+    /// Number of consecutive failed attempts.
     pub fn failures(&self) -> u32 {
         self.failures
     }
 
-    /// Takes a frame to send.
+    /// Queues a frame.
     ///
     /// # Errors
-    /// Too much waits already: the line is to be given up.
+    /// Fails if the queue is full. The caller must then disconnect.
     pub fn send(&mut self, now: Millis, frame: Vec<u8>) -> Result<(), String> {
         let queued = match &self.state {
             State::Open(open) => open.out.unsent_bytes(),
             _ => self.waiting_bytes,
         };
         if queued > 0 && queued + frame.len() > QUEUE_BYTES_MAX {
-            return Err(format!("{queued} bytes wait to be sent already"));
+            return Err(format!("the send queue is full ({queued} bytes)"));
         }
         if self.lane != Lane::Quorum {
             self.unanswered.push_back(now);
@@ -157,7 +153,7 @@ impl Line {
         Ok(())
     }
 
-    /// What epoll says of the connection.
+    /// Records an epoll event for the socket.
     pub fn event(&mut self, flags: EventFlags) {
         match &mut self.state {
             State::Connecting { woken, .. } => *woken = true,
@@ -168,13 +164,13 @@ impl Line {
         }
     }
 
-    /// What the host's name stands for.
+    /// Stores the result of resolving the hostname.
     pub fn resolved(&mut self, result: Result<Vec<SocketAddr>, String>) {
         self.resolving = false;
         self.found = Some(result);
     }
 
-    /// When it has to be looked at, if nothing happens before.
+    /// The next deadline: a retry, a connect timeout or a request timeout.
     pub fn next(&self, around: &Around<'_>) -> Option<Millis> {
         let step = match &self.state {
             State::Idle if self.waiting.is_empty() => None,
@@ -187,14 +183,14 @@ impl Line {
         [step, given_up].into_iter().flatten().min()
     }
 
-    /// Goes as far as it can: connects, sends. `next_id` numbers connections.
+    /// Connects and sends as far as possible without blocking. `next_id` is the counter for connection ids.
     ///
     /// # Errors
-    /// Why the line is to be given up.
+    /// Returns the reason why the caller must disconnect.
     pub fn settle(&mut self, now: Millis, next_id: &mut u64, around: &Around<'_>) -> Result<(), String> {
         let patience_ms = patience_ms(self.lane, around.settings);
         if self.unanswered.front().is_some_and(|since| since.saturating_add(patience_ms) <= now) {
-            return Err(format!("a request was not answered within {patience_ms} ms"));
+            return Err(format!("a request timed out after {patience_ms} ms"));
         }
         loop {
             match &mut self.state {
@@ -209,16 +205,16 @@ impl Line {
                     Some(found) => {
                         let until = *until;
                         let mut left: VecDeque<SocketAddr> = found?.into();
-                        // The first may never answer.
+                        // Start with a different address each time, because the first may never respond.
                         left.rotate_left(self.failures as usize % left.len().max(1));
-                        self.state = self.connect(left, until, "it has no address".into(), around)?;
+                        self.state = self.connect(left, until, "the hostname has no addresses".into(), around)?;
                     }
-                    None if now >= *until => return Err(format!("{} is not resolved yet", self.host)),
+                    None if now >= *until => return Err(format!("timed out resolving {}", self.host)),
                     None => return Ok(()),
                 },
                 State::Connecting { woken: false, until, address, .. } => {
                     return match now >= *until {
-                        true => Err(format!("no answer from {address} within {CONNECT_MS_MAX} ms")),
+                        true => Err(format!("connecting to {address} timed out after {CONNECT_MS_MAX} ms")),
                         false => Ok(()),
                     };
                 }
@@ -228,8 +224,8 @@ impl Line {
         }
     }
 
-    /// Gives the connection up, and all that was to come of it. The next one is made after a pause. Returns what is known
-    /// of the node by that.
+    /// Closes the connection, drops queued frames and pending requests, and starts the backoff. Returns the reason to
+    /// report to the core.
     pub fn lose(&mut self, now: Millis) -> Loss {
         if let State::Open(open) = &self.state
             && now - open.since >= GOOD_MS
@@ -245,7 +241,7 @@ impl Line {
         std::mem::replace(&mut self.loss, Loss::Broken)
     }
 
-    /// What was received, to be read into and handed back; `None` when there is nothing new.
+    /// Lends out the receive state if the socket is readable. Return it with [`PeerConnection::put_inbound`].
     pub fn take_inbound(&mut self) -> Option<Inbound> {
         match &mut self.state {
             State::Open(open) if open.readable => {
@@ -256,7 +252,7 @@ impl Line {
         }
     }
 
-    /// The socket, to read from.
+    /// The socket, if the connection is open.
     pub fn socket(&self) -> Option<&OwnedFd> {
         match &self.state {
             State::Open(open) => Some(&open.out.socket),
@@ -264,31 +260,31 @@ impl Line {
         }
     }
 
-    /// Takes back what [`Line::take_inbound`] gave.
+    /// Returns the state lent out by [`PeerConnection::take_inbound`].
     pub fn put_inbound(&mut self, inbound: Inbound) {
         if let State::Open(open) = &mut self.state {
             open.inbound = Some(inbound);
         }
     }
 
-    /// A reply has come. False when nothing was asked.
+    /// Completes the oldest pending request. Returns false if there is none.
     pub fn answered(&mut self) -> bool {
         self.unanswered.pop_front().is_some()
     }
 
-    /// An address is taken as it is; a name is looked up on a thread that may wait.
+    /// Uses an IP address directly, or resolves a hostname on a worker thread.
     fn resolve(&mut self, around: &Around<'_>) {
         if let Ok(ip) = self.host.parse::<IpAddr>() {
             self.found = Some(Ok(vec![SocketAddr::new(ip, self.port)]));
         } else if !self.resolving && !matches!(self.found, Some(Ok(_))) {
-            // An answer that came too late for the last attempt is good for this one.
+            // A result that arrived too late for the last attempt is reused instead of starting a new lookup.
             self.resolving = true;
             self.found = None;
             (around.resolve)(self.node, self.lane, self.host.clone(), self.port);
         }
     }
 
-    /// Begins with the next address; `why` is what the last one failed with.
+    /// Starts connecting to the next address. `why` is the error to return if there is none.
     fn connect(
         &mut self,
         mut left: VecDeque<SocketAddr>,
@@ -299,7 +295,7 @@ impl Line {
         while let Some(address) = left.pop_front() {
             match begin(address, self.id, around) {
                 Ok(socket) => {
-                    // What another address said is not true of this one.
+                    // An error from a previous address does not apply to this one.
                     self.loss = Loss::Broken;
                     return Ok(State::Connecting { socket, address, left, until, woken: false });
                 }
@@ -312,7 +308,7 @@ impl Line {
         Err(why)
     }
 
-    /// The kernel has an answer: the connection, or the next address.
+    /// Completes a non-blocking connect. On failure, tries the next address.
     fn connected(&mut self, now: Millis, around: &Around<'_>) -> Result<State, String> {
         let state = std::mem::replace(&mut self.state, State::Idle);
         let State::Connecting { socket, address, left, until, .. } = state else { return Ok(state) };
@@ -324,7 +320,7 @@ impl Line {
         let mut out = Outbound::new(socket);
         self.waiting_bytes = 0;
         std::mem::take(&mut self.waiting).into_iter().for_each(|frame| out.push(frame));
-        // The listener's index means nothing here: these are replies.
+        // The listener index is unused, because this connection only receives responses.
         let inbound = Inbound::from_node(Peer { listener: 0, host: address.ip().to_string() });
         let interest = EventFlags::IN | EventFlags::OUT;
         Ok(State::Open(Box::new(Open { out, inbound: Some(inbound), interest, readable: false, since: now })))
@@ -341,7 +337,7 @@ impl Open {
         if wanted != self.interest {
             self.interest = wanted;
             epoll::modify(around.epoll, &self.out.socket, EventData::new_u64(around.token | id), wanted)
-                .map_err(|e| format!("cannot watch it: {e}"))?;
+                .map_err(|e| format!("cannot update the epoll registration: {e}"))?;
         }
         Ok(())
     }
@@ -362,10 +358,10 @@ fn begin(address: SocketAddr, id: u64, around: &Around<'_>) -> Result<OwnedFd, E
     Ok(socket)
 }
 
-/// Small frames leave at once, and a host that is gone is noticed within seconds, idle or not.
+/// Sends small frames without delay, and detects a dead host within seconds even if the connection is idle.
 ///
 /// # Errors
-/// What the kernel says.
+/// Fails if a socket option cannot be set.
 pub fn watch_for_silence(socket: impl AsFd) -> Result<(), Errno> {
     let socket = socket.as_fd();
     set_tcp_nodelay(socket, true)?;
@@ -376,12 +372,12 @@ pub fn watch_for_silence(socket: impl AsFd) -> Result<(), Errno> {
     set_tcp_user_timeout(socket, SILENT_MS_MAX)
 }
 
-/// A host that refuses a connection lives, and nobody listens there.
+/// A refused connection shows that the host is up but the node is not listening.
 fn loss_of(error: Errno) -> Loss {
     if error == Errno::CONNREFUSED { Loss::Refused } else { Loss::Broken }
 }
 
-/// Where nobody listens on a port of the range that the kernel gives out, a socket can connect to itself.
+/// Rejects a TCP self-connection, which can occur when the target is an unused port in the local ephemeral range.
 fn not_to_itself(socket: &OwnedFd) -> Result<(), Errno> {
     match getsockname(socket)? == getpeername(socket)?.ok_or(Errno::NOTCONN)? {
         true => Err(Errno::CONNREFUSED),

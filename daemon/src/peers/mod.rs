@@ -1,7 +1,7 @@
-//! Connections that this node makes to others: one for each node and lane, in the same loop as everything else.
+//! Outgoing connections to other nodes: one per node and channel, driven by the main event loop.
 //!
-//! The core says where a node is ([`Peers::direct`]) and what to send ([`Peers::send`]); replies come back in order, and
-//! a line that breaks is told once. Who is tried again, and when, is decided here: the core may send at any time.
+//! The core supplies addresses ([`Peers::set_address`]) and frames ([`Peers::send`]). Responses arrive in order, and
+//! each disconnect is reported once. This module handles reconnects and backoff, so the core may send at any time.
 
 mod line;
 #[cfg(test)]
@@ -20,50 +20,46 @@ use rustix::fd::OwnedFd;
 use std::net::SocketAddr;
 use std::ops::Range;
 
-/// What a node says to another may have at least so many bytes, whatever clients may send.
+/// Frames between nodes may always be this large, even if the limit for clients is lower.
 pub const NODE_FRAME_BYTES_MAX: i32 = 100 << 20;
 
-/// What a line needs of its surroundings.
+/// The event loop resources that a connection to another node needs.
 pub struct Around<'a> {
-    /// Where events come from.
     pub epoll: &'a OwnedFd,
-    /// The bits that make a connection's number an event's token.
+    /// Bits that are combined with a connection id to form its epoll token.
     pub token: u64,
-    /// The settings, as last changed.
+    /// The current broker settings.
     pub settings: &'a BrokerSettings,
-    /// Congestion control for the sockets, when it is not the system's own.
+    /// TCP congestion control algorithm, if not the system default.
     pub congestion: Option<&'a str>,
-    /// Has a name looked up: [`Peers::resolved`] gets the answer.
+    /// Starts a hostname lookup. The result is passed to [`Peers::resolved`].
     pub resolve: &'a dyn Fn(NodeId, Lane, String, u16),
 }
 
-/// All lines.
+/// All outgoing connections.
 #[derive(Debug, Default)]
 pub struct Peers {
     lines: Vec<Line>,
     next_id: u64,
     lost: Vec<(NodeId, Lane, Loss)>,
     notes: Vec<(Level, String)>,
-    /// Something has not been settled yet.
+    /// There is new work since the last call to [`Peers::poll`].
     unsettled: bool,
 }
 
-/// A connection with news: what was received is in `inbound` until [`Peers::read_on`] gets it back.
+/// Data received on a connection. It stays in `inbound` until this value is passed to [`Peers::finish_receive`].
 pub struct Received {
-    /// The node.
     pub node: NodeId,
-    /// The lane.
     pub lane: Lane,
-    /// The buffer.
     pub inbound: Inbound,
     id: u64,
     closed: bool,
 }
 
-/// How long a request may be under way on a lane, in milliseconds.
+/// The request timeout of a channel.
 fn patience_ms(lane: Lane, settings: &BrokerSettings) -> i64 {
     match lane {
-        // It is answered when there is something to tell; a host that is gone is noticed all the same.
+        // These channels may be silent indefinitely. TCP keepalive detects a dead host.
         Lane::Quorum | Lane::Observe => i64::MAX,
         Lane::Control => settings.cluster.controller_socket_timeout_ms.max(1),
         Lane::Fetch => settings.cluster.replica.socket_timeout_ms.max(1),
@@ -71,7 +67,7 @@ fn patience_ms(lane: Lane, settings: &BrokerSettings) -> i64 {
 }
 
 impl Peers {
-    /// Where a node is reached on a lane; `None` forgets it, without a word about what is lost with it.
+    /// Sets a node's address on a channel. `None` removes the connection without reporting a disconnect.
     pub fn direct(&mut self, now: Millis, node: NodeId, lane: Lane, address: Option<(String, u16)>) {
         let at = self.position(node, lane);
         let Some((host, port)) = address else {
@@ -85,18 +81,18 @@ impl Peers {
             Some(at) if self.lines[at].leads_to(&host, port) => {}
             Some(at) => {
                 if !self.lines[at].is_idle() {
-                    self.give_up(at, now, "it has another address now");
+                    self.give_up(at, now, "its address changed");
                 }
                 self.lines[at] = Line::new(node, lane, host, port);
             }
         }
     }
 
-    /// Takes a frame for a node, to be sent at the end of the pass, or once there is a connection.
+    /// Queues a frame for a node. It is sent at the end of the pass, or once the connection is open.
     pub fn send(&mut self, now: Millis, node: NodeId, lane: Lane, frame: Vec<u8>) {
         self.unsettled = true;
         let Some(at) = self.position(node, lane) else {
-            // Nobody said where it is.
+            // The node's address is unknown.
             self.lost.push((node, lane, Loss::Broken));
             return;
         };
@@ -105,29 +101,29 @@ impl Peers {
         }
     }
 
-    /// What epoll says of the connection with this number.
+    /// Records an epoll event for the connection with this id.
     pub fn event(&mut self, id: u64, flags: EventFlags) {
         if let Some(line) = self.lines.iter_mut().find(|line| line.id == id) {
             line.event(flags);
         }
     }
 
-    /// The answer to [`Around::resolve`].
+    /// Delivers the result of [`PeerContext::resolve`].
     pub fn resolved(&mut self, node: NodeId, lane: Lane, host: &str, found: Result<Vec<SocketAddr>, String>) {
         self.unsettled = true;
-        // It may have another address by now.
+        // The node's address may have changed during the lookup.
         if let Some(at) = self.position(node, lane).filter(|at| self.lines[*at].is_at(host)) {
             self.lines[at].resolved(found);
         }
     }
 
-    /// When something is due, if nothing happens before.
+    /// The earliest time at which [`Peers::poll`] must be called.
     pub fn next(&self, around: &Around<'_>) -> Option<Millis> {
         let at_once = (self.unsettled || !self.lost.is_empty()).then_some(0);
         self.lines.iter().filter_map(|line| line.next(around)).chain(at_once).min()
     }
 
-    /// Connects, sends, and gives up what is broken or late.
+    /// Connects, sends, and closes connections that have failed or timed out.
     pub fn settle(&mut self, now: Millis, around: &Around<'_>) {
         self.unsettled = false;
         for at in 0..self.lines.len() {
@@ -136,14 +132,14 @@ impl Peers {
             if let Err(why) = line.settle(now, &mut self.next_id, around) {
                 self.give_up(at, now, &why);
             } else if !was_open && line.is_open() {
-                // The end of a series of failures is told as its beginning was.
+                // The first failure was logged, so log the recovery too.
                 let level = if line.failures() > 0 { Level::Info } else { Level::Debug };
                 self.notes.push((level, format!("connected to {}", line.name())));
             }
         }
     }
 
-    /// The next connection that has something to read. Reads it, within a pass's share.
+    /// Reads the next readable connection, up to the per-pass limit.
     pub fn receive(&mut self, buffers: &mut Buffers) -> Option<Received> {
         self.lines.iter_mut().find_map(|line| {
             let mut inbound = line.take_inbound()?;
@@ -152,35 +148,35 @@ impl Peers {
         })
     }
 
-    /// The next whole reply in what was received.
+    /// Returns the next complete response in the received data.
     ///
     /// # Errors
-    /// What makes the connection useless: a reply that nobody asked for, or one that is too large.
+    /// Fails on an unsolicited or oversized response. The connection must then be closed.
     pub fn next_reply(
         &mut self,
         received: &mut Received,
         settings: &BrokerSettings,
     ) -> Result<Option<Range<usize>>, String> {
-        // A leader sends a batch whole, whatever was asked for, and there may be larger ones than are taken now.
+        // A leader sends a whole batch regardless of the fetch size, and old batches may exceed the current size limit.
         let most = match received.lane {
             Lane::Fetch => i32::MAX,
             _ => settings.socket_request_max_bytes.max(NODE_FRAME_BYTES_MAX),
         };
         match received.inbound.next(most) {
             Next::Partial => Ok(None),
-            Next::BadLength(length) => Err(format!("a reply of {length} bytes is not allowed")),
+            Next::BadLength(length) => Err(format!("a response of {length} bytes is not allowed")),
             Next::Frame(_, bytes) => {
                 let line = self.lines.iter_mut().find(|line| line.id == received.id);
                 match line.map(Line::answered) {
                     Some(true) => Ok(Some(bytes)),
-                    Some(false) => Err("a reply came that nobody asked for".into()),
+                    Some(false) => Err("received a response without a pending request".into()),
                     None => Ok(None),
                 }
             }
         }
     }
 
-    /// Goes on reading the connection, unless it is over: then `trouble` or its end is the reason.
+    /// Hands the receive state back, or disconnects if `trouble` is set or the other node closed the connection.
     pub fn read_on(&mut self, now: Millis, received: Received, trouble: Option<String>) {
         let Received { id, inbound, closed, .. } = received;
         let Some(at) = self.lines.iter().position(|line| line.id == id && line.is_open()) else { return };
@@ -191,17 +187,17 @@ impl Peers {
         }
     }
 
-    /// Lines that broke since the last call.
+    /// Takes the disconnects since the last call.
     pub fn take_lost(&mut self) -> Vec<(NodeId, Lane, Loss)> {
         std::mem::take(&mut self.lost)
     }
 
-    /// Notes for the log since the last call.
+    /// Takes the log messages since the last call.
     pub fn take_notes(&mut self) -> Vec<(Level, String)> {
         std::mem::take(&mut self.notes)
     }
 
-    /// Connections that are open.
+    /// Number of open connections.
     pub fn open(&self) -> usize {
         self.lines.iter().filter(|line| line.is_open()).count()
     }
@@ -218,7 +214,7 @@ impl Peers {
             loss => loss,
         };
         self.lost.push((line.node, line.lane, loss));
-        // Once for each series of failures; the rest is for who looks for it.
+        // Warn once per series of failures, and log the rest at debug level.
         match (was_open, line.failures()) {
             (true, _) => self.notes.push((Level::Warn, format!("lost the connection to {name}: {why}"))),
             (false, 1) => self.notes.push((Level::Warn, format!("cannot reach {name}: {why}; trying again"))),

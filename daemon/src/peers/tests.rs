@@ -1,4 +1,4 @@
-//! Lines against real sockets: order, partial writes, loss, pauses, bounds.
+//! Tests of inter-node connections on real sockets: ordering, partial writes, disconnects, backoff and limits.
 
 use super::line::QUEUE_BYTES_MAX;
 use super::*;
@@ -9,7 +9,7 @@ use std::net::{TcpListener, TcpStream};
 
 const LANES: [Lane; 2] = [Lane::Control, Lane::Quorum];
 
-/// Peers in a loop of their own; time is what the test says.
+/// A minimal event loop around [`Peers`], with time controlled by the test.
 struct World {
     peers: Peers,
     epoll: OwnedFd,
@@ -42,17 +42,17 @@ impl World {
         self.peers.send(self.now, 2, lane, frame.to_vec());
     }
 
-    /// When the lines want to be looked at.
+    /// The next deadline of any connection.
     fn next(&self) -> Option<Millis> {
         let resolve = |_, _, _, _| {};
         let World { epoll, settings, .. } = self;
         self.peers.next(&Around { epoll, token: 0, settings, congestion: None, resolve: &resolve })
     }
 
-    /// One pass of the loop, waiting for the kernel a moment.
+    /// Runs one pass of the loop, waiting briefly for epoll events.
     fn pass(&mut self) {
         let World { peers, epoll, settings, buffers, now, replies, lost } = self;
-        let resolve = |_, _, host: String, _| panic!("{host} is a name");
+        let resolve = |_, _, host: String, _| panic!("unexpected hostname lookup for {host}");
         let around = Around { epoll, token: 7 << 60, settings, congestion: None, resolve: &resolve };
         peers.settle(*now, &around);
         let mut events: Vec<Event> = Vec::with_capacity(16);
@@ -85,7 +85,7 @@ impl World {
             }
             self.pass();
         }
-        panic!("{what} did not come: {:?}", self.peers);
+        panic!("timed out waiting for {what}: {:?}", self.peers);
     }
 }
 
@@ -123,7 +123,7 @@ fn requests_leave_in_order_and_replies_come_back() {
     });
     world.until("three replies", |world| world.replies.len() == 3);
     world.send(Lane::Control, &[3]);
-    world.until("the fourth", |world| world.replies.len() == 4);
+    world.until("the fourth reply", |world| world.replies.len() == 4);
     let got: Vec<u8> = world
         .replies
         .iter()
@@ -134,7 +134,7 @@ fn requests_leave_in_order_and_replies_come_back() {
         .collect();
     assert_eq!(got, [0, 1, 2, 3]);
     drop(echo.join().unwrap());
-    world.until("the loss", |world| world.lost == [(2, Lane::Control)]);
+    world.until("the disconnect", |world| world.lost == [(2, Lane::Control)]);
     assert_eq!(world.peers.open(), 0);
 }
 
@@ -164,7 +164,7 @@ fn a_node_that_is_not_there_is_told_and_tried_again_after_a_pause() {
     drop(server);
     world.send(Lane::Control, &[1]);
     for (failures, pause) in [20, 40, 80, 160, 320, 640, 1000, 1000].into_iter().enumerate() {
-        world.until("the loss", |world| world.lost.len() == failures + 1);
+        world.until("the disconnect", |world| world.lost.len() == failures + 1);
         world.send(Lane::Control, &[1]);
         world.pass();
         assert_eq!((world.lost.len(), world.next()), (failures + 1, Some(world.now + pause)));
@@ -196,7 +196,7 @@ fn a_request_that_is_not_answered_in_time_gives_the_line_up() {
     assert_eq!(world.lost, []);
     world.now += 1;
     world.pass();
-    // The quorum's messages are one way.
+    // Quorum messages are one-way, so they do not time out.
     assert_eq!(world.lost, [(2, Lane::Control)]);
     assert_eq!(world.peers.open(), 1);
 }
@@ -209,14 +209,14 @@ fn what_nobody_asked_for_ends_the_connection() {
     world.until("a connection", |world| world.peers.open() == 1);
     let (mut stream, _) = server.accept().unwrap();
     reply(&mut stream, &[1]);
-    world.until("the loss", |world| world.lost == [(2, Lane::Quorum)]);
+    world.until("the disconnect", |world| world.lost == [(2, Lane::Quorum)]);
     let (mut world, server) = (World::new(), listener());
     world.at(Lane::Control, &server);
     world.send(Lane::Control, &[1]);
     world.until("a connection", |world| world.peers.open() == 1);
     let (mut stream, _) = server.accept().unwrap();
     stream.write_all(&i32::MAX.to_be_bytes()).unwrap();
-    world.until("the loss", |world| world.lost == [(2, Lane::Control)]);
+    world.until("the disconnect", |world| world.lost == [(2, Lane::Control)]);
     assert!(world.peers.take_notes().iter().any(|(_, note)| note.contains("2147483647 bytes is not allowed")));
 }
 
@@ -226,7 +226,7 @@ fn a_queue_that_is_full_gives_the_line_up() {
     world.at(Lane::Quorum, &server);
     world.send(Lane::Quorum, &vec![0; QUEUE_BYTES_MAX + 1]);
     world.pass();
-    assert_eq!(world.lost, [], "a single frame is let through");
+    assert_eq!(world.lost, [], "a single oversized frame is allowed");
     world.send(Lane::Quorum, &vec![0; QUEUE_BYTES_MAX]);
     world.pass();
     assert_eq!(world.lost, [(2, Lane::Quorum)]);
