@@ -1,4 +1,4 @@
-//! `kq bench consume`: reads a topic from its beginning. Its two lines are those of Kafka's own tool.
+//! `kq bench consume`: reads a topic from the beginning. The output has the format of Kafka's `ConsumerPerformance`.
 
 use super::engine::Engine;
 use super::figures::{self, Figures, Reporter, summed_up};
@@ -18,36 +18,38 @@ use std::collections::BTreeMap;
 use std::net::TcpStream;
 use std::time::Duration;
 
-/// Measure reading: a topic from its beginning to where it ends now
+/// Measure consumer throughput by reading a topic from the beginning to its current end
 #[derive(clap::Args, Debug)]
 #[command(
-    after_help = "Examples:\n  kq bench consume -t orders --connections 4 --fetch-size 1048576\n  kq bench consume -t orders --repeat --duration 3s     # the same records again, from the broker's cache"
+    after_help = "Examples:\n  \
+        kq bench consume -t orders --connections 4 --fetch-size 1048576\n  \
+        kq bench consume -t orders --repeat --duration 3s     # reread the same records from the page cache"
 )]
 pub struct Args {
-    /// The topic
+    /// Topic to read
     #[arg(short = 't', long, value_name = "NAME", default_value = TOPIC)]
     topic: String,
-    /// Stop after this many records [default: all that there are]
+    /// Stop after this many records [default: all]
     #[arg(long, alias = "messages", value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     num_records: Option<u64>,
-    /// Most bytes of one partition in one answer
+    /// Maximum bytes per partition in each Fetch response
     #[arg(long, value_name = "BYTES", default_value_t = 1_048_576, value_parser = clap::value_parser!(i32).range(1..))]
     fetch_size: i32,
     #[command(flatten)]
     dial: DialArgs,
-    /// Read from the beginning again when the end is reached, until --num-records or --duration
+    /// Restart from the beginning on reaching the end, until --num-records or --duration is reached
     #[arg(long)]
     repeat: bool,
     /// Stop after this long
     #[arg(long, value_name = "TIME", value_parser = crate::time::parse_duration)]
     duration: Option<Duration>,
-    /// Check every batch's checksum
+    /// Verify the checksum of every batch
     #[arg(long)]
     verify: bool,
-    /// Do not print the heading
+    /// Do not print the header line
     #[arg(long)]
     hide_header: bool,
-    /// Draw the latencies of requests, on stderr
+    /// Print a histogram of request latencies to stderr
     #[arg(long)]
     histogram: bool,
     #[command(flatten)]
@@ -64,7 +66,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         return ui.text(figures::SCHEMA);
     }
     if args.repeat && args.num_records.is_none() && args.duration.is_none() {
-        return Err(Failure::usage("--repeat has no end of its own: add --num-records or --duration"));
+        return Err(Failure::usage("--repeat requires --num-records or --duration"));
     }
     let stop = stop_flag()?;
     let connect = args.kafka.connect(ui, &args.common.connect)?;
@@ -86,8 +88,8 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     }
     let there: u64 = lanes_total(&spots, &places);
     if args.repeat && there == 0 {
-        return Err(Failure::new("EMPTY", format!("topic {}: nothing to read", args.topic))
-            .hint(format!("`kq bench produce -t {}` writes something", args.topic)));
+        return Err(Failure::new("EMPTY", format!("topic {} is empty", args.topic))
+            .hint(format!("write records with `kq bench produce -t {}`", args.topic)));
     }
     let mut engine = Engine::new(streams)?;
     let total = args.num_records.unwrap_or(if args.repeat { 0 } else { there });
@@ -105,12 +107,12 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     document.insert("errors".into(), json!(reading.errors));
     document.insert("client_cpu_seconds".into(), json!(cpu));
     if args.histogram && reading.all.requests > 0 {
-        eprintln!("{}", reading.all.story("latency of requests"));
+        eprintln!("{}", reading.all.story("request latency"));
     }
     report(ui, args, began_ms, &reading.all, document.into())?;
     ran?;
     if let Some((code, words)) = summed_up(&reading.errors) {
-        let mut failure = Failure::new(code, format!("reading ended early: {words}"));
+        let mut failure = Failure::new(code, format!("consuming stopped early: {words}"));
         if let Some(first) = &reading.first_failure {
             failure.causes.push(first.message.clone());
             failure.causes.extend(first.causes.iter().cloned());
@@ -122,9 +124,9 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     match args.num_records {
         Some(wanted) if reading.all.records < wanted && args.duration.is_none() => Err(Failure::new(
             "TOO_FEW",
-            format!("topic {}: {} of {wanted} records were there", args.topic, reading.all.records),
+            format!("topic {}: only {} of {wanted} requested records were available", args.topic, reading.all.records),
         )
-        .hint("--repeat reads the same ones again")),
+        .hint("use --repeat to read the same records again")),
         _ => Ok(()),
     }
 }
@@ -146,7 +148,7 @@ fn plan(args: &Args, kafka: &Kafka) -> Result<Plan, Failure> {
     })
 }
 
-/// The partitions of one connection: its share, or one that others read too when there are more connections.
+/// The partitions that one connection reads. With more connections than partitions, it shares a partition with others.
 fn mine(spot: &Spot) -> Vec<i32> {
     let share: Vec<i32> = spot.partitions.iter().skip(spot.nth).step_by(spot.of.max(1)).copied().collect();
     match share.is_empty() {
@@ -160,7 +162,7 @@ fn lanes_total(spots: &[Spot], places: &BTreeMap<i32, Place>) -> u64 {
     spots.iter().flat_map(mine).filter_map(|partition| places.get(&partition)).map(length).sum()
 }
 
-/// Where the partitions begin and end.
+/// Looks up the start and end offsets of the partitions.
 fn places(kafka: &mut Kafka, topic: &str, spots: &[Spot]) -> Result<BTreeMap<i32, Place>, Failure> {
     let mut keys: Vec<TopicPartition> =
         spots.iter().flat_map(|spot| &spot.partitions).map(|partition| (topic.to_string(), *partition)).collect();
@@ -172,7 +174,7 @@ fn places(kafka: &mut Kafka, topic: &str, spots: &[Spot]) -> Result<BTreeMap<i32
     for key in &keys {
         let what = || format!("topic {topic}, partition {}", key.1);
         let (Some(start), Some(end)) = (starts.get(key), ends.get(key)) else {
-            return Err(Failure::new("BAD_ANSWER", format!("{}: the broker did not tell its offsets", what())));
+            return Err(Failure::new("BAD_ANSWER", format!("{}: the broker returned no offsets", what())));
         };
         let (start, _) = start.map_err(|code| Failure::answered(code, what(), None))?;
         let (end, _) = end.map_err(|code| Failure::answered(code, what(), None))?;
@@ -188,7 +190,7 @@ fn report(ui: &mut Ui, args: &Args, began_ms: i64, all: &Figures, document: Valu
     if !args.hide_header {
         ui.text(HEADER)?;
     }
-    // Kafka's tool prints local time with a colon before the milliseconds; this one is UTC.
+    // Kafka's format, with a colon before the milliseconds. Kafka's tool prints local time, while this is UTC.
     let stamp = |ms: i64| {
         let text = format_time(ms).replace('T', " ");
         format!("{}:{}", &text[..19], &text[20..23])

@@ -1,4 +1,4 @@
-//! `kq bench e2e`: from sending a record to having read it, one at a time.
+//! `kq bench e2e`: measures end-to-end latency, one record at a time.
 
 use super::flags::{KafkaArgs, TopicArgs, sharpen_timers};
 use super::histogram::Histogram;
@@ -20,22 +20,22 @@ use serde_json::json;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-/// Measure the time from sending a record to having read it, one at a time
+/// Measure end-to-end latency from producing a record to consuming it, one record at a time
 #[derive(clap::Args, Debug)]
 #[command(after_help = "Example:\n  kq bench e2e --num-records 1000 --record-size 100 --acks all")]
 pub struct Args {
     #[command(flatten)]
     topic: TopicArgs,
-    /// Records to send
+    /// Number of records to send
     #[arg(long, value_name = "N", default_value_t = 1_000)]
     num_records: u64,
-    /// Bytes of each record's value
+    /// Size of each record value in bytes
     #[arg(long, value_name = "BYTES", default_value_t = 100)]
     record_size: usize,
-    /// Who must have a record before it counts: all or 1
+    /// Required acknowledgements: all or 1
     #[arg(long, value_name = "ACKS", default_value = "all", allow_hyphen_values = true, value_parser = ["all", "-1", "1"], hide_possible_values = true)]
     acks: String,
-    /// Draw the latencies, on stderr
+    /// Print a latency histogram to stderr
     #[arg(long)]
     histogram: bool,
     #[command(flatten)]
@@ -45,10 +45,10 @@ pub struct Args {
 }
 
 const SCHEMA: &str = "\
-records         integer: sent and read
-avg_ms          number: mean time from sending to having read
+records         integer: records sent and consumed
+avg_ms          number: mean end-to-end latency
 min_ms, max_ms  number
-p50_ms, p90_ms, p95_ms, p99_ms, p999_ms, p9999_ms  number: what so many percent did not exceed
+p50_ms, p90_ms, p95_ms, p99_ms, p999_ms, p9999_ms  number: latency percentiles
 ";
 
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
@@ -64,7 +64,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let key: TopicPartition = (topic.to_string(), 0);
     let end = kafka.list_offsets(std::slice::from_ref(&key), LATEST)?.remove(&key);
     let Some(Ok((mut next, _))) = end else {
-        return Err(Failure::new("UNKNOWN_OFFSET", format!("topic {topic}: the end of partition 0 is unknown")));
+        return Err(Failure::new("UNKNOWN_OFFSET", format!("topic {topic}: cannot determine the end offset of partition 0")));
     };
     let (mut producer, mut consumer) = (kafka.open(leader)?, kafka.open(leader)?);
     let value = payload::text(args.record_size, 11);
@@ -86,7 +86,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
                 break;
             }
             if Instant::now() > until {
-                return Err(Failure::timed_out(format!("topic {topic}: offset {next} did not come back")));
+                return Err(Failure::timed_out(format!("topic {topic}: timed out waiting to consume offset {next}")));
             }
             sent = sent || acknowledged(&mut producer, args)?;
             ask(&mut consumer, topic, next)?;
@@ -126,7 +126,7 @@ fn ask(link: &mut Link, topic: &str, offset: i64) -> Result<(), Failure> {
     link.flush()
 }
 
-/// The offset after what came, if the record at `offset` is in it.
+/// Receives a Fetch response. Returns the next fetch offset if the response contains the record at `offset`.
 fn read(link: &mut Link, offset: i64) -> Result<Option<i64>, Failure> {
     let answer = link.receive::<Fetch>(far())?;
     let response = answer.read()?;

@@ -1,6 +1,7 @@
-//! One thread, many connections: sends what a [`Load`] gives it as far as the sockets take it, and hands it the answers.
+//! A single-threaded event loop that sends a [`Load`]'s requests over many connections and passes the responses back.
 //!
-//! So the client stays cheap: one write per connection and pass, no allocation per request, no hand-over between threads.
+//! It keeps client overhead low: one write per connection and iteration, no allocation per request, and no handoff
+//! between threads.
 
 use super::outbox::Outbox;
 use crate::failure::Failure;
@@ -14,32 +15,33 @@ use std::ops::Range;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-/// How often a load is asked about progress and late answers.
+/// Interval between progress reports and timeout checks.
 const TICK: Duration = Duration::from_millis(50);
-/// What a connection's read buffer begins with, in bytes.
+/// Initial size of a connection's read buffer.
 const READ_BYTES: usize = 64 << 10;
-/// What a read buffer grows by at most before those bytes have come.
+/// Maximum number of bytes that a read buffer reserves ahead of the data received.
 const GROW_BYTES_MAX: usize = 8 << 20;
 
-/// What is sent, and what becomes of it. Connections go by their index.
+/// A workload that generates requests and handles responses. Connections are identified by index.
 pub trait Load {
-    /// A connection that is to send now.
+    /// Returns a connection that should send a request now.
     fn ready(&mut self, now: Instant) -> Option<usize>;
-    /// Its next request.
+    /// Writes the connection's next request to `out`.
     fn put(&mut self, now: Instant, connection: usize, out: &mut Outbox);
-    /// When [`Load::ready`] has something, though no answer comes before.
+    /// The time at which [`Load::ready`] will return a connection even if no response arrives.
     fn due(&self) -> Option<Instant>;
-    /// A whole frame has come, without its length. A failure closes the connection.
+    /// Handles a complete response frame, without its length prefix. An error closes the connection.
     fn answered(&mut self, now: Instant, connection: usize, frame: &[u8]) -> Result<(), Failure>;
-    /// Everything put so far has left; answers whether that makes [`Load::ready`] have more.
+    /// Called when all queued bytes have been written. Returns whether [`Load::ready`] may have more to send as a
+    /// result.
     fn written(&mut self, _now: Instant, _connection: usize) -> bool {
         false
     }
-    /// The connection is gone, and what was in flight with it.
+    /// Called when a connection closes. Its in-flight requests are lost.
     fn lost(&mut self, connection: usize, why: Failure);
-    /// A connection that has waited too long for an answer; called now and then, with time for a word on progress.
+    /// Called periodically to report progress. Returns a connection whose request has timed out.
     fn tick(&mut self, now: Instant) -> Option<usize>;
-    /// Nothing is left to send or to wait for.
+    /// Whether all requests have been sent and completed.
     fn is_done(&self) -> bool;
 }
 
@@ -48,28 +50,28 @@ struct Peer {
     address: String,
     out: Outbox,
     input: Input,
-    /// The socket takes no more for now.
+    /// The socket's send buffer is full.
     full: bool,
-    /// epoll is told to say when it has room again.
+    /// The socket is registered with epoll for writability.
     watched: bool,
     open: bool,
 }
 
-/// The connections, and what watches them.
+/// A set of connections and the epoll instance that polls them.
 pub struct Engine {
     epoll: OwnedFd,
     peers: Vec<Peer>,
 }
 
 fn watching(error: impl std::fmt::Display) -> Failure {
-    Failure::new("EPOLL", "cannot watch the connections").because(error)
+    Failure::new("EPOLL", "cannot poll the connections").because(error)
 }
 
 impl Engine {
-    /// Takes negotiated connections, with the address of each.
+    /// Takes connections that have completed their handshake, each with its address.
     ///
     /// # Errors
-    /// When the system gives no more descriptors.
+    /// Fails if no more file descriptors are available.
     pub fn new(streams: Vec<(TcpStream, String)>) -> Result<Engine, Failure> {
         let epoll = epoll::create(epoll::CreateFlags::CLOEXEC).map_err(watching)?;
         let mut peers = Vec::with_capacity(streams.len());
@@ -90,10 +92,10 @@ impl Engine {
         Ok(Engine { epoll, peers })
     }
 
-    /// Until the load is done, or `stop` is set.
+    /// Runs until the workload is done or `stop` is set.
     ///
     /// # Errors
-    /// When the connections cannot be watched any more. What happens to single connections is the load's to count.
+    /// Fails if polling fails. Errors on individual connections are reported to the workload instead.
     pub fn run(&mut self, load: &mut impl Load, stop: &AtomicBool) -> Result<(), Failure> {
         let mut events: Vec<epoll::Event> = Vec::with_capacity(256);
         let mut touched: Vec<usize> = Vec::new();
@@ -104,8 +106,8 @@ impl Engine {
                 next_tick = now + TICK;
                 while let Some(late) = load.tick(now) {
                     self.close(load, late, &|address| {
-                        Failure::timed_out(format!("{address} left a request unanswered"))
-                            .hint("give it longer with -X request.timeout.ms=N")
+                        Failure::timed_out(format!("request to {address} timed out"))
+                            .hint("increase the timeout with -X request.timeout.ms=N")
                     });
                 }
             }
@@ -137,7 +139,8 @@ impl Engine {
         }
     }
 
-    /// Waits for sockets; at a given rate to the nanosecond, as epoll alone counts in milliseconds.
+    /// Waits for socket events. Rate-limited workloads use `poll` for its nanosecond timeout, because epoll has only
+    /// millisecond resolution.
     fn wait(&self, events: &mut Vec<epoll::Event>, until: Instant, due: Option<Instant>) -> Result<(), Failure> {
         let pause = due.map_or(until, |due| due.min(until)).saturating_duration_since(Instant::now());
         let mut timeout = Timespec { tv_sec: pause.as_secs() as i64, tv_nsec: pause.subsec_nanos().into() };
@@ -154,7 +157,7 @@ impl Engine {
         }
     }
 
-    /// Sends what the socket takes; true when the load has more to send for that.
+    /// Writes as much as the socket accepts. Returns true if the workload has more to send as a result.
     fn flush(&mut self, load: &mut impl Load, connection: usize) -> bool {
         let peer = &mut self.peers[connection];
         if !peer.open || peer.full {
@@ -192,7 +195,7 @@ impl Engine {
             let room_bytes = room.len();
             let failure = match peer.stream.read(room) {
                 Ok(0) => Failure::new("DISCONNECTED", format!("{} closed the connection", peer.address))
-                    .hint("the broker's log says why"),
+                    .hint("check the broker's log for the reason"),
                 Ok(got) => {
                     peer.input.end += got;
                     match deliver(&mut peer.input, load, connection) {
@@ -227,18 +230,18 @@ fn deliver(input: &mut Input, load: &mut impl Load, connection: usize) -> Result
     Ok(())
 }
 
-/// What has come and is not handed on yet.
+/// A buffer of received bytes that have not been delivered yet.
 #[derive(Default)]
 struct Input {
     bytes: Vec<u8>,
     start: usize,
     end: usize,
-    /// Length of the frame that is not whole yet, with its prefix.
+    /// Length of the incomplete frame, including its prefix.
     wanted: usize,
 }
 
 impl Input {
-    /// Where the next bytes go: never empty.
+    /// Free space for the next read. It is never empty.
     fn room(&mut self) -> &mut [u8] {
         if self.start == self.end {
             (self.start, self.end) = (0, 0);
@@ -255,7 +258,7 @@ impl Input {
         &mut self.bytes[self.end..]
     }
 
-    /// Where the next whole frame is, without its length.
+    /// The range of the next complete frame, without its length prefix.
     fn frame(&mut self) -> Result<Option<Range<usize>>, Failure> {
         let Some(prefix) = self.bytes[self.start..self.end].first_chunk::<4>() else {
             self.wanted = 0;

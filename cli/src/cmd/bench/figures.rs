@@ -1,4 +1,4 @@
-//! What was measured, in Kafka's words and in JSON.
+//! Benchmark statistics, and their output in Kafka's text format and as JSON.
 
 use super::histogram::Histogram;
 use crate::ui::Progress;
@@ -8,25 +8,22 @@ use std::time::{Duration, Instant};
 
 const MB: f64 = 1_048_576.0;
 
-/// Records that came through, and how long each took.
+/// Throughput and latency of completed requests.
 #[derive(Clone, Default)]
 pub struct Figures {
-    /// Records.
     pub records: u64,
-    /// Requests they were in.
     pub requests: u64,
-    /// Bytes of them.
     pub bytes: u64,
-    /// One for each record (or request, as the command says).
+    /// One sample per record or per request, depending on the command.
     pub latencies: Histogram,
-    /// First request sent, or due.
+    /// When the first request was sent or scheduled.
     pub began: Option<Instant>,
-    /// Last answer.
+    /// When the last response arrived.
     pub ended: Option<Instant>,
 }
 
 impl Figures {
-    /// Counts one request.
+    /// Records one completed request.
     pub fn add(&mut self, began: Instant, ended: Instant, records: u64, bytes: u64, weight: u64) {
         self.records += records;
         self.requests += 1;
@@ -36,27 +33,26 @@ impl Figures {
         self.ended = Some(self.ended.map_or(ended, |last| last.max(ended)));
     }
 
-    /// From the first request to the last answer.
+    /// Time from the first request to the last response.
     pub fn elapsed(&self) -> Duration {
         self.began.zip(self.ended).map_or(Duration::ZERO, |(began, ended)| ended.saturating_duration_since(began))
     }
 
-    /// Records in a second.
     pub fn records_per_sec(&self) -> f64 {
         self.records as f64 / self.elapsed().as_secs_f64().max(1e-9)
     }
 
-    /// Megabytes (of 1048576 bytes) in a second.
+    /// Megabytes (1048576 bytes) per second.
     pub fn mb_per_sec(&self) -> f64 {
         self.bytes as f64 / MB / self.elapsed().as_secs_f64().max(1e-9)
     }
 
-    /// Megabytes (of 1048576 bytes).
+    /// Total megabytes (1048576 bytes).
     pub fn mb(&self) -> f64 {
         self.bytes as f64 / MB
     }
 
-    /// The last line of Kafka's producer tool. `which` is `""` or `" steady state"`.
+    /// The summary line of Kafka's `ProducerPerformance`. `which` is `""` or `" steady state"`.
     pub fn producer_line(&self, which: &str) -> String {
         let [p50, p95, p99, p999] = [0.5, 0.95, 0.99, 0.999].map(|part| self.latencies.quantile_ms(part) as i64);
         format!(
@@ -70,7 +66,7 @@ impl Figures {
         )
     }
 
-    /// Quantiles finer than Kafka's whole milliseconds, and the histogram.
+    /// Percentiles with sub-millisecond precision, which Kafka's format lacks, followed by the histogram.
     pub fn story(&self, of: &str) -> String {
         let [p50, p95, p99, p999] = [0.5, 0.95, 0.99, 0.999].map(|part| self.latencies.quantile_ms(part));
         let bars = self.latencies.bars();
@@ -78,7 +74,7 @@ impl Figures {
         format!("{numbers}\n{}", bars.trim_end())
     }
 
-    /// All of it, as fields of a JSON object.
+    /// All statistics as fields of a JSON object.
     pub fn to_json(&self) -> Map<String, Value> {
         let seconds = self.elapsed().as_secs_f64();
         let mut fields = Map::new();
@@ -95,55 +91,54 @@ impl Figures {
     }
 }
 
-/// What `-o schema` says of [`Figures::to_json`].
+/// The description of [`Stats::to_json`] for `-o schema`.
 pub const SCHEMA: &str = "\
-records            integer: that came through
-requests           integer: that they were in
-bytes              integer: of record values (produce), of record batches (consume)
-seconds            number: from the first request to the last answer
+records            integer: records acknowledged or consumed
+requests           integer: completed requests
+bytes              integer: size of the record values (produce) or record batches (consume)
+seconds            number: time from the first request to the last response
 records_per_sec    number
 requests_per_sec   number
 mb_per_sec         number: in units of 1048576 bytes
-avg_ms             number: mean latency; of records (produce), of requests (consume)
+avg_ms             number: mean latency per record (produce) or per request (consume)
 min_ms, max_ms     number
-p50_ms, p90_ms, p95_ms, p99_ms, p999_ms, p9999_ms  number: what so many percent did not exceed
-errors             object: Kafka's name of each error, and how many requests it failed
+p50_ms, p90_ms, p95_ms, p99_ms, p999_ms, p9999_ms  number: latency percentiles
+errors             object: number of failed requests, by Kafka error name
 connections        integer
-client_cpu_seconds number or null: processor time of this client; near `seconds`, the client was the limit
+client_cpu_seconds number or null: CPU time of this client; if close to `seconds`, the client was the bottleneck
 ";
 
-/// Errors by Kafka's name, with the number of requests.
+/// Number of failed requests, by Kafka error name.
 pub type Errors = BTreeMap<String, u64>;
 
-/// The most frequent error, and all of them in words.
+/// Returns the most frequent error and a summary of all errors.
 pub fn summed_up(errors: &Errors) -> Option<(&str, String)> {
     let most = errors.iter().max_by_key(|(_, count)| **count)?;
     let words: Vec<String> = errors.iter().map(|(name, count)| format!("{name} ×{count}")).collect();
     Some((most.0, words.join(", ")))
 }
 
-/// A word on progress now and then, on stderr.
+/// Prints periodic progress lines to stderr.
 pub struct Reporter {
     progress: Progress,
     interval: Duration,
-    /// Nothing is said when the user wants quiet.
+    /// False in quiet mode.
     spoken: bool,
     next: Option<Instant>,
     window: Figures,
 }
 
 impl Reporter {
-    /// One word each `interval`, if `spoken`.
+    /// Prints a line every `interval` if `spoken` is set.
     pub fn new(progress: Progress, interval: Duration, spoken: bool) -> Reporter {
         Reporter { progress, interval, spoken, next: None, window: Figures::default() }
     }
 
-    /// As [`Figures::add`].
     pub fn add(&mut self, began: Instant, ended: Instant, records: u64, bytes: u64) {
         self.window.add(began, ended, records, bytes, records);
     }
 
-    /// Moves the bar, and says the word if it is time: what happened to records is `verb`.
+    /// Advances the progress bar and prints a line if one is due. `verb` describes the records, such as "sent".
     pub fn at(&mut self, now: Instant, done: u64, verb: &str) {
         self.progress.at(done);
         let next = *self.next.get_or_insert(now + self.interval);

@@ -1,4 +1,4 @@
-//! What the benchmarks' command lines share: Kafka's flags, and where connections go.
+//! Flags shared by the benchmarks, and the assignment of connections to partition leaders.
 
 use crate::args::{ConnectArgs, key_value};
 use crate::failure::Failure;
@@ -12,53 +12,53 @@ use std::net::TcpStream;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-/// The topic that is used when none is named.
+/// The default topic.
 pub const TOPIC: &str = "kq-bench";
 
-/// Which topic, and how it is made.
+/// Flags that select the topic and control its creation.
 #[derive(clap::Args, Debug)]
 pub struct TopicArgs {
-    /// The topic; `kq-bench` is made when it is missing, others with --create-topic
+    /// Topic to use. `kq-bench` is created automatically; other topics need --create-topic
     #[arg(short = 't', long, value_name = "NAME", default_value = TOPIC)]
     pub topic: String,
-    /// Make the topic when it is missing
+    /// Create the topic if it does not exist
     #[arg(long)]
     pub create_topic: bool,
-    /// Partitions of the topic, when it is made
+    /// Number of partitions, if the topic is created
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(i32).range(1..))]
     pub partitions: i32,
-    /// Replicas of each partition, when it is made [default: the broker's]
+    /// Replication factor, if the topic is created [default: the broker's default]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(i16).range(1..))]
     pub replication_factor: Option<i16>,
 }
 
-/// Flags of Kafka's own tools.
+/// Flags for compatibility with Kafka's performance tools.
 #[derive(clap::Args, Debug)]
 pub struct KafkaArgs {
-    /// A client setting, as -X; those that kq does not know are passed over
+    /// Client setting, like -X, except that unknown settings are ignored
     #[arg(
         long,
         value_name = "K=V",
         num_args = 1..,
         aliases = ["producer-props", "producer-property", "consumer-property"],
-        help_heading = "As in Kafka's tools"
+        help_heading = "Kafka compatibility"
     )]
     pub command_property: Vec<String>,
     #[arg(long = "producer.config", alias = "consumer.config", value_name = "FILE", hide = true)]
     pub old_config: Option<PathBuf>,
-    /// Milliseconds between words on progress, on stderr
-    #[arg(long, value_name = "MS", default_value_t = 5_000, value_parser = clap::value_parser!(u64).range(1..), help_heading = "As in Kafka's tools")]
+    /// Milliseconds between progress reports on stderr
+    #[arg(long, value_name = "MS", default_value_t = 5_000, value_parser = clap::value_parser!(u64).range(1..), help_heading = "Kafka compatibility")]
     pub reporting_interval: u64,
-    /// Accepted, and without effect: -o json has all figures
-    #[arg(long, help_heading = "As in Kafka's tools")]
+    /// Accepted but ignored; use -o json for all metrics
+    #[arg(long, help_heading = "Kafka compatibility")]
     pub print_metrics: bool,
 }
 
 impl KafkaArgs {
-    /// The connection's flags with these settings below them.
+    /// Merges these settings into the connection flags, which take precedence.
     ///
     /// # Errors
-    /// A usage failure for what is no NAME=VALUE.
+    /// Returns a usage error for a property that is not NAME=VALUE.
     pub fn connect(&self, ui: &Ui, flags: &ConnectArgs) -> Result<ConnectArgs, Failure> {
         let mut connect = flags.clone();
         let mut settings = Vec::new();
@@ -67,7 +67,7 @@ impl KafkaArgs {
             if kq::config::client::is_used(name) {
                 settings.push(text.clone());
             } else {
-                ui.warn(format!("--command-property {name}: not a setting of kq's clients, passed over"));
+                ui.warn(format!("--command-property {name}: ignored, because kq's clients do not use this setting"));
             }
         }
         settings.append(&mut connect.settings);
@@ -76,40 +76,39 @@ impl KafkaArgs {
         Ok(connect)
     }
 
-    /// How often there is a word on progress.
+    /// The interval between progress reports.
     pub fn interval(&self) -> Duration {
         Duration::from_millis(self.reporting_interval)
     }
 }
 
-/// How many connections, and how they are made.
+/// Flags that control the benchmark's connections.
 #[derive(clap::Args, Debug)]
 pub struct DialArgs {
-    /// Connections
+    /// Number of connections
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..))]
     pub connections: u16,
-    /// Only this partition
+    /// Use only this partition
     #[arg(long, value_name = "N")]
     pub partition: Option<i32>,
-    /// Congestion control of the connections, such as cubic [default: the system's]
+    /// TCP congestion control algorithm, such as cubic [default: the system's default]
     #[arg(long, value_name = "NAME")]
     pub tcp_congestion: Option<String>,
 }
 
-/// Where one connection goes.
+/// The broker and partitions assigned to one connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Spot {
-    /// The leader.
     pub leader: NodeId,
-    /// How many connections go there, and which of them this is.
+    /// Index of this connection among the connections to the same leader.
     pub nth: usize,
-    /// See `nth`.
+    /// Number of connections to the same leader.
     pub of: usize,
-    /// The partitions that it leads.
+    /// The partitions that this broker leads.
     pub partitions: Vec<i32>,
 }
 
-/// Deals connections out to the leaders of `partitions`; every leader gets one.
+/// Distributes connections evenly over the leaders of `partitions`. Every leader gets at least one.
 pub fn spots(partitions: &[(i32, NodeId)], connections: usize) -> Vec<Spot> {
     let mut leaders: Vec<NodeId> = partitions.iter().map(|(_, leader)| *leader).collect();
     leaders.sort_unstable();
@@ -126,10 +125,10 @@ pub fn spots(partitions: &[(i32, NodeId)], connections: usize) -> Vec<Spot> {
 }
 
 impl DialArgs {
-    /// Where the connections go.
+    /// Assigns the connections to the topic's leaders.
     ///
     /// # Errors
-    /// When a partition is missing, or has no leader.
+    /// Fails if a partition does not exist or has no leader.
     pub fn spots(&self, ui: &Ui, kafka: &Kafka, topic: &str) -> Result<Vec<Spot>, Failure> {
         let known = kafka.cluster.topics.get(topic).map_or(&[][..], |topic| &topic.partitions);
         let mut partitions = Vec::new();
@@ -145,30 +144,30 @@ impl DialArgs {
         }
         let spots = spots(&partitions, usize::from(self.connections));
         if spots.len() > usize::from(self.connections) {
-            ui.note(format!("{} connections: one for each broker that leads a partition", spots.len()));
+            ui.note(format!("using {} connections, one for each broker that leads a partition", spots.len()));
         }
         Ok(spots)
     }
 
-    /// Sets what can be set on a connection.
+    /// Applies the socket options to a connection.
     ///
     /// # Errors
-    /// When the system does not have that congestion control.
+    /// Fails if the congestion control algorithm is not available.
     pub fn prepare(&self, stream: &TcpStream) -> Result<(), Failure> {
         let Some(name) = &self.tcp_congestion else { return Ok(()) };
         set_tcp_congestion(stream, name).map_err(|error| {
-            Failure::usage(format!("--tcp-congestion {name}: the system refuses it"))
+            Failure::usage(format!("--tcp-congestion {name}: rejected by the kernel"))
                 .because(error)
-                .hint("`sysctl net.ipv4.tcp_available_congestion_control` shows what there is")
+                .hint("`sysctl net.ipv4.tcp_available_congestion_control` lists the available algorithms")
         })
     }
 }
 
 impl TopicArgs {
-    /// Learns the topic, and makes it where that is wanted.
+    /// Loads the topic's metadata, creating the topic first if requested.
     ///
     /// # Errors
-    /// When it is missing or cannot be made.
+    /// Fails if the topic does not exist or cannot be created.
     pub fn ensure(&self, ui: &Ui, kafka: &mut Kafka) -> Result<(), Failure> {
         let topic = self.topic.as_str();
         kafka.refresh(&[topic])?;
@@ -177,34 +176,34 @@ impl TopicArgs {
         if missing && (self.create_topic || topic == TOPIC) {
             kafka.ensure_topic(topic, self.partitions, self.replication_factor)?;
             ui.note(format!(
-                "topic {topic} made with {} partition(s); `kq topic delete {topic}` removes it",
+                "created topic {topic} with {} partition(s); remove it with `kq topic delete {topic}`",
                 self.partitions
             ));
             kafka.await_topics(&[topic])?;
         }
         kafka.require_topics(&[topic]).map_err(|failure| match failure.code.as_str() {
-            "UNKNOWN_TOPIC_OR_PARTITION" => failure.hint("--create-topic makes it, with --partitions N"),
+            "UNKNOWN_TOPIC_OR_PARTITION" => failure.hint("create it with --create-topic and --partitions N"),
             _ => failure,
         })?;
-        // A broker that has just become leader may not know it yet: asking for offsets waits until it does.
+        // A newly elected leader may not have applied the change yet. ListOffsets is retried until it has.
         let known = kafka.cluster.topics.get(topic).map_or(&[][..], |topic| &topic.partitions);
         let keys: Vec<TopicPartition> = known.iter().map(|partition| (topic.to_string(), partition.index)).collect();
         kafka.list_offsets(&keys, LATEST).map(drop)
     }
 }
 
-/// What this process has used of its processor, in seconds: to tell when the client is the limit.
+/// CPU time of this process in seconds, which shows whether the client is the bottleneck.
 pub fn cpu_seconds() -> Option<f64> {
     let text = std::fs::read_to_string("/proc/self/schedstat").ok()?;
     text.split_whitespace().next()?.parse().ok().map(|ns: f64| ns / 1e9)
 }
 
-/// Lets timers fire when they are due, not up to 50 µs later as the system prefers: latencies would have it in them.
+/// Disables the default timer slack of 50 µs, which would be included in the measured latencies.
 pub fn sharpen_timers() {
     let _ = std::fs::write("/proc/self/timerslack_ns", "1");
 }
 
-/// Bounds each step of the preparations, not all of them together.
+/// Resets the client's deadline, so that the timeout applies to each setup step separately.
 pub fn renew(kafka: &mut Kafka) {
     let timeout = kafka.settings().timeout;
     kafka.set_deadline(Instant::now() + timeout);

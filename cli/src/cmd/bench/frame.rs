@@ -1,5 +1,5 @@
-//! A Produce frame that is built once and only patched: correlation id, partition, and for idempotent producers the
-//! sequence and the checksum.
+//! A Produce frame that is built once and patched for each request: correlation ID, partition and, for idempotent
+//! producers, sequence number and checksum.
 
 use super::outbox::Outbox;
 use kq::api::Api;
@@ -15,45 +15,41 @@ const CRC_AT: usize = 17;
 const CRC_FROM: usize = 21;
 const PRODUCER_AT: usize = 43;
 
-/// What is the same in every request.
+/// The fields that are the same in every request.
 #[derive(Clone, Debug)]
 pub struct Fixed {
-    /// The topic's name.
     pub topic: String,
-    /// The client's name.
     pub client_id: String,
-    /// -1 for all, 1, 0.
+    /// -1 (all), 1 or 0.
     pub acks: i16,
-    /// How long the broker may wait for the others.
+    /// How long the broker may wait for replication.
     pub timeout_ms: i32,
-    /// Of Produce.
+    /// The Produce API version.
     pub version: i16,
 }
 
-/// The idempotent producer of a batch.
+/// The idempotent producer fields of a batch.
 #[derive(Clone, Copy, Debug)]
 pub struct Producer {
-    /// Its id.
     pub id: i64,
-    /// Its epoch.
     pub epoch: i16,
     /// Sequence number of the batch's first record.
     pub sequence: i32,
 }
 
-/// One frame around one batch.
+/// An encoded Produce request that contains one batch.
 pub struct Template {
     /// Everything up to the first record.
     head: Vec<u8>,
-    /// The records, and what follows them.
+    /// The records and the rest of the frame.
     tail: Rc<[u8]>,
-    /// The batch in one piece, for its checksum.
+    /// A contiguous copy of the batch, for computing the checksum.
     batch: Vec<u8>,
     partition_at: usize,
     batch_at: usize,
-    /// Records in it.
+    /// Number of records in the batch.
     pub records: u64,
-    /// Bytes of their values.
+    /// Total size of the record values.
     pub value_bytes: u64,
 }
 
@@ -68,7 +64,7 @@ fn uvarint_bytes(value: usize) -> usize {
 }
 
 impl Template {
-    /// A frame around `batch`.
+    /// Builds a frame that contains `batch`.
     pub fn new(fixed: &Fixed, batch: Vec<u8>, records: u64, value_bytes: u64) -> Template {
         let flexible = is_flexible(fixed.version);
         let request = ProduceRequest {
@@ -97,9 +93,9 @@ impl Template {
         let length = writer.len() - 4;
         writer.patch_u32(0, u32::try_from(length).unwrap_or(u32::MAX));
         let mut head = writer.into_bytes();
-        // After the records stand the empty tags of partition, topic and request.
+        // The records are followed by the empty tagged fields of the partition, topic and request.
         let batch_at = head.len() - if flexible { 3 } else { 0 } - batch.len();
-        assert!(head[batch_at..].starts_with(&batch), "the batch stands elsewhere");
+        assert!(head[batch_at..].starts_with(&batch), "the batch is not at the expected position in the frame");
         let prefix = if flexible { uvarint_bytes(batch.len() + 1) } else { 4 };
         let tail = head.split_off(batch_at + HEADER_BYTES);
         Template { head, tail: tail.into(), batch, partition_at: batch_at - prefix - 4, batch_at, records, value_bytes }
@@ -110,7 +106,7 @@ impl Template {
         self.head.len() + self.tail.len()
     }
 
-    /// Puts the frame into `out`.
+    /// Patches the frame and appends it to `out`.
     pub fn put(&mut self, correlation_id: i32, partition: i32, producer: Option<Producer>, out: &mut Outbox) {
         self.head[CORRELATION_AT..][..4].copy_from_slice(&correlation_id.to_be_bytes());
         self.head[self.partition_at..][..4].copy_from_slice(&partition.to_be_bytes());
@@ -128,7 +124,7 @@ impl Template {
     }
 }
 
-/// Where the only partition's error code stands in an answer to such a frame, counted from the correlation id.
+/// Byte position of the partition's error code in the response to such a frame, relative to the correlation ID.
 pub fn error_at(topic: &str, version: i16) -> usize {
     match is_flexible(version) {
         true => 4 + 1 + 1 + uvarint_bytes(topic.len() + 1) + topic.len() + 1 + 4,

@@ -1,11 +1,12 @@
-//! Latencies in a bounded space: 64 steps to each doubling, so at most 1.6 percent off, from 1 ns to 584 years.
+//! A fixed-size latency histogram. With 64 buckets per power of two, it covers 1 ns to 584 years with an error of at
+//! most 1.6 percent.
 
 use serde_json::{Map, Value, json};
 use std::fmt::Write;
 use std::time::Duration;
 
 const STEPS: usize = 64;
-/// Every doubling of a u64 from [`STEPS`] on, and the exact values below it.
+/// [`STEPS`] buckets for each power of two from [`STEPS`] up, plus one bucket for each smaller value.
 const BUCKETS: usize = STEPS * (64 - STEPS.trailing_zeros() as usize + 1);
 const BAR_CHARS: u64 = 40;
 
@@ -34,7 +35,7 @@ fn bucket_of(ns: u64) -> usize {
     (doubling + 1) * STEPS + step
 }
 
-/// The largest latency of a bucket.
+/// The largest latency that falls into `bucket`.
 fn end_of(bucket: usize) -> u64 {
     if bucket < STEPS {
         return bucket as u64;
@@ -48,7 +49,7 @@ fn ms(ns: u64) -> f64 {
 }
 
 impl Histogram {
-    /// `times` records took this long.
+    /// Records `latency` with a weight of `times`.
     pub fn add(&mut self, latency: Duration, times: u64) {
         let ns = u64::try_from(latency.as_nanos()).unwrap_or(u64::MAX);
         self.buckets[bucket_of(ns)] += times;
@@ -58,7 +59,7 @@ impl Histogram {
         self.max_ns = self.max_ns.max(ns);
     }
 
-    /// Adds what another one counted.
+    /// Adds the samples of another histogram.
     pub fn merge(&mut self, other: &Histogram) {
         self.buckets.iter_mut().zip(&other.buckets).for_each(|(mine, theirs)| *mine += theirs);
         self.count += other.count;
@@ -67,27 +68,24 @@ impl Histogram {
         self.max_ns = self.max_ns.max(other.max_ns);
     }
 
-    /// How many were counted.
+    /// The number of samples.
     pub fn count(&self) -> u64 {
         self.count
     }
 
-    /// The mean in milliseconds.
     pub fn mean_ms(&self) -> f64 {
         if self.count == 0 { 0.0 } else { self.sum_ns as f64 / self.count as f64 / 1e6 }
     }
 
-    /// The smallest in milliseconds.
     pub fn min_ms(&self) -> f64 {
         if self.count == 0 { 0.0 } else { ms(self.min_ns) }
     }
 
-    /// The largest in milliseconds.
     pub fn max_ms(&self) -> f64 {
         ms(self.max_ns)
     }
 
-    /// The latency in milliseconds that `part` (0 to 1) of all do not exceed.
+    /// The latency at quantile `part` (0 to 1), in milliseconds.
     pub fn quantile_ms(&self, part: f64) -> f64 {
         let rank = ((self.count as f64 * part).ceil() as u64).max(1);
         let mut seen = 0;
@@ -100,7 +98,7 @@ impl Histogram {
         0.0
     }
 
-    /// Mean, extremes and quantiles, as fields of a JSON object.
+    /// Mean, minimum, maximum and percentiles, as fields of a JSON object.
     pub fn to_json(&self) -> Map<String, Value> {
         let mut fields = Map::new();
         for (name, value) in [("avg_ms", self.mean_ms()), ("min_ms", self.min_ms()), ("max_ms", self.max_ms())] {
@@ -119,7 +117,8 @@ impl Histogram {
         fields
     }
 
-    /// One line for each doubling between the smallest and the largest, with a bar and how many have come so far.
+    /// Renders one line per power of two between the minimum and maximum, with a count, a cumulative percentage and a
+    /// bar.
     pub fn bars(&self) -> String {
         let mut text = String::new();
         let counts: Vec<u64> = self.buckets.chunks(STEPS).map(|chunk| chunk.iter().sum::<u64>()).collect();

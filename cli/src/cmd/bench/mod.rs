@@ -1,5 +1,4 @@
-//! `kq bench`: how fast a cluster takes and gives records, and how soon; how kqd compares with Apache Kafka, and how it
-//! grows.
+//! `kq bench`: throughput and latency benchmarks, a comparison of kqd with Apache Kafka, and scalability curves.
 
 mod compare;
 mod consume;
@@ -22,10 +21,10 @@ use clap::Subcommand;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-/// How long one request may go unanswered.
+/// Timeout for a single request.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// What to measure.
+/// The `kq bench` subcommands.
 #[derive(Subcommand, Debug)]
 pub enum Verb {
     Produce(Box<produce::Args>),
@@ -36,7 +35,7 @@ pub enum Verb {
 }
 
 impl Verb {
-    /// Runs it and returns the exit code.
+    /// Runs the subcommand and returns the exit code.
     pub fn run(self, ctx: &Ctx) -> u8 {
         match self {
             Verb::Produce(args) => perform("bench.produce", args.common.settings(), |ui| produce::run(ui, ctx, &args)),
@@ -52,7 +51,7 @@ fn interrupted(stop: &AtomicBool) -> Result<(), Failure> {
     if stop.load(Ordering::Relaxed) {
         return Err(Failure {
             kind: Kind::Interrupted,
-            ..Failure::new("INTERRUPTED", "interrupted: the numbers are of a part")
+            ..Failure::new("INTERRUPTED", "interrupted: the results are partial")
         });
     }
     Ok(())

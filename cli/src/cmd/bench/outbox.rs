@@ -1,12 +1,12 @@
-//! What one connection is to send. Small pieces are gathered in one buffer; large ones are shared, not copied.
+//! A connection's send queue. Small chunks are coalesced into one buffer, and large ones are shared without copying.
 
 use std::collections::VecDeque;
 use std::io::{self, IoSlice, Write};
 use std::rc::Rc;
 
-/// Pieces in one system call.
+/// Maximum number of chunks per vectored write.
 const PIECES_MAX: usize = 64;
-/// Shared pieces shorter than this are copied: cheaper than a piece of their own.
+/// Shared chunks shorter than this are copied, which is cheaper than a separate I/O slice.
 const SHARED_BYTES_MIN: usize = 4 << 10;
 
 enum Piece {
@@ -23,17 +23,17 @@ impl Piece {
     }
 }
 
-/// Bytes on their way out.
+/// Bytes waiting to be written to a socket.
 #[derive(Default)]
 pub struct Outbox {
     pieces: VecDeque<Piece>,
-    /// Bytes of the first piece that are sent.
+    /// Number of bytes of the first chunk that have been written.
     sent: usize,
     spare: Vec<u8>,
 }
 
 impl Outbox {
-    /// Copies bytes in.
+    /// Appends a copy of `bytes`.
     pub fn put(&mut self, bytes: &[u8]) {
         match self.pieces.back_mut() {
             Some(Piece::Own(last)) => last.extend_from_slice(bytes),
@@ -45,7 +45,7 @@ impl Outbox {
         }
     }
 
-    /// Adds bytes that others hold too.
+    /// Appends shared bytes, without copying them if they are large.
     pub fn share(&mut self, bytes: &Rc<[u8]>) {
         if bytes.len() < SHARED_BYTES_MIN {
             self.put(bytes);
@@ -54,10 +54,10 @@ impl Outbox {
         }
     }
 
-    /// Writes as much as `to` takes; true when nothing is left.
+    /// Writes as much as `to` accepts. Returns true if the queue is empty afterwards.
     ///
     /// # Errors
-    /// Those of the writer, but for being full.
+    /// Returns the writer's errors, except `WouldBlock`.
     pub fn write(&mut self, to: &mut impl Write) -> io::Result<bool> {
         while !self.pieces.is_empty() {
             let mut slices = [IoSlice::new(&[]); PIECES_MAX];
@@ -106,7 +106,7 @@ impl Outbox {
 mod tests {
     use super::*;
 
-    /// Takes a few bytes at a time, and is full now and then.
+    /// A writer that accepts a few bytes at a time and periodically returns `WouldBlock`.
     struct Slow {
         got: Vec<u8>,
         calls: usize,

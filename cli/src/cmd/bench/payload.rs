@@ -1,19 +1,19 @@
-//! What is in the records: text of a given length, or lines of a file; batches made of them.
+//! Builds record batches from generated text of a given size or from the values in a payload file.
 
 use crate::failure::Failure;
 use crate::time::now_ms;
 use kq::record::{Builder, Codec};
 use std::path::Path;
 
-/// Bytes of different records that are kept ready.
+/// Maximum total size of the prebuilt batches.
 const READY_BYTES_MAX: usize = 32 << 20;
-/// The largest payload file, in bytes and in values.
+/// Limits on a payload file: its size and its number of values.
 const PAYLOAD_BYTES_MAX: u64 = 512 << 20;
 const PAYLOADS_MAX: usize = 5_000_000;
-/// Bytes of made-up texts.
+/// Maximum total size of the generated values.
 const TEXT_BYTES_MAX: usize = 4 << 20;
 
-/// Bytes that compress about as badly as text.
+/// Generates pseudo-random alphanumeric text, which compresses poorly.
 pub fn text(size: usize, seed: u64) -> Vec<u8> {
     let mut state = seed | 1;
     let mut next = || {
@@ -25,23 +25,23 @@ pub fn text(size: usize, seed: u64) -> Vec<u8> {
     (0..size).map(|_| next()).collect()
 }
 
-/// The values that records are made of, in turns.
+/// Record values, used round-robin.
 pub struct Values {
     values: Vec<Vec<u8>>,
     turn: usize,
 }
 
 impl Values {
-    /// As many different texts as a batch has records.
+    /// Generates one distinct value per record of a batch.
     pub fn of_size(size: usize, records_per_batch: u64) -> Values {
         let count = usize::try_from(records_per_batch).unwrap_or(usize::MAX).min(TEXT_BYTES_MAX / size.max(1)).max(1);
         Values { values: (0..count).map(|n| text(size, 7 + 2 * n as u64)).collect(), turn: 0 }
     }
 
-    /// The parts of a file between `delimiter`s (`\n` and the like are understood); empty ones are left out.
+    /// Splits a file at `delimiter`, which may contain escapes such as `\n`. Empty values are skipped.
     ///
     /// # Errors
-    /// When it cannot be read, or has nothing in it.
+    /// Fails if the file cannot be read or contains no values.
     pub fn of_file(path: &Path, delimiter: &str) -> Result<Values, Failure> {
         let bytes = kqd::input::read_bytes(path, PAYLOAD_BYTES_MAX).map_err(|error| {
             Failure::usage(format!("--payload-file {}: cannot be read", path.display())).because(error)
@@ -52,24 +52,24 @@ impl Values {
             return Err(Failure::usage(format!("--payload-file {}: more than {PAYLOADS_MAX} values", path.display())));
         }
         if values.is_empty() {
-            return Err(Failure::usage(format!("--payload-file {}: nothing in it", path.display())));
+            return Err(Failure::usage(format!("--payload-file {}: contains no values", path.display())));
         }
         Ok(Values { values, turn: 0 })
     }
 
-    /// Length of the longest.
+    /// Length of the longest value.
     pub fn longest(&self) -> usize {
         self.values.iter().map(Vec::len).max().unwrap_or(0)
     }
 
-    /// How many batches show every value once, within bounds.
+    /// Number of batches needed to use every value once, capped by the memory limit.
     pub fn batches(&self, records_per_batch: u64) -> usize {
         let per_batch = usize::try_from(records_per_batch).unwrap_or(usize::MAX).max(1);
         let fit = READY_BYTES_MAX / per_batch.saturating_mul(self.longest().max(1)).max(1);
         self.values.len().div_ceil(per_batch).min(fit).max(1)
     }
 
-    /// A batch of the next `records` values, and the bytes of its values.
+    /// Builds a batch of the next `records` values. Also returns the total size of the values.
     pub fn batch(&mut self, codec: Codec, records: u64) -> (Vec<u8>, u64) {
         let now = now_ms();
         let mut builder = Builder::new(codec, None);

@@ -1,4 +1,5 @@
-//! `kq bench produce`: pipelined Produce requests, made once and patched. Its last line is that of Kafka's own tool.
+//! `kq bench produce`: sends pipelined, prebuilt Produce requests. The summary line has the format of Kafka's
+//! `ProducerPerformance`.
 
 use super::engine::Engine;
 use super::figures::{self, Reporter, summed_up};
@@ -25,65 +26,68 @@ use std::time::Duration;
 /// Which partitions a connection writes to.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
 pub enum Spread {
-    /// Each connection writes to all partitions of its broker in turns
+    /// Each connection cycles through all partitions that its broker leads
     RoundRobin,
-    /// Each connection keeps to one partition
+    /// Each connection writes to a single partition
     Sticky,
 }
 
-/// Measure writing: pipelined requests over several connections
+/// Measure producer throughput and latency with pipelined requests over one or more connections
 #[derive(clap::Args, Debug)]
 #[command(
-    after_help = "Examples:\n  kq bench produce --num-records 1000000 --record-size 100\n  kq bench produce -t orders --connections 16 --in-flight 5 --batch-size 65536 --acks all\n  kq bench produce --throughput 2000 --records-per-batch 1     # open loop: latency at a given rate, from when it was due"
+    after_help = "Examples:\n  \
+        kq bench produce --num-records 1000000 --record-size 100\n  \
+        kq bench produce -t orders --connections 16 --in-flight 5 --batch-size 65536 --acks all\n  \
+        kq bench produce --throughput 2000 --records-per-batch 1     # open loop: latency from the scheduled send time"
 )]
 pub struct Args {
     #[command(flatten)]
     topic: TopicArgs,
-    /// Records to write [default: 1000000, or as many as --duration allows]
+    /// Number of records to write [default: 1000000, or unlimited with --duration]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     num_records: Option<u64>,
-    /// Bytes of each record's value
+    /// Size of each record value in bytes
     #[arg(long, value_name = "BYTES", default_value_t = 100, conflicts_with = "payload_file")]
     record_size: usize,
-    /// Take the values from this file
+    /// Read the record values from this file
     #[arg(long, value_name = "FILE")]
     payload_file: Option<PathBuf>,
-    /// What stands between two values in the file
+    /// Delimiter between values in the payload file
     #[arg(long, value_name = "TEXT", default_value = "\\n")]
     payload_delimiter: String,
-    /// Records a second, all connections together; -1 for as many as will go
+    /// Total records per second across all connections; -1 for unthrottled
     #[arg(long, value_name = "N", default_value_t = -1.0, allow_hyphen_values = true)]
     throughput: f64,
-    /// Bytes of records in one request [default: batch.size, 16384]
+    /// Batch size per request in bytes [default: batch.size, 16384]
     #[arg(long, value_name = "BYTES")]
     batch_size: Option<usize>,
-    /// Records in one request, instead of --batch-size
+    /// Records per request, instead of --batch-size
     #[arg(long, value_name = "N", conflicts_with = "batch_size", value_parser = clap::value_parser!(u64).range(1..=1_000_000))]
     records_per_batch: Option<u64>,
     #[command(flatten)]
     dial: DialArgs,
-    /// Requests sent ahead of their answers, on each connection [default: 5]
+    /// Maximum in-flight requests per connection [default: 5]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1024))]
     in_flight: Option<u16>,
-    /// Which partitions a connection writes to
+    /// How connections are mapped to partitions
     #[arg(long, value_name = "HOW", value_enum, default_value_t = Spread::RoundRobin)]
     partitions_spread: Spread,
-    /// Who must have a record before it counts: all, 1, or 0 (nobody: no answer) [default: all]
+    /// Required acknowledgements: all, 1, or 0 (no response) [default: all]
     #[arg(long, value_name = "ACKS", allow_hyphen_values = true, value_parser = ["all", "-1", "1", "0"], hide_possible_values = true)]
     acks: Option<String>,
-    /// Be an idempotent producer on each connection: a sequence and a checksum of its own for each request
+    /// Use an idempotent producer on each connection, which computes a sequence number and checksum per request
     #[arg(long)]
     idempotent: bool,
-    /// none, gzip, snappy, lz4, zstd [default: none]
+    /// Compression codec: none, gzip, snappy, lz4 or zstd [default: none]
     #[arg(short = 'z', long, value_name = "CODEC")]
     compression: Option<String>,
-    /// The first so many of the records are summed up apart, as warm-up
+    /// Number of initial records to exclude from the steady-state results
     #[arg(long, value_name = "N", default_value_t = 0)]
     warmup_records: u64,
     /// Stop sending after this long
     #[arg(long, value_name = "TIME", value_parser = crate::time::parse_duration)]
     duration: Option<Duration>,
-    /// Draw the latencies even where stderr is not read by people
+    /// Print the latency histogram to stderr for every output format, not only for tables
     #[arg(long)]
     histogram: bool,
     #[command(flatten)]
@@ -93,15 +97,15 @@ pub struct Args {
 }
 
 const SCHEMA: &str = "\
-failed_records     integer: refused, or in flight when their connection broke
-unsent_records     integer: left over when no connection was left
-steady             object or null: the same figures without the warm-up
+failed_records     integer: records rejected, or in flight when their connection closed
+unsent_records     integer: records not sent because all connections had closed
+steady             object or null: the same statistics, excluding the warm-up
 topic              string
-partitions         integer: written to
-acks               integer: -1 is all
-in_flight          integer: on each connection
+partitions         integer: number of partitions written to
+acks               integer: -1 means all
+in_flight          integer: maximum per connection
 records_per_batch  integer
-request_bytes      integer: of a full request
+request_bytes      integer: size of a full request
 ";
 
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
@@ -121,7 +125,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let spots = args.dial.spots(ui, &kafka, &args.topic.topic)?;
     let idempotent = args.idempotent || kafka.settings().get("enable.idempotence") == Some("true");
     if idempotent && plan.fixed.acks != -1 {
-        return Err(Failure::usage("--idempotent goes with --acks all only"));
+        return Err(Failure::usage("--idempotent requires --acks all"));
     }
     let mut streams: Vec<(TcpStream, String)> = Vec::new();
     let mut lanes = Vec::new();
@@ -168,7 +172,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     put("client_cpu_seconds", json!(cpu));
     let figures = steady.unwrap_or(&writing.all);
     if (args.histogram || ui.is_for_people()) && figures.records > 0 {
-        let story = figures.story("latency of records");
+        let story = figures.story("record latency");
         if args.histogram { eprintln!("{story}") } else { ui.note_lines(story) }
     }
     match ui.format() {
@@ -183,7 +187,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     interrupted(&stop)
 }
 
-/// What failed is no success, however fast it was.
+/// Fails the command if any record failed.
 fn verdict(writing: &Writing) -> Result<(), Failure> {
     let Some((code, words)) = summed_up(&writing.errors) else { return Ok(()) };
     let sent = writing.all.records + writing.failed + writing.open();
@@ -224,7 +228,7 @@ fn producer_id(link: &mut Link, kafka: &Kafka) -> Result<(i64, i16), Failure> {
             return Ok((response.producer_id, response.producer_epoch));
         }
         if !code.is_retriable() || !kafka.pause(&mut retry) {
-            return Err(Failure::answered(code, "no producer id", None));
+            return Err(Failure::answered(code, "cannot get a producer id", None));
         }
     }
 }
@@ -241,11 +245,11 @@ fn plan(args: &Args, kafka: &Kafka) -> Result<Plan, Failure> {
         other => return Err(Failure::usage(format!("acks={other}: expected all, 1 or 0"))),
     };
     if args.throughput == 0.0 || args.throughput.is_nan() {
-        return Err(Failure::usage("--throughput 0: nothing would be sent; -1 is for as much as will go"));
+        return Err(Failure::usage("--throughput 0 would send nothing; use -1 for unthrottled"));
     }
     let records = args.num_records.unwrap_or(if args.duration.is_some() { u64::MAX } else { 1_000_000 });
     if args.warmup_records >= records {
-        return Err(Failure::usage("--warmup-records must be fewer than --num-records"));
+        return Err(Failure::usage("--warmup-records must be less than --num-records"));
     }
     let in_flight = settings.number("max.in.flight.requests.per.connection")?;
     let in_flight = args.in_flight.map(u64::from).or(in_flight).unwrap_or(5).clamp(1, 1_024);
@@ -268,7 +272,7 @@ fn plan(args: &Args, kafka: &Kafka) -> Result<Plan, Failure> {
     })
 }
 
-/// The most that one request may hold, in bytes: far above what brokers take.
+/// Maximum size of a request, far above the limits that brokers use.
 const REQUEST_BYTES_MAX: u64 = 512 << 20;
 
 fn records_per_batch(args: &Args, kafka: &Kafka, values: &Values) -> Result<u64, Failure> {
@@ -286,7 +290,7 @@ fn records_per_batch(args: &Args, kafka: &Kafka, values: &Values) -> Result<u64,
     Ok(records)
 }
 
-/// What a record adds to a batch, in bytes; later ones in a batch may take two more.
+/// Encoded size of a record in a batch. Later records in the batch may need two more bytes.
 fn exact_size(value: &[u8]) -> u64 {
     let mut builder = Builder::new(Codec::None, None);
     let before = builder.size();

@@ -1,5 +1,5 @@
-//! The load of `kq bench consume`: each connection asks for its partitions, and again as soon as they have come.
-//! Batches are counted by their headers; their checksums are looked at only when that is asked for.
+//! The workload of `kq bench consume`. Each connection fetches its partitions and sends the next request as soon as the
+//! response arrives. Records are counted from batch headers, and checksums are verified only on request.
 
 use super::engine::Load;
 use super::figures::{Errors, Figures, Reporter};
@@ -15,62 +15,55 @@ use kq::wire::{Message, Reader, Writer};
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
-/// Whether checksums are looked at.
+/// Whether batch checksums are verified.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Verify {
-    /// Of every batch.
     Checksums,
-    /// Of none.
     Nothing,
 }
 
-/// What happens at the end of a partition.
+/// The action to take at the end of a partition.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum AtEnd {
-    /// It is done.
+    /// Stop reading the partition.
     Stop,
-    /// From its beginning again.
+    /// Restart from the beginning.
     Again,
 }
 
-/// What to read.
+/// Parameters of the consume workload.
 pub struct Plan {
-    /// The topic's name.
     pub topic: String,
-    /// The client's name.
     pub client_id: String,
-    /// Of Fetch.
+    /// The Fetch API version.
     pub version: i16,
-    /// Stop after so many records.
+    /// Stop after this many records.
     pub records: u64,
-    /// Most bytes of one partition in one answer.
+    /// Maximum bytes per partition in a response.
     pub fetch_bytes: i32,
-    /// Most bytes in one answer.
+    /// Maximum bytes per response.
     pub answer_bytes_max: i32,
-    /// Stop after so long.
+    /// Stop after this duration.
     pub duration: Option<Duration>,
-    /// How long a request may go unanswered.
+    /// Timeout for each request.
     pub patience: Duration,
-    /// See [`Verify`].
     pub verify: Verify,
-    /// See [`AtEnd`].
     pub at_end: AtEnd,
 }
 
-/// Where one partition is.
+/// The read position in one partition.
 #[derive(Clone, Copy, Debug)]
 pub struct Place {
-    /// Its index.
     pub partition: i32,
-    /// The first offset.
+    /// The log start offset.
     pub start: i64,
-    /// The next one to read.
+    /// The next offset to fetch.
     pub next: i64,
-    /// Where it ended when this began.
+    /// The end offset when the benchmark started.
     pub end: i64,
 }
 
-/// One connection.
+/// The state of one connection.
 pub struct Lane {
     places: Vec<Place>,
     asked: Option<Instant>,
@@ -79,7 +72,7 @@ pub struct Lane {
 }
 
 impl Lane {
-    /// A connection that reads these.
+    /// Creates the state of a connection that reads the given partitions.
     pub fn new(places: Vec<Place>) -> Lane {
         Lane { places, asked: None, correlation_id: 0, alive: true }
     }
@@ -89,7 +82,7 @@ impl Lane {
     }
 }
 
-/// What is going on.
+/// The state of a running consume benchmark.
 pub struct Reading {
     plan: Plan,
     lanes: Vec<Lane>,
@@ -97,16 +90,15 @@ pub struct Reading {
     started: Option<Instant>,
     over: bool,
     reporter: Reporter,
-    /// All that was read; latencies are of requests.
+    /// Statistics of everything read. Latencies are per request.
     pub all: Figures,
-    /// Why not, by request.
+    /// Number of failed requests, by error.
     pub errors: Errors,
-    /// The first failure in words.
+    /// The first failure, for the error message.
     pub first_failure: Option<Failure>,
 }
 
 impl Reading {
-    /// Nothing asked yet.
     pub fn new(plan: Plan, lanes: Vec<Lane>, reporter: Reporter) -> Reading {
         Reading {
             plan,
@@ -132,7 +124,7 @@ impl Reading {
         self.first_failure.get_or_insert(failure);
     }
 
-    /// Counts what came of one partition; moves on behind it.
+    /// Counts the records and bytes fetched from one partition and advances its position.
     fn count(plan: &Plan, place: &mut Place, data: &PartitionData<'_>) -> Result<(u64, u64), Failure> {
         let what = |offset: i64| format!("topic {}, partition {} at offset {offset}", plan.topic, place.partition);
         let code = ErrorCode::from_code(data.error_code);
@@ -142,7 +134,7 @@ impl Reading {
         let bytes = data.records.as_ref().map_or(&[][..], |records| records.bytes());
         let (mut records, mut size, mut next) = (0, 0, place.next);
         let damaged = |offset: i64, error| Failure::new("CORRUPT_MESSAGE", what(offset)).because(error);
-        // The last batch may be cut off: it comes again.
+        // The last batch may be truncated, in which case it is fetched again.
         for found in batches(bytes) {
             let (header, batch) = found.map_err(|error| damaged(next, error))?;
             if plan.verify == Verify::Checksums {
@@ -155,7 +147,7 @@ impl Reading {
             }
         }
         if next == place.next && !bytes.is_empty() {
-            return Err(Failure::new("RECORD_TOO_LARGE", format!("{}: the next batch never comes whole", what(next)))
+            return Err(Failure::new("RECORD_TOO_LARGE", format!("{}: the next batch is larger than the fetch size", what(next)))
                 .hint("raise --fetch-size"));
         }
         place.next = next;
@@ -182,7 +174,7 @@ impl Reading {
                 place.next = place.start;
             }
         }
-        // Who answers first need not stay first.
+        // Rotate the partitions so that each one gets to be first in the request.
         let turn = usize::from(lane.places.len() > 1);
         lane.places.rotate_left(turn);
         Ok((records, bytes))
@@ -327,7 +319,7 @@ mod tests {
         writer.into_bytes()
     }
 
-    /// Asks if it may, and answers that; the offset that was asked for.
+    /// Sends a request if one is ready and responds to it. Returns the requested offset.
     fn round(reading: &mut Reading, correlation_id: i32, error: ErrorCode, records: &[u8]) -> Option<i64> {
         let now = Instant::now();
         let connection = reading.ready(now)?;

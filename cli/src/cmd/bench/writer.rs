@@ -1,7 +1,7 @@
-//! The load of `kq bench produce`: which connection sends what and when, and what became of it.
+//! The workload of `kq bench produce`: schedules requests over the connections and tracks their results.
 //!
-//! Every record is accounted for: acknowledged, failed, or never sent. At a given rate (open loop) a latency begins when
-//! its request was due, however late it was sent.
+//! Every record is counted as acknowledged, failed or unsent. At a fixed rate (open loop), latency is measured from the
+//! request's scheduled time, even if it was sent later.
 
 use super::engine::Load;
 use super::figures::{Errors, Figures, Reporter};
@@ -20,29 +20,26 @@ use kq::wire::{Message, Reader, Writer};
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
-/// What to send.
+/// Parameters of the produce workload.
 pub struct Plan {
-    /// What is the same in every request.
     pub fixed: Fixed,
-    /// How batches are compressed.
     pub codec: Codec,
-    /// Stop after so many records.
+    /// Stop after this many records.
     pub records: u64,
-    /// Records in a request.
     pub records_per_batch: u64,
-    /// The first so many do not count as steady state.
+    /// Number of initial records excluded from the steady-state statistics.
     pub warmup_records: u64,
-    /// Records a second, or as fast as answers come.
+    /// Records per second, or `None` for unthrottled.
     pub rate: Option<f64>,
-    /// Stop sending after so long.
+    /// Stop sending after this duration.
     pub duration: Option<Duration>,
-    /// Requests ahead of their answers, on each connection.
+    /// Maximum in-flight requests per connection.
     pub in_flight: usize,
-    /// How long a request may go unanswered.
+    /// Timeout for each request.
     pub patience: Duration,
 }
 
-/// A request on its way.
+/// A request that is waiting for its response.
 struct Sent {
     since: Instant,
     at: Instant,
@@ -52,7 +49,7 @@ struct Sent {
     steady: bool,
 }
 
-/// One connection.
+/// The state of one connection.
 pub struct Lane {
     partitions: Vec<i32>,
     turn: usize,
@@ -61,50 +58,50 @@ pub struct Lane {
     pending: VecDeque<Sent>,
     correlation_id: i32,
     alive: bool,
-    /// Records put on it so far: with acks=0 all of them are in doubt when it breaks.
+    /// Records sent on this connection. With acks=0, all of them count as failed if it closes.
     put: u64,
 }
 
 impl Lane {
-    /// A connection that writes to `partitions` in turns, beginning at `turn`, perhaps as an idempotent producer.
+    /// Creates the state of a connection that cycles through `partitions` from index `turn`. `producer` is the ID and
+    /// epoch of an idempotent producer.
     pub fn new(partitions: Vec<i32>, turn: usize, producer: Option<(i64, i16)>) -> Lane {
         let sequences = vec![0; partitions.len()];
         Lane { partitions, turn, producer, sequences, pending: VecDeque::new(), correlation_id: 0, alive: true, put: 0 }
     }
 }
 
-/// What is going on.
+/// The state of a running produce benchmark.
 pub struct Writing {
     plan: Plan,
     values: Values,
     full: Vec<Template>,
     lanes: Vec<Lane>,
-    /// A connection for each request that may be sent.
+    /// One connection index for each free in-flight slot.
     slots: VecDeque<usize>,
-    /// Connections that are asked for a sign that all was read (acks=0).
+    /// Connections that still have to send their barrier request (acks=0).
     signs: VecDeque<usize>,
     asked_for_signs: bool,
-    /// Nothing more goes out.
+    /// No more records will be sent.
     over: bool,
     error_at: usize,
     started: Option<Instant>,
     sent: u64,
     turn: usize,
     reporter: Reporter,
-    /// All that was acknowledged.
+    /// Statistics of all acknowledged records.
     pub all: Figures,
-    /// Without the warm-up.
+    /// Statistics excluding the warm-up.
     pub steady: Figures,
-    /// Records that failed.
+    /// Number of failed records.
     pub failed: u64,
-    /// Why, by request.
+    /// Number of failed requests, by error.
     pub errors: Errors,
-    /// The first failure in words.
+    /// The first failure, for the error message.
     pub first_failure: Option<Failure>,
 }
 
 impl Writing {
-    /// Nothing sent yet.
     pub fn new(plan: Plan, mut values: Values, lanes: Vec<Lane>, reporter: Reporter) -> Writing {
         let per_batch = plan.records_per_batch;
         let full = (0..values.batches(per_batch)).map(|_| {
@@ -135,17 +132,17 @@ impl Writing {
         }
     }
 
-    /// Bytes of a full request.
+    /// Size of a full request.
     pub fn request_bytes(&self) -> usize {
         self.full.iter().map(Template::len).max().unwrap_or(0)
     }
 
-    /// Records that were never sent, though no time ran out.
+    /// Number of records that were never sent. Always zero for a run with a time limit.
     pub fn unsent(&self) -> u64 {
         if self.plan.duration.is_some() { 0 } else { self.plan.records - self.sent }
     }
 
-    /// Records that were sent and neither acknowledged nor refused, when the user interrupted.
+    /// Number of records that are still in flight, for example after an interrupt.
     pub fn open(&self) -> u64 {
         self.lanes.iter().flat_map(|lane| &lane.pending).map(|sent| sent.records).sum()
     }
@@ -155,7 +152,7 @@ impl Writing {
         Some(started + Duration::from_secs_f64((self.sent as f64 / rate).min(1e9)))
     }
 
-    /// Nothing more goes out, by count, time, or for want of connections.
+    /// Whether sending has ended because the record or time limit is reached, or all connections have closed.
     fn is_over(&self, now: Instant) -> bool {
         let late =
             |limit: Duration| self.started.is_some_and(|started| now.saturating_duration_since(started) >= limit);
@@ -182,7 +179,7 @@ impl Writing {
         }
     }
 
-    /// A question that is answered only after everything before it was read.
+    /// Sends an ApiVersions request as a barrier: its response proves that the broker has read all earlier requests.
     fn put_sign(&mut self, now: Instant, connection: usize, out: &mut Outbox) {
         let lane = &mut self.lanes[connection];
         lane.correlation_id = lane.correlation_id.wrapping_add(1);
@@ -202,7 +199,7 @@ impl Writing {
         lane.pending.push_back(Sent { since: now, at: now, correlation_id, records: 0, bytes: 0, steady: false });
     }
 
-    /// Why a partition refused, in the broker's words.
+    /// Decodes a response to get the partition's error and the broker's message.
     fn refusal(&self, frame: &[u8]) -> Result<Failure, Failure> {
         let version = self.plan.fixed.version;
         let mut reader = Reader::new(frame);
@@ -212,7 +209,7 @@ impl Writing {
         let mut parts = response.responses.iter().flat_map(|topic| &topic.partition_responses);
         let part = parts.find(|part| part.error_code != 0);
         let part =
-            part.ok_or_else(|| Failure::new("BAD_ANSWER", "an answer for other partitions than were asked for"))?;
+            part.ok_or_else(|| Failure::new("BAD_ANSWER", "the Produce response does not match the requested partitions"))?;
         let what = format!("topic {}, partition {}", self.plan.fixed.topic, part.index);
         Ok(Failure::answered(ErrorCode::from_code(part.error_code), what, part.error_message.as_deref()))
     }
@@ -290,7 +287,7 @@ impl Load for Writing {
             return Err(ClientError::OutOfOrder { expected, got }.into());
         };
         if sent.records == 0 {
-            // Only now it is sure that the broker has read them all.
+            // The barrier response confirms that the broker has read all records.
             [&mut self.all, &mut self.steady]
                 .into_iter()
                 .for_each(|figures| figures.ended = figures.ended.map(|_| now));
@@ -326,7 +323,7 @@ impl Load for Writing {
         lane.alive = false;
         let requests = lane.pending.len().max(1);
         let open: u64 = lane.pending.drain(..).map(|sent| sent.records).sum();
-        // Without acknowledgements, all that was sent there is in doubt: closing is how a broker says no.
+        // With acks=0, a broker reports errors by closing the connection, so any record sent on it may be lost.
         let doubtful = if self.plan.fixed.acks == 0 { lane.put } else { open };
         self.signs.retain(|&sign| sign != connection);
         self.fail(why, requests, doubtful);

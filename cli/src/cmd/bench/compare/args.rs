@@ -1,4 +1,4 @@
-//! The flags of the comparison, and those that it shares with the curves.
+//! Flags of `kq bench compare`, including those shared with `kq bench curves`.
 
 use super::broker::Kind;
 use super::rows::ROWS;
@@ -6,61 +6,66 @@ use super::trio;
 use crate::args::OutputArgs;
 use std::path::PathBuf;
 
-/// Compare kqd with Apache Kafka on this machine: the same loads on both, in turns
+/// Compare kqd with Apache Kafka on this machine, alternating the same workloads between them
 #[derive(clap::Args, Debug)]
 #[command(
-    after_help = "Examples:\n  kq bench compare                                  # everything: hours\n  kq bench compare --row tiny --row 16k-16 --rounds 3\n  kq bench compare --brokers 3                      # three brokers each, as a cluster\n  kq bench compare --only kqd --row tiny --rounds 1   # a load to profile\n  kq bench compare -o json --svg compare.svg > compare.json"
+    after_help = "Examples:\n  \
+        kq bench compare                                  # all rows; takes hours\n  \
+        kq bench compare --row tiny --row 16k-16 --rounds 3\n  \
+        kq bench compare --brokers 3                      # three-broker clusters\n  \
+        kq bench compare --only kqd --row tiny --rounds 1   # a single workload, for profiling\n  \
+        kq bench compare -o json --svg compare.svg > compare.json"
 )]
 pub struct Args {
-    /// Only this row; may be given several times [default: all]
+    /// Run only this row (benchmark); may be repeated [default: all]
     #[arg(long = "row", value_name = "NAME", value_parser = clap::builder::PossibleValuesParser::new(names()))]
     pub rows: Vec<String>,
-    /// Brokers of each kind: 1, or 3 that replicate, which has rows of its own
+    /// Number of brokers: 1, or 3 for a replicated cluster, which has its own set of rows
     #[arg(long, value_name = "N", default_value = "1", value_parser = brokers)]
     pub brokers: u16,
-    /// Only this broker
+    /// Measure only this broker
     #[arg(long, value_name = "BROKER")]
     pub only: Option<Kind>,
-    /// Runs of each row on each broker
+    /// Number of runs per row and broker
     #[arg(long, value_name = "N", default_value_t = 5, value_parser = clap::value_parser!(u32).range(1..=100))]
     pub rounds: u32,
     #[command(flatten)]
     pub site: SiteArgs,
-    /// Where Apache Kafka's jars are [env: KAFKA_JARS] [default: where tests/run keeps them]
+    /// Directory with the Apache Kafka jars [env: KAFKA_JARS] [default: the cache directory of tests/run]
     #[arg(long, value_name = "DIR")]
     pub kafka_jars: Option<PathBuf>,
-    /// Draw the comparison into this file
+    /// Write an SVG chart of the results to this file
     #[arg(long, value_name = "FILE")]
     pub svg: Option<PathBuf>,
-    /// Write the table into this file, in Markdown
+    /// Write the results to this file as a Markdown table
     #[arg(long, value_name = "FILE")]
     pub markdown: Option<PathBuf>,
     #[command(flatten)]
     pub output: OutputArgs,
 }
 
-/// How brokers are run on this machine.
+/// Flags that control how the benchmarked brokers are run.
 #[derive(clap::Args, Debug)]
 pub struct SiteArgs {
-    /// Seconds of one run: beyond four, the disk's own pace shows
+    /// Duration of each run in seconds. Above about 4, disk throughput affects the results
     #[arg(long, value_name = "S", default_value_t = 3.0, value_parser = positive)]
     pub seconds: f64,
-    /// Seconds of load before a run that do not count: for Kafka again and again until its JVM has all but finished compiling,
-    /// five minutes at most; for kqd one at most
+    /// Seconds of unmeasured warm-up load before each run. For Kafka it is repeated until JIT compilation settles (at
+    /// most 5 minutes); for kqd it is capped at 1 second
     #[arg(long, value_name = "S", default_value_t = 8.0, value_parser = not_negative)]
     pub warm_seconds: f64,
-    /// Bytes written and deleted before a run, so that no page of the cache is new
+    /// Bytes to write and delete before each run, to pre-fault the memory used by the page cache
     #[arg(long, value_name = "BYTES", default_value_t = 4 << 30)]
     pub warm_bytes: u64,
-    /// Where the brokers keep their data, on the disk to measure [default: the system's temporary directory]
+    /// Directory for broker data, on the disk to measure [default: the system's temporary directory]
     #[arg(long, value_name = "DIR")]
     pub data_dir: Option<PathBuf>,
-    /// Another kqd to measure [default: the one in this program]
+    /// kqd binary to measure [default: the kqd built into kq]
     #[arg(long, value_name = "FILE")]
     pub kqd: Option<PathBuf>,
 }
 
-/// The names of all rows, each once.
+/// The distinct names of all single-broker and cluster rows.
 fn names() -> Vec<&'static str> {
     let mut names: Vec<&str> = ROWS.iter().map(|row| row.name).collect();
     names.extend(trio::rows::ROWS.iter().map(|row| row.name).filter(|name| ROWS.iter().all(|row| row.name != *name)));

@@ -1,4 +1,4 @@
-//! The two brokers: how each is configured, started, watched and stopped.
+//! Configures, starts, monitors and stops the brokers under test (kqd and Apache Kafka).
 
 use super::Bench;
 use super::child::{Guard, last_lines, run, wait};
@@ -16,19 +16,17 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-/// How long a broker may take to serve: Kafka takes a quarter of a minute after kill -9.
+/// Time allowed for a broker to become ready. Kafka needs about 15 seconds after kill -9.
 const START_PATIENCE: Duration = Duration::from_secs(120);
-/// How long it may take to stop.
 const STOP_PATIENCE: Duration = Duration::from_secs(60);
-/// Any id will do: the cluster lives for seconds.
+/// An arbitrary cluster ID for these short-lived clusters.
 const CLUSTER: &str = "MkU3OEVBNTcwNTJENDM2Qk";
-/// The topic that tells whether a broker serves.
+/// The topic used for the readiness check.
 pub const PROBE: &str = "probe";
 
-/// Which broker.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, clap::ValueEnum)]
 pub enum Kind {
-    /// This one
+    /// kq's broker
     Kqd,
     /// Apache Kafka
     Kafka,
@@ -43,13 +41,12 @@ impl fmt::Display for Kind {
     }
 }
 
-/// A broker's configuration and data, running or not. Its files go when it goes.
+/// A broker's configuration and data directory, which are deleted on drop.
 pub struct Site {
-    /// Which.
     pub kind: Kind,
-    /// Its `node.id`.
+    /// The broker's `node.id`.
     pub id: i32,
-    /// Where clients come to.
+    /// The client listener address.
     pub address: SocketAddr,
     dir: PathBuf,
 }
@@ -66,18 +63,18 @@ fn cannot_write(path: &Path) -> impl FnOnce(std::io::Error) -> Failure {
 }
 
 impl Site {
-    /// A broker that has never run, and is alone.
+    /// Sets up a new standalone broker.
     ///
     /// # Errors
-    /// When its files cannot be written.
+    /// Fails if its files cannot be written.
     pub fn new(bench: &Bench<'_>, kind: Kind, promise: Promise, name: &str) -> Result<Site, Failure> {
         Site::among(bench, kind, promise, name, (&seats(1)?, 0))
     }
 
-    /// A broker that has never run, on one of these seats.
+    /// Sets up a new broker as node `seats[at]` of a cluster.
     ///
     /// # Errors
-    /// When its files cannot be written.
+    /// Fails if its files cannot be written.
     pub fn among(
         bench: &Bench<'_>,
         kind: Kind,
@@ -101,7 +98,7 @@ impl Site {
         Ok(site)
     }
 
-    /// Its log directory.
+    /// The broker's log directory.
     pub fn data(&self) -> PathBuf {
         self.dir.join("data")
     }
@@ -126,20 +123,20 @@ impl Site {
         Ok(command)
     }
 
-    /// Starts it, and waits until it serves `partition` of `topic`.
+    /// Starts the broker and waits until `partition` of `topic` accepts writes.
     ///
     /// # Errors
-    /// When it does not, with what it said.
+    /// Fails if the broker does not become ready. The error includes its last output.
     pub fn start(&self, bench: &Bench<'_>, topic: &str, partition: i32) -> Result<Broker, Failure> {
         let mut broker = self.launch(bench)?;
         self.await_serving(bench, &mut broker, &Sign { topic, partition, brokers: 1 })?;
         Ok(broker)
     }
 
-    /// Starts it, and does not wait.
+    /// Starts the broker without waiting for it to become ready.
     ///
     /// # Errors
-    /// When there is no process.
+    /// Fails if the process cannot be spawned.
     pub fn launch(&self, bench: &Bench<'_>) -> Result<Broker, Failure> {
         let log = self.output();
         let open = || std::fs::OpenOptions::new().create(true).append(true).open(&log).map_err(cannot_write(&log));
@@ -152,16 +149,16 @@ impl Site {
         Ok(Broker { kind: self.kind, address: self.address, began, started: Duration::ZERO, child: Guard(child) })
     }
 
-    /// Waits until a broker of this site gives the sign; that is how long it took to start.
+    /// Waits until the broker passes the readiness check, and records its startup time.
     ///
     /// # Errors
-    /// When it does not, with what it said.
+    /// Fails if the broker does not become ready. The error includes its last output.
     pub fn await_serving(&self, bench: &Bench<'_>, broker: &mut Broker, sign: &Sign<'_>) -> Result<(), Failure> {
         let kind = self.kind;
         let mut alive = || match broker.child.0.try_wait() {
             Ok(None) => Ok(()),
-            Ok(Some(status)) => Err(Failure::new("BROKER", format!("{kind} ended: {status}"))),
-            Err(error) => Err(Failure::new("BROKER", format!("cannot watch {kind}")).because(error)),
+            Ok(Some(status)) => Err(Failure::new("BROKER", format!("{kind} exited: {status}"))),
+            Err(error) => Err(Failure::new("BROKER", format!("cannot get the process status of {kind}")).because(error)),
         };
         let serving = serving::wait(self.address, sign, START_PATIENCE, &bench.stop, &mut alive);
         broker.started = broker.began.elapsed();
@@ -176,7 +173,7 @@ impl Site {
     }
 }
 
-/// Kafka wants its directories formatted, which takes a second: once, then copied.
+/// Formats a Kafka log directory. This takes about a second, so it is done once and the result is copied.
 fn format_template(bench: &Bench<'_>, template: &Path, (seats, at): (&[Seat], usize)) -> Result<(), Failure> {
     fresh(template)?;
     let config = bench.work.join("format.properties");
@@ -193,13 +190,12 @@ fn format_template(bench: &Bench<'_>, template: &Path, (seats, at): (&[Seat], us
     Err(failure)
 }
 
-/// A broker that serves. It is killed when it goes.
+/// A running broker process, which is killed on drop.
 pub struct Broker {
-    /// Which.
     pub kind: Kind,
-    /// Where clients come to.
+    /// The client listener address.
     pub address: SocketAddr,
-    /// From the start of the process to serving.
+    /// Time from process start until the broker was ready.
     pub started: Duration,
     began: Instant,
     child: Guard,
@@ -230,16 +226,16 @@ impl Broker {
         std::fs::read_to_string(format!("/proc/{}/{file}", self.child.0.id())).unwrap_or_default()
     }
 
-    /// Resident memory now, and the most so far, in MiB.
+    /// Current and peak resident memory, in MiB.
     pub fn memory_mib(&self) -> (f64, f64) {
         let status = self.proc("status");
         (kib(&status, "VmRSS:").unwrap_or(0.0) / 1024.0, kib(&status, "VmHWM:").unwrap_or(0.0) / 1024.0)
     }
 
-    /// Stops it cleanly.
+    /// Shuts the broker down cleanly.
     ///
     /// # Errors
-    /// When it does not stop.
+    /// Fails if it does not exit in time.
     pub fn stop(mut self, bench: &Bench<'_>) -> Result<(), Failure> {
         let _ = kill_process(Pid::from_child(&self.child.0), Signal::TERM);
         match wait(&mut self.child.0, STOP_PATIENCE, &bench.stop)? {

@@ -1,4 +1,4 @@
-//! Other programs, bounded: started, watched, and gone when their time is up or the user interrupts.
+//! Runs child processes with a timeout, and kills them when it expires or the user interrupts.
 
 use crate::failure::{Failure, Kind};
 use std::io::Read;
@@ -7,24 +7,21 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-/// What is kept of a program's output, in bytes.
+/// Maximum number of bytes captured from each output stream.
 const OUTPUT_BYTES_MAX: u64 = 4 << 20;
-/// While a program is young its end is looked for closely: short ones are timed.
+/// A child is polled at a high rate for this long, so that short runs are timed accurately.
 const CLOSE_WATCH: Duration = Duration::from_millis(50);
 
-/// A program that ended.
+/// The result of a child process that has exited.
 pub struct Ended {
-    /// How.
     pub status: ExitStatus,
-    /// What it printed.
     pub stdout: String,
-    /// What it said.
     pub stderr: String,
-    /// From its start to its end.
+    /// Wall-clock time from spawn to exit.
     pub took: Duration,
 }
 
-/// Kills the program when it goes.
+/// Kills the child process on drop.
 pub struct Guard(pub Child);
 
 impl Drop for Guard {
@@ -34,23 +31,22 @@ impl Drop for Guard {
     }
 }
 
-/// The failure of who was interrupted.
 pub fn interrupted() -> Failure {
     Failure { kind: Kind::Interrupted, ..Failure::new("INTERRUPTED", "interrupted") }
 }
 
-/// Fails when the user has interrupted.
+/// Checks whether the user has interrupted the command.
 ///
 /// # Errors
-/// When `stop` is set.
+/// Fails if `stop` is set.
 pub fn unless_stopped(stop: &AtomicBool) -> Result<(), Failure> {
     if stop.load(Ordering::Relaxed) { Err(interrupted()) } else { Ok(()) }
 }
 
-/// Waits, but not for a user who has interrupted.
+/// Sleeps for `time`, returning early on an interrupt.
 ///
 /// # Errors
-/// When `stop` is set.
+/// Fails if `stop` is set.
 pub fn pause(time: Duration, stop: &AtomicBool) -> Result<(), Failure> {
     let until = Instant::now() + time;
     while Instant::now() < until {
@@ -60,14 +56,14 @@ pub fn pause(time: Duration, stop: &AtomicBool) -> Result<(), Failure> {
     unless_stopped(stop)
 }
 
-/// Waits for the end of `child`; `None` when the time is up.
+/// Waits for `child` to exit. Returns `None` on timeout.
 ///
 /// # Errors
-/// When `stop` is set, or the system cannot tell.
+/// Fails if `stop` is set or the process status cannot be read.
 pub fn wait(child: &mut Child, patience: Duration, stop: &AtomicBool) -> Result<Option<ExitStatus>, Failure> {
     let began = Instant::now();
     loop {
-        let ended = child.try_wait().map_err(|error| Failure::new("CHILD", "cannot watch a program").because(error))?;
+        let ended = child.try_wait().map_err(|error| Failure::new("CHILD", "cannot get the status of a child process").because(error))?;
         if ended.is_some() {
             return Ok(ended);
         }
@@ -85,16 +81,16 @@ fn reader(from: Option<impl Read + Send + 'static>) -> Option<JoinHandle<String>
     Some(std::thread::spawn(move || {
         let mut bytes = Vec::new();
         let _ = from.by_ref().take(OUTPUT_BYTES_MAX).read_to_end(&mut bytes);
-        // A program that says more must not be stuck with it.
+        // Drain the rest so that the child does not block on a full pipe.
         let _ = std::io::copy(&mut from, &mut std::io::sink());
         String::from_utf8_lossy(&bytes).into_owned()
     }))
 }
 
-/// Runs a program to its end, with what it printed.
+/// Runs a program to completion and captures its output.
 ///
 /// # Errors
-/// When it cannot be started, does not end in time, or the user interrupts.
+/// Fails if it cannot be started, times out, or the user interrupts.
 pub fn run(command: &mut Command, patience: Duration, stop: &AtomicBool) -> Result<Ended, Failure> {
     let name = command.get_program().to_string_lossy().into_owned();
     command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
@@ -109,14 +105,14 @@ pub fn run(command: &mut Command, patience: Duration, stop: &AtomicBool) -> Resu
     let text = |reader: Option<JoinHandle<String>>| reader.and_then(|thread| thread.join().ok()).unwrap_or_default();
     let (stdout, stderr) = (text(stdout), text(stderr));
     let status = status.ok_or_else(|| {
-        let mut failure = Failure::timed_out(format!("{name} did not end within {patience:?} and was killed"));
+        let mut failure = Failure::timed_out(format!("{name} did not exit within {patience:?} and was killed"));
         failure.causes.extend(last_lines(&stderr));
         failure
     })?;
     Ok(Ended { status, stdout, stderr, took })
 }
 
-/// The end of what a program said.
+/// The last few non-empty lines of a program's output.
 pub fn last_lines(text: &str) -> Vec<String> {
     let lines: Vec<&str> = text.lines().filter(|line| !line.trim().is_empty()).collect();
     lines[lines.len().saturating_sub(8)..].iter().map(|line| line.to_string()).collect()

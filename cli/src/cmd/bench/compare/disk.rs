@@ -1,4 +1,4 @@
-//! The disk below the brokers: directories, and page cache that has been touched before.
+//! Directory helpers and page cache warm-up for the benchmarked brokers.
 
 use super::child::unless_stopped;
 use crate::failure::Failure;
@@ -14,19 +14,19 @@ fn failed(what: &str, path: &Path) -> impl FnOnce(std::io::Error) -> Failure {
     move |error| Failure::new("DATA_DIR", what).because(error)
 }
 
-/// Makes `dir` empty.
+/// Creates `dir` as an empty directory, deleting any existing contents.
 ///
 /// # Errors
-/// When it cannot be made.
+/// Fails if it cannot be created.
 pub fn fresh(dir: &Path) -> Result<(), Failure> {
     let _ = std::fs::remove_dir_all(dir);
     std::fs::create_dir_all(dir).map_err(failed("make", dir))
 }
 
-/// Copies what is in `from` to `to`, which is made.
+/// Recursively copies the contents of `from` into `to`, creating `to` if needed.
 ///
 /// # Errors
-/// When something cannot be read or written.
+/// Fails on any read or write error.
 pub fn copy(from: &Path, to: &Path) -> Result<(), Failure> {
     std::fs::create_dir_all(to).map_err(failed("make", to))?;
     for entry in std::fs::read_dir(from).map_err(failed("read", from))?.flatten() {
@@ -40,11 +40,11 @@ pub fn copy(from: &Path, to: &Path) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Writes `bytes` below `dir` and deletes them. On a virtual machine the first touch of a page of memory can be ten times
-/// slower than the second, and whoever runs first would pay for it.
+/// Writes a file of `bytes` bytes in `dir` and deletes it. On a virtual machine, the first access to a memory page can
+/// be ten times slower than later ones, which would penalize the broker that runs first.
 ///
 /// # Errors
-/// When the disk is full; when the user interrupts.
+/// Fails if the disk is full or the user interrupts.
 pub fn warm(dir: &Path, bytes: u64, stop: &AtomicBool) -> Result<(), Failure> {
     if bytes == 0 {
         return Ok(());
@@ -59,12 +59,12 @@ pub fn warm(dir: &Path, bytes: u64, stop: &AtomicBool) -> Result<(), Failure> {
         Ok(())
     });
     let _ = std::fs::remove_file(&path);
-    // Room that is given back costs the disk time, too.
+    // Freeing the blocks also causes disk I/O.
     settle(dir);
     written
 }
 
-/// Lets everything written so far reach the disk, so that it does not go there while something is measured.
+/// Flushes the file system so that writeback does not disturb the next measurement.
 pub fn settle(dir: &Path) {
     if let Ok(dir) = File::open(dir) {
         let _ = rustix::fs::syncfs(&dir);

@@ -1,5 +1,5 @@
-//! The rows about consumer groups: members that join one group, commits at a given rate, and the coordinator's load of
-//! many committed offsets. Every member is a thread with a connection of its own and speaks the classic protocol.
+//! Consumer group benchmarks: joining a group, committing offsets at a fixed rate, and loading committed offsets at
+//! startup. Each member is a thread with its own connection and uses the classic group protocol.
 
 use super::Bench;
 use super::broker::{Broker, Kind, PROBE, Site};
@@ -28,40 +28,40 @@ use std::time::{Duration, Instant};
 
 /// The topic that offsets are committed for.
 const TOPIC: &str = "compare";
-/// Partitions of it that a group has offsets for.
+/// Number of partitions for which each group has committed offsets.
 pub const PARTITIONS: u32 = 1_000;
-/// How long one step of a member may take.
+/// Timeout for a single join, commit or offset fetch.
 const STEP: Duration = Duration::from_secs(60);
-/// Between two heartbeats of a member that waits for the others.
+/// Heartbeat interval of a member that is waiting for the others.
 const BEAT: Duration = Duration::from_millis(5);
-/// Groups that are joined before the one that counts, for a JVM, and for kqd.
+/// Number of unmeasured warm-up groups, for both Kafka and kqd.
 const JOIN_WARMUPS: usize = 8;
-/// Groups whose joining is measured in a run.
+/// Number of measured groups per run.
 const JOINS: usize = 3;
 
 fn deadline() -> Instant {
     Instant::now() + STEP
 }
 
-/// A connection to the one broker there is.
+/// Opens a connection to the only broker.
 fn link(broker: &Broker) -> Result<Link, Failure> {
     let mut kafka = client(broker.address)?;
     kafka.refresh::<&str>(&[])?;
     let id = kafka.cluster.brokers.keys().next().copied();
-    kafka.open(id.ok_or_else(|| Failure::new("NOT_READY", "the broker does not list itself"))?)
+    kafka.open(id.ok_or_else(|| Failure::new("NOT_READY", "the broker is missing from its own Metadata response"))?)
 }
 
-/// Runs one thread for each, and returns what they return, or the first failure.
+/// Runs `work` on `count` threads and returns all results, or the first failure.
 fn crowd<T: Send>(count: usize, work: impl Fn(usize) -> Result<T, Failure> + Sync) -> Result<Vec<T>, Failure> {
     thread::scope(|scope| {
         let work = &work;
         let threads: Vec<_> = (0..count).map(|index| scope.spawn(move || work(index))).collect();
-        let lost = || Err(Failure::new("LOAD", "a thread of the load panicked"));
+        let lost = || Err(Failure::new("LOAD", "a load generator thread panicked"));
         threads.into_iter().map(|thread| thread.join().unwrap_or_else(|_| lost())).collect()
     })
 }
 
-/// How many members have their assignment, by generation.
+/// Number of members that have received their assignment, by generation.
 #[derive(Default)]
 struct Synced(Mutex<BTreeMap<i32, usize>>);
 
@@ -76,7 +76,8 @@ impl Synced {
     }
 }
 
-/// Joins `members` to one group; the time until all have their assignment of the same generation, in milliseconds.
+/// Measures the time, in milliseconds, until `members` members of one group all have an assignment in the same
+/// generation.
 pub fn join(bench: &Bench<'_>, site: &Site, members: usize) -> Result<Option<Sample>, Failure> {
     let broker = site.start(bench, PROBE, 0)?;
     if !has_groups(broker.address)? {
@@ -103,7 +104,8 @@ pub fn join(bench: &Bench<'_>, site: &Site, members: usize) -> Result<Option<Sam
     Ok(median(&times).map(|time| Sample::from([(Stable, time)])))
 }
 
-/// One member, until all are in its generation and have their assignment: when this one had its own.
+/// Runs one member until all members have an assignment in its generation. Returns the time at which it received its
+/// own.
 fn member(link: &mut Link, group: &str, members: usize, synced: &Synced) -> Result<Instant, Failure> {
     let mut id = String::new();
     let end = deadline();
@@ -125,7 +127,7 @@ fn member(link: &mut Link, group: &str, members: usize, synced: &Synced) -> Resu
                 id = joined.member_id.into_owned();
                 continue;
             }
-            // A partition of `__consumer_offsets` that was just made is not led, or not loaded, at once.
+            // A newly created `__consumer_offsets` partition may not have a leader or be loaded yet.
             ErrorCode::NotCoordinator | ErrorCode::CoordinatorLoadInProgress => {
                 thread::sleep(BEAT);
                 continue;
@@ -190,12 +192,12 @@ fn committed(link: &mut Link, request: &OffsetCommitRequest<'_>) -> Result<(), F
     let response = answer.read()?;
     let codes = response.topics.iter().flat_map(|topic| &topic.partitions).map(|part| part.error_code);
     match codes.map(ErrorCode::from_code).find(|code| !code.is_none()) {
-        Some(code) => Err(Failure::answered(code, "a commit", None)),
+        Some(code) => Err(Failure::answered(code, "offset commit", None)),
         None => Ok(()),
     }
 }
 
-/// Commits one offset a request at `rate` a second, all groups together, each on a connection of its own.
+/// Sends single-offset commits at a total of `rate` per second, with one connection per group.
 pub fn commits(bench: &Bench<'_>, site: &Site, groups: usize, rate: u32) -> Result<Option<Sample>, Failure> {
     let broker = site.start(bench, PROBE, 0)?;
     if !has_groups(broker.address)? {
@@ -215,7 +217,7 @@ pub fn commits(bench: &Bench<'_>, site: &Site, groups: usize, rate: u32) -> Resu
     ])))
 }
 
-/// The load itself; latencies count from when a commit was due.
+/// Generates the commit load. Latency is measured from each commit's scheduled time.
 fn paced(broker: &Broker, groups: usize, rate: u32, seconds: f64) -> Result<Histogram, Failure> {
     let all = Mutex::new(Histogram::default());
     let pause = Duration::from_secs_f64(groups as f64 / f64::from(rate.max(1)));
@@ -237,8 +239,8 @@ fn paced(broker: &Broker, groups: usize, rate: u32, seconds: f64) -> Result<Hist
     Ok(all.into_inner().unwrap_or_else(|poison| poison.into_inner()))
 }
 
-/// From the start of the process until the offsets of all groups are answered, with `groups` groups of [`PARTITIONS`]
-/// offsets each; made in the first round and kept.
+/// Measures the time from process start until the offsets of all groups can be fetched, for `groups` groups of
+/// [`PARTITIONS`] offsets each. The data is written in the first round and reused.
 pub fn load(
     bench: &Bench<'_>,
     key: (&'static str, Kind),
@@ -268,7 +270,7 @@ pub fn load(
     Ok(Some(Sample::from([(StartLoaded, loaded.as_secs_f64() * 1e3)])))
 }
 
-/// Commits the offsets of all groups and stops the broker. False when it has no groups.
+/// Commits the offsets of all groups and stops the broker. Returns false if it does not support consumer groups.
 fn filled(bench: &Bench<'_>, site: &Site, groups: u32) -> Result<bool, Failure> {
     let broker = site.start(bench, PROBE, 0)?;
     if !has_groups(broker.address)? {
@@ -284,7 +286,7 @@ fn filled(bench: &Bench<'_>, site: &Site, groups: u32) -> Result<bool, Failure> 
     Ok(true)
 }
 
-/// Asks for all offsets of a group, until they are loaded.
+/// Fetches all offsets of a group, retrying while the coordinator loads them.
 fn fetched(link: &mut Link, group: &str) -> Result<(), Failure> {
     let end = deadline();
     loop {
@@ -293,7 +295,7 @@ fn fetched(link: &mut Link, group: &str) -> Result<(), Failure> {
         link.send_up_to::<OffsetFetch>(&request, OFFSET_FETCH_VERSION_MAX)?;
         let answer = link.receive::<OffsetFetch>(end)?;
         let response = answer.read()?;
-        let found = response.groups.first().ok_or_else(|| Failure::new("LOAD", "no answer for the group"))?;
+        let found = response.groups.first().ok_or_else(|| Failure::new("LOAD", "the OffsetFetch response does not contain the group"))?;
         match ErrorCode::from_code(found.error_code) {
             ErrorCode::None => {
                 let offsets: usize = found.topics.iter().map(|topic| topic.partitions.len()).sum();

@@ -1,12 +1,12 @@
-//! Apache Kafka from its Maven jars: where they are, and how its start script would start it.
+//! Locates Apache Kafka's Maven jars and runs them with the JVM flags of Kafka's start scripts.
 
 use crate::failure::Failure;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// The version that is compared with.
+/// The Kafka version to compare against.
 pub const VERSION: &str = "4.3.1";
-/// Heap and collector as in Kafka's start script.
+/// Heap and garbage collector flags from Kafka's start script.
 const SERVER_FLAGS: [&str; 8] = [
     "-Xmx1G",
     "-Xms1G",
@@ -17,30 +17,30 @@ const SERVER_FLAGS: [&str; 8] = [
     "-XX:+ExplicitGCInvokesConcurrent",
     "-Djava.awt.headless=true",
 ];
-/// What its tools get from the same script.
+/// JVM flags for Kafka's command-line tools.
 const TOOL_FLAGS: [&str; 2] = ["-Xmx512M", "-XX:+UseG1GC"];
 const LOGGING: &str = "status = error\nrootLogger.level = warn\nrootLogger.appenderRef.e.ref = e\n\
     appender.e.type = Console\nappender.e.name = e\nappender.e.target = SYSTEM_ERR\n\
     appender.e.layout.type = PatternLayout\nappender.e.layout.pattern = %d %p %c: %m%n\n";
 
-/// The jars.
+/// The directory of Kafka's jars and the log4j configuration to use with them.
 #[derive(Clone, Debug)]
 pub struct Jars {
     dir: PathBuf,
     logging: PathBuf,
 }
 
-/// Where `tests/run` keeps them.
+/// The directory in which `tests/run` caches the jars.
 fn default_dir(cache: Option<PathBuf>, xdg: Option<PathBuf>, home: Option<PathBuf>) -> Option<PathBuf> {
     let cache = cache.or_else(|| xdg.or_else(|| home.map(|home| home.join(".cache"))).map(|dir| dir.join("kq-tests")));
     cache.map(|dir| dir.join(format!("kafka-{VERSION}")).join("lib"))
 }
 
 impl Jars {
-    /// Finds them: in `given`, else where `tests/run` keeps them. Settings for logging go to `work`.
+    /// Looks for the jars in `given`, or else in the cache of `tests/run`. Writes a log4j configuration to `work`.
     ///
     /// # Errors
-    /// When they are not there, with how to get them.
+    /// Fails if the jars are missing, with a hint on how to get them.
     pub fn find(given: Option<&Path>, work: &Path) -> Result<Jars, Failure> {
         let path = |name: &str| std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
         let usual = || default_dir(path("KQ_CACHE"), path("XDG_CACHE_HOME"), path("HOME"));
@@ -51,8 +51,9 @@ impl Jars {
             name.starts_with("kafka_2.") && name.ends_with(&format!("-{VERSION}.jar"))
         };
         if !names.is_ok_and(|mut names| names.any(broker)) {
-            return Err(Failure::new("NO_KAFKA", format!("Apache Kafka {VERSION}'s jars are not in {}", dir.display()))
-                .hint("`tests/run golden` fetches them; --kafka-jars DIR (or KAFKA_JARS) names another place; --only kqd does without"));
+            return Err(Failure::new("NO_KAFKA", format!("cannot find the Apache Kafka {VERSION} jars in {}", dir.display()))
+                .hint("download them with `tests/run golden`, set --kafka-jars DIR (or KAFKA_JARS), or skip Kafka \
+                     with --only kqd"));
         }
         let logging = work.join("log4j2.properties");
         std::fs::write(&logging, LOGGING)
@@ -70,14 +71,14 @@ impl Jars {
         command
     }
 
-    /// The broker.
+    /// The command that starts the broker.
     pub fn server(&self, config: &Path) -> Command {
         let mut command = self.java(&SERVER_FLAGS);
         command.arg("kafka.Kafka").arg(config);
         command
     }
 
-    /// One of its tools.
+    /// The command that runs the tool with the given main class.
     pub fn tool(&self, class: &str) -> Command {
         let mut command = self.java(&TOOL_FLAGS);
         command.arg(class);

@@ -1,4 +1,4 @@
-//! The loads of `kq bench`, as a process of its own. Each becomes a sample.
+//! Runs `kq bench` workloads in a child process and turns their results into samples.
 
 use super::Bench;
 use super::broker::Kind;
@@ -11,29 +11,27 @@ use serde_json::Value;
 use std::process::Command;
 use std::time::Duration;
 
-/// How much longer than planned a load may take.
+/// Time that a workload may take beyond its planned duration.
 const PATIENCE: Duration = Duration::from_secs(60);
-/// A gigabyte, as processor time is told by.
+/// Bytes per gigabyte, for the CPU per GB metric.
 pub const GB: f64 = 1_073_741_824.0;
 
-/// What a load is put on: one broker, or several together.
+/// The target of a workload: a single broker or a cluster.
 pub trait Loaded {
-    /// Which.
     fn kind(&self) -> Kind;
-    /// Where clients begin: `host:port,…`.
+    /// The bootstrap servers, as `host:port,…`.
     fn bootstrap(&self) -> String;
-    /// Processor time of all brokers so far, in seconds.
+    /// Total CPU time of all brokers so far, in seconds.
     fn cpu_seconds(&self) -> f64;
-    /// What of that went to the compilers of JVMs.
+    /// The part of that CPU time spent in JIT compiler threads.
     fn compiler_seconds(&self) -> f64;
 }
 
-/// How long a load of ours lasts.
+/// When a workload stops.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub enum Length {
-    /// Seconds.
+    /// Duration in seconds.
     Time(f64),
-    /// Records.
     Records(u64),
 }
 
@@ -81,19 +79,19 @@ fn own(
     let (cpu, compilers) = (broker.cpu_seconds() - cpu_before, broker.compiler_seconds() - compilers_before);
     let document: Value = serde_json::from_str(&ended.stdout).unwrap_or_default();
     if !ended.status.success() {
-        let mut failure = Failure::new("LOAD", format!("the load on {} failed: {}", broker.kind(), ended.status));
+        let mut failure = Failure::new("LOAD", format!("the workload on {} failed: {}", broker.kind(), ended.status));
         failure.causes.extend(last_lines(&ended.stderr));
         return Err(failure);
     }
     let mut sample = sample(&document["data"], cpu);
     if broker.kind() == Kind::Kafka && cpu > 0.0 {
-        // A compiler thread that has ended takes its time along.
+        // The difference can be negative, because compiler threads that have exited are no longer counted.
         sample.insert(Compiling, 100.0 * compilers.max(0.0) / cpu);
     }
     Ok(sample)
 }
 
-/// A sample of what `kq bench` measured while the broker used so much processor time.
+/// Builds a sample from the JSON output of `kq bench` and the CPU time that the broker used.
 fn sample(data: &Value, cpu_seconds: f64) -> Sample {
     let names = [
         (RequestsPerSec, "requests_per_sec"),
@@ -114,10 +112,10 @@ fn sample(data: &Value, cpu_seconds: f64) -> Sample {
     sample
 }
 
-/// Pipelined requests to a topic that is there.
+/// Sends pipelined Produce requests to an existing topic.
 ///
 /// # Errors
-/// When one of them failed.
+/// Fails if any request fails.
 pub fn produce(
     bench: &Bench<'_>,
     broker: &dyn Loaded,
@@ -128,10 +126,10 @@ pub fn produce(
     own(bench, broker, topic, &produce_words(plan, length), length)
 }
 
-/// One connection reads the topic from its beginning, again and again.
+/// Repeatedly reads the topic from the beginning over one connection.
 ///
 /// # Errors
-/// When a request failed.
+/// Fails if any request fails.
 pub fn consume(
     bench: &Bench<'_>,
     broker: &dyn Loaded,

@@ -1,67 +1,67 @@
-//! Quantities: their names, their units, and how a value reads.
+//! Benchmark metrics: names, units and formatting.
 
-/// One quantity. The order is that of the output.
+/// A benchmark metric. The variants are in output order.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Measure {
-    /// Requests answered in a second.
+    /// Completed requests per second.
     RequestsPerSec,
-    /// Records written in a second.
+    /// Records per second.
     RecordsPerSec,
-    /// Megabytes (of 1048576 bytes) of values or batches in a second.
+    /// Megabytes (1048576 bytes) of values or batches per second.
     MbPerSec,
-    /// What half of the answers did not exceed, in milliseconds.
+    /// Median latency, in milliseconds.
     P50,
-    /// What 99 of 100 answers did not exceed.
+    /// 99th percentile latency.
     P99,
-    /// What 999 of 1,000 answers did not exceed.
+    /// 99.9th percentile latency.
     P999,
-    /// As [`Measure::P50`], with every answer after a sync.
+    /// [`Measure::P50`] with an fsync before every response.
     SyncedP50,
-    /// As [`Measure::P99`], with every answer after a sync.
+    /// [`Measure::P99`] with an fsync before every response.
     SyncedP99,
-    /// As [`Measure::P999`], with every answer after a sync.
+    /// [`Measure::P999`] with an fsync before every response.
     SyncedP999,
-    /// Processor time of the broker for one request: seconds per million requests.
+    /// Broker CPU time per request, in microseconds.
     CpuPerRequest,
-    /// Processor time of the broker for a gigabyte (of 1073741824 bytes), in seconds.
+    /// Broker CPU time per gigabyte (1073741824 bytes), in seconds.
     CpuPerGb,
-    /// How much of a JVM's processor time went to its compilers, in percent: where that is much, it is not at its best yet.
+    /// Percentage of the JVM's CPU time spent on JIT compilation. A high value means that the JVM is not warmed up.
     Compiling,
-    /// Resident memory a second after the start.
+    /// Resident memory one second after startup.
     IdleMemory,
-    /// The most memory that was resident.
+    /// Peak resident memory.
     PeakMemory,
-    /// From starting the process to serving, with no data.
+    /// Time from process start to ready, with no data.
     StartEmpty,
-    /// The same with data in many partitions, after a clean stop.
+    /// Startup time with data in many partitions, after a clean shutdown.
     StartFull,
-    /// The same after kill -9.
+    /// Startup time with data in many partitions, after kill -9.
     StartKilled,
-    /// From the start of the process until a coordinator has loaded all its offsets.
+    /// Time from process start until the group coordinator has loaded all offsets.
     StartLoaded,
-    /// From the first request to join until every member has its assignment.
+    /// Time from the first JoinGroup request until every member has its assignment.
     Stable,
-    /// A whole process, from start to exit.
+    /// Wall-clock time of a command, from start to exit.
     WholeProcess,
-    /// The longest time without an acknowledgement after kill -9 of the leader.
+    /// Longest time without an acknowledgement after kill -9 of the leader.
     GapKilled,
-    /// The same after a clean stop.
+    /// Longest time without an acknowledgement after a clean shutdown of the leader.
     GapStopped,
-    /// The longest time in which a member of a group could not commit.
+    /// Longest time during which a group member could not commit.
     Pause,
-    /// Until all partitions of a new topic are led.
+    /// Time until all partitions of a new topic have a leader.
     Led,
-    /// Until all partitions are led again.
+    /// Time until all partitions have a leader again after a broker failure.
     LedAgain,
-    /// Processor time of a broker that has nothing to do, in percent of a core.
+    /// CPU usage of an idle broker, in percent of one core.
     IdleCpu,
-    /// Records that were sent and not written.
+    /// Records that were sent but not written.
     FailedRecords,
 }
 
 use Measure::*;
 
-/// All of them, in the order of the output.
+/// All metrics, in output order.
 pub const MEASURES: [Measure; 27] = [
     RequestsPerSec,
     RecordsPerSec,
@@ -93,7 +93,7 @@ pub const MEASURES: [Measure; 27] = [
 ];
 
 impl Measure {
-    /// Its name in JSON.
+    /// The name used in JSON output.
     pub fn name(self) -> &'static str {
         match self {
             RequestsPerSec => "requests_per_sec",
@@ -126,7 +126,7 @@ impl Measure {
         }
     }
 
-    /// Its name and unit for people.
+    /// The human-readable label and unit.
     pub fn words(self) -> (&'static str, &'static str) {
         match self {
             RequestsPerSec => ("requests", "/s"),
@@ -152,14 +152,14 @@ impl Measure {
             GapKilled => ("longest gap after kill -9", "ms"),
             GapStopped => ("longest gap after a clean stop", "ms"),
             Pause => ("longest pause", "ms"),
-            Led => ("until all are led", "ms"),
-            LedAgain => ("until all are led again", "ms"),
-            IdleCpu => ("CPU idle", "%"),
+            Led => ("until all have a leader", "ms"),
+            LedAgain => ("until all have a leader again", "ms"),
+            IdleCpu => ("CPU when idle", "%"),
             FailedRecords => ("failed records", ""),
         }
     }
 
-    /// A value with its unit.
+    /// Formats a value with its unit.
     pub fn show(self, value: f64) -> String {
         let (_, unit) = self.words();
         let number = number(value);
@@ -167,7 +167,7 @@ impl Measure {
     }
 }
 
-/// Three digits that count, thousands apart.
+/// Formats a number with about three significant digits, or with thousands separators from 1,000 up.
 pub fn number(value: f64) -> String {
     let size = value.abs();
     if size >= 1000.0 {

@@ -1,5 +1,5 @@
-//! `kq bench compare`: this broker and Apache Kafka, one after the other on the same machine and disk, under the same
-//! loads with the same promise, in turns; medians, ratios, and what was to be reached.
+//! `kq bench compare`: runs kqd and Apache Kafka alternately on the same machine and disk, with the same workloads and
+//! durability settings, and reports medians, ratios and targets.
 
 mod args;
 pub mod broker;
@@ -39,21 +39,21 @@ use target::{Sample, findings};
 use trio::Fleet;
 use work::Kept;
 
-/// What all runs share. Its files go when it goes.
+/// State shared by all runs. The work directory is deleted on drop.
 pub struct Bench<'a> {
     kafka_jars: Option<&'a Path>,
-    /// Below it are all files.
+    /// The directory that holds all files of the benchmark.
     pub work: PathBuf,
-    /// This program.
+    /// Path of the running `kq` binary.
     program: PathBuf,
-    /// Another kqd.
+    /// The binary given with `--kqd`.
     kqd: Option<PathBuf>,
     /// Set by Ctrl-C.
     pub stop: Arc<AtomicBool>,
-    /// As in [`SiteArgs`].
+    /// See [`RunArgs`].
     pub seconds: f64,
     warm_seconds: f64,
-    /// As in [`SiteArgs`].
+    /// See [`RunArgs`].
     pub warm_bytes: u64,
 }
 
@@ -64,12 +64,12 @@ impl Drop for Bench<'_> {
 }
 
 impl<'a> Bench<'a> {
-    /// Prepares a place for brokers. Kafka is looked for only when it is started.
+    /// Creates the work directory. Kafka's jars are not looked up until they are needed.
     ///
     /// # Errors
-    /// When there is no such place.
+    /// Fails if the directory cannot be created.
     pub fn new(args: &SiteArgs, kafka_jars: Option<&'a Path>) -> Result<Bench<'a>, Failure> {
-        let failed = |error| Failure::new("PROGRAM", "cannot tell where this program is").because(error);
+        let failed = |error| Failure::new("PROGRAM", "cannot determine the path of the kq binary").because(error);
         let absolute = |path: &PathBuf| std::path::absolute(path).unwrap_or_else(|_| path.clone());
         let base = args.data_dir.as_ref().map_or_else(std::env::temp_dir, absolute);
         let bench = Bench {
@@ -86,15 +86,15 @@ impl<'a> Bench<'a> {
         Ok(bench)
     }
 
-    /// Seconds of load that do not count.
+    /// Duration of the warm-up load, in seconds.
     fn warm_seconds(&self, kind: Kind) -> f64 {
         if kind == Kind::Kqd { self.warm_seconds.min(1.0) } else { self.warm_seconds }
     }
 
-    /// Apache Kafka.
+    /// Locates Apache Kafka's jars.
     ///
     /// # Errors
-    /// When its jars are not there.
+    /// Fails if they are missing.
     fn jars(&self) -> Result<Jars, Failure> {
         let env = std::env::var_os("KAFKA_JARS").filter(|value| !value.is_empty()).map(PathBuf::from);
         Jars::find(self.kafka_jars.or(env.as_deref()), &self.work)
@@ -110,10 +110,10 @@ pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
     if args.only != Some(Kind::Kqd) {
         bench.jars()?;
     }
-    // Kafka's sockets can only have the system's default, so all others keep it too.
+    // Kafka's sockets can only use the system's default congestion control, so all other sockets use it too.
     let congestion = std::fs::read_to_string("/proc/sys/net/ipv4/tcp_congestion_control").into_iter();
     let notes: Vec<String> =
-        congestion.map(|name| format!("{} on both ends: the system's preference", name.trim())).collect();
+        congestion.map(|name| format!("TCP congestion control: {} on both ends (the system default)", name.trim())).collect();
     notes.iter().for_each(|note| ui.note(note));
     let mut outcomes: Vec<Outcome> = Vec::new();
     let mut failures: Vec<Failure> = Vec::new();
@@ -145,13 +145,13 @@ pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
     }
 }
 
-/// The rows that are asked for.
+/// The rows selected on the command line.
 fn wanted(args: &Args) -> Result<Vec<&'static Row>, Failure> {
     let table = if args.brokers == 1 { ROWS } else { trio::rows::ROWS };
     if let Some(name) = args.rows.iter().find(|name| table.iter().all(|row| row.name != **name)) {
         let names: Vec<&str> = table.iter().map(|row| row.name).collect();
         let message = format!("there is no row {name} for --brokers {}", args.brokers);
-        return Err(Failure::usage(message).hint(format!("its rows are {}", names.join(", "))));
+        return Err(Failure::usage(message).hint(format!("available rows: {}", names.join(", "))));
     }
     Ok(table.iter().filter(|row| args.rows.is_empty() || args.rows.iter().any(|name| name == row.name)).collect())
 }
@@ -166,7 +166,7 @@ fn write(args: &Args, outcomes: &[Outcome]) -> Result<(), Failure> {
     Ok(())
 }
 
-/// All runs of one row, the brokers in turns. A failure ends the row, and what was measured before is kept.
+/// Runs all rounds of one row, alternating between the brokers. A failure ends the row but keeps the earlier samples.
 fn outcome(
     ui: &Ui,
     bench: &Bench<'_>,
@@ -191,7 +191,7 @@ fn outcome(
                     if kind == Kind::Kqd { kqd.push(sample) } else { kafka.push(sample) }
                 }
                 Ok(None) => {
-                    let note = format!("skipped on {kind}, which has no consumer groups");
+                    let note = format!("skipped on {kind}, which does not support consumer groups");
                     if !notes.contains(&note) {
                         notes.push(note);
                     }

@@ -1,108 +1,103 @@
-//! What can be done to a broker: loads, restarts, and the promise under which it is done.
+//! Definitions of workloads, durability settings and hardware baselines.
 
-/// When a record counts as written, the same for both brokers.
+/// How durable a record is when it is acknowledged.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Promise {
-    /// In the system's page cache: Kafka's default.
+    /// In the page cache, which is Kafka's default.
     PageCache,
     /// On disk: `log.flush.interval.messages=1`.
     Synced,
 }
 
-/// Pipelined requests of `kq bench produce`.
+/// A workload of pipelined requests for `kq bench produce`.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub struct Produce {
-    /// Bytes of each value.
+    /// Size of each record value.
     pub record_bytes: u32,
-    /// Records in a request.
     pub records_per_batch: u32,
-    /// Connections.
     pub connections: u16,
-    /// Requests ahead of their answers, on each connection.
+    /// Maximum in-flight requests per connection.
     pub in_flight: u16,
-    /// Partitions, written in turns.
+    /// Number of partitions, written round-robin.
     pub partitions: u32,
-    /// Requests a second, all connections together (open loop); as many as will go without.
+    /// Total requests per second (open loop), or `None` for unthrottled.
     pub rate: Option<u32>,
-    /// As an idempotent producer on each connection.
+    /// Whether each connection acts as an idempotent producer.
     pub idempotent: bool,
 }
 
-/// What a row does in each run.
+/// The workload of a row.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub enum Work {
-    /// Pipelined requests.
+    /// Pipelined Produce requests.
     Produce(Produce, Promise),
-    /// The same at a given rate, once for each promise.
+    /// Produce requests at a fixed rate, once for each durability setting.
     OpenLoop(Produce),
-    /// One connection reads what is in the page cache, so many bytes at a time.
+    /// One connection reads from the page cache with the given fetch size.
     Fetch(u32),
-    /// Kafka's producer tool: records, bytes of each, partitions.
+    /// Kafka's `ProducerPerformance`: record count, record size, partition count.
     ProducerTool(u32, u32, u32),
-    /// Kafka's consumer tool: records, bytes of each.
+    /// Kafka's `ConsumerPerformance`: record count, record size.
     ConsumerTool(u32, u32),
-    /// Resident memory, idle and after one load after the other.
+    /// Resident memory when idle and after a series of workloads.
     Memory,
-    /// From process start to serving: empty, and with so many partitions of data after a clean stop.
+    /// Startup time when empty, and with the given number of filled partitions after a clean shutdown.
     Start(u32),
-    /// From process start to serving after kill -9, with so many partitions of data.
+    /// Startup time after kill -9, with the given number of filled partitions.
     Killed(u32),
-    /// So many members join one group.
+    /// The given number of members join one group.
     GroupJoin(u32),
-    /// So many groups commit so many offsets a second.
+    /// Offset commits: group count, total commits per second.
     GroupCommits(u32, u32),
-    /// A coordinator loads the offsets of so many groups.
+    /// The coordinator loads the offsets of the given number of groups.
     GroupLoad(u32),
-    /// The tool that lists topics, as a whole process.
+    /// Wall-clock time of the command that lists topics.
     TopicList,
-    /// Something with three brokers that replicate.
+    /// A workload on a replicated three-broker cluster.
     Together(Together),
 }
 
-/// What a row about three brokers does in each run.
+/// The workload of a three-broker row.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub enum Together {
-    /// Pipelined requests; the promise is kqd's, and Kafka's is its default.
+    /// Pipelined Produce requests. The durability setting applies to kqd; Kafka uses its default.
     Produce(Produce, Promise),
-    /// A producer's leader is killed, and another one's stops.
+    /// A producer's partition leader is killed in one run and shut down cleanly in another.
     Gap,
-    /// The coordinator of a group of so many members is killed.
+    /// The coordinator of a group with the given number of members is killed.
     Coordinator(u32),
-    /// From process start to serving.
+    /// Cluster startup time.
     Start,
-    /// A topic of so many partitions is made.
+    /// A topic with the given number of partitions is created.
     Created(u32),
-    /// A broker is killed where there are so many partitions.
+    /// A broker is killed in a cluster with the given number of partitions.
     LedAgain(u32),
-    /// Nothing, with so many partitions.
+    /// An idle cluster with the given number of partitions.
     Idle(u32),
 }
 
-/// The limit of the machine that a row is held against.
+/// The hardware baseline that a row is compared with.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Bound {
-    /// One thread answers small requests and does nothing else.
+    /// One thread only responds to small requests.
     Echo {
-        /// Bytes of a request.
         request_bytes: u32,
-        /// Bytes of an answer.
         answer_bytes: u32,
-        /// Connections.
         connections: u16,
-        /// Requests ahead of their answers, on each connection.
+        /// Maximum in-flight requests per connection.
         in_flight: u16,
     },
-    /// One thread sends so many bytes at a time over loopback, another writes them to a file.
+    /// One thread sends chunks of the given size over loopback, and another writes them to a file.
     Copy(u32),
-    /// One thread appends what waits, then syncs it.
+    /// One thread appends all pending requests and then syncs them.
     Sync {
-        /// Bytes of a request.
+        /// Size of each request.
         bytes: u32,
-        /// Requests that wait.
+        /// Requests per sync.
         at_once: u32,
-        /// Files that they go to in turns.
+        /// Number of files, written round-robin.
         files: u32,
     },
-    /// One thread sends so many bytes of a cached file over loopback when asked.
+    /// One thread responds to each request with the given number of bytes of a cached file, over loopback.
     Send(u32),
 }

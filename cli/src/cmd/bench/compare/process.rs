@@ -1,20 +1,21 @@
-//! What the system tells of a process: processor time and memory.
+//! Parses the CPU time and memory usage of a process from `/proc`.
 
-/// User and system time of `/proc/PID/stat`, in clock ticks.
+/// User plus system time from `/proc/PID/stat`, in clock ticks.
 pub fn ticks(stat: &str) -> Option<f64> {
-    // The name in parentheses may hold anything.
+    // The command name in parentheses may contain any character.
     let mut fields = stat.rsplit_once(')')?.1.split_whitespace().skip(11);
     let user: f64 = fields.next()?.parse().ok()?;
     let system: f64 = fields.next()?.parse().ok()?;
     Some(user + system)
 }
 
-/// The same of a thread's `stat`, if it is one of a JVM's compilers: "C2 CompilerThread0", cut to 15 bytes.
+/// Like [`ticks`] for a thread's `stat`, but only for JIT compiler threads. Their names ("C2 CompilerThread0") are
+/// truncated to 15 bytes.
 pub fn compiler_ticks(stat: &str) -> Option<f64> {
     ticks(stat).filter(|_| stat.contains(" CompilerThre) "))
 }
 
-/// A line of `/proc/PID/status`, in KiB.
+/// The value of a `/proc/PID/status` field, in KiB.
 pub fn kib(status: &str, name: &str) -> Option<f64> {
     status.lines().find_map(|line| line.strip_prefix(name))?.split_whitespace().next()?.parse().ok()
 }

@@ -1,4 +1,4 @@
-//! What was found, as a table, as JSON, and as Markdown for a README.
+//! Renders the results as a table, as JSON, or as Markdown for a README.
 
 use super::measure::Measure;
 use super::rows::Row;
@@ -7,26 +7,22 @@ use crate::ui::Column;
 use serde_json::{Value, json};
 use std::fmt::Write;
 
-/// What this machine could do at most, for the same bytes.
+/// A measured hardware baseline for a row.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Limit {
-    /// What was done to find out.
+    /// Description of how it was measured.
     pub about: String,
-    /// In which quantity.
     pub measure: Measure,
-    /// So much.
     pub value: f64,
 }
 
-/// A row with what was found.
+/// The results of one row.
 pub struct Outcome {
-    /// Which.
     pub row: &'static Row,
-    /// Every quantity.
     pub findings: Vec<Finding>,
-    /// The machine's limit.
+    /// The hardware baseline, if the row has one.
     pub limit: Option<Limit>,
-    /// What else is to be said: what was skipped, what failed.
+    /// Notes about skipped or failed runs.
     pub notes: Vec<String>,
 }
 
@@ -36,7 +32,7 @@ pub struct Line<'a> {
     finding: &'a Finding,
 }
 
-/// The table's lines: quantities with a goal first in mind, the others only where all are asked for.
+/// The lines of the table. Unless `all` is set, a row that has targets shows only the metrics with a target.
 pub fn lines(outcomes: &[Outcome], all: bool) -> Vec<Line<'_>> {
     let shown = |outcome: &Outcome, finding: &Finding| all || finding.goal.is_some() || outcome.row.targets.is_empty();
     let line = |outcome, finding| Line { outcome, finding };
@@ -60,40 +56,40 @@ fn goal(finding: &Finding) -> String {
     finding.goal.map_or_else(|| "-".into(), |goal| goal.show(finding.measure))
 }
 
-/// The columns of the table, for lines of any life.
+/// The table's columns. This is a function because it is generic over the lifetime of the lines.
 pub fn columns<'a>() -> Vec<Column<Line<'a>>> {
     vec![
-        Column::new("row", "string: the row, as --row takes it", |line| json!(line.outcome.row.name)),
-        Column::new("measure", "string: the quantity", |line| json!(line.finding.measure.words().0)),
+        Column::new("row", "string: the row name, as accepted by --row", |line| json!(line.outcome.row.name)),
+        Column::new("measure", "string: the metric", |line| json!(line.finding.measure.words().0)),
         Column::new("kqd", "string: kqd's median", |line| {
             json!(shown(line.finding.measure, median(&line.finding.kqd)))
         }),
         Column::new("kafka", "string: Apache Kafka's median", |line| {
             json!(shown(line.finding.measure, median(&line.finding.kafka)))
         }),
-        Column::new("ratio", "string: kqd's median in units of Kafka's", |line| json!(times(line.finding.ratio()))),
-        Column::new("target", "string: what is to be reached", |line| json!(goal(line.finding))),
+        Column::new("ratio", "string: kqd's median divided by Kafka's", |line| json!(times(line.finding.ratio()))),
+        Column::new("target", "string: the performance target", |line| json!(goal(line.finding))),
         Column::new("verdict", "string: reached or missed", |line| json!(line.finding.verdict().to_string())),
-        Column::wide("runs", "string: how many runs of kqd and of Kafka", |line| {
+        Column::wide("runs", "string: number of runs of kqd and of Kafka", |line| {
             json!(format!("{}+{}", line.finding.kqd.len(), line.finding.kafka.len()))
         }),
     ]
 }
 
-/// What `-o schema` says of the JSON.
+/// The description of the JSON output for `-o schema`.
 pub const SCHEMA: &str = "\
-rows                    array, one object for each row
+rows                    array, one object per row
   name, about           string
-  measures              array, one object for each quantity
-    measure             string: with its unit at the end
+  measures              array, one object per metric
+    measure             string: the metric name, ending in its unit
     kqd, kafka          number or null: medians
-    ratio               number or null: kqd's median in units of Kafka's
-    target              object or null: kind (at_least or at_most, times Kafka's; within, absolute), value
-    verdict             string: reached, missed, or - where there is nothing to reach
-    kqd_runs, kafka_runs  array of numbers: one for each run
-  limit                 object or null: what this machine can do at most for the same bytes: about, measure, value
+    ratio               number or null: kqd's median divided by Kafka's
+    target              object or null: kind (at_least or at_most: a multiple of Kafka's; within: absolute), value
+    verdict             string: reached, missed, or - if there is no target to check
+    kqd_runs, kafka_runs  array of numbers: one per run
+  limit                 object or null: the hardware baseline for the same bytes: about, measure, value
   notes                 array of strings
-seconds, rounds         number: of one run, of each row
+seconds, rounds         number: duration of each run, runs per row
 notes                   array of strings
 ";
 
@@ -119,7 +115,7 @@ fn finding_json(finding: &Finding) -> Value {
     })
 }
 
-/// All of it.
+/// The complete results as JSON.
 pub fn document(outcomes: &[Outcome], seconds: f64, rounds: u32, notes: &[String]) -> Value {
     let limit = |limit: &Limit| json!({"about": limit.about, "measure": limit.measure.name(), "value": limit.value});
     let row = |outcome: &Outcome| {
@@ -135,7 +131,7 @@ pub fn document(outcomes: &[Outcome], seconds: f64, rounds: u32, notes: &[String
     json!({ "rows": rows, "seconds": seconds, "rounds": rounds, "notes": notes })
 }
 
-/// A Markdown table of the quantities with a goal.
+/// A Markdown table of the metrics that have a target.
 pub fn markdown(outcomes: &[Outcome]) -> String {
     let mut text = "| measure | kqd | Kafka | ratio | target | |\n|---|---|---|---|---|---|\n".to_string();
     let mut last = "";
@@ -157,7 +153,7 @@ pub fn markdown(outcomes: &[Outcome]) -> String {
     text
 }
 
-/// What stands below the table: the machine's limit for each row that was missed, and each row's notes.
+/// The notes printed below the table: the hardware baseline of each row that missed a target, and each row's own notes.
 pub fn remarks(outcomes: &[Outcome]) -> Vec<String> {
     let mut remarks = Vec::new();
     for outcome in outcomes {

@@ -1,26 +1,24 @@
-//! The rows of the comparison: each with its load and what is to be reached, as data.
+//! The single-broker rows of the comparison, each with its workload and targets.
 
 use super::measure::Measure::{self, *};
 use super::plan::{Bound, Produce, Promise, Work};
 use super::target::Goal::{self, AtLeast, AtMost, Within};
 
-/// One row.
+/// One benchmark of the comparison.
 pub struct Row {
-    /// What `--row` calls it.
+    /// The name accepted by `--row`.
     pub name: &'static str,
-    /// What it measures, in words.
+    /// Human-readable description.
     pub about: &'static str,
-    /// What is done.
     pub work: Work,
-    /// What is to be reached.
     pub targets: &'static [(Measure, Goal)],
-    /// Most runs of Kafka: fewer where one takes minutes, none where only a time of our own counts.
+    /// Maximum number of Kafka runs: low if a run takes minutes, zero if the row has only absolute targets.
     pub kafka_rounds_max: u32,
-    /// What this machine could do at most, and in which quantity.
+    /// The hardware baseline and the metric in which it is expressed.
     pub bound: Option<(Bound, Measure)>,
 }
 
-/// One small record a request.
+/// One small record per request.
 pub const TINY: Produce = Produce {
     record_bytes: 100,
     records_per_batch: 1,
@@ -30,7 +28,7 @@ pub const TINY: Produce = Produce {
     rate: None,
     idempotent: false,
 };
-/// 16 KB batches on one connection; what fills topics before something else is measured, too.
+/// 16 KB batches on one connection. Also used to fill topics for other benchmarks.
 pub const ONE: Produce = Produce {
     record_bytes: 1024,
     records_per_batch: 16,
@@ -44,7 +42,7 @@ pub const ONE: Produce = Produce {
 pub const SIXTEEN: Produce = Produce { connections: 16, ..ONE };
 /// 1 MB batches.
 pub const LARGE: Produce = Produce { records_per_batch: 1000, connections: 4, ..ONE };
-/// Requests at a given rate.
+/// Requests at a fixed rate.
 pub const PACED: Produce = Produce {
     records_per_batch: 1,
     connections: 16,
@@ -54,21 +52,21 @@ pub const PACED: Produce = Produce {
     record_bytes: 1024,
     partitions: 1,
 };
-/// Partitions of the rows about many partitions with data.
+/// Partition count of the rows that use many partitions.
 pub const MANY: u32 = 1_000;
-/// Partitions of the row about very many.
+/// Partition count of the `partitions-5000` row.
 pub const VERY_MANY: u32 = 5_000;
 const ALWAYS: u32 = u32::MAX;
-/// Bytes of a tiny request on the wire, about.
+/// Approximate wire size of a request with one small record.
 const TINY_BYTES: u32 = 210;
 const BATCH_BYTES: u32 = 16_640;
 
-/// A row that is run on Kafka as often as on kqd.
+/// A row with the same number of runs for Kafka and kqd.
 pub const fn row(name: &'static str, about: &'static str, work: Work, targets: &'static [(Measure, Goal)]) -> Row {
     Row { name, about, work, targets, kafka_rounds_max: ALWAYS, bound: None }
 }
 
-/// All rows, in the order in which they are run.
+/// All rows, in execution order.
 pub const ROWS: &[Row] = &[
     Row {
         bound: Some((
@@ -227,7 +225,7 @@ pub const ROWS: &[Row] = &[
     ),
 ];
 
-/// The loads that the memory row puts on a broker one after the other.
+/// The workloads that the `memory` row runs in sequence.
 pub const MEMORY_LOADS: [Produce; 4] = [TINY, SIXTEEN, LARGE, Produce { partitions: MANY, ..TINY }];
 
 #[cfg(test)]
@@ -243,7 +241,7 @@ mod tests {
         assert_eq!(ROWS.iter().filter(|row| !row.targets.is_empty()).count(), 19);
     }
 
-    /// A ratio needs Kafka's number.
+    /// A relative target needs a result from Kafka.
     #[test]
     fn rows_without_kafka_have_goals_of_their_own() {
         for row in ROWS.iter().filter(|row| row.kafka_rounds_max == 0) {

@@ -1,5 +1,5 @@
-//! Where a broker sits, alone or among others, and the `server.properties` that follow from it: equal promises for both
-//! kinds, and else what each does by itself.
+//! Assigns node IDs and ports, and generates `server.properties` with the same durability settings for kqd and Kafka.
+//! Other settings keep each broker's defaults.
 
 use super::broker::Kind;
 use super::plan::Promise;
@@ -7,27 +7,26 @@ use crate::failure::Failure;
 use std::net::{Ipv4Addr, TcpListener};
 use std::path::Path;
 
-/// Below the range from which the system gives ports out: a broker that is down finds its own free when it comes back.
+/// Ports are below the ephemeral range, so that a stopped broker's ports are still free when it restarts.
 const PORTS_FROM: u32 = 10_000;
 const PORTS: u32 = 20_000;
-/// How many copies a broker's topics have at most, where nobody says otherwise.
+/// Upper bound on the default replication factor.
 const REPLICAS_MAX: usize = 3;
 
-/// One broker's place.
+/// The node ID and ports of one broker.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Seat {
-    /// Its `node.id`.
     pub id: i32,
-    /// Where clients come to.
+    /// The client listener port.
     pub port: u16,
-    /// Its controller's port; where kqd is alone, that of its HTTP.
+    /// The controller port, or the HTTP port for a standalone kqd.
     pub other_port: u16,
 }
 
-/// Places for so many brokers.
+/// Assigns node IDs and free ports to `count` brokers.
 ///
 /// # Errors
-/// When there are not enough free ports on 127.0.0.1.
+/// Fails if there are not enough free ports on 127.0.0.1.
 pub fn seats(count: u16) -> Result<Vec<Seat>, Failure> {
     let start = std::process::id().wrapping_mul(31);
     let candidates = (0..PORTS).map(|step| PORTS_FROM + start.wrapping_add(step) % PORTS);
@@ -38,7 +37,7 @@ pub fn seats(count: u16) -> Result<Vec<Seat>, Failure> {
     (1..=i32::from(count)).map(|id| Ok(Seat { id, port: port()?, other_port: port()? })).collect()
 }
 
-/// `server.properties` of the broker on `seats[at]`.
+/// The `server.properties` of the broker `seats[at]`.
 pub fn properties(kind: Kind, seats: &[Seat], at: usize, data: &Path, promise: Promise) -> String {
     let messages = match promise {
         Promise::PageCache => i64::MAX,
@@ -47,7 +46,7 @@ pub fn properties(kind: Kind, seats: &[Seat], at: usize, data: &Path, promise: P
     let Seat { id, port, other_port } = seats[at];
     let voters: Vec<String> = seats.iter().map(|seat| format!("{}@127.0.0.1:{}", seat.id, seat.other_port)).collect();
     let replicas = seats.len().min(REPLICAS_MAX);
-    // Of three replicas, two must have a record.
+    // With three replicas, two must be in sync.
     let in_sync = replicas.max(2) - 1;
     let mut lines = vec![
         format!("log.dirs={}", data.display()),
@@ -56,7 +55,7 @@ pub fn properties(kind: Kind, seats: &[Seat], at: usize, data: &Path, promise: P
         format!("default.replication.factor={replicas}"),
         format!("min.insync.replicas={in_sync}"),
         format!("offsets.topic.replication.factor={replicas}"),
-        // What a broker was warmed with is gone before the next run, and need not go to the disk.
+        // Delete the warm-up data before the next run, so that it is never written back to disk.
         "log.segment.delete.delay.ms=1000".into(),
     ];
     match kind {

@@ -1,4 +1,4 @@
-//! Whether a broker serves: versions and metadata are answered, and a record is written.
+//! Readiness check and topic helpers. A broker is ready when it answers ApiVersions and Metadata and accepts a record.
 
 use super::Bench;
 use super::child::unless_stopped;
@@ -19,55 +19,55 @@ use std::net::{SocketAddr, TcpStream};
 use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
 
-/// Between two attempts while a broker starts.
+/// Delay between readiness checks while a broker starts.
 const ATTEMPT_PAUSE: Duration = Duration::from_millis(1);
-/// How long one connection attempt may take.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long one step of the preparations may take.
+/// Timeout for each setup step.
 const STEP_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// What a broker that serves can be asked for.
+/// The conditions under which a broker counts as ready.
 #[derive(Clone, Copy, Debug)]
 pub struct Sign<'a> {
-    /// The topic that is written to. It is made when it is missing, with as many replicas as the broker's settings say.
+    /// The topic to write to. If missing, it is created with the broker's default replication factor.
     pub topic: &'a str,
-    /// The partition that is written to.
+    /// The partition to write to.
     pub partition: i32,
-    /// So many brokers are to know each other.
+    /// Minimum number of brokers in the Metadata response.
     pub brokers: usize,
 }
 
-/// A client of a broker under test, or of several: `host:port,…`.
+/// Creates a client for the brokers under test, given as `host:port,…`.
 ///
 /// # Errors
-/// None for addresses of loopback.
+/// Does not fail for loopback addresses.
 pub fn client(address: impl ToString) -> Result<Kafka, Failure> {
     let connect = ConnectArgs { bootstrap_server: Some(address.to_string()), ..Default::default() };
     let settings = Settings::resolve(&connect, Some(STEP_TIMEOUT), &Profiles::default())?;
     Ok(Kafka::new(settings, Loudness::Quiet))
 }
 
-/// Makes a topic, unless it is there, and waits until it can be used.
+/// Creates a topic if it does not exist, and waits until it is usable.
 ///
 /// # Errors
-/// When the broker does not want to.
+/// Fails if the broker rejects the request.
 pub fn make_topic(kafka: &mut Kafka, name: &str, partitions: u32) -> Result<(), Failure> {
     create(kafka, name, partitions)?;
     kafka.await_topics(&[name])
 }
 
-/// As [`make_topic`], and does not wait.
+/// Like [`make_topic`], but does not wait.
 ///
 /// # Errors
-/// When the broker does not want to.
+/// Fails if the broker rejects the request.
 pub fn create(kafka: &mut Kafka, name: &str, partitions: u32) -> Result<(), Failure> {
     kafka.ensure_topic(name, i32::try_from(partitions).unwrap_or(i32::MAX), None)
 }
 
-/// Gives `work` the name of a topic that takes records, and deletes that afterwards: brokers that go on do not fill the disk.
+/// Creates a writable topic, calls `work` with its name, and then deletes it so that long-lived brokers do not fill the
+/// disk.
 ///
 /// # Errors
-/// When the brokers do not want to, and those of `work`.
+/// Fails if the brokers reject a request or `work` fails.
 pub fn with_new_topic<T>(
     bench: &Bench<'_>,
     brokers: &dyn Loaded,
@@ -76,7 +76,7 @@ pub fn with_new_topic<T>(
 ) -> Result<T, Failure> {
     let (mut kafka, name) = (client(brokers.bootstrap())?, format!("load-{}", now_ms()));
     make_topic(&mut kafka, &name, partitions)?;
-    // Its leader may hear of it later than who was asked.
+    // The leader may learn of the topic later than the broker that returned the metadata.
     let mut retry = kafka.retry();
     while let Err(failure) = write_one(&mut kafka, &name, 0) {
         unless_stopped(&bench.stop)?;
@@ -94,13 +94,13 @@ pub fn with_new_topic<T>(
     let answer = kafka.call::<DeleteTopics>(To::Controller, &request)?;
     let code = answer.read()?.responses.first().map_or(ErrorCode::None, |it| ErrorCode::from_code(it.error_code));
     match code {
-        // When the controller changes meanwhile, the next one is asked too.
+        // After a controller change the request is retried, so the topic may already be deleted.
         ErrorCode::None | ErrorCode::UnknownTopicOrPartition => Ok(done),
         code => Err(Failure::answered(code, format!("topic {name}"), None)),
     }
 }
 
-/// Writes one record and waits until it counts.
+/// Writes one record and waits for the acknowledgement.
 fn write_one(kafka: &mut Kafka, topic: &str, partition: i32) -> Result<(), Failure> {
     kafka.require_topics(&[topic])?;
     let leader = kafka.cluster.leader(topic, partition).map_err(|code| Failure::answered(code, topic, None))?.id;
@@ -128,7 +128,7 @@ fn attempt(address: SocketAddr, &Sign { topic, partition, brokers }: &Sign<'_>) 
     let mut kafka = client(address)?;
     kafka.refresh(&[topic])?;
     if kafka.cluster.brokers.len() < brokers {
-        return Err(Failure::new("NOT_READY", "the broker does not list itself, or not all others, yet"));
+        return Err(Failure::new("NOT_READY", "the Metadata response does not list all brokers yet"));
     }
     if kafka.cluster.topics.get(topic).is_none_or(|known| known.error == ErrorCode::UnknownTopicOrPartition) {
         make_topic(&mut kafka, topic, 1)?;
@@ -136,10 +136,11 @@ fn attempt(address: SocketAddr, &Sign { topic, partition, brokers }: &Sign<'_>) 
     write_one(&mut kafka, topic, partition)
 }
 
-/// Waits until the broker gives the sign: a record can be written. `alive` is asked between attempts and ends the waiting with its failure.
+/// Waits until the broker passes the readiness check. `alive` is called between attempts, and an error from it ends the
+/// wait.
 ///
 /// # Errors
-/// When the time is up, with the last attempt's failure; when the user interrupts.
+/// Fails on timeout, with the last attempt's error as the cause, or if the user interrupts.
 pub fn wait(
     address: SocketAddr,
     sign: &Sign<'_>,
@@ -149,7 +150,7 @@ pub fn wait(
 ) -> Result<(), Failure> {
     let deadline = Instant::now() + patience;
     loop {
-        // Until somebody listens, an attempt costs nothing.
+        // A plain connect is a cheap check until the broker is listening.
         let tried = match TcpStream::connect_timeout(&address, CONNECT_TIMEOUT) {
             Ok(_) => attempt(address, sign),
             Err(error) => Err(Failure::new("UNREACHABLE", format!("cannot reach {address}")).because(error)),
@@ -158,7 +159,7 @@ pub fn wait(
         alive()?;
         unless_stopped(stop)?;
         if Instant::now() > deadline {
-            let mut failure = Failure::timed_out(format!("{address} did not serve within {patience:?}"));
+            let mut failure = Failure::timed_out(format!("{address} did not become ready within {patience:?}"));
             failure.causes.push(last.message);
             failure.causes.extend(last.causes);
             failure.hint = None;
@@ -168,10 +169,10 @@ pub fn wait(
     }
 }
 
-/// Whether the broker coordinates consumer groups.
+/// Whether the broker supports consumer groups.
 ///
 /// # Errors
-/// When it does not answer.
+/// Fails if the broker does not respond.
 pub fn has_groups(address: SocketAddr) -> Result<bool, Failure> {
     let mut kafka = client(address)?;
     let deadline = Instant::now() + Duration::from_secs(20);
@@ -184,7 +185,7 @@ pub fn has_groups(address: SocketAddr) -> Result<bool, Failure> {
         if code.is_none() {
             return Ok(true);
         }
-        // The topic behind groups is made when the first one asks.
+        // The first FindCoordinator request triggers the creation of `__consumer_offsets`.
         if !code.is_retriable() || Instant::now() > deadline {
             return Ok(false);
         }

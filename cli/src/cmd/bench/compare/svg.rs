@@ -1,5 +1,5 @@
-//! The comparison as a picture: for each goal a bar that says how many times better than Kafka kqd is, on a scale of
-//! doublings, with the goal as a mark. It follows the reader's light or dark preference.
+//! Renders the comparison as an SVG chart. Each target gets a bar that shows kqd's advantage over Kafka on a log2
+//! scale, with a mark at the target. The chart follows the viewer's light or dark color scheme.
 
 use super::measure::{Measure, number};
 use super::report::Outcome;
@@ -17,7 +17,7 @@ text{font:13px system-ui,sans-serif;fill:#1f2328}.dim{fill:#59636e}.title{font-s
 @media(prefers-color-scheme:dark){text{fill:#e6edf3}.dim{fill:#9198a1}.bar{fill:#5b9bff}.worse{fill:#ff7b72}\
 .goal{stroke:#e6edf3}}";
 
-/// How many times better kqd is: more where more is better, less where less is.
+/// The factor by which kqd is better. The ratio is inverted for metrics where lower is better.
 fn advantage(finding: &Finding) -> Option<f64> {
     let ratio = finding.ratio().filter(|ratio| *ratio > 0.0)?;
     Some(if more_is_better(finding.measure) { ratio } else { 1.0 / ratio })
@@ -27,7 +27,7 @@ fn more_is_better(measure: Measure) -> bool {
     matches!(measure, Measure::RequestsPerSec | Measure::RecordsPerSec | Measure::MbPerSec)
 }
 
-/// The goal on the same scale.
+/// The target, on the same scale as [`advantage`].
 fn wanted(finding: &Finding) -> Option<f64> {
     match finding.goal? {
         Goal::AtLeast(times) => Some(times),
@@ -41,7 +41,7 @@ fn escape(text: &str) -> String {
     text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;")
 }
 
-/// Draws what has both brokers' numbers and a goal.
+/// Draws the metrics that have a target and results from both brokers.
 pub fn draw(outcomes: &[Outcome]) -> String {
     let findings = outcomes.iter().flat_map(|outcome| outcome.findings.iter().map(move |finding| (outcome, finding)));
     let bars: Vec<(&Outcome, &Finding, f64)> = findings
@@ -58,8 +58,8 @@ pub fn draw(outcomes: &[Outcome]) -> String {
     let mut svg = format!(
         "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {WIDTH} {height}\" role=\"img\">\n<style>{STYLE}</style>\n\
          <text class=\"title\" x=\"12\" y=\"24\">kqd and Apache Kafka on the same machine: how many times better kqd is</text>\n\
-         <text class=\"dim\" x=\"12\" y=\"46\">medians; each bar in units of Kafka's value, on a scale of doublings; the mark \
-         is the goal</text>\n"
+         <text class=\"dim\" x=\"12\" y=\"46\">medians; bars are relative to Kafka, on a log2 scale; the mark \
+         is the target</text>\n"
     );
     let bottom = height - 14;
     let _ = writeln!(svg, "<line class=\"axis\" x1=\"{0:.1}\" y1=\"{TOP}\" x2=\"{0:.1}\" y2=\"{bottom}\"/>", x(1.0));

@@ -1,22 +1,22 @@
-//! What is measured, what is to be reached, and whether it was: medians, ratios, verdicts.
+//! Evaluates samples against performance targets: medians, ratios and verdicts.
 
 use super::measure::{MEASURES, Measure};
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// What is to be reached.
+/// A performance target.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub enum Goal {
-    /// At least so many times Kafka's value.
+    /// At least this multiple of Kafka's value.
     AtLeast(f64),
-    /// At most so many times Kafka's value.
+    /// At most this multiple of Kafka's value.
     AtMost(f64),
-    /// At most this, whatever Kafka's is.
+    /// An absolute upper limit, independent of Kafka's value.
     Within(f64),
 }
 
 impl Goal {
-    /// For people: `≥ 3 ×`, `≤ 10 ms`.
+    /// Formats the target, for example `≥ 3 ×` or `≤ 10 ms`.
     pub fn show(self, measure: Measure) -> String {
         match self {
             Goal::AtLeast(times) => format!("≥ {times} ×"),
@@ -26,14 +26,12 @@ impl Goal {
     }
 }
 
-/// How it came out.
+/// Whether a target was reached.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Verdict {
-    /// Reached.
     Reached,
-    /// Not reached.
     Missed,
-    /// Nothing to hold it against.
+    /// There is no target, or no result to check it with.
     Open,
 }
 
@@ -47,23 +45,21 @@ impl fmt::Display for Verdict {
     }
 }
 
-/// What one run measured.
+/// The metrics of one run.
 pub type Sample = BTreeMap<Measure, f64>;
 
-/// One quantity over all runs of a row.
+/// The values of one metric over all runs of a row.
 #[derive(Clone, Debug)]
 pub struct Finding {
-    /// Which.
     pub measure: Measure,
-    /// One value a run.
+    /// One value per run.
     pub kqd: Vec<f64>,
-    /// One value a run.
+    /// One value per run.
     pub kafka: Vec<f64>,
-    /// What is to be reached, if anything.
     pub goal: Option<Goal>,
 }
 
-/// The middle one, or the mean of the two in the middle.
+/// The median. For an even count, it is the mean of the two middle values.
 pub fn median(values: &[f64]) -> Option<f64> {
     let mut sorted = values.to_vec();
     sorted.sort_by(f64::total_cmp);
@@ -73,13 +69,12 @@ pub fn median(values: &[f64]) -> Option<f64> {
 }
 
 impl Finding {
-    /// kqd's median in units of Kafka's.
+    /// kqd's median divided by Kafka's.
     pub fn ratio(&self) -> Option<f64> {
         let (kqd, kafka) = median(&self.kqd).zip(median(&self.kafka))?;
         (kafka > 0.0).then(|| kqd / kafka)
     }
 
-    /// Whether the goal is reached.
     pub fn verdict(&self) -> Verdict {
         let reached = match self.goal {
             Some(Goal::AtLeast(times)) => self.ratio().map(|ratio| ratio >= times),
@@ -95,12 +90,12 @@ impl Finding {
     }
 }
 
-/// Every quantity that was measured, with the goals of `targets`.
+/// Groups the samples by metric and attaches the matching `targets`.
 pub fn findings(kqd: &[Sample], kafka: &[Sample], targets: &[(Measure, Goal)]) -> Vec<Finding> {
     let of = |samples: &[Sample], measure| -> Vec<f64> {
         samples.iter().filter_map(|sample| sample.get(&measure)).copied().collect()
     };
-    // A line for each goal; one without where there is none.
+    // One line per target, or a single line for a metric that has none.
     let lines = |measure: Measure| {
         let mut goals: Vec<Option<Goal>> = targets.iter().filter(|t| t.0 == measure).map(|t| Some(t.1)).collect();
         if goals.is_empty() {

@@ -1,4 +1,4 @@
-//! The loads of Kafka's own tools, unmodified; and a process as a whole.
+//! Runs Kafka's unmodified performance tools, and times complete commands.
 
 use super::Bench;
 use super::broker::Broker;
@@ -10,7 +10,7 @@ use crate::failure::Failure;
 use std::process::Command;
 use std::time::Duration;
 
-/// How long a run may take: records expire after two minutes.
+/// Timeout for one run. It allows for the producer's two-minute delivery timeout.
 const PATIENCE: Duration = Duration::from_secs(240);
 
 fn tool(bench: &Bench<'_>, class: &str, words: &[&str]) -> Result<Ended, Failure> {
@@ -20,17 +20,17 @@ fn tool(bench: &Bench<'_>, class: &str, words: &[&str]) -> Result<Ended, Failure
 }
 
 fn bad_tool(name: &str, ended: &Ended) -> Failure {
-    let mut failure = Failure::new("LOAD", format!("{name} ended without a result: {}", ended.status));
+    let mut failure = Failure::new("LOAD", format!("{name} exited without a result: {}", ended.status));
     failure.causes.extend(last_lines(&ended.stderr));
     failure
 }
 
-/// The numbers of a line, in their order.
+/// Extracts all numbers from a line, in order.
 fn numbers(line: &str) -> Vec<f64> {
     line.split(|c: char| !(c.is_ascii_digit() || c == '.')).filter_map(|word| word.parse().ok()).collect()
 }
 
-/// The last line of Kafka's producer tool: records, records/s, MB/s, and p50, p99, p99.9.
+/// Parses the summary line of `ProducerPerformance`: records, records/s, MB/s, p50, p99 and p99.9.
 fn producer_line(stdout: &str) -> Option<[f64; 6]> {
     let line = stdout.lines().rfind(|line| line.contains(" records sent, ") && line.contains("99.9th"))?;
     // 5 records sent, 6 records/sec (7 MB/sec), 8 ms avg latency, 9 ms max latency, 1 ms 50th, 2 ms 95th, …
@@ -40,10 +40,10 @@ fn producer_line(stdout: &str) -> Option<[f64; 6]> {
     }
 }
 
-/// Kafka's `ProducerPerformance` with its defaults: records, and bytes of each.
+/// Runs Kafka's `ProducerPerformance` with default settings and the given record count and size.
 ///
 /// # Errors
-/// When it prints no result.
+/// Fails if it prints no result.
 pub fn producer_tool(
     bench: &Bench<'_>,
     broker: &Broker,
@@ -70,10 +70,10 @@ pub fn producer_tool(
     ]))
 }
 
-/// Kafka's `ConsumerPerformance`, in a group.
+/// Runs Kafka's `ConsumerPerformance`, which uses a consumer group.
 ///
 /// # Errors
-/// When it prints no result.
+/// Fails if it prints no result.
 pub fn consumer_tool(bench: &Bench<'_>, broker: &Broker, topic: &str, records: u32) -> Result<Sample, Failure> {
     let class = "org.apache.kafka.tools.ConsumerPerformance";
     let (address, count) = (broker.address.to_string(), records.to_string());
@@ -95,10 +95,10 @@ pub fn consumer_tool(bench: &Bench<'_>, broker: &Broker, topic: &str, records: u
     ]))
 }
 
-/// How long a program takes from start to exit, in milliseconds.
+/// Measures a command's wall-clock time from start to exit, in milliseconds.
 ///
 /// # Errors
-/// When it fails.
+/// Fails if the command fails.
 pub fn whole_process(bench: &Bench<'_>, command: &mut Command) -> Result<f64, Failure> {
     let ended = run(command, PATIENCE, &bench.stop)?;
     if !ended.status.success() {

@@ -1,5 +1,5 @@
-//! Load before the load that counts. A JVM compiles while it runs: until it is done, what is measured is its compiler, and the
-//! slow code that it is about to replace. Three of them on two cores need minutes for that.
+//! Warm-up load before a measurement. Until JIT compilation settles, a benchmark measures the compiler and unoptimized
+//! code. Three JVMs on two cores need minutes to warm up.
 
 use super::Bench;
 use super::load::{Length, Loaded, produce};
@@ -10,15 +10,15 @@ use super::target::Sample;
 use crate::failure::Failure;
 use std::time::{Duration, Instant};
 
-/// Brokers are warm when their compilers take less than this of their processor time, in percent.
+/// Brokers are warm when JIT compilation takes less than this percentage of their CPU time.
 const COMPILING_MAX: f64 = 5.0;
-/// Then they are measured as they are; the sample tells how much they compiled still.
+/// Maximum warm-up time. After it the brokers are measured anyway, and the sample shows the remaining compilation.
 const PATIENCE: Duration = Duration::from_secs(300);
 
-/// Repeats `load`, which is given its length in seconds, until the brokers are warm. With `--warm-seconds 0` there is none.
+/// Calls `load` with a duration in seconds until the brokers are warm. Does nothing with `--warm-seconds 0`.
 ///
 /// # Errors
-/// When the load fails.
+/// Fails if the workload fails.
 pub fn warm_up(
     bench: &Bench<'_>,
     brokers: &dyn Loaded,
@@ -32,10 +32,10 @@ pub fn warm_up(
     Ok(())
 }
 
-/// Warms brokers for a load of producers: as fast as they can, and then at its own pace, if it has one.
+/// Warms the brokers up for a produce workload: first unthrottled, then at the workload's rate if it has one.
 ///
 /// # Errors
-/// When the load fails.
+/// Fails if the workload fails.
 pub fn warm_up_producing(bench: &Bench<'_>, brokers: &dyn Loaded, plan: &Produce) -> Result<(), Failure> {
     let paced = plan.rate.map(|_| *plan);
     for plan in [Produce { rate: None, ..*plan }].into_iter().chain(paced) {

@@ -1,4 +1,4 @@
-//! One run of one row on one broker: started fresh, warmed, loaded, and gone again.
+//! Executes one run of one row: starts a new broker, warms it up, measures it and removes it.
 
 use super::Bench;
 use super::broker::{Broker, Kind, PROBE, Site};
@@ -21,31 +21,30 @@ use std::collections::btree_map::Entry;
 use std::process::Command;
 use std::time::Duration;
 
-/// The topic that is measured.
 const TOPIC: &str = "compare";
-/// Records of 1 KB that are read from the cache: half a gigabyte.
+/// Number of 1 KB records that the fetch rows read from the page cache (half a gigabyte).
 const CACHED_RECORDS: u64 = 512 << 10;
 /// Records written to each partition before a restart.
 const RECORDS_PER_PARTITION: u64 = 100;
-/// How long a broker has to come to rest before its idle memory is read.
+/// Delay between startup and the idle memory reading.
 const REST: Duration = Duration::from_secs(1);
-/// How long each load of the memory row lasts, in seconds.
+/// Duration of each workload of the `memory` row.
 const MEMORY_SECONDS: f64 = 1.0;
-/// Topics that are listed.
+/// Number of topics created for the `topic-list` row.
 const LISTED: u32 = 10;
-/// How often the list is asked for in one run of kq.
+/// Number of times that `kq topic list` is executed per run.
 const LISTINGS: usize = 9;
 
-/// Brokers with data that outlive a run, by row and kind.
+/// Broker directories whose data is reused across runs, by row name and broker kind.
 pub type Kept = BTreeMap<(&'static str, Kind), Site>;
 
-/// Four of its batches fill 64 KB, so that a fetch of that size is full.
+/// Four of these batches nearly fill a 64 KB fetch.
 const FOUR_IN_64K: Produce = Produce { records_per_batch: 15, ..FILL };
 
-/// Runs the row once. `None` when the broker cannot do what the row asks for.
+/// Runs the row once. Returns `None` if the broker does not support its workload.
 ///
 /// # Errors
-/// When the broker or the load fails.
+/// Fails if the broker or the workload fails.
 pub fn sample(
     bench: &Bench<'_>,
     row: &Row,
@@ -89,7 +88,7 @@ pub fn sample(
     }
 }
 
-/// A fresh broker with the topic, warmed with `plan`; then `measured`, and how much memory all that took.
+/// Starts a new broker, creates the topic, warms up with `plan` and calls `measured`. Adds peak memory to the sample.
 fn with_broker(
     bench: &Bench<'_>,
     kind: Kind,
@@ -162,7 +161,7 @@ fn ms(time: Duration) -> f64 {
     time.as_secs_f64() * 1e3
 }
 
-/// Writes to every partition of a topic that is made when it is missing.
+/// Writes to every partition of the topic, creating it if needed.
 fn fill(bench: &Bench<'_>, broker: &Broker, partitions: u32) -> Result<(), Failure> {
     make_topic(&mut client(broker.address)?, TOPIC, partitions)?;
     let plan = Produce { records_per_batch: 10, connections: 4, partitions, ..FILL };
@@ -170,7 +169,8 @@ fn fill(bench: &Bench<'_>, broker: &Broker, partitions: u32) -> Result<(), Failu
     produce(bench, broker, TOPIC, &plan, Length::Records(records)).map(drop)
 }
 
-/// A broker with data in all partitions, stopped by `stop` after that; made in the first round and kept for the others.
+/// Returns a broker directory with data in all partitions. The first round fills it and ends the broker with `stop`;
+/// later rounds reuse it.
 fn kept<'a>(
     bench: &Bench<'_>,
     row: &Row,
@@ -191,7 +191,7 @@ fn kept<'a>(
     }
 }
 
-/// The last of `partitions`: the one that is loaded last, if in their order.
+/// The highest partition index, which is loaded last if partitions are loaded in order.
 fn last(partitions: u32) -> i32 {
     i32::try_from(partitions).unwrap_or(i32::MAX) - 1
 }
@@ -214,7 +214,7 @@ fn killed(bench: &Bench<'_>, row: &Row, kind: Kind, partitions: u32, sites: &mut
     let site = kept(bench, row, kind, partitions, sites, kill)?;
     let broker = site.start(bench, TOPIC, last(partitions))?;
     let time = broker.started;
-    // For the next round.
+    // Write new data for the next round to recover.
     fill(bench, &broker, partitions)?;
     Ok(Sample::from([(StartKilled, ms(time))]))
 }

@@ -1,4 +1,4 @@
-//! Many that do little: connections that say hello and fall silent, producers that write once.
+//! Creates background state on a broker: many idle connections, or many producer IDs.
 
 use super::super::frame::{Fixed, Producer, Template, error_at};
 use super::super::outbox::Outbox;
@@ -16,11 +16,11 @@ use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
-/// Requests sent ahead of their answers.
+/// Maximum number of in-flight requests.
 const AHEAD: u32 = 50;
-/// Ids far from those that the broker gives out itself.
+/// Producer IDs start far above those that the broker allocates.
 const FIRST_ID: i64 = 1 << 40;
-/// The broker's answer to one small request, at most, in bytes.
+/// Maximum size of the response to a small request.
 const ANSWER_BYTES_MAX: usize = 64 << 10;
 
 fn failed(what: &'static str) -> impl Fn(std::io::Error) -> Failure {
@@ -28,7 +28,7 @@ fn failed(what: &'static str) -> impl Fn(std::io::Error) -> Failure {
 }
 
 fn connect(address: SocketAddr) -> Result<TcpStream, Failure> {
-    let what = "cannot connect: `ulimit -n` must allow for all connections";
+    let what = "cannot connect; check that `ulimit -n` allows enough connections";
     let stream = TcpStream::connect(address).map_err(failed(what))?;
     stream.set_read_timeout(Some(TIMEOUT)).map_err(failed(what))?;
     stream.set_nodelay(true).map_err(failed(what))?;
@@ -37,21 +37,21 @@ fn connect(address: SocketAddr) -> Result<TcpStream, Failure> {
 
 fn answer(stream: &mut TcpStream) -> Result<Vec<u8>, Failure> {
     let mut prefix = [0; 4];
-    let what = "the broker does not answer";
+    let what = "no response from the broker";
     stream.read_exact(&mut prefix).map_err(failed(what))?;
     let length = frame_length(prefix)?;
     if length > ANSWER_BYTES_MAX {
-        return Err(Failure::new("BAD_ANSWER", format!("an answer of {length} bytes")));
+        return Err(Failure::new("BAD_ANSWER", format!("response too large: {length} bytes")));
     }
     let mut frame = vec![0; length];
     stream.read_exact(&mut frame).map_err(failed(what))?;
     Ok(frame)
 }
 
-/// So many connections that have asked for versions and then say no more.
+/// Opens `count` connections that send one ApiVersions request and then stay idle.
 ///
 /// # Errors
-/// When the system or the broker does not want so many.
+/// Fails if the system or the broker does not allow that many connections.
 pub fn idle(address: SocketAddr, count: u32) -> Result<Vec<TcpStream>, Failure> {
     let header =
         RequestHeader { api_key: ApiVersions::KEY, api_version: 0, correlation_id: 1, client_id: Some("idle".into()) };
@@ -63,16 +63,16 @@ pub fn idle(address: SocketAddr, count: u32) -> Result<Vec<TcpStream>, Failure> 
     let hello = writer.into_bytes();
     let open = |_| {
         let mut stream = connect(address)?;
-        stream.write_all(&hello).map_err(failed("the broker takes no request"))?;
+        stream.write_all(&hello).map_err(failed("cannot send a request to the broker"))?;
         answer(&mut stream).map(|_| stream)
     };
     (0..count).map(open).collect()
 }
 
-/// Writes one record as each of so many idempotent producers, so that the broker knows them.
+/// Writes one record from each of `count` idempotent producers, so that the broker holds state for them.
 ///
 /// # Errors
-/// When one is refused.
+/// Fails if a write is rejected.
 pub fn introduce(address: SocketAddr, topic: &str, count: u32) -> Result<(), Failure> {
     let fixed = Fixed {
         topic: topic.into(),
@@ -94,15 +94,15 @@ pub fn introduce(address: SocketAddr, topic: &str, count: u32) -> Result<(), Fai
             let producer = Producer { id: FIRST_ID + i64::from(n), epoch: 0, sequence: 0 };
             template.put(i32::try_from(n).unwrap_or(0), 0, Some(producer), &mut out);
         }
-        while !out.write(&mut stream).map_err(failed("the broker takes no request"))? {}
+        while !out.write(&mut stream).map_err(failed("cannot send a request to the broker"))? {}
         for _ in 0..now {
             let frame = answer(&mut stream)?;
             let code =
                 frame.get(error_at..).and_then(|rest| rest.first_chunk::<2>()).map(|code| i16::from_be_bytes(*code));
             match code {
                 Some(0) => {}
-                Some(code) => return Err(Failure::answered(ErrorCode::from_code(code), "a new producer", None)),
-                None => return Err(Failure::new("BAD_ANSWER", "the answer to a new producer is cut short")),
+                Some(code) => return Err(Failure::answered(ErrorCode::from_code(code), "first write of a new producer", None)),
+                None => return Err(Failure::new("BAD_ANSWER", "truncated Produce response for a new producer")),
             }
         }
         sent += now;

@@ -1,5 +1,5 @@
-//! `kq bench curves`: what a request costs kqd as things grow that should not matter: partitions, idle connections, known
-//! producers, the log. A curve is flat when no point costs more than 15 percent above the first.
+//! `kq bench curves`: checks that kqd's CPU cost per request does not grow with partitions, idle connections, producer
+//! IDs or log size. A curve is flat if no point costs more than 15 percent above the first.
 
 mod crowd;
 mod point;
@@ -12,21 +12,21 @@ use crate::failure::Failure;
 use crate::ui::{Column, Ui};
 use serde_json::json;
 
-/// How much more than the first point another may cost.
+/// Maximum cost of a point, relative to the first point, on a flat curve.
 const FLAT: f64 = 1.15;
 
-/// What grows.
+/// The dimension to scale.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, clap::ValueEnum)]
 pub enum Curve {
-    /// Partitions, written in turns
+    /// Number of partitions, written round-robin
     Partitions,
-    /// Partitions that have data and are not written, beside one that is
+    /// Number of idle partitions with data, alongside one active partition
     IdlePartitions,
-    /// Idle connections beside 16 busy ones
+    /// Number of idle connections, alongside 16 active ones
     Connections,
-    /// Producer ids that the broker knows
+    /// Number of producer IDs tracked by the broker
     Producers,
-    /// Gigabytes of log before what is written
+    /// Size of the existing log, in gigabytes
     Log,
 }
 
@@ -44,7 +44,7 @@ impl Curve {
         }
     }
 
-    /// Its points, with the word that follows the number.
+    /// The curve's points and their unit label.
     fn points(self) -> (&'static [u32], &'static str) {
         match self {
             Curve::Partitions => (&[1, 10, 100, 1_000, 5_000], "partitions"),
@@ -56,23 +56,23 @@ impl Curve {
     }
 }
 
-/// Measure what a request costs kqd as partitions, connections, producers and the log grow
+/// Measure kqd's CPU cost per request as partitions, connections, producers and log size grow
 #[derive(clap::Args, Debug)]
 #[command(after_help = "Example:\n  kq bench curves --curve partitions --rounds 3")]
 pub struct Args {
-    /// Only this curve; may be given several times [default: all]
+    /// Measure only this curve; may be repeated [default: all]
     #[arg(long = "curve", value_name = "NAME")]
     curves: Vec<Curve>,
-    /// Stop a curve at this point: a quick look
+    /// Skip points above this value, for a quicker run
     #[arg(long, value_name = "N")]
     most: Option<u32>,
-    /// Bytes of each value
+    /// Size of each record value in bytes
     #[arg(long, value_name = "BYTES", default_value_t = 100)]
     record_size: u32,
-    /// Records in a request
+    /// Records per request
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=1_000))]
     records_per_batch: u32,
-    /// Runs of each point
+    /// Number of runs per point
     #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..=100))]
     rounds: u32,
     #[command(flatten)]
@@ -81,14 +81,14 @@ pub struct Args {
     pub output: OutputArgs,
 }
 
-/// What one point came to.
+/// The results for one point of a curve.
 #[derive(Clone, Debug, Default)]
 struct Point {
     curve: &'static str,
     grown: String,
     requests_per_sec: Vec<f64>,
     cpu_us: Vec<f64>,
-    /// Cost in units of the first point's.
+    /// Cost relative to the first point.
     growth: Option<f64>,
 }
 
@@ -97,17 +97,17 @@ fn rounded(value: Option<f64>) -> serde_json::Value {
 }
 
 const COLUMNS: &[Column<Point>] = &[
-    Column::new("curve", "string: what grows", |point| json!(point.curve)),
-    Column::new("point", "string: how far", |point| json!(point.grown)),
+    Column::new("curve", "string: the scaled dimension", |point| json!(point.curve)),
+    Column::new("point", "string: its value at this point", |point| json!(point.grown)),
     Column::new("requests_per_sec", "number: median", |point| rounded(median(&point.requests_per_sec))),
-    Column::new("cpu_us_per_request", "number: the broker's processor time in microseconds, median", |point| {
+    Column::new("cpu_us_per_request", "number: median broker CPU time in microseconds", |point| {
         rounded(median(&point.cpu_us))
     }),
-    Column::new("growth", "number: cost in units of the first point's", |point| rounded(point.growth)),
+    Column::new("growth", "number: cost relative to the first point", |point| rounded(point.growth)),
     Column::new("flat", "boolean: costs at most 15 percent more than the first point", |point| {
         json!(point.growth.map(|growth| growth <= FLAT))
     }),
-    Column::wide("runs", "array of numbers: microseconds of each run", |point| json!(point.cpu_us)),
+    Column::wide("runs", "array of numbers: CPU microseconds per request in each run", |point| json!(point.cpu_us)),
 ];
 
 pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
@@ -132,7 +132,7 @@ pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
     failed.map_or(Ok(()), Err)
 }
 
-/// One curve, its points in turns: what drifts on the machine drifts for all of them.
+/// Measures one curve. Each round visits every point, so that drift in machine performance affects all points equally.
 fn drawn(ui: &Ui, bench: &Bench<'_>, args: &Args, curve: Curve) -> Result<Vec<Point>, Failure> {
     let (grown, word) = curve.points();
     let grown: Vec<u32> = grown.iter().copied().filter(|&n| args.most.is_none_or(|most| n <= most)).collect();

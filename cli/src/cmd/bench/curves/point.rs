@@ -1,4 +1,4 @@
-//! One point of a curve: kqd brought into a state, then loaded.
+//! Measures one point of a curve: sets up the state in kqd and then runs the workload.
 
 use super::super::compare::broker::{Kind, PROBE, Site};
 use super::super::compare::disk::{settle, warm};
@@ -12,30 +12,30 @@ use crate::failure::Failure;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 const TOPIC: &str = "curve";
-/// Partitions of it are not written while something is measured.
+/// A topic whose partitions are not written during the measurement.
 const IDLE_TOPIC: &str = "idle";
-/// Seconds of load that do not count.
+/// Duration of the warm-up load.
 const WARM_SECONDS: f64 = 0.5;
 
-/// Requests that every partition has seen before anything counts.
+/// Number of requests sent to each partition before the measurement.
 const FIRST_REQUESTS: u32 = 4;
 
-/// Descriptors for ten thousand connections, here and in the broker, which inherits the limit.
+/// Raises the open file limit to allow for ten thousand connections. The broker inherits the limit.
 pub fn allow_many_files() {
     let Rlimit { maximum, .. } = getrlimit(Resource::Nofile);
     let _ = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
 }
 
-/// What is measured at every point.
+/// The workload used at every point.
 pub fn load(record_bytes: u32, records_per_batch: u32) -> Produce {
     let (connections, in_flight, partitions) = (16, 8, 1);
     Produce { record_bytes, records_per_batch, connections, in_flight, partitions, rate: None, idempotent: false }
 }
 
-/// Requests a second, and microseconds of the broker's processor time for each.
+/// Returns requests per second and the broker's CPU time per request, in microseconds.
 ///
 /// # Errors
-/// When the broker or the load fails.
+/// Fails if the broker or the workload fails.
 pub fn measure(bench: &Bench<'_>, curve: Curve, grown: u32, load: &Produce) -> Result<(f64, f64), Failure> {
     let site = Site::new(bench, Kind::Kqd, Promise::PageCache, "curve")?;
     let mut broker = site.start(bench, PROBE, 0)?;
@@ -51,7 +51,7 @@ pub fn measure(bench: &Bench<'_>, curve: Curve, grown: u32, load: &Produce) -> R
         sparse::grow(&site.data().join(format!("{TOPIC}-0")), grown)?;
         broker = site.start(bench, TOPIC, 0)?;
     }
-    // They stay open until the point is measured.
+    // The connections stay open until the measurement is done.
     let _idle = match curve {
         Curve::Connections => crowd::idle(broker.address, grown)?,
         _ => Vec::new(),
@@ -64,7 +64,7 @@ pub fn measure(bench: &Bench<'_>, curve: Curve, grown: u32, load: &Produce) -> R
 }
 
 fn loaded(bench: &Bench<'_>, broker: &Broker, plan: &Produce) -> Result<(f64, f64), Failure> {
-    // The first append to a log costs more than any later one: it is not what grows.
+    // Exclude the first append to each log, which has a one-time cost.
     produce(
         bench,
         broker,

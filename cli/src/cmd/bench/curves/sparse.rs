@@ -1,5 +1,5 @@
-//! A long log that takes no room: good segments whose records are zeros, written as holes. Every batch has its length and
-//! its checksum, so that a broker may look at it as closely as it likes.
+//! Generates a large log that uses almost no disk space: valid segments of zero-filled records, stored as sparse files.
+//! Every batch has a correct length and checksum, so it passes any validation by the broker.
 
 use crate::failure::Failure;
 use crate::time::now_ms;
@@ -8,11 +8,11 @@ use std::fs::File;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
-/// Bytes of a batch, about.
+/// Approximate size of a batch.
 const BATCH_BYTES: usize = 64 << 20;
-/// Batches in a segment, a gigabyte in all.
+/// Batches per segment, for a total of one gigabyte.
 const BATCHES: u32 = 16;
-/// Everything of a batch that is not zero stands before this, in bytes.
+/// All non-zero bytes of a batch are within this prefix.
 const HEAD_BYTES: usize = 128;
 
 fn failed(path: &Path) -> impl Fn(std::io::Error) -> Failure {
@@ -20,10 +20,10 @@ fn failed(path: &Path) -> impl Fn(std::io::Error) -> Failure {
     move |error| Failure::new("DATA_DIR", what.clone()).because(error)
 }
 
-/// Replaces the log in `dir`, whose broker has stopped cleanly, by one of so many gigabytes.
+/// Replaces the log in `dir` with one of the given size. The broker must have been shut down cleanly.
 ///
 /// # Errors
-/// When its files cannot be written.
+/// Fails if the files cannot be written.
 pub fn grow(dir: &Path, gigabytes: u32) -> Result<(), Failure> {
     if gigabytes == 0 {
         return Ok(());
@@ -41,19 +41,19 @@ pub fn grow(dir: &Path, gigabytes: u32) -> Result<(), Failure> {
     File::create(&active).map(drop).map_err(failed(&active))
 }
 
-/// One record of zeros.
+/// A batch with a single zero-filled record.
 fn batch() -> Result<Vec<u8>, Failure> {
     let mut builder = Builder::new(Codec::None, None);
     builder.push(now_ms(), None, Some(&vec![0; BATCH_BYTES]), &[]);
     let mut batch = builder.finish();
     batch[..8].fill(0);
     if batch[HEAD_BYTES..].iter().any(|byte| *byte != 0) || BatchHeader::peek(&batch).is_err() {
-        return Err(Failure::new("SPARSE", "a batch of zeros is not what it should be"));
+        return Err(Failure::new("SPARSE", "the zero-filled batch has an unexpected layout"));
     }
     Ok(batch)
 }
 
-/// The batch again and again from offset `base` on, with its indexes.
+/// Writes a segment that repeats `batch` from offset `base`, along with its indexes.
 fn write_segment(dir: &Path, base: i64, batch: &[u8]) -> Result<(), Failure> {
     let path = |ext: &str| dir.join(format!("{base:020}.{ext}"));
     let (log, mut index) = (path("log"), Vec::new());
@@ -68,7 +68,7 @@ fn write_segment(dir: &Path, base: i64, batch: &[u8]) -> Result<(), Failure> {
         index.extend_from_slice(&u32::try_from(position).unwrap_or(u32::MAX).to_be_bytes());
     }
     file.set_len(u64::from(BATCHES) * batch.len() as u64).map_err(failed(&log))?;
-    // The first batch has the largest timestamp as well as the others: one entry.
+    // All batches have the same timestamp, so the time index needs only one entry.
     let times = [&timestamp.to_be_bytes()[..], &0u32.to_be_bytes()].concat();
     for (ext, bytes) in [("index", index), ("timeindex", times)] {
         std::fs::write(path(ext), bytes).map_err(failed(&path(ext)))?;

@@ -1,4 +1,4 @@
-//! The writer against a broker made of three lines: every record is accounted for, latencies begin when they are due.
+//! Tests of the produce workload against canned responses: record accounting and open-loop latency.
 
 use super::*;
 use crate::kafka::PRODUCE_VERSION_MAX;
@@ -32,10 +32,10 @@ fn writing(plan: Plan, lanes: Vec<Lane>) -> Writing {
     Writing::new(plan, Values::of_size(10, 4), lanes, reporter)
 }
 
-/// What was asked: correlation id, partition, first sequence, records.
+/// A decoded request: correlation ID, partition, base sequence and record count.
 type Asked = (i32, i32, i32, i32);
 
-/// Takes a request apart.
+/// Decodes the request in `out`.
 fn sent(out: &mut Outbox) -> Asked {
     let mut bytes = Vec::new();
     assert!(out.write(&mut bytes).unwrap());
@@ -56,7 +56,7 @@ fn answer(correlation_id: i32, error: ErrorCode) -> Vec<u8> {
     writer.into_bytes()
 }
 
-/// Sends all that may go out now.
+/// Sends all requests that are ready at `now`.
 fn send(writing: &mut Writing, now: Instant) -> Vec<(usize, Asked)> {
     let mut all = Vec::new();
     while let Some(connection) = writing.ready(now) {
@@ -97,7 +97,7 @@ fn refusals_and_broken_connections_are_counted() {
     assert!(send(&mut writing, now).is_empty() && writing.is_done());
     assert_eq!(writing.errors["NOT_LEADER_OR_FOLLOWER"], 1);
     assert_eq!(writing.errors["DISCONNECTED"], 2);
-    assert_eq!(writing.all.records + writing.failed + writing.unsent(), 36, "one answer belonged to no request");
+    assert_eq!(writing.all.records + writing.failed + writing.unsent(), 36, "one response matched no request");
 }
 
 #[test]
@@ -107,12 +107,12 @@ fn at_a_given_rate_waiting_counts() {
     let ms = |n: u64| began + Duration::from_millis(n);
     assert_eq!(send(&mut writing, ms(0)).len(), 1);
     assert_eq!(writing.due(), Some(ms(1)));
-    assert_eq!(send(&mut writing, ms(5)).len(), 1, "two in flight is the most");
+    assert_eq!(send(&mut writing, ms(5)).len(), 1, "at most two requests are in flight");
     assert_eq!(writing.due(), None);
     writing.answered(ms(10), 0, &answer(1, ErrorCode::None)).unwrap();
     writing.answered(ms(10), 0, &answer(2, ErrorCode::None)).unwrap();
     assert_eq!((writing.all.latencies.max_ms(), writing.all.latencies.min_ms()), (10.0, 9.0));
-    assert_eq!(send(&mut writing, ms(10)).len(), 2, "what is late goes out at once");
+    assert_eq!(send(&mut writing, ms(10)).len(), 2, "overdue requests are sent immediately");
     writing.answered(ms(11), 0, &answer(3, ErrorCode::None)).unwrap();
     assert_eq!(writing.all.latencies.min_ms(), 9.0, "due after 2 ms");
 }
@@ -146,7 +146,7 @@ fn without_acknowledgements_a_sign_tells_that_all_was_read() {
     assert!(writing.ready(now).is_none() && !writing.is_done());
     writing.answered(now + Duration::from_secs(1), 0, &3i32.to_be_bytes()).unwrap();
     assert!(writing.is_done());
-    assert_eq!(writing.all.elapsed(), Duration::from_secs(1), "until all was read");
+    assert_eq!(writing.all.elapsed(), Duration::from_secs(1), "elapsed time includes the barrier response");
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! The least a broker could do for a small request: read it and answer, with nothing in between.
+//! Baseline for small requests: a server that only reads each request and writes a fixed response.
 
 use super::{failed, pair};
 use crate::cmd::bench::engine::{Engine, Load};
@@ -12,14 +12,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-/// How long the server waits before it looks whether it is still wanted.
+/// Interval at which the server checks its stop flag.
 const PATIENCE: Timespec = Timespec { tv_sec: 0, tv_nsec: 50_000_000 };
 const READ_BYTES: usize = 64 << 10;
 
-/// Requests answered in a second, with so many bytes asked and answered.
+/// Measures requests per second for the given request and response sizes.
 ///
 /// # Errors
-/// When sockets fail.
+/// Fails on socket errors.
 pub fn requests_per_sec(
     (request_bytes, answer_bytes): (u32, u32),
     connections: u16,
@@ -29,7 +29,7 @@ pub fn requests_per_sec(
     let (mut near, mut far) = (Vec::new(), Vec::new());
     for _ in 0..connections {
         let (one, other) = pair()?;
-        near.push((one, "the echo".to_string()));
+        near.push((one, "the echo server".to_string()));
         other.set_nonblocking(true).map_err(failed)?;
         far.push(other);
     }
@@ -43,12 +43,12 @@ pub fn requests_per_sec(
     let ran = Engine::new(near).and_then(|mut engine| engine.run(&mut asking, &AtomicBool::new(false)));
     let seconds = began.elapsed().as_secs_f64();
     over.store(true, Ordering::Relaxed);
-    server.join().map_err(|_| failed("the echo broke"))??;
+    server.join().map_err(|_| failed("the echo server panicked"))??;
     ran?;
     asking.lost.map_or(Ok(asking.answered as f64 / seconds), Err)
 }
 
-/// A frame of so many bytes with its length before it.
+/// A zero-filled frame of `bytes` bytes, including the length prefix.
 fn frame(bytes: u32) -> Vec<u8> {
     let mut frame = vec![0; bytes.max(8) as usize];
     frame[..4].copy_from_slice(&(bytes.max(8) - 4).to_be_bytes());
@@ -78,7 +78,7 @@ fn serve(mut streams: Vec<TcpStream>, request_bytes: usize, answer: &[u8], over:
             pending[index] %= request_bytes;
             answers.clear();
             (0..whole).for_each(|_| answers.extend_from_slice(answer));
-            // A few small answers always fit.
+            // A few small responses always fit in the socket buffer.
             streams[index].write_all(&answers).map_err(failed)?;
         }
     }

@@ -1,4 +1,4 @@
-//! What this machine does at most for the same bytes, with no broker in between: sockets, page cache, disk.
+//! Hardware baselines: the best this machine's sockets, page cache and disk can do for the same bytes without a broker.
 
 mod echo;
 
@@ -19,23 +19,23 @@ use std::path::Path;
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-/// How long each is measured.
+/// Duration of each measurement.
 const TIME: Duration = Duration::from_secs(1);
-/// Most bytes of a file that is written: then from its beginning again.
+/// Writes wrap around to the start of the file at this size.
 const FILE_BYTES_MAX: u64 = 1 << 30;
-/// What a reader takes at once.
+/// Size of the read buffer.
 const READ_BYTES: usize = 256 << 10;
-/// A question for bytes.
+/// The request that triggers each send.
 const ASK: [u8; 64] = [7; 64];
-/// The file that is sent, in bytes.
+/// Size of the file that is sent.
 const SENT_FILE_BYTES: u64 = 64 << 20;
 const MB: f64 = 1_048_576.0;
 
 fn failed(error: impl std::fmt::Display) -> Failure {
-    Failure::new("LIMIT", "cannot measure the machine's limit").because(error)
+    Failure::new("LIMIT", "cannot measure the hardware baseline").because(error)
 }
 
-/// A connection of loopback, both ends.
+/// Returns both ends of a loopback connection.
 fn pair() -> Result<(TcpStream, TcpStream), Failure> {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).map_err(failed)?;
     let near = TcpStream::connect(listener.local_addr().map_err(failed)?).map_err(failed)?;
@@ -50,13 +50,13 @@ fn pair() -> Result<(TcpStream, TcpStream), Failure> {
 }
 
 fn ended(thread: JoinHandle<()>) -> Result<(), Failure> {
-    thread.join().map_err(|_| failed("a thread broke"))
+    thread.join().map_err(|_| failed("a thread panicked"))
 }
 
-/// Measures what `bound` says, in units of `measure`.
+/// Measures the baseline `bound` in units of `measure`.
 ///
 /// # Errors
-/// When sockets or files fail; when the user interrupts.
+/// Fails on socket or file errors, or if the user interrupts.
 pub fn measure(bench: &Bench<'_>, bound: Bound, measure: Measure) -> Result<Limit, Failure> {
     unless_stopped(&bench.stop)?;
     let dir = bench.work.join("limit");
@@ -65,13 +65,13 @@ pub fn measure(bench: &Bench<'_>, bound: Bound, measure: Measure) -> Result<Limi
     let found = match bound {
         Bound::Echo { request_bytes, answer_bytes, connections, in_flight } => {
             let rate = echo::requests_per_sec((request_bytes, answer_bytes), connections, in_flight, TIME)?;
-            limit(format!("sockets alone, {request_bytes} B asked and {answer_bytes} B answered"), rate)
+            limit(format!("sockets only, {request_bytes} B requests and {answer_bytes} B responses"), rate)
         }
         Bound::Copy(bytes) => {
-            limit(format!("socket to page cache, sent {bytes} B at a time"), copied(&dir.join("data"), bytes)?)
+            limit(format!("socket to page cache, {bytes} B per send"), copied(&dir.join("data"), bytes)?)
         }
         Bound::Send(bytes) => {
-            limit(format!("cached file to socket, {bytes} B when asked"), sent(&dir.join("data"), bytes)?)
+            limit(format!("cached file to socket, {bytes} B per request"), sent(&dir.join("data"), bytes)?)
         }
         Bound::Sync { bytes, at_once, files } => {
             let synced = synced(&dir, bytes, at_once, files)?;
@@ -134,7 +134,7 @@ fn sent(path: &Path, bytes: u32) -> Result<f64, Failure> {
     ended(server).map(|()| rate)
 }
 
-/// What group commits at the disk's pace come to.
+/// Results of the group commit (append, then sync) baseline.
 struct Synced {
     commits: Histogram,
     requests_per_sec: f64,
@@ -182,7 +182,7 @@ fn synced(dir: &Path, bytes: u32, at_once: u32, files: u32) -> Result<Synced, Fa
 mod tests {
     use super::*;
 
-    /// What is measured depends on the machine; that it comes to an end and to a number does not.
+    /// The values depend on the machine, so this only checks that each measurement finishes with a positive result.
     #[test]
     fn every_limit_comes_to_a_number() {
         let dir = tempfile::tempdir().unwrap();

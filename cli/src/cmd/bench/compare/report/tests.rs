@@ -1,4 +1,4 @@
-//! Reports of fixed numbers.
+//! Tests of the report formats, using fixed numbers.
 
 use super::*;
 use crate::cmd::bench::compare::rows::ROWS;

@@ -1,4 +1,4 @@
-//! Three brokers of one kind, as a cluster on this machine.
+//! A local cluster of three kqd or three Kafka brokers.
 
 use crate::cmd::bench::compare::Bench;
 use crate::cmd::bench::compare::broker::{Broker, Kind, PROBE, Site};
@@ -13,22 +13,19 @@ use kq::client::Partition;
 use kq::types::NodeId;
 use std::time::{Duration, Instant};
 
-/// How many.
 pub const BROKERS: u16 = 3;
-/// Each of them knows the others, and a record is written to all.
+/// The cluster is ready when each broker lists all three and a record can be written with acks=all.
 const SIGN: Sign<'_> = Sign { topic: PROBE, partition: 0, brokers: BROKERS as usize };
-/// How long a cluster may take to be as it should be.
+/// Time allowed for all replicas to join the ISR.
 const PATIENCE: Duration = Duration::from_secs(120);
-/// Between two looks at it.
 const LOOK: Duration = Duration::from_millis(20);
 
-/// The brokers; those that are down have none.
+/// A cluster under test. Stopped brokers are `None` in `brokers`.
 pub struct Fleet {
-    /// Which.
     pub kind: Kind,
     sites: Vec<Site>,
     brokers: Vec<Option<Broker>>,
-    /// From the first process to the last that serves.
+    /// Time from the start of the first process until all brokers were ready.
     pub started: Duration,
 }
 
@@ -52,10 +49,10 @@ impl Loaded for Fleet {
 }
 
 impl Fleet {
-    /// Brokers that have never run, started at the same time; they serve when this returns.
+    /// Starts three new brokers concurrently and waits until they are ready.
     ///
     /// # Errors
-    /// When one of them does not.
+    /// Fails if one of them does not become ready.
     pub fn start(bench: &Bench<'_>, kind: Kind, promise: Promise) -> Result<Fleet, Failure> {
         let seats = seats(BROKERS)?;
         let site = |at| Site::among(bench, kind, promise, "fleet", (&seats, at));
@@ -69,30 +66,30 @@ impl Fleet {
         Ok(Fleet { kind, sites, brokers: brokers.into_iter().map(Some).collect(), started })
     }
 
-    /// Those that run.
+    /// The running brokers.
     pub fn up(&self) -> impl Iterator<Item = &Broker> {
         self.brokers.iter().flatten()
     }
 
-    /// The ids of those that run.
+    /// The IDs of the running brokers.
     pub fn ids_up(&self) -> Vec<NodeId> {
         let up = self.sites.iter().zip(&self.brokers).filter(|(_, broker)| broker.is_some());
         up.map(|(site, _)| site.id).collect()
     }
 
-    /// A client that begins with any of them.
+    /// A client that bootstraps from the running brokers.
     ///
     /// # Errors
-    /// None for addresses of loopback.
+    /// Does not fail for loopback addresses.
     pub fn client(&self) -> Result<Kafka, Failure> {
         let up: Vec<String> = self.up().map(Broker::bootstrap).collect();
         client(up.join(","))
     }
 
-    /// What the cluster says of a partition.
+    /// Fetches the metadata of a partition.
     ///
     /// # Errors
-    /// When it says nothing.
+    /// Fails if the metadata is unavailable or the partition does not exist.
     pub fn partition(&self, topic: &str, index: usize) -> Result<Partition, Failure> {
         let mut kafka = self.client()?;
         kafka.require_topics(&[topic])?;
@@ -100,26 +97,26 @@ impl Fleet {
         found.ok_or_else(|| Failure::new("LOAD", format!("topic {topic} has no partition {index}")))
     }
 
-    /// Ends a broker with SIGKILL.
+    /// Kills a broker with SIGKILL.
     pub fn kill(&mut self, id: NodeId) {
         if let Some(at) = self.place(id) {
             drop(self.brokers[at].take());
         }
     }
 
-    /// Stops a broker cleanly, and waits for its end.
+    /// Shuts a broker down cleanly and waits for it to exit.
     ///
     /// # Errors
-    /// When it does not stop.
+    /// Fails if it does not exit in time.
     pub fn stop(&mut self, bench: &Bench<'_>, id: NodeId) -> Result<(), Failure> {
         let broker = self.place(id).and_then(|at| self.brokers[at].take());
         broker.map_or(Ok(()), |broker| broker.stop(bench))
     }
 
-    /// Waits until `topic` is led everywhere and all replicas are in sync.
+    /// Waits until every partition of `topic` has a leader and a full ISR.
     ///
     /// # Errors
-    /// When that takes too long.
+    /// Fails on timeout.
     pub fn await_in_sync(&self, bench: &Bench<'_>, topic: &str) -> Result<(), Failure> {
         let end = Instant::now() + PATIENCE;
         let mut kafka = self.client()?;

@@ -1,4 +1,4 @@
-//! An unmodified librdkafka with its own settings, as `kcat`: it writes a line at a time, and says when each is
+//! Runs `kcat` as an unmodified librdkafka producer with default settings, and records when each record is
 //! acknowledged.
 
 use crate::cmd::bench::compare::child::Guard;
@@ -10,14 +10,14 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-/// From one record to the next: gaps are told as finely as this.
+/// Interval between records, which is also the resolution of gap measurements.
 const PACE: Duration = Duration::from_millis(2);
-/// kcat reads its input in blocks of 1 KiB: a line that fills one is not kept waiting for the next.
+/// kcat reads its input in 1 KiB blocks. A longer line is sent without waiting for the next one.
 const VALUE_BYTES: usize = 1100;
-/// So many keys, one after the other: they reach every partition of a small topic.
+/// Number of keys to cycle through, enough to reach every partition of a small topic.
 const KEYS: u64 = 64;
 
-/// It writes until it is dropped.
+/// A `kcat` process that produces records until it is dropped.
 pub struct Writer {
     acknowledged: Arc<Mutex<Vec<Instant>>>,
     ends: Arc<AtomicBool>,
@@ -26,19 +26,20 @@ pub struct Writer {
 }
 
 impl Writer {
-    /// Starts it.
+    /// Starts `kcat`.
     ///
     /// # Errors
-    /// When this machine does not have it.
+    /// Fails if `kcat` is not installed.
     pub fn start(bootstrap: &str, topic: &str) -> Result<Writer, Failure> {
         let mut command = Command::new("kcat");
-        // The third v makes it tell of every record.
+        // `-vvv` makes kcat report the delivery of every record.
         command.args(["-P", "-vvv", "-K:", "-b", bootstrap, "-t", topic]);
         command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::piped());
         let mut child = command.spawn().map_err(|error| {
-            Failure::new("NO_KCAT", "cannot start kcat, the producer that is measured")
+            Failure::new("NO_KCAT", "cannot start kcat, which this row uses as its producer")
                 .because(error)
-                .hint("it is Debian's package kcat; the rows that do without: --row tiny, --row create and so on")
+                .hint("install the Debian package kcat, or select rows that do not need it, such as --row tiny or \
+                     --row create")
         })?;
         let (acknowledged, ends) = (Arc::new(Mutex::new(Vec::new())), Arc::new(AtomicBool::new(false)));
         if let Some(stderr) = child.stderr.take() {
@@ -58,7 +59,7 @@ impl Writer {
         Ok(Writer { acknowledged, ends, feeder, _child: Guard(child) })
     }
 
-    /// When records were acknowledged, oldest first.
+    /// The acknowledgement times, oldest first.
     pub fn acknowledged(&self) -> Vec<Instant> {
         self.acknowledged.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
@@ -82,7 +83,7 @@ fn feed(mut stdin: ChildStdin, ends: &AtomicBool) {
     }
 }
 
-/// The longest time without an event that ended after `since`; the time since the last one counts as well.
+/// The longest gap between events that ends after `since`, including the gap from the last event to `now`.
 pub fn longest_gap(events: &[Instant], since: Instant, now: Instant) -> Duration {
     let ends = events.iter().skip(1).copied().chain([now]);
     let gaps = events.iter().zip(ends).filter(|(_, end)| *end > since);

@@ -1,5 +1,5 @@
-//! A group of Kafka's own consumers with their own settings, while its coordinator dies: each commits what it has read
-//! before it reads on, so that a coordinator that is missed is a pause.
+//! Measures coordinator failover with a group of Kafka's own consumers on default settings. Each consumer commits
+//! synchronously after every poll, so an unavailable coordinator shows up as a pause.
 
 use super::fleet::Fleet;
 use super::kcat::{Writer, longest_gap};
@@ -21,15 +21,15 @@ use std::time::{Duration, Instant};
 
 const TOPIC: &str = "compare";
 const GROUP: &str = "compare";
-/// How long the group may take to be in step: at first, and after its coordinator was killed.
+/// Time allowed for the group to stabilize, both initially and after its coordinator is killed.
 const PATIENCE: Duration = Duration::from_secs(120);
-/// It is in step when every member has committed without a longer pause ...
+/// Longest interval between a member's commits that still counts as stable.
 const STEP: Duration = Duration::from_millis(750);
-/// ... for so long.
+/// How long all members must commit steadily for the group to count as stable.
 const IN_STEP: Duration = Duration::from_secs(3);
 const LOOK: Duration = Duration::from_millis(50);
 
-/// One consumer, and when it has committed.
+/// A consumer process and the times of its successful commits.
 struct Member {
     committed: Arc<Mutex<Vec<Instant>>>,
     _child: Guard,
@@ -61,7 +61,7 @@ impl Member {
     }
 }
 
-/// The longest time that one of so many members could not commit, after its coordinator was killed.
+/// Kills the group's coordinator and measures the longest time during which any member could not commit.
 pub fn pause_of(bench: &Bench<'_>, fleet: &mut Fleet, members: u32) -> Result<Sample, Failure> {
     make_topic(&mut fleet.client()?, TOPIC, members)?;
     let bootstrap = fleet.bootstrap();
@@ -87,7 +87,7 @@ fn in_step(bench: &Bench<'_>, members: &[Member]) -> Result<(), Failure> {
             return Ok(());
         }
         if now > end {
-            return Err(Failure::timed_out(format!("the members of the group were not in step within {PATIENCE:?}")));
+            return Err(Failure::timed_out(format!("the group members did not commit steadily within {PATIENCE:?}")));
         }
     }
 }
@@ -100,6 +100,6 @@ fn coordinator(fleet: &Fleet) -> Result<NodeId, Failure> {
     match found {
         Some((id, ErrorCode::None)) => Ok(id),
         Some((_, code)) => Err(Failure::answered(code, format!("group {GROUP}"), None)),
-        None => Err(Failure::new("LOAD", "nobody knows the group's coordinator")),
+        None => Err(Failure::new("LOAD", "the FindCoordinator response has no coordinator for the group")),
     }
 }

@@ -1,5 +1,5 @@
-//! The comparison of three brokers that replicate: each run starts a cluster, does what the row says, and ends it. Only
-//! Kafka under load is one cluster for all runs, idle during those of kqd: it takes minutes to get warm.
+//! The three-broker comparison. Each run starts a cluster, runs the row's workload and stops the cluster. The exception
+//! is Kafka under produce load: it takes minutes to warm up, so one cluster is reused and sits idle during kqd's runs.
 
 mod fleet;
 mod kcat;
@@ -23,21 +23,20 @@ use crate::failure::Failure;
 use kcat::{Writer, longest_gap};
 use std::time::{Duration, Instant};
 
-/// The topic that is measured.
 const TOPIC: &str = "compare";
-/// How long a producer writes before the fault.
+/// How long the producer writes before the fault is injected.
 const BEFORE: Duration = Duration::from_secs(3);
-/// The gap is over when records were acknowledged for so long without another one of ...
+/// How long acknowledgements must arrive steadily after the fault for the outage to be over.
 const AFTER: Duration = Duration::from_secs(2);
-/// ... this length.
+/// Longest interval between acknowledgements that still counts as steady.
 const FLOW: Duration = Duration::from_millis(250);
-/// How long it may take until records are acknowledged again.
+/// Time allowed for acknowledgements to resume.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// Runs the row once. `jvms` is where Kafka's cluster stays between runs under load.
+/// Runs the row once. `jvms` holds the Kafka cluster that is reused between produce runs.
 ///
 /// # Errors
-/// When a broker or the load fails.
+/// Fails if a broker or the workload fails.
 pub fn sample(bench: &Bench<'_>, kind: Kind, work: Together, jvms: &mut Option<Fleet>) -> Result<Sample, Failure> {
     let cached = || Fleet::start(bench, kind, Promise::PageCache);
     if !matches!(work, Together::Produce(..)) {
@@ -47,7 +46,7 @@ pub fn sample(bench: &Bench<'_>, kind: Kind, work: Together, jvms: &mut Option<F
         Together::Produce(plan, promise) if kind == Kind::Kqd => {
             produced(bench, &Fleet::start(bench, kind, promise)?, &plan)
         }
-        // Kafka's promise is always its own default.
+        // Kafka always runs with its default durability.
         Together::Produce(plan, _) => {
             let fleet = jvms.take().map_or_else(cached, Ok)?;
             let sample = produced(bench, &fleet, &plan)?;
@@ -79,14 +78,14 @@ fn produced(bench: &Bench<'_>, fleet: &Fleet, plan: &Produce) -> Result<Sample, 
     Ok(sample)
 }
 
-/// What happens to the leader.
+/// The fault injected into the leader.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Fault {
     Kill,
     Stop,
 }
 
-/// The longest time in which nothing was acknowledged to a producer whose leader goes, in milliseconds.
+/// Kills or stops a producer's leader and returns the longest time without an acknowledgement, in milliseconds.
 fn gap(bench: &Bench<'_>, fleet: &mut Fleet, fault: Fault) -> Result<f64, Failure> {
     make_topic(&mut fleet.client()?, TOPIC, 1)?;
     fleet.await_in_sync(bench, TOPIC)?;
@@ -103,7 +102,7 @@ fn gap(bench: &Bench<'_>, fleet: &mut Fleet, fault: Fault) -> Result<f64, Failur
     Ok(longest_gap(&writer.acknowledged(), began, Instant::now()).as_secs_f64() * 1e3)
 }
 
-/// Waits until records have been acknowledged for so long without a gap.
+/// Waits until acknowledgements have arrived steadily for `time`.
 fn flows(bench: &Bench<'_>, writer: &Writer, time: Duration) -> Result<(), Failure> {
     let end = Instant::now() + PATIENCE;
     loop {

@@ -1,14 +1,14 @@
-//! The rows of the comparison of three brokers: replication factor 3, `min.insync.replicas` 2, acks=all.
+//! The rows of the three-broker comparison: replication factor 3, `min.insync.replicas` 2, acks=all.
 
 use crate::cmd::bench::compare::measure::Measure::*;
 use crate::cmd::bench::compare::plan::{Produce, Promise, Together, Work};
 use crate::cmd::bench::compare::rows::{LARGE, MANY, PACED, Row, SIXTEEN, TINY, row};
 use crate::cmd::bench::compare::target::Goal::{AtLeast, AtMost, Within};
 
-/// Partitions of the row about a broker that leads many and dies.
+/// Partition count of the `kill` row.
 const VERY_MANY: u32 = 3_000;
 
-/// All rows, in the order in which they are run.
+/// All rows, in execution order.
 pub const ROWS: &[Row] = &[
     row(
         "tiny",
@@ -42,7 +42,7 @@ pub const ROWS: &[Row] = &[
     ),
     row(
         "leader",
-        "an unmodified librdkafka producer whose leader goes",
+        "an unmodified librdkafka producer during leader failover",
         Work::Together(Together::Gap),
         &[(GapKilled, Within(1500.0)), (GapStopped, Within(300.0))],
     ),
@@ -52,10 +52,10 @@ pub const ROWS: &[Row] = &[
         Work::Together(Together::Coordinator(10)),
         &[(Pause, Within(3000.0))],
     ),
-    row("start", "3 brokers from nothing to serving", Work::Together(Together::Start), &[(StartEmpty, Within(1000.0))]),
+    row("start", "3 empty brokers, start to serving", Work::Together(Together::Start), &[(StartEmpty, Within(1000.0))]),
     row(
         "create",
-        "a topic of 1,000 partitions with 3 replicas, made and led",
+        "creating a topic of 1,000 partitions with 3 replicas",
         Work::Together(Together::Created(MANY)),
         &[(Led, Within(1000.0))],
     ),
@@ -67,7 +67,7 @@ pub const ROWS: &[Row] = &[
     ),
     row(
         "idle",
-        "each of 3 brokers: memory when nothing is there, processor with 1,000 idle partitions",
+        "each of 3 brokers: memory when empty, CPU with 1,000 idle partitions",
         Work::Together(Together::Idle(MANY)),
         &[(IdleMemory, Within(24.0)), (IdleCpu, Within(0.5))],
     ),

@@ -1,4 +1,5 @@
-//! Many partitions with three replicas: how soon they are led after they were made, and after a broker was killed.
+//! Benchmarks with many replicated partitions: leader election time after topic creation and after a broker failure,
+//! and idle resource usage.
 
 use super::fleet::Fleet;
 use crate::cmd::bench::compare::Bench;
@@ -16,25 +17,25 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 const TOPIC: &str = "wide";
-/// How long it may take until all are led.
+/// Time allowed for all partitions to get a leader.
 const PATIENCE: Duration = Duration::from_secs(120);
-/// Between two looks: asking costs the brokers time, too.
+/// Interval between checks. Polling faster would add load to the brokers.
 const LOOK: Duration = Duration::from_millis(10);
-/// After the topic was made, before anything else is measured.
+/// Delay between creating the topic and starting a measurement.
 const REST: Duration = Duration::from_secs(5);
-/// So long idle brokers are watched: the system counts hundredths of a second, and they use a few.
+/// How long idle brokers are observed. CPU time has a resolution of 10 ms, and they use only a few ticks.
 const WATCH: Duration = Duration::from_secs(20);
-/// The mark for the newest offset.
+/// The ListOffsets timestamp that selects the latest offset.
 const LATEST: i64 = -1;
 
-/// Makes a topic and waits until all of it is led.
+/// Creates a topic and waits until all its partitions have a leader.
 pub fn created(bench: &Bench<'_>, fleet: &Fleet, partitions: u32) -> Result<Sample, Failure> {
     let began = Instant::now();
     make(bench, fleet, partitions)?;
     Ok(Sample::from([(Led, began.elapsed().as_secs_f64() * 1e3)]))
 }
 
-/// Kills a broker, and waits until all partitions are led by the others.
+/// Kills a broker and waits until all partitions have a leader among the remaining brokers.
 pub fn led_again(bench: &Bench<'_>, fleet: &mut Fleet, partitions: u32) -> Result<Sample, Failure> {
     make(bench, fleet, partitions)?;
     fleet.await_in_sync(bench, TOPIC)?;
@@ -46,7 +47,8 @@ pub fn led_again(bench: &Bench<'_>, fleet: &mut Fleet, partitions: u32) -> Resul
     Ok(Sample::from([(LedAgain, began.elapsed().as_secs_f64() * 1e3)]))
 }
 
-/// Memory of brokers that have nothing to do, and their processor time with so many partitions: of the one with the most.
+/// Measures the memory of empty brokers and their idle CPU usage with `partitions` partitions. Reports the maximum over
+/// the brokers.
 pub fn idle(bench: &Bench<'_>, fleet: &Fleet, partitions: u32) -> Result<Sample, Failure> {
     pause(Duration::from_secs(1), &bench.stop)?;
     let memory = fleet.up().map(|broker| broker.memory_mib().0).fold(0.0, f64::max);
@@ -64,7 +66,7 @@ fn make(bench: &Bench<'_>, fleet: &Fleet, partitions: u32) -> Result<(), Failure
     await_led(bench, fleet, partitions)
 }
 
-/// Every broker that runs says who leads each partition, and the leaders answer for them.
+/// Waits until every running broker reports a live leader for each partition and the leaders serve requests.
 fn await_led(bench: &Bench<'_>, fleet: &Fleet, partitions: u32) -> Result<(), Failure> {
     let up = fleet.ids_up();
     let mut clients = fleet.up().map(|broker| client(broker.bootstrap())).collect::<Result<Vec<Kafka>, Failure>>()?;
@@ -78,7 +80,7 @@ fn await_led(bench: &Bench<'_>, fleet: &Fleet, partitions: u32) -> Result<(), Fa
             return Ok(());
         }
         if Instant::now() > end {
-            return Err(Failure::timed_out(format!("{partitions} partitions were not led within {PATIENCE:?}")));
+            return Err(Failure::timed_out(format!("not all {partitions} partitions had a leader within {PATIENCE:?}")));
         }
         pause(LOOK, &bench.stop)?;
     }
@@ -91,7 +93,8 @@ fn is_led(kafka: &mut Kafka, up: &[NodeId], partitions: usize) -> Result<bool, F
     Ok(topic.partitions.len() == partitions && topic.partitions.iter().all(|partition| led(partition.leader)))
 }
 
-/// A leader that has just begun does not know its newest offset until its replicas have come to it (KIP-207).
+/// Whether all leaders answer ListOffsets. A new leader does not return its latest offset until its high watermark has
+/// caught up (KIP-207).
 fn leaders_answer(kafka: &mut Kafka) -> Result<bool, Failure> {
     let mut wanted: BTreeMap<NodeId, Vec<ListOffsetsPartition>> = BTreeMap::new();
     for partition in &kafka.topic(TOPIC)?.partitions {
