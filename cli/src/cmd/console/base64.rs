@@ -1,8 +1,8 @@
-//! Standard base64 with padding: how JSON carries bytes that are no text.
+//! Standard base64 with padding, used for binary data in JSON.
 
 const ALPHABET: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
 
-/// The text for `bytes`, appended to `out`.
+/// Appends the encoding of `bytes` to `out`.
 pub fn encode(bytes: &[u8], out: &mut Vec<u8>) {
     for chunk in bytes.chunks(3) {
         let bits = (0..3).fold(0u32, |bits, i| bits << 8 | u32::from(chunk.get(i).copied().unwrap_or(0)));
@@ -12,7 +12,7 @@ pub fn encode(bytes: &[u8], out: &mut Vec<u8>) {
     }
 }
 
-/// The bytes of `text`; `None` when it is no base64.
+/// Decodes `text`. Returns `None` if it is not valid base64.
 pub fn decode(text: &str) -> Option<Vec<u8>> {
     let text = text.trim_end_matches('=');
     let mut out = Vec::with_capacity(text.len() / 4 * 3 + 2);

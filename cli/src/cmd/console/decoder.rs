@@ -1,12 +1,12 @@
-//! Kafka's deserializers by class name, as far as their values are text.
+//! Equivalents of Kafka's standard deserializers, selected by class name.
 
 use crate::failure::Failure;
 use std::io::Write;
 
-/// How bytes become text.
+/// Converts a key or value to text.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum Decoder {
-    /// As they are (strings, byte arrays).
+    /// Unchanged (strings and byte arrays).
     #[default]
     Bytes,
     /// Two bytes, signed.
@@ -24,10 +24,10 @@ pub enum Decoder {
 }
 
 impl Decoder {
-    /// The decoder for a class of Kafka's, with or without its package.
+    /// Returns the decoder for a Kafka class name, with or without its package.
     ///
     /// # Errors
-    /// A usage failure for classes that kq does not have.
+    /// Returns a usage error for an unsupported class.
     pub fn from_class(class: &str) -> Result<Decoder, Failure> {
         let name = class.rsplit('.').next().unwrap_or(class);
         Ok(match name.strip_suffix("Deserializer").or_else(|| name.strip_suffix("Decoder")).unwrap_or(name) {
@@ -39,18 +39,19 @@ impl Decoder {
             "Double" => Decoder::Double,
             "Boolean" => Decoder::Boolean,
             _ => {
-                return Err(Failure::usage(format!("{class}: kq cannot load classes"))
-                    .hint("known are String, Bytes, Short, Integer, Long, Float, Double and Boolean; use --output hex for others"));
+                return Err(Failure::usage(format!("{class}: unsupported deserializer; kq cannot load Java classes"))
+                    .hint("the supported types are String, Bytes, Short, Integer, Long, Float, Double and Boolean; \
+                         use --output hex for others"));
             }
         })
     }
 
-    /// Appends the text for `bytes`.
+    /// Appends the text form of `bytes` to `out`.
     ///
     /// # Errors
-    /// Says why the bytes are no such value.
+    /// Fails if the bytes are not a valid value of this type.
     pub fn write(self, bytes: &[u8], out: &mut Vec<u8>) -> Result<(), String> {
-        let sized = |n: usize| format!("{} bytes where {n} are a {self:?}", bytes.len());
+        let sized = |n: usize| format!("{} bytes are not a valid {self:?} (expected size: {n})", bytes.len());
         let written = match self {
             Decoder::Bytes => {
                 out.extend_from_slice(bytes);

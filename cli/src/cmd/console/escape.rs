@@ -1,6 +1,6 @@
-//! Backslash sequences in flags: `\t`, `\n`, `\x00`.
+//! Backslash escapes in flag values: `\t`, `\n`, `\x00`.
 
-/// The bytes that `text` stands for. Sequences that mean nothing stay as they are.
+/// Resolves the escapes in `text`. Unknown escapes are left unchanged.
 pub fn unescape(text: &str) -> Vec<u8> {
     let mut out = Vec::with_capacity(text.len());
     let mut rest = text.as_bytes();

@@ -1,4 +1,4 @@
-//! What the console commands share: how records look as text.
+//! Text formats for records, shared by the console producer and consumer.
 
 pub mod base64;
 pub mod decoder;

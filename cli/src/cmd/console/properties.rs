@@ -1,4 +1,4 @@
-//! Reader and formatter properties: from a file, then from flags.
+//! Reader and formatter properties, from a file and from flags.
 
 use super::escape::unescape;
 use crate::args::key_value;
@@ -10,16 +10,16 @@ use std::path::Path;
 #[derive(Clone, Debug, Default)]
 pub struct Properties {
     by_name: BTreeMap<String, String>,
-    /// The same values as bytes, with the escapes of their source resolved once.
+    /// The same values as bytes, with escapes resolved exactly once.
     unescaped: BTreeMap<String, Vec<u8>>,
 }
 
 impl Properties {
-    /// Those of `file`, with those of `flags` (`NAME=VALUE`, given with `flag`) above them. A separator may be anything,
-    /// so values keep their spaces.
+    /// Loads the properties in `file` and overrides them with `flags` (`NAME=VALUE` arguments of `flag`). Values are
+    /// not trimmed, because a separator may be whitespace.
     ///
     /// # Errors
-    /// A usage failure for a file that cannot be read, or a flag without `=`.
+    /// Returns a usage error for an unreadable file or an argument without `=`.
     pub fn load(file: Option<&Path>, flag: &str, flags: &[String]) -> Result<Self, Failure> {
         let mut properties = Properties::default();
         if let Some(path) = file {
@@ -44,12 +44,12 @@ impl Properties {
         self.by_name.get(name).map(String::as_str)
     }
 
-    /// A property that is a separator or marker: backslash sequences are meant.
+    /// A separator or marker property, with backslash escapes resolved.
     pub fn bytes(&self, name: &str, default: &str) -> Vec<u8> {
         self.unescaped.get(name).cloned().unwrap_or_else(|| unescape(default))
     }
 
-    /// A property that is true or false; anything but `true` is false, as in Kafka's tools.
+    /// A boolean property. As in Kafka's tools, anything other than `true` is false.
     pub fn flag(&self, name: &str, default: &str) -> bool {
         self.get(name).unwrap_or(default).trim().eq_ignore_ascii_case("true")
     }

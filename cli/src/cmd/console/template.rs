@@ -1,19 +1,19 @@
-//! `-f` templates: `%k\t%v\n` and the like, for both directions.
+//! `-f` templates such as `%k\t%v\n`, for both parsing and printing records.
 
 use super::escape::unescape;
 
-/// A part of a record that a template names.
+/// A record field referenced by a template.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Field {
     /// `%k`
     Key,
     /// `%v` (and kcat's `%s`)
     Value,
-    /// `%K`: its length in bytes, -1 when there is none.
+    /// `%K`: the key length in bytes, or -1 for a null key.
     KeyLength,
     /// `%V` (and kcat's `%S`)
     ValueLength,
-    /// `%h`: `name=value`, commas between.
+    /// `%h`: comma-separated `name=value` pairs.
     Headers,
     /// `%t`
     Topic,
@@ -21,23 +21,21 @@ pub enum Field {
     Partition,
     /// `%o`
     Offset,
-    /// `%T`: milliseconds since 1970.
+    /// `%T`: milliseconds since the Unix epoch.
     Timestamp,
 }
 
 /// A part of a template.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Piece {
-    /// Bytes as they are.
+    /// Literal bytes.
     Bytes(Vec<u8>),
-    /// A part of the record.
     Field(Field),
 }
 
 /// A parsed template.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Template {
-    /// Its parts in order.
     pub pieces: Vec<Piece>,
 }
 
@@ -67,7 +65,7 @@ impl std::str::FromStr for Template {
                 }
                 other => {
                     let other = other.map(String::from).unwrap_or_default();
-                    return Err(format!("%{other} is no field; there are %k %v %p %o %t %h %T %K %V and %%"));
+                    return Err(format!("unknown field %{other}; expected one of %k %v %p %o %t %h %T %K %V or %%"));
                 }
             };
             template.pieces.push(Piece::Field(field));

@@ -1,4 +1,4 @@
-//! Reads all partitions itself: those too that come later, or had no leader at first.
+//! Consumes without a group. Also picks up partitions that are added later or have no leader at first.
 
 use super::fetcher::{Fetched, Fetcher, Limits, Next};
 use super::places::Place;
@@ -9,27 +9,27 @@ use crate::ui::Ui;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-/// How long a partition without leader is waited for before the others are read without it.
+/// How long to wait for a leaderless partition before starting with the others.
 const LEADER_PATIENCE: Duration = Duration::from_secs(1);
-/// How often such a partition is looked for.
+/// Metadata refresh interval while a partition has no leader.
 const LOOK: Duration = Duration::from_secs(1);
 
-/// See the module.
+/// A consumer that assigns all partitions to itself.
 pub struct Alone {
     fetcher: Fetcher,
     range: Range,
-    /// Partitions that nobody leads yet.
+    /// Partitions that have no leader yet.
     absent: BTreeSet<Place>,
     looked: Instant,
-    /// How long it is believed that there are no others.
+    /// Interval between checks for new partitions (`metadata.max.age.ms`).
     metadata_age: Duration,
 }
 
 impl Alone {
-    /// Finds where each partition begins and ends.
+    /// Resolves the start and end offsets of each partition.
     ///
     /// # Errors
-    /// When a leader cannot be asked, or there is none at all.
+    /// Fails if a leader cannot be reached or no partition has a leader.
     pub fn new(kafka: &mut Kafka, ui: &Ui, places: &[Place], range: Range, limits: Limits) -> Result<Alone, Failure> {
         let metadata_age = kafka.settings().number("metadata.max.age.ms")?.unwrap_or(300_000);
         let topics: BTreeSet<&str> = places.iter().map(|place| place.0.as_str()).collect();
@@ -41,22 +41,22 @@ impl Alone {
             kafka.refresh(&topics)?;
         }
         let (led, absent): (Vec<Place>, Vec<Place>) = places.iter().cloned().partition(|place| is_led(kafka, place));
-        // Where an end is to be come to, all of them must be there; and one at least.
+        // Leaderless partitions can be deferred only if the range has no end and at least one partition has a leader.
         let goes_on = range.to.is_none() && !led.is_empty();
         let here = if goes_on { &led[..] } else { places };
         let absent: BTreeSet<Place> = absent.into_iter().filter(|_| goes_on).collect();
         for (topic, partition) in &absent {
-            ui.warn(format!("{topic}-{partition} has no leader: it is read when it has one"));
+            ui.warn(format!("{topic}-{partition} has no leader; it will be read once it has one"));
         }
         let fetcher = Fetcher::new(kafka, here, range, limits)?;
         let metadata_age = Duration::from_millis(metadata_age).max(LOOK);
         Ok(Alone { fetcher, range, absent, looked: Instant::now(), metadata_age })
     }
 
-    /// As [`Fetcher::poll`]. `places` finds all partitions that are to be read.
+    /// Like [`Fetcher::poll`]. `places` lists all partitions that should be read.
     ///
     /// # Errors
-    /// As [`Fetcher::poll`].
+    /// Same as [`Fetcher::poll`].
     pub fn poll(
         &mut self,
         kafka: &mut Kafka,
@@ -67,18 +67,19 @@ impl Alone {
         let age = if self.absent.is_empty() { self.metadata_age } else { LOOK };
         if self.range.to.is_none() && self.looked.elapsed() >= age {
             self.looked = Instant::now();
-            // Who cannot be asked now is asked again.
+            // Failures are retried at a later refresh.
             if let Ok(places) = places(kafka)
                 && let Err(failure) = self.follow(kafka, &places)
             {
-                ui.detail(format!("{}; trying again", failure.message));
+                ui.detail(format!("{}; retrying", failure.message));
                 self.looked = self.looked.checked_sub(age.saturating_sub(LOOK)).unwrap_or(self.looked);
             }
         }
         self.fetcher.poll(kafka, ui, show)
     }
 
-    /// Begins with partitions that are led by now: those that were there from where all began, new ones from their start.
+    /// Starts reading partitions that have gained a leader. Those known from the start use the range's start position,
+    /// and new ones are read from the beginning.
     fn follow(&mut self, kafka: &mut Kafka, places: &[Place]) -> Result<(), Failure> {
         let led = |place: &&Place| kafka.cluster.leader(&place.0, place.1).is_ok();
         let come: Vec<Place> = places.iter().filter(|place| !self.fetcher.reads(place)).filter(led).cloned().collect();

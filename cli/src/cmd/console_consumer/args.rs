@@ -1,4 +1,4 @@
-//! The flags of `kq console-consumer`: Kafka's long ones under their old and new names, and short record letters.
+//! Flags of `kq console-consumer`: Kafka's current and deprecated long flags, plus short options.
 
 use super::filter::Condition;
 use super::output::{Output, Text};
@@ -12,112 +12,114 @@ use regex_lite::Regex;
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// The form of a record on stdout.
+/// The output format for records.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
 pub enum Form {
-    /// As Kafka's console consumer: the value, and what formatter properties add
+    /// Like Kafka's console consumer: the value, plus any fields enabled by formatter properties
     Text,
-    /// One JSON object a line; `kq console-producer --input json` reads it back
+    /// One JSON object per line, readable by `kq console-producer --input json`
     Json,
-    /// JSON over several lines
+    /// Pretty-printed JSON
     Pretty,
     /// Key, headers and value in hex
     Hex,
-    /// Values without anything between them
+    /// Values only, without separators
     Raw,
 }
 
-/// Which transactions are shown.
+/// The `isolation.level` of the consumer.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
 #[value(rename_all = "snake_case")]
 pub enum Isolation {
     /// All records
     ReadUncommitted,
-    /// No records of open or aborted transactions
+    /// Exclude records of open or aborted transactions
     ReadCommitted,
 }
 
 /// Read records from topics
 ///
-/// Without a place to begin, waits for new records. The flags of Kafka's kafka-console-consumer.sh work under their old
-/// and their new names.
+/// Without a start position, waits for new records. Accepts both the current and the deprecated flags of Kafka's
+/// kafka-console-consumer.sh.
 #[derive(Args, Clone, Debug)]
 pub struct ConsumerArgs {
     /// Topic to read
     #[arg(short = 't', long, value_name = "TOPIC", conflicts_with = "include", required_unless_present = "include")]
     pub topic: Option<String>,
-    /// Read every topic whose whole name matches
+    /// Read every topic whose entire name matches this regular expression
     #[arg(long, value_name = "REGEX", value_parser = whole)]
     pub include: Option<Regex>,
-    /// Only these partitions
+    /// Read only these partitions
     #[arg(short = 'p', long, value_name = "N", value_delimiter = ',')]
     pub partition: Vec<i32>,
-    /// Where to begin, or from where to where: start, end, 42, -10 (before the end), +10 (after the start), @TIME, A:B
+    /// Start position, or a range A:B: start, end, 42, -10 (before the end), +10 (after the start), @TIME
     #[arg(short = 'o', long, value_name = "PLACE", allow_hyphen_values = true, conflicts_with_all = ["from_beginning", "tail"])]
     pub offset: Option<String>,
-    /// Begin with the first record
+    /// Start from the earliest record
     #[arg(long)]
     pub from_beginning: bool,
-    /// The last N records of each partition, then exit
+    /// Read the last N records of each partition, then exit
     #[arg(long, value_name = "N", conflicts_with = "from_beginning")]
     pub tail: Option<i64>,
-    /// Exit after so many records
+    /// Exit after this many records
     #[arg(short = 'n', long, value_name = "N")]
     pub max_messages: Option<u64>,
-    /// Exit at the end of what is there now
+    /// Exit on reaching the current end of all partitions
     #[arg(short = 'e', long)]
     pub exit_at_end: bool,
-    /// Exit when no record has come for so many milliseconds
+    /// Exit if no record arrives for this many milliseconds
     #[arg(long, value_name = "MS")]
     pub timeout_ms: Option<u64>,
-    /// Read as a member of this group: its members share the partitions, and go on where it has committed
+    /// Join this consumer group, sharing partitions with its members and resuming from its committed offsets
     #[arg(short = 'g', long, value_name = "GROUP")]
     pub group: Option<String>,
     /// Wait for a topic that does not exist yet
     #[arg(long)]
     pub wait_topic: bool,
-    /// Which transactions to show
+    /// Isolation level for transactional records
     #[arg(long, value_name = "LEVEL", value_enum)]
     pub isolation_level: Option<Isolation>,
-    /// Only records that match: k:REGEX, v:REGEX, h:NAME=REGEX; given several times, all must match
+    /// Print only records that match k:REGEX (key), v:REGEX (value) or h:NAME=REGEX (header); if repeated, all must
+    /// match
     #[arg(long, value_name = "WHAT:REGEX")]
     pub grep: Vec<Condition>,
 
-    /// Form of the output
+    /// Output format
     #[arg(long, value_name = "FORM", value_enum, help_heading = "Output")]
     pub output: Option<Form>,
     /// Template: %k key, %v value, %t topic, %p partition, %o offset, %T timestamp, %h headers, %K and %V lengths; \t \n
     #[arg(short = 'f', long, value_name = "TEMPLATE", conflicts_with = "output", help_heading = "Output")]
     pub format: Option<Template>,
-    /// Parts to print: topic, partition, offset, ts, epoch, headers, key, value
+    /// Fields to print: topic, partition, offset, ts, epoch, headers, key, value
     #[arg(long, value_name = "PARTS", value_delimiter = ',', conflicts_with_all = ["output", "format"], help_heading = "Output")]
     pub print: Vec<String>,
-    /// Topic, partition, offset, timestamp, key size, value size, number of headers; no content
+    /// Print only the topic, partition, offset, timestamp, key size, value size and header count
     #[arg(long, conflicts_with_all = ["output", "format", "print"], help_heading = "Output")]
     pub meta_only: bool,
     /// Skip records that the deserializer rejects and batches that cannot be read, with a warning
     #[arg(long, help_heading = "Output")]
     pub skip_message_on_error: bool,
-    /// Kafka's class for keys (String, Long, …)
+    /// Kafka deserializer class for keys (String, Long, …)
     #[arg(long, value_name = "CLASS", help_heading = "Output")]
     pub key_deserializer: Option<String>,
-    /// Kafka's class for values (String, Long, …)
+    /// Kafka deserializer class for values (String, Long, …)
     #[arg(long, value_name = "CLASS", help_heading = "Output")]
     pub value_deserializer: Option<String>,
-    /// Kafka's formatter class; the default one and NoOpMessageFormatter are known
+    /// Kafka formatter class; DefaultMessageFormatter and NoOpMessageFormatter are supported
     #[arg(long, value_name = "CLASS", help_heading = "Output")]
     pub formatter: Option<String>,
     /// Properties file for the formatter
     #[arg(long, value_name = "FILE", help_heading = "Output")]
     pub formatter_config: Option<PathBuf>,
-    /// print.key, print.timestamp, print.partition, print.offset, print.epoch, print.headers, print.value, key.separator,
-    /// line.separator, headers.separator, null.literal, key.deserializer, value.deserializer, headers.deserializer
+    /// Formatter property: print.key, print.timestamp, print.partition, print.offset, print.epoch, print.headers,
+    /// print.value, key.separator, line.separator, headers.separator, null.literal, key.deserializer,
+    /// value.deserializer, headers.deserializer
     #[arg(long, value_name = "K=V", conflicts_with = "property", help_heading = "Output")]
     pub formatter_property: Vec<String>,
     /// Old name of --formatter-property
     #[arg(long, value_name = "K=V", hide = true)]
     pub property: Vec<String>,
-    /// Client setting, as -X
+    /// Client setting, same as -X
     #[arg(long, value_name = "K=V", conflicts_with = "consumer_property", help_heading = "Connection")]
     pub command_property: Vec<String>,
     /// Old name of --command-property
@@ -126,7 +128,7 @@ pub struct ConsumerArgs {
     /// Old name of --command-config
     #[arg(long = "consumer.config", value_name = "FILE", hide = true, conflicts_with = "command_config")]
     pub consumer_config: Option<PathBuf>,
-    /// Say when the consumer stops, for Kafka's system tests
+    /// Print a shutdown event, for Kafka's system tests
     #[arg(long, hide = true)]
     pub enable_systest_events: bool,
 
@@ -137,7 +139,7 @@ pub struct ConsumerArgs {
 }
 
 impl ConsumerArgs {
-    /// Where to connect, with the old names' values in their place.
+    /// The connection flags, merged with the values of their Kafka-style aliases.
     pub fn connect(&self) -> ConnectArgs {
         let mut connect = self.connect.clone();
         connect.settings.extend(self.command_property.iter().chain(&self.consumer_property).cloned());
@@ -145,14 +147,14 @@ impl ConsumerArgs {
         connect
     }
 
-    /// The group to read in, if any.
+    /// The consumer group to join, if any.
     ///
     /// # Errors
-    /// A usage failure for flags that choose what the group chooses.
+    /// Returns a usage error if a group is combined with flags that select partitions or offsets.
     pub fn group(&self, group_id: Option<&str>) -> Result<Option<String>, Failure> {
         let Some(group) = self.group.as_deref().or(group_id).filter(|group| !group.is_empty()) else { return Ok(None) };
         if let Some(id) = group_id.filter(|id| *id != group) {
-            return Err(Failure::usage(format!("--group {group} and group.id={id}: which of them?")));
+            return Err(Failure::usage(format!("--group {group} conflicts with group.id={id}")));
         }
         for (given, flag) in [
             (!self.partition.is_empty(), "--partition"),
@@ -160,17 +162,17 @@ impl ConsumerArgs {
             (self.tail.is_some(), "--tail"),
         ] {
             if given {
-                return Err(Failure::usage(format!("{flag}: in a group, the group says what is read, and from where"))
-                    .hint(format!("`kq group seek {group}` moves the group; without --group, {flag} works")));
+                return Err(Failure::usage(format!("{flag} cannot be used with a consumer group, which determines the partitions and offsets"))
+                    .hint(format!("reset the group's offsets with `kq group seek {group}`, or use {flag} without --group")));
             }
         }
         Ok(Some(group.into()))
     }
 
-    /// From where to where.
+    /// The range of offsets to read.
     ///
     /// # Errors
-    /// A usage failure for a place that is none.
+    /// Returns a usage error for an invalid position.
     pub fn range(&self, auto_offset_reset: Option<&str>) -> Result<Range, Failure> {
         let mut range = match &self.offset {
             Some(text) => Range::parse(text, now_ms()).map_err(|why| Failure::usage(format!("--offset: {why}")))?,
@@ -192,10 +194,10 @@ impl ConsumerArgs {
         Ok(range)
     }
 
-    /// How records are shown.
+    /// The output format selected by the flags.
     ///
     /// # Errors
-    /// A usage failure for classes, properties or parts that do not exist.
+    /// Returns a usage error for unknown classes or fields, or invalid properties.
     pub fn output(&self) -> Result<Output, Failure> {
         let flags: Vec<String> = self.formatter_property.iter().chain(&self.property).cloned().collect();
         let properties = Properties::load(self.formatter_config.as_deref(), "--formatter-property", &flags)?;
@@ -206,7 +208,7 @@ impl ConsumerArgs {
             None | Some("DefaultMessageFormatter" | "LoggingMessageFormatter") => {}
             Some("NoOpMessageFormatter") => return Ok(Output::Silent),
             Some(other) => {
-                return Err(Failure::usage(format!("--formatter {other}: kq cannot load classes"))
+                return Err(Failure::usage(format!("--formatter {other}: unsupported formatter; kq cannot load Java classes"))
                     .hint("use --output json, -f TEMPLATE, or `kq dump-log` with its decoders"));
             }
         }
@@ -223,13 +225,13 @@ impl ConsumerArgs {
         })
     }
 
-    /// How long to wait for a record.
+    /// The idle timeout set by `--timeout-ms`.
     pub fn idle(&self) -> Option<Duration> {
         self.timeout_ms.map(Duration::from_millis)
     }
 }
 
-/// A regular expression for whole names.
+/// Compiles a regular expression that must match the entire name.
 fn whole(pattern: &str) -> Result<Regex, String> {
     Regex::new(&format!("^(?:{pattern})$")).map_err(|error| error.to_string())
 }

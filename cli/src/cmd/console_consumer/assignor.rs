@@ -1,21 +1,19 @@
-//! The range assignor, as Kafka's `RangeAssignor` deals partitions out: a group may mix both.
+//! The range assignor. It matches Kafka's `RangeAssignor`, so a group can mix both clients.
 
 use crate::kafka::offsets::TopicPartition;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A member, as far as the assignor cares.
+/// A group member and its subscription.
 #[derive(Clone, Debug)]
 pub struct Subscriber {
-    /// Its id.
     pub id: String,
     /// `group.instance.id` of a static member.
     pub instance: Option<String>,
-    /// The topics that it wants.
     pub topics: BTreeSet<String>,
 }
 
-/// Each topic's partitions in order, cut into as many ranges as there are members that want it; the first ones get one
-/// more where it does not come out even. Static members come first, by instance id, so that they keep their ranges.
+/// Splits each topic's partitions into contiguous ranges, one per subscriber. The first members get one extra partition
+/// if the split is uneven. Static members are sorted first, by instance ID, so that they keep their ranges.
 pub fn range(members: &[Subscriber], topics: &BTreeMap<String, i32>) -> BTreeMap<String, Vec<TopicPartition>> {
     let mut dealt: BTreeMap<String, Vec<TopicPartition>> =
         members.iter().map(|member| (member.id.clone(), Vec::new())).collect();
@@ -66,7 +64,7 @@ mod tests {
         assert_eq!(deal(&[("m1", None, ab), ("m2", None, ab)], &[("a", 3), ("b", 3)]), "m1: a0 a1 b0 b1; m2: a2 b2");
         assert_eq!(deal(&[("m1", None, &["a"]), ("m2", None, ab)], &[("a", 2), ("b", 2)]), "m1: a0; m2: a1 b0 b1");
         assert_eq!(deal(&[("m1", None, &["a"]), ("m2", None, &["a"])], &[("a", 1)]), "m1: a0; m2: ");
-        // Static members first, by instance id, whatever their member ids.
+        // Static members are sorted first, by instance ID, regardless of their member IDs.
         let both = [("m3", Some("i1"), &["a"][..]), ("m2", Some("i2"), &["a"]), ("m1", None, &["a"])];
         assert_eq!(deal(&both, &[("a", 4)]), "m1: a3; m2: a2; m3: a0 a1");
         assert_eq!(deal(&[], &[("a", 4)]), "");

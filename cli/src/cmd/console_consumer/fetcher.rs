@@ -1,4 +1,4 @@
-//! Fetches from every leader, asks for the next records before the last ones are shown, and moves on when leaders do.
+//! Fetches from all partition leaders, prefetches while records are printed, and follows leader changes.
 
 use super::places::{Place, Places};
 use super::range::{Point, Range};
@@ -12,12 +12,12 @@ use kq::record::{Record, TimestampType, batches, decode};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-/// How often it is looked who leads a partition that nobody led.
+/// Metadata refresh interval while a partition has no leader.
 const LOOK: Duration = Duration::from_secs(1);
-/// The most that one batch's records may take unpacked, in bytes.
+/// Maximum decompressed size of a batch.
 const BATCH_BYTES_MAX: usize = 1 << 30;
 
-/// What a fetch asks for.
+/// Fetch settings.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
     /// `fetch.max.wait.ms`
@@ -28,13 +28,13 @@ pub struct Limits {
     pub max_bytes: i32,
     /// `max.partition.fetch.bytes`
     pub partition_max_bytes: i32,
-    /// 0 for all records, 1 for committed ones
+    /// 0 for `read_uncommitted`, 1 for `read_committed`.
     pub isolation_level: i8,
-    /// A batch that cannot be read is reported and skipped
+    /// Whether an unreadable batch is skipped with a warning.
     pub skip_unreadable: bool,
 }
 
-/// A partition being read.
+/// The fetch state of one partition.
 #[derive(Clone, Debug)]
 struct Reading {
     position: i64,
@@ -48,69 +48,64 @@ impl Reading {
     }
 }
 
-/// One record, as [`Fetcher::poll`] hands it out.
+/// A record delivered by [`Fetcher::poll`].
 pub struct Fetched<'a> {
-    /// Topic.
     pub topic: &'a str,
-    /// Partition.
     pub partition: i32,
-    /// Leader epoch of its batch.
     pub leader_epoch: i32,
-    /// Who set its timestamp.
     pub timestamp_type: TimestampType,
-    /// The record.
     pub record: &'a Record<'a>,
 }
 
-/// Whether to go on.
+/// Whether to continue reading.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Next {
     /// There is more to read.
     More,
-    /// Everything asked for was read.
+    /// All requested records have been read.
     Done,
 }
 
-/// What came of one poll.
+/// The data fetched for one partition in one poll.
 struct Batch {
     place: Place,
-    /// Records before this offset were read earlier.
+    /// Records before this offset have already been read.
     from: i64,
-    /// The answer and where in it: topic index, partition index.
+    /// The location of the data: response index, topic index and partition index.
     at: (usize, usize, usize),
 }
 
-/// Reads partitions.
+/// Reads records from a set of partitions.
 pub struct Fetcher {
     limits: Limits,
     readings: BTreeMap<Place, Reading>,
-    /// The offset after the last record that was handed out.
+    /// The offset after the last delivered record of each partition.
     shown: BTreeMap<Place, i64>,
     links: BTreeMap<i32, Link>,
     in_flight: BTreeSet<i32>,
     retry: Option<Retry>,
-    /// When it was last looked who leads what nobody led.
+    /// When metadata was last refreshed for a leaderless partition.
     looked: Instant,
 }
 
 impl Fetcher {
-    /// Finds where each partition begins and ends.
+    /// Resolves the start and end offsets of each partition.
     ///
     /// # Errors
-    /// When a leader cannot be asked.
+    /// Fails if a leader cannot be reached.
     pub fn new(kafka: &mut Kafka, partitions: &[Place], range: Range, limits: Limits) -> Result<Fetcher, Failure> {
         let mut places = Places::new(kafka, limits.isolation_level);
         let from = places.offsets(partitions, range.from)?;
         let to = range.to.map(|to| places.offsets(partitions, to)).transpose()?;
         let mut fetcher = Fetcher::at(from, to, limits);
-        // A range may end where nothing is yet: then it is waited for.
+        // An explicit end offset may be beyond the log end, in which case the fetcher waits for it.
         if let Some(Point::At(offset)) = range.to {
             fetcher.readings.values_mut().for_each(|reading| reading.end = Some(offset));
         }
         Ok(fetcher)
     }
 
-    /// Reads from these offsets, up to those of `to` where there are any.
+    /// Reads from the offsets in `from` up to those in `to`, if given.
     pub fn at(from: BTreeMap<Place, i64>, to: Option<BTreeMap<Place, i64>>, limits: Limits) -> Fetcher {
         let end = |place: &Place| to.as_ref().map(|to| to.get(place).copied().unwrap_or(0));
         let reading =
@@ -126,15 +121,15 @@ impl Fetcher {
         }
     }
 
-    /// Whether it reads this partition.
+    /// Whether this partition is being read.
     pub fn reads(&self, place: &Place) -> bool {
         self.readings.contains_key(place)
     }
 
-    /// Reads these as well, from `point` on.
+    /// Adds partitions, starting at `point`.
     ///
     /// # Errors
-    /// When a leader cannot be asked.
+    /// Fails if a leader cannot be reached.
     pub fn add(&mut self, kafka: &mut Kafka, places: &[Place], point: Point) -> Result<(), Failure> {
         if places.is_empty() {
             return Ok(());
@@ -147,20 +142,20 @@ impl Fetcher {
         Ok(())
     }
 
-    /// Whether there is nothing to read at all.
+    /// Whether there are no partitions to read.
     pub fn is_empty(&self) -> bool {
         self.readings.is_empty()
     }
 
-    /// For each partition the offset after the last record that was handed out.
+    /// The offset after the last delivered record of each partition.
     pub fn shown(&self) -> impl Iterator<Item = (&Place, i64)> {
         self.shown.iter().map(|(place, offset)| (place, *offset))
     }
 
-    /// Waits for records, at most `max_wait_ms`, and hands each to `show`, which answers whether it wants more.
+    /// Waits up to `max_wait_ms` for records and passes each to `show`, which returns whether to continue.
     ///
     /// # Errors
-    /// When a partition cannot be read any more, or bytes are damaged.
+    /// Fails if a partition can no longer be read or its data is corrupt.
     pub fn poll(
         &mut self,
         kafka: &mut Kafka,
@@ -196,7 +191,7 @@ impl Fetcher {
                         self.partition_failed(kafka, ui, &place, code)?;
                         continue;
                     }
-                    // However long nothing comes: the next trouble is another one.
+                    // Any successful response, even an empty one, resets the retry state.
                     self.retry = None;
                     if !bytes.is_empty() {
                         let Some(reading) = self.readings.get_mut(&place) else { continue };
@@ -210,12 +205,12 @@ impl Fetcher {
                         } else if batches(bytes).next().is_none_or(|first| first.is_err()) {
                             return Err(self.stuck(&place, from, bytes));
                         }
-                        // Else its leader before has answered the same question, too.
+                        // Otherwise this repeats a response from the previous leader.
                     }
                 }
             }
         }
-        // Ask for what comes next, so that the broker works while this is shown.
+        // Prefetch, so that the broker works while these records are printed.
         self.send(kafka, ui)?;
         for batch in &found {
             let (a, t, p) = batch.at;
@@ -239,13 +234,13 @@ impl Fetcher {
             };
             let mut unreadable = |failure: Failure| {
                 if !self.limits.skip_unreadable {
-                    return Err(failure.hint("--skip-message-on-error goes on after such batches"));
+                    return Err(failure.hint("use --skip-message-on-error to skip such batches"));
                 }
                 ui.warn(format!("{failure} skipped: {}", failure.causes.join(": ")));
                 Ok(())
             };
             let next = hand_out(batch, reading.end, bytes, &aborted, &mut counted, &mut unreadable);
-            // What follows the last record of a batch (markers, aborted records) is read, too.
+            // Also advance past trailing control records and aborted records.
             let whole = matches!(next, Ok(Next::More));
             let end = reading.end.unwrap_or(i64::MAX);
             self.shown.insert(batch.place.clone(), if whole { reading.position.min(end) } else { last });
@@ -256,7 +251,7 @@ impl Fetcher {
         Ok(if self.readings.values().all(Reading::is_done) { Next::Done } else { Next::More })
     }
 
-    /// Asks each leader that is not asked yet.
+    /// Sends a Fetch request to each leader that has none in flight.
     fn send(&mut self, kafka: &mut Kafka, ui: &Ui) -> Result<(), Failure> {
         let mut by_leader: BTreeMap<i32, Vec<(&Place, &Reading)>> = BTreeMap::new();
         let mut leaderless = None;
@@ -309,7 +304,7 @@ impl Fetcher {
             self.recover(kafka, ui, failure)?;
         }
         match leaderless {
-            // The others are read on meanwhile.
+            // Keep reading the other partitions in the meantime.
             Some(((topic, _), _)) if !self.in_flight.is_empty() => {
                 if self.looked.elapsed() >= LOOK {
                     self.looked = Instant::now();
@@ -335,14 +330,14 @@ impl Fetcher {
         }
     }
 
-    /// The records that come next are gone (retention, DeleteRecords): goes on with what is there.
+    /// Handles an out-of-range offset (after retention or DeleteRecords) by moving to the nearest valid offset.
     fn reset(&mut self, kafka: &mut Kafka, ui: &Ui, place: &Place) -> Result<(), Failure> {
         let Some(reading) = self.readings.get_mut(place) else { return Ok(()) };
         let mut places = Places::new(kafka, self.limits.isolation_level);
         let offsets = places.offsets(std::slice::from_ref(place), Point::At(reading.position))?;
         let position = offsets.get(place).copied().unwrap_or(0);
         ui.warn(format!(
-            "{}-{}: offset {} is outside the log; going on at {position}",
+            "{}-{}: offset {} is out of range; continuing at {position}",
             place.0, place.1, reading.position
         ));
         reading.position = position;
@@ -350,10 +345,10 @@ impl Fetcher {
         Ok(())
     }
 
-    /// Pauses, learns who leads now, goes on; gives up when that has taken too long.
+    /// Backs off and refreshes metadata before a retry. Returns `failure` once the retries time out.
     fn recover(&mut self, kafka: &mut Kafka, ui: &Ui, failure: Failure) -> Result<(), Failure> {
         if self.retry.is_none() {
-            ui.detail(format!("{}; trying again", failure.message));
+            ui.detail(format!("{}; retrying", failure.message));
         }
         let mut retry = self.retry.take().unwrap_or_else(|| kafka.retry());
         let topics: Vec<String> =
@@ -371,13 +366,14 @@ impl Fetcher {
         Ok(())
     }
 
-    /// Bytes without a whole batch: the first one is damaged, or larger than the limits of an old broker.
+    /// The error for data without a complete batch: the first batch is corrupt or, on old brokers, exceeds the fetch
+    /// limits.
     fn stuck(&self, place: &Place, from: i64, bytes: &[u8]) -> Failure {
         let what = format!("{}-{} at offset {from}", place.0, place.1);
         match batches(bytes).next() {
             Some(Err(error)) => Failure::new("CORRUPT_MESSAGE", what).because(error),
-            _ => Failure::new("RECORD_TOO_LARGE", format!("{what}: the next batch is larger than a fetch may be"))
-                .hint("raise it with -X max.partition.fetch.bytes=N and -X fetch.max.bytes=N"),
+            _ => Failure::new("RECORD_TOO_LARGE", format!("{what}: the next batch is larger than the fetch size"))
+                .hint("increase it with -X max.partition.fetch.bytes=N and -X fetch.max.bytes=N"),
         }
     }
 }
@@ -387,7 +383,7 @@ fn ask(link: &mut Link, request: &FetchRequest<'_>) -> Result<(), Failure> {
     link.flush()
 }
 
-/// Hands out the records of one partition's batches: checked, without control records and aborted transactions.
+/// Validates one partition's batches and delivers their records, skipping control records and aborted transactions.
 fn hand_out(
     batch: &Batch,
     end: Option<i64>,
@@ -450,7 +446,7 @@ mod tests {
     use super::*;
     use kq::record::{Builder, Codec};
 
-    /// A batch of a producer's transaction at `base`: records, or the marker that ends it.
+    /// A transactional batch at offset `base`, containing either records or the transaction marker.
     fn batch(base: i64, producer: i64, values: &[&str], marker: bool) -> Vec<u8> {
         let mut builder = Builder::new(Codec::Lz4, None);
         builder.set_position(base, 0);
@@ -475,7 +471,7 @@ mod tests {
 
     #[test]
     fn aborted_transactions_and_markers_are_left_out() {
-        // Producers 1 and 2 write side by side; 1 aborts, then commits; 2 commits.
+        // Producers 1 and 2 interleave. Producer 1 aborts one transaction and commits another; producer 2 commits.
         let log = [
             batch(0, 1, &["a", "b"], false),
             batch(2, 2, &["c"], false),

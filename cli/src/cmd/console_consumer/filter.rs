@@ -1,16 +1,16 @@
-//! `--grep`: which records are shown.
+//! Record filters for `--grep`.
 
 use kq::record::Record;
 use regex_lite::Regex;
 
-/// One condition. All must hold.
+/// One `--grep` condition. A record is printed only if it matches all conditions.
 #[derive(Clone, Debug)]
 pub enum Condition {
     /// `k:RE`
     Key(Regex),
     /// `v:RE`
     Value(Regex),
-    /// `h:NAME=RE`, or `h:NAME` for a header that is there at all.
+    /// `h:NAME=RE`, or `h:NAME` to match any record that has the header.
     Header(String, Regex),
 }
 
@@ -26,13 +26,13 @@ impl std::str::FromStr for Condition {
                 let (name, pattern) = rest.split_once('=').unwrap_or((rest, ""));
                 Ok(Condition::Header(name.to_string(), compile(pattern)?))
             }
-            _ => Err("write k:REGEX, v:REGEX or h:NAME=REGEX".into()),
+            _ => Err("expected k:REGEX, v:REGEX or h:NAME=REGEX".into()),
         }
     }
 }
 
 impl Condition {
-    /// Whether the record is to be shown. What is null matches nothing.
+    /// Whether the record matches. A null key or value never matches.
     pub fn holds(&self, record: &Record<'_>) -> bool {
         let matches = |regex: &Regex, bytes: &[u8]| regex.is_match(&String::from_utf8_lossy(bytes));
         match self {

@@ -1,6 +1,6 @@
-//! Reads as a member of a group: what the group gives, from where the group stands.
+//! Consumes as a group member: reads the assigned partitions from the group's committed offsets.
 //!
-//! Commits what was shown: every `auto.commit.interval.ms`, before a rebalance, and at the end.
+//! Offsets of printed records are committed every `auto.commit.interval.ms`, before a rebalance, and on exit.
 
 use super::fetcher::{Fetched, Fetcher, Limits, Next};
 use super::member::{Member, Times, Word};
@@ -15,24 +15,24 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-/// How long to wait where there is nothing to read.
+/// Sleep interval while no partitions are assigned.
 const IDLE: Duration = Duration::from_millis(100);
 
-/// How a member behaves.
+/// Settings of a group consumer.
 #[derive(Clone, Copy, Debug)]
 pub struct Manners {
     times: Times,
-    /// How often to commit; `None` for `enable.auto.commit=false`.
+    /// The auto-commit interval, or `None` for `enable.auto.commit=false`.
     commit: Option<Duration>,
-    /// How often to look for new partitions.
+    /// Interval between checks for new partitions.
     metadata: Duration,
 }
 
 impl Manners {
-    /// From Kafka's settings.
+    /// Reads Kafka's consumer settings.
     ///
     /// # Errors
-    /// A usage failure for values that are none.
+    /// Returns a usage error for invalid values.
     pub fn of(settings: &Settings) -> Result<Manners, Failure> {
         let times = Times {
             session: settings.millis("session.timeout.ms", Duration::from_secs(45))?,
@@ -51,10 +51,10 @@ impl Manners {
     }
 }
 
-/// The topics that are wanted, as the cluster has them now: looked up again now and then.
+/// A callback that returns the subscribed topics and their current partition counts. It is called periodically.
 pub type Wanted<'a> = dyn FnMut(&mut Kafka) -> Result<BTreeMap<String, usize>, Failure> + 'a;
 
-/// A consumer in a group.
+/// A consumer that is a member of a group.
 pub struct Grouped {
     member: Member,
     manners: Manners,
@@ -66,13 +66,14 @@ pub struct Grouped {
     looked: Instant,
     fetcher: Option<Fetcher>,
     committed: BTreeMap<Place, i64>,
-    /// What was shown and could not be committed when the partitions were given back: the commit known then, and the next offset.
+    /// Uncommitted progress on partitions revoked in a rebalance: the committed offset at that time, and the next
+    /// offset to read.
     left: BTreeMap<Place, (Option<i64>, i64)>,
     commits: Instant,
 }
 
 impl Grouped {
-    /// Not joined yet; `topics` and their numbers of partitions are what it asks for.
+    /// Creates a consumer that has not joined yet. `topics` is the subscription, with partition counts.
     pub fn new(
         group: &str,
         settings: &Settings,
@@ -99,10 +100,10 @@ impl Grouped {
         })
     }
 
-    /// As [`Fetcher::poll`], and does what a member of a group owes it.
+    /// Like [`Fetcher::poll`], but also joins the group, sends heartbeats and commits offsets.
     ///
     /// # Errors
-    /// As [`Fetcher::poll`], and when the group does not take this member.
+    /// Fails like [`Fetcher::poll`], or if the coordinator rejects this member.
     pub fn poll(
         &mut self,
         kafka: &mut Kafka,
@@ -115,16 +116,16 @@ impl Grouped {
             self.looked = Instant::now();
             let now = wanted(kafka)?;
             if now != self.topics {
-                ui.detail("topics or partitions have changed");
+                ui.detail("the subscribed topics or their partitions have changed");
                 self.topics = now;
                 self.rejoin(kafka)?;
             }
         }
         if self.fetcher.is_some() {
-            // What was shown in the last round is written by now.
+            // The records of the previous poll have been written by this point, so they can be committed.
             let due = self.manners.commit.is_some_and(|interval| self.commits.elapsed() >= interval);
             if (due && self.commit(kafka)? == Word::Rejoin) || self.member.heartbeat(kafka)? == Word::Rejoin {
-                ui.detail("the group deals its partitions out again");
+                ui.detail("the group is rebalancing");
                 self.rejoin(kafka)?;
             }
         }
@@ -133,7 +134,7 @@ impl Grouped {
             return fetcher.poll(kafka, ui, show);
         }
         std::thread::sleep(IDLE);
-        // With an end to come to, nothing given is everything read.
+        // With a bounded range, an empty assignment means that there is nothing left to read.
         Ok(if self.range.to.is_some() { Next::Done } else { Next::More })
     }
 
@@ -145,13 +146,13 @@ impl Grouped {
         kafka.refresh(&names.into_iter().collect::<Vec<_>>())?;
         let known = self.member.committed(kafka, &partitions)?;
         if self.interrupted.load(Ordering::Relaxed) {
-            // It may not have been told: that is not to be taken for a group without commits.
+            // The offset fetch may have been cut short. Do not mistake its empty result for a group without commits.
             return Ok(Next::Done);
         }
         let open: Vec<Place> = partitions.iter().filter(|place| !known.contains_key(*place)).cloned().collect();
         if let (true, Some(place)) = (self.refuses_reset, open.first()) {
-            let what = format!("the group has no offset for {}-{}, and auto.offset.reset is none", place.0, place.1);
-            return Err(Failure::new("NO_OFFSET", what).hint("`kq group seek` gives it one"));
+            let what = format!("the group has no committed offset for {}-{}, and auto.offset.reset is none", place.0, place.1);
+            return Err(Failure::new("NO_OFFSET", what).hint("set one with `kq group seek`"));
         }
         let mut places = Places::new(kafka, self.limits.isolation_level);
         let mut from = known.clone();
@@ -159,7 +160,7 @@ impl Grouped {
             from.extend(places.offsets(&open, self.range.from)?);
         }
         for (place, (committed, next)) in std::mem::take(&mut self.left) {
-            // Nobody has committed since: it goes on after what it has shown.
+            // If no other member has committed since, resume after the last printed record.
             if partitions.contains(&place) && known.get(&place).copied() == committed {
                 from.insert(place, next);
             }
@@ -174,7 +175,7 @@ impl Grouped {
         Ok(Next::More)
     }
 
-    /// Gives the partitions back: commits first, as others will read on from there.
+    /// Revokes the assignment. Commits first, because other members resume from the committed offsets.
     fn rejoin(&mut self, kafka: &mut Kafka) -> Result<(), Failure> {
         if self.manners.commit.is_none() || self.commit(kafka)? != Word::Stay {
             let shown = self.fetcher.iter().flat_map(Fetcher::shown);
@@ -184,7 +185,7 @@ impl Grouped {
         Ok(())
     }
 
-    /// Commits what was shown since the last commit.
+    /// Commits the offsets that have changed since the last commit.
     fn commit(&mut self, kafka: &mut Kafka) -> Result<Word, Failure> {
         self.commits = Instant::now();
         let Some(fetcher) = &self.fetcher else { return Ok(Word::Stay) };
@@ -200,10 +201,10 @@ impl Grouped {
         Ok(word)
     }
 
-    /// Commits what was shown, if it was `written` where it was to go, and leaves the group.
+    /// Commits the final offsets if the output was `written` successfully, and leaves the group.
     ///
     /// # Errors
-    /// When the last commit is refused.
+    /// Fails if the final commit is rejected.
     pub fn close(&mut self, kafka: &mut Kafka, ui: &Ui, written: bool) -> Result<(), Failure> {
         self.member.last_words(kafka);
         let mut committed = Ok(());
@@ -213,8 +214,8 @@ impl Grouped {
                 committed = word.and_then(|word| match word {
                     Word::Stay => Ok(()),
                     Word::Unheard | Word::Rejoin => {
-                        Err(Failure::new("NOT_COMMITTED", "the last offsets were not committed")
-                            .hint("the records shown last will be read again"))
+                        Err(Failure::new("NOT_COMMITTED", "the final offsets were not committed")
+                            .hint("the most recently printed records will be read again"))
                     }
                 });
                 break;
@@ -225,7 +226,7 @@ impl Grouped {
         let interrupted = self.interrupted.load(Ordering::Relaxed);
         committed.map_err(
             |failure| {
-                if interrupted { failure.hint("the records shown last will be read again") } else { failure }
+                if interrupted { failure.hint("the most recently printed records will be read again") } else { failure }
             },
         )
     }

@@ -1,7 +1,7 @@
-//! `kq console-consumer`: records from topics to stdout.
+//! `kq console-consumer`: prints records from topics to stdout.
 //!
-//! Reads all partitions itself, or with --group those that the group gives it. Checks every batch's checksum. Ends with the
-//! count on stderr.
+//! Reads all partitions, or with --group only the assigned ones. Verifies every batch's checksum, and prints the record
+//! count to stderr on exit.
 
 mod alone;
 mod args;
@@ -32,15 +32,15 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-/// Bytes collected before they go to stdout.
+/// Size at which buffered output is written to stdout.
 const OUT_BYTES: usize = 64 << 10;
-/// How long a topic that does not exist is waited for, unless asked to wait.
+/// How long to wait for a missing topic without `--wait-topic`.
 const MISSING_TOPIC_PATIENCE: Duration = Duration::from_secs(1);
 
 /// Runs the command.
 ///
 /// # Errors
-/// When a topic does not exist, a partition cannot be read, or bytes are damaged.
+/// Fails if a topic does not exist, a partition cannot be read, or data is corrupt.
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &ConsumerArgs) -> Result<(), Failure> {
     let mut kafka = ctx.kafka(ui, &args.connect(), None)?;
     let group = args.group(kafka.settings().get("group.id"))?;
@@ -50,7 +50,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &ConsumerArgs) -> Result<(), Failure> {
     let limits = limits(args, &kafka)?;
     let interrupted = stop_flag()?;
     let places = partitions(args, &mut kafka, &interrupted)?;
-    // Some of those that come may not be asked for.
+    // Records received and records printed, which differ if some are filtered out.
     let (mut come, mut shown) = (0u64, 0u64);
     let mut result = Ok(Next::More);
     if args.max_messages != Some(0) && !places.is_empty() {
@@ -88,7 +88,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &ConsumerArgs) -> Result<(), Failure> {
                         return Ok(Next::More);
                     }
                     return Err(Failure::new("DESERIALIZATION", format!("{place}: {why}"))
-                        .hint("--skip-message-on-error goes on after such records"));
+                        .hint("use --skip-message-on-error to skip such records"));
                 }
                 shown += 1;
                 if out.len() >= OUT_BYTES {
@@ -129,15 +129,15 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &ConsumerArgs) -> Result<(), Failure> {
     result.map(|_| ())
 }
 
-/// Who finds the records.
+/// The source of records.
 enum Reader {
-    /// Reads every partition itself.
+    /// Reads all partitions without a group.
     Alone(Box<Alone>),
-    /// Shares them with a group.
+    /// Reads the partitions assigned by a consumer group.
     Grouped(Box<Grouped>),
 }
 
-/// How many partitions of each topic there are.
+/// The number of partitions per topic.
 fn counted(places: &[Place]) -> BTreeMap<String, usize> {
     let mut counts = BTreeMap::new();
     for (topic, _) in places {
@@ -146,7 +146,8 @@ fn counted(places: &[Place]) -> BTreeMap<String, usize> {
     counts
 }
 
-/// Writes past the `Ui`'s buffer: what was fetched is shown at once. A reader that went away ends the command quietly.
+/// Writes directly to stdout, bypassing the `Ui` buffer so that records appear immediately. A closed pipe ends the
+/// command quietly.
 fn write_out(out: &mut Vec<u8>) -> Result<(), Failure> {
     use std::io::Write;
     let mut stdout = std::io::stdout().lock();
@@ -160,7 +161,7 @@ fn write_out(out: &mut Vec<u8>) -> Result<(), Failure> {
     }
 }
 
-/// Whether the other end of standard output is gone (`kq … | head`): noticed here while no record comes to be written.
+/// Whether the read end of stdout is closed (`kq … | head`). This detects it while there are no records to write.
 fn nobody_reads() -> bool {
     let stdout = std::io::stdout();
     let mut fds = [PollFd::new(&stdout, PollFlags::empty())];
@@ -176,7 +177,7 @@ fn limits(args: &ConsumerArgs, kafka: &Kafka) -> Result<Limits, Failure> {
         (Some(isolation), _) => isolation,
         (None, Some("read_committed")) => Isolation::ReadCommitted,
         (None, None | Some("read_uncommitted")) => Isolation::ReadUncommitted,
-        (None, Some(other)) => return Err(Failure::usage(format!("isolation.level={other}: expected read_committed"))),
+        (None, Some(other)) => return Err(Failure::usage(format!("isolation.level={other}: expected read_committed or read_uncommitted"))),
     };
     let idle_ms = args.idle().map_or(i32::MAX, |idle| i32::try_from(idle.as_millis()).unwrap_or(i32::MAX));
     Ok(Limits {
@@ -233,9 +234,9 @@ fn partitions(args: &ConsumerArgs, kafka: &mut Kafka, interrupted: &AtomicBool) 
                 return Err(Failure::answered(code, format!("topic {topic}"), None));
             }
             (Some((topic, code)), _) => Failure::answered(code, format!("topic {topic}"), None)
-                .hint(format!("`kq topic create {topic}` makes it; --wait-topic waits for it")),
+                .hint(format!("create it with `kq topic create {topic}`, or wait for it with --wait-topic")),
             (None, Some(_)) => Failure::new("UNKNOWN_TOPIC_OR_PARTITION", "no topic matches --include")
-                .hint("`kq topic list` shows what exists; --wait-topic waits"),
+                .hint("list the topics with `kq topic list`, or wait for a match with --wait-topic"),
             (None, None) => Failure::new("UNKNOWN_TOPIC_OR_PARTITION", "the topic has no partitions"),
         };
         if !args.wait_topic && started.elapsed() >= MISSING_TOPIC_PATIENCE {

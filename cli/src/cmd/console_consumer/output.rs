@@ -1,4 +1,4 @@
-//! How a record is shown: Kafka's text, JSON, hex, raw bytes, a template, or without its content.
+//! Record output formats: Kafka's text format, JSON, hex, raw bytes, a template, or metadata only.
 
 use crate::cmd::console::decoder::Decoder;
 use crate::cmd::console::template::{Field, Piece};
@@ -7,47 +7,42 @@ use crate::failure::Failure;
 use kq::record::{Record, TimestampType};
 use std::io::Write;
 
-/// A record with what its batch and its partition know.
+/// A record together with its partition and batch metadata.
 #[derive(Clone, Copy, Debug)]
 pub struct Shown<'a> {
-    /// Its topic.
     pub topic: &'a str,
-    /// Its partition.
     pub partition: i32,
-    /// The leader epoch of its batch.
     pub leader_epoch: i32,
-    /// Who set its timestamp.
     pub timestamp_type: TimestampType,
-    /// The record.
     pub record: &'a Record<'a>,
 }
 
-/// A way to show records.
+/// An output format for records.
 #[derive(Clone, Debug)]
 pub enum Output {
-    /// As Kafka's console consumer does.
+    /// The format of Kafka's console consumer.
     Text(Box<Text>),
-    /// One JSON object a line, which the console producer reads back.
+    /// One JSON object per line, readable by the console producer.
     Json,
-    /// The same over several lines.
+    /// Pretty-printed JSON.
     Pretty,
-    /// Key and value in hex, with a line of what they belong to.
+    /// A line that identifies the record, followed by a hex dump of its key, headers and value.
     Hex,
-    /// Values only, nothing between them.
+    /// Values only, without separators.
     Raw,
-    /// As the user says.
+    /// A user-supplied template.
     Template(Template),
-    /// Everything but key, value and headers.
+    /// Record metadata without the contents of the key, value and headers.
     Meta,
-    /// Nothing at all.
+    /// No output.
     Silent,
 }
 
 impl Output {
-    /// Appends the record.
+    /// Appends the formatted record to `out`.
     ///
     /// # Errors
-    /// When a deserializer does not take the bytes.
+    /// Fails if a deserializer rejects the bytes.
     pub fn write(&self, shown: &Shown<'_>, out: &mut Vec<u8>) -> Result<(), String> {
         let record = shown.record;
         match self {
@@ -74,7 +69,7 @@ impl Output {
     }
 }
 
-/// Writing to memory does not fail.
+/// Writing to a `Vec` cannot fail.
 fn put(out: &mut Vec<u8>, what: std::fmt::Arguments<'_>) {
     let _ = out.write_fmt(what);
 }
@@ -104,10 +99,10 @@ pub struct Text {
 }
 
 impl Text {
-    /// From the formatter's properties; `key` and `value` are classes that flags name.
+    /// Builds the formatter from its properties. `key` and `value` are deserializer classes given as flags.
     ///
     /// # Errors
-    /// A usage failure for a class that kq does not have.
+    /// Returns a usage error for an unsupported class.
     pub fn new(properties: &Properties, key: Option<&str>, value: Option<&str>) -> Result<Text, Failure> {
         let decoder = |flag: Option<&str>, name: &str| match flag.or_else(|| properties.get(name)) {
             Some(class) => Decoder::from_class(class),
@@ -132,10 +127,10 @@ impl Text {
         })
     }
 
-    /// Adds the parts that `--print` names.
+    /// Enables the fields named by `--print`.
     ///
     /// # Errors
-    /// A usage failure for a part that does not exist.
+    /// Returns a usage error for an unknown field.
     pub fn print(&mut self, parts: &[String]) -> Result<(), Failure> {
         if !parts.is_empty() {
             self.print_value = false;
@@ -151,8 +146,8 @@ impl Text {
                 "key" => &mut self.print_key,
                 "value" => &mut self.print_value,
                 other => {
-                    return Err(Failure::usage(format!("--print {other}: no such part"))
-                        .hint("there are topic, partition, offset, ts, epoch, headers, key and value"));
+                    return Err(Failure::usage(format!("--print {other}: unknown field"))
+                        .hint("the fields are topic, partition, offset, ts, epoch, headers, key and value"));
                 }
             };
             *shown = true;
@@ -162,7 +157,7 @@ impl Text {
 
     fn write(&self, shown: &Shown<'_>, out: &mut Vec<u8>) -> Result<(), String> {
         let record = shown.record;
-        // What follows decides whether a part ends in the separator or ends the line.
+        // Count the remaining fields: the last one ends with the line separator, the others with the key separator.
         let mut left = [
             self.print_timestamp,
             self.print_topic,
@@ -264,7 +259,7 @@ fn piece_of(piece: &Piece, shown: &Shown<'_>, out: &mut Vec<u8>) {
     }
 }
 
-/// One JSON object. `gaps` are what stands before a field, before the end, and after a colon.
+/// Writes one JSON object. `gaps` is the whitespace before a field, before the closing brace, and after a colon.
 fn json(shown: &Shown<'_>, out: &mut Vec<u8>, gaps: (&str, &str, &str)) {
     let (before, end, after) = gaps;
     let record = shown.record;
@@ -300,7 +295,7 @@ fn json(shown: &Shown<'_>, out: &mut Vec<u8>, gaps: (&str, &str, &str)) {
     put(out, format_args!("{end}}}\n"));
 }
 
-/// Text as a string, other bytes as `{"base64":"…"}`, none as null.
+/// Writes UTF-8 as a string, other bytes as `{"base64":"…"}`, and `None` as null.
 fn json_bytes(bytes: Option<&[u8]>, out: &mut Vec<u8>) {
     match bytes.map(std::str::from_utf8) {
         None => out.extend_from_slice(b"null"),

@@ -1,4 +1,4 @@
-//! Turns places into offsets: asks each partition's leader.
+//! Resolves start and end positions to offsets by sending ListOffsets to each partition's leader.
 
 use super::range::Point;
 use crate::failure::Failure;
@@ -8,13 +8,13 @@ use kq::client::{Verdict, verdict};
 use kq::error::ErrorCode;
 use std::collections::BTreeMap;
 
-/// A partition of a topic.
+/// A topic name and partition index.
 pub type Place = (String, i32);
 
 const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;
 
-/// Start and end of partitions, and what was looked up in them.
+/// Looks up offsets and caches the results.
 pub struct Places<'k> {
     kafka: &'k mut Kafka,
     isolation_level: i8,
@@ -22,15 +22,14 @@ pub struct Places<'k> {
 }
 
 impl<'k> Places<'k> {
-    /// Nothing asked yet.
     pub fn new(kafka: &'k mut Kafka, isolation_level: i8) -> Self {
         Places { kafka, isolation_level, asked: BTreeMap::new() }
     }
 
-    /// The offset of `point` in each partition, never outside of what is there.
+    /// The offset of `point` in each partition, clamped to the available range.
     ///
     /// # Errors
-    /// When a leader cannot be asked.
+    /// Fails if a leader cannot be reached.
     pub fn offsets(&mut self, partitions: &[Place], point: Point) -> Result<BTreeMap<Place, i64>, Failure> {
         let start = self.ask(partitions, EARLIEST)?;
         let end = self.ask(partitions, LATEST)?;
@@ -58,7 +57,7 @@ impl<'k> Places<'k> {
         Ok(offsets)
     }
 
-    /// ListOffsets for one mark or time; remembered.
+    /// Sends ListOffsets for a timestamp, `EARLIEST` or `LATEST`, and caches the result.
     fn ask(&mut self, partitions: &[Place], timestamp: i64) -> Result<BTreeMap<Place, i64>, Failure> {
         let mut found: BTreeMap<Place, i64> = self.asked.get(&timestamp).cloned().unwrap_or_default();
         let mut retry = self.kafka.retry();

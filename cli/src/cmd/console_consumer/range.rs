@@ -1,38 +1,37 @@
-//! `-o`: where to begin and where to stop.
+//! Parses the start and end positions of `-o`.
 
 use crate::time::parse_time;
 
-/// A place in a partition.
+/// A position in a partition.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Point {
-    /// The first record there is.
+    /// The log start offset.
     Start,
-    /// After the last record there is.
+    /// The offset after the last available record.
     End,
-    /// An offset.
+    /// An absolute offset.
     At(i64),
-    /// So many offsets before the end.
+    /// This many offsets before the end.
     BeforeEnd(i64),
-    /// So many offsets after the start.
+    /// This many offsets after the start.
     AfterStart(i64),
-    /// The first record of this time, in milliseconds since 1970, or later.
+    /// The first record at or after this timestamp, in milliseconds since the Unix epoch.
     Time(i64),
 }
 
-/// From a place to another one, which is not part of it.
+/// A half-open range of positions.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Range {
-    /// Where it begins.
     pub from: Point,
-    /// Where it stops; without, it goes on.
+    /// The exclusive end, or `None` to read indefinitely.
     pub to: Option<Point>,
 }
 
 impl Range {
-    /// Reads `start`, `end`, `42`, `-10`, `+10`, `@TIME`, or two of them with a colon between.
+    /// Parses `start`, `end`, `42`, `-10`, `+10`, `@TIME`, or two of these separated by a colon.
     ///
     /// # Errors
-    /// Says what would be right.
+    /// Returns a message that lists the valid forms.
     pub fn parse(text: &str, now_ms: i64) -> Result<Range, String> {
         if let Ok(from) = point(text, now_ms) {
             return Ok(Range { from, to: None });
@@ -43,7 +42,7 @@ impl Range {
             let from = if from.is_empty() { Ok(Point::Start) } else { point(from, now_ms) };
             let to = match to {
                 "" => Ok(None),
-                // After a time comes a time, with or without its @.
+                // If the start is a timestamp, the end is one too, and its @ is optional.
                 to if timed && !to.starts_with(['@', 'e']) => point(&format!("@{to}"), now_ms).map(Some),
                 to => point(to, now_ms).map(Some),
             };
@@ -52,7 +51,8 @@ impl Range {
             }
         }
         Err(format!(
-            "`{text}` is no place: write start, end, 42, -10 (before the end), +10 (after the start), @TIME, or A:B"
+            "invalid position `{text}`: expected start, end, 42, -10 (before the end), +10 (after the start), \
+             @TIME, or A:B"
         ))
     }
 }

@@ -1,12 +1,12 @@
-//! `--input csv`: a heading, then one record a row (RFC 4180).
+//! `--input csv`: a header row followed by one record per row (RFC 4180).
 //!
-//! Rows are parsed with `csv-core`, the engine of the `csv` crate. It takes input as it arrives, so records do not wait
-//! for a pipe to fill, and it shows which cells were quoted.
+//! Rows are parsed with `csv-core`, the engine of the `csv` crate. It parses incrementally, so records are not delayed
+//! until a pipe fills, and it reveals which cells were quoted.
 
 use super::message::{HEADERS_MAX, Message, partition, quoted, timestamp};
 use csv_core::{ReadFieldResult, Reader, ReaderBuilder};
 
-/// What a column holds.
+/// The record field that a column maps to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Column {
     Key,
@@ -16,7 +16,7 @@ enum Column {
     Header(Vec<u8>),
 }
 
-/// The rows under one heading.
+/// Parses rows according to a header row.
 #[derive(Debug)]
 pub struct Table {
     delimiter: u8,
@@ -30,10 +30,10 @@ pub fn parser(delimiter: u8) -> Reader {
 }
 
 impl Table {
-    /// Reads the heading. Its first comma, semicolon or tab is the delimiter.
+    /// Parses the header row. Its first comma, semicolon or tab determines the delimiter.
     ///
     /// # Errors
-    /// Names the column that is unknown or repeated.
+    /// Fails on an unknown or duplicate column.
     pub fn new(heading: &[u8]) -> Result<Table, String> {
         let delimiter = heading.iter().copied().find(|byte| b",;\t".contains(byte)).unwrap_or(b',');
         let mut table = Table { delimiter, parser: parser(delimiter), columns: Vec::new() };
@@ -48,31 +48,30 @@ impl Table {
                     Some(rest) => Column::Header(name[name.len() - rest.len()..].to_vec()),
                     None => {
                         let known = "key, value, partition, timestamp and header.NAME";
-                        return Err(format!("column '{}': there are {known}", quoted(name)));
+                        return Err(format!("unknown column '{}': the supported columns are {known}", quoted(name)));
                     }
                 },
             };
             if !matches!(column, Column::Header(_)) && table.columns.contains(&column) {
-                return Err(format!("column '{}' is there twice", quoted(name)));
+                return Err(format!("duplicate column '{}'", quoted(name)));
             }
             table.columns.push(column);
         }
         Ok(table)
     }
 
-    /// The byte between cells.
     pub fn delimiter(&self) -> u8 {
         self.delimiter
     }
 
-    /// Reads a row. An empty cell without quotes is absent, except for the value.
+    /// Parses a row. An empty unquoted cell means that the field is absent, except in the value column.
     ///
     /// # Errors
-    /// Says which cell is wrong.
+    /// Returns a message that identifies the invalid cell.
     pub fn parse(&mut self, row: &[u8]) -> Result<Message<'static>, String> {
         let cells = self.cells(row, self.columns.len())?;
         if cells.len() != self.columns.len() {
-            return Err(format!("{} cells under {} columns", cells.len(), self.columns.len()));
+            return Err(format!("the row has {} cells, but the header has {} columns", cells.len(), self.columns.len()));
         }
         let mut message = Message::default();
         for (column, (cell, is_quoted)) in self.columns.iter().zip(cells) {
@@ -88,10 +87,10 @@ impl Table {
         Ok(message)
     }
 
-    /// The cells of a row, each with whether it was quoted.
+    /// Splits a row into cells, each with a flag for whether it was quoted.
     fn cells(&mut self, row: &[u8], cells_max: usize) -> Result<Vec<(Vec<u8>, bool)>, String> {
         self.parser.reset();
-        // An empty line first: the parser drops a byte order mark at its very start, and here that would be data.
+        // Feed an empty line first. The parser strips a leading byte order mark, which at this point would be data.
         self.parser.read_field(b"\n", &mut [0]);
         let (mut cells, mut buffer, mut rest) = (Vec::new(), vec![0; row.len() + 1], row);
         loop {
@@ -99,10 +98,10 @@ impl Table {
             let has_delimiter = matches!(result, ReadFieldResult::Field { record_end: false });
             let (raw, cell) = (&rest[..read - usize::from(has_delimiter)], &buffer[..written]);
             let is_quoted = raw.starts_with(b"\"");
-            // The parser is lenient: it would drop a stray quote, or take the rest of the input for one cell.
+            // The parser is lenient: it would drop a stray quote, or treat the rest of the input as one cell.
             let quotes = cell.iter().filter(|byte| **byte == b'"').count();
             if is_quoted && (raw.len() != cell.len() + quotes + 2 || !raw.ends_with(b"\"")) {
-                return Err(format!("the quotes of cell {} do not enclose it: {}", cells.len() + 1, quoted(raw)));
+                return Err(format!("cell {} is incorrectly quoted: {}", cells.len() + 1, quoted(raw)));
             }
             cells.push((cell.to_vec(), is_quoted));
             rest = &rest[read..];
@@ -110,7 +109,7 @@ impl Table {
                 return Ok(cells);
             }
             if cells.len() == cells_max {
-                return Err(format!("more cells than the {cells_max} columns"));
+                return Err(format!("the row has more than {cells_max} cells"));
             }
         }
     }

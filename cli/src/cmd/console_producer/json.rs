@@ -1,4 +1,4 @@
-//! `--input json`: one object a line, as `kq console-consumer --output json` writes them.
+//! `--input json`: one object per line, as written by `kq console-consumer --output json`.
 
 use super::message::{Message, Text, partition, timestamp};
 use crate::cmd::console::base64;
@@ -7,13 +7,13 @@ use serde::de::{Error, IgnoredAny, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
 
-/// Keys and values stay raw text: a document tree would round numbers and take many times the line's memory.
+/// One input line. Fields stay raw JSON, because a parsed tree would round numbers and use much more memory.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Line<'a> {
     #[serde(borrow)]
     key: Option<&'a RawValue>,
-    /// A missing value is an error, and a null one a tombstone.
+    /// A missing value is an error, and a null value is a tombstone.
     #[serde(borrow, default, deserialize_with = "present")]
     value: Option<&'a RawValue>,
     #[serde(borrow)]
@@ -22,7 +22,7 @@ struct Line<'a> {
     partition: Option<&'a RawValue>,
     #[serde(borrow)]
     timestamp: Option<&'a RawValue>,
-    // These say where the consumer found the record.
+    // The consumer writes these fields. They are accepted and ignored.
     #[serde(default, rename = "topic")]
     _topic: IgnoredAny,
     #[serde(default, rename = "offset")]
@@ -37,23 +37,23 @@ fn present<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<&'de Raw
     Deserialize::deserialize(deserializer).map(Some)
 }
 
-/// Reads one line. A key or value that is neither a string, null nor `{"base64":…}` is sent as compact JSON.
+/// Parses one line. A key or value that is not a string, null or `{"base64":…}` is sent as compact JSON.
 ///
 /// # Errors
-/// Says what is wrong with it.
+/// Returns a message that describes the invalid input.
 pub fn parse(line: &[u8]) -> Result<Message<'static>, String> {
-    const SHAPE: &str = r#"{"value":…} sends a document, and "value":null a deletion"#;
+    const SHAPE: &str = r#"use {"value":…} to send a document, or "value":null for a tombstone"#;
     if !line.trim_ascii_start().starts_with(b"{") {
-        return Err(format!("no JSON object; {SHAPE}"));
+        return Err(format!("not a JSON object; {SHAPE}"));
     }
     let line: Line<'_> = serde_json::from_slice(line).map_err(|error| match error.is_data() {
         true => format!("{}; {SHAPE}", json_error(&error)),
-        false => format!("no JSON: {}", json_error(&error)),
+        false => format!("invalid JSON: {}", json_error(&error)),
     })?;
     let bytes = |raw: Option<&RawValue>| raw.map_or(Ok(None), bytes_of);
     let mut message = Message {
         key: bytes(line.key)?,
-        value: bytes_of(line.value.ok_or_else(|| format!("no \"value\" in it; {SHAPE}"))?)?,
+        value: bytes_of(line.value.ok_or_else(|| format!("missing field \"value\"; {SHAPE}"))?)?,
         partition: bytes(line.partition)?.map(|text| partition(&text)).transpose()?,
         timestamp: bytes(line.timestamp)?.map(|text| timestamp(&text)).transpose()?,
         headers: Vec::new(),
@@ -88,7 +88,7 @@ fn bytes_of(raw: &RawValue) -> Result<Text<'static>, String> {
     Ok(Some(bytes.into()))
 }
 
-/// Valid JSON without white space between its tokens and with minimal string escapes. Numbers stay byte for byte.
+/// Minifies valid JSON by removing whitespace and unnecessary string escapes. Numbers are preserved byte for byte.
 fn compact(mut json: &str) -> Result<Vec<u8>, String> {
     let mut out = Vec::with_capacity(json.len());
     loop {

@@ -1,4 +1,4 @@
-//! What the sender holds: a lane for each partition, batches in it, and a wire to each leader.
+//! The sender's state: a batch queue for each partition and a connection to each leader.
 
 use super::args::Compression;
 use crate::kafka::Link;
@@ -9,28 +9,26 @@ use std::time::Instant;
 
 /// A sealed batch.
 pub struct Batch {
-    /// The batch as it is sent.
+    /// The encoded batch.
     pub bytes: Vec<u8>,
-    /// How many records were sealed before it.
+    /// Number of records sealed before this batch, used to restore the order on retry.
     pub order: u64,
-    /// When it was sealed.
+    /// When the batch was sealed.
     pub made: Instant,
-    /// How often the broker has refused it.
+    /// Number of times that the broker has rejected the batch.
     pub tries: u64,
 }
 
 impl Batch {
-    /// Its header.
     pub fn header(&self) -> BatchHeader {
         BatchHeader::peek(&self.bytes).expect("a sealed batch has a header")
     }
 
-    /// How many records it holds.
     pub fn records(&self) -> u64 {
         self.header().count as u64
     }
 
-    /// Two batches of half the records each, under the same sequence numbers; none where it does not unpack.
+    /// Splits the batch in two, keeping the sequence numbers. Returns no batches if it cannot be decoded.
     pub fn halves(&self, compression: Compression) -> Vec<Batch> {
         let Ok(decoded) = decode(&self.bytes, usize::MAX) else { return Vec::new() };
         let header = decoded.header;
@@ -51,32 +49,29 @@ impl Batch {
     }
 }
 
-/// One partition.
+/// The batches of one partition that have not been sent yet.
 pub struct Lane {
-    /// The partition.
     pub index: i32,
-    /// The batch that is being filled, and since when.
+    /// The batch being filled, and when it was opened.
     pub open: Option<(Builder, Instant)>,
-    /// Batches to be sent, in order.
+    /// Sealed batches, in send order.
     pub ready: VecDeque<Batch>,
     /// The sequence number of the next batch's first record.
     pub next_sequence: i32,
-    /// Somebody leads the partition, as far as it is known.
+    /// Whether the partition has a leader according to the latest metadata.
     pub led: bool,
 }
 
 impl Lane {
-    /// Nothing in it yet.
     pub fn new(index: i32) -> Lane {
         Lane { index, open: None, ready: VecDeque::new(), next_sequence: 0, led: true }
     }
 }
 
-/// A connection, and what was sent on it and is not answered: for each request its lanes and batches.
+/// A connection to a leader, with its in-flight requests.
 pub struct Wire {
-    /// The connection.
     pub link: Link,
-    /// What is in flight, oldest request first.
+    /// The in-flight requests, oldest first. Each holds its batches and their partition queue indexes.
     pub sent: VecDeque<Vec<(usize, Batch)>>,
 }
 
@@ -101,7 +96,7 @@ mod tests {
         assert_eq!(
             halves.iter().map(|half| half.order).collect::<Vec<_>>(),
             [3, 5],
-            "whatever is between them stays there"
+            "the halves keep their position relative to other batches"
         );
         let values: Vec<u8> = halves
             .iter()

@@ -1,4 +1,4 @@
-//! A record as it was read, and how text becomes one.
+//! Input records, and their parsing from lines and templates.
 
 use crate::cmd::console::template::{Field, Piece};
 use crate::cmd::console::{Properties, Template};
@@ -7,24 +7,22 @@ use kq::config::excerpt;
 use kq::record::builder::HeaderRef;
 use std::borrow::Cow;
 
-/// Most headers of one record.
+/// Maximum number of headers per record.
 pub const HEADERS_MAX: usize = 100_000;
 
-/// Bytes or null, borrowed from the input where that is possible.
+/// Nullable bytes, borrowed from the input if possible.
 pub type Text<'a> = Option<Cow<'a, [u8]>>;
 
-/// A record to send. What it holds is borrowed from the input where that is possible.
+/// A record to send. Its fields are borrowed from the input if possible.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Message<'a> {
-    /// Key.
     pub key: Text<'a>,
-    /// Value; none is a tombstone.
+    /// `None` is a tombstone.
     pub value: Text<'a>,
-    /// Headers in order.
     pub headers: Vec<(Cow<'a, [u8]>, Text<'a>)>,
-    /// Where the input wants it.
+    /// The partition specified in the input.
     pub partition: Option<i32>,
-    /// When the input says it is from, in milliseconds since 1970.
+    /// The timestamp specified in the input, in milliseconds since the Unix epoch.
     pub timestamp: Option<i64>,
 }
 
@@ -32,7 +30,7 @@ impl<'a> Message<'a> {
     /// Adds a header.
     ///
     /// # Errors
-    /// When there are too many.
+    /// Fails if the record already has [`HEADERS_MAX`] headers.
     pub fn push_header(&mut self, key: Cow<'a, [u8]>, value: Text<'a>) -> Result<(), String> {
         if self.headers.len() >= HEADERS_MAX {
             return Err(format!("more than {HEADERS_MAX} headers"));
@@ -41,16 +39,15 @@ impl<'a> Message<'a> {
         Ok(())
     }
 
-    /// The headers, borrowed.
     pub fn header_refs(&self) -> Vec<HeaderRef<'_>> {
         self.headers.iter().map(|(key, value)| (&key[..], value.as_deref())).collect()
     }
 }
 
-/// What stands before a separator and after it, if it is there.
+/// The bytes before and after a separator, or `None` if it was not found.
 type Cut<'a> = Option<(&'a [u8], &'a [u8])>;
 
-/// Kafka's `LineMessageReader`: what a line holds.
+/// The equivalent of Kafka's `LineMessageReader`.
 #[derive(Clone, Debug)]
 pub struct Lines {
     parse_key: bool,
@@ -64,7 +61,7 @@ pub struct Lines {
 }
 
 impl Lines {
-    /// As the reader's properties say.
+    /// Builds the reader from its properties.
     pub fn new(properties: &Properties) -> Lines {
         Lines {
             parse_key: properties.flag("parse.key", "false"),
@@ -78,10 +75,10 @@ impl Lines {
         }
     }
 
-    /// Reads one line.
+    /// Parses one line.
     ///
     /// # Errors
-    /// Says what the line lacks.
+    /// Fails if a required separator is missing or a header is invalid.
     pub fn parse<'a>(&self, line: &'a [u8]) -> Result<Message<'a>, String> {
         let mut message = Message::default();
         let mut rest = line;
@@ -140,10 +137,10 @@ impl Lines {
     }
 }
 
-/// Reads a record by a template (without what ends it).
+/// Parses a record with a template from which the terminator has been removed.
 ///
 /// # Errors
-/// Says what is missing.
+/// Fails if the record does not match the template.
 pub fn by_template<'a>(pieces: &[Piece], record: &'a [u8]) -> Result<Message<'a>, String> {
     let mut message = Message::default();
     let mut rest = record;
@@ -173,7 +170,7 @@ pub fn by_template<'a>(pieces: &[Piece], record: &'a [u8]) -> Result<Message<'a>
         }
     }
     if !rest.is_empty() {
-        return Err(format!("'{}' is left over", quoted(rest)));
+        return Err(format!("unexpected trailing text '{}'", quoted(rest)));
     }
     Ok(message)
 }
@@ -187,7 +184,7 @@ fn set<'a>(message: &mut Message<'a>, field: Field, text: &'a [u8]) -> Result<()
         Field::Headers => {
             for pair in text.split(|&b| b == b',').filter(|pair| !pair.is_empty()) {
                 let (key, value) =
-                    split_once(pair, b"=").ok_or_else(|| format!("no = in header '{}'", quoted(pair)))?;
+                    split_once(pair, b"=").ok_or_else(|| format!("missing = in header '{}'", quoted(pair)))?;
                 message.push_header(key.into(), Some(value.into()))?;
             }
         }
@@ -196,7 +193,7 @@ fn set<'a>(message: &mut Message<'a>, field: Field, text: &'a [u8]) -> Result<()
     Ok(())
 }
 
-/// What ends a record: the template's last bytes, else a line break. The fields are left in the template.
+/// Splits a template into its pieces and the record terminator, which is the trailing literal or else a newline.
 pub fn split_end(template: &Template) -> (Vec<Piece>, Vec<u8>) {
     let mut pieces = template.pieces.clone();
     match pieces.pop() {
@@ -208,12 +205,12 @@ pub fn split_end(template: &Template) -> (Vec<Piece>, Vec<u8>) {
     }
 }
 
-/// The beginning of some input, for an error message.
+/// A truncated excerpt of the input, for an error message.
 pub fn quoted(bytes: &[u8]) -> String {
     excerpt(&String::from_utf8_lossy(&bytes[..bytes.len().min(1024)]))
 }
 
-/// A whole number. Spreadsheets and data frames write one as `1.0`.
+/// Parses an integer. Also accepts `1.0`, as written by spreadsheets and data frames.
 fn integer(text: &[u8]) -> Option<i64> {
     let text = std::str::from_utf8(text).ok()?.trim();
     match text.split_once('.') {
@@ -222,25 +219,25 @@ fn integer(text: &[u8]) -> Option<i64> {
     }
 }
 
-/// A partition number.
+/// Parses a partition number.
 ///
 /// # Errors
-/// Quotes the text.
+/// Returns a message that quotes the invalid text.
 pub fn partition(text: &[u8]) -> Result<i32, String> {
-    integer(text).and_then(|number| number.try_into().ok()).ok_or_else(|| format!("'{}' is no partition", quoted(text)))
+    integer(text).and_then(|number| number.try_into().ok()).ok_or_else(|| format!("invalid partition '{}'", quoted(text)))
 }
 
-/// A timestamp: milliseconds since 1970, or an ISO 8601 time.
+/// Parses a timestamp: milliseconds since the Unix epoch, or ISO 8601.
 ///
 /// # Errors
-/// Quotes the text.
+/// Returns a message that quotes the invalid text.
 pub fn timestamp(text: &[u8]) -> Result<i64, String> {
     integer(text).or_else(|| parse_date(std::str::from_utf8(text).ok()?.trim())).ok_or_else(|| {
-        format!("'{}' is no timestamp: write milliseconds since 1970, or 2026-11-23T01:02:03Z", quoted(text))
+        format!("invalid timestamp '{}': expected epoch milliseconds or a time like 2026-11-23T01:02:03Z", quoted(text))
     })
 }
 
-/// Where `what` begins in `text`.
+/// The position of the first occurrence of `what` in `text`.
 pub fn find(text: &[u8], what: &[u8]) -> Option<usize> {
     match what {
         [] => Some(0),

@@ -1,7 +1,7 @@
-//! `kq console-producer`: records from standard input (or a file) to a topic.
+//! `kq console-producer`: writes records from standard input or a file to a topic.
 //!
-//! Duplicates are weeded out by the broker (idempotent producer) unless asked otherwise. Ends with the count on stderr;
-//! a record that could not be sent makes the exit code 1.
+//! The producer is idempotent by default. It prints the record count to stderr on exit, and exits with code 1 if any
+//! record could not be sent.
 
 mod args;
 mod csv;
@@ -31,10 +31,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-/// How long a pause between records goes on before Ctrl-C is looked for.
+/// Maximum sleep between checks for Ctrl-C while rate limiting.
 const NAP: Duration = Duration::from_millis(100);
 
-/// How records are read.
+/// The parser for the selected input format.
 enum Reader {
     Lines(Lines),
     Template(Vec<Piece>),
@@ -43,13 +43,13 @@ enum Reader {
 }
 
 impl Reader {
-    /// One record; nothing for a heading or an empty line of JSON or CSV.
+    /// Parses one record. Returns `None` for a CSV header row or an empty JSON or CSV line.
     fn read<'a>(&mut self, bytes: &'a [u8]) -> Result<Option<Message<'a>>, String> {
         match self {
             Reader::Lines(lines) => lines.parse(bytes).map(Some),
             Reader::Template(pieces) => message::by_template(pieces, bytes).map(Some),
             Reader::Json | Reader::Csv(_) if bytes.trim_ascii().is_empty() => Ok(None),
-            // Excel announces a delimiter so; the heading shows it too.
+            // Skip Excel's `sep=` line. The delimiter is detected from the header row.
             Reader::Csv(None) if matches!(bytes, [b's', b'e', b'p', b'=', _]) => Ok(None),
             Reader::Json => json::parse(bytes).map(Some),
             Reader::Csv(Some(table)) => table.parse(bytes).map(Some),
@@ -64,10 +64,10 @@ impl Reader {
 /// Runs the command.
 ///
 /// # Errors
-/// When the topic does not exist, the input is not what it should be, or a record could not be sent.
+/// Fails if the topic does not exist, the input is invalid, or a record could not be sent.
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &ProducerArgs) -> Result<(), Failure> {
     if args.transactional_id.is_some() {
-        return Err(Failure::usage("--transactional-id: transactions are not served by this version of kq"));
+        return Err(Failure::usage("--transactional-id: this version of kq does not support transactions"));
     }
     let properties = args.properties()?;
     let (reader, cut) = match (&args.format, args.input.unwrap_or_default()) {
@@ -90,7 +90,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &ProducerArgs) -> Result<(), Failure> {
     let interrupted = stop_flag()?;
     let mut job = Job { args, reader, linger, taken: 0, number: 0, started: Instant::now(), interrupted };
     let taken = job.run(ui, &mut kafka, &mut source, &mut sender);
-    // What was taken before something went wrong is sent all the same.
+    // Records accepted before an error are still sent.
     let flushed = sender.flush(&mut kafka, ui);
     ui.flush()?;
     ui.note(format!("{} produced, {} failed", sender.produced, sender.failed));
@@ -134,7 +134,7 @@ impl Job<'_> {
             progress.iter().for_each(|progress| progress.at(source.read_bytes));
             if !source.is_ready(Some(Duration::ZERO)) {
                 if !sender.is_idle() && !source.is_ready(Some(self.linger)) {
-                    // Records that come meanwhile do not wait for one that nobody takes yet.
+                    // Stop flushing when new input arrives, so that it is not blocked by an undeliverable batch.
                     while !sender.is_idle()
                         && !source.is_ready(Some(Duration::ZERO))
                         && !self.interrupted.load(Ordering::Relaxed)
@@ -160,7 +160,7 @@ impl Job<'_> {
             let failure = Failure::new("BAD_INPUT", format!("record {} of the input: {why}", self.number));
             match self.reader {
                 Reader::Lines(_) => {
-                    failure.hint("--reader-property ignore.error=true lets lines without separators pass")
+                    failure.hint("use --reader-property ignore.error=true to accept lines without separators")
                 }
                 _ => failure,
             }

@@ -1,6 +1,6 @@
-//! Which partition a record goes to: the same as with Kafka's own producers.
+//! Key-based partitioning, compatible with Kafka's Java producer.
 
-/// The partition for a key, of `count`: records of one key always go to one partition.
+/// The partition for `key` among `count` partitions.
 pub fn of_key(key: &[u8], count: usize) -> usize {
     (murmur2(key) & 0x7fff_ffff) as usize % count.max(1)
 }

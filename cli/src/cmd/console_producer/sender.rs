@@ -1,8 +1,8 @@
-//! Collects records into batches and sends them to the leaders: in order, once, and again where that may help.
+//! Batches records and sends them to the partition leaders, in order, with idempotence and retries.
 //!
-//! Each partition's batches carry sequence numbers. When something goes wrong, everything in flight is awaited first;
-//! what has to go again then goes in its old order under its old numbers, so that the broker can tell duplicates. A
-//! batch that is given up leaves a gap: from there on the producer goes by a new id.
+//! Each partition's batches carry sequence numbers. After an error, the sender waits for all in-flight requests and
+//! then resends in the original order with the original sequence numbers, so that the broker can detect duplicates. A
+//! batch that fails permanently leaves a sequence gap, so the sender then gets a new producer ID.
 
 use super::args::Sending;
 use super::lane::{Batch, Lane, Wire};
@@ -25,9 +25,9 @@ use std::collections::{BTreeMap, VecDeque};
 use std::io::Write;
 use std::time::{Duration, Instant};
 
-/// How long a missing topic may take to be made.
+/// How long to wait for a missing topic to be created.
 const MISSING_TOPIC_PATIENCE: Duration = Duration::from_secs(3);
-/// Failed batches that are told one by one.
+/// Maximum number of failures that are reported individually.
 const FAILURES_TOLD_MAX: u64 = 10;
 
 /// Sends records to one topic.
@@ -42,22 +42,22 @@ pub struct Sender {
     open_bytes: usize,
     next_order: u64,
     again: Vec<(usize, Batch)>,
-    /// A gap in the sequence numbers: a new producer id is due.
+    /// There is a sequence gap, so a new producer ID is needed.
     broken: bool,
-    /// A partition without a leader: fresh metadata is due.
+    /// A partition has no leader, so a metadata refresh is needed.
     leaderless: bool,
-    /// Records that the broker has (or, with acks=0, was sent).
+    /// Number of records acknowledged or, with acks=0, sent.
     pub produced: u64,
-    /// Records given up.
+    /// Number of records that failed permanently.
     pub failed: u64,
     told: u64,
 }
 
 impl Sender {
-    /// Learns the topic's partitions, and gets a producer id where duplicates are to be weeded out.
+    /// Loads the topic's metadata and, for an idempotent producer, gets a producer ID.
     ///
     /// # Errors
-    /// When there is no such topic, or no broker to ask.
+    /// Fails if the topic does not exist or no broker is reachable.
     pub fn new(
         kafka: &mut Kafka,
         topic: &str,
@@ -71,14 +71,14 @@ impl Sender {
             let missing =
                 kafka.cluster.topics.get(topic).map_or(ErrorCode::UnknownTopicOrPartition, |topic| topic.error);
             let patient = missing != ErrorCode::UnknownTopicOrPartition || started.elapsed() < MISSING_TOPIC_PATIENCE;
-            // One that has no leader now may get it before its records are given up.
+            // One leader is enough to start. Other partitions may get a leader before their records time out.
             let led = missing.is_none() && leaders(kafka, topic).any(|leader| leader.is_ok());
             if led {
                 break;
             }
             if !missing.is_none() && (verdict(missing) == Verdict::Fail || !patient) {
                 return Err(Failure::answered(missing, format!("topic {topic}"), None)
-                    .hint(format!("`kq topic create {topic}` makes it; `kq topic list` shows what exists")));
+                    .hint(format!("create it with `kq topic create {topic}`, or list the topics with `kq topic list`")));
             }
             if !kafka.pause(&mut retry) {
                 let code = leaders(kafka, topic).find_map(Result::err).unwrap_or(missing);
@@ -121,7 +121,7 @@ impl Sender {
         }
     }
 
-    /// Whether the topic has a partition.
+    /// Whether the topic has partition `index`.
     pub fn has_partition(&self, index: i32) -> bool {
         self.lane(index).is_some()
     }
@@ -130,11 +130,11 @@ impl Sender {
         self.lanes.iter().position(|lane| lane.index == index)
     }
 
-    /// Takes a record; sends what is full.
+    /// Appends a record and sends any batches that are full.
     ///
     /// # Errors
-    /// When the cluster cannot be reached any more.
-    #[allow(clippy::too_many_arguments)] // a record's parts, each of them
+    /// Fails if the cluster is no longer reachable.
+    #[allow(clippy::too_many_arguments)] // one argument per record field
     pub fn push(
         &mut self,
         kafka: &mut Kafka,
@@ -161,8 +161,8 @@ impl Sender {
             self.give_up(
                 ui,
                 1,
-                Failure::new("MESSAGE_TOO_LARGE", format!("a record of {size} bytes, of at most {max}")).hint(
-                    "-X max.request.size=N lets larger ones pass; the broker's message.max.bytes has its own say",
+                Failure::new("MESSAGE_TOO_LARGE", format!("a record of {size} bytes exceeds the limit of {max}")).hint(
+                    "increase the limit with -X max.request.size=N; the broker's message.max.bytes also applies",
                 ),
             );
             return Ok(());
@@ -185,10 +185,10 @@ impl Sender {
         Ok(())
     }
 
-    /// Sends batches that have waited for `linger`.
+    /// Sends batches that have been open for at least `linger`.
     ///
     /// # Errors
-    /// As [`Sender::push`].
+    /// Same as [`Sender::push`].
     pub fn send_old(&mut self, kafka: &mut Kafka, ui: &mut Ui) -> Result<(), Failure> {
         let linger = self.sending.linger;
         let old: Vec<usize> = (0..self.lanes.len())
@@ -201,17 +201,17 @@ impl Sender {
         self.pump(kafka, ui)
     }
 
-    /// Whether anything waits to be sent or answered.
+    /// Whether no records are buffered or in flight.
     pub fn is_idle(&self) -> bool {
         self.again.is_empty()
             && self.lanes.iter().all(|lane| lane.open.is_none() && lane.ready.is_empty())
             && self.wires.values().all(|wire| wire.sent.is_empty())
     }
 
-    /// Sends everything and waits for the answers.
+    /// Sends all buffered records and waits for the responses.
     ///
     /// # Errors
-    /// As [`Sender::push`].
+    /// Same as [`Sender::push`].
     pub fn flush(&mut self, kafka: &mut Kafka, ui: &mut Ui) -> Result<(), Failure> {
         while !self.is_idle() {
             self.flush_some(kafka, ui)?;
@@ -219,10 +219,10 @@ impl Sender {
         ui.flush()
     }
 
-    /// Sends everything that can be sent, and waits for one answer.
+    /// Sends all batches that can be sent, and waits for one response.
     ///
     /// # Errors
-    /// As [`Sender::push`].
+    /// Same as [`Sender::push`].
     pub fn flush_some(&mut self, kafka: &mut Kafka, ui: &mut Ui) -> Result<(), Failure> {
         self.seal_all();
         self.pump(kafka, ui)?;
@@ -255,7 +255,7 @@ impl Sender {
         }
     }
 
-    /// Sends what is ready; waits for answers only where too much is in flight, or something went wrong.
+    /// Sends the sealed batches. Waits for responses only at the in-flight limit or after an error.
     fn pump(&mut self, kafka: &mut Kafka, ui: &mut Ui) -> Result<(), Failure> {
         kafka.set_deadline(Instant::now() + kafka.settings().timeout);
         loop {
@@ -270,7 +270,7 @@ impl Sender {
                 }
             }
             if by_leader.is_empty() {
-                // What nobody takes yet waits for the next call, as long as there is room.
+                // Batches for leaderless partitions wait for the next call, unless the buffer is full.
                 let held: usize = self.lanes.iter().flat_map(|lane| &lane.ready).map(|batch| batch.bytes.len()).sum();
                 if held > self.sending.memory_bytes {
                     continue;
@@ -283,7 +283,7 @@ impl Sender {
                 } else if let Err(failure) = self.send(kafka, ui, leader, &lanes) {
                     self.lost(ui, leader, failure);
                 }
-                // A partition without leader does not keep the others back.
+                // Stop early only for retries: a leaderless partition must not block the others.
                 if self.broken || !self.again.is_empty() {
                     break;
                 }
@@ -360,7 +360,7 @@ impl Sender {
         }
     }
 
-    /// Takes the oldest answer of a connection.
+    /// Handles the response to the oldest in-flight request to `leader`.
     fn receive(&mut self, kafka: &mut Kafka, ui: &mut Ui, leader: i32) -> Result<(), Failure> {
         let deadline = Instant::now() + kafka.settings().request_timeout;
         let Some(wire) = self.wires.get_mut(&leader) else { return Ok(()) };
@@ -381,7 +381,7 @@ impl Sender {
             let found =
                 response.responses.iter().flat_map(|topic| &topic.partition_responses).find(|p| p.index == index);
             let Some(found) = found else {
-                return Err(Failure::new("BAD_ANSWER", format!("the broker says nothing of {}-{index}", self.topic)));
+                return Err(Failure::new("BAD_ANSWER", format!("the Produce response is missing {}-{index}", self.topic)));
             };
             let code = ErrorCode::from_code(found.error_code);
             let words = found.record_errors.first().and_then(|e| e.batch_index_error_message.as_deref());
@@ -424,13 +424,13 @@ impl Sender {
         ui.bytes(&out)
     }
 
-    /// Decides what becomes of a batch that the broker did not take.
+    /// Splits, retries or fails a batch that the broker rejected.
     fn refused(&mut self, ui: &mut Ui, at: usize, mut batch: Batch, code: ErrorCode, words: Option<&str>) {
         let what = format!("{}-{}", self.topic, self.lanes[at].index);
         let failure = Failure::answered(code, format!("{what}: {} records", batch.records()), words);
         batch.tries += 1;
         let in_time = batch.tries <= self.sending.retries && batch.made.elapsed() < self.sending.delivery_timeout;
-        // A gap before it that is about to be filled, or an id that the broker has forgotten.
+        // Either an earlier batch is about to be retried, or the broker no longer knows this producer ID.
         let sequence = matches!(
             code,
             ErrorCode::OutOfOrderSequenceNumber | ErrorCode::UnknownProducerId | ErrorCode::InvalidProducerEpoch
@@ -442,7 +442,7 @@ impl Sender {
             self.broken |= !gap;
             self.again.push((at, batch));
         } else if verdict(code) != Verdict::Fail && in_time {
-            ui.detail(format!("{}; trying again", failure.message));
+            ui.detail(format!("{}; retrying", failure.message));
             self.again.push((at, batch));
         } else {
             self.broken |= self.producer.is_some();
@@ -455,12 +455,12 @@ impl Sender {
         self.told += 1;
         match self.told {
             ..=FAILURES_TOLD_MAX => ui.error(&failure),
-            n if n == FAILURES_TOLD_MAX + 1 => ui.warn("further failures are only counted"),
+            n if n == FAILURES_TOLD_MAX + 1 => ui.warn("further failures are counted but not printed"),
             _ => {}
         }
     }
 
-    /// A connection is gone: nobody knows what became of what was sent on it.
+    /// Handles a lost connection. The outcome of its in-flight batches is unknown, so they are retried unless expired.
     fn lost(&mut self, ui: &mut Ui, leader: i32, failure: Failure) {
         let unanswered = self.wires.remove(&leader).into_iter().flat_map(|wire| wire.sent).flatten();
         self.again.extend(unanswered);
@@ -469,7 +469,7 @@ impl Sender {
         let (late, again): (Vec<_>, Vec<_>) = again.into_iter().partition(|(_, batch)| expired(batch));
         self.again = again;
         if late.is_empty() {
-            ui.detail(format!("{}; trying again", failure.message));
+            ui.detail(format!("{}; retrying", failure.message));
             return;
         }
         self.broken |= self.producer.is_some();
@@ -477,7 +477,7 @@ impl Sender {
         self.give_up(ui, records, failure);
     }
 
-    /// Waits for everything in flight, pauses, learns who leads now, and puts what has to go again in front.
+    /// Waits for all in-flight requests, backs off, requeues the batches to retry in order, and refreshes metadata.
     fn recover(&mut self, kafka: &mut Kafka, ui: &mut Ui) -> Result<(), Failure> {
         while let Some(&leader) = self.wires.iter().find(|(_, wire)| !wire.sent.is_empty()).map(|(leader, _)| leader) {
             self.receive(kafka, ui, leader)?;
@@ -510,7 +510,7 @@ impl Sender {
         Ok(())
     }
 
-    /// Gives up batches that have waited for too long.
+    /// Fails the batches that have exceeded the delivery timeout.
     fn expire(&mut self, ui: &mut Ui, failure: Failure) {
         let timeout = self.sending.delivery_timeout;
         let mut late = 0;
@@ -525,7 +525,7 @@ impl Sender {
         }
     }
 
-    /// Gets a (new) producer id, and numbers everything that waits anew.
+    /// Gets a new producer ID and reassigns the sequence numbers of all queued batches.
     fn begin(&mut self, kafka: &mut Kafka) -> Result<(), Failure> {
         if !self.sending.idempotent {
             return Ok(());
@@ -552,7 +552,7 @@ impl Sender {
                 break;
             }
             if verdict(code) == Verdict::Fail || !kafka.pause(&mut retry) {
-                return Err(Failure::answered(code, "no producer id", None));
+                return Err(Failure::answered(code, "cannot get a producer id", None));
             }
         }
         for lane in &mut self.lanes {

@@ -1,4 +1,4 @@
-//! Bytes from standard input or a file, cut into records; says when there are none to be had just now.
+//! Reads standard input or a file, splits it into records, and reports whether more input is available.
 
 use super::message::find;
 use crate::failure::Failure;
@@ -12,37 +12,37 @@ use std::os::fd::AsFd;
 use std::path::Path;
 use std::time::Duration;
 
-/// Bytes asked for at once.
+/// Minimum buffer space for each read.
 const READ_BYTES: usize = 256 << 10;
-/// The largest record, in bytes.
+/// Maximum size of a record.
 const RECORD_BYTES_MAX: usize = 256 << 20;
-/// The largest JSON line or CSV row, in bytes. Parsing copies it.
+/// Maximum size of a JSON line or CSV row. It is lower because parsing copies the data.
 const TEXT_BYTES_MAX: usize = 64 << 20;
 
-/// How records end.
+/// How records are delimited.
 #[derive(Debug)]
 pub enum Cut {
-    /// After a line break, with or without a carriage return.
+    /// By LF or CRLF.
     Line,
-    /// After these bytes.
+    /// By these bytes.
     Bytes(Vec<u8>),
-    /// After any line end, in text that may begin with a byte order mark.
+    /// By LF, CR or CRLF, in text that may start with a byte order mark.
     TextLine,
-    /// Where this parser ends a row.
+    /// By the row boundaries that this parser finds.
     CsvRow(Box<csv_core::Reader>),
 }
 
-/// How the bytes of the input are encoded.
+/// The encoding of the input.
 enum Encoding {
-    /// Text whose first bytes have not been seen yet.
+    /// Text whose byte order mark has not been checked yet.
     Unknown,
-    /// They are taken as they are.
+    /// No conversion.
     Bytes,
     /// UTF-16, with the bytes of an incomplete character.
     Utf16(Utf16, Vec<u8>),
 }
 
-/// Where records come from.
+/// The input stream.
 pub struct Source {
     file: File,
     cut: Cut,
@@ -58,10 +58,10 @@ pub struct Source {
 }
 
 impl Source {
-    /// From a file, or from standard input.
+    /// Opens a file, or standard input if `path` is `None`.
     ///
     /// # Errors
-    /// When it cannot be opened.
+    /// Fails if it cannot be opened.
     pub fn open(path: Option<&Path>, cut: Cut) -> Result<Source, Failure> {
         let file = match path {
             Some(path) => File::open(path)
@@ -89,17 +89,17 @@ impl Source {
         })
     }
 
-    /// From the next record on, records are CSV rows.
+    /// Switches to splitting the remaining input into CSV rows.
     pub fn cut_rows(&mut self, delimiter: u8) {
         self.cut = Cut::CsvRow(Box::new(super::csv::parser(delimiter)));
     }
 
-    /// Its size, for files.
+    /// The input size, if it is a regular file.
     pub fn size(&self) -> Option<u64> {
         self.file.metadata().ok().filter(|metadata| metadata.is_file()).map(|metadata| metadata.len())
     }
 
-    /// Where the next record stands in the buffer, if it is there already. Read it with [`Source::bytes`].
+    /// The buffer range of the next complete record, if there is one. Read it with [`Source::bytes`].
     pub fn next(&mut self) -> Option<Range<usize>> {
         let held = &self.buffer[self.start..self.end];
         let found = match &mut self.cut {
@@ -126,7 +126,7 @@ impl Source {
         let mut from = self.start;
         self.start += length + gap;
         self.searched = 0;
-        // The parser passes over empty lines, and over the second half of a CRLF.
+        // The parser skips empty lines and the LF of a CRLF, so strip them from the start of the row.
         while matches!(self.cut, Cut::CsvRow(_)) && length > 0 && matches!(self.buffer[from], b'\n' | b'\r') {
             (from, length) = (from + 1, length - 1);
         }
@@ -136,31 +136,32 @@ impl Source {
         Some(from..from + length)
     }
 
-    /// The bytes of a record that [`Source::next`] has found, until more are read.
+    /// The bytes of a record returned by [`Source::next`]. The range is valid until the next read.
     pub fn bytes(&self, range: Range<usize>) -> &[u8] {
         &self.buffer[range]
     }
 
-    /// True when nothing more will come.
+    /// Whether all input has been consumed.
     pub fn is_done(&self) -> bool {
         self.ended && self.start == self.end
     }
 
-    /// Whether bytes (or the end) can be had within `wait`; without, waits until a signal comes.
+    /// Whether data or end of file is available within `wait`. With `None`, blocks until then or until a signal
+    /// arrives.
     pub fn is_ready(&self, wait: Option<Duration>) -> bool {
         let timeout = wait.and_then(|wait| Timespec::try_from(wait).ok());
         let mut fds = [PollFd::new(&self.file, PollFlags::IN)];
-        // Files that cannot be polled are always ready; so is what a read will complain about.
+        // Files that cannot be polled are always ready. Errors also count as ready, so that the read reports them.
         match poll(&mut fds, timeout.as_ref()) {
             Ok(count) => count > 0,
             Err(error) => error != rustix::io::Errno::INTR,
         }
     }
 
-    /// Reads once.
+    /// Performs one read into the buffer.
     ///
     /// # Errors
-    /// When that fails, or a record has no end.
+    /// Fails if the read fails or a record exceeds the size limit.
     pub fn fill(&mut self) -> Result<(), Failure> {
         if self.start > 0 {
             self.buffer.copy_within(self.start..self.end, 0);
@@ -170,7 +171,7 @@ impl Source {
         if self.end > self.bytes_max {
             let message = format!("a record of the input is larger than the limit of {} MiB", self.bytes_max >> 20);
             return Err(Failure::new("RECORD_TOO_LARGE", message)
-                .hint("is the separator between records right, and is every quote closed?"));
+                .hint("check that the record separator is correct and that every quote is closed"));
         }
         if self.buffer.len() < self.end + READ_BYTES {
             self.buffer.resize((self.end * 2).min(self.bytes_max).max(self.end + READ_BYTES), 0);
@@ -190,7 +191,7 @@ impl Source {
         }
     }
 
-    /// Drops a byte order mark, and turns the bytes from `from` on into UTF-8 if they are UTF-16.
+    /// Strips a byte order mark and, for UTF-16 input, converts the bytes after `from` to UTF-8.
     fn decode(&mut self, mut from: usize) -> Result<(), Failure> {
         if matches!(self.encoding, Encoding::Unknown) {
             if self.end < 3 && !self.ended {
@@ -215,7 +216,7 @@ impl Source {
 /// Feeds new bytes to the parser, and returns the position of the line end that completes a row.
 fn csv_end(parser: &mut csv_core::Reader, bytes: &[u8]) -> Option<usize> {
     let (mut at, mut discarded) = (0, [0; 256]);
-    // Empty input would mean the end of the file to the parser.
+    // The parser would treat empty input as end of file.
     while at < bytes.len() {
         let (result, read, _) = parser.read_field(&bytes[at..], &mut discarded);
         at += read;

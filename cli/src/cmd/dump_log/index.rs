@@ -1,4 +1,4 @@
-//! `.index` and `.timeindex` files, held against the log beside them.
+//! Prints `.index` and `.timeindex` files and verifies them against their log segment.
 
 use super::segment::Batches;
 use super::{DumpArgs, base_offset, unreadable};
@@ -11,7 +11,7 @@ use std::fs::File;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
-/// The most that one batch's records may take unpacked, in bytes.
+/// Maximum decompressed size of a batch.
 const BATCH_BYTES_MAX: usize = 1 << 30;
 const OFFSET_ENTRY_BYTES: usize = 8;
 const TIME_ENTRY_BYTES: usize = 12;
@@ -22,7 +22,7 @@ fn offset_entries(bytes: &[u8], base: i64) -> Vec<(i64, u32)> {
         let word = |at: usize| u32::from_be_bytes([entry[at], entry[at + 1], entry[at + 2], entry[at + 3]]);
         (base + i64::from(word(0)), word(4))
     });
-    // The active segment's index is made large and filled later: the rest is zero.
+    // The active segment's index is preallocated, so its unused tail is zero.
     let mut first = true;
     entries.take_while(|entry| std::mem::take(&mut first) || entry.0 != base).collect()
 }
@@ -46,10 +46,10 @@ fn read(path: &Path) -> Result<Vec<u8>, Failure> {
 fn sane(ui: &mut Ui, path: &Path, bytes: &[u8], entry_bytes: usize, ordered: bool) -> Result<(), Failure> {
     let corrupt = |why: &str| Err(Failure::new("CORRUPT_INDEX", format!("{}: {why}", path.display())));
     if !bytes.len().is_multiple_of(entry_bytes) {
-        return corrupt("its size is no multiple of its entries' size");
+        return corrupt("the file size is not a multiple of the entry size");
     }
     if !ordered {
-        return corrupt("its last entry is before its first");
+        return corrupt("the entries are out of order");
     }
     ui.text(&format!("{} passed sanity check.\n", path.display()))
 }
@@ -74,7 +74,7 @@ pub fn dump_offsets(ui: &mut Ui, path: &Path, args: &DumpArgs, complaints: &mut 
         let found = log.read_exact_at(&mut head, u64::from(position)).ok().and_then(|()| BatchHeader::peek(&head).ok());
         let found = found.filter(|header| header.size() <= args.max_message_size);
         match found.map(|header| header.last_offset()) {
-            // A preallocated index that holds nothing yet.
+            // An empty preallocated index.
             _ if offset == base && position == 0 => {}
             Some(last) if last == offset => {}
             last => wrong.push(format!("  Index offset: {offset}, log offset: {}", last.unwrap_or(-1))),
@@ -110,7 +110,7 @@ pub fn dump_times(ui: &mut Ui, path: &Path, args: &DumpArgs, complaints: &mut Ve
             found = batches.next();
         }
         match &found {
-            // A preallocated index that holds nothing yet.
+            // An empty preallocated index.
             _ if timestamp == 0 && offset == base => {}
             Some((_, header, batch)) if header.last_offset() == offset => {
                 let largest = max_timestamp(batch, &mut { BATCH_BYTES_MAX })

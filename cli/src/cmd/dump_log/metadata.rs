@@ -1,4 +1,4 @@
-//! Records of the cluster's metadata as JSON, read by their declarations: names, types and versions come from there.
+//! Decodes cluster metadata records to JSON, using the field names, types and versions in their schema declarations.
 
 use crate::cmd::console::base64;
 use kq::meta::quorum::{JournalRecord, Voter, node_of};
@@ -11,17 +11,18 @@ use kq::types::Uuid;
 use kq::wire::{Field, FieldInfo, Message, Reader, StructInfo, WireError};
 use serde_json::{Map, Value, json};
 
-/// A batch of metadata records holds no more than so many bytes once decoded.
+/// Maximum decompressed size of a batch of metadata records.
 const BATCH_BYTES_MAX: usize = 256 << 20;
 
-/// Name, type number and fields of a record.
+/// The name, type ID and fields of a record type.
 struct Known(&'static str, i16, &'static StructInfo);
 
 fn known<M: Message<'static> + Field<'static>>() -> Option<Known> {
     Some(Known(M::NAME, M::KEY, M::INNER?))
 }
 
-/// A record as JSON: those of the quorum's journal have a key and hold more records. What is not known is shown in base64.
+/// Converts a record to JSON. Raft journal records have a key and contain nested records. Unknown data is shown as
+/// base64.
 pub fn to_json(key: Option<&[u8]>, value: &[u8]) -> Value {
     let shown = match key {
         Some(&[key]) => of_journal(key, value),
@@ -50,7 +51,7 @@ fn of_journal(key: u8, value: &[u8]) -> Result<Value, String> {
     })
 }
 
-/// All records of some batches.
+/// Converts all records in `batches` to JSON.
 fn within(batches: &[u8]) -> Result<Vec<Value>, String> {
     let mut all = Vec::new();
     for batch in batch::batches(batches) {
@@ -94,7 +95,7 @@ fn parse(value: &[u8]) -> Result<Value, WireError> {
     Ok(json!({ "type": capitals(name), "version": version, "data": fields(&mut r, info, version)? }))
 }
 
-/// `TopicRecord` as `TOPIC_RECORD`.
+/// Converts `TopicRecord` to `TOPIC_RECORD`.
 fn capitals(name: &str) -> String {
     let mut text = String::new();
     for (index, c) in name.chars().enumerate() {
@@ -106,7 +107,7 @@ fn capitals(name: &str) -> String {
     text
 }
 
-/// `topic_id` as `topicId`.
+/// Converts `topic_id` to `topicId`.
 fn camel(name: &str) -> String {
     let mut words = name.split('_');
     let mut text = words.next().unwrap_or_default().to_string();
@@ -118,7 +119,7 @@ fn camel(name: &str) -> String {
     text
 }
 
-/// The fields of a struct in a flexible version: plain ones in order, then tagged ones.
+/// Decodes a struct in a flexible version: the regular fields in order, then the tagged fields.
 fn fields(r: &mut Reader<'_>, info: &StructInfo, version: i16) -> Result<Value, WireError> {
     let fields = (info.fields)();
     let has = |field: &FieldInfo| field.versions.0 <= version && version <= field.versions.1;

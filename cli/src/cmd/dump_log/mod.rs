@@ -1,7 +1,7 @@
-//! `kq dump-log`: what stands in the files of a log, in the words of Kafka's own dump tool.
+//! `kq dump-log`: prints the contents of log files in the format of Kafka's `kafka-dump-log.sh`.
 //!
-//! Knows `.log`, `.index`, `.timeindex`, `.snapshot`, `.txnindex` and `.checkpoint` files, by name. Indexes are held
-//! against the log beside them: what does not fit is told on stderr, and makes the exit code 1.
+//! Recognizes `.log`, `.index`, `.timeindex`, `.snapshot`, `.txnindex` and `.checkpoint` files by extension. Indexes
+//! are verified against their log segment. Mismatches are reported on stderr and result in exit code 1.
 
 mod index;
 mod metadata;
@@ -15,89 +15,87 @@ use crate::failure::Failure;
 use crate::ui::Ui;
 use std::path::{Path, PathBuf};
 
-/// The largest index or producer snapshot that is read, in bytes.
+/// Maximum size of an index or producer snapshot file.
 const SIDE_FILE_BYTES_MAX: u64 = 256 << 20;
 
-/// Show what stands in log segments, indexes and snapshots
+/// Print the contents of log segments, indexes and snapshots
 ///
-/// Takes the flags of Kafka's kafka-dump-log.sh and prints the same lines. Works on files of kqd and of Apache Kafka,
-/// also while a broker has them open.
+/// Accepts the flags of Kafka's kafka-dump-log.sh and prints the same output. Works on files written by kqd or Apache
+/// Kafka, even while the broker is running.
 #[derive(clap::Args, Clone, Debug)]
 #[command(
     after_help = "Examples:\n  kq dump-log --files data/orders-0/00000000000000000000.log --print-data-log\n  kq dump-log --files data/orders-0/00000000000000000000.index,data/orders-0/00000000000000000000.timeindex\n  kq dump-log --files data/__cluster_metadata-0/00000000000000000000.log --cluster-metadata-decoder"
 )]
 pub struct DumpArgs {
-    /// The files, with commas between
+    /// Comma-separated list of files to dump
     #[arg(long, value_name = "FILE", value_delimiter = ',', required = true)]
     pub files: Vec<PathBuf>,
     /// Print each record with its key and value
     #[arg(long)]
     pub print_data_log: bool,
-    /// Print each record, not only batches
+    /// Print each record as well as each batch
     #[arg(long)]
     pub deep_iteration: bool,
-    /// Print keys and values only
+    /// Omit record metadata and print only keys and values
     #[arg(long)]
     pub skip_record_metadata: bool,
     /// Check indexes against the log without printing them
     #[arg(long)]
     pub verify_index_only: bool,
-    /// Check indexes as a broker does at its start, without printing them
+    /// Run the broker's startup sanity check on indexes without printing them
     #[arg(long)]
     pub index_sanity_check: bool,
-    /// The largest batch that an index may point at
+    /// Maximum size of a batch that an index entry may point to
     #[arg(long, value_name = "BYTES", default_value_t = 5 << 20)]
     pub max_message_size: usize,
-    /// Read so many bytes of each log at most
+    /// Maximum number of bytes to read from each log file
     #[arg(long, value_name = "BYTES", default_value_t = u64::MAX, hide_default_value = true)]
     pub max_bytes: u64,
-    /// What keys are: StringDecoder, LongDecoder, IntegerDecoder
+    /// Decoder for keys: StringDecoder, LongDecoder, IntegerDecoder
     #[arg(long, value_name = "CLASS", num_args = 0..=1, default_missing_value = "StringDecoder")]
     pub key_decoder_class: Option<String>,
-    /// What values are: StringDecoder, LongDecoder, IntegerDecoder
+    /// Decoder for values: StringDecoder, LongDecoder, IntegerDecoder
     #[arg(long, value_name = "CLASS", num_args = 0..=1, default_missing_value = "StringDecoder")]
     pub value_decoder_class: Option<String>,
-    /// The records are those of the cluster's metadata
+    /// Decode records as cluster metadata
     #[arg(long)]
     pub cluster_metadata_decoder: bool,
-    /// The records are those of __consumer_offsets; this version of kq does not read them
+    /// Decode __consumer_offsets records (not supported by this version of kq)
     #[arg(long, hide = true)]
     pub offsets_decoder: bool,
-    /// The records are those of __transaction_state; this version of kq does not read them
+    /// Decode __transaction_state records (not supported by this version of kq)
     #[arg(long, hide = true)]
     pub transaction_log_decoder: bool,
-    /// The records are those of tiered storage; this version of kq does not read them
+    /// Decode tiered storage metadata records (not supported by this version of kq)
     #[arg(long, hide = true)]
     pub remote_log_metadata_decoder: bool,
-    /// The records are those of share groups; this version of kq does not read them
+    /// Decode share group state records (not supported by this version of kq)
     #[arg(long, hide = true)]
     pub share_group_state_decoder: bool,
     #[command(flatten)]
     pub story: StoryArgs,
 }
 
-/// How much of a log is printed.
+/// Options for printing a log segment.
 pub struct Depth {
-    /// Each record.
+    /// Print each record.
     pub records: bool,
-    /// Keys and values.
+    /// Print keys and values.
     pub contents: bool,
-    /// Offsets, sizes and so on of each record.
+    /// Print each record's offset, timestamp and sizes.
     pub metadata: bool,
-    /// How keys are read.
     pub key: Decoder,
-    /// How values are read.
     pub value: Decoder,
-    /// Values are records of the cluster's metadata.
+    /// Decode values as cluster metadata records.
     pub cluster: bool,
-    /// Bytes of a log to read.
+    /// Maximum number of bytes to read from each file.
     pub max_bytes: u64,
 }
 
 /// Runs the command.
 ///
 /// # Errors
-/// When a file cannot be read, or an index does not fit its log.
+/// Fails if a file cannot be read or an index does not match its log.
 pub fn run(ui: &mut Ui, _ctx: &Ctx, args: &DumpArgs) -> Result<(), Failure> {
     let later = [
         ("--offsets-decoder", args.offsets_decoder),
@@ -106,8 +104,8 @@ pub fn run(ui: &mut Ui, _ctx: &Ctx, args: &DumpArgs) -> Result<(), Failure> {
         ("--share-group-state-decoder", args.share_group_state_decoder),
     ];
     if let Some((flag, _)) = later.iter().find(|(_, given)| *given) {
-        return Err(Failure::usage(format!("{flag}: this version of kq does not read these records"))
-            .hint("--print-data-log shows them as they are"));
+        return Err(Failure::usage(format!("{flag}: this version of kq cannot decode these records"))
+            .hint("use --print-data-log to print them undecoded"));
     }
     let decoder = |class: &Option<String>| class.as_deref().map_or(Ok(Decoder::Bytes), Decoder::from_class);
     let depth = Depth {
@@ -139,17 +137,17 @@ pub fn run(ui: &mut Ui, _ctx: &Ctx, args: &DumpArgs) -> Result<(), Failure> {
     ui.flush()?;
     complaints.iter().for_each(|complaint| eprintln!("{complaint}"));
     if !complaints.is_empty() {
-        failures.push(Failure::new("MISMATCH", "the files do not fit each other (see above)"));
+        failures.push(Failure::new("MISMATCH", "the files are inconsistent (see above)"));
     }
     Failure::of_many(failures, args.files.len())
 }
 
-/// A file's first offset, from its name.
+/// Parses the base offset from a file name.
 fn base_offset(path: &Path) -> Result<i64, Failure> {
     let stem = path.file_stem().and_then(|stem| stem.to_str()).unwrap_or_default();
     stem.split('-').next().unwrap_or_default().parse().map_err(|_| {
-        Failure::usage(format!("{}: its name does not begin with an offset", path.display()))
-            .hint("files of a log are called like 00000000000000000000.log")
+        Failure::usage(format!("{}: the file name does not start with an offset", path.display()))
+            .hint("log files have names like 00000000000000000000.log")
     })
 }
 

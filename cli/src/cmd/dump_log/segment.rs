@@ -1,4 +1,4 @@
-//! `.log` and `.checkpoint` files: batches and their records.
+//! Prints the batches and records of `.log` and `.checkpoint` files.
 
 use super::{Depth, base_offset, metadata, unreadable};
 use crate::cmd::console::decoder::Decoder;
@@ -10,26 +10,26 @@ use std::fs::File;
 use std::io::{BufReader, Read, Write};
 use std::path::Path;
 
-/// The most that one batch's records may take unpacked, in bytes.
+/// Maximum decompressed size of a batch.
 const BATCH_BYTES_MAX: usize = 1 << 30;
 
-/// Reads whole batches one after the other.
+/// Reads the complete batches of a file in sequence.
 pub struct Batches {
     reader: BufReader<File>,
-    /// Where the next batch begins.
+    /// File position of the next batch.
     pub position: u64,
     end: u64,
 }
 
 impl Batches {
-    /// From the file's start, up to `max_bytes`.
+    /// Opens `path` to read at most `max_bytes` from its start.
     pub fn open(path: &Path, max_bytes: u64) -> Result<Batches, Failure> {
         let file = File::open(path).map_err(|error| unreadable(path, &error))?;
         let size = file.metadata().map_err(|error| unreadable(path, &error))?.len();
         Ok(Batches { reader: BufReader::with_capacity(1 << 20, file), position: 0, end: size.min(max_bytes) })
     }
 
-    /// The next whole batch; nothing at the end, or where the bytes are no batch.
+    /// The next complete batch, or `None` at the end of the file or at invalid data.
     pub fn next(&mut self) -> Option<(u64, BatchHeader, Vec<u8>)> {
         let left = self.end - self.position;
         if left < HEADER_BYTES as u64 {
@@ -49,7 +49,7 @@ impl Batches {
         Some((at, header, bytes))
     }
 
-    /// Bytes that are no whole batch.
+    /// Number of bytes after the last batch that was read.
     pub fn left(&self) -> u64 {
         self.end - self.position
     }
@@ -80,7 +80,7 @@ pub fn dump(ui: &mut Ui, path: &Path, depth: &Depth, complaints: &mut Vec<String
                     for record in &decoded {
                         let Ok(record) = record else {
                             complaints
-                                .push(format!("{}: a record at position {position} does not read", path.display()));
+                                .push(format!("{}: invalid record in the batch at position {position}", path.display()));
                             break;
                         };
                         if last_offset >= 0 && record.offset != last_offset + 1 {
@@ -90,7 +90,7 @@ pub fn dump(ui: &mut Ui, path: &Path, depth: &Depth, complaints: &mut Vec<String
                         record_line(&header, &record, depth, &mut out);
                     }
                 }
-                Err(error) => complaints.push(format!("{}: the batch at position {position}: {error}", path.display())),
+                Err(error) => complaints.push(format!("{}: invalid batch at position {position}: {error}", path.display())),
             }
         }
         ui.bytes(&out)?;
@@ -108,7 +108,7 @@ pub fn dump(ui: &mut Ui, path: &Path, depth: &Depth, complaints: &mut Vec<String
     Ok(())
 }
 
-/// Writing to memory does not fail.
+/// Writing to a `Vec` cannot fail.
 fn put(out: &mut Vec<u8>, what: std::fmt::Arguments<'_>) {
     let _ = out.write_fmt(what);
 }
@@ -129,7 +129,7 @@ fn batch_line(h: &BatchHeader, position: u64, valid: bool, out: &mut Vec<u8>) {
     );
 }
 
-/// As Java prints one.
+/// Formats a value like Java's `OptionalLong`.
 pub fn optional_long(value: Option<i64>) -> String {
     value.map_or("OptionalLong.empty".into(), |value| format!("OptionalLong[{value}]"))
 }
@@ -159,7 +159,7 @@ fn record_line(batch: &BatchHeader, record: &Record<'_>, depth: &Depth, out: &mu
         gap = " ";
     }
     if depth.contents && !batch.is_control() {
-        // A key of the quorum's journal is part of what the decoder shows.
+        // The metadata decoder includes a Raft journal record's key in its own output.
         if let Some(key) = record.key.filter(|_| !depth.cluster) {
             put(out, format_args!("{gap}key: "));
             gap = " ";
@@ -176,7 +176,7 @@ fn record_line(batch: &BatchHeader, record: &Record<'_>, depth: &Depth, out: &mu
     out.push(b'\n');
 }
 
-/// A key or value; bytes that are no text are shown as such.
+/// Writes a key or value. Invalid UTF-8 is replaced with U+FFFD, and decoding errors are shown inline.
 fn content(decoder: Decoder, bytes: &[u8], out: &mut Vec<u8>) {
     match decoder {
         Decoder::Bytes => out.extend_from_slice(String::from_utf8_lossy(bytes).as_bytes()),
@@ -184,7 +184,7 @@ fn content(decoder: Decoder, bytes: &[u8], out: &mut Vec<u8>) {
     }
 }
 
-/// What a control record says: the key is its version and type, the value depends on that.
+/// Writes a control record. The key holds its version and type, which determine the value's format.
 fn control(record: &Record<'_>, out: &mut Vec<u8>) {
     let kind = record.key.and_then(|key| key.get(2..4)).map(|kind| i16::from_be_bytes([kind[0], kind[1]]));
     let epoch = record.value.and_then(|value| value.get(2..6)).and_then(|epoch| epoch.try_into().ok());

@@ -1,4 +1,4 @@
-//! `.snapshot` files (producers' state) and `.txnindex` files (aborted transactions).
+//! Prints `.snapshot` (producer state) and `.txnindex` (aborted transaction) files.
 
 use super::segment::optional_long;
 use super::unreadable;
@@ -11,7 +11,7 @@ use std::path::Path;
 
 const TXN_ENTRY_BYTES: usize = 34;
 
-/// Prints a snapshot of producers' state.
+/// Prints a producer state snapshot.
 pub fn dump_producers(ui: &mut Ui, path: &Path) -> Result<(), Failure> {
     let bytes = kqd::input::read_bytes(path, super::SIDE_FILE_BYTES_MAX).map_err(|error| unreadable(path, &error))?;
     let entries = Producers::decode_entries(&bytes).map_err(|error| unreadable(path, &error))?;

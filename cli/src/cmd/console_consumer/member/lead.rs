@@ -1,4 +1,4 @@
-//! The leader of a group deals its partitions out.
+//! Partition assignment by the group leader.
 
 use super::EMBEDDED_VERSION;
 use crate::cmd::console_consumer::assignor::{Subscriber, range};
@@ -10,14 +10,14 @@ use kq::api::sync_group::SyncGroupRequestAssignment;
 use kq::wire::consumer_protocol::{AssignedPartitions, ConsumerProtocolAssignment, ConsumerProtocolSubscription};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The leader's work: deals the partitions of all topics out to all members.
+/// Assigns the partitions of all subscribed topics to the members.
 pub(super) fn deal(
     kafka: &mut Kafka,
     joined: &JoinGroupResponse<'_>,
 ) -> Result<Vec<SyncGroupRequestAssignment<'static>>, Failure> {
     let mut members = Vec::new();
     for member in &joined.members {
-        // Bytes that are no subscription want nothing.
+        // A subscription that cannot be parsed is treated as empty.
         let subscription = ConsumerProtocolSubscription::from_bytes(&member.metadata);
         let topics = subscription.map(|(_, subscription)| subscription.topics).unwrap_or_default();
         members.push(Subscriber {

@@ -1,7 +1,7 @@
-//! A place in a group, by the classic protocol: joins, syncs, heartbeats, commits, leaves.
+//! Group membership with the classic protocol: JoinGroup, SyncGroup, Heartbeat, OffsetCommit and LeaveGroup.
 //!
-//! Speaks the protocol `range`, so that it shares groups with other clients that have Kafka's RangeAssignor. One thread
-//! does everything, so heartbeats pause while standard output is not taken; a member that was given up for that joins anew.
+//! Uses the `range` assignor, so it can share a group with clients that use Kafka's RangeAssignor. It is
+//! single-threaded, so heartbeats stop while standard output is blocked. A member that is evicted as a result rejoins.
 
 mod lead;
 mod offsets;
@@ -26,18 +26,18 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-/// The assignor that is spoken.
+/// The name of the assignor.
 const PROTOCOL: &str = "range";
-/// The version of subscriptions and assignments that every client reads.
+/// The version of the subscription and assignment format, which all clients can read.
 const EMBEDDED_VERSION: i16 = 1;
-/// How often a wait looks whether the user has interrupted it.
+/// Interval between checks for Ctrl-C while waiting.
 const LOOK: Duration = Duration::from_millis(100);
-/// What a rebalance may take beyond its time-out before the connection counts as dead.
+/// Extra time beyond the rebalance timeout before the connection is considered dead.
 const JOIN_SLACK: Duration = Duration::from_secs(5);
-/// How long leaving may take: the command ends in any case.
+/// Time allowed for leaving the group. The command exits after it regardless.
 const LEAVE_PATIENCE: Duration = Duration::from_secs(5);
 
-/// The times of a membership.
+/// Group membership timeouts and intervals.
 #[derive(Clone, Copy, Debug)]
 pub struct Times {
     /// `session.timeout.ms`
@@ -48,14 +48,14 @@ pub struct Times {
     pub heartbeat: Duration,
 }
 
-/// What a heartbeat or a commit has told.
+/// The outcome of a heartbeat or commit.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Word {
-    /// Nothing new.
+    /// The assignment is still valid.
     Stay,
-    /// It did not reach the coordinator; the next one may.
+    /// The request did not reach the coordinator and can be retried.
     Unheard,
-    /// The group deals partitions out again.
+    /// The group is rebalancing, and the member must rejoin.
     Rejoin,
 }
 
@@ -72,7 +72,7 @@ pub struct Member {
 }
 
 impl Member {
-    /// Not joined yet.
+    /// Creates a member that has not joined yet.
     pub fn new(group: &str, instance: Option<&str>, times: Times, interrupted: Arc<AtomicBool>) -> Member {
         Member {
             group: group.into(),
@@ -86,10 +86,10 @@ impl Member {
         }
     }
 
-    /// Joins with these topics and returns the partitions given; `None` when the user interrupted it.
+    /// Joins the group with a subscription to `topics`. Returns the assignment, or `None` if interrupted.
     ///
     /// # Errors
-    /// When the group does not take this member, or its coordinator cannot be found in time.
+    /// Fails if the coordinator rejects this member or cannot be found in time.
     pub fn join(
         &mut self,
         kafka: &mut Kafka,
@@ -102,10 +102,10 @@ impl Member {
             match self.attempt(kafka, ui, topics) {
                 Ok(Attempt::Joined(partitions)) => return Ok(Some(partitions)),
                 Ok(Attempt::Interrupted) => return Ok(None),
-                // Others joined meanwhile, or the id is new: that is progress.
+                // Another rebalance or a new member ID counts as progress, so the deadline is extended.
                 Ok(Attempt::Again) => deadline = Instant::now() + kafka.settings().timeout,
                 Ok(Attempt::Lost(failure)) => {
-                    ui.detail(format!("{}; looking for the coordinator again", failure.message));
+                    ui.detail(format!("{}; rediscovering the coordinator", failure.message));
                     self.link = None;
                     if Instant::now() >= deadline {
                         return Err(failure);
@@ -177,7 +177,7 @@ impl Member {
             return self.refused(code);
         }
         let (_, assignment) = ConsumerProtocolAssignment::from_bytes(&synced.assignment).map_err(|error| {
-            Failure::new("BAD_ANSWER", format!("group {}: the assignment", self.group)).because(error)
+            Failure::new("BAD_ANSWER", format!("group {}: cannot parse the assignment", self.group)).because(error)
         })?;
         let given = |topic: &AssignedPartitions<'_>| {
             let name = topic.topic.to_string();
@@ -188,7 +188,7 @@ impl Member {
         self.beat = Instant::now();
         let shown: Vec<String> = partitions.iter().map(|place| format!("{}-{}", place.0, place.1)).collect();
         ui.detail(format!(
-            "group {}, generation {}: {} is given {} partition(s): {}",
+            "group {}, generation {}: {} was assigned {} partition(s): {}",
             self.group,
             self.generation,
             self.id,
@@ -198,7 +198,7 @@ impl Member {
         Ok(Attempt::Joined(partitions))
     }
 
-    /// What an error means for a member that wants to be in.
+    /// Maps an error code from the coordinator to the next step in joining.
     fn refused(&mut self, code: ErrorCode) -> Result<Attempt, Failure> {
         let failure = explain(code, format!("group {}", self.group), None);
         match code {
@@ -214,12 +214,12 @@ impl Member {
             | ErrorCode::CoordinatorNotAvailable
             | ErrorCode::CoordinatorLoadInProgress => Ok(Attempt::Lost(failure)),
             ErrorCode::InconsistentGroupProtocol => Err(failure.hint(format!(
-                "kq speaks the assignor {PROTOCOL}: `kq group describe {} --state` shows what the group speaks",
+                "kq supports only the {PROTOCOL} assignor; `kq group describe {} --state` shows the group's assignor",
                 self.group
             ))),
-            ErrorCode::GroupMaxSizeReached => Err(failure.hint("the broker's group.max.size is the limit")),
+            ErrorCode::GroupMaxSizeReached => Err(failure.hint("the limit is the broker setting group.max.size")),
             ErrorCode::FencedInstanceId => {
-                Err(failure.hint("another member has the same group.instance.id: give each its own"))
+                Err(failure.hint("another member has the same group.instance.id; give each member a unique one"))
             }
             ErrorCode::InvalidSessionTimeout => Err(failure.hint(
                 "set session.timeout.ms between the broker's group.min.session.timeout.ms and group.max.session.timeout.ms",
@@ -228,10 +228,10 @@ impl Member {
         }
     }
 
-    /// Sends a heartbeat when one is due.
+    /// Sends a heartbeat if one is due.
     ///
     /// # Errors
-    /// When the group has shut this member out for good.
+    /// Fails on a fatal group error, such as being fenced.
     pub fn heartbeat(&mut self, kafka: &mut Kafka) -> Result<Word, Failure> {
         if self.beat.elapsed() < self.times.heartbeat {
             return Ok(Word::Stay);
@@ -248,12 +248,12 @@ impl Member {
                 let code = answer.read()?.error_code;
                 self.told(ErrorCode::from_code(code))
             }
-            // The coordinator is found again by the next one; the session lasts longer than a few of them.
+            // The next heartbeat rediscovers the coordinator. The session timeout spans several heartbeats.
             Asked::Interrupted | Asked::Broken(_) => Ok(Word::Unheard),
         }
     }
 
-    /// What a code means for a member that is in.
+    /// Maps the error code of a heartbeat or commit to the member's status.
     fn told(&mut self, code: ErrorCode) -> Result<Word, Failure> {
         match code {
             ErrorCode::None => Ok(Word::Stay),
@@ -267,7 +267,8 @@ impl Member {
         }
     }
 
-    /// Says goodbye, so that the others need not wait for the session's end. A static member stays, as it will be back.
+    /// Sends LeaveGroup so that the group rebalances without waiting for the session timeout. Static members do not
+    /// leave, because they are expected to return.
     pub fn leave(&mut self, kafka: &mut Kafka, ui: &Ui) {
         if self.instance.is_some() || self.id.is_empty() {
             return;
@@ -283,11 +284,11 @@ impl Member {
         };
         match self.ask::<LeaveGroup>(kafka, &request, i16::MAX) {
             Ok(Asked::Answer(_) | Asked::Interrupted) => {}
-            Ok(Asked::Broken(failure)) | Err(failure) => ui.detail(format!("not said goodbye: {}", failure.message)),
+            Ok(Asked::Broken(failure)) | Err(failure) => ui.detail(format!("cannot leave the group: {}", failure.message)),
         }
     }
 
-    /// Lets the last requests of a command that was interrupted go through.
+    /// Clears the interrupt flag and shortens the timeouts, so that the final requests can be sent after Ctrl-C.
     pub fn last_words(&mut self, kafka: &mut Kafka) {
         self.interrupted = Arc::default();
         self.times.rebalance = Duration::ZERO;
@@ -295,7 +296,7 @@ impl Member {
         kafka.set_deadline(Instant::now() + LEAVE_PATIENCE);
     }
 
-    /// Asks the coordinator and waits for its answer, which may take a whole rebalance.
+    /// Sends a request to the coordinator and waits for the response, which may take as long as a rebalance.
     fn ask<A: Api>(
         &mut self,
         kafka: &mut Kafka,
@@ -317,7 +318,7 @@ impl Member {
             }
         }
         let Some(link) = self.link.as_mut() else { return Ok(Asked::Interrupted) };
-        // Only these two wait for the other members.
+        // Only JoinGroup and SyncGroup wait for other members.
         let patience = match A::KEY {
             JoinGroup::KEY | SyncGroup::KEY => self.times.rebalance + JOIN_SLACK,
             _ => kafka.settings().request_timeout.min(self.times.session),
@@ -330,7 +331,7 @@ impl Member {
                     return Ok(None);
                 }
                 if Instant::now() >= patience {
-                    return Err(Failure::timed_out(format!("the coordinator did not answer {} in time", A::NAME)));
+                    return Err(Failure::timed_out(format!("the coordinator did not respond to {} in time", A::NAME)));
                 }
             }
             link.receive::<A>(patience).map(Some)
@@ -338,7 +339,7 @@ impl Member {
         match send() {
             Ok(Some(answer)) => Ok(Asked::Answer(answer)),
             Ok(None) => {
-                // The answer will come when nobody waits for it any more.
+                // Drop the connection, because the abandoned response would still arrive on it.
                 self.link = None;
                 Ok(Asked::Interrupted)
             }
@@ -351,19 +352,19 @@ impl Member {
     }
 }
 
-/// What came of asking the coordinator.
+/// The result of a request to the coordinator.
 enum Asked<A: Api> {
     Answer(Answer<A>),
     Interrupted,
     Broken(Failure),
 }
 
-/// What came of one attempt to join.
+/// The result of one attempt to join.
 enum Attempt {
     Joined(Vec<TopicPartition>),
-    /// The next attempt knows more.
+    /// Retry immediately with the updated member state.
     Again,
-    /// The coordinator is elsewhere, or not ready.
+    /// The coordinator has moved or is not ready.
     Lost(Failure),
     Interrupted,
 }

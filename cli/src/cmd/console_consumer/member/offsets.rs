@@ -1,4 +1,4 @@
-//! What the group has committed, and commits of a member.
+//! Fetches and commits the offsets of a group member.
 
 use super::{Asked, Member, Word};
 use crate::failure::Failure;
@@ -14,10 +14,10 @@ use kq::error::ErrorCode;
 use std::collections::BTreeMap;
 
 impl Member {
-    /// What the group has committed for these partitions.
+    /// Fetches the group's committed offsets for `partitions`.
     ///
     /// # Errors
-    /// When the coordinator cannot be asked in time.
+    /// Fails if the coordinator cannot be reached in time.
     pub fn committed(
         &mut self,
         kafka: &mut Kafka,
@@ -27,7 +27,7 @@ impl Member {
         for (topic, partition) in partitions {
             by_topic.entry(topic).or_default().push(*partition);
         }
-        // The same question in two shapes: before and since version 8.
+        // Fill in both request layouts: the single-group one before version 8 and the batched one from version 8.
         let (mut plain, mut batched) = (Vec::new(), Vec::new());
         for (topic, indexes) in by_topic {
             plain.push(OffsetFetchRequestTopic { name: topic.into(), partition_indexes: indexes.clone() });
@@ -70,16 +70,16 @@ impl Member {
         }
     }
 
-    /// Commits; a commit that cannot be made now is left to the next one.
+    /// Commits `offsets`. A transient failure is not retried here, because the next commit covers it.
     ///
     /// # Errors
-    /// When the group has shut this member out for good, or refuses an offset.
+    /// Fails on a fatal group error or if an offset is rejected.
     pub fn commit(&mut self, kafka: &mut Kafka, offsets: &Offsets) -> Result<Word, Failure> {
         if offsets.is_empty() {
             return Ok(Word::Stay);
         }
         if self.generation < 0 {
-            // As an outsider it could set back what others have committed since.
+            // A commit without a generation could overwrite newer commits from other members.
             return Ok(Word::Rejoin);
         }
         let topics = commit_topics(offsets);
@@ -99,7 +99,7 @@ impl Member {
         let mut word = Word::Stay;
         for partition in response.topics.iter().flat_map(|topic| &topic.partitions) {
             let code = ErrorCode::from_code(partition.error_code);
-            // A partition that was deleted has nothing to commit.
+            // Ignore partitions that have been deleted.
             let gone = matches!(code, ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId);
             if !gone {
                 word = word.max(self.told(code)?);
@@ -109,7 +109,7 @@ impl Member {
     }
 }
 
-/// The offsets in an answer of either shape, or the code that stands in their way.
+/// Extracts the offsets from either response layout, or returns the first error code.
 fn read_committed(answer: &Answer<OffsetFetch>) -> Result<Result<BTreeMap<TopicPartition, i64>, ErrorCode>, Failure> {
     let response = answer.read()?;
     let group = response.groups.first();
