@@ -1,5 +1,5 @@
-//! Who the brokers are, where clients reach them, and who leads: what the image says, with what only this node knows of
-//! itself (its real ports, whether its own logs serve).
+//! The client's view of brokers, their endpoints and partition leaders: the metadata image, corrected by local state
+//! (this node's bound ports and whether its logs are online).
 
 use super::{Broker, Endpoint};
 use crate::error::ErrorCode;
@@ -10,28 +10,27 @@ use std::collections::BTreeSet;
 /// A broker as clients of one listener see it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Living {
-    /// Its id.
     pub id: NodeId,
-    /// Where that listener is.
+    /// The advertised address of that listener.
     pub endpoint: Endpoint,
     /// `broker.rack`.
     pub rack: Option<String>,
-    /// It leads nothing, and is told only to who asks for such brokers.
+    /// A fenced broker leads no partitions and is listed only for clients that ask for fenced brokers.
     pub fenced: bool,
 }
 
 /// A partition as clients of one listener see it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Seen {
-    /// [`ErrorCode::None`], or why nobody can be asked.
+    /// [`ErrorCode::None`], or the reason that no leader is available.
     pub code: ErrorCode,
-    /// Who leads, -1 where nobody can be asked.
+    /// -1 if no leader is available.
     pub leader: NodeId,
-    /// Replicas that do not serve.
     pub offline: Vec<NodeId>,
 }
 
-/// New leaders that one answer tells of, each with its place once (KIP-951). Costs nothing until one is asked for.
+/// Collects the new leaders that one response refers to, so that each endpoint is listed once (KIP-951). The list of
+/// live brokers is built on the first lookup.
 #[derive(Debug)]
 pub struct Elsewhere<'a> {
     broker: &'a Broker,
@@ -41,8 +40,8 @@ pub struct Elsewhere<'a> {
 }
 
 impl Elsewhere<'_> {
-    /// Who leads a partition, and in which epoch, for a client who took this broker for the leader. `None` where no other
-    /// one does that it could be sent to.
+    /// The leader and leader epoch of a partition, for a client that mistook this broker for the leader. `None` unless
+    /// the leader is another live broker.
     pub fn leader_of(&mut self, topic: TopicId, index: Partition) -> Option<(NodeId, Epoch)> {
         let broker = self.broker;
         let partition = broker.image.partition(topic, index)?;
@@ -54,7 +53,7 @@ impl Elsewhere<'_> {
         })
     }
 
-    /// Everyone who was told of.
+    /// The brokers returned by `leader_of` so far.
     pub fn named(self) -> impl Iterator<Item = Living> {
         let named = self.named;
         self.living.into_iter().flatten().filter(move |broker| named.contains(&broker.id))
@@ -62,8 +61,8 @@ impl Elsewhere<'_> {
 }
 
 impl Broker {
-    /// Brokers that are registered and have this listener, by id, those that are fenced among them. This node is there
-    /// from its start on.
+    /// Registered brokers that have this listener, including fenced ones, sorted by id. This node is listed even before
+    /// it has registered.
     pub fn brokers_of(&self, listener: usize) -> Vec<Living> {
         let Some(name) = self.settings.listeners.get(listener).map(|listener| listener.name.as_str()) else {
             return Vec::new();
@@ -80,7 +79,7 @@ impl Broker {
         let at = brokers.binary_search_by_key(&self.node, |broker| broker.id);
         if let Some(endpoint) = self.endpoints.get(listener).cloned() {
             match at {
-                // The registration of the process before this one may have had other ports.
+                // The registration may be from a previous process with different ports.
                 Ok(at) => brokers[at].endpoint = endpoint,
                 Err(at) => {
                     let rack = self.settings.rack.clone();
@@ -88,36 +87,36 @@ impl Broker {
                 }
             }
         }
-        // Whoever answers is there, as far as anybody knows that is.
+        // If every broker is fenced, report this one as live, since it is responding.
         if brokers.iter().all(|broker| broker.fenced) {
             brokers.iter_mut().filter(|broker| broker.id == self.node).for_each(|broker| broker.fenced = false);
         }
         brokers
     }
 
-    /// The brokers that clients of a listener may be sent to, by id.
+    /// The unfenced brokers that have this listener, sorted by id.
     pub fn living(&self, listener: usize) -> Vec<Living> {
         let mut brokers = self.brokers_of(listener);
         brokers.retain(|broker| !broker.fenced);
         brokers
     }
 
-    /// The broker to name as the controller: the active one where clients reach it, else this one, which passes on what
-    /// is for the controller.
+    /// The controller id to report: the active controller if clients can reach it, otherwise this broker, which
+    /// forwards controller requests.
     pub fn controller_of(&self, living: &[Living]) -> NodeId {
         let known = self.controller().filter(|id| living.iter().any(|broker| broker.id == *id));
         known.unwrap_or(self.node)
     }
 
-    /// Who leads what is not led here, for one answer to a client of that listener.
+    /// Starts collecting leader hints for one response on `listener`.
     pub fn elsewhere(&self, listener: usize) -> Elsewhere<'_> {
         Elsewhere { broker: self, listener, living: None, named: BTreeSet::new() }
     }
 
-    /// A partition as clients see it who may be sent to the brokers in `living`.
+    /// The state of a partition as reported to clients that can reach the brokers in `living`.
     pub fn seen(&self, topic: &TopicImage, index: Partition, partition: &PartitionImage, living: &[Living]) -> Seen {
         let lives = |id: NodeId| living.iter().any(|broker| broker.id == id);
-        // A log of ours in a directory that is out of service is offline, whatever the image says.
+        // A local log in a failed directory is offline regardless of the image.
         let serves = self
             .log_of(topic.id, index)
             .map(|log| self.hosted(log).is_some_and(|hosted| hosted.leader().is_ok()))
@@ -160,7 +159,7 @@ mod tests {
         assert_eq!(ids(&living), [1]);
         assert_eq!(living[0].endpoint, Endpoint { host: "h1".into(), port: 4444 });
         assert_eq!(broker.controller_of(&living), 1);
-        assert_eq!(broker.living(1), [], "nobody comes to a controller's listener to be sent elsewhere");
+        assert_eq!(broker.living(1), [], "the controller listener advertises no brokers");
     }
 
     fn register(broker: &mut Broker, id: NodeId, listener: &str) {
@@ -185,11 +184,11 @@ mod tests {
         assert_eq!(ids(&broker.living(0)), [0, 1]);
         assert_eq!(ids(&broker.brokers_of(0)), [0, 1, 3]);
         register(&mut broker, 1, "PLAINTEXT");
-        assert_eq!(broker.living(0)[1].endpoint.port, 4444, "the port that this process has");
+        assert_eq!(broker.living(0)[1].endpoint.port, 4444, "the port bound by this process");
         broker.image.replay(&Record::fence(1, 1));
         assert_eq!(ids(&broker.living(0)), [0]);
         broker.image.replay(&Record::fence(0, 0));
-        assert_eq!(ids(&broker.living(0)), [1], "whoever answers is there");
+        assert_eq!(ids(&broker.living(0)), [1], "the responding broker is listed as live");
     }
 
     #[test]
@@ -206,7 +205,7 @@ mod tests {
             broker.seen(topic, index, &topic.partitions[index as usize], &broker.living(0))
         };
         assert_eq!(see(&broker, 0), Seen { code: ErrorCode::None, leader: 2, offline: vec![] });
-        // This node leads it, and has not opened its log.
+        // This node is the leader but has not opened the log.
         assert_eq!(see(&broker, 1), Seen { code: ErrorCode::LeaderNotAvailable, leader: -1, offline: vec![1] });
         let elsewhere = |broker: &Broker, index: Partition| {
             let mut elsewhere = broker.elsewhere(0);
@@ -214,9 +213,9 @@ mod tests {
             (told[1], elsewhere.named().map(|leader| leader.endpoint.host).collect::<Vec<_>>())
         };
         assert_eq!(elsewhere(&broker, 0), (Some((2, 0)), vec!["h2".to_owned()]));
-        assert_eq!(elsewhere(&broker, 1), (None, vec![]), "it is this one");
+        assert_eq!(elsewhere(&broker, 1), (None, vec![]), "this broker is the leader");
         broker.image.replay(&Record::fence(2, 2));
         assert_eq!(see(&broker, 0), Seen { code: ErrorCode::LeaderNotAvailable, leader: -1, offline: vec![2] });
-        assert_eq!(elsewhere(&broker, 0), (None, vec![]), "nobody is there");
+        assert_eq!(elsewhere(&broker, 0), (None, vec![]), "the leader is fenced");
     }
 }

@@ -1,6 +1,6 @@
-//! Whether this node is still the controller, and whether it still leads a partition. One that was replaced, and has not heard
-//! of it, knows the cluster as it was: what it tells a client then need not be true any more. So a controller asks the quorum
-//! first, and answers when the others have said that they follow it; and the leader of a partition asks the controller.
+//! Leadership checks, which prevent stale reads. A deposed controller or partition leader may not know that it was
+//! replaced, and would answer clients from outdated state. The controller therefore confirms its leadership with the
+//! quorum before it responds (like Raft's read index), and a partition leader confirms with the controller.
 
 use super::Broker;
 use crate::event::{Effect, Peer};
@@ -9,70 +9,68 @@ use crate::parked::{Then, Token, Waiting};
 use crate::types::{ConnId, LogId, Millis};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-/// So many requests wait for that at most; the connections of more are closed.
+/// Maximum number of requests waiting for a check. Further requests close their connection.
 const WAITING_MAX: usize = 10_000;
-/// The controller has so long to say who leads, in milliseconds.
+/// Timeout for confirming partition leadership, in milliseconds.
 const LEADS_MS: Millis = 1_000;
 
-/// A request frame that is kept.
+/// A request frame that is buffered to be dispatched again later.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeptFrame {
-    /// The connection it came on.
     pub conn: ConnId,
-    /// Its place there.
+    /// The request's sequence number on its connection.
     pub slot: u64,
-    /// The other end.
     pub peer: Peer,
     /// Header and body.
     pub bytes: Vec<u8>,
 }
 
 impl KeptFrame {
-    /// The effect that brings it back.
+    /// The effect that dispatches the request again.
     pub(super) fn again(self) -> Effect<'static> {
         let KeptFrame { conn, slot, peer, bytes } = self;
         Effect::Again { conn, slot, peer, bytes }
     }
 }
 
-/// Requests that wait until it is certain.
+/// Requests waiting for confirmation that this node is still the controller.
 #[derive(Debug, Default)]
 pub(super) struct Certainty {
-    /// The number of the last question.
+    /// The id of the latest check.
     asked: u64,
-    /// By the question that each waits for.
+    /// Deferred requests, each with the id of the check it waits for.
     waiting: VecDeque<(u64, KeptFrame)>,
-    /// Those that may be answered as soon as they are back.
+    /// Requests whose check succeeded. They are handled when they are dispatched again.
     certain: BTreeSet<(ConnId, u64)>,
-    /// The request that is being handled: what it wants of the controller may have to go to another one.
+    /// The request being handled. It is kept because it may have to be forwarded to a new controller.
     serving: Option<KeptFrame>,
-    /// Requests whose commands are being decided here.
+    /// Requests whose commands the local controller is processing.
     served: BTreeMap<Token, KeptFrame>,
-    /// What else waits, the same way.
+    /// Callbacks in the purgatory that wait for a check, with its id.
     tokens: VecDeque<(u64, Token)>,
 }
 
 impl Certainty {
-    /// Nobody waits on this connection any more.
+    /// Drops the requests of a closed connection.
     pub(super) fn disconnected(&mut self, conn: ConnId) {
         self.waiting.retain(|(_, frame)| frame.conn != conn);
         self.certain.retain(|(of, _)| *of != conn);
-        // What it wanted is answered, to nobody; it is not done later.
+        // Submitted commands still complete, but are not retried on a new controller.
         self.served.retain(|_, frame| frame.conn != conn);
     }
 }
 
 impl Broker {
-    /// Whether a request of the controller may be answered now: it was asked for it, and the answer has come.
+    /// Whether the leadership check for this request has succeeded. Consumes the confirmation.
     pub fn is_certain(&mut self, conn: ConnId, slot: u64) -> bool {
         self.certainty.certain.remove(&(conn, slot))
     }
 
-    /// Keeps a request until it is certain that this node is the controller. It comes back then ([`Effect::Again`]), or when
-    /// it is certain that it is none.
+    /// Defers a request until this node's controller leadership is confirmed or lost. It is then dispatched again
+    /// ([`Effect::Again`]).
     pub fn answer_when_certain(&mut self, now: Millis, frame: KeptFrame, out: &mut Vec<Effect<'_>>) {
         if self.certainty.waiting.len() >= WAITING_MAX {
-            let reason = "too many requests wait for the controller".to_owned();
+            let reason = "too many requests are waiting for the controller".to_owned();
             return out.push(Effect::Close { conn: frame.conn, reason });
         }
         let Some(log) = &mut self.meta.log else { return out.push(frame.again()) };
@@ -82,7 +80,8 @@ impl Broker {
         self.drive_quorum(now, out);
     }
 
-    /// Asks whether this node leads partitions at a time from now on: `then` gets the logs of which that is certain.
+    /// Asks the controller whether this node still leads the given partitions. `then` gets the logs whose leadership
+    /// was confirmed at some point after this call.
     pub fn ask_whether_leads(
         &mut self,
         now: Millis,
@@ -90,7 +89,7 @@ impl Broker {
         then: Then<Vec<LogId>>,
         out: &mut Vec<Effect<'_>>,
     ) {
-        // The in-sync set as it is: the controller refuses it where it knows of another leader.
+        // Propose the unchanged ISR: the controller rejects it if the leader has changed.
         let part = |log: &LogId| {
             let hosted = self.hosted(*log)?;
             let known = self.image.partition(hosted.name.topic_id, hosted.name.partition)?;
@@ -109,7 +108,7 @@ impl Broker {
             let leads =
                 logs.into_iter().zip(results).filter(|(_, result)| result.is_ok()).map(|(log, _)| log).collect();
             match broker.is_controller() {
-                // It may have answered itself, and be replaced.
+                // The reply may be from the local controller, which may itself be deposed.
                 true => broker.when_certain(leads, then, out),
                 false => then(broker, leads, out),
             }
@@ -118,7 +117,7 @@ impl Broker {
         self.ask_controller_until(now, now.saturating_add(LEADS_MS), command, Box::new(answered), out);
     }
 
-    /// What this node has said as the controller counts if it is certain that it was.
+    /// Passes `leads` to `then` if this node is confirmed as the controller, and an empty list otherwise.
     fn when_certain(&mut self, leads: Vec<LogId>, then: Then<Vec<LogId>>, out: &mut Vec<Effect<'_>>) {
         let Some(log) = &mut self.meta.log else { return then(self, Vec::new(), out) };
         let answered = move |broker: &mut Broker, reply: Option<Reply>, out: &mut Vec<Effect<'_>>| {
@@ -132,17 +131,17 @@ impl Broker {
         self.drive_quorum(self.now, out);
     }
 
-    /// A client's request for the controller is handled from here on.
+    /// Marks the start of handling a client's controller request.
     pub fn decides_for(&mut self, frame: KeptFrame) {
         self.certainty.serving = Some(frame);
     }
 
-    /// It is handled, or under way.
+    /// Marks the end of the handler call. Its command may still be pending.
     pub fn decides_for_nobody(&mut self) {
         self.certainty.serving = None;
     }
 
-    /// What is submitted now is for the request that is being handled, if it is for one.
+    /// Takes the request being handled, if any, to associate it with the command about to be submitted.
     pub(super) fn take_served(&mut self) -> Option<KeptFrame> {
         self.certainty.serving.take()
     }
@@ -151,12 +150,12 @@ impl Broker {
         self.certainty.served.extend(frame.map(|frame| (token, frame)));
     }
 
-    /// The request of a command that is answered, or that nobody decides here any more.
+    /// Removes and returns the request behind a command that was completed or abandoned.
     pub(super) fn served(&mut self, token: Token) -> Option<KeptFrame> {
         self.certainty.served.remove(&token)
     }
 
-    /// When the question of this number was asked, nobody else was the controller.
+    /// The check with this id is confirmed: releases the requests that wait on it or on an earlier one.
     pub(super) fn was_controller(&mut self, question: u64, out: &mut Vec<Effect<'_>>) {
         while let Some((_, token)) = self.certainty.tokens.pop_front_if(|(number, _)| *number <= question) {
             if let Some(Waiting::Meta(then)) = self.parked.take(token) {
@@ -169,7 +168,8 @@ impl Broker {
         }
     }
 
-    /// This node decides nothing from here on: what waited goes to who does.
+    /// Controller leadership is lost: redispatches waiting requests so that they are forwarded, and fails waiting
+    /// callbacks.
     pub(super) fn is_no_controller(&mut self, out: &mut Vec<Effect<'_>>) {
         out.extend(self.certainty.waiting.drain(..).map(|(_, frame)| frame.again()));
         for (_, token) in std::mem::take(&mut self.certainty.tokens) {

@@ -1,8 +1,7 @@
-//! What is wanted of the active controller: this broker's own questions, and clients' requests that are passed on to it.
+//! The channel to the active controller, for this broker's own requests and forwarded client requests.
 //!
-//! An errand is kept until it is answered or its deadline passes. When the controller moves, or the way to it breaks,
-//! the errand goes to the next one: so it may be done twice, and what is asked here bears that. Frames are written and
-//! read by `api::peer`.
+//! A request is kept until it is answered or its deadline passes. After a controller change or a connection failure it
+//! is sent again, so every request must tolerate being executed twice. `api::peer` encodes and decodes the frames.
 
 use super::{Broker, KeptFrame};
 use crate::error::ErrorCode;
@@ -12,74 +11,73 @@ use crate::parked::{Then, Token, Waiting};
 use crate::types::{ConnId, Millis, NodeId};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-/// So many errands wait at most; more are refused at once.
+/// Maximum number of queued requests. Further ones fail immediately.
 const ERRANDS_MAX: usize = 10_000;
-/// So many are under way to one node at most.
+/// Maximum number of in-flight requests per node.
 const UNDER_WAY_MAX: usize = 256;
-/// No further client's request is kept while those that are take so many bytes.
+/// Further client requests are rejected while forwarded requests hold this many bytes.
 const RELAYED_BYTES_MAX: usize = 256 << 20;
-/// How long errands wait after they met no controller, in milliseconds: each time twice as long as before.
+/// Range of the exponential backoff after a request fails to reach the controller, in milliseconds.
 const RETRY_MS: std::ops::RangeInclusive<i64> = 5..=50;
-/// A client's request at which the controller's connection broke so often is given up.
+/// A forwarded request is abandoned after it is blamed for this many connection failures.
 const BREAKS_MAX: u32 = 3;
-/// So long the answer to a creation of topics waits until this node knows them, in milliseconds.
+/// Maximum time that a CreateTopics reply waits for the topics to appear in the local image, in milliseconds.
 const KNOWN_MS: i64 = 1_000;
 
-/// What the controller is wanted for.
+/// The body of a request to the controller.
 #[derive(Clone, Debug)]
 pub enum Wanted {
-    /// A question of this broker's.
+    /// A command issued by this broker.
     Command(Command),
-    /// A client's request.
+    /// A forwarded client request.
     Relay(KeptFrame),
 }
 
-/// One thing that the controller is to do.
+/// A queued or in-flight request to the controller.
 #[derive(Debug)]
 pub struct Errand {
-    /// What.
     pub wanted: Wanted,
-    /// The number under which a command was sent; a client's request keeps its own.
+    /// The correlation id that a command was sent with. A forwarded request keeps the client's.
     pub correlation_id: i32,
     token: Token,
-    /// So often a connection broke on which this was the oldest of a client's.
+    /// Number of connection failures during which this was the oldest forwarded request in flight.
     broke: u32,
 }
 
-/// Whom a reply on the control lane is for.
+/// The result of matching a response on the control channel to its request.
 #[derive(Debug)]
 pub enum Answered {
-    /// This errand.
+    /// The response answers this request.
     Errand(Errand),
-    /// One that went to another controller meanwhile.
+    /// The request has since been redirected to another controller.
     Late,
-    /// Nobody: nothing was asked.
+    /// No request is in flight.
     Nobody,
 }
 
-/// All errands.
+/// All queued and in-flight requests to the controller.
 #[derive(Debug, Default)]
 pub(super) struct Control {
     outbox: VecDeque<Errand>,
-    /// Under way, by node, oldest first: replies come in this order. `None` went elsewhere meanwhile.
+    /// In-flight requests by node, oldest first, which is the order of responses. `None` marks a redirected request.
     under_way: BTreeMap<NodeId, UnderWay>,
-    /// Answers that wait until this node knows the topics.
+    /// CreateTopics replies waiting for the topics to appear in the local image.
     until_known: Vec<Known>,
-    /// Nothing is sent before; 0 is at once.
+    /// End of the current backoff; 0 if there is none.
     not_before: Millis,
-    /// What was waited for last; 0 since a controller was met.
+    /// The last backoff; reset to 0 when a controller responds.
     waited_ms: i64,
-    /// Who the controller was at the last look.
+    /// The controller at the last poll.
     controller: Option<NodeId>,
     correlation_id: i32,
-    /// Connections of clients on a controller's listener.
+    /// Client connections on a controller listener.
     pub(super) clients: BTreeSet<ConnId>,
 }
 
 #[derive(Debug, Default)]
 struct UnderWay {
     sent: VecDeque<Option<Errand>>,
-    /// When the last reply came, or the oldest errand was sent.
+    /// When the last response arrived or the oldest request was sent.
     since: Millis,
 }
 
@@ -91,7 +89,7 @@ struct Known {
 }
 
 impl Control {
-    /// What clients' requests take until the controller has answered them, in bytes.
+    /// Bytes held by forwarded requests that the controller has not answered yet.
     fn relayed_bytes(&self) -> usize {
         let sent = self.under_way.values().flat_map(|way| way.sent.iter().flatten());
         let size = |errand: &Errand| match &errand.wanted {
@@ -101,7 +99,7 @@ impl Control {
         self.outbox.iter().chain(sent).map(size).sum()
     }
 
-    /// When errands are to be looked at again though nothing happened.
+    /// The next time a backoff, a delayed reply or a socket timeout expires.
     pub(super) fn deadline(&self, timeout_ms: i64) -> Option<Millis> {
         let retry = (!self.outbox.is_empty() && self.not_before > 0).then_some(self.not_before);
         let known = self.until_known.iter().map(|known| known.until).min();
@@ -112,7 +110,7 @@ impl Control {
 }
 
 impl Broker {
-    /// Asks the active controller, wherever it is; `then` gets its reply, or `None` when there was none in time.
+    /// Sends a command to the active controller, local or remote. `then` gets the reply, or `None` on timeout.
     pub fn ask_controller(
         &mut self,
         now: Millis,
@@ -124,7 +122,7 @@ impl Broker {
         self.ask_controller_until(now, deadline, command, then, out);
     }
 
-    /// The same, with a time after which there is no reply any more.
+    /// Like [`Broker::ask_controller`], with an explicit deadline.
     pub fn ask_controller_until(
         &mut self,
         now: Millis,
@@ -144,12 +142,12 @@ impl Broker {
         self.do_errands_here(now, out);
     }
 
-    /// Passes a client's request on to the active controller, which is another node; its reply goes to the client as
-    /// it comes. Without one in time the client's connection is closed.
+    /// Forwards a client request to the remote active controller and relays the response unchanged. On timeout the
+    /// client's connection is closed.
     pub fn pass_on(&mut self, now: Millis, frame: KeptFrame, out: &mut Vec<Effect<'_>>) {
         let conn = frame.conn;
         let close = move |_: &mut Broker, _: Option<Reply>, out: &mut Vec<Effect<'_>>| {
-            let reason = "a request for the controller was not answered in time: there is none, or it is moving";
+            let reason = "forwarded request timed out: there is no active controller, or it is changing";
             out.push(Effect::Close { conn, reason: reason.to_owned() });
         };
         if self.control.outbox.len() >= ERRANDS_MAX
@@ -163,18 +161,19 @@ impl Broker {
         self.control.outbox.push_back(Errand { wanted: Wanted::Relay(frame), correlation_id: 0, token, broke: 0 });
     }
 
-    /// A client speaks on a controller's listener: it has asked for versions, which no node does.
+    /// Marks a connection to a controller listener as a client's. Clients are recognized by ApiVersions, which nodes
+    /// never send.
     pub fn client_of_controllers(&mut self, conn: ConnId) {
         self.control.clients.insert(conn);
     }
 
-    /// Whether a client speaks on this connection to a controller's listener.
+    /// Whether this is a client's connection to a controller listener.
     pub fn is_client_of_controllers(&self, conn: ConnId) -> bool {
         self.control.clients.contains(&conn)
     }
 
-    /// A client that has hung up does not wait for the controller any more, and may have asked again elsewhere: what it
-    /// wanted is not done later, when it may be wrong.
+    /// Cancels the forwarded requests of a closed connection. The client may have retried elsewhere, so executing them
+    /// later could be wrong.
     pub(super) fn forget_relays(&mut self, conn: ConnId) {
         let sent = self.control.under_way.values().flat_map(|way| way.sent.iter().flatten());
         for errand in self.control.outbox.iter().chain(sent) {
@@ -186,7 +185,7 @@ impl Broker {
         self.control.outbox.retain(|errand| parked.holds(errand.token));
     }
 
-    /// The next errand to send, and the node it goes to: it counts as sent.
+    /// Returns the next request to send and its destination, and marks it as in flight.
     pub fn next_errand(&mut self, now: Millis) -> Option<(NodeId, &Errand)> {
         if self.control.outbox.is_empty() || now < self.control.not_before {
             return None;
@@ -214,7 +213,7 @@ impl Broker {
         Some((node, way.sent.back()?.as_ref()?))
     }
 
-    /// Whom the next reply of a node is for.
+    /// Matches a node's next response to its request.
     pub fn errand_answered(&mut self, now: Millis, node: NodeId) -> Answered {
         let Some(way) = self.control.under_way.get_mut(&node) else { return Answered::Nobody };
         way.since = now;
@@ -225,11 +224,11 @@ impl Broker {
         }
     }
 
-    /// An errand is done.
+    /// Completes a request with the controller's reply.
     pub fn errand_done(&mut self, errand: Errand, reply: Reply, out: &mut Vec<Effect<'_>>) {
         self.control.waited_ms = 0;
         match reply {
-            // Whoever asked looks the topics up next: the answer may be here before the records are.
+            // The caller looks up the topics next, and the reply may arrive before their metadata records.
             Reply::Topics(results) if !self.knows_all(&results) => {
                 let until = self.now.saturating_add(KNOWN_MS);
                 self.control.until_known.push(Known { until, token: errand.token, results });
@@ -238,13 +237,13 @@ impl Broker {
         }
     }
 
-    /// A client's request was answered by the controller: nothing waits for it any more. False when its time was up.
+    /// Completes a forwarded request. Returns false if it has already timed out.
     pub fn relay_done(&mut self, errand: &Errand) -> bool {
         self.control.waited_ms = 0;
         self.parked.take(errand.token).is_some()
     }
 
-    /// An errand met no controller: it is done again soon, by whoever is the controller then.
+    /// Requeues a request that did not reach the active controller, with backoff.
     pub fn errand_again(&mut self, now: Millis, errand: Errand) {
         if self.control.not_before <= now {
             self.control.waited_ms = (2 * self.control.waited_ms).clamp(*RETRY_MS.start(), *RETRY_MS.end());
@@ -253,8 +252,8 @@ impl Broker {
         self.control.outbox.push_front(errand);
     }
 
-    /// A connection to a controller broke, perhaps for what a client asks: an older one may not know the request. Others need
-    /// that connection, so it is not tried for ever.
+    /// Blames a connection failure on the oldest forwarded request, which an older controller may not support. Other
+    /// requests share the connection, so its retries are limited.
     pub fn suspect_relay(&mut self, node: NodeId, out: &mut Vec<Effect<'_>>) {
         let Some(way) = self.control.under_way.get_mut(&node) else { return };
         let is_relay = |errand: &Option<Errand>| errand.as_ref().is_some_and(|e| matches!(e.wanted, Wanted::Relay(_)));
@@ -268,9 +267,9 @@ impl Broker {
         }
     }
 
-    /// The lane to a controller broke: what was under way may have been done, and is done again.
+    /// Requeues all in-flight requests after the control channel fails. They may already have been executed.
     pub fn control_lost(&mut self, now: Millis, node: NodeId) {
-        // A broker whose connection broke is soon taken for gone.
+        // The controller soon fences a broker whose connection has closed.
         self.hurry();
         let Some(way) = self.control.under_way.remove(&node) else { return };
         for errand in way.sent.into_iter().rev().flatten() {
@@ -278,8 +277,8 @@ impl Broker {
         }
     }
 
-    /// What is to be done about errands after every step: those of a controller that is none any more go elsewhere,
-    /// and where it is this node they are done here.
+    /// Runs after every step: redirects requests sent to a former controller, detects timeouts, and executes requests
+    /// locally if this node is the controller.
     pub(super) fn mind_errands(&mut self, now: Millis, out: &mut Vec<Effect<'_>>) {
         let controller = self.controller();
         if self.control.controller != controller {
@@ -308,7 +307,7 @@ impl Broker {
         self.answer_known(now, out);
     }
 
-    /// Nothing more is asked: the node stops.
+    /// Fails all pending requests at shutdown.
     pub(super) fn drop_errands(&mut self, out: &mut Vec<Effect<'_>>) {
         let under_way = std::mem::take(&mut self.control.under_way);
         let sent = under_way.into_values().flat_map(|way| way.sent).flatten();

@@ -1,7 +1,8 @@
-//! Logs that were opened without records that had been on disk: the disk lost or changed them, and only this node can know it.
-//! While other replicas count as having everything that was acknowledged, one like that must not lead: the others would throw
-//! away what it lacks. So the controller is told that the copy is lost, as it is with a log directory that failed, and then that
-//! it has begun anew; it catches up from whoever leads. Where nobody is left who could, that is for the operator to say.
+//! Logs that turn out, when opened, to have lost flushed records. Only this node can detect the loss.
+//!
+//! Such a replica must not lead while other replicas are in the ISR or ELR, because they would truncate the records it
+//! lacks. The broker reports the replica to the controller as lost, as for a failed log directory, and then as a new
+//! replica, which catches up from the leader. If no other replica can lead, the operator must decide.
 
 use super::{Broker, State};
 use crate::event::{Effect, Level, Opened};
@@ -10,35 +11,36 @@ use crate::meta::{PartitionImage, directory};
 use crate::replica::Durability;
 use crate::types::LogId;
 
-/// So often the controller may refuse a damaged copy before the operator is told, every half a second.
+/// Number of rejections by the controller before an error is logged. Attempts are half a second apart.
 const REFUSALS_MAX: u32 = 20;
 
-/// What came of a log's damage.
+/// Progress of reporting a damaged log to the controller.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Damage {
-    /// There is none, or it matters no more.
+    /// The log is intact, or the damage has been dealt with.
     #[default]
     None,
-    /// The controller still counts on this copy.
+    /// The controller still considers this replica complete.
     Untold,
-    /// The controller counts on it no more, and has refused so often to take it for a new one: nobody leads.
+    /// The controller has marked the replica as lost. Counts how often it has refused to accept it as a new replica
+    /// because the partition has no leader.
     Told(u32),
 }
 
-/// Whether a log lacks what had been on disk.
+/// Whether a log has lost flushed records.
 pub(super) fn is_damaged(opened: &Opened, durability: Durability) -> bool {
-    // What was committed was on this disk, too, where that is the promise.
+    // With disk durability, every committed record had been flushed here.
     let lacks_committed = opened.unclean && durability == Durability::Disk && opened.high_watermark > opened.end;
     (opened.damaged || lacks_committed) && !Flaw::DamageUntold.is_planted()
 }
 
 impl Broker {
-    /// Whether a replica on another node counts as having everything that was acknowledged.
+    /// Whether another node's replica is in the ISR or ELR, and so has all acknowledged records.
     pub(super) fn others_count(&self, known: &PartitionImage) -> bool {
         known.isr.iter().chain(&known.elr).any(|id| *id != self.node)
     }
 
-    /// A log was opened, or something is new about its partition.
+    /// Updates the damage state after a log is opened or its partition changes.
     pub(super) fn look_at_damage(&mut self, log: LogId, out: &mut Vec<Effect<'_>>) {
         let Some(hosted) = self.hosted(log) else { return };
         let Some(known) = self.image.partition(hosted.name.topic_id, hosted.name.partition) else { return };
@@ -50,13 +52,13 @@ impl Broker {
             (_, Damage::None) => Damage::None,
             (State::Online(_), _) => {
                 let name = hosted.name.dir_name();
-                let message = format!("{name} is led by a damaged copy: acknowledged records may be lost");
+                let message = format!("{name}: a damaged replica is the leader; acknowledged records may be lost");
                 out.push(Effect::Note { level: Level::Error, message });
                 Damage::None
             }
             (_, Damage::Untold) if is_lost => Damage::Told(0),
             (_, Damage::Told(_)) if !is_lost => Damage::None,
-            // Who else counts may have changed.
+            // The ISR or ELR may have changed.
             (_, damage) => damage,
         };
         if let Some(hosted) = self.hosted_mut(log) {
@@ -66,7 +68,8 @@ impl Broker {
         self.look_at_place(log);
     }
 
-    /// The controller does not take a damaged copy for a new one: nobody leads, and others may have what it lacks.
+    /// Counts a refusal to accept a damaged replica as new: the partition has no leader, and other replicas may have
+    /// the missing records.
     pub(super) fn refused_as_new(&mut self, log: LogId, out: &mut Vec<Effect<'_>>) {
         let Some(hosted) = self.hosted_mut(log) else { return };
         let Damage::Told(refusals) = &mut hosted.damage else { return };
@@ -74,8 +77,9 @@ impl Broker {
         if *refusals == REFUSALS_MAX {
             let (topic, partition) = (&hosted.name.topic, hosted.name.partition);
             let message = format!(
-                "{topic}-{partition} has no leader: this copy is damaged, and waits for another one (hint: if none comes back, \
-                 `kq topic elect-leaders {topic} -p {partition} --type unclean` goes on with what there is)"
+                "{topic}-{partition} has no leader: the local replica is damaged and is waiting for another replica \
+                 (hint: if none returns, `kq topic elect-leaders {topic} -p {partition} --type unclean` continues \
+                 with the remaining data)"
             );
             out.push(Effect::Note { level: Level::Error, message });
         }

@@ -1,8 +1,8 @@
-//! This node's log directories (KIP-112, KIP-858): which are in service, and in which of them each replica lies.
+//! This node's log directories (KIP-112, KIP-858): which are online, and which directory holds each replica.
 //!
-//! The controller is told where replicas lie, and with the next sign of life which directories failed: it gives what lay
-//! there other leaders, and the rest goes on. A replica whose directory is not there at a start stays out of service: it is
-//! not begun anew elsewhere, for its records may come back.
+//! The broker reports replica assignments to the controller, and failed directories with the next heartbeat. The
+//! controller then elects new leaders for the affected partitions only. A replica whose directory is missing at startup
+//! stays offline and is not recreated elsewhere, because the directory may come back.
 
 use super::damage::Damage;
 use super::{Broker, State};
@@ -13,74 +13,73 @@ use crate::types::{LogId, Millis, Uuid};
 use std::collections::BTreeSet;
 use std::ops::Bound::{Excluded, Unbounded};
 
-/// So many replicas are placed with one request.
+/// Maximum number of replicas per AssignReplicasToDirs request.
 const PLACED_MAX: usize = 5_000;
-/// What the controller did not take is said again after so long, in milliseconds.
+/// Delay before a rejected assignment is retried, in milliseconds.
 const AGAIN_MS: i64 = 500;
 
-/// The log directories.
 #[derive(Debug, Default)]
 pub(super) struct Dirs {
-    /// Their ids, by the index that storage has for them.
+    /// Directory ids, by storage index.
     pub(super) ids: Vec<Uuid>,
     /// The real path of each entry of `log.dirs`.
     real_paths: Vec<String>,
-    /// Logs whose directories are gone are begun anew: the operator says so.
+    /// The operator allows logs in missing directories to be recreated empty.
     accepted: bool,
-    /// Some that are configured could not be used at the start.
+    /// Some configured directories were unusable at startup.
     incomplete: bool,
-    /// Those that failed since.
+    /// Directories that have failed since startup.
     offline: BTreeSet<usize>,
-    /// Logs that lie where the controller may not know it.
+    /// Logs whose directory assignment the controller may not know.
     untold: BTreeSet<LogId>,
-    /// The number of the last one that was told of.
+    /// The id of the last log reported.
     told_last: u32,
-    /// It is being told.
+    /// An AssignReplicasToDirs request is in flight.
     telling: bool,
-    /// Nothing is told before.
+    /// End of the retry backoff.
     not_before: Millis,
 }
 
-/// Where the log of a replica is to be opened.
+/// Where to open a replica's log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Home {
-    /// In this directory.
+    /// In the directory with this index.
     In(usize),
-    /// Wherever it is; where it is not yet, storage chooses.
+    /// Wherever it exists. Storage chooses the directory for a new log.
     Anywhere,
-    /// In a directory that is not in service.
+    /// Its directory is offline.
     OutOfService,
 }
 
 impl Dirs {
-    /// The ids of the directories in service.
+    /// The ids of the online directories.
     pub fn online(&self) -> Vec<Uuid> {
         let online = self.ids.iter().enumerate().filter(|(index, _)| !self.offline.contains(index));
         online.map(|(_, id)| *id).collect()
     }
 
-    /// The id of the directory that has the metadata log.
+    /// The id of the directory that holds the metadata log.
     pub fn of_metadata(&self) -> Uuid {
         self.ids.first().copied().unwrap_or_default()
     }
 
-    /// The ids of the directories that failed since the start.
+    /// The ids of the directories that have failed since startup.
     pub fn failed(&self) -> Vec<Uuid> {
         self.offline.iter().filter_map(|index| self.ids.get(*index)).copied().collect()
     }
 
-    /// Where the log of a replica is that the metadata place in `directory`.
+    /// Locates the log of a replica that the metadata assigns to `directory`.
     pub fn home(&self, directory: Uuid) -> Home {
         match self.ids.iter().position(|id| *id == directory) {
             Some(index) if self.offline.contains(&index) => Home::OutOfService,
             Some(index) => Home::In(index),
-            // With all directories there, the one that had it was replaced.
+            // If all configured directories are usable, an unknown id means that the directory was replaced.
             None if self.incomplete && directory::is_known(directory) => Home::OutOfService,
             None => Home::Anywhere,
         }
     }
 
-    /// Whether a log may be in a directory that is not there: on a disk that is not mounted, perhaps.
+    /// Whether `directory` is missing and may still hold logs, for example on an unmounted disk.
     pub fn misses(&self, directory: Uuid) -> bool {
         !self.accepted && !self.ids.is_empty() && directory::is_known(directory) && !self.ids.contains(&directory)
     }
@@ -91,8 +90,8 @@ impl Dirs {
 }
 
 impl Broker {
-    /// The ids of this node's log directories, by index, before it begins: a broker that comes back with all of them has
-    /// what it had.
+    /// Sets the log directory ids, by index, before startup. A broker that restarts with the same ids is assumed to
+    /// have its data.
     pub fn set_log_dirs(&mut self, ids: Vec<Uuid>) {
         self.dirs.ids = ids;
     }
@@ -107,17 +106,17 @@ impl Broker {
         dirs.any(|(entry, real)| real == path && self.settings.is_cordoned(entry))
     }
 
-    /// Some of the log directories that this node should have cannot be used.
+    /// Records that some configured log directories are unusable.
     pub fn lacks_log_dirs(&mut self) {
         self.dirs.incomplete = true;
     }
 
-    /// Directories that are not there are gone for good: what only they had is lost.
+    /// Treats missing directories as permanently lost, along with data that only they held.
     pub fn accept_lost_logs(&mut self) {
         self.dirs.accepted = true;
     }
 
-    /// A log directory is out of service: all its partitions are.
+    /// Takes a log directory and all its partitions offline.
     pub fn dir_failed(&mut self, dir: usize, out: &mut Vec<Effect<'_>>) {
         if !self.dirs.offline.insert(dir) {
             return;
@@ -129,10 +128,10 @@ impl Broker {
         self.hurry();
     }
 
-    /// A log is to lie in another directory (KIP-113). One that lies there stays: a move that is under way is called off.
+    /// Starts moving a log to another directory (KIP-113). Naming its current directory cancels a move in progress.
     ///
     /// # Errors
-    /// KAFKA_STORAGE_ERROR where one of the two directories is out of service.
+    /// KAFKA_STORAGE_ERROR if the source or destination directory is offline.
     pub fn carry(&mut self, log: LogId, dir: usize, out: &mut Vec<Effect<'_>>) -> Result<(), ErrorCode> {
         let hosted = self.hosted(log).ok_or(ErrorCode::ReplicaNotAvailable)?;
         if self.dirs.offline.contains(&dir) || matches!(hosted.state, State::Offline(_)) {
@@ -142,11 +141,11 @@ impl Broker {
         Ok(())
     }
 
-    /// A log is nearly copied: it rests until it is opened where the copy is.
+    /// The future log has nearly caught up: pauses the partition until it is reopened in the new directory.
     pub fn carried(&mut self, log: LogId, generation: u32, dir: usize, out: &mut Vec<Effect<'_>>) {
         let Some(hosted) = self.hosted(log) else { return };
         if hosted.generation != generation || matches!(hosted.state, State::Opening | State::Offline(_)) {
-            // It was cut or opened anew meanwhile: the copy is of another log.
+            // The log was truncated or reopened meanwhile, so the copy is stale.
             let generation = hosted.generation;
             return out.push(Effect::Carry { log, generation, dir });
         }
@@ -156,26 +155,26 @@ impl Broker {
         self.fail_waiters(log, ErrorCode::NotLeaderOrFollower, out);
     }
 
-    /// A log was opened, or could not be: the controller may have to be told where it lies.
+    /// Queues a check of the log's directory assignment, after an attempt to open it.
     pub(super) fn look_at_place(&mut self, log: LogId) {
         if !self.dirs.ids.is_empty() {
             self.dirs.untold.insert(log);
         }
     }
 
-    /// Tells the controller where replicas lie, where it believes something else.
+    /// Reports directory assignments that differ from the metadata to the controller.
     pub(super) fn tell_places(&mut self, now: Millis, out: &mut Vec<Effect<'_>>) {
         if self.dirs.untold.is_empty() || self.dirs.telling || now < self.dirs.not_before {
             return;
         }
-        // Its time has come: where nothing can be told yet, what changes that comes by itself.
+        // The backoff is over. If nothing can be sent yet, the event that changes that triggers another step.
         self.dirs.not_before = 0;
         if self.broker_epoch() < 0 || !self.is_registered() || self.has_left() {
             return;
         }
         let dirs = &self.dirs;
         let told = |log: &LogId| Some((*log, self.placing(*log)?));
-        // Those that are refused for now do not keep the others back.
+        // Resume after the last log reported, so that rejected assignments do not starve the others.
         let last = LogId(dirs.told_last);
         let next = dirs.untold.range((Excluded(last), Unbounded)).chain(dirs.untold.range(..=last));
         let next = next.filter_map(told).take(PLACED_MAX);
@@ -191,8 +190,8 @@ impl Broker {
         let then = move |broker: &mut Broker, reply: Option<Reply>, out: &mut Vec<Effect<'_>>| {
             broker.dirs.telling = false;
             match reply {
-                // Where it refuses one, the partition has changed: its log will be looked at again. Only one that nobody leads yet
-                // is told again, and one that there is more to say of.
+                // A rejection means that the partition has changed, which queues its log again. Retry only logs that
+                // have no leader yet, are damaged, or have moved since.
                 Some(Reply::Assigned(results)) => {
                     for (at, log) in logs.iter().enumerate() {
                         let is_refused = results.get(at) == Some(&Err(ErrorCode::LeaderNotAvailable));
@@ -213,18 +212,20 @@ impl Broker {
         self.ask_controller(now, command, Box::new(then), out);
     }
 
-    /// Where a log lies, if the metadata say something else.
+    /// A log's actual directory assignment, if it differs from the metadata.
     fn placing(&self, log: LogId) -> Option<Placing> {
         let hosted = self.hosted(log)?;
         let known = self.image.partition(hosted.name.topic_id, hosted.name.partition)?;
         let directory = match (hosted.dir, &hosted.state) {
             _ if hosted.damage == Damage::Untold && self.others_count(known) => directory::LOST,
             (Some(dir), _) => *self.dirs.ids.get(dir)?,
-            // It could not be opened, and nobody had written down where it is: what is known may come back as it was.
+            // The log failed to open and has no recorded directory. A recorded one is left unchanged, since it may come
+            // back.
             (None, State::Offline(fault)) if !fault.passes && !directory::is_known(known.directory(self.node)) => {
                 match self.dirs.failed()[..] {
                     [] => return None,
-                    // Then it comes back with that directory: called lost, the last one in sync could never lead again.
+                    // The replica then returns with that directory. If marked as lost, the last ISR member could never
+                    // lead again.
                     [only] => only,
                     _ => directory::LOST,
                 }
@@ -236,8 +237,8 @@ impl Broker {
     }
 }
 
-/// Why a replica does not serve whose log directory does not.
+/// The error for a replica in an offline log directory.
 pub(super) fn out_of_service() -> StorageFault {
-    let message = "its log directory is out of service".to_owned();
+    let message = "its log directory is offline".to_owned();
     StorageFault::new(message)
 }

@@ -1,5 +1,5 @@
-//! First batches of idempotent producers that come before this node knows the partition: it is to lead it, and hears of that
-//! a moment later. A producer sends such a batch again; what it sent after it must not be taken in its place meanwhile.
+//! First batches of idempotent producers that arrive just before this node learns that it hosts the partition. The
+//! producer retries such a batch, and its later batches must not be accepted ahead of the retry.
 
 use super::Broker;
 use super::partition::OVERTAKEN_MS;
@@ -9,26 +9,26 @@ use crate::record::producer::Producers;
 use crate::types::{Millis, Partition, TopicId};
 use std::collections::VecDeque;
 
-/// Batches that are remembered at most: the oldest go first.
+/// Maximum number of batches remembered. The oldest are evicted first.
 const BATCHES_MAX: usize = 10_000;
-/// No topic has a longer name.
+/// Kafka's limit on the length of a topic name.
 const NAME_BYTES_MAX: usize = 249;
 
-/// How a producer names a topic.
+/// How a Produce request identifies a topic.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Named {
-    /// By its name, up to version 12.
+    /// By name, up to v12.
     Name(String),
-    /// By its id, since.
+    /// By id, from v13.
     Id(TopicId),
 }
 
-/// What is remembered, oldest first.
+/// The rejected first batches, oldest first.
 #[derive(Debug, Default)]
 pub(super) struct Early(VecDeque<(Millis, Named, Partition, BatchHeader)>);
 
 impl Early {
-    /// Tells a partition that is hosted from now on of whom it has to expect a first batch.
+    /// Moves the entries for a newly hosted partition into `overtaken`, the producers whose first batch it must expect.
     pub(super) fn hand_over(&mut self, now: Millis, name: &LogName, overtaken: &mut Producers) {
         self.forget(now);
         self.0.retain(|(at, topic, partition, header)| {
@@ -50,7 +50,7 @@ impl Early {
 }
 
 impl Broker {
-    /// Notes a batch that is refused because this node has no copy of its partition, as far as it knows yet.
+    /// Records a batch that was rejected because this node does not host its partition yet.
     pub fn refused_before_known(&mut self, now: Millis, topic: Named, partition: Partition, batch: &[u8]) {
         let Ok(header) = BatchHeader::peek(batch) else { return };
         let is_long = matches!(&topic, Named::Name(name) if name.len() > NAME_BYTES_MAX);

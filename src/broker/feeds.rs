@@ -1,9 +1,9 @@
-//! What followers elsewhere want of the partitions led here: one feed a node, as a fetch session (KIP-227).
+//! The leader side of replication: one fetch session per follower node (KIP-227).
 //!
-//! - A follower says once where it stands with a partition. That ask is open until it is answered: with records, with an
-//!   error, or with where the logs part. Then it is said again.
-//! - An answer looks only at asks that have news, so that a quiet partition costs nothing.
-//! - A node's requests are answered one after the other: what a later one says changes no answer to an earlier one.
+//! - A follower sends its position in a partition once. That fetch stays pending until it is completed with records, an
+//!   error or a diverging epoch. The follower then sends its position again.
+//! - A response examines only partitions that have changed, so idle partitions cost nothing.
+//! - A node's requests are served in order, so a later request cannot affect the response to an earlier one.
 
 use super::{Broker, ReplyTo};
 use crate::event::{Effect, Question};
@@ -13,60 +13,53 @@ use crate::replica::Leader;
 use crate::types::{ConnId, Epoch, LogId, Millis, NodeId, Offset, Partition, TopicId};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-/// Requests of one node that wait for their turn; a node that sends more does not keep to the rules.
+/// Maximum number of queued requests per node. A well-behaved follower stays below it.
 const QUEUED_MAX: usize = 8;
 
-/// Where a follower stands with a partition.
+/// A follower's position in a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Ask {
-    /// The topic.
     pub topic: TopicId,
-    /// The partition.
     pub partition: Partition,
-    /// It has everything below.
+    /// The fetch offset: the follower has all records below it.
     pub offset: Offset,
-    /// The leader epoch of its last record; -1 without one.
+    /// The leader epoch of the follower's last record; -1 if it has none.
     pub last_epoch: Epoch,
-    /// The leader epoch it is in.
+    /// The follower's current leader epoch.
     pub epoch: Epoch,
-    /// Where its log begins.
+    /// The follower's log start offset.
     pub start: Offset,
-    /// The high watermark that it knows, and the start of its log; then what it was told of them.
+    /// The high watermark and log start offset that the follower knows: initially from its request, then as last sent
+    /// to it.
     pub told: (Offset, Offset),
-    /// Bytes at most.
     pub max_bytes: u32,
 }
 
-/// A request for more.
+/// A follower's Fetch request.
 #[derive(Debug)]
 pub struct FeedRequest {
-    /// Whom to answer.
     pub to: ReplyTo,
-    /// The node.
     pub node: NodeId,
-    /// The epoch of its registration.
     pub broker_epoch: i64,
-    /// The session, and the request's number in it; number 0 begins one.
+    /// Session id and session epoch. Epoch 0 starts a new session.
     pub session: (i32, i32),
-    /// Where it stands with partitions that were answered for, or never said.
+    /// Positions for partitions that are new to the session or whose last fetch was completed.
     pub asks: Vec<Ask>,
-    /// To be answered by then.
+    /// When the response is due at the latest.
     pub deadline: Millis,
-    /// Bytes that make an answer worth its while.
+    /// Respond as soon as this many bytes are available.
     pub min_bytes: u64,
-    /// Bytes at most.
     pub max_bytes: u32,
 }
 
-/// An ask that is open.
+/// A partition fetch that has not been completed yet.
 #[derive(Clone, Copy, Debug)]
 pub struct Opened {
-    /// What was said.
     pub ask: Ask,
     turn: u64,
 }
 
-/// One node's.
+/// The fetch session of one follower node.
 #[derive(Debug)]
 struct Feed {
     session: i32,
@@ -74,19 +67,19 @@ struct Feed {
     conn: ConnId,
     broker_epoch: i64,
     open: BTreeMap<LogId, Opened>,
-    /// Asks that there may be news for.
+    /// Pending fetches that may have something to return.
     due: BTreeSet<LogId>,
     turns: u64,
-    /// The request that waits for news.
+    /// The request that is waiting for data.
     waiting: Option<Token>,
-    /// It is to be looked at once this pass has written all that it writes.
+    /// A wakeup is scheduled for after this pass's writes.
     called: bool,
-    /// A request is being answered: others wait.
+    /// A request is being served, so later ones are queued.
     busy: bool,
     queue: VecDeque<FeedRequest>,
 }
 
-/// All feeds.
+/// The fetch sessions of all follower nodes.
 #[derive(Debug, Default)]
 pub struct Feeds {
     by_node: BTreeMap<NodeId, Feed>,
@@ -94,7 +87,7 @@ pub struct Feeds {
 }
 
 impl Feeds {
-    /// Begins a session, in the place of the one before.
+    /// Starts a session, replacing the node's previous one.
     pub fn begin(&mut self, request: &FeedRequest) -> i32 {
         self.sessions = (self.sessions & (i32::MAX >> 1)) + 1;
         let feed = Feed {
@@ -114,7 +107,7 @@ impl Feeds {
         self.sessions
     }
 
-    /// Whether this is the session's next request; it counts as taken then.
+    /// Whether this is the session's next request. If so, advances the session epoch.
     pub fn goes_on(&mut self, request: &FeedRequest) -> bool {
         let feed = self.by_node.get_mut(&request.node);
         let Some(feed) = feed.filter(|feed| (feed.session, feed.next) == request.session) else { return false };
@@ -123,12 +116,12 @@ impl Feeds {
         true
     }
 
-    /// The session of a node, while it has one.
+    /// The id of a node's session, if it has one.
     pub fn session(&self, node: NodeId) -> Option<i32> {
         self.by_node.get(&node).map(|feed| feed.session)
     }
 
-    /// Takes in where a follower stands.
+    /// Records a follower's position.
     pub fn say(&mut self, node: NodeId, log: LogId, ask: Ask) {
         let Some(feed) = self.by_node.get_mut(&node) else { return };
         feed.turns += 1;
@@ -136,7 +129,7 @@ impl Feeds {
         feed.due.insert(log);
     }
 
-    /// Asks that there may be news for, each once, those first that have waited longest.
+    /// Takes the pending fetches that may have something to return, oldest first.
     pub fn take_due(&mut self, node: NodeId) -> Vec<(LogId, Opened)> {
         let Some(feed) = self.by_node.get_mut(&node) else { return Vec::new() };
         feed.waiting = None;
@@ -147,39 +140,39 @@ impl Feeds {
         due
     }
 
-    /// There is still something for an ask.
+    /// Marks a pending fetch as still having something to return.
     pub fn put_back(&mut self, node: NodeId, log: LogId) {
         if let Some(feed) = self.by_node.get_mut(&node) {
             feed.due.insert(log);
         }
     }
 
-    /// The follower is told high watermark and log start.
+    /// Records the high watermark and log start offset sent to the follower.
     pub fn told(&mut self, node: NodeId, log: LogId, told: (Offset, Offset)) {
         if let Some(open) = self.by_node.get_mut(&node).and_then(|feed| feed.open.get_mut(&log)) {
             open.ask.told = told;
         }
     }
 
-    /// An ask is answered.
+    /// Completes a pending fetch.
     pub fn answered(&mut self, node: NodeId, log: LogId) {
         if let Some(feed) = self.by_node.get_mut(&node) {
             feed.open.remove(&log);
         }
     }
 
-    /// What followers of a log have said of it last: node, broker epoch, ask.
+    /// The pending fetches for a log, as node, broker epoch and position.
     pub fn asks_for(&self, log: LogId) -> Vec<(NodeId, i64, Ask)> {
         let ask = |(node, feed): (&NodeId, &Feed)| Some((*node, feed.broker_epoch, feed.open.get(&log)?.ask));
         self.by_node.iter().filter_map(ask).collect()
     }
 
-    /// A connection is gone, and what was asked on it.
+    /// Drops the sessions of a closed connection.
     pub fn disconnected(&mut self, conn: ConnId) {
         self.by_node.retain(|_, feed| feed.conn != conn);
     }
 
-    /// A request begins to be answered; a later one waits in line. `None` where this one has to wait.
+    /// Returns the request if it can be served immediately. Otherwise queues it and returns `None`.
     fn enter(&mut self, request: FeedRequest) -> Option<FeedRequest> {
         match self.by_node.get_mut(&request.node).filter(|feed| feed.busy && feed.conn == request.to.conn) {
             Some(feed) if feed.queue.len() < QUEUED_MAX => {
@@ -192,7 +185,8 @@ impl Feeds {
 }
 
 impl Broker {
-    /// Takes a follower's request in its turn: the one before, where it still waits, is answered with what there is.
+    /// Admits a follower's request in order. If its previous request is still waiting, that one is answered first with
+    /// the available data.
     pub fn feed(&mut self, request: FeedRequest, out: &mut Vec<Effect<'_>>) -> Option<FeedRequest> {
         let token = self.feeds.by_node.get_mut(&request.node).and_then(|feed| feed.waiting.take());
         if let Some(waiting) = token.and_then(|token| self.parked.take(token)) {
@@ -201,21 +195,21 @@ impl Broker {
         self.feeds.enter(request)
     }
 
-    /// A request is being answered, and needs to look into files for that.
+    /// Marks a session as busy while its request waits for storage.
     pub fn feed_reads(&mut self, node: NodeId) {
         if let Some(feed) = self.feeds.by_node.get_mut(&node) {
             feed.busy = true;
         }
     }
 
-    /// A request is answered, or waits: the next one in line.
+    /// Returns the next queued request, once the current one is answered or delayed.
     pub fn feed_next(&mut self, node: NodeId) -> Option<FeedRequest> {
         let feed = self.feeds.by_node.get_mut(&node)?;
         feed.busy = false;
         feed.queue.pop_front()
     }
 
-    /// A request waits for news.
+    /// Delays a request until there is new data.
     pub fn park_feed(&mut self, node: NodeId, deadline: Millis, then: Then<Woken>) {
         let token = self.parked.put(Waiting::Any { logs: Vec::new(), then }, Some(deadline));
         if let Some(feed) = self.feeds.by_node.get_mut(&node) {
@@ -223,14 +217,14 @@ impl Broker {
         }
     }
 
-    /// Something can be said of a log that is of no hurry: its high watermark, or its start.
+    /// Marks a log's high watermark or start offset as changed, without waking any follower.
     pub(super) fn feeds_have_news(&mut self, log: LogId) {
         for feed in self.feeds.by_node.values_mut().filter(|feed| feed.open.contains_key(&log)) {
             feed.due.insert(log);
         }
     }
 
-    /// A log reaches `end`: who waits for records below that is answered, once everything that this pass writes is written.
+    /// The log has grown to `end`: answers followers waiting below that offset, after all writes of this pass.
     pub(super) fn feeds_grow(&mut self, log: LogId, end: Offset, out: &mut Vec<Effect<'_>>) {
         let mut calls = Vec::new();
         for (node, feed) in &mut self.feeds.by_node {
@@ -241,7 +235,7 @@ impl Broker {
             }
         }
         for node in calls {
-            // Storage answers after what it is doing: an answer to no question is the end of this pass's writes.
+            // Storage answers queries after its pending writes, so an empty query marks the end of this pass.
             let then = move |broker: &mut Broker, _, out: &mut Vec<Effect<'_>>| broker.wake_feed(node, out);
             self.ask(Question::Locate { reads: Vec::new(), max_bytes: 0 }, Box::new(then), out);
         }
@@ -256,7 +250,7 @@ impl Broker {
         }
     }
 
-    /// Followers of a log hear at once what is new of it, records or not.
+    /// Answers the waiting followers of a log immediately, even without records.
     pub(super) fn feeds_tell(&mut self, log: LogId, out: &mut Vec<Effect<'_>>) {
         let feeds = self.feeds.by_node.values_mut().filter(|feed| feed.open.contains_key(&log));
         let tokens: Vec<Token> = feeds.filter_map(|feed| feed.waiting.take()).collect();
@@ -267,31 +261,33 @@ impl Broker {
         }
     }
 
-    /// What the followers of a log have said counts again: it was forgotten here, and they have no reason to repeat it.
+    /// Reapplies the pending fetch positions after the leader has lost its follower state. Followers have no reason to
+    /// resend them.
     pub(super) fn hear_followers_again(&mut self, log: LogId, out: &mut Vec<Effect<'_>>) {
         for (node, broker_epoch, ask) in self.feeds.asks_for(log) {
             if self.leader_at(log, ask.epoch).is_ok_and(|leader| agrees(leader, &ask)) {
-                // Who is refused here is an earlier life of that node.
+                // Only a previous incarnation of the node is rejected here.
                 let _ = self.fetched_by(log, node, broker_epoch, (ask.start, ask.offset), out);
             }
         }
     }
 }
 
-/// Where a follower's log parts from the leader's, if it does, or may.
+/// The epoch and offset at which a follower's log diverges, or may diverge, from the leader's.
 pub fn parting(leader: &Leader, ask: &Ask) -> Option<(Epoch, Offset)> {
     if ask.last_epoch < 0 {
         return None;
     }
-    // Its last records are not known to be committed, and what stood in their place here is deleted, epochs and all. If they
-    // were others, it would go on to take their producers' retries for duplicates, and acknowledge what nobody has.
+    // The follower's last records are not known to be committed, and the leader has deleted that range with its epochs.
+    // If the records differed, the follower would later treat producer retries as duplicates and acknowledge records
+    // that no replica has.
     let is_in_doubt = ask.offset == leader.start()
         && ask.told.0 < ask.offset
         && leader.epochs().end_of(ask.last_epoch, leader.end()).is_none();
     leader.diverging(ask.last_epoch, ask.offset).or(is_in_doubt.then_some((ask.last_epoch, ask.offset)))
 }
 
-/// Whether a follower's log is a beginning of the leader's.
+/// Whether a follower's log is a prefix of the leader's.
 pub fn agrees(leader: &Leader, ask: &Ask) -> bool {
     (parting(leader, ask).is_none() || Flaw::EarlierFetchCounted.is_planted())
         && ask.offset >= leader.start()

@@ -1,9 +1,10 @@
-//! What the followers here fetch, from whom: a session with each leader (KIP-227), in which a follower says once where it
-//! stands, and again when that was answered.
+//! The replica fetcher: one fetch session per leader (KIP-227). A follower sends its position in a partition once, and
+//! again after that fetch is completed.
 //!
-//! One fetch is always under way to each leader, and waits there for news. The next one goes when all that the last one
-//! brought is safe. What becomes ready before the answer goes in a second one, which makes the leader answer the first. A
-//! partition with an error is left alone for a while, the others go on.
+//! One fetch to each leader is always in flight, waiting there for data. The next is sent once the data from the last
+//! one is persisted (written, and flushed if the topic requires it). Partitions that become ready earlier go in a
+//! second fetch, which makes the leader answer the first. A partition with an error backs off without delaying the
+//! others.
 
 use super::damage::Damage;
 use super::replication::second_of;
@@ -15,96 +16,90 @@ use crate::types::{LogId, Millis, NodeId, Partition, TopicId};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Bound;
 
-/// Fetches under way to one leader at most.
+/// Maximum number of in-flight fetches per leader.
 const FETCHES_MAX: usize = 2;
-/// A partition whose bytes are not safe after so long does not hold the others up any more, in milliseconds.
+/// Maximum time that a partition with unpersisted data delays the next fetch, in milliseconds.
 const SAFE_MS: i64 = 100;
-/// After a lane broke, it is not tried again for so long, in milliseconds.
+/// Backoff after a connection failure, in milliseconds.
 const LOST_MS: i64 = 50;
-/// A partition whose copy has to wait for its rate is looked at again after so long, in milliseconds.
+/// Interval at which a throttled partition is checked again, in milliseconds.
 const THROTTLE_LOOK_MS: i64 = 1_000;
 
-/// The fetches to all leaders.
+/// Fetch state for all leaders.
 #[derive(Debug, Default)]
 pub(super) struct Fetching {
     lanes: BTreeMap<NodeId, FetchLane>,
-    /// Followers that have yet to say something to the leader that they have now.
+    /// Logs that have yet to send their position to their current leader.
     fresh: BTreeSet<LogId>,
     correlation_id: i32,
 }
 
-/// The fetches to one leader.
+/// Fetch state for one leader.
 #[derive(Debug, Default)]
 struct FetchLane {
-    /// The session's id, and the next request's number in it; 0 and 0 begin one.
+    /// Session id and next session epoch. `(0, 0)` starts a new session.
     session: (i32, i32),
-    /// The epoch of this broker's registration under which everything was said.
+    /// The broker epoch under which the positions were sent.
     broker_epoch: i64,
-    /// Under way, oldest first.
+    /// In-flight requests, oldest first.
     sent: VecDeque<SentFetch>,
-    /// Requests that were ever sent.
+    /// Sequence number of the latest request.
     count: u64,
-    /// What was said and is not answered.
+    /// Positions that were sent and not yet completed.
     said: BTreeMap<(TopicId, Partition), FetchPart>,
-    /// Who has something to say.
+    /// Logs that have a position to send.
     due: BTreeSet<LogId>,
-    /// Who will have once its bytes are safe, as the append or sync under way tells: it holds the next fetch up ...
+    /// Logs waiting for an append or flush to complete. They delay the next fetch.
     unsafe_yet: BTreeSet<LogId>,
-    /// ... until then; 0 is not at all.
+    /// End of that delay; 0 if there is none.
     unsafe_until: Millis,
-    /// So many of them have held a fetch up for long enough.
+    /// Number of unpersisted logs that have already used up the delay.
     slow: usize,
-    /// Partitions that are left alone for a while, and until when. Who speaks again before that says nothing twice.
+    /// Partitions in backoff, with its end. A stale entry is harmless: an unchanged position is not sent twice.
     alone: BTreeSet<(Millis, LogId)>,
-    /// The lane is left alone until then; 0 is not at all.
+    /// End of the backoff for this leader; 0 if there is none.
     not_before: Millis,
 }
 
-/// A fetch that is under way.
+/// An in-flight fetch request.
 #[derive(Debug)]
 pub struct SentFetch {
-    /// The request's number on the wire.
     pub correlation_id: i32,
-    /// The session, and the request's number in it.
+    /// Session id and session epoch.
     pub session: (i32, i32),
     count: u64,
     at: Millis,
 }
 
-/// Whether an answer is about what holds still.
+/// Whether a partition's response applies to the latest position sent.
 pub enum Said {
-    /// This was said last.
+    /// It does, and this is that position.
     Holds(FetchPart),
-    /// Something else was said since.
+    /// It is stale: a newer position has been sent.
     Anew,
 }
 
-/// Where a follower said that it stands.
+/// A partition's position as sent to its leader.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct FetchPart {
-    /// The log here.
     pub log: LogId,
-    /// The topic.
     pub topic: TopicId,
-    /// The partition.
     pub partition: Partition,
-    /// From where.
     pub position: Position,
-    /// Bytes at most.
     pub max_bytes: i32,
-    /// Under which registration of this broker.
+    /// This broker's epoch at the time.
     broker_epoch: i64,
-    /// In which request.
+    /// Sequence number of the request that carried it.
     count: u64,
 }
 
 impl Fetching {
-    /// A log follows somebody, or somebody else, or from another position than it said.
+    /// Marks a log whose leader or position has changed, so that its position is sent.
     pub(super) fn follows(&mut self, log: LogId) {
         self.fresh.insert(log);
     }
 
-    /// All that a follower holds is safe.
+    /// Marks a follower's data as persisted, so that it can fetch again.
     pub(super) fn is_safe(&mut self, log: LogId, leader: NodeId) {
         if let Some(lane) = self.lanes.get_mut(&leader)
             && lane.unsafe_yet.remove(&log)
@@ -113,12 +108,12 @@ impl Fetching {
         }
     }
 
-    /// When fetches are to be looked at though nothing happened.
+    /// The next time a timeout or backoff expires.
     pub(super) fn deadline(&self, timeout_ms: i64) -> Option<Millis> {
         self.lanes.values().filter_map(|lane| lane.deadline(timeout_ms)).min()
     }
 
-    /// Leaders that do not answer.
+    /// Leaders whose oldest fetch has timed out.
     fn silent(&self, now: Millis, timeout_ms: i64) -> Vec<NodeId> {
         let late = |lane: &FetchLane| lane.sent.front().is_some_and(|sent| sent.at.saturating_add(timeout_ms) <= now);
         self.lanes.iter().filter(|(_, lane)| late(lane)).map(|(node, _)| *node).collect()
@@ -134,21 +129,21 @@ impl FetchLane {
         [silent, held, lost, alone].into_iter().flatten().min()
     }
 
-    /// Forgets the session: the next fetch begins another one.
+    /// Discards the session. The next fetch starts a new one.
     fn begin_anew(&mut self) {
         (self.session, self.said) = ((0, 0), BTreeMap::new());
     }
 
-    /// Whether a fetch may go at all.
+    /// Whether another fetch may be sent.
     fn is_free(&self) -> bool {
-        // Until the session has an id, there is no second request in it.
+        // A second request needs the session id from the first response.
         let most = if self.session.0 == 0 { 1 } else { FETCHES_MAX };
         self.not_before == 0 && self.sent.len() < most
     }
 }
 
 impl Broker {
-    /// The next fetch to send, if one is due, and what it says: it counts as sent.
+    /// Returns the next fetch that is due, with its partitions, and marks it as in flight.
     pub fn next_fetch(&mut self, now: Millis) -> Option<(NodeId, &SentFetch, Vec<FetchPart>)> {
         let mut next = self.fetching.lanes.first_key_value().map(|(node, _)| *node);
         let (node, parts) = loop {
@@ -170,7 +165,7 @@ impl Broker {
         Some((node, lane.sent.back()?, parts))
     }
 
-    /// The fetch that a node's next reply answers.
+    /// Takes the request that a node's next response answers.
     pub fn fetch_answered(&mut self, now: Millis, node: NodeId) -> Option<SentFetch> {
         let lane = self.fetching.lanes.get_mut(&node)?;
         let sent = lane.sent.pop_front()?;
@@ -181,21 +176,22 @@ impl Broker {
         Some(sent)
     }
 
-    /// The session that a leader has begun.
+    /// Records the id of a session that the leader has created.
     pub fn fetch_session(&mut self, node: NodeId, sent: &SentFetch, id: i32) {
         if let Some(lane) = self.fetching.lanes.get_mut(&node).filter(|_| sent.session.0 == 0) {
             lane.session = (id, 1);
         }
     }
 
-    /// What was said of a partition, up to the request that is answered. `None` when nothing was ever said of it.
+    /// Matches a partition in the response to `sent` with its pending position. `None` if the partition was not
+    /// requested.
     pub fn fetch_said(&self, node: NodeId, sent: &SentFetch, key: (TopicId, Partition)) -> Option<Said> {
         let said = self.fetching.lanes.get(&node)?.said.get(&key)?;
         Some(if said.count <= sent.count { Said::Holds(*said) } else { Said::Anew })
     }
 
-    /// A node answered what was said of a partition, or told something that the follower here did not hear: it is to be said
-    /// again. Where the answer did not end the question, there may be another one.
+    /// Schedules a partition's position to be sent again, because its fetch was completed (`ends`) or the follower
+    /// could not process the response. Unless `ends` is set, further responses for the old position may arrive.
     pub fn fetched(&mut self, now: Millis, node: NodeId, part: &FetchPart, ends: bool) {
         let (log, key) = (part.log, (part.topic, part.partition));
         if let Some(lane) = self.fetching.lanes.get_mut(&node) {
@@ -205,7 +201,7 @@ impl Broker {
             }
         }
         let Some(State::Following(follower)) = self.hosted(log).map(|hosted| &hosted.state) else {
-            // It is being cut, or does not follow any more.
+            // The log is being truncated or is no longer a follower.
             return self.fetching.follows(log);
         };
         let (ready, retry_at) = (follower.position(now).is_some(), follower.retry_at());
@@ -219,7 +215,7 @@ impl Broker {
         }
     }
 
-    /// A lane for fetches broke, or its node does not answer for the moment.
+    /// Resets the session and backs off after a connection failure or timeout.
     pub fn fetch_lost(&mut self, now: Millis, node: NodeId) {
         if let Some(lane) = self.fetching.lanes.get_mut(&node) {
             lane.sent.clear();
@@ -228,7 +224,7 @@ impl Broker {
         }
     }
 
-    /// A leader refused a whole fetch.
+    /// Handles a top-level error in a fetch response.
     pub fn fetch_refused(&mut self, now: Millis, node: NodeId, code: ErrorCode, out: &mut Vec<Effect<'_>>) {
         let pause_ms = self.settings.cluster.replica.fetch_backoff_ms;
         let Some(lane) = self.fetching.lanes.get_mut(&node) else { return };
@@ -237,11 +233,11 @@ impl Broker {
             return;
         }
         lane.not_before = now.saturating_add(pause_ms);
-        let message = format!("node {node} refused a fetch of its partitions: {code}");
+        let message = format!("replica fetch from node {node} failed: {code}");
         out.push(Effect::Note { level: Level::Warn, message });
     }
 
-    /// What is to be done about fetches after every step.
+    /// Runs after every step: schedules new followers and detects timeouts.
     pub(super) fn mind_fetches(&mut self, now: Millis, out: &mut Vec<Effect<'_>>) {
         if !self.fetching.fresh.is_empty() {
             self.look_at_fresh_followers();
@@ -253,7 +249,8 @@ impl Broker {
         }
     }
 
-    /// Followers have something to say to their leader. Who is being opened is noted again when it has its role.
+    /// Schedules changed followers with their leaders. A log that is being opened is marked again when it gets its
+    /// role.
     fn look_at_fresh_followers(&mut self) {
         for log in std::mem::take(&mut self.fetching.fresh) {
             let Some(State::Following(follower)) = self.hosted(log).map(|hosted| &hosted.state) else { continue };
@@ -264,13 +261,13 @@ impl Broker {
         }
     }
 
-    /// What is to be said in a leader's next fetch; `None` when none is due.
+    /// The partitions for the next fetch from a leader; `None` if no fetch is due.
     fn wanted_from(&mut self, now: Millis, node: NodeId) -> Option<Vec<FetchPart>> {
         let (broker_epoch, reachable) = (self.broker_epoch(), self.is_reachable(node, Lane::Fetch));
         let Broker { fetching, hosted, replication, image, node: me, settings, dirs, .. } = self;
         let replica = &settings.cluster.replica;
         let lane = fetching.lanes.get_mut(&node)?;
-        // A time that is past is none any more.
+        // Clear expired deadlines.
         for at in [&mut lane.not_before, &mut lane.unsafe_until] {
             *at = if *at <= now { 0 } else { *at };
         }
@@ -283,7 +280,7 @@ impl Broker {
         if !reachable || !lane.is_free() {
             return None;
         }
-        // What a damaged copy lacks could not be told any more once it has gone on: first the controller hears of it.
+        // A damaged replica must be reported to the controller first, because fetching would hide the loss.
         let is_told = |hosted: &Hosted| hosted.damage != Damage::Untold || dirs.ids.is_empty();
         let follower = |log: &LogId| match hosted.get(log.0 as usize)?.as_deref().filter(|hosted| is_told(hosted)) {
             Some(hosted @ Hosted { state: State::Following(follower), .. }) if follower.leader == node => {
@@ -291,13 +288,13 @@ impl Broker {
             }
             _ => None,
         };
-        // Nearly all are taken out as they become safe: after every step not all of them are looked at.
+        // Most logs are removed as they are persisted, so avoid scanning the whole set after every step.
         while let Some(log) = lane.unsafe_yet.first()
             && follower(log).is_none_or(|(follower, _)| follower.position(now).is_some())
         {
             lane.due.extend(lane.unsafe_yet.pop_first());
         }
-        // Who is slow holds the others up once, not at every answer.
+        // A slow log delays the others once, not after every response.
         let waits = lane.unsafe_yet.len();
         lane.slow = if lane.unsafe_until == 0 { waits } else { lane.slow.min(waits) };
         if lane.sent.is_empty() && waits > lane.slow {
@@ -305,7 +302,7 @@ impl Broker {
         }
         let followed = replication.followed.get(&node);
         if lane.session.0 == 0 || lane.broker_epoch != broker_epoch {
-            // A session knows only what is said in it, and so does this broker's registration.
+            // A new session or broker epoch needs all positions again.
             lane.due.extend(followed.into_iter().flatten());
             lane.broker_epoch = broker_epoch;
         }
@@ -315,7 +312,7 @@ impl Broker {
         lane.due.retain(|log| {
             let Some((follower, hosted)) = follower(log) else { return false };
             let Some(position) = follower.position(now) else {
-                // The end of its rest brings it back, or that of its append or sync.
+                // It is rescheduled when its backoff ends or its append or flush completes.
                 match follower.retry_at() {
                     at if at > now => lane.alone.insert((at, *log)),
                     _ => lane.unsafe_yet.insert(*log),
@@ -325,7 +322,7 @@ impl Broker {
             let mut max_bytes = replica.fetch_max_bytes;
             if Broker::copies_throttled(image, *me, hosted) {
                 if copying_at > now && !follower.keeps_up() {
-                    // The rate may change meanwhile.
+                    // The throttle rate may change meanwhile.
                     lane.alone.insert((copying_at.min(now.saturating_add(THROTTLE_LOOK_MS)), *log));
                     return false;
                 }
@@ -341,7 +338,7 @@ impl Broker {
             }
             false
         });
-        // With an answer still to come, a second fetch is worth its while only for what is new.
+        // While a fetch is in flight, send a second one only for new positions.
         let is_due = !parts.is_empty() || (lane.sent.is_empty() && followed.is_some());
         is_due.then_some(parts)
     }

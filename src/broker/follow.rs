@@ -1,4 +1,4 @@
-//! Partitions that another node leads: what is to be fetched from whom, and what its answers do to the logs here.
+//! Follower replicas: applies the leader's fetch responses to the local logs.
 
 use super::{Broker, State};
 use crate::event::{Effect, Level};
@@ -8,7 +8,7 @@ use crate::types::{LogId, Millis, ProducerId};
 use std::borrow::Cow;
 
 impl Broker {
-    /// Takes in a leader's answer for a partition.
+    /// Applies a leader's fetch response for one partition.
     pub fn heard_from_leader<'a>(
         &mut self,
         now: Millis,
@@ -50,7 +50,7 @@ impl Broker {
         }
     }
 
-    /// A log was begun anew for batches that are here already.
+    /// Appends the batches that were stashed while the log was being fully truncated.
     pub(super) fn resume_copying(&mut self, log: LogId, out: &mut Vec<Effect<'_>>) {
         let now = self.now;
         let Some(hosted) = self.hosted_mut(log) else { return };
@@ -71,7 +71,7 @@ impl Broker {
         let Some(hosted) = self.hosted_mut(log) else { return };
         let State::Following(follower) = &mut hosted.state else { return };
         if follower.take_missed() {
-            // Some producer's batches may have been among it.
+            // The skipped range may have held batches of any existing producer.
             hosted.whole_from = hosted.whole_from.max(issued);
         }
         let generation = hosted.generation;
@@ -97,21 +97,23 @@ impl Broker {
         let high_watermark = follower.high_watermark();
         let (kept, message) = match cut {
             Cut::From(to) => {
-                (to, format!("{name}: offsets {to} to {end} are not in the log of the leader, node {leader}: they go"))
+                (to, format!("{name}: truncating offsets {to} to {end}, which diverge from the log of the leader, \
+                     node {leader}"))
             }
             Cut::All(at) => (
                 start,
-                format!("{name}: {start} to {end} is thrown away; it begins again at {at}, as node {leader} has it"),
+                format!("{name}: discarding offsets {start} to {end} and restarting the log at {at} to match the \
+                     leader, node {leader}"),
             ),
         };
-        // What was committed goes only after an election that was not clean, or where the leader deleted it.
+        // Committed records are removed only after an unclean election, or if the leader has deleted them.
         let level = if kept < high_watermark && end > start { Level::Warn } else { Level::Info };
         out.push(Effect::Note { level, message });
         hosted.forget_overtaken(now);
         hosted.expire_producers(now, expire_ms);
         if matches!(cut, Cut::All(_)) || kept < high_watermark {
-            // What the leader's log had before its new start nobody here has seen; and what was committed and goes will not
-            // be sent again.
+            // Producer state becomes incomplete: this replica never saw the batches below the leader's start offset,
+            // and producers do not resend committed batches.
             hosted.whole_from = ProducerId::MAX;
         }
         hosted.generation = generation;

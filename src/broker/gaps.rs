@@ -1,31 +1,32 @@
-//! Gaps in an idempotent producer's sequence that this node has made itself, by telling it to send a batch again.
+//! Gaps in an idempotent producer's sequence that this broker caused by rejecting a batch with a retriable error.
 //!
-//! A producer has several batches on their way. When one is refused for now and the trouble ends before the next one is looked
-//! at, that one does not fit. Apache Kafka answers OUT_OF_ORDER_SEQUENCE_NUMBER. librdkafka then raises its epoch and numbers
-//! anew all that is not acknowledged, in all partitions (`rd_kafka_handle_idempotent_Produce_error`): what a leader before
-//! had taken, and not answered, is in the log twice. So a batch directly behind a refused one is to be sent again as well, and
-//! the producer hears of a gap only when it is not about to fill it.
+//! A producer has several batches in flight. If one is rejected and the condition clears before the next is handled,
+//! the next is out of sequence, and Apache Kafka returns OUT_OF_ORDER_SEQUENCE_NUMBER. librdkafka then bumps its epoch
+//! and renumbers all unacknowledged batches in all partitions (`rd_kafka_handle_idempotent_Produce_error`), which
+//! duplicates batches that a previous leader appended but did not acknowledge. So the batch right after a rejected one
+//! also gets a retriable error, and a gap is reported only when the producer is not about to fill it.
 
 use crate::record::BatchHeader;
 use crate::record::batch::add_sequence;
 use crate::types::{Partition, ProducerId, TopicId};
 use std::collections::BTreeSet;
 
-/// At least so many refusals are remembered, and at most twice as many. One matters while the next batch is on its way.
+/// Minimum number of rejections remembered; the maximum is twice that. An entry matters only while the next batch is in
+/// flight.
 const REFUSALS_MAX: usize = 10_000;
 
-/// Where a batch begins, among all batches of all producers.
+/// Identifies a batch by producer, partition and base sequence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Place {
     producer: ProducerId,
     epoch: i16,
-    /// Zero where this node does not know the topic yet.
+    /// Zero if this node does not know the topic yet.
     topic: TopicId,
     partition: Partition,
     sequence: i32,
 }
 
-/// A batch of an idempotent producer: where it begins, and where the next one does.
+/// The sequence range of an idempotent producer's batch.
 #[derive(Clone, Copy, Debug)]
 pub struct Sequenced {
     at: Place,
@@ -33,7 +34,7 @@ pub struct Sequenced {
 }
 
 impl Sequenced {
-    /// `None` for bytes that are no batch, or one without a producer. `topic` is none where it is not known here.
+    /// `None` if the bytes are not a batch or have no producer id. `topic` is `None` if it is unknown here.
     pub fn of(topic: Option<TopicId>, partition: Partition, batch: &[u8]) -> Option<Sequenced> {
         let header = BatchHeader::peek(batch).ok().filter(BatchHeader::has_producer)?;
         let at = Place {
@@ -47,7 +48,7 @@ impl Sequenced {
     }
 }
 
-/// The places directly behind refused batches.
+/// The keys of the batches that directly follow rejected ones.
 #[derive(Debug, Default)]
 pub struct Gaps {
     recent: BTreeSet<Place>,
@@ -55,7 +56,7 @@ pub struct Gaps {
 }
 
 impl Gaps {
-    /// Its producer is told to send this batch again.
+    /// Records a batch that was rejected with a retriable error.
     pub fn open(&mut self, refused: Sequenced) {
         if self.recent.len() == REFUSALS_MAX {
             self.older = std::mem::take(&mut self.recent);
@@ -63,8 +64,8 @@ impl Gaps {
         self.recent.insert(Place { sequence: refused.next_sequence, ..refused.at });
     }
 
-    /// Whether the batch before this one was refused. It says so once for each refusal: if this one comes again and still
-    /// does not fit, its producer has nothing to put before it, and must hear that.
+    /// Whether this batch directly follows a rejected one. True once per rejection: if its retry is still out of
+    /// sequence, the gap is real and the producer must be informed.
     pub fn excuse(&mut self, batch: Sequenced) -> bool {
         let places = [batch.at, Place { topic: TopicId::ZERO, ..batch.at }];
         places.iter().any(|place| self.recent.remove(place) || self.older.remove(place))
@@ -83,7 +84,7 @@ mod tests {
         let mut builder = Builder::new(Codec::None, None);
         builder.set_producer(producer, 0, sequence);
         (0..2).for_each(|_| builder.push(0, None, None, &[]));
-        Sequenced::of(topic, 0, &builder.finish()).expect("it has a producer")
+        Sequenced::of(topic, 0, &builder.finish()).expect("the batch has a producer id")
     }
 
     #[test]

@@ -1,12 +1,12 @@
-//! What groups have chosen for themselves, kept beside the coordinators: it counts from a group's next decision on, so a
-//! living member hears of a new heartbeat interval, and has a new session timeout, with its next heartbeat.
+//! Per-group config overrides, cached for the coordinators. A change applies from the group's next operation, so an
+//! existing member gets a new heartbeat interval or session timeout with its next heartbeat.
 
 use super::Broker;
 use crate::config::group_config;
 use crate::meta::ResourceType;
 
 impl Broker {
-    /// The configs of one group have changed.
+    /// Recomputes one group's settings after its configs change.
     pub(super) fn configure_group(&mut self, group: &str) {
         let own = self.image.overrides(ResourceType::Group, group);
         if own.is_empty() {
@@ -17,7 +17,7 @@ impl Broker {
         }
     }
 
-    /// What groups stand on has changed: the broker's own settings, or the metadata has just been read.
+    /// Recomputes all groups' settings after the broker's settings change or the metadata is loaded.
     pub(super) fn configure_groups(&mut self) {
         let names: Vec<String> = self.image.configured(ResourceType::Group).map(str::to_owned).collect();
         for name in names {

@@ -1,11 +1,11 @@
-//! The broker as group coordinator: one shard of groups for each partition of `__consumer_offsets` that it leads. Loads
-//! shards from their logs, appends what they decide, and gives replies when that is committed.
+//! The group coordinator: one shard of groups for each `__consumer_offsets` partition that this broker leads. It loads
+//! shards from their logs, appends the records they produce, and replies once those are committed.
 //!
-//! A shard comes with leadership and goes with it. It answers once everything is loaded that was in the log when this
-//! node began to lead, and that is committed by then: an earlier leader may have acknowledged all of it.
+//! A shard exists only while this node leads its partition. It serves requests once the log is committed and loaded up
+//! to its end at the time of election, because a previous leader may have acknowledged all of it.
 //!
-//! One batch is in flight a partition; what is decided meanwhile forms the next one. A reply waits for every record that
-//! was decided before it. When an append fails, the shard is thrown away and loaded again once its log is open.
+//! Each partition has one batch in flight, and records produced meanwhile form the next. A reply waits for all records
+//! produced before it. If an append fails, the shard is discarded and reloaded once its log is open.
 
 mod load;
 
@@ -23,70 +23,71 @@ use crate::types::{LogId, Millis, Offset, Partition, TopicId, Uuid};
 use std::borrow::Cow;
 use std::collections::{BTreeMap, VecDeque};
 
-/// An alarm that is so late, in milliseconds, went off while this node slept.
+/// A timer that fires this late, in milliseconds, means that the process was paused.
 const LATE_MS: Millis = 1_000;
 
-/// Records that may wait for a partition's log. Where there are more, it takes none, and nobody is helped by another one.
+/// Maximum number of records queued per partition. A longer queue means that the log is stalled, so requests are
+/// rejected.
 const OPEN_RECORDS_MAX: usize = 100_000;
-/// Fewer replies that wait are not worth a look.
+/// Minimum queue length at which replies to expired requests are purged.
 const REPLIES_LOOK: usize = 4_096;
 
-/// What a command to a group comes to: a reply, or why the coordinator has none.
+/// The reply to a group command, or a coordinator error.
 pub type GroupResult = Result<group::Reply, ErrorCode>;
 
-/// All that this node coordinates.
+/// The group coordinator state of this node.
 #[derive(Debug)]
 pub struct Groups {
     coordinators: BTreeMap<Partition, Coordinator>,
     by_log: BTreeMap<LogId, Partition>,
     coordinated: u64,
-    /// Requests that ask several groups, by number.
+    /// Requests that span several groups, by id.
     gathers: BTreeMap<u64, Gather>,
     gathered: u64,
-    /// The earliest alarm of any shard, or an earlier time.
+    /// A lower bound on the earliest timer of any shard.
     wake_at: Option<Millis>,
-    /// When a partition that could not be loaded is to be loaded again: the earliest, or an earlier time.
+    /// A lower bound on the earliest retry of a failed load.
     load_at: Option<Millis>,
-    /// When old offsets are looked for next, and in which partition.
+    /// The time and partition of the next offset expiration check.
     expire_at: Option<(Millis, Partition)>,
     seed: [u64; 2],
-    /// Grows with every change of a topic.
+    /// Incremented on every topic change.
     pub(super) topics_version: u64,
-    /// Settings of the groups that have configs of their own, by name; see `group_configs`.
+    /// Settings of the groups that have config overrides, by name; see `group_configs`.
     pub(super) own: OwnSettings,
 }
 
 #[derive(Debug)]
 struct Coordinator {
     log: LogId,
-    /// Names this coordinator: what was asked for one before it is answered too late.
+    /// Identifies this coordinator instance, so that completions for an earlier one are ignored.
     number: u64,
     shard: Shard,
-    /// The next offset to load; `None` once all is loaded.
+    /// The next offset to load; `None` once loading is complete.
     loading: Option<Offset>,
-    /// Where the log ended when this node began to lead: so far it is loaded.
+    /// The log end offset when this node became the leader. Loading stops there.
     load_end: Offset,
-    /// A portion is being read.
+    /// A read is in progress.
     reading: bool,
-    /// When to load it again from its beginning: it could not be loaded.
+    /// When to restart a failed load from the beginning.
     again_at: Option<Millis>,
-    /// How long the last pause between two tries was.
+    /// The last backoff between load attempts.
     pause_ms: Millis,
-    /// How many records were decided, how many of them are committed, and how many will be with the batch in flight.
+    /// Record counts: produced, committed, and committed once the batch in flight is.
     decided: u64,
     committed: u64,
     flight: Option<u64>,
-    /// Decided, and not yet handed to the log.
+    /// Records not yet submitted to the log.
     open: VecDeque<Decided>,
-    /// Replies, and how many records must be committed first.
+    /// Pending replies, each with the record count that must be committed first.
     replies: VecDeque<(u64, Token, group::Reply)>,
-    /// With so many replies it is looked whether somebody still waits for each.
+    /// Queue length at which replies to expired requests are purged.
     look_at_replies: usize,
 }
 
 impl Coordinator {
-    /// How many records go into the next batch: whole decisions, as half of one must not be there without the other. Only one
-    /// that is too large for any batch is divided.
+    /// The number of records for the next batch. The records of one operation must be written atomically, so an
+    /// operation is split only if it is too large for any batch.
     fn count_for_batch(&self, max_bytes: usize) -> usize {
         let (mut bytes, mut whole) = (0, 0);
         for (index, Decided { key, value, ends }) in self.open.iter().enumerate() {
@@ -99,8 +100,8 @@ impl Coordinator {
         whole
     }
 
-    /// A reply waits for the log, and whoever asked does not wait for ever: where too few replicas are left nothing is
-    /// committed, and clients ask again and again.
+    /// Purges replies to expired requests. With too few in-sync replicas nothing is committed, and client retries would
+    /// grow the queue without bound.
     fn forget_replies(&mut self, parked: &Parked) {
         if self.replies.len() >= self.look_at_replies {
             self.replies.retain(|(_, token, _)| parked.holds(*token));
@@ -109,12 +110,12 @@ impl Coordinator {
     }
 }
 
-/// A record that is decided.
+/// An encoded record waiting to be appended.
 #[derive(Debug)]
 struct Decided {
     key: Vec<u8>,
     value: Option<Vec<u8>>,
-    /// The last one of what was decided together.
+    /// This is the last record of its operation.
     ends: bool,
 }
 
@@ -130,7 +131,7 @@ impl std::fmt::Debug for Gather {
     }
 }
 
-/// Topics as the groups may know them.
+/// The metadata image as seen by groups, with its topics version.
 struct Known<'a>(&'a Image, u64);
 
 impl Topics for Known<'_> {
@@ -156,7 +157,7 @@ impl Topics for Known<'_> {
 }
 
 impl Groups {
-    /// Nothing is coordinated yet; `seed` makes members' ids.
+    /// `seed` is used to generate member ids.
     pub(super) fn new(seed: [u64; 2]) -> Groups {
         Groups {
             coordinators: BTreeMap::new(),
@@ -189,7 +190,7 @@ impl Groups {
 }
 
 impl Broker {
-    /// Sees to it that `__consumer_offsets` is there; `then` runs once it is, or has been refused.
+    /// Creates `__consumer_offsets` if it is missing. `then` runs once it exists or creation has failed.
     pub fn with_offsets_topic(&mut self, then: Then<()>, out: &mut Vec<Effect<'_>>) {
         if self.image.topic(OFFSETS_TOPIC).is_some() {
             return then(self, (), out);
@@ -212,7 +213,7 @@ impl Broker {
             if let Some(meta::Reply::Topics(results)) = reply {
                 for (name, refusal) in results.into_iter().filter_map(|(name, result)| Some((name, result.err()?))) {
                     if refusal.code != ErrorCode::TopicAlreadyExists {
-                        let message = format!("cannot create {name}: {}; groups are not served", refusal.message);
+                        let message = format!("cannot create {name}: {}; consumer groups are unavailable", refusal.message);
                         out.push(Effect::Note { level: Level::Error, message });
                     }
                 }
@@ -222,10 +223,10 @@ impl Broker {
         self.ask_controller(self.now, command, Box::new(created), out);
     }
 
-    /// The partition that coordinates a group, if it is served here.
+    /// The offsets partition of a group, if this broker is its coordinator. An empty group id maps to a partition too.
     ///
     /// # Errors
-    /// INVALID_GROUP_ID never: an empty name has a partition, too. NOT_COORDINATOR, COORDINATOR_LOAD_IN_PROGRESS.
+    /// NOT_COORDINATOR or COORDINATOR_LOAD_IN_PROGRESS.
     fn coordinator_of(&self, group: &str) -> Result<Partition, ErrorCode> {
         let topic = self.image.topic(OFFSETS_TOPIC).ok_or(ErrorCode::NotCoordinator)?;
         let partition = partition_of(group, i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX));
@@ -241,12 +242,12 @@ impl Broker {
         }
     }
 
-    /// Whether the log has not taken for too long what was decided.
+    /// Whether too many records are queued for the partition's log.
     fn is_behind(&self, partition: Partition) -> bool {
         self.groups.coordinators.get(&partition).is_some_and(|coordinator| coordinator.open.len() >= OPEN_RECORDS_MAX)
     }
 
-    /// Asks a group; `then` gets the reply once everything that it rests on is committed.
+    /// Submits a command to a group. `then` gets the reply once all records it depends on are committed.
     pub fn group(&mut self, group: &str, command: Command, then: Then<GroupResult>, out: &mut Vec<Effect<'_>>) {
         let partition = match self.coordinator_of(group) {
             Ok(partition) if self.parked.len() >= PARKED_REQUESTS_MAX || self.is_behind(partition) => {
@@ -255,7 +256,7 @@ impl Broker {
             Ok(partition) => partition,
             Err(code) => return then(self, Err(code), out),
         };
-        // Joins and syncs wait for others; everything else waits for the disk alone.
+        // Joins and syncs wait for other members. Other commands wait only for the log, so they get a timeout.
         let waits = matches!(command, Command::Join(_) | Command::Sync(_));
         let timeout_ms = self.settings.groups.offsets_commit_timeout_ms;
         let deadline = (!waits).then(|| self.now.saturating_add(timeout_ms));
@@ -263,7 +264,7 @@ impl Broker {
         self.with_shard(partition, out, |shard, cx| shard.submit(cx, token, group, command));
     }
 
-    /// Asks several groups; `then` gets all results, in order.
+    /// Submits commands to several groups. `then` gets all results, in order.
     pub fn group_all(
         &mut self,
         commands: Vec<(String, Command)>,
@@ -279,8 +280,8 @@ impl Broker {
         }
     }
 
-    /// All groups that are coordinated here, once everything that they rest on is committed. `then` gets
-    /// COORDINATOR_LOAD_IN_PROGRESS while some are not known yet.
+    /// Lists the groups coordinated here, once their records are committed. `then` gets COORDINATOR_LOAD_IN_PROGRESS
+    /// while any shard is loading.
     pub fn list_groups(&mut self, then: Then<Result<Vec<Listed>, ErrorCode>>, out: &mut Vec<Effect<'_>>) {
         if self.groups.coordinators.values().any(|coordinator| coordinator.loading.is_some()) {
             return then(self, Err(ErrorCode::CoordinatorLoadInProgress), out);
@@ -297,7 +298,7 @@ impl Broker {
             for result in results {
                 match (result, &mut listed) {
                     (Ok(group::Reply::Listed(groups)), Ok(listed)) => listed.extend(groups),
-                    // Groups that went elsewhere meanwhile are not here.
+                    // Groups whose coordinator has moved meanwhile are omitted.
                     (Err(code), Ok(_)) if code != ErrorCode::NotCoordinator => listed = Err(code),
                     _ => {}
                 }
@@ -315,13 +316,13 @@ impl Broker {
         }
     }
 
-    /// How much is kept of all groups that are coordinated here.
+    /// Statistics summed over all shards.
     pub fn groups_kept(&self) -> group::Kept {
         let shards = self.groups.coordinators.values().map(|coordinator| &coordinator.shard);
         shards.map(Shard::kept).fold(group::Kept::default(), |all, one| all + one)
     }
 
-    /// Begins to wait for so many results; `then` gets them, in order.
+    /// Starts collecting `count` results for `then`, and returns the id of the collection.
     fn gather(&mut self, count: usize, then: Then<Vec<GroupResult>>) -> u64 {
         self.groups.gathered += 1;
         let results = vec![Err(ErrorCode::UnknownServerError); count];
@@ -329,7 +330,7 @@ impl Broker {
         self.groups.gathered
     }
 
-    /// Who takes one of the results.
+    /// The callback that stores the result at `index`.
     fn gathered(number: u64, index: usize) -> Then<GroupResult> {
         Box::new(move |broker: &mut Broker, result: GroupResult, out: &mut Vec<Effect<'_>>| {
             let Some(gather) = broker.groups.gathers.get_mut(&number) else { return };
@@ -343,7 +344,7 @@ impl Broker {
         })
     }
 
-    /// A log is out of service or gone: its coordinator is, too, and whoever waits for it is told.
+    /// Unloads the coordinator of a log that is no longer led here, and fails its waiting requests.
     pub(super) fn group_log_lost(&mut self, log: LogId, out: &mut Vec<Effect<'_>>) {
         let Some(partition) = self.groups.by_log.remove(&log) else { return };
         let Some(mut coordinator) = self.groups.coordinators.remove(&partition) else { return };
@@ -352,7 +353,7 @@ impl Broker {
         self.fail_groups(tokens, ErrorCode::NotCoordinator, out);
     }
 
-    /// The node stops: joins and syncs that wait for others are sent away. What waits for the disk is left to finish.
+    /// Fails waiting joins and syncs at shutdown. Requests that wait for the log are left to finish.
     pub fn drain_groups(&mut self, out: &mut Vec<Effect<'_>>) {
         let shards = self.groups.coordinators.values_mut().map(|coordinator| &mut coordinator.shard);
         let tokens: Vec<Token> = shards.flat_map(Shard::abandon).collect();
@@ -367,28 +368,28 @@ impl Broker {
         }
     }
 
-    /// A topic is deleted: so are the offsets that were committed for it.
+    /// Deletes the committed offsets of a deleted topic.
     pub(super) fn forget_group_offsets(&mut self, topic: &str, id: TopicId, out: &mut Vec<Effect<'_>>) {
         for partition in self.groups.coordinators.keys().copied().collect::<Vec<_>>() {
             self.with_shard(partition, out, |shard, _| shard.forget_topic(topic, id));
         }
     }
 
-    /// This broker is in: members can come from now on.
+    /// Activates the loaded shards once this broker is unfenced and members can connect.
     pub(super) fn begin_groups(&mut self, out: &mut Vec<Effect<'_>>) {
         for partition in self.groups.coordinators.keys().copied().collect::<Vec<_>>() {
             self.begin_shard(partition, out);
         }
     }
 
-    /// Members of groups that were loaded have their whole session from here on, and by now this node knows every topic that
-    /// anybody committed an offset for.
+    /// Starts full session timeouts for loaded members and drops the offsets of deleted topics. At this point the image
+    /// has every topic for which an offset was committed.
     fn begin_shard(&mut self, partition: Partition, out: &mut Vec<Effect<'_>>) {
         self.with_shard(partition, out, |shard, cx| shard.loaded(cx));
         self.with_shard(partition, out, |shard, cx| shard.forget_dead(cx));
     }
 
-    /// Alarms and expiry that are due.
+    /// Runs due timers and offset expiration.
     pub(super) fn tick_groups(&mut self, now: Millis, out: &mut Vec<Effect<'_>>) {
         self.load_groups_again(now, out);
         if self.groups.wake_at.is_some_and(|at| at <= now) {
@@ -406,9 +407,9 @@ impl Broker {
             let active = self.groups.coordinators.values().filter(|c| c.loading.is_none());
             self.groups.wake_at = active.filter_map(|c| c.shard.deadline()).min();
         }
-        // One partition a tick: a million offsets are not looked through in one go.
+        // Check one partition per tick, so that a large scan does not stall the event loop.
         if let Some((at, partition)) = self.groups.expire_at.filter(|(at, _)| *at <= now) {
-            // A clock that was ahead at the start goes back slowly: nobody's offsets are to end for that.
+            // A clock that was ahead at startup is corrected slowly, and must not expire offsets early.
             let earlier = if self.wall_clock > 0 { now.min(self.wall_clock) } else { now };
             self.with_shard(partition, out, |shard, cx| shard.expire(&Cx { now: earlier, ..*cx }));
             let next = self.groups.coordinators.range(partition + 1..).next().map(|(partition, _)| *partition);
@@ -420,7 +421,7 @@ impl Broker {
         }
     }
 
-    /// Lets a shard decide, and does what comes of it.
+    /// Runs an operation on a shard, then queues its records and replies.
     fn with_shard(
         &mut self,
         partition: Partition,
@@ -472,7 +473,7 @@ impl Broker {
         }
     }
 
-    /// Hands the next batch to the log, when none is in flight.
+    /// Appends the next batch unless one is in flight.
     fn append_groups(&mut self, partition: Partition, out: &mut Vec<Effect<'_>>) {
         let now = self.now;
         let Some(coordinator) = self.groups.coordinators.get_mut(&partition) else { return };
@@ -494,7 +495,7 @@ impl Broker {
         let batch = builder.finish();
         let accepted = BatchHeader::peek(&batch).ok().and_then(|header| leader.accept(now, &header).ok());
         let Some(Accepted::Append { base, end, new_epoch }) = accepted else {
-            unreachable!("a batch of our own, without a producer, has its place in the log")
+            unreachable!("a coordinator batch has no producer id and is always accepted")
         };
         coordinator.flight = Some(count);
         let epoch = leader.epoch;
@@ -504,7 +505,7 @@ impl Broker {
         }
         out.push(Effect::Append { log, generation, base_offset: base, epoch, batch: Cow::Owned(batch) });
         let then = move |broker: &mut Broker, parts: Vec<Part>, out: &mut Vec<Effect<'_>>| {
-            // What fails takes the log, and the coordinator with it: see `group_log_lost`.
+            // A failure closes the log and unloads the coordinator: see `unload_coordinator`.
             if parts == [Part::Done] {
                 broker.groups_committed(partition, number, out);
             }
@@ -524,7 +525,7 @@ impl Broker {
         coordinator.committed = committed;
         let ready = coordinator.replies.partition_point(|(until, ..)| *until <= committed);
         let replies = coordinator.replies.drain(..ready).map(|(_, token, reply)| (token, reply)).collect();
-        // The next batch goes first: replies bring more commands.
+        // Append the next batch first, because reply callbacks may submit more commands.
         self.append_groups(partition, out);
         self.answer_groups(replies, out);
     }

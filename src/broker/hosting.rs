@@ -1,4 +1,5 @@
-//! What committed records mean for this node: logs to open and to delete, leaders and followers to be, settings to take.
+//! Applies committed metadata records to this node: opens and deletes logs, assigns leader and follower roles, and
+//! updates settings.
 
 use super::damage::Damage;
 use super::dirs::{Home, out_of_service};
@@ -13,7 +14,7 @@ use crate::replica::{Assignment, Durability, Follower, Leader, Moved};
 use crate::types::{LogId, Millis, NodeId, Partition, TopicId};
 use std::sync::Arc;
 
-/// How many must be in sync.
+/// The effective `min.insync.replicas` of a partition.
 pub(super) fn enough(settings: &TopicSettings, partition: Option<&PartitionImage>) -> usize {
     let min_isr = usize::try_from(settings.min_insync_replicas).unwrap_or(1);
     partition.map_or(min_isr, |known| known.enough_in_sync(min_isr))
@@ -22,17 +23,16 @@ pub(super) fn enough(settings: &TopicSettings, partition: Option<&PartitionImage
 /// Whether this node leads a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Leads {
-    /// It does.
     Yes,
-    /// The image says so, but an earlier life of this node may have led in this leader epoch, and what it had then may be
-    /// lost: it waits for another one. Or it lacks what others have.
+    /// The image names this node, but it must wait for a new leader epoch: a previous incarnation may have led in this
+    /// one and lost data, or the replica is damaged.
     InAnotherEpoch,
-    /// Another one does, or nobody.
+    /// Another node is the leader, or there is none.
     No,
 }
 
 impl Broker {
-    /// Makes one committed record real; returns the log that it opens.
+    /// Applies one committed record. Returns the log it starts to open, if any.
     pub(super) fn publish(&mut self, record: &Record, out: &mut Vec<Effect<'_>>) -> Option<LogId> {
         let gone = match record {
             Record::RemoveTopic(r) => self.image.topic_by_id(r.topic_id).map(|topic| (topic.name.clone(), topic.id)),
@@ -63,24 +63,24 @@ impl Broker {
         }
     }
 
-    /// A partition is what the image says now: this node begins to hold a copy, has another role for it, or gives it up.
+    /// Reconciles a partition with the image: adds the local replica, changes its role, or removes it.
     pub(super) fn place(&mut self, id: TopicId, partition: Partition, out: &mut Vec<Effect<'_>>) -> Option<LogId> {
         let here = self.image.partition(id, partition)?.replicas.contains(&self.node);
         match (self.log_of(id, partition), here) {
             (Ok(log), true) => {
                 let has_others = self.image.partition(id, partition).is_some_and(|known| known.copies() > 1);
                 if let Some(hosted) = self.hosted_mut(log).filter(|hosted| hosted.must_exist && has_others) {
-                    // By now others have copies: it may begin anew.
+                    // Other replicas exist, so the log may be recreated empty.
                     hosted.must_exist = false;
                     if matches!(hosted.state, State::Offline(_)) {
                         self.open_again(log, out);
                     }
                 }
                 self.change_role(log, out);
-                // What it says of the log's place may be of before it was moved again.
+                // The recorded directory may predate a later move.
                 self.look_at_place(log);
             }
-            // What is replayed before this process is registered may be long past: the copy may be this node's again.
+            // Records replayed before this process registered may be outdated: a later one may assign the replica back.
             (Ok(log), false) if self.replication.registered => self.unhost(log, ErrorCode::NotLeaderOrFollower, out),
             (Ok(_), false) => {}
             (Err(_), true) => return self.host(id, partition, out),
@@ -89,12 +89,12 @@ impl Broker {
         None
     }
 
-    /// Begins to hold a copy of a partition, where the image says that this node does; returns the log that it opens.
+    /// Adds a local replica if the image assigns one to this node. Returns the log it starts to open.
     pub(super) fn host(&mut self, id: TopicId, partition: Partition, out: &mut Vec<Effect<'_>>) -> Option<LogId> {
         let topic = self.image.topic_by_id(id)?;
         let index = usize::try_from(partition).ok()?;
         let known = topic.partitions.get(index).filter(|known| known.replicas.contains(&self.node))?;
-        // An epoch of this life begins after its registration.
+        // Only leader epochs after this process's registration belong to this incarnation.
         let lead_after = if self.replication.registered { -1 } else { known.leader_epoch };
         let name = LogName { topic: topic.name.clone(), topic_id: id, partition };
         let settings = self.topic_settings(&topic.name);
@@ -102,7 +102,7 @@ impl Broker {
         let generation = self.generations;
         let log = LogId(self.hosted.len() as u32);
         let home = self.dirs.home(known.directory(self.node));
-        // Nobody else has what is in it.
+        // No other replica has the data.
         let must_exist = known.copies() == 1 && self.dirs.misses(known.directory(self.node));
         let config = Arc::new(partition::log_config(&settings, self.settings.producer_id_expiration_ms));
         let mut hosted = Hosted::new(name.clone(), generation, settings, lead_after);
@@ -127,7 +127,7 @@ impl Broker {
         Some(log)
     }
 
-    /// The metadata are known as of this process's registration: copies that are not this node's go.
+    /// Removes replicas that are not assigned to this node, once the image has reached this process's registration.
     pub(super) fn give_up_others(&mut self, out: &mut Vec<Effect<'_>>) {
         let is_ours = |hosted: &Hosted| {
             let known = self.image.partition(hosted.name.topic_id, hosted.name.partition);
@@ -137,12 +137,12 @@ impl Broker {
         others.into_iter().for_each(|log| self.unhost(log, ErrorCode::NotLeaderOrFollower, out));
     }
 
-    /// Gives up a copy: it is no longer this node's, or the topic is gone. Its files go.
+    /// Removes a local replica and deletes its files, after reassignment or topic deletion.
     fn unhost(&mut self, log: LogId, code: ErrorCode, out: &mut Vec<Effect<'_>>) {
         let Some(hosted) = self.hosted_mut(log) else { return };
         let (id, index) = (hosted.name.topic_id, hosted.name.partition as usize);
         let was_opening = matches!(hosted.state, State::Opening);
-        // Fetches run again when they are woken: they must not find it.
+        // Woken fetches run again and must not find the log.
         if let Some(place) = self.by_topic.get_mut(&id).and_then(|logs| logs.get_mut(index)) {
             *place = None;
         }
@@ -166,7 +166,7 @@ impl Broker {
         }
     }
 
-    /// One of the logs that the start waits for is open, or will not be.
+    /// Counts one log that startup waits for as opened or failed.
     pub(super) fn one_is_open(&mut self, now: Millis, out: &mut Vec<Effect<'_>>) {
         let Start::Logs(left) = &mut self.start else { return };
         *left = left.saturating_sub(1);
@@ -175,13 +175,13 @@ impl Broker {
         }
     }
 
-    /// What the image says of a log's partition, and whether this node is to lead it.
+    /// The partition's assignment and leader according to the image, and whether this node should lead.
     fn role_of(&self, hosted: &Hosted) -> (Assignment, NodeId, Leads) {
         let node = self.node;
         let known = self.image.partition(hosted.name.topic_id, hosted.name.partition);
         let min_isr = enough(&hosted.settings, known);
         let Some(known) = known else {
-            // The topic is about to go.
+            // The topic is being deleted.
             return (Assignment { node, min_isr, ..Assignment::default() }, -1, Leads::No);
         };
         let assignment = Assignment {
@@ -193,7 +193,7 @@ impl Broker {
             min_isr,
             proposed: hosted.proposed.clone(),
         };
-        // A copy that is the only one cannot part from any other.
+        // A sole replica cannot diverge from any other.
         let is_whole = hosted.damage == Damage::None || !self.others_count(known);
         let in_its_epoch = known.leader_epoch > hosted.lead_after || Flaw::OldEpochResumed.is_planted();
         let may_lead = known.replicas.len() == 1 || (in_its_epoch && is_whole);
@@ -205,7 +205,7 @@ impl Broker {
         (assignment, known.leader, leads)
     }
 
-    /// A log was opened: this node leads its partition, or follows, as the image says by now.
+    /// Makes a newly opened log a leader or follower according to the current image.
     pub(super) fn take_role(&mut self, now: Millis, log: LogId, mut opened: Opened) {
         opened.producers.heard_at(now);
         let Some(hosted) = self.hosted(log) else { return };
@@ -215,7 +215,7 @@ impl Broker {
         let epoch = assignment.leader_epoch;
         let state = match leads {
             Leads::Yes => {
-                // With a single replica, what is in the log after recovery is committed.
+                // With a single replica, everything in the log after recovery is committed.
                 let high_watermark = if assignment.replicas.len() == 1 { opened.end } else { known };
                 let leader = Leader::new(now, log, generation, &assignment, opened, high_watermark, durability);
                 State::Online(Box::new(leader))
@@ -238,7 +238,7 @@ impl Broker {
         self.isr_may_change(log);
     }
 
-    /// The image says something new of a log's partition.
+    /// Updates a log's role after its partition changes in the image.
     fn change_role(&mut self, log: LogId, out: &mut Vec<Effect<'_>>) {
         let now = self.now;
         let Some(hosted) = self.hosted(log) else { return };
@@ -248,7 +248,7 @@ impl Broker {
         let leads = if registered || matches!(hosted.state, State::Online(_)) || Flaw::OldEpochResumed.is_planted() {
             leads
         } else {
-            // It may be of an earlier life of this node.
+            // The epoch may belong to a previous incarnation of this node.
             hosted.lead_after = hosted.lead_after.max(epoch);
             if assignment.replicas.len() > 1 && leads == Leads::Yes { Leads::InAnotherEpoch } else { leads }
         };
@@ -258,7 +258,7 @@ impl Broker {
                 let moved = known.assigned(now, &assignment);
                 hosted.state = State::Online(known);
                 self.note_role(log);
-                // What was proposed for the partition as it was is void, and who waits to join has nothing more to say.
+                // Pending ISR proposals are void, and a follower waiting to join will not send its position again.
                 self.isr_may_change(log);
                 self.wake(log, moved, out);
             }
@@ -281,7 +281,7 @@ impl Broker {
                 hosted.state = State::Following(known);
                 self.note_role(log);
             }
-            // It takes its role when it is open.
+            // The role is assigned once the log is open.
             state @ (State::Opening | State::Offline(_)) => hosted.state = state,
         }
         self.look_at_damage(log, out);
@@ -324,7 +324,7 @@ impl Broker {
         }
     }
 
-    /// All settings anew, from the image.
+    /// Reapplies all settings from the image.
     pub(super) fn apply_all_configs(&mut self, out: &mut Vec<Effect<'_>>) {
         self.apply_broker_settings(out);
         self.configure_groups();
@@ -334,7 +334,7 @@ impl Broker {
         }
     }
 
-    /// Dynamic broker settings over those of the file.
+    /// Applies dynamic broker configs on top of the static ones.
     pub(super) fn apply_broker_settings(&mut self, out: &mut Vec<Effect<'_>>) {
         let cluster = self.image.overrides(ResourceType::Broker, "");
         let own = self.image.overrides(ResourceType::Broker, &self.node.to_string());
@@ -351,7 +351,7 @@ impl Broker {
                 (of.cluster.replica.leader_throttled_rate, of.cluster.replica.follower_throttled_rate)
             };
             if rates(&settings) != rates(&self.settings) {
-                // What was copied is not paid for at a rate that nobody wants any more.
+                // Bytes already replicated are not charged against the old rate.
                 (self.replication.sending, self.replication.copying) = Default::default();
             }
             self.settings = Arc::new(settings);
@@ -374,7 +374,8 @@ impl Broker {
             }
             hosted.settings = settings.clone();
             let durability = hosted.durability();
-            // By these settings the controller takes it for whole, though it went down under others.
+            // Under the new settings the controller considers the replica complete, although it crashed under weaker
+            // ones.
             let lacks = hosted.may_lack && !registered && durability == Durability::Disk;
             if lacks && !matches!(hosted.state, State::Online(_)) {
                 hosted.damage = Damage::Untold;
@@ -399,7 +400,7 @@ impl Broker {
                         self.wake_fetches(log, out);
                     }
                 }
-                // Storage has nobody to tell yet.
+                // The new config is sent to storage once the log is open.
                 State::Opening | State::Offline(_) => hosted.reconfigured = true,
             }
             let flush_at = self.hosted(log).and_then(Hosted::flush_deadline);

@@ -1,5 +1,5 @@
-//! In-sync replicas: which changes of the set leaders here propose to the controller, and its answers (AlterPartition,
-//! KIP-497). A follower may join when a fetch of it arrives; who is behind is looked for from time to time.
+//! ISR changes that local leaders propose to the controller, and the handling of its responses (AlterPartition,
+//! KIP-497). Expansion is triggered by a follower's fetch, and shrinking by a periodic check.
 
 use super::Broker;
 use crate::error::ErrorCode;
@@ -9,16 +9,16 @@ use crate::replica::{IsrChange, Refused};
 use crate::types::{Epoch, LogId, Millis, NodeId};
 use std::collections::BTreeSet;
 
-/// A proposal whose answer was lost, or that was refused for a while, is made again after so long, in milliseconds.
+/// Delay before retrying a proposal that timed out or failed with a retriable error, in milliseconds.
 const AGAIN_MS: i64 = 50;
 
-/// What may be to be proposed.
+/// Partitions that may need an ISR change.
 #[derive(Debug, Default)]
 pub(super) struct Proposals {
-    /// Logs whose in-sync replicas may have changed.
+    /// Logs whose ISR must be checked.
     due: BTreeSet<LogId>,
     again: BTreeSet<(Millis, LogId)>,
-    /// When followers that fell behind are looked for next.
+    /// Time of the next check for lagging followers.
     scan_at: Option<Millis>,
 }
 
@@ -29,12 +29,12 @@ impl Proposals {
 }
 
 impl Broker {
-    /// The in-sync replicas of a partition may have changed: a follower caught up, or somebody is to leave.
+    /// Schedules an ISR check, because a follower may have caught up or may have to be removed.
     pub fn isr_may_change(&mut self, log: LogId) {
         self.proposals.due.insert(log);
     }
 
-    /// Looks for followers that are behind, and for proposals that are to be made again.
+    /// Checks for lagging followers and for proposals that are due for a retry.
     pub(super) fn mind_proposals(&mut self, now: Millis, out: &mut Vec<Effect<'_>>) {
         while let Some((_, log)) = self.proposals.again.first().copied().filter(|(at, _)| *at <= now) {
             self.proposals.again.pop_first();
@@ -60,8 +60,8 @@ impl Broker {
         self.proposals.scan_at = Some(now.saturating_add((lag_max_ms / 2).max(1)));
     }
 
-    /// The changes of in-sync sets to propose to the controller now. Each is open until [`Broker::isr_answer`] is told
-    /// what became of it: whoever takes it has to send it, or to answer for it.
+    /// The ISR changes to propose. Each stays pending until its result is passed to [`Broker::on_isr_change_result`],
+    /// so the caller must send it or report a failure.
     pub fn isr_changes(&mut self, now: Millis, out: &mut Vec<Effect<'_>>) -> Vec<(LogId, IsrChange)> {
         let (due, mut freed) = (std::mem::take(&mut self.proposals.due), Vec::new());
         let lag_max_ms = self.settings.cluster.replica.lag_time_max_ms;
@@ -69,8 +69,8 @@ impl Broker {
         let change = |log: LogId| {
             let hosted = hosted.get_mut(log.0 as usize)?.as_mut()?;
             let known = image.partition(hosted.name.topic_id, hosted.name.partition)?;
-            // Known, neither fenced nor shutting down (KIP-841), not started anew since its fetch (KIP-903), and its log
-            // directory in service (KIP-858).
+            // Registered, neither fenced nor shutting down (KIP-841), not restarted since its fetch (KIP-903), and its
+            // log directory is online (KIP-858).
             let may_join = |node: NodeId, epoch: i64| {
                 let in_service = |b: &BrokerImage| is_online(known.directory(node), &b.log_dirs);
                 image.broker(node).is_some_and(|b| b.is_active() && b.epoch == epoch && in_service(b))
@@ -88,8 +88,8 @@ impl Broker {
         changes
     }
 
-    /// The controller's answer to a proposed change: leader epoch, partition epoch and in-sync set as they are now, or
-    /// the code that it or the lane to it has for it. An answer to a change that is not open does nothing.
+    /// Applies the result of a proposal: the current leader epoch, partition epoch and ISR, or an error from the
+    /// controller or the channel. Ignored if the proposal is no longer pending.
     pub fn isr_answer(
         &mut self,
         now: Millis,
@@ -104,11 +104,11 @@ impl Broker {
         let known_epoch = known.map_or(-1, |known| known.partition_epoch);
         let Ok(leader) = hosted.leader_mut() else { return };
         let moved = match answer {
-            // The record of it is on its way, behind the settings that it was decided by: another `min.insync.replicas`
-            // may let others lead than this node knows.
+            // Wait for the metadata record, which follows the configs that the decision was based on: a changed
+            // `min.insync.replicas` may make other replicas eligible to lead.
             Ok((_, partition_epoch, _)) if partition_epoch > known_epoch => return,
             Ok((leader_epoch, partition_epoch, isr)) => {
-                // Who became ready meanwhile has waited for this.
+                // Followers that caught up meanwhile were waiting for this result.
                 self.proposals.due.insert(log);
                 leader.isr_taken(leader_epoch, partition_epoch, isr)
             }
@@ -120,7 +120,7 @@ impl Broker {
                         self.proposals.again.insert((now.saturating_add(AGAIN_MS), log));
                     }
                     Refused::Waits => {
-                        let message = format!("{name}: the controller did not take a new in-sync set: {code}");
+                        let message = format!("{name}: the controller rejected an ISR change: {code}");
                         out.push(Effect::Note { level: Level::Debug, message });
                     }
                 }

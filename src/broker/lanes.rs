@@ -1,33 +1,32 @@
-//! The ways to other nodes: where each is reached on which lane.
+//! Tracks the address of every other node for each peer channel.
 
 use super::Broker;
 use crate::event::{Effect, Lane, Level, Loss};
 use crate::types::{Millis, NodeId};
 use std::collections::BTreeMap;
 
-/// The ways to other nodes.
 #[derive(Debug, Default)]
 pub(super) struct Lanes {
-    /// Where the shell was told that a node is.
+    /// The addresses last passed to the daemon.
     told: BTreeMap<(NodeId, Lane), (String, u16)>,
-    /// Brokers came, went or moved: addresses are to be looked at.
+    /// Broker registrations have changed, so the addresses must be refreshed.
     brokers_changed: bool,
 }
 
 impl Lanes {
-    /// A broker came, went, or moved.
+    /// Schedules an address refresh.
     pub(super) fn brokers_changed(&mut self) {
         self.brokers_changed = true;
     }
 
-    /// Whether the shell was told where a node is.
+    /// Whether the daemon has an address for a node.
     pub(super) fn is_told(&self, node: NodeId, lane: Lane) -> bool {
         self.told.contains_key(&(node, lane))
     }
 }
 
 impl Broker {
-    /// Tells the shell where controllers are: the other voters are known before anything else.
+    /// Passes the controllers' addresses to the daemon. They are known before any metadata is loaded.
     pub(super) fn tell_voters(&mut self, controllers: &BTreeMap<NodeId, (String, u16)>, out: &mut Vec<Effect<'_>>) {
         let is_old = |(node, lane): &&(NodeId, Lane)| *lane == Lane::Quorum && !controllers.contains_key(node);
         let old: Vec<(NodeId, Lane)> = self.lanes.told.keys().filter(is_old).copied().collect();
@@ -47,21 +46,21 @@ impl Broker {
         }
     }
 
-    /// Whether the shell knows where a node is.
+    /// Whether the daemon has an address for a node.
     pub fn is_reachable(&self, node: NodeId, lane: Lane) -> bool {
         self.lanes.is_told(node, lane)
     }
 
-    /// Breaks a lane, which may be made again at once. The shell says nothing of it.
+    /// Closes a channel, which may reconnect immediately. The daemon reports no disconnect for it.
     pub fn reset_lane(&mut self, node: NodeId, lane: Lane, out: &mut Vec<Effect<'_>>) {
         let Some(address) = self.lanes.told.get(&(node, lane)).cloned() else { return };
         out.push(Effect::Peer { node, lane, address: None });
         out.push(Effect::Peer { node, lane, address: Some(address) });
     }
 
-    /// A node does not answer as it should: its lane is made again, and not used for a while.
+    /// Handles an invalid response from a node: resets the channel and backs off.
     pub fn distrust(&mut self, now: Millis, node: NodeId, lane: Lane, why: &str, out: &mut Vec<Effect<'_>>) {
-        let message = format!("node {node} gave an answer that makes no sense ({why}); its connection is made again");
+        let message = format!("invalid response from node {node} ({why}); reconnecting");
         out.push(Effect::Note { level: Level::Warn, message });
         self.reset_lane(node, lane, out);
         match lane {
@@ -72,7 +71,7 @@ impl Broker {
         }
     }
 
-    /// What is to be done about lanes after every step.
+    /// Runs after every step: refreshes addresses and polls the replica fetcher.
     pub(super) fn mind_lanes(&mut self, now: Millis, out: &mut Vec<Effect<'_>>) {
         if std::mem::take(&mut self.lanes.brokers_changed) {
             self.tell_brokers(out);
@@ -80,7 +79,7 @@ impl Broker {
         self.mind_fetches(now, out);
     }
 
-    /// Where the other brokers are: the listener for brokers in their registrations.
+    /// Passes the other brokers' registered inter-broker endpoints to the daemon.
     fn tell_brokers(&mut self, out: &mut Vec<Effect<'_>>) {
         let Some(listener) = self.settings.listeners.get(self.settings.cluster.inter_broker_listener) else { return };
         let others = self.image.brokers().filter(|broker| broker.id != self.node);
@@ -90,7 +89,7 @@ impl Broker {
                 Some((broker.id, (host.to_owned(), port)))
             })
             .collect();
-        // Without an embedded quorum, a controller is reached where it is reached as a broker.
+        // In ZooKeeper mode the controller is reached on its inter-broker listener.
         let lanes: &[Lane] = match self.settings.cluster.zookeeper {
             Some(_) => &[Lane::Fetch, Lane::Control],
             None => &[Lane::Fetch],

@@ -1,9 +1,8 @@
-//! This broker among the others: it registers, gives signs of life, and says when it stops.
+//! The broker lifecycle: registration, heartbeats and controlled shutdown.
 //!
-//! A start goes: the journal is read; the logs that it names are opened; the controller gives this process a broker
-//! epoch; once this node has replayed its own registration and every log is open, a heartbeat asks for the fence to be
-//! lifted; when that is committed, clients may come. What is ready stays ready: a node that loses the quorum serves what
-//! it leads.
+//! At startup the node reads the metadata log, opens the logs it lists, and registers to get a broker epoch. Once it
+//! has replayed its own registration and all logs are open, a heartbeat asks to be unfenced. When that is committed,
+//! the broker accepts clients. It then stays ready: a node that loses the quorum keeps serving the partitions it leads.
 
 use super::{Broker, Start, State};
 use crate::error::ErrorCode;
@@ -14,72 +13,72 @@ use crate::meta::{BrokerImage, Command, Heartbeat, MetaLog, Registration, Reply,
 use crate::types::{ConnId, Millis, NodeId, Uuid};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A controlled shutdown takes no longer than this, in milliseconds: then the node stops all the same.
+/// Maximum duration of a controlled shutdown, in milliseconds. After that the node stops anyway.
 const LEAVE_MS: i64 = 5_000;
-/// Nor does it wait so long for any one answer, in milliseconds: where most of the cluster is gone, there is none.
+/// Maximum wait for one response during shutdown, in milliseconds. None arrives if most of the cluster is down.
 const LEAVE_SILENCE_MS: i64 = 1_500;
-/// Another node has so long to take the quorum over from one that stops, in milliseconds.
+/// Time allowed for another node to take over quorum leadership at shutdown, in milliseconds.
 const HAND_OVER_MS: i64 = 500;
-/// A heartbeat whose answer somebody waits for is repeated after so long, in milliseconds.
+/// Heartbeat interval while waiting to be unfenced or to shut down, in milliseconds.
 const EAGER_MS: i64 = 20;
-/// A refused registration is tried again after so long, in milliseconds.
+/// Delay before a rejected registration is retried, in milliseconds.
 const REGISTER_AGAIN_MS: i64 = 500;
-/// A start that has to wait says so that often, in milliseconds.
+/// Interval between log messages while startup is waiting, in milliseconds.
 const WAITING_NOTE_MS: i64 = 10_000;
 
-/// What this broker is to the controller.
+/// This broker's registration and heartbeat state.
 #[derive(Debug)]
 pub(super) struct Membership {
-    /// This process.
+    /// Identifies this process.
     incarnation: Uuid,
-    /// The broker epoch; -1 before the registration.
+    /// The broker epoch; -1 before registration.
     epoch: i64,
-    /// The epoch under which everything here is known to be on disk; -1 when it is not known.
+    /// The previous broker epoch, if all its data is known to be on disk; otherwise -1.
     previous_epoch: i64,
-    /// A registration or a heartbeat is under way.
+    /// A registration or heartbeat is in flight.
     asking: bool,
     /// When the next one is due.
     due: Millis,
-    /// The heartbeat that asks for the fence to be lifted is sent.
+    /// A heartbeat that asks to be unfenced has been scheduled.
     knocked: bool,
-    /// A controller answers, and nothing new is heard of the metadata: others had better lead.
+    /// The controller responds but metadata updates have stopped, so the broker asks to be fenced.
     blind: bool,
     leaving: Leaving,
-    /// When a start that waits says so next; 0 before it began to wait.
+    /// When to log the next startup message; 0 before the wait begins.
     note_at: Millis,
-    /// The next heartbeat is wanted at once: another broker stops, and waits until everybody knows who leads instead of it.
+    /// Send the next heartbeat immediately, for example because a stopping broker waits for all others to learn the new
+    /// leaders.
     hurry: bool,
-    /// The controller that this broker last spoke to, or tried to: a new one wants to hear soon who lives.
+    /// The controller last contacted. A new controller needs a heartbeat promptly.
     controller: Option<NodeId>,
-    /// Who speaks on which connection to the controller here.
+    /// The broker behind each connection to the local controller.
     speakers: BTreeMap<ConnId, NodeId>,
-    /// Voters that this node lost sight of since it began to stop.
+    /// Voters that have become unreachable since shutdown began.
     lost: BTreeSet<NodeId>,
 }
 
-/// How far a stop has come.
+/// Progress of a controlled shutdown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Leaving {
-    /// Nobody wants to stop.
+    /// No shutdown was requested.
     No,
-    /// Leaderships are moving away.
+    /// Partition leaderships are being moved.
     Asking {
-        /// No longer than this.
+        /// The overall deadline.
         until: Millis,
-        /// When the controller must have answered next.
+        /// The deadline for the controller's next response.
         silent_at: Millis,
     },
-    /// Another node is to lead the quorum.
+    /// Quorum leadership is being transferred.
     HandingOver {
-        /// No longer than this.
         until: Millis,
     },
-    /// It leads nothing that another one could lead, or does not wait any longer.
+    /// All movable leaderships have moved, or the wait has timed out.
     Left,
 }
 
 impl Membership {
-    /// A broker that nobody knows yet.
+    /// The state of an unregistered broker.
     pub(super) fn new(seed: [u64; 2]) -> Membership {
         let mut incarnation = Uuid::ZERO;
         for (half, bytes) in incarnation.0.chunks_mut(8).enumerate() {
@@ -107,46 +106,46 @@ impl Membership {
 }
 
 impl Broker {
-    /// This broker's epoch; -1 before it is registered.
+    /// This broker's epoch; -1 before registration.
     pub fn broker_epoch(&self) -> i64 {
         self.membership.epoch
     }
 
-    /// Some log is being opened or cut. If the process stopped now, the next start would have to check the logs.
+    /// Whether a log is being opened or truncated. Stopping at this point would force recovery on the next start.
     pub fn is_opening_logs(&self) -> bool {
         self.settings.cluster.is_cluster()
             && self.all_hosted().any(|(_, hosted)| matches!(hosted.state, State::Opening))
     }
 
-    /// The node may stop: nothing that it leads could be led by another one, or its time is up.
+    /// Whether controlled shutdown has completed or timed out.
     pub fn has_left(&self) -> bool {
         self.membership.leaving == Leaving::Left
     }
 
-    /// Every log that the journal named is open: now the controller may know of this process.
+    /// Starts registration, once all logs listed in the metadata are open.
     pub(super) fn join(&mut self, now: Millis, out: &mut Vec<Effect<'_>>) {
         let known = self.image.broker(self.node).map_or(-1, |broker| broker.epoch);
         self.membership.previous_epoch = if self.stopped_cleanly { known } else { -1 };
         self.membership.due = now;
         self.start = Start::Joining;
         if !self.settings.cluster.roles.broker {
-            // A controller has nothing that somebody would have to let in.
+            // A controller-only node does not register and is never fenced.
             self.start = Start::Ready;
         }
         self.mind_membership(now, out);
     }
 
-    /// A broker registers, or says that it lives, on this connection.
+    /// Records that a broker registered or sent a heartbeat on this connection.
     pub fn broker_speaks_on(&mut self, conn: ConnId, broker: NodeId) {
         self.membership.speakers.insert(conn, broker);
     }
 
-    /// Whether another broker has spoken to the controller on this connection.
+    /// Whether a broker has registered or sent a heartbeat on this connection.
     pub fn is_spoken_on(&self, conn: ConnId) -> bool {
         self.membership.speakers.contains_key(&conn)
     }
 
-    /// A connection is gone. If a broker spoke on it, it may be gone with it.
+    /// Cleans up after a closed connection. If a broker used it, that broker may have failed.
     pub fn disconnected(&mut self, now: Millis, conn: ConnId, out: &mut Vec<Effect<'_>>) {
         self.sessions.disconnected(conn);
         self.feeds.disconnected(conn);
@@ -159,8 +158,8 @@ impl Broker {
         self.broker_may_be_gone(now, id, Loss::Broken, out);
     }
 
-    /// A broker cannot be reached, or its connection to the controller here broke. Unless it speaks on another one, or
-    /// soon will, it is gone; at once, where nobody listens any more.
+    /// Reports a broker that is unreachable or has disconnected to the local controller, unless it has another
+    /// connection. It is fenced if it does not reconnect soon, or immediately if its port refuses connections.
     pub fn broker_may_be_gone(&mut self, now: Millis, id: NodeId, loss: Loss, out: &mut Vec<Effect<'_>>) {
         let speaks = loss != Loss::Refused && self.membership.speakers.values().any(|other| *other == id);
         if !speaks && self.is_controller() && self.image.broker(id).is_some_and(|broker| !broker.fenced) {
@@ -168,7 +167,7 @@ impl Broker {
         }
     }
 
-    /// The node is to stop: its leaderships go elsewhere first, where there is an elsewhere.
+    /// Starts shutdown. In a cluster, leaderships are moved to other brokers first.
     pub fn leave(&mut self, now: Millis, out: &mut Vec<Effect<'_>>) {
         let cluster = &self.settings.cluster;
         let waits = cluster.is_cluster() && cluster.controlled_shutdown_enable && self.is_ready();
@@ -180,8 +179,8 @@ impl Broker {
         self.membership.due = now;
     }
 
-    /// A voter cannot be reached. Where the whole cluster stops at once, the last ones have nobody left to decide where
-    /// their leaderships go: they need not wait for that.
+    /// Records an unreachable voter during shutdown. When the whole cluster stops at once, the last nodes have no
+    /// quorum to move their leaderships, so they do not wait.
     pub(super) fn voter_lost(&mut self, node: NodeId, out: &mut Vec<Effect<'_>>) {
         if !matches!(self.membership.leaving, Leaving::Asking { .. } | Leaving::HandingOver { .. }) {
             return;
@@ -190,21 +189,21 @@ impl Broker {
         let voters = self.quorum_status().map_or_else(Vec::new, |status| status.voters);
         let there = voters.iter().filter(|voter| !self.membership.lost.contains(&voter.node)).count();
         if there <= voters.len() / 2 {
-            let message = "most of the quorum is gone: nobody is left to move this broker's leaderships".to_owned();
+            let message = "a majority of the quorum is unreachable; shutting down without moving partition leadership".to_owned();
             out.push(Effect::Note { level: Level::Info, message });
             self.membership.leaving = Leaving::Left;
             self.drop_errands(out);
         }
     }
 
-    /// Brokers came, went, or changed.
+    /// Expedites the next heartbeat if another broker is in controlled shutdown.
     pub(super) fn look_at_brokers(&mut self) {
         if self.image.brokers().any(|broker| broker.shutting_down && !broker.fenced && broker.id != self.node) {
             self.hurry();
         }
     }
 
-    /// The next sign of life is wanted at once.
+    /// Makes the next heartbeat due immediately.
     pub(super) fn hurry(&mut self) {
         self.membership.hurry = true;
         self.membership.due = self.membership.due.min(self.now);
@@ -227,7 +226,7 @@ impl Broker {
         }
     }
 
-    /// What is due after every step.
+    /// Runs after every step: advances startup and shutdown, and sends a registration or heartbeat if one is due.
     pub(super) fn mind_membership(&mut self, now: Millis, out: &mut Vec<Effect<'_>>) {
         if let Leaving::HandingOver { until } = self.membership.leaving {
             if until <= now || self.controller() != Some(self.node) {
@@ -254,10 +253,10 @@ impl Broker {
             && until.min(silent_at) <= now
         {
             let message = match until <= now {
-                true => format!("the controller did not move this broker's leaderships within {LEAVE_MS} ms"),
-                false => "no controller answers, to move this broker's leaderships".to_owned(),
+                true => format!("controlled shutdown did not complete within {LEAVE_MS} ms"),
+                false => "no controller responded to the controlled shutdown request".to_owned(),
             };
-            let message = format!("{message}; stopping all the same");
+            let message = format!("{message}; stopping anyway");
             out.push(Effect::Note { level: Level::Warn, message });
             return self.left(now, out);
         }
@@ -269,18 +268,18 @@ impl Broker {
         }
     }
 
-    /// Whether this process's registration is replayed, whatever broker epoch it has been told since.
+    /// Whether this process's registration has been replayed, with any broker epoch.
     pub(super) fn is_registered(&self) -> bool {
         self.image.broker(self.node).is_some_and(|known| known.incarnation == self.membership.incarnation)
     }
 
-    /// This process's registration, once it is replayed.
+    /// This process's registration with its current broker epoch, once replayed.
     fn own_registration(&self) -> Option<&BrokerImage> {
         let m = &self.membership;
         self.image.broker(self.node).filter(|known| known.epoch == m.epoch && known.incarnation == m.incarnation)
     }
 
-    /// Whether the fence may be lifted: the registration is replayed, and so is everything before it; every log is open.
+    /// Whether the broker may be unfenced: metadata is replayed up to its registration, and all logs are open.
     fn may_serve(&self) -> bool {
         self.own_registration().is_some()
             && !self.all_hosted().any(|(_, hosted)| matches!(hosted.state, State::Opening))
@@ -288,7 +287,7 @@ impl Broker {
 
     fn begin_to_serve(&mut self, out: &mut Vec<Effect<'_>>) {
         self.start = Start::Ready;
-        // Not before: what is old enough to go is for settings to say that may just be changing.
+        // Retention must not start earlier, because its settings may still be changing during replay.
         self.begin_retention();
         self.begin_groups(out);
     }
@@ -306,16 +305,17 @@ impl Broker {
                 let ensemble = self.settings.cluster.zookeeper.is_some();
                 let message = match (self.controller(), self.membership.epoch) {
                     (None, _) if ensemble => {
-                        "waiting for a controller: none is elected in ZooKeeper, or ZooKeeper does not answer"
+                        "waiting for a controller: none is elected in ZooKeeper, or ZooKeeper is not responding"
                             .to_owned()
                     }
-                    (None, _) => "waiting for the quorum: no controller is elected, or none can be reached (hint: \
-                                  are most of controller.quorum.voters running?)"
+                    (None, _) => "waiting for the quorum: no controller is elected or reachable (hint: is a \
+                         majority of controller.quorum.voters running?)"
                         .to_owned(),
                     (Some(id), ..0) => format!("waiting for the controller, node {id}, to register this broker"),
                     (Some(id), epoch) => {
                         format!(
-                            "registered with epoch {epoch}; waiting until the controller, node {id}, lifts the fence"
+                            "registered with epoch {epoch}; waiting for the controller, node {id}, to unfence this \
+                             broker"
                         )
                     }
                 };
@@ -355,12 +355,13 @@ impl Broker {
             Some(Reply::Registered { epoch }) => {
                 m.epoch = epoch;
                 m.knocked = false;
-                // A broker that serves already asks at once; one that starts, as soon as it has replayed this.
+                // A running broker sends a heartbeat immediately. A starting one does so once it has replayed the
+                // registration.
                 m.due = if self.start == Start::Ready { now } else { now.saturating_add(interval_ms) };
             }
             Some(Reply::Refused(refusal)) => {
                 m.due = now.saturating_add(REGISTER_AGAIN_MS);
-                let message = format!("the controller does not register this broker: {}", refusal.message);
+                let message = format!("the controller rejected this broker's registration: {}", refusal.message);
                 out.push(Effect::Note { level: Level::Error, message });
             }
             _ => {
@@ -370,17 +371,17 @@ impl Broker {
         }
     }
 
-    /// A node that is alone serves what it has even when nothing can be recorded, for lack of space perhaps.
+    /// A standalone node serves its existing data even if it cannot write metadata, for example on a full disk.
     fn serve_unregistered(&mut self, out: &mut Vec<Effect<'_>>) {
         if self.settings.cluster.is_cluster() || self.start != Start::Joining {
             return;
         }
         self.begin_to_serve(out);
         let message = match self.stopped_cleanly {
-            true => "the start of this broker could not be recorded: it serves what it has",
+            true => "cannot record this broker's registration; serving existing partitions anyway",
             false => {
-                "new leader epochs could not be recorded after a stop that was not clean: clients cannot notice that \
-                 records which were never acknowledged are gone"
+                "cannot record new leader epochs after an unclean shutdown; clients cannot detect the loss of \
+                 unacknowledged records"
             }
         };
         out.push(Effect::Note { level: Level::Warn, message: message.to_owned() });
@@ -421,16 +422,16 @@ impl Broker {
                     *silent_at = now.saturating_add(LEAVE_SILENCE_MS);
                     stops = true;
                 }
-                // One that was silent for too long is let in again once it knows what it has missed.
+                // A broker that was fenced for missing heartbeats is unfenced once it has caught up on metadata.
                 let returns =
                     fenced && (self.start != Start::Joining || self.membership.knocked) && !self.membership.blind;
                 let again = if stops || returns { EAGER_MS } else { interval_ms };
                 if !fenced && !self.settings.cluster.is_cluster() {
-                    // A controller knows that its own broker lives.
+                    // A standalone node needs no heartbeats to its own controller.
                     self.membership.due = Millis::MAX;
                     return;
                 }
-                // One that began to stop while this heartbeat was under way has its own due.
+                // Shutdown may have started while this heartbeat was in flight, and needs a new one immediately.
                 let due =
                     if (stops && !asked_to_stop) || self.membership.hurry { now } else { now.saturating_add(again) };
                 self.membership.due = due;
@@ -444,11 +445,11 @@ impl Broker {
                 (m.previous_epoch, m.epoch, m.due) = (m.epoch, -1, now);
             }
             Some(Reply::Refused(refusal)) => {
-                let message = format!("the controller refused a heartbeat: {}", refusal.message);
+                let message = format!("the controller rejected a heartbeat: {}", refusal.message);
                 out.push(Effect::Note { level: Level::Error, message });
                 self.membership.due = now.saturating_add(interval_ms);
             }
-            // It was tried until its time was up.
+            // The heartbeat was retried until its deadline.
             _ if self.settings.cluster.is_cluster() => self.membership.due = now.saturating_add(EAGER_MS),
             _ => {
                 self.membership.due = now.saturating_add(interval_ms);
@@ -457,13 +458,13 @@ impl Broker {
         }
     }
 
-    /// Whether nothing was heard of the ensemble for as long as a broker may be silent.
+    /// Whether ZooKeeper has been unresponsive for a whole broker session timeout.
     fn is_blind(&self, now: Millis) -> bool {
         let session_ms = self.settings.cluster.broker_session_timeout_ms;
         matches!(&self.meta.log, Some(MetaLog::Ensemble(ensemble)) if ensemble.silent_ms(now) >= session_ms)
     }
 
-    /// Leaderships are elsewhere; that of the quorum goes last, because it moves the others.
+    /// Finishes shutdown. Quorum leadership moves last, because the controller moves the partition leaderships.
     fn left(&mut self, now: Millis, out: &mut Vec<Effect<'_>>) {
         let others = self.quorum_status().is_none_or(|status| status.voters.iter().any(|v| v.node != self.node));
         let hands_over = others || self.settings.cluster.zookeeper.is_some();

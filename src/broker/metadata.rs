@@ -1,4 +1,4 @@
-//! The broker and its metadata log: reading it at start, what becomes of writes to it, and what fails with it.
+//! Storage of the metadata log: loading it at startup, write completions and failure handling.
 
 use super::{Broker, META_LOG, Start};
 use crate::event::{Appended, Effect, Level, LogName, Opened, StorageFault, Tombstones};
@@ -10,10 +10,10 @@ use crate::types::{Millis, Offset, Partition, TopicId, Uuid};
 use std::borrow::Cow;
 use std::sync::Arc;
 
-/// A segment of the metadata log: what a snapshot makes superfluous goes by whole segments.
+/// Segment size of the metadata log. Records covered by a snapshot are deleted in whole segments.
 const SEGMENT_BYTES: u32 = 8 << 20;
 
-/// The metadata log keeps everything that it is not told to trim.
+/// The metadata log has no retention and is only trimmed explicitly.
 pub(super) fn meta_log_config() -> LogConfig {
     LogConfig {
         retention_ms: -1,
@@ -25,12 +25,12 @@ pub(super) fn meta_log_config() -> LogConfig {
     }
 }
 
-/// A snapshot that could not be written is tried again after this, in milliseconds: each time twice as long as before. Soon at
-/// first, since nodes without a vote hear nothing of a leader that has none.
+/// Range of the exponential backoff after a failed snapshot write, in milliseconds. It starts low because observers get
+/// no updates from a leader without a snapshot.
 const SNAPSHOT_REST_MS: std::ops::RangeInclusive<Millis> = 250..=30_000;
 
 impl Broker {
-    /// What is left of a damaged metadata log counts, before this node begins.
+    /// Accepts the remains of a damaged metadata log. Call before startup.
     pub fn accept_damaged_metadata(&mut self) {
         self.meta.accepted = true;
     }
@@ -71,7 +71,7 @@ impl Broker {
         let (opened, quorum, restored) = match read {
             Ok(read) => read,
             Err(fault) if starts => {
-                let reason = format!("the metadata log cannot be read: {}", fault.message);
+                let reason = format!("cannot read the metadata log: {}", fault.message);
                 return out.push(Effect::Fatal { reason });
             }
             Err(fault) => return self.metadata_failed(fault, out),
@@ -86,7 +86,7 @@ impl Broker {
         self.open_logs(now, out);
     }
 
-    /// The log of a node whose metadata are in ZooKeeper only says so: what it says otherwise must not be overlooked.
+    /// In ZooKeeper mode the metadata log holds only a marker. Any other content is an error and must not be ignored.
     fn opened_mark(&mut self, now: Millis, result: Result<Opened, StorageFault>, out: &mut Vec<Effect<'_>>) {
         let read = result.map_err(|fault| fault.message).and_then(|opened| {
             let marked = quorum::is_elsewhere(&opened.content).map_err(|e| e.to_string())?;
@@ -95,10 +95,10 @@ impl Broker {
         let (opened, marked) = match read {
             Ok(read) => read,
             Err(why) => {
-                return out.push(Effect::Fatal { reason: format!("the metadata log cannot be used: {why}") });
+                return out.push(Effect::Fatal { reason: format!("cannot use the metadata log: {why}") });
             }
         };
-        // A directory without the mark is new: what this node had once is gone.
+        // A directory without the marker is new, so any earlier data of this node is lost.
         self.stopped_cleanly &= !opened.unclean && marked;
         if !marked {
             let (generation, base_offset) = (self.meta.generation, opened.end);
@@ -109,7 +109,7 @@ impl Broker {
         self.drive_quorum(now, out);
     }
 
-    /// The metadata are known: the logs that they name are opened.
+    /// Opens the logs listed in the loaded metadata.
     pub(super) fn open_logs(&mut self, now: Millis, out: &mut Vec<Effect<'_>>) {
         self.apply_broker_settings(out);
         self.configure_groups();
@@ -130,14 +130,14 @@ impl Broker {
         self.meta.log = Some(MetaLog::Quorum(Box::new(quorum)));
     }
 
-    /// Every log is open: the controller may know of this process.
+    /// Starts registration, once all logs are open.
     pub(super) fn logs_are_open(&mut self, now: Millis, out: &mut Vec<Effect<'_>>) {
         self.stand();
         self.join(now, out);
         self.catch_up(now, out);
     }
 
-    /// Applies what was committed while logs were being opened.
+    /// Applies the entries committed while the logs were being opened.
     fn catch_up(&mut self, now: Millis, out: &mut Vec<Effect<'_>>) {
         self.apply_decided(out);
         self.drive_quorum(now, out);
@@ -170,7 +170,7 @@ impl Broker {
         }
         let end = match result {
             Ok(end) => end,
-            // What it says is known, and it is not written to again.
+            // The marker has been read, and the log is never written again.
             Err(_) if self.settings.cluster.zookeeper.is_some() => return,
             Err(fault) => return self.metadata_failed(fault, out),
         };
@@ -186,7 +186,7 @@ impl Broker {
         self.drive_quorum(now, out);
     }
 
-    /// The snapshot is on disk, and the log begins with it: segments before it go.
+    /// The log start offset has moved to a flushed snapshot: deletes the segments before it.
     pub(super) fn trimmed_metadata(
         &mut self,
         generation: u32,
@@ -202,12 +202,12 @@ impl Broker {
         }
     }
 
-    /// An append did not happen, for lack of space perhaps: its commands fail, and the log is opened anew to see what it
-    /// really holds: that is on disk then and counts, though who asked for it was told otherwise. Later commands are tried
-    /// again: one that deletes a topic may be what makes room.
+    /// Handles a failed append, for example on a full disk. Its commands fail, and the log is reopened. Entries found
+    /// on reopening are flushed and take effect, even if their requests got an error. Later commands are still
+    /// attempted, because a topic deletion may free the space.
     fn metadata_stumbled(&mut self, fault: &StorageFault, out: &mut Vec<Effect<'_>>) {
         if self.settings.cluster.zookeeper.is_some() {
-            let reason = format!("the metadata log cannot be written: {}", fault.message);
+            let reason = format!("cannot write the metadata log: {}", fault.message);
             return out.push(Effect::Fatal { reason });
         }
         if self.meta.snapshot.is_some() {
@@ -215,25 +215,25 @@ impl Broker {
             self.meta.rests_until = self.now.saturating_add(self.meta.rest_ms);
         }
         if self.start == Start::Joining {
-            // It may never get to serve, where nothing makes room.
+            // Startup may never finish unless retention frees space.
             self.begin_retention();
         }
-        let message = format!("append to the metadata log failed: {}; opening it anew", fault.message);
+        let message = format!("append to the metadata log failed: {}; reopening the log", fault.message);
         out.push(Effect::Note { level: Level::Error, message });
         self.meta.generation += 1;
         self.open_metadata(out);
         self.leave_quorum(out);
     }
 
-    /// Without its metadata log a broker that is alone serves what it has, and refuses every change. One of a cluster would
-    /// not hear who leads: it ends, and the others go on.
+    /// Handles the loss of the metadata log. A standalone broker keeps serving its data and rejects all changes. A
+    /// cluster node exits, because it would miss leader changes.
     pub(super) fn metadata_failed(&mut self, fault: StorageFault, out: &mut Vec<Effect<'_>>) {
         if self.settings.cluster.is_cluster() {
-            let reason = format!("the metadata log is out of service: {}", fault.message);
+            let reason = format!("the metadata log is offline: {}", fault.message);
             return out.push(Effect::Fatal { reason });
         }
         let message =
-            format!("the metadata log is out of service: {}; topics cannot be changed until a restart", fault.message);
+            format!("the metadata log is offline: {}; topics cannot be changed until restart", fault.message);
         out.push(Effect::Note { level: Level::Error, message });
         self.meta.fault = Some(fault);
         self.leave_quorum(out);

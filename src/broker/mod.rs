@@ -1,4 +1,4 @@
-//! The broker: introduces the machines to each other. What each input means for partitions, metadata and those who wait.
+//! The broker, which connects the state machines. It applies each input to partitions, metadata and delayed requests.
 
 mod brokers;
 mod certain;
@@ -57,72 +57,64 @@ use quorum::Metadata;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// The metadata log's id.
 pub const META_LOG: LogId = LogId(0);
 
-/// Whom a reply is for, and how it is written.
+/// The destination and encoding of a response.
 #[derive(Clone, Copy, Debug)]
 pub struct ReplyTo {
-    /// The connection.
     pub conn: ConnId,
-    /// The frame's place on it.
+    /// The request's sequence number on its connection.
     pub slot: u64,
-    /// The request's version.
+    /// The request's API version.
     pub version: i16,
-    /// The client's number for the request.
     pub correlation_id: i32,
 }
 
-/// Where clients of one listener are told to connect.
+/// The advertised address of a listener.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Endpoint {
-    /// Host name or address.
+    /// Hostname or IP address.
     pub host: String,
-    /// Port.
     pub port: u16,
 }
 
-/// The broker's state.
 #[derive(Debug)]
 pub struct Broker {
-    /// The time of the step in hand.
+    /// The time of the current step.
     pub now: Millis,
-    /// What the wall clock says; 0 where nobody tells. Only what clients stamped by theirs is held against it.
+    /// Wall-clock time; 0 if unknown. Only client-supplied timestamps are compared with it.
     pub wall_clock: Millis,
-    /// This node.
     pub node: NodeId,
-    /// The cluster's id, as text.
     pub cluster_id: String,
     /// Settings, dynamic ones included.
     pub settings: Arc<BrokerSettings>,
-    /// Settings without the dynamic ones: what the file says.
+    /// The static settings, without dynamic overrides.
     pub file_settings: Arc<BrokerSettings>,
-    /// What clients are told, by listener index.
+    /// Advertised endpoints, by listener index.
     pub endpoints: Vec<Endpoint>,
     /// Committed metadata.
     pub image: Image,
-    /// Requests that wait.
+    /// Delayed requests.
     pub parked: Parked,
-    /// Requests that wait for earlier ones of their connection.
+    /// Requests queued behind earlier ones on their connection.
     pub turns: Turns,
-    /// Where producers' sequences have gaps because batches were refused here.
+    /// Gaps in producer sequences caused by batches rejected here.
     pub gaps: Gaps,
     /// Incremental fetch sessions (KIP-227).
     pub sessions: Sessions,
-    /// Producer ids of this broker's block: next, and end.
+    /// This broker's block of producer ids: the next id and the end of the block.
     pub producer_ids: (i64, i64),
-    /// Groups that are coordinated here.
     groups: Groups,
     controller: Controller,
     meta: Metadata,
     hosted: Vec<Option<Box<Hosted>>>,
-    /// Logs by partition; `None` where this node has no copy.
+    /// Logs by topic and partition; `None` if this node has no replica.
     by_topic: BTreeMap<TopicId, Vec<Option<LogId>>>,
     replication: replication::Replication,
     proposals: isr::Proposals,
     resignations: resign::Resignations,
     generations: u32,
-    /// Everything that was here at the start was closed cleanly, the metadata log among it.
+    /// All logs found at startup, including the metadata log, had been closed cleanly.
     stopped_cleanly: bool,
     pub(crate) log_level: crate::event::Level,
     membership: membership::Membership,
@@ -130,38 +122,38 @@ pub struct Broker {
     certainty: certain::Certainty,
     lanes: lanes::Lanes,
     fetching: fetching::Fetching,
-    /// What followers elsewhere want of what is led here.
+    /// Fetch sessions of remote followers.
     pub feeds: Feeds,
     observing: observing::Observing,
     voter_changes: voters::VoterChanges,
-    /// Proposed in-sync replicas are under way to the controller.
+    /// An AlterPartition request with ISR proposals is in flight.
     proposing: bool,
     dirs: dirs::Dirs,
     early: early::Early,
     start: Start,
     flush_watch: BTreeSet<(Millis, LogId)>,
     retention_at: Option<Millis>,
-    /// When logs that could not be opened for lack of room are tried again.
+    /// When to retry logs that failed to open for lack of space.
     reopen_at: Option<Millis>,
-    /// The log that retention goes on with.
+    /// Index of the log at which the retention pass resumes.
     retained: usize,
 }
 
-/// How far the start has come.
+/// Startup progress.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Start {
     /// The metadata log is being read.
     Metadata,
-    /// Partitions' logs are being opened: so many to go.
+    /// Partition logs are being opened, and this many remain.
     Logs(usize),
-    /// All are open; the controller is to let this broker in.
+    /// All logs are open, and the broker is waiting to be registered and unfenced.
     Joining,
-    /// It serves.
+    /// The broker is serving clients.
     Ready,
 }
 
 impl Broker {
-    /// A broker that knows its settings only.
+    /// Creates a broker that has not been started.
     pub fn new(settings: Arc<BrokerSettings>, cluster_id: Uuid, endpoints: Vec<Endpoint>, seed: [u64; 2]) -> Self {
         let node = settings.node_id;
         Broker {
@@ -211,14 +203,14 @@ impl Broker {
         }
     }
 
-    /// Asks for the metadata log; everything else follows from it.
+    /// Starts the broker by opening the metadata log, which drives the rest of startup.
     pub fn begin(&mut self, out: &mut Vec<Effect<'_>>) {
         self.look_at_voters(self.now, out);
-        self.hosted.push(None); // the metadata log's place
+        self.hosted.push(None); // reserved for the metadata log
         self.open_metadata(out);
     }
 
-    /// Whether clients may come.
+    /// Whether the broker accepts clients.
     pub fn is_ready(&self) -> bool {
         self.start == Start::Ready
     }
@@ -228,7 +220,7 @@ impl Broker {
         matches!(self.start, Start::Joining | Start::Ready)
     }
 
-    /// When something is due next.
+    /// The time of the next timer.
     pub fn deadline(&self) -> Option<Millis> {
         let flush = self.flush_watch.first().map(|(at, _)| *at);
         let replica = &self.settings.cluster.replica;
@@ -253,12 +245,10 @@ impl Broker {
         .min()
     }
 
-    /// A partition's slot.
     pub fn hosted(&self, log: LogId) -> Option<&Hosted> {
         self.hosted.get(log.0 as usize)?.as_deref()
     }
 
-    /// A partition's slot, to change it.
     pub fn hosted_mut(&mut self, log: LogId) -> Option<&mut Hosted> {
         self.hosted.get_mut(log.0 as usize)?.as_deref_mut()
     }
@@ -271,7 +261,7 @@ impl Broker {
     /// The log of a partition, by topic id.
     ///
     /// # Errors
-    /// UNKNOWN_TOPIC_OR_PARTITION where there is no such partition, NOT_LEADER_OR_FOLLOWER where this node has no copy.
+    /// UNKNOWN_TOPIC_OR_PARTITION if the partition does not exist, NOT_LEADER_OR_FOLLOWER if this node has no replica.
     pub fn log_of(&self, topic: TopicId, partition: Partition) -> Result<LogId, ErrorCode> {
         let index = usize::try_from(partition).map_err(|_| ErrorCode::UnknownTopicOrPartition)?;
         if let Some(Some(log)) = self.by_topic.get(&topic).and_then(|logs| logs.get(index)) {
@@ -289,10 +279,10 @@ impl Broker {
         self.log_of(self.image.topic(topic).ok_or(ErrorCode::UnknownTopicOrPartition)?.id, partition)
     }
 
-    /// The leader of a partition, checked against the epoch that the client believes in (KIP-320); -1 believes nothing.
+    /// The local leader of a partition, validated against the client's leader epoch (KIP-320). -1 skips the validation.
     ///
     /// # Errors
-    /// The code for the client.
+    /// The error code for the client.
     pub fn leader_at(&self, log: LogId, current_epoch: Epoch) -> Result<&Leader, ErrorCode> {
         let leader = self.hosted(log).ok_or(ErrorCode::UnknownTopicOrPartition)?.leader()?;
         match current_epoch {
@@ -303,11 +293,11 @@ impl Broker {
         }
     }
 
-    /// The copy here that consumers may read who do not insist on the leader's (KIP-392), in the leader epoch that the
-    /// client believes in. A follower whose leader is not known knows too little to tell.
+    /// The local replica for consumers that may fetch from followers (KIP-392), validated against the client's leader
+    /// epoch. A follower without a known leader serves no reads.
     ///
     /// # Errors
-    /// The code for the client.
+    /// The error code for the client.
     pub fn copy_at(&self, log: LogId, current_epoch: Epoch) -> Result<Copy<'_>, ErrorCode> {
         match &self.hosted(log).ok_or(ErrorCode::UnknownTopicOrPartition)?.state {
             State::Following(follower) if follower.leader >= 0 && follower.leader != self.node => match current_epoch {
@@ -320,7 +310,7 @@ impl Broker {
         }
     }
 
-    /// Whether this node's copy is in sync, as far as it knows.
+    /// Whether the local replica is in the ISR according to the image.
     pub fn is_in_sync(&self, log: LogId) -> bool {
         let name = self.hosted(log).map(|hosted| &hosted.name);
         let known = name.and_then(|name| self.image.partition(name.topic_id, name.partition));
@@ -341,18 +331,19 @@ impl Broker {
         out.push(Effect::Reply { conn: to.conn, slot: to.slot, chunks: writer.into_chunks(), throttle_ms: 0 });
     }
 
-    /// Asks storage; `then` gets the answer.
+    /// Queries storage. `then` gets the result.
     pub fn ask(&mut self, question: Question, then: Then<Answer>, out: &mut Vec<Effect<'_>>) {
         let token = self.parked.put(Waiting::Answer(then), None);
         out.push(Effect::Ask { token, question });
     }
 
-    /// Asks the controller; `then` gets its reply once the records are on disk and the logs that they call for are open.
+    /// Submits a command to the local controller. `then` gets the reply once its records are committed and any new logs
+    /// are open.
     pub fn command(&mut self, now: Millis, command: Command, then: Then<Option<Reply>>, out: &mut Vec<Effect<'_>>) {
         let frame = self.take_served();
         if !self.may_decide(out) {
             if let Some(frame) = frame {
-                // The next controller is asked.
+                // Dispatch the request again, so that it reaches the next controller.
                 return out.push(frame.again());
             }
             let reply = self.not_decided();
@@ -364,14 +355,14 @@ impl Broker {
         self.drive_quorum(now, out);
     }
 
-    /// An answer from storage.
+    /// Completes a storage query.
     pub fn answered(&mut self, token: Token, answer: Answer, out: &mut Vec<Effect<'_>>) {
         if let Some(Waiting::Answer(then)) = self.parked.take(token) {
             then(self, answer, out);
         }
     }
 
-    /// Runs what is due.
+    /// Runs due timers and the work that follows every step.
     pub fn tick(&mut self, now: Millis, out: &mut Vec<Effect<'_>>) {
         while let Some((token, waiting)) = self.parked.take_due(now) {
             self.run_late(token, waiting, out);

@@ -1,6 +1,6 @@
-//! Nodes that listen to the quorum without a vote. They come to the voters, who may not be able to come to them: a broker
-//! has no controller listener. Each request of theirs is answered when there is something to tell, and some are always
-//! open, so that what the quorum says is as quick as between voters. Frames are written and read by `api::observe_quorum`.
+//! Transport for quorum observers (nodes without a vote). Observers connect to voters, because a broker-only node has
+//! no controller listener. Their requests are long polls and some are always outstanding, so messages arrive as quickly
+//! as between voters. `api::observe_quorum` encodes and decodes the frames.
 
 use super::{Broker, ReplyTo};
 use crate::event::Loss;
@@ -9,33 +9,33 @@ use crate::meta::quorum::Peer;
 use crate::types::{ConnId, NodeId};
 use std::collections::{BTreeMap, VecDeque};
 
-/// Requests that an observer leaves open with the leader, and that one node leaves open for an observer at most.
+/// Number of requests that an observer keeps outstanding with the leader, and the most that a node holds per observer.
 const OPEN_MAX: usize = 2;
-/// Messages that wait for an observer's next request; older ones are lost, and said again.
+/// Maximum number of messages queued per observer. Older ones are dropped, and the quorum resends them.
 const WAITING_MAX: usize = 64;
-/// One answer has no more than so many bytes, unless a single message has.
+/// Maximum size of a response, unless a single message is larger.
 const ANSWER_BYTES_MAX: usize = 4 << 20;
 
-/// Both sides of it.
+/// State for both the voter side and the observer side.
 #[derive(Debug, Default)]
 pub(super) struct Observing {
-    /// Who listens here.
+    /// Observers that poll this node.
     desks: BTreeMap<Peer, Desk>,
-    /// What is to be asked of others.
+    /// Messages that this node, as an observer, has to send.
     asks: BTreeMap<NodeId, Vec<Vec<u8>>>,
-    /// Requests that others have not answered.
+    /// Number of this node's outstanding requests, by destination.
     open: BTreeMap<NodeId, usize>,
 }
 
 #[derive(Debug, Default)]
 struct Desk {
-    /// Requests that can be answered.
+    /// Outstanding requests, available to carry a response.
     open: VecDeque<ReplyTo>,
     waiting: VecDeque<Vec<u8>>,
 }
 
 impl Observing {
-    /// Takes what the quorum has to say.
+    /// Queues the quorum's outgoing messages.
     pub(super) fn say(&mut self, asks: Vec<(NodeId, Vec<u8>)>, answers: Vec<(Peer, Vec<u8>)>) {
         for (node, message) in asks {
             self.asks.entry(node).or_default().push(message);
@@ -49,12 +49,12 @@ impl Observing {
         }
     }
 
-    /// A connection is gone, and who asked on it perhaps.
+    /// Drops the requests of a closed connection, and the sessions left without any.
     pub(super) fn disconnected(&mut self, conn: ConnId) {
         self.desks.retain(|_, desk| {
             let before = desk.open.len();
             desk.open.retain(|to| to.conn != conn);
-            // One that is full, and where nobody asks, is of somebody who is gone: what is lost is said again.
+            // A full queue without requests means that the observer is gone. Dropped messages are resent.
             let is_left = before == 0 && desk.waiting.len() == WAITING_MAX;
             (before == desk.open.len() || !desk.open.is_empty()) && !is_left
         });
@@ -62,12 +62,12 @@ impl Observing {
 }
 
 impl Broker {
-    /// An observer's request may be answered from now on.
+    /// Holds an observer's request until there is a message for it.
     pub fn observer_waits(&mut self, observer: Peer, to: ReplyTo) {
         let desks = &mut self.observing.desks;
         let is_its = |open: &ReplyTo| open.conn == to.conn;
         if !desks.get(&observer).is_some_and(|desk| desk.open.iter().any(is_its)) {
-            // A node that has founded the cluster has another number since. What it asked before must be answered first.
+            // A node's peer id changes when it bootstraps the cluster. Its earlier requests must be answered first.
             let before = desks.extract_if(.., |_, desk| desk.open.iter().any(is_its));
             let asked: Vec<ReplyTo> = before.flat_map(|(_, desk)| desk.open).collect();
             desks.entry(observer).or_default().open.extend(asked);
@@ -75,7 +75,7 @@ impl Broker {
         desks.entry(observer).or_default().open.push_back(to);
     }
 
-    /// The next answer to an observer; an empty one where it has more open than it needs.
+    /// The next response to an observer. It is empty if it only releases a surplus request.
     pub fn next_observer_answer(&mut self) -> Option<(ReplyTo, Vec<Vec<u8>>)> {
         let due = |desk: &&mut Desk| desk.open.len() > OPEN_MAX || (!desk.open.is_empty() && !desk.waiting.is_empty());
         let desk = self.observing.desks.values_mut().find(due)?;
@@ -92,7 +92,7 @@ impl Broker {
         Some((to, messages))
     }
 
-    /// What this node, which does not vote, asks next: of whom, under which number, and what it has to say.
+    /// The next request that this node sends as an observer: destination, own peer id and messages.
     pub fn next_ask(&mut self) -> Option<(NodeId, Peer, Vec<Vec<u8>>)> {
         let Some(MetaLog::Quorum(quorum)) = &self.meta.log else { return None };
         let (peer, votes, leader) = (quorum.peer(), quorum.votes(), quorum.leader());
@@ -111,13 +111,13 @@ impl Broker {
         })
     }
 
-    /// A request was answered; false when there was none.
+    /// Counts a response. Returns false if no request was outstanding.
     pub fn ask_answered(&mut self, node: NodeId) -> bool {
         let open = self.observing.open.get_mut(&node).filter(|open| **open > 0);
         open.map(|open| *open -= 1).is_some()
     }
 
-    /// The connection on which this node asked is gone.
+    /// Handles the loss of this node's observer connection to `node`.
     pub fn asks_lost(&mut self, node: NodeId, loss: Loss) {
         self.observing.open.remove(&node);
         if let Some(quorum) = self.quorum_mut() {

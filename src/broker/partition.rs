@@ -1,4 +1,4 @@
-//! A partition as the broker hosts it: its log's slot, its leader or follower, and who waits for it.
+//! A hosted partition: the state of its log, its leader or follower, and the requests waiting on it.
 
 use super::damage::Damage;
 use crate::config::TopicSettings;
@@ -13,82 +13,82 @@ use crate::types::{Epoch, Millis, Offset, ProducerId};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-/// So many producers are remembered whose first batch was refused.
+/// Maximum number of producers remembered whose first batch was rejected.
 const OVERTAKEN_MAX: usize = 10_000;
-/// What a producer had under way with a batch that was refused has arrived after so long, in milliseconds.
+/// Time within which all batches that were in flight with a rejected one have arrived, in milliseconds.
 pub(super) const OVERTAKEN_MS: Millis = 30_000;
 
-/// Whether a partition serves.
+/// The state of a hosted partition.
 #[derive(Debug)]
 pub enum State {
     /// Its log is being opened.
     Opening,
-    /// It serves.
+    /// This node is the leader.
     Online(Box<Leader>),
-    /// Another node leads, or nobody does, or this node may not lead yet.
+    /// Another node is the leader, there is no leader, or this node may not lead yet.
     Following(Box<Follower>),
-    /// Its log directory is out of service, or its log could not be opened.
+    /// Its log directory is offline, or its log could not be opened.
     Offline(StorageFault),
 }
 
-/// Who waits for an offset: the offset, the request, and which part of it.
+/// Requests waiting for an offset: the offset, the request's token, and the index of the partition in the request.
 pub type OffsetQueue = VecDeque<(Offset, Token, usize)>;
 
-/// One partition's slot.
+/// A local replica of a partition.
 #[derive(Debug)]
 pub struct Hosted {
-    /// Which partition.
     pub name: LogName,
-    /// Completions must carry it.
+    /// Storage completions with a different generation are stale.
     pub generation: u32,
     /// Index of the log directory, once known.
     pub dir: Option<usize>,
-    /// Topic settings in force.
+    /// The effective topic settings.
     pub settings: Arc<TopicSettings>,
-    /// They have changed while the log was not open.
+    /// The settings changed while the log was not open.
     pub reconfigured: bool,
-    /// Whether it serves.
     pub state: State,
-    /// acks=1: wait for the page cache.
+    /// Produce requests with acks=1, waiting for the append to the page cache.
     pub until_appended: OffsetQueue,
-    /// acks=all: wait for the high watermark.
+    /// Produce requests with acks=all, waiting for the high watermark.
     pub until_committed: OffsetQueue,
-    /// DeleteRecords: wait for the log's start.
+    /// DeleteRecords requests, waiting for the log start offset.
     pub until_trimmed: OffsetQueue,
-    /// Idempotent producers that lost a batch to a failed append, or to this node's not leading yet, until it does.
+    /// Idempotent producers that lost a batch to a failed append or because this node was not the leader yet. Kept
+    /// until it leads.
     pub overtaken: Producers,
-    /// Producers that wait because their first batch may still be on its way: the lowest sequence number that was refused, and
-    /// until when higher ones are.
+    /// Producers held back because their first batch may still be in flight: the lowest rejected sequence, and the time
+    /// until which higher ones are rejected.
     held: BTreeMap<ProducerId, (i32, Millis)>,
-    /// Who waits for the log to be opened.
+    /// Requests waiting for the log to open.
     pub until_open: Vec<(Token, usize)>,
-    /// Consumers' fetches that wait for anything new.
+    /// Consumer fetches waiting for new data.
     pub fetches: BTreeSet<Token>,
-    /// The high watermark before the log was opened anew; -1 before the first time.
+    /// The high watermark before the log was reopened; -1 before the first open.
     pub high_watermark: Offset,
-    /// Where there are other replicas, this node leads only in leader epochs above this one: in others an earlier life of
-    /// it may have led.
+    /// If there are other replicas, this node leads only in leader epochs above this one. A previous incarnation may
+    /// have led in the others.
     pub lead_after: Epoch,
-    /// While it lacks records that other replicas have, this node does not lead.
+    /// This node does not lead while it lacks records that other replicas have.
     pub damage: Damage,
-    /// It is only opened where it is already: nobody else had a copy when it was asked for.
+    /// The log must not be recreated if it is missing, because it was the only replica when it was first opened.
     pub must_exist: bool,
     /// After a crash the log ended below its last known high watermark. By the settings known at that time this was no damage:
     /// acknowledged records did not have to be on disk.
     pub may_lack: bool,
-    /// What this node has proposed for the in-sync set while its log is being opened anew.
+    /// The pending ISR proposal, kept while the log is reopened.
     pub proposed: Option<IsrChange>,
-    /// A follower whose last append failed asks for no more before this: what has no room now has none at once either.
+    /// After a failed append, a follower does not fetch before this time, since a full disk is unlikely to clear at
+    /// once.
     pub rests_until: Millis,
-    /// Batches for the log that is being begun anew for them, and the leader epoch they came in.
+    /// Fetched batches to append after a full truncation, and the leader epoch they arrived in.
     pub stash: Option<(Epoch, Vec<u8>)>,
-    /// Of producers with this id or a later one every batch that the log ever had has been seen here: of one that is not
-    /// known there is none. The ids are given out in order, and none above this one was when the log was opened.
+    /// Producer state is complete for ids from this one up: such a producer has written nothing if it is unknown here.
+    /// Ids are allocated in order, and no higher one had been allocated when the log was opened.
     pub whole_from: ProducerId,
 }
 
 impl Hosted {
-    /// A slot whose log is yet to be opened.
+    /// A partition whose log is yet to be opened.
     pub fn new(name: LogName, generation: u32, settings: Arc<TopicSettings>, lead_after: Epoch) -> Self {
         Hosted {
             name,
@@ -116,8 +116,8 @@ impl Hosted {
         }
     }
 
-    /// Why a batch has to wait, if it may have come before its producer's first one, which is still on its way: to the leader
-    /// before this one, most likely. It will be sent again, in its turn.
+    /// The error for a batch that may have overtaken its producer's first batch, which is probably still in flight to
+    /// the previous leader. The producer then retries in order.
     pub fn comes_too_early(&mut self, now: Millis, batch: &BatchHeader) -> Option<ErrorCode> {
         let leader = self.leader().ok()?;
         if batch.base_sequence <= 0 || leader.producers().get(batch.producer_id).is_some() {
@@ -127,8 +127,8 @@ impl Hosted {
         if batch.producer_id >= self.whole_from {
             return Some(ErrorCode::OutOfOrderSequenceNumber);
         }
-        // It may as well be one that was forgotten here: that one would take a gap for a loss, and only waits a little. After that
-        // the first one that waited is the first one that is taken.
+        // The producer's state may instead have expired here. Such a producer would treat a sequence error as data
+        // loss, so it is only delayed briefly. After the delay, the lowest rejected sequence is accepted first.
         let is_recent = leader.took_over_within(now, OVERTAKEN_MS);
         let held = self.held.get(&batch.producer_id).copied();
         let held = held.filter(|(_, until)| is_recent || *until > now);
@@ -147,7 +147,7 @@ impl Hosted {
         Some(ErrorCode::NotEnoughReplicas)
     }
 
-    /// Forgets producers that were silent for `expire_ms`.
+    /// Expires producers that have been idle for `expire_ms`.
     pub fn expire_producers(&mut self, now: Millis, expire_ms: i64) {
         let last = match &mut self.state {
             State::Online(leader) => leader.expire_producers(now, expire_ms),
@@ -157,11 +157,11 @@ impl Hosted {
         self.whole_from = self.whole_from.max(last.map_or(0, |last| last.saturating_add(1)));
     }
 
-    /// The leader, or the code a client gets instead.
+    /// The leader state.
     ///
     /// # Errors
-    /// LEADER_NOT_AVAILABLE while it is being opened, NOT_LEADER_OR_FOLLOWER for a follower, KAFKA_STORAGE_ERROR when it is
-    /// offline.
+    /// LEADER_NOT_AVAILABLE while the log is being opened, NOT_LEADER_OR_FOLLOWER for a follower, KAFKA_STORAGE_ERROR
+    /// if it is offline.
     pub fn leader(&self) -> Result<&Leader, ErrorCode> {
         match &self.state {
             State::Online(leader) => Ok(leader),
@@ -171,10 +171,10 @@ impl Hosted {
         }
     }
 
-    /// The leader, to change it.
+    /// The leader state, mutably.
     ///
     /// # Errors
-    /// As [`Hosted::leader`].
+    /// As [`HostedPartition::leader`].
     pub fn leader_mut(&mut self) -> Result<&mut Leader, ErrorCode> {
         match &mut self.state {
             State::Online(leader) => Ok(leader),
@@ -184,7 +184,7 @@ impl Hosted {
         }
     }
 
-    /// The high watermark, as far as it is known.
+    /// The last known high watermark.
     pub fn known_high_watermark(&self) -> Offset {
         match &self.state {
             State::Online(leader) => leader.high_watermark(),
@@ -193,7 +193,7 @@ impl Hosted {
         }
     }
 
-    /// When it is to be synced because of its age.
+    /// When the next time-based flush is due.
     pub fn flush_deadline(&self) -> Option<Millis> {
         let at = match &self.state {
             State::Online(leader) => leader.flush_deadline(),
@@ -203,7 +203,7 @@ impl Hosted {
         at.filter(|at| *at < Millis::MAX)
     }
 
-    /// Where the log begins and ends, and its producers as of its end; none while an append is under way.
+    /// The log's start and end offsets and its producer state at the end; `None` while an append is in progress.
     pub fn settled(&self) -> Option<(Offset, Offset, &Producers)> {
         let (start, appended, end, producers) = match &self.state {
             State::Online(leader) => (leader.start(), leader.appended(), leader.end(), leader.producers()),
@@ -213,8 +213,8 @@ impl Hosted {
         (end == appended).then_some((start, end, producers))
     }
 
-    /// Notes a batch that is refused because this node does not lead yet: where it is a producer's first one, its later
-    /// ones, already on their way, must not take its place once it does.
+    /// Records a producer's first batch that is rejected because this node is not the leader yet, so that later
+    /// in-flight batches are not accepted ahead of it after the election.
     pub fn refused_before_leading(&mut self, now: Millis, batch: &[u8]) {
         let Ok(header) = BatchHeader::peek(batch) else { return };
         if header.base_sequence != 0 || !matches!(self.state, State::Opening | State::Following(_)) {
@@ -228,18 +228,18 @@ impl Hosted {
         }
     }
 
-    /// Forgets refused batches that nothing can follow any more.
+    /// Expires rejected batches whose successors can no longer be in flight.
     pub fn forget_overtaken(&mut self, now: Millis) {
         self.overtaken.expire(now, OVERTAKEN_MS);
     }
 
-    /// The durability that its settings promise.
+    /// The durability that the topic's flush settings guarantee.
     pub fn durability(&self) -> Durability {
         Durability::of(self.settings.flush_messages, self.settings.flush_ms)
     }
 }
 
-/// The log's share of a topic's settings.
+/// The subset of a topic's settings that the log uses.
 pub fn log_config(settings: &TopicSettings, producer_id_expiration_ms: i64) -> LogConfig {
     LogConfig {
         segment_bytes: settings.segment_bytes,

@@ -1,23 +1,21 @@
-//! What a rolling restart asks before it stops this broker, and after it has started it again. Both are answered from the
-//! image: what every broker knows of every partition, as the controller last published it.
+//! The checks that a rolling restart runs before stopping this broker and after restarting it. Both use the local
+//! metadata image.
 //!
-//! A partition with a single replica is unavailable whenever its broker is restarted: it is told, and does not speak against
-//! the restart, because waiting would not help.
+//! A partition with a single replica is unavailable whenever its broker restarts. It is reported but does not block the
+//! restart, because waiting would not help.
 
 use super::Broker;
 use crate::meta::quorum::Voter;
 use crate::meta::{MetaLog, NO_LEADER};
 use crate::types::NodeId;
 
-/// So many partitions are named; the others are counted.
+/// Maximum number of partitions listed by name. The rest are only counted.
 pub const PLACES_NAMED_MAX: usize = 100;
 
-/// Partitions: how many, and the names of the first [`PLACES_NAMED_MAX`], as `topic-0`.
+/// A count of partitions, and the names (`topic-0`) of the first [`SAMPLE_NAMES_MAX`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Places {
-    /// How many.
     pub count: usize,
-    /// The first of them.
     pub names: Vec<String>,
 }
 
@@ -34,38 +32,36 @@ impl Places {
     }
 }
 
-/// What stopping this broker would do.
+/// The impact of stopping this broker.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct BeforeRestart {
-    /// This broker.
     pub broker: NodeId,
-    /// Partitions that it leads.
+    /// Number of partitions that it leads.
     pub leaders: usize,
-    /// Partitions that nobody else could lead.
+    /// Partitions that would have no leader.
     pub unavailable: Places,
-    /// Partitions that would have fewer than `min.insync.replicas` in sync: acks=all would be refused.
+    /// Partitions whose ISR would fall below `min.insync.replicas`, so that acks=all would be rejected.
     pub under_min_isr: Places,
     /// Partitions that have no other replica.
     pub single_replica: Places,
-    /// Why the broker should go on for now; empty when it may stop.
+    /// Reasons not to stop the broker yet; empty if it is safe.
     pub reasons: Vec<String>,
 }
 
-/// How far this broker has come since its start.
+/// This broker's progress in catching up after a restart.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct AfterRestart {
-    /// This broker.
     pub broker: NodeId,
-    /// Partitions that it has a replica of; those that are only on their way to it do not count.
+    /// Number of replicas on this broker, excluding those being added or removed by a reassignment.
     pub replicas: usize,
-    /// Of these, where it is not in sync.
+    /// Those of them that are not in the ISR or have no leader.
     pub out_of_sync: Places,
-    /// Why the next broker should wait; empty when this one has caught up.
+    /// Reasons not to restart the next broker yet; empty once this one has caught up.
     pub reasons: Vec<String>,
 }
 
 impl Broker {
-    /// Whether this broker may be stopped without harm, as far as it knows.
+    /// Checks whether this broker can be stopped safely, according to its metadata.
     pub fn before_restart(&self) -> BeforeRestart {
         let mut found = BeforeRestart { broker: self.node, ..BeforeRestart::default() };
         let me = self.node;
@@ -98,13 +94,13 @@ impl Broker {
         }
         if found.under_min_isr.count > 0 {
             let count = found.under_min_isr.counted();
-            reasons.push(format!("{count} would have fewer in sync than min.insync.replicas"));
+            reasons.push(format!("{count} would have fewer in-sync replicas than min.insync.replicas"));
         }
         reasons.extend(self.quorum_would_go());
         found
     }
 
-    /// Whether this broker has caught up with all that it has a replica of.
+    /// Checks whether all of this broker's replicas have caught up.
     pub fn after_restart(&self) -> AfterRestart {
         let mut found = AfterRestart { broker: self.node, ..AfterRestart::default() };
         for topic in self.image.topics() {
@@ -129,7 +125,7 @@ impl Broker {
         }
         if found.out_of_sync.count > 0 {
             let (behind, all) = (found.out_of_sync.count, found.replicas);
-            found.reasons.push(format!("{behind} of {all} partitions are not in sync here"));
+            found.reasons.push(format!("{behind} of {all} partitions are not in sync on this broker"));
         }
         found
     }
@@ -138,24 +134,24 @@ impl Broker {
         self.image.broker(id).is_some_and(|broker| broker.is_active())
     }
 
-    /// Without a controller nobody knows how the others are.
+    /// Without a controller, the state of the other brokers is unknown.
     fn blind(&self) -> Option<String> {
         let blind = self.controller().is_none();
-        blind.then(|| "no controller can be reached: how the others are is not known".to_owned())
+        blind.then(|| "no controller is reachable, so the state of the other brokers is unknown".to_owned())
     }
 
-    /// A node whose disk was replaced has its place among the voters again only when its old vote is gone.
+    /// A node with a replaced disk has fully rejoined the voters only once its old voter entry is removed.
     fn quorum_waits(&self) -> Option<String> {
         let Some(MetaLog::Quorum(quorum)) = &self.meta.log else { return None };
         let votes = |id: NodeId| quorum.voters().iter().filter(|voter| voter.node() == id).count();
         let twice = quorum.voters().iter().map(Voter::node).find(|id| votes(*id) > 1);
         if votes(self.node) > 0 && !quorum.votes() {
-            return Some("this node has yet to get its place among the voters of the metadata quorum back".to_owned());
+            return Some("this node has not yet rejoined the metadata quorum as a voter".to_owned());
         }
-        twice.map(|id| format!("node {id} is getting its place among the voters of the metadata quorum back"))
+        twice.map(|id| format!("node {id} is rejoining the metadata quorum as a voter"))
     }
 
-    /// A voter counts as there when it is up as a broker, too; of one that is only a controller nothing is known.
+    /// A voter counts as available if it is an active broker. Controller-only voters are assumed to be available.
     fn quorum_would_go(&self) -> Option<String> {
         let voters: Vec<NodeId> = self.quorum_status()?.voters.into_iter().map(|voter| voter.node).collect();
         if voters.len() < 2 || !voters.contains(&self.node) {
@@ -164,9 +160,9 @@ impl Broker {
         let is_there = |id: NodeId| self.image.broker(id).is_none() || self.is_up(id);
         let rest = voters.iter().filter(|id| **id != self.node && is_there(**id)).count();
         let all = voters.len();
-        // Two voters cannot do without either of them: there it is enough that the other one is well.
+        // A quorum of two cannot lose either voter, so it is enough that the other one is available.
         (rest <= all / 2 && rest + 1 < all)
-            .then(|| format!("the metadata quorum would have {rest} of {all} voters, which is no majority"))
+            .then(|| format!("the metadata quorum would have {rest} of {all} voters, which is not a majority"))
     }
 }
 
@@ -182,7 +178,7 @@ mod tests {
 
     const TOPIC: Uuid = Uuid([9; 16]);
 
-    /// Broker 1 of three that are up, with one partition of each assignment.
+    /// Broker 1 of three live brokers, with one partition per assignment.
     fn broker(assignments: &[&[NodeId]]) -> Broker {
         let endpoints = vec![Endpoint { host: "h1".into(), port: 9092 }];
         let mut broker = Broker::new(Arc::new(BrokerSettings::default()), Uuid([7; 16]), endpoints, [1, 2]);
@@ -210,7 +206,7 @@ mod tests {
         broker.image.replay(&Record::PartitionChange(change));
     }
 
-    /// What is named: unavailable, under min.insync.replicas, with a single replica.
+    /// The reported partitions: unavailable, under min.insync.replicas, single replica.
     fn before(broker: &Broker) -> [Vec<String>; 3] {
         let found = broker.before_restart();
         [found.unavailable.names, found.under_min_isr.names, found.single_replica.names]
@@ -221,7 +217,7 @@ mod tests {
         let mut broker = broker(&[&[1, 2, 3], &[2, 3, 1], &[2, 3], &[1]]);
         assert_eq!(before(&broker), [vec![], vec![], vec!["t-3".to_owned()]]);
         assert_eq!(broker.before_restart().leaders, 2);
-        // Who is not in sync is not missed.
+        // Stopping a replica outside the ISR has no impact.
         isr(&mut broker, 1, &[2]);
         assert_eq!(before(&broker), [vec![], vec![], vec!["t-3".to_owned()]]);
         isr(&mut broker, 0, &[1]);
@@ -257,7 +253,7 @@ mod tests {
         isr(&mut broker, 1, &[2, 3]);
         let after = broker.after_restart();
         assert_eq!(after.out_of_sync.names, ["t-1"]);
-        assert!(after.reasons.contains(&"1 of 2 partitions are not in sync here".to_owned()), "{:?}", after.reasons);
+        assert!(after.reasons.contains(&"1 of 2 partitions are not in sync on this broker".to_owned()), "{:?}", after.reasons);
     }
 
     #[test]

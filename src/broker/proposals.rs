@@ -1,5 +1,5 @@
-//! Takes what leaders here propose as their in-sync replicas to the controller, and its answers back to them
-//! (AlterPartition, KIP-497). One request is under way at a time; what is proposed meanwhile goes with the next one.
+//! Sends the ISR proposals of local leaders to the controller and routes the results back (AlterPartition, KIP-497).
+//! One request is in flight at a time, and proposals made meanwhile go in the next.
 
 use super::Broker;
 use crate::error::ErrorCode;
@@ -9,7 +9,7 @@ use crate::replica::IsrChange;
 use crate::types::{LogId, Millis};
 
 impl Broker {
-    /// What is due after every step.
+    /// Runs after every step: sends pending proposals.
     pub(super) fn send_proposals(&mut self, now: Millis, out: &mut Vec<Effect<'_>>) {
         if self.proposing || self.has_left() || self.broker_epoch() < 0 {
             return;
@@ -46,7 +46,7 @@ impl Broker {
         let results = match reply {
             Some(Reply::Altered(results)) if results.len() == asked.len() => results,
             Some(Reply::Refused(refusal)) => vec![Err(refusal.code); asked.len()],
-            // Nobody knows what became of it.
+            // The outcome is unknown.
             _ => vec![Err(ErrorCode::RequestTimedOut); asked.len()],
         };
         for ((log, change), result) in asked.into_iter().zip(results) {

@@ -1,5 +1,5 @@
-//! The broker and the cluster's metadata: what its controller proposes, what other nodes of the quorum say, or the ZooKeeper
-//! ensemble, and how committed entries become the state of this node.
+//! Drives the replicated metadata log (Raft or ZooKeeper): proposes the controller's records, passes on incoming
+//! messages, and applies committed entries to this node.
 
 use super::voters::OF_SESSION;
 use super::{Broker, Hosted, META_LOG, Start};
@@ -15,43 +15,43 @@ use crate::types::{LogId, Millis, NodeId, Offset, Partition, TopicId, Uuid};
 use std::borrow::Cow;
 use std::collections::{BTreeSet, VecDeque};
 
-/// A leader of the quorum speaks so many times in the time after which its silence counts: each time wakes all nodes.
+/// Number of leader heartbeats per election timeout. Each one wakes every node.
 const HEARTBEATS: i64 = 3;
 
-/// The metadata log, and how far this node has come in it.
+/// The metadata log and this node's progress in it.
 #[derive(Debug, Default)]
 pub(super) struct Metadata {
     pub generation: u32,
     pub fault: Option<StorageFault>,
     pub seed: u64,
-    /// What is left of a damaged log counts: the operator says so.
+    /// The operator has accepted the remains of a damaged log.
     pub accepted: bool,
-    /// Where the log is; none while the journal is not open, or out of service.
+    /// `None` while the local log is not open or is offline.
     pub log: Option<MetaLog>,
-    /// Where the next batch goes.
+    /// The offset of the next batch.
     pub end: Offset,
-    /// The ends of batches that are not known to be on disk, and their marks.
+    /// End offsets and marks of batches that are not flushed yet.
     pub writing: VecDeque<(Offset, u64)>,
     /// Bytes since the last snapshot.
     pub bytes: i64,
-    /// No snapshot is begun before: there was no room for the last one, and small entries may still find some.
+    /// No snapshot starts before this time: the last one ran out of space, but small entries may still fit.
     pub rests_until: Millis,
-    /// How long that rest is; 0 since a snapshot was written.
+    /// The last snapshot backoff; reset to 0 by a successful snapshot.
     pub rest_ms: Millis,
-    /// The mark and the offset of a snapshot that is being written: what is before it goes.
+    /// The mark and offset of the snapshot being written. The log is then trimmed to that offset.
     pub snapshot: Option<(u64, Offset)>,
-    /// Committed, and not applied yet.
+    /// Committed entries that have not been applied yet.
     backlog: VecDeque<Decided>,
-    /// The last entry in the backlog, or applied.
+    /// The last entry that was queued or applied.
     known: Index,
-    /// The last entry that is part of the image.
+    /// The last entry applied to the image.
     applied: Index,
-    /// The term in which the controller decides here.
+    /// The term in which the local controller is active.
     active: Option<Term>,
-    /// Where the controller's batch in flight stands.
+    /// Index and term of the controller's batch in flight.
     flight: Option<(Index, Term)>,
     outbox: Vec<(NodeId, Vec<u8>)>,
-    /// Nodes of the quorum where nobody listened when they were last tried.
+    /// Quorum nodes that refused the last connection attempt.
     refused: BTreeSet<NodeId>,
 }
 
@@ -68,42 +68,42 @@ enum Decided {
 }
 
 impl Broker {
-    /// Whether commands are decided here: this node leads the quorum, and knows everything that was decided before.
+    /// Whether this node is the active controller: it leads the quorum and has applied all earlier entries.
     pub fn is_controller(&self) -> bool {
-        // A node that is alone has nobody to ask instead, whatever state its metadata log is in.
+        // A standalone node has no other controller, whatever the state of its metadata log.
         self.meta.active.is_some() || !self.settings.cluster.is_cluster()
     }
 
-    /// The active controller, as far as this node knows: who leads the quorum, and may not decide yet.
+    /// The known quorum leader, which may not be active as the controller yet.
     pub fn controller(&self) -> Option<NodeId> {
         let log = self.meta.log.as_ref()?;
         if log.is_alone() { Some(self.node) } else { log.leader() }
     }
 
-    /// Unclean elections that were decided here since the start.
+    /// Number of unclean leader elections by the local controller since startup.
     pub fn unclean_elections(&self) -> u64 {
         self.controller.unclean_elections
     }
 
-    /// The embedded quorum, where there is one and its journal is open.
+    /// The embedded quorum, if there is one and its log is open.
     pub(super) fn quorum_mut(&mut self) -> Option<&mut Quorum> {
         self.meta.log.as_mut().and_then(MetaLog::quorum)
     }
 
-    /// Where the nodes of the quorum are; `None` while the metadata log is not open.
+    /// The state of the quorum's members; `None` while the metadata log is not open.
     pub fn quorum_status(&self) -> Option<QuorumStatus> {
         self.meta.log.as_ref().map(MetaLog::status)
     }
 
-    /// This node has applied all metadata below this: the index of the next entry.
+    /// The index of the next metadata entry to apply.
     pub fn metadata_end(&self) -> Offset {
         self.meta.applied as Offset + 1
     }
 
-    /// Another node of the quorum says something.
+    /// Handles a Raft message from another node.
     ///
     /// # Errors
-    /// What no node of this quorum would say.
+    /// The message is not valid for this quorum.
     pub fn quorum_told(&mut self, now: Millis, bytes: &[u8], out: &mut Vec<Effect<'_>>) -> Result<(), BadMessage> {
         if let Some(quorum) = self.quorum_mut() {
             let from = quorum.receive(now, bytes)?;
@@ -113,7 +113,7 @@ impl Broker {
         Ok(())
     }
 
-    /// The connection to another node of the quorum broke, or cannot be made.
+    /// Handles a lost or failed connection to another quorum node.
     pub fn quorum_lost(&mut self, now: Millis, node: NodeId, loss: Loss, out: &mut Vec<Effect<'_>>) {
         match loss {
             Loss::Refused => self.meta.refused.insert(node),
@@ -126,7 +126,7 @@ impl Broker {
         self.voter_lost(node, out);
     }
 
-    /// Lets another node lead the quorum, before this one stops.
+    /// Transfers quorum leadership to another node before shutdown.
     pub fn hand_over_quorum(&mut self, now: Millis, out: &mut Vec<Effect<'_>>) {
         if let Some(log) = &mut self.meta.log {
             log.hand_over();
@@ -134,7 +134,7 @@ impl Broker {
         }
     }
 
-    /// Something is heard of the ZooKeeper ensemble.
+    /// Handles an event from ZooKeeper.
     pub fn ensemble_heard(&mut self, now: Millis, heard: Heard, out: &mut Vec<Effect<'_>>) {
         if let Some(ensemble) = self.meta.log.as_mut().and_then(MetaLog::ensemble) {
             ensemble.hear(now, heard);
@@ -142,7 +142,7 @@ impl Broker {
         }
     }
 
-    /// What is to be sent to other nodes of the quorum since the last call.
+    /// Takes the pending messages to other quorum nodes.
     pub fn take_quorum_messages(&mut self) -> Vec<(NodeId, Vec<u8>)> {
         std::mem::take(&mut self.meta.outbox)
     }
@@ -166,7 +166,7 @@ impl Broker {
         }
     }
 
-    /// Asks the ensemble for what the journal of a node in a quorum would hold.
+    /// Creates the ZooKeeper-backed metadata log.
     pub(super) fn open_ensemble(&self, now: Millis) -> Ensemble {
         let listener = |(listener, at): (&crate::config::Listener, &super::Endpoint)| ensemble::Endpoint {
             name: listener.name.clone(),
@@ -178,7 +178,7 @@ impl Broker {
         Ensemble::new(EnsembleConfig { node: self.node, endpoints, rack: self.settings.rack.clone() }, now)
     }
 
-    /// Takes all that the ensemble had when it was read for the first time as the state of a node that has just started.
+    /// Builds the initial image from the first complete read of ZooKeeper.
     fn begin_with_ensemble(&mut self, now: Millis, out: &mut Vec<Effect<'_>>) {
         let read = self.meta.backlog.drain(..).try_for_each(|decided| {
             let (index, data) = match &decided {
@@ -193,15 +193,15 @@ impl Broker {
         });
         match read {
             Ok(()) => {
-                // The controller is reached where its registration says.
+                // The controller's address comes from its broker registration.
                 self.lanes.brokers_changed();
                 self.open_logs(now, out);
             }
-            Err(e) => out.push(Effect::Fatal { reason: format!("the metadata in ZooKeeper cannot be read: {e}") }),
+            Err(e) => out.push(Effect::Fatal { reason: format!("cannot read the metadata in ZooKeeper: {e}") }),
         }
     }
 
-    /// Opens the quorum on what its journal holds.
+    /// Restores the quorum from the contents of the metadata log.
     pub(super) fn open_quorum(&self, now: Millis, opened: &Opened) -> Result<(Quorum, Restored), BadRecord> {
         let cluster = &self.file_settings.cluster;
         let election_ms = cluster.quorum_fetch_timeout_ms.max(HEARTBEATS);
@@ -224,7 +224,7 @@ impl Broker {
         Quorum::open(config, now, &opened.content)
     }
 
-    /// Takes what is known to be committed as the state of a node that has just started.
+    /// Builds the initial image from the entries known to be committed.
     pub(super) fn begin_with(&mut self, restored: &Restored) -> Result<(), BadRecord> {
         if let Some(snapshot) = &restored.snapshot {
             self.meta.known = snapshot.index;
@@ -238,12 +238,12 @@ impl Broker {
         Ok(())
     }
 
-    /// Takes what the log held when it was opened anew.
+    /// Queues the contents of a reopened log to be applied.
     pub(super) fn go_on_with(&mut self, restored: Restored) {
         self.queue(restored.snapshot, restored.entries);
     }
 
-    /// Whether a command can be decided here now. A quorum of one leads as soon as somebody wants something.
+    /// Whether the local controller can process a command. A single-voter quorum elects itself on demand.
     pub fn may_decide(&mut self, out: &mut Vec<Effect<'_>>) -> bool {
         if self.meta.active.is_none()
             && let Some(quorum) = self.meta.log.as_mut().and_then(MetaLog::quorum).filter(|quorum| quorum.is_alone())
@@ -254,12 +254,12 @@ impl Broker {
         self.meta.active.is_some()
     }
 
-    /// The metadata that a change is held against: with all that is decided here before it, where this node decides.
+    /// The image to validate changes against. On the active controller it includes uncommitted changes.
     pub fn latest(&self) -> &Image {
         if self.meta.active.is_some() { self.controller.state() } else { &self.image }
     }
 
-    /// Does what the quorum has to do, until it has no more.
+    /// Runs the quorum until it has no more work.
     pub(super) fn drive_quorum(&mut self, now: Millis, out: &mut Vec<Effect<'_>>) {
         loop {
             self.follow_leadership(out);
@@ -271,7 +271,7 @@ impl Broker {
             }
             self.meta.outbox.extend(messages);
             self.observing.say(asks, answers);
-            // In a queue: who is answered while one entry is applied may ask for more, and so come here again.
+            // Queued because this is reentrant: a reply callback may submit a command while an entry is being applied.
             self.queue(snapshot, committed);
             self.apply_decided(out);
             self.was_controller(confirmed, out);
@@ -283,7 +283,7 @@ impl Broker {
         out.extend(notes.into_iter().map(|(level, message)| Effect::Note { level, message }));
     }
 
-    /// Takes to the ensemble what is wanted of it.
+    /// Emits pending ZooKeeper requests and handles changes in its state.
     fn ask_ensemble(&mut self, now: Millis, out: &mut Vec<Effect<'_>>) {
         let Some(MetaLog::Ensemble(ensemble)) = &mut self.meta.log else { return };
         if self.meta.active.is_some() {
@@ -293,7 +293,7 @@ impl Broker {
         out.extend(ensemble.take_asks().into_iter().map(Effect::Ensemble));
         let (loaded, broken) = (ensemble.is_loaded(), ensemble.broken().map(str::to_owned));
         if let Some(why) = broken {
-            let message = format!("the metadata in ZooKeeper cannot be read: {why}");
+            let message = format!("cannot read the metadata in ZooKeeper: {why}");
             return match self.start {
                 Start::Metadata => out.push(Effect::Fatal { reason: message }),
                 _ => self.metadata_failed(StorageFault::new(message), out),
@@ -307,7 +307,7 @@ impl Broker {
         }
     }
 
-    /// Every log is open: this node may be the controller.
+    /// Enters the controller election in ZooKeeper, once all logs are open.
     pub(super) fn stand(&mut self) {
         if let Some(ensemble) = self.meta.log.as_mut().and_then(MetaLog::ensemble) {
             ensemble.stand();
@@ -321,14 +321,14 @@ impl Broker {
         }
         for entry in entries {
             if entry.index > self.meta.known {
-                assert_eq!(entry.index, self.meta.known + 1, "no committed entry is left out");
+                assert_eq!(entry.index, self.meta.known + 1, "committed entries are contiguous");
                 self.meta.known = entry.index;
                 self.meta.backlog.push_back(Decided::Entry(entry));
             }
         }
     }
 
-    /// The controller decides here while this node leads and has applied what was decided before.
+    /// Keeps the controller active while this node leads and has applied all earlier entries.
     fn follow_leadership(&mut self, out: &mut Vec<Effect<'_>>) {
         let leads = self.meta.log.as_ref().and_then(MetaLog::active);
         if self.meta.active == leads {
@@ -337,12 +337,12 @@ impl Broker {
         if matches!(self.start, Start::Metadata | Start::Logs(_))
             && let Some(MetaLog::Quorum(quorum)) = &mut self.meta.log
         {
-            // It decides nothing before its logs are open, which may take long.
+            // The controller cannot be active until the logs are open, which may take a long time.
             quorum.hand_over_in_time();
         }
         let hands_over = matches!(&self.meta.log, Some(MetaLog::Quorum(quorum)) if quorum.is_handing_over());
         if self.meta.active.is_none() && hands_over {
-            // What it decides would not be taken.
+            // Its proposals would be rejected.
             return;
         }
         self.stop_deciding(out);
@@ -360,8 +360,8 @@ impl Broker {
         }
     }
 
-    /// What the controller knows ahead of the log is void, and who waits for it is told so. What is already proposed may be
-    /// committed all the same, by the next leader.
+    /// Discards the controller's uncommitted state and fails or redirects its pending commands. The next leader may
+    /// still commit records that were already proposed.
     pub(super) fn stop_deciding(&mut self, out: &mut Vec<Effect<'_>>) {
         self.meta.active = None;
         self.meta.flight = None;
@@ -369,7 +369,7 @@ impl Broker {
         for token in self.controller.deactivate() {
             let Some(Waiting::Meta(then)) = self.parked.take(token) else { continue };
             match self.served(token) {
-                // Clients take it for final that this is not the controller: the next one is asked.
+                // Clients treat NOT_CONTROLLER as final, so forward the request to the next controller.
                 Some(frame) => out.push(frame.again()),
                 None => {
                     let reply = self.not_decided();
@@ -379,7 +379,7 @@ impl Broker {
         }
     }
 
-    /// What a command comes to that cannot be decided here: somewhere else it can, where there are other nodes.
+    /// The reply to a command that cannot be processed here: NOT_CONTROLLER in a cluster, otherwise none.
     pub(super) fn not_decided(&self) -> Option<Reply> {
         self.settings.cluster.is_cluster().then(not_controller)
     }
@@ -391,7 +391,7 @@ impl Broker {
         {
             if records.is_empty() {
                 let end = self.metadata_end();
-                let (_, replies) = self.controller.committed(end).expect("the batch that was just taken");
+                let (_, replies) = self.controller.committed(end).expect("a batch was just taken");
                 self.answer_commands(replies, out);
                 continue;
             }
@@ -418,7 +418,7 @@ impl Broker {
         out.push(Effect::Append { log: META_LOG, generation, base_offset, epoch: 0, batch });
     }
 
-    /// The log must not grow for ever: from time to time, what its entries make takes their place.
+    /// Bounds the size of the log by periodically replacing its entries with a snapshot.
     fn snapshot_if_due(&mut self, now: Millis, out: &mut Vec<Effect<'_>>) {
         let bytes_max = self.settings.cluster.metadata_snapshot_bytes;
         let due = match &self.meta.log {
@@ -440,7 +440,7 @@ impl Broker {
         }
     }
 
-    /// Makes committed entries real, but not while logs are being opened at the start: they count what they wait for.
+    /// Applies committed entries, except while startup is counting the logs that it waits for.
     pub(super) fn apply_decided(&mut self, out: &mut Vec<Effect<'_>>) {
         while !matches!(self.start, Start::Metadata | Start::Logs(_))
             && let Some(next) = self.meta.backlog.pop_front()
@@ -450,7 +450,7 @@ impl Broker {
                 Decided::State(snapshot) => self.install(&snapshot, out),
             };
             if let Err(e) = applied {
-                let message = format!("committed metadata cannot be read: {e}");
+                let message = format!("cannot read committed metadata: {e}");
                 return self.metadata_failed(StorageFault::new(message), out);
             }
         }
@@ -460,7 +460,7 @@ impl Broker {
         let (records, replies) = if self.meta.flight == Some((entry.index, entry.term)) {
             self.meta.flight = None;
             let end = entry.index as Offset + 1;
-            self.controller.committed(end).expect("the batch in flight is the controller's")
+            self.controller.committed(end).expect("the batch in flight belongs to the controller")
         } else {
             (meta::record::decode_log(&entry.data)?, Vec::new())
         };
@@ -468,7 +468,7 @@ impl Broker {
         let (mut opening, mut settled) = (Vec::new(), 0);
         for (at, record) in records.iter().enumerate() {
             if matches!(record, Record::PartitionChange(_)) && settled < at {
-                // It was decided by the settings that stand before it: how few in sync are enough, for one.
+                // The change was based on the preceding configs, such as `min.insync.replicas`, so apply them first.
                 self.apply_configs(&records[settled..at], out);
                 settled = at;
             }
@@ -479,7 +479,7 @@ impl Broker {
         Ok(())
     }
 
-    /// Goes over from the image to another one that is further on.
+    /// Replaces the image with a newer snapshot.
     fn install(&mut self, snapshot: &SnapshotData, out: &mut Vec<Effect<'_>>) -> Result<(), BadRecord> {
         let mut image = Image::default();
         meta::record::decode_log(&snapshot.data)?.iter().for_each(|record| image.replay(record));
@@ -492,7 +492,7 @@ impl Broker {
         self.meta.applied = snapshot.index;
         self.groups.topics_version += 1;
         self.brokers_changed();
-        // Who leads no more hears that before settings that would let it commit what it has alone.
+        // Deposed leaders step down first: new configs might let them commit records that only they have.
         let leads = |hosted: &Hosted| {
             let known = self.image.partition(hosted.name.topic_id, hosted.name.partition);
             known.is_some_and(|known| known.leader == self.node)
@@ -502,7 +502,7 @@ impl Broker {
         for (id, partition) in deposed {
             self.place(id, partition, out);
         }
-        // Before the others: partitions were decided by them.
+        // Apply configs before the remaining partition changes, which were based on them.
         self.apply_all_configs(out);
         let partitions: Vec<(TopicId, Partition)> = self.all_partitions();
         for (id, partition) in partitions {
@@ -516,13 +516,13 @@ impl Broker {
         topics.flat_map(|topic| (0..topic.partitions.len()).map(|index| (topic.id, index as Partition))).collect()
     }
 
-    /// Who has made partitions hears of it when their logs are open, so that they can be written at once; but not for as long as a
-    /// slow disk takes: other brokers' heartbeats may wait behind that.
+    /// Delays replies that create partitions until the logs are open, so that they are writable immediately. The wait
+    /// is bounded, because other brokers' heartbeats may be queued behind the reply.
     fn answer_when_open(&mut self, mut opening: Vec<LogId>, replies: Vec<(Token, Reply)>, out: &mut Vec<Effect<'_>>) {
         let makes = |reply: &Reply| matches!(reply, Reply::Topics(_) | Reply::Partitions(_));
         let (replies, others): (Vec<_>, Vec<_>) = replies.into_iter().partition(|(_, reply)| makes(reply));
         self.answer_commands(others, out);
-        // A topic may be made and deleted in one batch.
+        // A topic may be created and deleted in one batch.
         opening.retain(|log| self.hosted(*log).is_some());
         if opening.is_empty() || replies.is_empty() {
             return self.answer_commands(replies, out);
@@ -548,7 +548,7 @@ impl Broker {
     }
 }
 
-/// What becomes of a command whose controller leads no more: another one may be asked.
+/// The reply to a command whose controller has lost leadership.
 fn not_controller() -> Reply {
     let message = "This is not the correct controller for this cluster.";
     Reply::Refused(Refusal::new(ErrorCode::NotController, message))

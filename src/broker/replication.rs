@@ -1,5 +1,5 @@
-//! Partitions with several replicas, besides the machines: what role this node has for each, followers' fetches that
-//! wait, and the high watermarks that are written down from time to time.
+//! Bookkeeping for replicated partitions: this node's role in each, replication throttling, and high watermark
+//! checkpoints.
 
 use super::{Broker, Hosted, State};
 use crate::error::ErrorCode;
@@ -9,18 +9,17 @@ use crate::replica::Throttle;
 use crate::types::{LogId, Millis, NodeId, Offset};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// What the broker keeps of partitions with several replicas.
 #[derive(Debug, Default)]
 pub(super) struct Replication {
-    /// This life of the node is registered with the controller: leader epochs from here on are of this life.
+    /// This incarnation's registration has been replayed, so later leader epochs belong to it.
     pub registered: bool,
-    /// Logs whose leader is that node.
+    /// Followed logs, by leader.
     pub followed: BTreeMap<NodeId, BTreeSet<LogId>>,
-    /// When followers that were refused ask again.
+    /// When followers in backoff fetch again.
     pub follow_at: BTreeSet<(Millis, LogId)>,
-    /// Logs that this node leads and others follow.
+    /// Logs that this node leads and that have followers.
     led: BTreeSet<LogId>,
-    /// What this node sends of throttled replicas, and what it copies of them.
+    /// Replication throttles for the leader side and the follower side.
     pub sending: Throttle,
     pub copying: Throttle,
     checkpoint_at: Option<Millis>,
@@ -34,23 +33,24 @@ impl Replication {
 }
 
 impl Broker {
-    /// A broker came, went, or moved. Where it is this process, it leads from here on in leader epochs that are new; before,
-    /// whatever is published may be of an earlier life.
+    /// Handles a change in broker registrations. Until this process's own registration appears, leader epochs may
+    /// belong to a previous incarnation.
     pub(super) fn brokers_changed(&mut self) {
         self.replication.registered |= self.is_registered();
         self.lanes.brokers_changed();
-        // Who was fenced has nothing new to say, but may join now.
+        // A follower that was fenced may be eligible for the ISR again, but will not resend its position.
         let led: Vec<LogId> = self.replication.led.iter().copied().collect();
         led.into_iter().for_each(|log| self.isr_may_change(log));
         self.look_at_brokers();
     }
 
-    /// Whether this node leads a partition that others follow.
+    /// Whether this node leads any partition that has followers.
     pub(super) fn leads_others(&self) -> bool {
         !self.replication.led.is_empty()
     }
 
-    /// How far the logs reach that are not in sync, where another one is not either: an unclean election chooses among those.
+    /// The log ends of local replicas outside the ISR, for partitions with at least two such replicas. An unclean
+    /// election chooses among them.
     pub(super) fn log_ends(&self) -> LogEnds {
         let mut ends = LogEnds::new();
         for topic in self.image.topics() {
@@ -67,7 +67,7 @@ impl Broker {
         ends
     }
 
-    /// When a follower may be sent more of a log, and how many bytes at once: who is in sync is never held up.
+    /// When a follower may be sent more data, and how many bytes at once. In-sync followers are never throttled.
     pub fn may_send(&self, log: LogId, node: NodeId) -> (Millis, u32) {
         match self.is_throttled(log, node) {
             true => {
@@ -78,7 +78,7 @@ impl Broker {
         }
     }
 
-    /// A follower was sent so many bytes of a log.
+    /// Charges bytes sent to a follower against the leader throttle.
     pub fn sent(&mut self, log: LogId, node: NodeId, bytes: u64) {
         if self.is_throttled(log, node) {
             let rate = self.settings.cluster.replica.leader_throttled_rate;
@@ -92,17 +92,17 @@ impl Broker {
             && hosted.leader().is_ok_and(|leader| !leader.waits_for(node))
     }
 
-    /// Whether what this node copies of a partition is held to a rate: not once it is in sync.
+    /// Whether this node's replication of a partition is throttled. An in-sync replica is not.
     pub(super) fn copies_throttled(image: &Image, node: NodeId, hosted: &Hosted) -> bool {
         let name = &hosted.name;
         hosted.settings.follower_throttled.has(name.partition, node)
             && image.partition(name.topic_id, name.partition).is_some_and(|known| !known.isr.contains(&node))
     }
 
-    /// A follower asks for what comes at `offset` of a log; their logs agree below it.
+    /// Records a follower's fetch at `offset`. Its log must match the leader's below that offset.
     ///
     /// # Errors
-    /// NOT_LEADER_OR_FOLLOWER where that node is not known to have a copy.
+    /// NOT_LEADER_OR_FOLLOWER if the node is not a known replica.
     pub fn fetched_by(
         &mut self,
         log: LogId,
@@ -126,7 +126,7 @@ impl Broker {
         Ok(())
     }
 
-    /// Notes whom this log follows, or who follows it.
+    /// Updates the sets of led and followed logs after a role change.
     pub(super) fn note_role(&mut self, log: LogId) {
         let now = self.now;
         let issued = self.image.next_producer_id();
@@ -134,7 +134,7 @@ impl Broker {
         if partition.is_some_and(|known| known.recovering && known.leader == self.node)
             && let Some(hosted) = self.hosted_mut(log)
         {
-            // Chosen though it may lack records, it does not know all producers either.
+            // A leader from an unclean election may lack records, so its producer state is incomplete too.
             hosted.whole_from = hosted.whole_from.max(issued);
         }
         let state = self.hosted.get(log.0 as usize).and_then(Option::as_ref).map(|hosted| &hosted.state);
@@ -166,9 +166,9 @@ impl Broker {
         }
     }
 
-    /// Runs what is due.
+    /// Runs due timers.
     pub(super) fn tick_replication(&mut self, now: Millis, out: &mut Vec<Effect<'_>>) {
-        // Whoever sends the fetches looks after every step: here it is enough that there is one.
+        // The fetcher polls after every step, so these deadlines only have to trigger a step.
         while self.replication.follow_at.first().is_some_and(|(at, _)| *at <= now) {
             self.replication.follow_at.pop_first();
         }
@@ -180,8 +180,8 @@ impl Broker {
         }
     }
 
-    /// Writes down the high watermarks of partitions with several replicas, where they are news. With a single one, what
-    /// is in the log is committed.
+    /// Checkpoints the high watermarks of replicated partitions if any has changed. A single replica needs none,
+    /// because its whole log is committed.
     pub(super) fn save_high_watermarks(&mut self, out: &mut Vec<Effect<'_>>) {
         let offsets: Vec<(LogId, Offset)> = self
             .all_hosted()
@@ -196,7 +196,7 @@ impl Broker {
     }
 }
 
-/// What a rate allows in a second: no more is sent at once, so that it is kept from the first byte on.
+/// One second's worth of bytes at `rate`. Capping each fetch at this enforces the rate from the first byte.
 pub(super) fn second_of(rate: i64) -> u32 {
     u32::try_from(rate.max(1)).unwrap_or(u32::MAX)
 }

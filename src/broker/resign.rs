@@ -1,8 +1,9 @@
-//! Replicas that cannot be written, on a full disk mostly, resign from the in-sync set where enough others stay in it: another
-//! one leads, and nobody waits `replica.lag.time.max.ms` for them. They come back as any follower does, by catching up.
+//! A replica that cannot be written, usually because its disk is full, removes itself from the ISR if enough replicas
+//! remain. Another replica takes over as leader, and producers do not wait for `replica.lag.time.max.ms`. It rejoins by
+//! catching up like any follower.
 //!
-//! A resignation is an AlterPartition with the set as it is, less the sender. To leave is safe at any time, so nothing here waits
-//! for its outcome: after one that is lost or refused, the next write that fails asks again.
+//! The removal is an AlterPartition request with the current ISR minus the sender. Leaving is always safe, so nothing
+//! waits for the result: if the request is lost or rejected, the next failed write sends another.
 
 use super::hosting::enough;
 use super::{Broker, State};
@@ -12,31 +13,33 @@ use crate::meta::{Command, IsrChange, NO_LEADER, Reply};
 use crate::types::{LogId, Millis};
 use std::collections::BTreeMap;
 
-/// A leader that has written nothing since it resigned does so again only after this, in milliseconds: where all disks are full,
-/// leadership would go round and round, and its records take the room that the deletion of a topic needs.
+/// Minimum interval between resignations of a leader that has written nothing in between, in milliseconds. If all disks
+/// are full, leadership would otherwise rotate endlessly, and its records would use up the space needed to delete a
+/// topic.
 const LEADS_ON_MS: Millis = 60_000;
-/// A leader waits so long for its followers to have all that it has, in milliseconds: `acks=1` was told of it.
+/// Maximum time that a leader waits for followers to replicate its `acks=1` records before resigning, in milliseconds.
 const HANDS_OVER_MS: Millis = 1_000;
-/// A leader leaves so many in sync at least: a single one may be dead already, unnoticed, and then nobody could lead.
+/// Minimum ISR size after a leader resigns. A single remaining replica may already have failed undetected, leaving no
+/// leader.
 const HEIRS_MIN: usize = 2;
 
-/// Who is to resign, and who has.
+/// Pending and recent ISR self-removals.
 #[derive(Debug, Default)]
 pub(super) struct Resignations {
-    /// Since when.
+    /// Logs that should leave the ISR, with the time of the first failure.
     due: BTreeMap<LogId, Millis>,
     under_way: bool,
-    /// When a leader resigned.
+    /// When each log last gave up leadership.
     resigned_at: BTreeMap<LogId, Millis>,
 }
 
 impl Resignations {
-    /// A log could not be opened, or appended to.
+    /// Records a failed open or append.
     pub(super) fn failed(&mut self, now: Millis, log: LogId) {
         self.due.entry(log).or_insert(now);
     }
 
-    /// A log was appended to, or is gone.
+    /// Clears a log's state after a successful append or its deletion.
     pub(super) fn forget(&mut self, log: LogId) {
         self.due.remove(&log);
         self.resigned_at.remove(&log);
@@ -44,7 +47,7 @@ impl Resignations {
 }
 
 impl Broker {
-    /// What is due after every step.
+    /// Runs after every step: sends the removals that are due.
     pub(super) fn send_resignations(&mut self, now: Millis, out: &mut Vec<Effect<'_>>) {
         if self.resignations.due.is_empty() || self.resignations.under_way || !self.is_ready() {
             return;
@@ -72,7 +75,7 @@ impl Broker {
                     Err(_) => continue,
                 }
                 let message =
-                    format!("{name} cannot be written here: the other replicas go on until this one catches up");
+                    format!("cannot write {name} on this broker; the replica has left the ISR until it catches up");
                 out.push(Effect::Note { level: Level::Warn, message });
             }
         };
@@ -80,7 +83,7 @@ impl Broker {
         self.ask_controller(now, command, Box::new(then), out);
     }
 
-    /// Whether nothing is left here that followers are yet to fetch.
+    /// Whether followers have fetched everything in the local log.
     fn has_handed_over(&self, log: LogId) -> bool {
         self.hosted(log).is_none_or(|hosted| match &hosted.state {
             State::Online(leader) => leader.high_watermark() >= leader.appended(),
@@ -89,7 +92,7 @@ impl Broker {
         })
     }
 
-    /// The in-sync set without this node, where a partition is better off so.
+    /// The ISR without this node, if leaving benefits the partition.
     fn resignation(&self, log: LogId) -> Option<IsrChange> {
         let hosted = self.hosted(log)?;
         let known = self.image.partition(hosted.name.topic_id, hosted.name.partition)?;

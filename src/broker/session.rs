@@ -1,47 +1,43 @@
-//! Incremental fetch sessions (KIP-227): the broker remembers what a consumer reads, and speaks only of what changed.
+//! Incremental fetch sessions (KIP-227): the broker remembers a consumer's partitions and returns only those that
+//! changed.
 
 use crate::types::{ConnId, Epoch, Millis, Offset, Partition, TopicId};
 use std::collections::BTreeMap;
 
-/// A session that was used within this time is not thrown out for a new one, in milliseconds (Kafka's).
+/// A session used within this time is not evicted for a new one, in milliseconds (as in Kafka).
 const EVICTION_AGE_MS: Millis = 120_000;
 
 /// A partition in a session: by name up to Fetch v12, by id from v13 on.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SessionKey {
-    /// The topic's name; empty where the client speaks in ids.
+    /// Empty if the client uses topic ids.
     pub topic: String,
-    /// The topic's id; zero where the client speaks in names.
+    /// Zero if the client uses topic names.
     pub topic_id: TopicId,
-    /// The partition.
     pub partition: Partition,
 }
 
-/// What a session knows of a partition.
+/// The cached state of a partition in a session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SessionPart {
-    /// Where the consumer reads next.
     pub fetch_offset: Offset,
-    /// How much it wants at most, in bytes.
     pub max_bytes: i32,
-    /// The leader epoch it believes in; -1 is none.
+    /// The consumer's current leader epoch; -1 if unknown.
     pub current_epoch: Epoch,
-    /// The epoch of the last record it has; -1 is none.
+    /// The epoch of the consumer's last fetched record; -1 if unknown.
     pub last_fetched_epoch: Epoch,
-    /// The high watermark it was last told; -1 before the first time.
+    /// The high watermark last sent; -1 before the first response.
     pub told_high_watermark: Offset,
-    /// The log start offset it was last told; -1 before the first time.
+    /// The log start offset last sent; -1 before the first response.
     pub told_start: Offset,
-    /// Its turn: partitions that got data go to the back.
+    /// Position in the read order. Partitions that returned data move to the back.
     pub turn: u64,
 }
 
-/// One session.
 #[derive(Clone, Debug)]
 pub struct Session {
     /// The epoch that the next request must carry.
     pub epoch: i32,
-    /// Its partitions.
     pub parts: BTreeMap<SessionKey, SessionPart>,
     conn: ConnId,
     used_at: Millis,
@@ -49,7 +45,7 @@ pub struct Session {
 }
 
 impl Session {
-    /// The next turn number.
+    /// The next position at the back of the read order.
     pub fn next_turn(&mut self) -> u64 {
         self.turns += 1;
         self.turns
@@ -61,7 +57,7 @@ impl Session {
 pub struct Sessions {
     slots: usize,
     by_id: BTreeMap<i32, Session>,
-    /// With all slots taken, none comes free by age before this.
+    /// While the cache is full, no session is old enough for eviction before this time.
     held_until: Millis,
     random: u64,
 }
@@ -72,27 +68,25 @@ pub fn next_epoch(epoch: i32) -> i32 {
 }
 
 impl Sessions {
-    /// No sessions yet. `seed` makes ids that another client cannot guess.
+    /// Creates an empty cache. `seed` makes session ids hard for other clients to guess.
     pub fn new(slots: usize, seed: u64) -> Self {
         Sessions { slots, by_id: BTreeMap::new(), held_until: 0, random: seed | 1 }
     }
 
-    /// Another limit, for sessions to come.
+    /// Changes the limit. Existing sessions are kept.
     pub fn set_slots(&mut self, slots: usize) {
         self.slots = slots;
     }
 
-    /// How many there are.
     pub fn len(&self) -> usize {
         self.by_id.len()
     }
 
-    /// True when there are none.
     pub fn is_empty(&self) -> bool {
         self.by_id.is_empty()
     }
 
-    /// Opens a session; `None` when all slots are held by sessions in use, and the client must go on without one.
+    /// Opens a session. `None` if the cache is full of active sessions, in which case the client continues without one.
     pub fn open(
         &mut self,
         now: Millis,
@@ -117,19 +111,18 @@ impl Sessions {
         Some(id)
     }
 
-    /// A session.
+    /// Looks up a session and marks it as used.
     pub fn get_mut(&mut self, now: Millis, id: i32) -> Option<&mut Session> {
         let session = self.by_id.get_mut(&id)?;
         session.used_at = now;
         Some(session)
     }
 
-    /// Closes a session.
     pub fn close(&mut self, id: i32) {
         self.by_id.remove(&id);
     }
 
-    /// The connection is gone: its sessions may be thrown out at once.
+    /// Makes the sessions of a closed connection immediately evictable.
     pub fn disconnected(&mut self, conn: ConnId) {
         for session in self.by_id.values_mut().filter(|session| session.conn == conn) {
             session.used_at = 0;
@@ -137,7 +130,7 @@ impl Sessions {
         }
     }
 
-    /// A random positive id that is free (xorshift64).
+    /// An unused random positive id (xorshift64).
     fn new_id(&mut self) -> i32 {
         loop {
             self.random ^= self.random << 13;
@@ -161,7 +154,7 @@ mod tests {
         let first = sessions.open(1, ConnId(1), BTreeMap::new).unwrap();
         assert_eq!(sessions.open(2, ConnId(2), BTreeMap::new), None);
         sessions.get_mut(100_000, first);
-        assert_eq!(sessions.open(120_001, ConnId(2), BTreeMap::new), None, "it was used meanwhile");
+        assert_eq!(sessions.open(120_001, ConnId(2), BTreeMap::new), None, "the session was used meanwhile");
         sessions.disconnected(ConnId(1));
         assert!(sessions.open(120_002, ConnId(2), BTreeMap::new).is_some());
         assert_eq!(sessions.open(240_001, ConnId(3), BTreeMap::new), None);

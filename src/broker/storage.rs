@@ -1,4 +1,4 @@
-//! What storage's completions mean for partitions: logs that were opened, appended to, synced, trimmed, or have failed.
+//! Handles storage completions for partitions: open, append, flush, trim and their failures.
 
 use super::damage::{Damage, is_damaged};
 use super::{Broker, Hosted, META_LOG, Start, State, partition};
@@ -9,17 +9,17 @@ use crate::replica::{Durability, FOLLOW_BACKOFF_MS, Moved};
 use crate::types::{LogId, Millis, Offset, ProducerId};
 use std::sync::Arc;
 
-/// Retention runs for the first time at most this long after the broker begins to serve, in milliseconds (Kafka's delay).
+/// Maximum delay between the broker becoming ready and the first retention pass, in milliseconds (as in Kafka).
 const RETENTION_DELAY_MS: i64 = 30_000;
-/// Until the next attempt to open a log that there was no room for, in milliseconds.
+/// Delay before retrying a log that failed to open for lack of space, in milliseconds.
 const REOPEN_MS: Millis = 3_000;
-/// Logs that are looked through for retention in one go ...
+/// Number of logs checked for retention in one step.
 const RETAINED_AT_A_TIME: usize = 100;
-/// ... and until the next ones, in milliseconds.
+/// Pause between those steps, in milliseconds.
 const RETENTION_PAUSE_MS: Millis = 10;
 
 impl Broker {
-    /// Answers [`Effect::Open`], [`Effect::Truncate`] and [`Effect::Restart`].
+    /// Handles the completion of [`Effect::Open`], [`Effect::Truncate`] or [`Effect::Restart`].
     pub fn opened(
         &mut self,
         now: Millis,
@@ -33,7 +33,7 @@ impl Broker {
         }
         let issued = self.image.next_producer_id();
         let Some(hosted) = self.hosted.get_mut(log.0 as usize).and_then(Option::as_mut) else { return };
-        // A late one, of a log that is being opened anew.
+        // A stale completion: the log is being reopened.
         if hosted.generation != generation {
             return;
         }
@@ -82,7 +82,7 @@ impl Broker {
         self.one_is_open(now, out);
     }
 
-    /// Answers [`Effect::Append`].
+    /// Handles the completion of [`Effect::Append`].
     pub fn appended(
         &mut self,
         now: Millis,
@@ -98,7 +98,7 @@ impl Broker {
         if hosted.generation != generation {
             return;
         }
-        // Out of service already, or being opened anew: opening it once more would only lose what is known of it.
+        // Already offline or being reopened. Opening it again would lose the saved state.
         if matches!(hosted.state, State::Opening | State::Offline(_)) {
             return;
         }
@@ -128,7 +128,7 @@ impl Broker {
         self.has_moved(log, moved, out);
     }
 
-    /// More of a log is in the page cache, or on disk: what follows from that.
+    /// Reacts to a log's appended or flushed offset advancing.
     fn has_moved(&mut self, log: LogId, moved: Moved, out: &mut Vec<Effect<'_>>) {
         let Some(hosted) = self.hosted(log) else { return };
         let flush_at = hosted.flush_deadline();
@@ -153,7 +153,7 @@ impl Broker {
         }
     }
 
-    /// Answers [`Effect::Sync`].
+    /// Handles the completion of [`Effect::Sync`].
     pub fn synced(
         &mut self,
         now: Millis,
@@ -173,13 +173,13 @@ impl Broker {
             (Ok(end), State::Online(leader)) => leader.synced_to(now, end),
             (Ok(end), State::Following(follower)) => follower.synced_to(now, end),
             (Ok(_), State::Opening | State::Offline(_)) => return,
-            // Nothing is retried into a success: what was not synced may be lost, whatever the next sync says.
+            // A failed fsync is never retried: unflushed data may be lost even if the next one succeeds.
             (Err(fault), _) => return self.take_offline(log, fault, out),
         };
         self.has_moved(log, moved, out);
     }
 
-    /// The log's start moved.
+    /// Handles a change of the log start offset.
     pub fn trimmed(
         &mut self,
         log: LogId,
@@ -208,7 +208,7 @@ impl Broker {
                 let before = follower.start();
                 follower.trimmed_to(start);
                 if follower.start() > before {
-                    // Its leader may wait to hear of it.
+                    // The leader may be waiting for the new start offset.
                     self.fetching.follows(log);
                 }
             }
@@ -224,15 +224,15 @@ impl Broker {
         }
     }
 
-    /// Moves a log's start up to `start`.
+    /// Advances the log start offset to `start`.
     pub fn trim(&mut self, log: LogId, start: Offset, out: &mut Vec<Effect<'_>>) {
         let Some(generation) = self.hosted(log).map(|hosted| hosted.generation) else { return };
-        // On disk before the start moves: a batch that goes may be sent again after a power cut.
+        // Save producer state first: a deleted batch may be retried after a power failure.
         self.save_producers_below(log, start, out);
         out.push(Effect::Trim { log, generation, start });
     }
 
-    /// Writes a log's producers down where its records do not tell all of them any more, once it begins at `start`.
+    /// Writes a producer snapshot if the records from `start` on are not enough to rebuild the producer state.
     fn save_producers_below(&self, log: LogId, start: Offset, out: &mut Vec<Effect<'_>>) {
         let Some(hosted) = self.hosted(log) else { return };
         if let Some((_, end, producers)) = hosted.settled()
@@ -243,7 +243,7 @@ impl Broker {
         }
     }
 
-    /// Asks for the syncs that time alone wants.
+    /// Requests the time-based flushes that are due.
     pub(super) fn flush_due(&mut self, now: Millis, out: &mut Vec<Effect<'_>>) {
         while let Some(&(at, log)) = self.flush_watch.first() {
             if at > now {
@@ -264,9 +264,8 @@ impl Broker {
         }
     }
 
-    /// The node stops. Asks for a producer snapshot at the end of every log that has records, so that the next start need
-    /// not read batches to know its producers (a log with an append under way goes without), and writes down the high
-    /// watermarks.
+    /// At shutdown, checkpoints the high watermarks and writes a producer snapshot at the end of every non-empty log,
+    /// so that the next start need not scan batches. Logs with an append in progress are skipped.
     pub fn save_producers(&mut self, out: &mut Vec<Effect<'_>>) {
         for (log, hosted) in self.all_hosted() {
             if let Some((start, end, producers)) = hosted.settled()
@@ -279,8 +278,8 @@ impl Broker {
         self.save_high_watermarks(out);
     }
 
-    /// An append did not happen (no space, for one): offsets that were given out after it are void. The log is opened
-    /// anew, which brings back what it really holds.
+    /// Handles a failed append, for example on a full disk. Offsets assigned after it are void, so the log is reopened
+    /// to restore its actual state.
     fn append_failed(&mut self, log: LogId, fault: StorageFault, out: &mut Vec<Effect<'_>>) {
         let until = self.now.saturating_add(FOLLOW_BACKOFF_MS);
         if let Some(hosted) = self.hosted_mut(log).filter(|hosted| matches!(hosted.state, State::Following(_))) {
@@ -289,7 +288,7 @@ impl Broker {
         self.resignations.failed(self.now, log);
         let Some(generation) = self.set_aside(log) else { return };
         let Some(hosted) = self.hosted(log) else { return };
-        let message = format!("append to {} failed: {}; opening the log anew", hosted.name.dir_name(), fault.message);
+        let message = format!("append to {} failed: {}; reopening the log", hosted.name.dir_name(), fault.message);
         out.push(Effect::Note { level: Level::Error, message });
         self.open_anew(log, generation, out);
         self.note_role(log);
@@ -311,11 +310,11 @@ impl Broker {
         });
     }
 
-    /// Tries again to open the logs that there was no room for.
+    /// Retries the logs that failed to open for lack of space.
     pub(super) fn reopen(&mut self, now: Millis, out: &mut Vec<Effect<'_>>) {
         self.reopen_at = None;
         if matches!(self.start, Start::Metadata | Start::Logs(_)) {
-            // It counts the logs that it waits for.
+            // Startup is counting the logs that it waits for.
             self.reopen_at = Some(now.saturating_add(REOPEN_MS));
             return;
         }
@@ -324,7 +323,7 @@ impl Broker {
         logs.into_iter().for_each(|log| self.open_again(log, out));
     }
 
-    /// Tries again to open a log that is offline.
+    /// Retries opening an offline log.
     pub(super) fn open_again(&mut self, log: LogId, out: &mut Vec<Effect<'_>>) {
         self.generations += 1;
         let generation = self.generations;
@@ -334,7 +333,8 @@ impl Broker {
         self.open_anew(log, generation, out);
     }
 
-    /// A log is about to be opened anew; returns its new generation. What its producers have under way is remembered.
+    /// Prepares a log for reopening and returns its new generation. Producer state is saved for batches still in
+    /// flight.
     pub(super) fn set_aside(&mut self, log: LogId) -> Option<u32> {
         self.generations += 1;
         let generation = self.generations;
@@ -343,7 +343,7 @@ impl Broker {
         hosted.overtaken = hosted.leader().map(|leader| leader.producers().clone()).unwrap_or_default();
         hosted.high_watermark = hosted.known_high_watermark();
         if let State::Online(leader) = &hosted.state {
-            // It was this life of the node that led, and goes on in the same leader epoch.
+            // This incarnation was the leader, so it may resume in the same leader epoch.
             hosted.lead_after = -1;
             hosted.proposed = leader.proposed().cloned();
         }
@@ -364,13 +364,13 @@ impl Broker {
         self.fail_waiters(log, ErrorCode::KafkaStorageError, out);
     }
 
-    /// Retention begins a while after this broker has begun to serve.
+    /// Schedules the first retention pass.
     pub(super) fn begin_retention(&mut self) {
         let delay = self.settings.log_retention_check_interval_ms.clamp(1, RETENTION_DELAY_MS);
         self.retention_at.get_or_insert(self.now.saturating_add(delay));
     }
 
-    /// Looks what retention takes away: of some logs at a time, as their indexes may have to come from the disk first.
+    /// Applies retention to a limited number of logs per step, because their indexes may have to be read from disk.
     pub(super) fn retain(&mut self, now: Millis, out: &mut Vec<Effect<'_>>) {
         let expire_ms = self.settings.producer_id_expiration_ms;
         let from = std::mem::take(&mut self.retained);

@@ -1,69 +1,71 @@
-//! Requests of one connection take effect in the order in which they were sent. Most do by themselves, in the step that brings
-//! them. One that cannot takes the turn of its [`Line`]: later ones of that line are kept, and come back one by one.
+//! Ensures that the requests of a connection take effect in the order they were sent. Most take effect in the step that
+//! receives them. One that cannot blocks its [`OrderingClass`]: later requests of that class are deferred and
+//! dispatched again one by one.
 
 use super::KeptFrame;
 use crate::event::Effect;
 use crate::types::ConnId;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-/// While so many connections that are gone have appends in line, nothing more is inspected: no limit on connections counts them.
+/// No new validation is offloaded while this many closed connections have queued appends. No connection limit covers
+/// them.
 const DESERTED_MAX: usize = 128;
 
-/// Requests that must not overtake each other.
+/// A class of requests that must not be reordered within a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Line {
-    /// Appends: one has the turn while its batches are inspected.
+    /// Produce requests. One blocks the class while its batches are being validated.
     Produce,
-    /// What a client wants of the controller: one has the turn until it is answered, since it may have to be taken to the
-    /// next controller.
+    /// Controller requests. One blocks the class until it is answered, because it may have to be forwarded to a new
+    /// controller.
     Controller,
 }
 
 #[derive(Debug, Default)]
 struct Turn {
-    /// The request whose turn it is.
+    /// The active request.
     slot: u64,
-    /// What that one keeps in memory, in bytes.
+    /// Bytes held by the active request.
     bytes: usize,
     behind: VecDeque<KeptFrame>,
 }
 
-/// All lines in which a request has the turn.
+/// The active and deferred requests of each connection and ordering class.
 #[derive(Debug, Default)]
 pub struct Turns {
     lines: BTreeMap<(ConnId, Line), Turn>,
     bytes: usize,
-    /// Connections that are gone, and have a line still.
+    /// Closed connections that still have queued requests.
     deserted: BTreeSet<ConnId>,
 }
 
 impl Turns {
-    /// What all requests in lines keep in memory, in bytes.
+    /// Bytes held by active and deferred requests.
     pub fn bytes(&self) -> usize {
         self.bytes
     }
 
-    /// Whether any append is in line.
+    /// Whether any Produce request is active or deferred.
     pub fn has_appends(&self) -> bool {
         self.lines.keys().any(|(_, line)| *line == Line::Produce)
     }
 
-    /// Whether it is this append's turn.
+    /// Whether this is the connection's active Produce request.
     pub fn is_next(&self, conn: ConnId, slot: u64) -> bool {
         self.lines.get(&(conn, Line::Produce)).is_some_and(|turn| turn.slot == slot)
     }
 
-    /// Whether a connection has appends in line, and is gone.
+    /// Whether a connection is closed but still has queued Produce requests.
     pub fn is_deserted(&self, conn: ConnId) -> bool {
         self.deserted.contains(&conn)
     }
 
-    /// Whether clients have left so much work behind that no more is begun.
+    /// Whether closed connections have left so much work queued that no more is offloaded.
     pub fn is_overrun(&self) -> bool {
         self.deserted.len() >= DESERTED_MAX
     }
 
-    /// Whether another request has the turn; then this one is kept, and comes back as [`Effect::Again`].
+    /// Defers the request and returns true if another one is active. It is dispatched again by [`Effect::Again`].
     pub fn waits(&mut self, line: Line, conn: ConnId, slot: u64, keep: impl FnOnce() -> KeptFrame) -> bool {
         let Some(turn) = self.lines.get_mut(&(conn, line)).filter(|turn| turn.slot != slot) else { return false };
         let frame = keep();
@@ -72,14 +74,14 @@ impl Turns {
         true
     }
 
-    /// A request that need not wait has the turn from here on, and keeps so many bytes meanwhile.
+    /// Makes a request the active one of its class, holding `bytes` of memory.
     pub fn take(&mut self, line: Line, conn: ConnId, slot: u64, bytes: usize) {
         let turn = self.lines.entry((conn, line)).or_default();
         self.bytes = self.bytes - turn.bytes + bytes;
         (turn.slot, turn.bytes) = (slot, bytes);
     }
 
-    /// A request has taken effect, or never will: if it had the turn, the next one has it.
+    /// Releases a request that has taken effect or was dropped. If it was active, the next one is dispatched.
     pub fn pass(&mut self, conn: ConnId, slot: u64, out: &mut Vec<Effect<'_>>) {
         let mut lines = self.lines.range_mut((conn, Line::Produce)..=(conn, Line::Controller));
         let Some((&key, turn)) = lines.find(|(_, turn)| turn.slot == slot) else { return };
@@ -96,7 +98,7 @@ impl Turns {
         }
     }
 
-    /// Passes the turns of the requests that are answered in `out[from..]`.
+    /// Releases the requests that are answered in `out[from..]`.
     pub fn pass_answered(&mut self, from: usize, out: &mut Vec<Effect<'_>>) {
         if self.lines.is_empty() {
             return;
@@ -108,7 +110,7 @@ impl Turns {
         }
     }
 
-    /// What a client that hung up wanted of the controller is not done later. Its appends stay in line, for those with `acks=0`.
+    /// Drops the controller requests of a closed connection. Its Produce requests stay queued, for those with `acks=0`.
     pub(super) fn disconnected(&mut self, conn: ConnId) {
         if self.lines.contains_key(&(conn, Line::Produce)) {
             self.deserted.insert(conn);

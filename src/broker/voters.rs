@@ -1,5 +1,5 @@
-//! The voters of the quorum: where they are, and how clients change who they are. A change is asked for again and again
-//! until it is made, or its time is up: what stands in its way may go.
+//! The addresses of quorum voters, and client requests to change the voter set. A change is retried until it succeeds
+//! or times out, because the obstacle may be temporary.
 
 use super::Broker;
 use crate::config::BrokerSettings;
@@ -12,51 +12,49 @@ use crate::types::{Millis, NodeId, Uuid};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Changes that wait at most.
+/// Maximum number of pending changes.
 const CHANGES_MAX: usize = 100;
-/// A change takes no longer than this part of a broker's session: another broker's heartbeats may wait behind it.
+/// A change may take at most the broker session timeout divided by this, because heartbeats may be queued behind it.
 pub(super) const OF_SESSION: i64 = 4;
-/// How often one that waits is tried again, in milliseconds.
+/// Retry interval for pending changes, in milliseconds.
 const AGAIN_MS: i64 = 20;
 
-/// A voter that is nowhere is looked for at its other address after so long at the earliest, in milliseconds.
+/// Minimum interval between switches to an unreachable voter's other address, in milliseconds.
 const SWITCH_MS: Millis = 3_000;
 
-/// What is wanted of the quorum.
+/// A requested change to the quorum.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum VoterChange {
-    /// This observer becomes a voter.
+    /// Promotes an observer to a voter.
     Add {
-        /// Its node.
         id: NodeId,
-        /// The directory that has its journal.
+        /// The directory that holds its metadata log.
         directory: Uuid,
-        /// Its controller listener, if it is another one than it tells itself.
+        /// Its controller listener, if different from the one it advertises.
         address: Option<(String, u16)>,
     },
-    /// This voter votes no more.
+    /// Removes a voter.
     Remove {
-        /// Its node.
         id: NodeId,
-        /// The directory that has its journal; zero is any.
+        /// The directory that holds its metadata log; zero matches any.
         directory: Uuid,
     },
-    /// This voter leads.
+    /// Transfers leadership to this voter.
     Transfer(NodeId),
 }
 
-/// Changes that wait.
+/// Pending voter changes and the state of voter addresses.
 #[derive(Debug, Default)]
 pub(super) struct VoterChanges {
     waiting: Vec<Wanted>,
     again_at: Millis,
-    /// Where the voters were said to be last; `None` before the first time.
+    /// The voter addresses last passed to the daemon; `None` before the first time.
     told: Option<BTreeMap<NodeId, (String, u16)>>,
-    /// What that was made from: it is looked at after every step of the quorum.
+    /// The inputs they were computed from, cached because they are checked after every quorum step.
     seen: Option<(Arc<BrokerSettings>, Vec<Voter>)>,
-    /// Addresses of voters that count less than those of the settings.
+    /// Advertised voter addresses that were unreachable, so the configured ones take precedence.
     distrusted: BTreeMap<NodeId, (String, u16)>,
-    /// When each was last looked for at its other address.
+    /// When each voter's address was last switched.
     switched: BTreeMap<NodeId, Millis>,
 }
 
@@ -64,7 +62,7 @@ pub(super) struct VoterChanges {
 struct Wanted {
     token: Token,
     change: VoterChange,
-    /// The quorum has begun with it.
+    /// The quorum has started the change.
     begun: bool,
 }
 
@@ -75,7 +73,7 @@ impl VoterChanges {
 }
 
 impl Broker {
-    /// Changes the voters, or who leads them; `then` gets [`Reply::Done`], a refusal, or nothing when the time is up.
+    /// Changes the voter set or its leader. `then` gets [`Reply::Done`], an error, or `None` on timeout.
     pub fn change_voters(
         &mut self,
         now: Millis,
@@ -94,7 +92,7 @@ impl Broker {
         self.drive_quorum(now, out);
     }
 
-    /// The servers of `controller.quorum.bootstrap.servers`, under numbers that no node has.
+    /// The entries of `controller.quorum.bootstrap.servers`, under negative ids that no node has.
     pub(super) fn bootstrap_servers(&self) -> BTreeMap<NodeId, (String, u16)> {
         let cluster = &self.settings.cluster;
         let others =
@@ -102,7 +100,7 @@ impl Broker {
         (1..).map(|number: NodeId| -1 - number).zip(others.cloned()).collect()
     }
 
-    /// Where every controller is that this node knows of: where the settings say, unless it has said otherwise.
+    /// The addresses of all known controllers. An advertised address overrides the configured one.
     pub fn controllers(&self) -> BTreeMap<NodeId, (String, u16)> {
         let mut all = self.listed_controllers();
         let distrusted = &self.voter_changes.distrusted;
@@ -120,13 +118,14 @@ impl Broker {
         voters.filter_map(|voter| Some((voter.node(), voter.address.clone()?))).collect()
     }
 
-    /// A voter cannot be reached where it is looked for: that is where it said it is, and in turns where the settings say. All
-    /// may have moved at once, and nobody led then who would have written it down.
+    /// Alternates between an unreachable voter's advertised and configured addresses. All voters may have moved at
+    /// once, with no leader to record the new addresses.
     pub fn look_elsewhere(&mut self, now: Millis, node: NodeId, lane: Lane) {
         let (votes, is_led) = (self.quorum_mut().is_some_and(|quorum| quorum.votes()), self.controller().is_some());
         let changes = &mut self.voter_changes;
         let is_elsewhere = changes.distrusted.contains_key(&node);
-        // Others are lost on another lane a moment later. Where somebody leads, addresses are right, or are set right.
+        // The other channels fail a moment later and must not switch again. With a leader, addresses are correct or get
+        // corrected.
         if lane != if votes { Lane::Quorum } else { Lane::Observe }
             || (is_led && !is_elsewhere)
             || changes.switched.get(&node).is_some_and(|at| now < at.saturating_add(SWITCH_MS))
@@ -145,7 +144,7 @@ impl Broker {
         self.voter_changes.seen = None;
     }
 
-    /// Tells the shell where the voters are, where that has changed.
+    /// Passes the voter addresses to the daemon if they have changed.
     fn tell_where_voters_are(&mut self, out: &mut Vec<Effect<'_>>) {
         if !self.settings.cluster.is_cluster() || self.settings.cluster.zookeeper.is_some() {
             return;
@@ -170,7 +169,7 @@ impl Broker {
         }
     }
 
-    /// Tells where the voters are, and goes on with changes that wait.
+    /// Publishes the voter addresses and advances pending changes.
     pub(super) fn look_at_voters(&mut self, now: Millis, out: &mut Vec<Effect<'_>>) {
         self.tell_where_voters_are(out);
         self.voter_changes.again_at = now.saturating_add(AGAIN_MS);
@@ -189,7 +188,7 @@ impl Broker {
         }
     }
 
-    /// What has become of a change, if it is over.
+    /// Advances a change, and returns its reply once it has finished.
     fn go_on_with_change(&mut self, wanted: &mut Wanted) -> Option<Reply> {
         let QuorumStatus { leader, voters, .. } = self.quorum_status()?;
         let is_there = |id: NodeId, directory: Uuid| {
@@ -220,7 +219,7 @@ impl Broker {
     }
 }
 
-/// What is told of a change that cannot be made; `None` while it may be yet.
+/// The error for a change that cannot be made; `None` while it may still succeed.
 fn refusal(change: &VoterChange, why: NotChanged, begun: bool, voters: &[Standing]) -> Option<Refusal> {
     let names: Vec<String> = voters.iter().map(|voter| voter.node.to_string()).collect();
     let names = names.join(", ");

@@ -1,4 +1,5 @@
-//! Requests that wait for a partition: for offsets to be on disk or committed, for anything new, for a log to be opened.
+//! Delayed requests that wait on a partition: for offsets to be written or committed, for new data, or for the log to
+//! open.
 
 use super::{Broker, Hosted, partition};
 use crate::error::ErrorCode;
@@ -7,17 +8,16 @@ use crate::parked::{Part, Then, Token, Waiting, Woken};
 use crate::replica::{Leader, Moved};
 use crate::types::{LogId, Millis, NodeId, Offset};
 
-/// Who reads: followers wait for what is appended, consumers for what is committed.
+/// The kind of reader. Replicas see appended records, and consumers only committed ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Reader {
-    /// A consumer.
     Consumer,
-    /// The follower on this node.
+    /// The replica on the given node.
     Replica(NodeId),
 }
 
 impl Broker {
-    /// Answers the fetches that wait, as if their deadline had come. What waits for the disk is left to finish.
+    /// Completes waiting fetches as if they had timed out. Requests that wait for the disk are left to finish.
     pub fn drain_fetches(&mut self, out: &mut Vec<Effect<'_>>) {
         for token in self.parked.fetches() {
             if let Some(waiting) = self.parked.take(token) {
@@ -26,7 +26,7 @@ impl Broker {
         }
     }
 
-    /// Answers everything that waits, as if its deadline had come.
+    /// Completes all waiting requests as if they had timed out.
     pub fn drain_all(&mut self, out: &mut Vec<Effect<'_>>) {
         for token in self.parked.all() {
             if let Some(waiting) = self.parked.take(token) {
@@ -35,13 +35,13 @@ impl Broker {
         }
     }
 
-    /// Parks a request until its parts are settled; `register` tells where each part waits.
+    /// Delays a request until all its parts complete. The caller queues each part on its partition.
     pub fn park_all(&mut self, parts: Vec<Part>, deadline: Option<Millis>, then: Then<Vec<Part>>) -> Token {
         let open = parts.iter().filter(|part| **part == Part::Open).count();
         self.parked.put(Waiting::All { parts, open, then }, deadline)
     }
 
-    /// Parks a fetch until one of `logs` grows.
+    /// Delays a fetch until one of `logs` grows.
     pub fn park_any(&mut self, logs: Vec<LogId>, deadline: Millis, then: Then<Woken>) {
         let token = self.parked.put(Waiting::Any { logs: logs.clone(), then }, Some(deadline));
         for log in logs {
@@ -51,7 +51,7 @@ impl Broker {
         }
     }
 
-    /// Settles one part of a request, and runs the request when it was the last.
+    /// Completes one part of a request, and runs its callback if that was the last.
     pub fn settle(&mut self, token: Token, index: usize, part: Part, out: &mut Vec<Effect<'_>>) {
         if let Some((parts, then)) = self.parked.settle(token, index, part) {
             then(self, parts, out);
@@ -79,7 +79,7 @@ impl Broker {
         }
     }
 
-    /// Applies what moved a leader: sync, acks=1, acks=all, fetches.
+    /// Reacts to a leader's progress: requests a flush, and completes produce requests and fetches.
     pub(super) fn wake(&mut self, log: LogId, moved: Moved, out: &mut Vec<Effect<'_>>) {
         let Some(hosted) = self.hosted(log) else { return };
         let Ok(leader) = hosted.leader() else { return };
@@ -97,14 +97,14 @@ impl Broker {
         self.feeds_grow(log, appended, out);
     }
 
-    /// Records are deleted once nobody in sync has them any more.
+    /// Completes DeleteRecords requests once no in-sync replica has the records.
     pub(super) fn settle_trimmed(&mut self, log: LogId, out: &mut Vec<Effect<'_>>) {
         let Some(hosted) = self.hosted(log).filter(|hosted| !hosted.until_trimmed.is_empty()) else { return };
         let Ok(start) = hosted.leader().map(Leader::lowest_start) else { return };
         self.settle_queue(log, |hosted| &mut hosted.until_trimmed, start, out);
     }
 
-    /// The high watermark of a log has moved: consumers may read on, from a follower, too.
+    /// Wakes consumer fetches after the high watermark advances, on a leader or a follower.
     pub(super) fn wake_fetches(&mut self, log: LogId, out: &mut Vec<Effect<'_>>) {
         let Some(hosted) = self.hosted_mut(log) else { return };
         for token in std::mem::take(&mut hosted.fetches) {
@@ -141,7 +141,7 @@ impl Broker {
         }
     }
 
-    /// Everybody who waits for this log gets an error.
+    /// Fails all requests that wait on this log.
     pub(super) fn fail_waiters(&mut self, log: LogId, code: ErrorCode, out: &mut Vec<Effect<'_>>) {
         self.group_log_lost(log, out);
         self.fail_queue(log, |hosted| &mut hosted.until_appended, code, out);

@@ -1,5 +1,4 @@
-//! A shard of groups is read from its log: in portions, as far as the log is committed, and again later when it cannot
-//! be read.
+//! Loads a shard of groups from the committed part of its log, in chunks, and retries after a read failure.
 
 use super::super::{Broker, Hosted};
 use super::{Coordinator, REPLIES_LOOK};
@@ -8,15 +7,15 @@ use crate::group::{self, OFFSETS_TOPIC, Shard, replay_batches};
 use crate::types::{LogId, Millis, Offset, Partition};
 use std::collections::VecDeque;
 
-/// A log is loaded in portions of no more bytes than this: between two of them others have their turn.
+/// Maximum size of one read. Other work runs between reads.
 const LOAD_BYTES_MAX: i32 = 1 << 20;
-/// A log that could not be loaded is tried again after this, and each time after twice as long.
+/// Initial backoff after a failed load. It doubles with each failure.
 const LOAD_AGAIN_MS_MIN: Millis = 1_000;
-/// The longest that a log that cannot be loaded is left alone.
+/// Maximum backoff after a failed load.
 const LOAD_AGAIN_MS_MAX: Millis = 300_000;
 
 impl Broker {
-    /// This node leads a log, perhaps since now: where it is one of `__consumer_offsets`, its groups are loaded.
+    /// Starts loading groups if this is a `__consumer_offsets` log that this node leads and has not loaded yet.
     pub(in crate::broker) fn group_log_opened(&mut self, log: LogId, out: &mut Vec<Effect<'_>>) {
         let Some(hosted) = self.hosted(log).filter(|hosted| hosted.name.topic == OFFSETS_TOPIC) else { return };
         let Ok(leader) = hosted.leader() else { return };
@@ -48,14 +47,14 @@ impl Broker {
         self.load_groups(partition, out);
     }
 
-    /// More of a log is committed: a coordinator that loads it may have waited for that.
+    /// Resumes a load that may be waiting for the high watermark to advance.
     pub(in crate::broker) fn group_log_committed(&mut self, log: LogId, out: &mut Vec<Effect<'_>>) {
         if let Some(partition) = self.groups.by_log.get(&log).copied() {
             self.load_groups(partition, out);
         }
     }
 
-    /// Asks for the next portion of a log that is being loaded, as far as it is committed.
+    /// Reads the next chunk of a loading log, up to the high watermark.
     fn load_groups(&mut self, partition: Partition, out: &mut Vec<Effect<'_>>) {
         let Some(coordinator) = self.groups.coordinators.get(&partition).filter(|c| !c.reading) else { return };
         let (log, number, end) = (coordinator.log, coordinator.number, coordinator.load_end);
@@ -94,19 +93,19 @@ impl Broker {
             replay_batches(&mut coordinator.shard, &content).map_err(|e| StorageFault::new(e.to_string()))
         });
         match loaded {
-            // Compaction may leave nothing above the last batch.
+            // Compaction may have left no batches in the remaining range.
             Ok(loaded) => {
                 coordinator.loading = Some(loaded.end.unwrap_or(upto));
                 if let Some(first) = loaded.first {
                     let message = format!(
-                        "{OFFSETS_TOPIC}-{partition}: {} records cannot be read and are left out, the first one {first}",
+                        "{OFFSETS_TOPIC}-{partition}: skipped {} unreadable records, the first one {first}",
                         loaded.skipped
                     );
                     out.push(Effect::Note { level: Level::Warn, message });
                 }
                 self.load_groups(partition, out);
             }
-            // A coordinator that does not know all its groups must not answer for them.
+            // A partially loaded coordinator must not serve requests.
             Err(fault) => {
                 coordinator.reading = true;
                 let pause_ms = coordinator.pause_ms.saturating_mul(2).clamp(LOAD_AGAIN_MS_MIN, LOAD_AGAIN_MS_MAX);
@@ -115,7 +114,7 @@ impl Broker {
                 coordinator.again_at = Some(again_at);
                 self.groups.load_at = Some(self.groups.load_at.map_or(again_at, |at| at.min(again_at)));
                 let message = format!(
-                    "{OFFSETS_TOPIC}-{partition} cannot be loaded: {}; its groups are not served, the next try is in \
+                    "cannot load {OFFSETS_TOPIC}-{partition}: {}; its groups are unavailable, retrying in \
                      {pause_ms} ms",
                     fault.message
                 );
@@ -137,7 +136,7 @@ impl Broker {
         }
     }
 
-    /// Begins again with what could not be loaded before.
+    /// Restarts failed loads whose backoff has expired.
     pub(super) fn load_groups_again(&mut self, now: Millis, out: &mut Vec<Effect<'_>>) {
         if self.groups.load_at.is_none_or(|at| at > now) {
             return;
