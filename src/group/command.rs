@@ -1,13 +1,13 @@
-//! What a shard is asked, and what it answers.
+//! Commands to a coordinator shard and its replies.
 
 use super::consumer;
 use crate::error::ErrorCode;
 use crate::types::{Epoch, Millis, Offset, Partition, TopicId};
 
-/// Names who waits for a reply.
+/// Identifies a request that is waiting for a reply.
 pub type Token = u64;
 
-/// What a group is asked.
+/// A request to one group.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Command {
     /// JoinGroup.
@@ -16,7 +16,7 @@ pub enum Command {
     Sync(Sync),
     /// Heartbeat.
     Heartbeat(Identity),
-    /// LeaveGroup: who leaves; all of them are answered one by one.
+    /// LeaveGroup. Each member gets its own error code.
     Leave(Vec<Leaver>),
     /// OffsetCommit.
     Commit(Commit),
@@ -34,96 +34,88 @@ pub enum Command {
     Delete,
 }
 
-/// Who speaks: a member of a classic group.
+/// Identifies the member that sent a request.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Identity {
-    /// The member's id; empty when it has none.
+    /// Empty if the sender has no member id.
     pub member_id: String,
-    /// Its own name, when it is a static member (KIP-345).
+    /// The `group.instance.id` of a static member (KIP-345).
     pub instance_id: Option<String>,
-    /// The generation that it believes in; for a member of KIP-848, its epoch. -1 is none.
+    /// The sender's generation, or its member epoch under KIP-848. -1 if it has none.
     pub generation: i32,
 }
 
-/// JoinGroup.
+/// A JoinGroup request.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Join {
-    /// The member's id; empty for a new member.
+    /// Empty for a new member.
     pub member_id: String,
-    /// Its own name, when it is a static member.
+    /// The `group.instance.id` of a static member.
     pub instance_id: Option<String>,
-    /// The client's id.
     pub client_id: String,
-    /// The client's address.
     pub client_host: String,
-    /// Silent for so long, it is out.
+    /// The member is removed after this long without a heartbeat.
     pub session_timeout_ms: i32,
-    /// It needs so long at most to rejoin.
+    /// Maximum time the member may take to rejoin.
     pub rebalance_timeout_ms: i32,
     /// `consumer`, `connect`, …
     pub protocol_type: String,
-    /// Names and metadata of the protocols it knows, the preferred first.
+    /// Names and metadata of the supported protocols, in order of preference.
     pub protocols: Vec<(String, Vec<u8>)>,
-    /// A new member gets its id first and comes again (KIP-394).
+    /// A new member must first obtain a member id and then rejoin with it (KIP-394).
     pub needs_member_id: bool,
-    /// It understands that it may be the leader and yet need not assign (KIP-814).
+    /// The client supports being the leader without computing an assignment (KIP-814).
     pub may_skip_assignment: bool,
 }
 
-/// SyncGroup.
+/// A SyncGroup request.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Sync {
-    /// Who speaks.
     pub who: Identity,
-    /// The type that it believes in (KIP-559).
+    /// The protocol type that the member expects (KIP-559).
     pub protocol_type: Option<String>,
-    /// The protocol that it believes in.
+    /// The protocol that the member expects.
     pub protocol: Option<String>,
-    /// From the leader: member ids and what each of them is to do.
+    /// Assignments by member id. Only the leader sends them.
     pub assignments: Vec<(String, Vec<u8>)>,
 }
 
-/// One who leaves.
+/// A member listed in a LeaveGroup request.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Leaver {
-    /// Its id; empty when it is named by its instance id alone.
+    /// Empty if the member is identified by its instance id alone.
     pub member_id: String,
-    /// Its own name.
     pub instance_id: Option<String>,
 }
 
-/// OffsetCommit.
+/// An OffsetCommit request.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Commit {
-    /// Who speaks.
     pub who: Identity,
-    /// Keep it so long; -1 leaves that to the broker.
+    /// Retention time of the offsets, or -1 for the broker's default.
     pub retention_ms: Millis,
-    /// The request's version: since 9 clients know GROUP_ID_NOT_FOUND and STALE_MEMBER_EPOCH.
+    /// Request version. Clients understand GROUP_ID_NOT_FOUND and STALE_MEMBER_EPOCH from version 9.
     pub version: i16,
-    /// What to commit, by topic.
     pub topics: Vec<CommitTopic>,
 }
 
-/// A topic's share of a commit.
+/// The offsets to commit for one topic.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct CommitTopic {
-    /// Its name.
     pub name: String,
-    /// Its id; zero when it is not known.
+    /// Zero if the topic id is unknown.
     pub id: TopicId,
-    /// Partition, offset, leader epoch (-1 is none) and the client's text.
+    /// Partition, offset, leader epoch (-1 if none) and metadata.
     pub partitions: Vec<(Partition, Offset, Epoch, String)>,
 }
 
-/// OffsetFetch.
+/// An OffsetFetch request.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct FetchOffsets {
-    /// Of a member of KIP-848: its id and epoch are checked. No id and -1: nothing is.
+    /// Id of a KIP-848 member. The id and epoch are validated unless they are `None` and -1.
     pub member_id: Option<String>,
-    /// The member's epoch.
     pub member_epoch: i32,
-    /// Which, by topic; `None` is all.
+    /// Partitions by topic, or `None` for all.
     pub topics: Option<Vec<(String, Vec<Partition>)>>,
 }
 
@@ -132,16 +124,16 @@ pub struct FetchOffsets {
 pub struct Committed {
     /// The offset to read next.
     pub offset: Offset,
-    /// The leader epoch of the last record that was read; -1 is none.
+    /// Leader epoch of the last consumed record, or -1.
     pub leader_epoch: Epoch,
-    /// The client's text.
+    /// Opaque metadata from the client.
     pub metadata: String,
 }
 
-/// Offsets of one topic, by partition; none where nothing is committed.
+/// Offsets of one topic by partition, with `None` where no offset is committed.
 pub type TopicOffsets = (String, Vec<(Partition, Option<Committed>)>);
 
-/// What a shard answers.
+/// A shard's reply to a command.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Reply {
     /// For [`Command::Join`].
@@ -164,9 +156,9 @@ pub enum Reply {
     Consumers(Box<consumer::Description>),
     /// All groups of the shard.
     Listed(Vec<Listed>),
-    /// For what has no other answer than that it is done.
+    /// Success, for commands that return no data.
     Done,
-    /// It is refused.
+    /// The command failed.
     Refused(super::Refusal),
 }
 
@@ -176,29 +168,26 @@ impl From<ErrorCode> for Reply {
     }
 }
 
-/// The answer to JoinGroup.
+/// A JoinGroup response.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Joined {
-    /// What is wrong.
     pub code: ErrorCode,
-    /// The member's id.
     pub member_id: String,
-    /// The generation; -1 is none.
+    /// -1 if the join failed.
     pub generation: i32,
-    /// The group's type.
     pub protocol_type: Option<String>,
-    /// The protocol that was chosen.
+    /// The selected protocol.
     pub protocol: Option<String>,
-    /// The leader's id.
+    /// The leader's member id.
     pub leader: String,
-    /// The leader need not assign.
+    /// The leader must not compute an assignment.
     pub skip_assignment: bool,
-    /// For the leader: all members.
+    /// All members. Only the leader receives them.
     pub members: Vec<JoinedMember>,
 }
 
 impl Joined {
-    /// A refusal.
+    /// Builds an error response.
     pub fn refused(code: ErrorCode, member_id: &str) -> Reply {
         Reply::Join(Box::new(Joined {
             code,
@@ -213,67 +202,57 @@ impl Joined {
     }
 }
 
-/// A member, as the leader is told.
+/// A member as listed in the leader's JoinGroup response.
 #[derive(Clone, Debug, PartialEq)]
 pub struct JoinedMember {
-    /// Its id.
     pub member_id: String,
-    /// Its own name.
     pub instance_id: Option<String>,
-    /// Its metadata for the chosen protocol.
+    /// The member's metadata for the selected protocol.
     pub metadata: Vec<u8>,
 }
 
-/// The answer to SyncGroup.
+/// A SyncGroup response.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Synced {
-    /// The group's type.
     pub protocol_type: Option<String>,
-    /// The protocol that was chosen.
+    /// The selected protocol.
     pub protocol: Option<String>,
-    /// What the member is to do.
+    /// The member's serialized assignment.
     pub assignment: Vec<u8>,
 }
 
-/// The answer to DescribeGroups.
+/// A group in a DescribeGroups response.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Described {
     /// The state's name.
     pub state: &'static str,
-    /// The group's type.
     pub protocol_type: String,
-    /// The protocol that was chosen; empty but for a stable group.
+    /// The selected protocol. Empty unless the group is stable.
     pub protocol: String,
-    /// Its members.
     pub members: Vec<DescribedMember>,
 }
 
-/// A member, as DescribeGroups shows it.
+/// A member in a DescribeGroups response.
 #[derive(Clone, Debug, PartialEq)]
 pub struct DescribedMember {
-    /// Its id.
     pub member_id: String,
-    /// Its own name.
     pub instance_id: Option<String>,
-    /// The client's id.
     pub client_id: String,
-    /// The client's address.
     pub client_host: String,
-    /// Its metadata for the chosen protocol; empty but for a stable group.
+    /// The member's metadata for the selected protocol. Empty unless the group is stable.
     pub metadata: Vec<u8>,
-    /// What it is to do.
+    /// The member's serialized assignment.
     pub assignment: Vec<u8>,
 }
 
-/// A group, as ListGroups shows it.
+/// A group in a ListGroups response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Listed {
-    /// Its id.
     pub id: String,
-    /// `consumer`, `connect`, …; empty for a group that only commits.
+    /// `consumer`, `connect`, … Empty for a group that only commits offsets.
     pub protocol_type: String,
     /// The state's name.
     pub state: &'static str,
-    /// `Classic` or `Consumer`.
+    /// `classic` or `consumer`.
     pub kind: &'static str,
 }

@@ -1,21 +1,21 @@
-//! The log of a shard becomes its state again, portion by portion. What cannot be read is passed over and counted: one
-//! damaged record must not cost a partition all its groups.
+//! Rebuilds a shard's state from its log, chunk by chunk. Unreadable records are skipped and counted, so that one
+//! corrupt record does not make all groups of the partition unavailable.
 
 use super::{Record, Shard};
 use crate::record::{self, RecordError};
 use crate::types::Offset;
 
-/// A batch of a coordinator's log holds no more than so many bytes once it is decoded.
+/// Maximum decoded size of a batch in the coordinator's log.
 const BATCH_BYTES_MAX: usize = 256 << 20;
 
-/// What a portion of a log came to.
+/// The result of loading one chunk of the log.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Loaded {
-    /// The offset after its last batch; none where there is no batch.
+    /// The offset after the last batch, or `None` if there was no batch.
     pub end: Option<Offset>,
-    /// How many records, or batches as a whole, could not be read.
+    /// Number of unreadable records or whole batches.
     pub skipped: u64,
-    /// The first of them: where it is, and what is wrong with it.
+    /// The offset and error of the first one skipped.
     pub first: Option<String>,
 }
 
@@ -26,16 +26,16 @@ impl Loaded {
     }
 }
 
-/// Makes the records of whole batches state. Records of types that this version does not know are left alone.
+/// Replays the records of complete batches into `shard`. Records of unknown types are ignored.
 ///
 /// # Errors
-/// Bytes that are no batches: where the next one begins cannot be known.
+/// Fails if the batch framing is invalid, because the next batch cannot be located.
 pub fn replay_batches(shard: &mut Shard, content: &[u8]) -> Result<Loaded, RecordError> {
     let mut loaded = Loaded::default();
     for batch in record::batches(content) {
         let (header, bytes) = batch?;
         loaded.end = Some(header.next_offset());
-        // Offsets of transactions are not offsets before their transaction ends; there are none here yet.
+        // Transactional offsets count only once their transaction commits, and transactions are not supported.
         if header.is_control() || header.is_transactional() {
             continue;
         }
@@ -50,7 +50,7 @@ pub fn replay_batches(shard: &mut Shard, content: &[u8]) -> Result<Loaded, Recor
             let one = match one {
                 Ok(one) => one,
                 Err(error) => {
-                    // Where the next record of this batch would begin is not known.
+                    // The next record of this batch cannot be located.
                     loaded.skip(header.base_offset, error);
                     break;
                 }

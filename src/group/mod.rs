@@ -1,33 +1,32 @@
-//! Consumer groups: who is a member, who reads what, and how far it has come. A coordinator for one partition of
-//! `__consumer_offsets` is a [`Shard`]; a group belongs to the partition that [`partition_of`] names.
+//! The group coordinator: membership, partition assignment and committed offsets. A [`Shard`] is the coordinator for
+//! one partition of `__consumer_offsets`, and [`partition_of`] maps a group to its partition.
 //!
 //! # Decide, then replay
 //!
-//! What a group is for good is in its records ([`record`], Kafka's own keys and values): [`Shard::replay`] makes them
-//! state, when the log is loaded as well as in normal life. A [`Command`] is decided against that state; what comes of
-//! it is an [`Outcome`]: records to append, replies to give, and times to look again. The state runs ahead of the log by
-//! what is not committed yet, and nobody hears of it before: *every* reply waits until all that was decided before it is
-//! committed (`broker::groups` counts records). A failed append throws the shard away and loads it again from the log.
+//! A group's durable state is in its records ([`record`], in Kafka's format). [`Shard::replay`] applies them, both
+//! while loading the log and in normal operation. A [`Command`] is evaluated against that state and yields an
+//! [`Outcome`]: records to append, replies to send and alarms to set. The state includes uncommitted records, but
+//! clients never observe them: *every* reply waits until all earlier records are committed (`broker::groups` counts
+//! them). After a failed append, the shard is discarded and reloaded from the log.
 //!
 //! # Soft state
 //!
-//! Who is joining, who waits for an assignment and when a member is overdue is lost at a restart, as in Kafka: after a
-//! load every known member has a full session timeout to show itself again. It lives beside the records' state and never
-//! is in a record.
+//! As in Kafka, pending joins, pending syncs and member deadlines are never written to the log and are lost on restart.
+//! After a load, every known member has a full session timeout to contact the coordinator.
 //!
-//! Time is kept by [`Alarm`]s, which are hints: "look at this at that time". An alarm that comes too early (a heartbeat
-//! has moved the deadline meanwhile) sets the next one; one whose subject is gone does nothing. So a heartbeat only
-//! writes a deadline, and no timer is ever cancelled.
+//! Timeouts use [`Alarm`]s, which only prompt a check of the deadlines. An alarm that fires early, because a heartbeat
+//! has moved the deadline, sets the next one. An alarm for a removed member or group does nothing. A heartbeat
+//! therefore only updates a deadline, and no timer is ever cancelled.
 //!
-//! # The parts
+//! # Modules
 //!
 //! - [`record`]: keys and values of the log.
 //! - [`offsets`]: committed offsets, by group, topic and partition.
 //! - [`classic`]: the classic protocol (JoinGroup, SyncGroup, Heartbeat, LeaveGroup).
-//! - [`consumer`]: the protocol of KIP-848 (ConsumerGroupHeartbeat), its assignors, and the way between both protocols.
+//! - [`consumer`]: the KIP-848 protocol (ConsumerGroupHeartbeat), its assignors, and migration between protocols.
 //! - [`Shard`]: all groups of one partition, of either protocol.
 //!
-//! Topics are told by who calls ([`Topics`]): machines don't import each other.
+//! The caller supplies topic metadata through [`Topics`], because state machines do not import each other.
 
 pub mod classic;
 pub mod command;
@@ -51,96 +50,95 @@ use std::sync::Arc;
 /// The topic that holds the records of all groups.
 pub const OFFSETS_TOPIC: &str = "__consumer_offsets";
 
-/// A group's name, shared by all that point to it.
+/// A reference-counted group id.
 pub type GroupId = Arc<str>;
 
-/// What the groups may know of topics. Implemented by the broker over its metadata.
+/// The coordinator's view of topic metadata. Implemented by the broker.
 pub trait Topics {
     /// The id of a topic, by name.
     fn id_of(&self, name: &str) -> Option<TopicId>;
     /// The name of a topic, by id.
     fn name_of(&self, id: TopicId) -> Option<&str>;
-    /// How many partitions a topic has, by name.
+    /// The partition count of a topic, by name.
     fn partitions_of(&self, name: &str) -> Option<i32>;
-    /// All names, in order: for patterns.
+    /// All topic names in order, for resolving regular expressions.
     fn names(&self) -> Box<dyn Iterator<Item = &str> + '_>;
-    /// Grows with every change of a topic: equal versions mean equal answers.
+    /// Increases with every topic change. Equal versions imply equal metadata.
     fn version(&self) -> u64;
 }
 
-/// Settings of groups that have chosen some for themselves, by name. The others live under the broker's.
+/// Settings of the groups that have overrides, by group id. Other groups use the broker's settings.
 pub type OwnSettings = BTreeMap<String, GroupSettings>;
 
-/// No group has chosen anything.
+/// No group has overrides.
 pub const NO_OWN: &OwnSettings = &OwnSettings::new();
 
-/// What surrounds a decision.
+/// The context in which a command is evaluated.
 #[derive(Clone, Copy)]
 pub struct Cx<'a> {
-    /// The time.
+    /// The current time.
     pub now: Millis,
-    /// What records say of it: by the clock that is ahead, as expiry goes by the one that is behind.
+    /// The timestamp for new records. It comes from the clock that is ahead, while expiry uses the one that is behind.
     pub written_at: Millis,
-    /// Settings of the broker; those of the group once it is known.
+    /// The broker's settings, or the group's once the group is known.
     pub settings: &'a GroupSettings,
-    /// What groups have chosen for themselves.
+    /// Per-group setting overrides.
     pub own: &'a OwnSettings,
-    /// Topics.
+    /// Topic metadata.
     pub topics: &'a dyn Topics,
-    /// A random id that nobody has used: for a new member.
+    /// An unused random id, for a new member.
     pub fresh: Uuid,
-    /// The largest record that can be written.
+    /// Maximum size of a record.
     pub record_bytes_max: usize,
 }
 
 impl<'a> Cx<'a> {
-    /// The same for one group, under the settings that are its own.
+    /// Returns the context with the settings of `group`.
     fn of(&self, group: &str) -> Cx<'a> {
         Cx { settings: self.own.get(group).unwrap_or(self.settings), ..*self }
     }
 }
 
-/// A time to look at something again: a hint, never a promise that something is due.
+/// A prompt to check deadlines. It does not imply that one has passed.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Alarm {
-    /// Look at the group: a join phase, a pending sync, an assignment that is due.
+    /// Check the group's join, sync and assignment deadlines.
     Group,
-    /// Look at a member: its session, its rebalance timeout.
+    /// Check a member's session and rebalance timeouts.
     Member(Arc<str>),
 }
 
-/// What comes of a command to one group: `R` is its protocol's kind of record, `A` its answer.
+/// The result of a command to one group. `R` is the protocol's record type and `A` the reply type.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Decision<R, A> {
     /// Records to append and replay.
     pub records: Vec<R>,
-    /// When to look again.
+    /// Alarms to set.
     pub alarms: Vec<(Millis, Alarm)>,
-    /// The answer, once the records are committed.
+    /// The reply to send once the records are committed.
     pub reply: A,
 }
 
-/// What comes of a command to a shard, or of time passing.
+/// The result of a shard command or an alarm.
 #[derive(Debug, Default)]
 pub struct Outcome {
-    /// Records to append: the shard has made them state already.
+    /// Records to append. The shard has already applied them.
     pub records: Vec<Record<'static>>,
-    /// Replies, each to be given once everything that was decided up to here is committed.
+    /// Replies to send once all records up to this point are committed.
     pub replies: Vec<(Token, Reply)>,
-    /// When to look at the group again.
+    /// Alarms to set.
     pub alarms: Vec<(Millis, Alarm)>,
 }
 
-/// How much a coordinator keeps in memory.
+/// Counts of the objects that a coordinator holds in memory.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Kept {
-    /// Groups.
     pub groups: usize,
-    /// Members of all groups, and ids that were given out and not used yet.
+    /// Members of all groups, including pending members.
     pub members: usize,
     /// Committed offsets.
     pub offsets: usize,
-    /// Alarms that are set; more than are needed, since none is ever taken back.
+    /// Pending alarms, including obsolete ones, because alarms are never cancelled.
     pub alarms: usize,
 }
 
@@ -156,17 +154,17 @@ impl std::ops::Add for Kept {
     }
 }
 
-/// Why a command is refused.
+/// The error with which a command is rejected.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Refusal {
-    /// The code for the client.
+    /// The error code for the client.
     pub code: ErrorCode,
-    /// What is wrong, in a sentence; for those replies that carry one.
+    /// The error message, for responses that carry one.
     pub message: Option<String>,
 }
 
 impl Refusal {
-    /// A refusal with a sentence.
+    /// Creates an error with a message.
     pub fn new(code: ErrorCode, message: impl Into<String>) -> Self {
         Refusal { code, message: Some(message.into()) }
     }
@@ -178,8 +176,8 @@ impl From<ErrorCode> for Refusal {
     }
 }
 
-/// The partition of [`OFFSETS_TOPIC`] that a group belongs to, by Java's `String.hashCode`: its distance from 0, not
-/// what is left of it without the sign bit.
+/// The partition of [`OFFSETS_TOPIC`] that a group belongs to. Uses the absolute value of Java's `String.hashCode`,
+/// which differs from masking the sign bit.
 pub fn partition_of(group: &str, partitions: i32) -> Partition {
     let hash = group.encode_utf16().fold(0i32, |hash, unit| hash.wrapping_mul(31).wrapping_add(i32::from(unit)));
     hash.checked_abs().unwrap_or(0) % partitions.max(1)

@@ -12,20 +12,19 @@ use std::sync::Arc;
 pub struct Stored {
     /// The offset to read next.
     pub offset: Offset,
-    /// The leader epoch of the last record that was read; -1 is none.
+    /// Leader epoch of the last consumed record, or -1.
     pub leader_epoch: Epoch,
-    /// The client's text.
+    /// Opaque metadata from the client.
     pub metadata: Box<str>,
-    /// When it was committed.
     pub committed_at: Millis,
-    /// When its client wants it gone; `None` leaves that to the broker.
+    /// Expiry time requested by the client, or `None` for the broker's retention.
     pub expires_at: Option<Millis>,
-    /// The topic's id when it was committed; zero when it was not known.
+    /// The topic id at commit time, or zero if it was unknown.
     pub topic_id: TopicId,
 }
 
 impl Stored {
-    /// As clients are told.
+    /// The offset as returned by OffsetFetch.
     pub fn told(&self) -> Committed {
         Committed { offset: self.offset, leader_epoch: self.leader_epoch, metadata: self.metadata.to_string() }
     }
@@ -37,11 +36,11 @@ type ByTopic = BTreeMap<Arc<str>, ByPartition>;
 /// Which offsets of a group may expire (KIP-211).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Expiry {
-    /// None: the group is active, and what it reads is not known.
+    /// No offsets expire: the group is active and its subscription is unknown.
     Never,
-    /// All, so long after the group became empty; after each one's commit where that time is not known.
+    /// Retention counts from when the group became empty, or from its latest commit if that time is unknown.
     SinceEmpty(Option<Millis>),
-    /// Each one so long after its commit.
+    /// Retention counts from each offset's commit time.
     SinceCommit,
 }
 
@@ -49,12 +48,12 @@ pub enum Expiry {
 #[derive(Debug, Default)]
 pub struct Offsets {
     groups: BTreeMap<GroupId, ByTopic>,
-    /// Topic names, each once: a million offsets of a thousand groups name the same few topics.
+    /// Interned topic names. A million offsets of a thousand groups typically refer to a few topics.
     names: BTreeMap<Arc<str>, ()>,
 }
 
 impl Offsets {
-    /// Makes a record state.
+    /// Applies an offset record or tombstone.
     pub fn replay(&mut self, key: &OffsetCommitKey<'_>, value: Option<&OffsetCommitValue<'_>>) {
         match value {
             Some(value) => self.put(&key.group, &key.topic, key.partition, value),
@@ -109,7 +108,6 @@ impl Offsets {
         }
     }
 
-    /// One offset.
     pub fn get(&self, group: &str, topic: &str, partition: Partition) -> Option<&Stored> {
         self.groups.get(group)?.get(topic)?.get(&partition)
     }
@@ -119,29 +117,28 @@ impl Offsets {
         self.groups.get(group).into_iter().flatten().map(|(topic, partitions)| (&**topic, partitions))
     }
 
-    /// Whether a group has any.
+    /// Whether a group has any offsets.
     pub fn has(&self, group: &str) -> bool {
         self.groups.contains_key(group)
     }
 
-    /// How many there are.
+    /// Number of offsets across all groups.
     pub fn len(&self) -> usize {
         self.groups.values().flat_map(BTreeMap::values).map(BTreeMap::len).sum()
     }
 
-    /// True when there are none.
     pub fn is_empty(&self) -> bool {
         self.groups.is_empty()
     }
 
-    /// Records that take away all offsets of a group.
+    /// Appends tombstones for all offsets of a group.
     pub fn forget_group(&self, group: &str, out: &mut Vec<Record<'static>>) {
         for (topic, partitions) in self.of_group(group) {
             out.extend(partitions.keys().map(|partition| gone(group, topic, *partition)));
         }
     }
 
-    /// Records that take away all offsets of a topic, in all groups. Those of a later topic with its name stay.
+    /// Appends tombstones for a topic's offsets in all groups. Offsets of a newer topic with the same name are kept.
     pub fn forget_topic(&self, topic: &str, id: TopicId, out: &mut Vec<Record<'static>>) {
         if !self.names.contains_key(topic) {
             return;
@@ -153,7 +150,7 @@ impl Offsets {
         }
     }
 
-    /// Records that take away the offsets whose topic's id, where they have one, is not that of any topic any more.
+    /// Appends tombstones for offsets whose topic id no longer exists. Offsets without a topic id are kept.
     pub fn forget_dead(&self, lives: impl Fn(TopicId) -> bool, out: &mut Vec<Record<'static>>) {
         for (group, topics) in &self.groups {
             for (topic, partitions) in topics {
@@ -163,7 +160,7 @@ impl Offsets {
         }
     }
 
-    /// Records that take away what is too old; true when the group has no other offset.
+    /// Appends tombstones for a group's expired offsets. Returns true if the group has no other offsets.
     pub fn expire(
         &self,
         now: Millis,
@@ -175,9 +172,9 @@ impl Offsets {
     ) -> bool {
         let latest = || self.of_group(group).flat_map(|(_, of)| of.values()).map(|at| at.committed_at).max();
         let since = match expiry {
-            // Somebody may commit for a group that nobody is in.
+            // Clients can commit to an empty group, so a later commit still extends retention.
             Expiry::SinceEmpty(Some(since)) => since,
-            // Then it was not empty, as far as is known; a quiet partition is not to lose its offset for that.
+            // Assume the group was active until its latest commit, so that idle partitions keep their offsets.
             Expiry::SinceEmpty(None) => latest().unwrap_or(Millis::MIN),
             _ => Millis::MIN,
         };
@@ -198,7 +195,7 @@ impl Offsets {
     }
 }
 
-/// The record that takes an offset away.
+/// The tombstone for an offset.
 pub fn gone(group: &str, topic: &str, partition: Partition) -> Record<'static> {
     let key = OffsetCommitKey { group: group.to_owned().into(), topic: topic.to_owned().into(), partition };
     Record::Offset(key, None)

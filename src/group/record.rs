@@ -1,5 +1,5 @@
-//! The records of `__consumer_offsets`, in the form that Apache Kafka gives them: a key begins with its type, a value
-//! with its version, each two bytes. No value is a tombstone. Types that this version does not know are passed over.
+//! The records of `__consumer_offsets`, in Apache Kafka's format. A key starts with a two-byte type and a value with a
+//! two-byte version. A null value is a tombstone. Unknown types are skipped.
 
 use super::{GroupId, consumer};
 use crate::message;
@@ -57,19 +57,19 @@ message! {
     }
 }
 
-/// Types of older versions of Kafka: the same as type 1.
+/// The offset commit key type of older Kafka versions. Equivalent to type 1.
 const LEGACY_OFFSET_COMMIT: i16 = 0;
-/// The version of a group's value that is written: the last one that every version of Kafka reads.
+/// The version in which group metadata is written: the latest that every Kafka version can read.
 const GROUP_METADATA_VERSION: i16 = 3;
 
 /// One record of a group.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Record<'a> {
-    /// An offset is committed; none: it is gone.
+    /// A committed offset, or its tombstone.
     Offset(OffsetCommitKey<'a>, Option<OffsetCommitValue<'a>>),
-    /// A classic group's members and assignments; none: the group is gone.
+    /// A classic group's members and assignments, or its tombstone.
     Group(GroupMetadataKey<'a>, Option<GroupMetadataValue<'a>>),
-    /// A record of a consumer group (KIP-848), and the group that it belongs to.
+    /// A consumer group record (KIP-848) and its group id.
     Consumer(GroupId, consumer::Record),
 }
 
@@ -90,7 +90,7 @@ impl From<WireError> for BadRecord {
 }
 
 impl<'a> Record<'a> {
-    /// The group that it belongs to.
+    /// The id of the record's group.
     pub fn group(&self) -> &str {
         match self {
             Record::Offset(key, _) => &key.group,
@@ -99,11 +99,11 @@ impl<'a> Record<'a> {
         }
     }
 
-    /// Key and value as the log has them.
+    /// Serializes the key and value.
     pub fn encode(&self) -> (Vec<u8>, Option<Vec<u8>>) {
         match self {
             Record::Offset(key, value) => {
-                // A time to live per commit is of old clients, and only version 1 can say it.
+                // Only old clients set a per-commit expiry time, and only version 1 can store it.
                 let version = value.as_ref().map_or(0, |v| if v.expire_timestamp == -1 { 4 } else { 1 });
                 (encode_key(key), value.as_ref().map(|value| encode_value(value, version)))
             }
@@ -114,10 +114,10 @@ impl<'a> Record<'a> {
         }
     }
 
-    /// A record of the log; `None` for a type that this version does not know.
+    /// Decodes a log record. Returns `None` for an unknown type.
     ///
     /// # Errors
-    /// [`BadRecord`] for bytes that are not what their type says.
+    /// [`BadRecord`] if the record is malformed.
     pub fn decode(key: &'a [u8], value: Option<&'a [u8]>) -> Result<Option<Record<'a>>, BadRecord> {
         let mut reader = Reader::new(key);
         let kind = reader.i16()?;
@@ -137,7 +137,7 @@ impl<'a> Record<'a> {
     }
 }
 
-/// A key: its type and its fields.
+/// Serializes a key, prefixed with its type.
 pub fn encode_key<'m, M: Message<'m>>(key: &M) -> Vec<u8> {
     let mut w = Writer::with_capacity(64);
     w.i16(M::KEY);
@@ -145,7 +145,7 @@ pub fn encode_key<'m, M: Message<'m>>(key: &M) -> Vec<u8> {
     w.into_bytes()
 }
 
-/// A value: its version and its fields.
+/// Serializes a value, prefixed with its version.
 pub fn encode_value<'m, M: Message<'m>>(value: &M, version: i16) -> Vec<u8> {
     let mut w = Writer::with_capacity(64);
     w.i16(version);
@@ -153,20 +153,20 @@ pub fn encode_value<'m, M: Message<'m>>(value: &M, version: i16) -> Vec<u8> {
     w.into_bytes()
 }
 
-/// A value of any version that is declared.
+/// Decodes a value of any supported version.
 ///
 /// # Errors
-/// [`BadRecord`] for a version that is not known, or bytes that are no such value.
+/// [`BadRecord`] if the version is unknown or the value is malformed.
 pub fn decode_value<'m, M: Message<'m>>(bytes: &'m [u8]) -> Result<M, BadRecord> {
     let mut reader = Reader::new(bytes);
     let version = reader.i16()?;
     if !(M::VERSIONS.0..=M::VERSIONS.1).contains(&version) {
-        return Err(BadRecord(format!("{} has version {version}: written by a newer broker?", M::NAME)));
+        return Err(BadRecord(format!("{} has unsupported version {version}, possibly written by a newer broker", M::NAME)));
     }
     Ok(M::read(&bytes[reader.position()..], version)?)
 }
 
-/// The latest time that a value of an offset is kept, where its client has set one.
+/// The offset's expiry time, if the client set one.
 pub fn expires_at(value: &OffsetCommitValue<'_>) -> Option<Millis> {
     (value.expire_timestamp != -1).then_some(value.expire_timestamp)
 }

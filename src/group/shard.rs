@@ -14,7 +14,7 @@ use std::sync::Arc;
 mod keep;
 mod mixed;
 
-/// One group, under the protocol that it speaks.
+/// A group of either protocol.
 #[derive(Debug)]
 enum Group {
     Classic(Box<ClassicGroup>),
@@ -30,11 +30,11 @@ pub struct Shard {
 }
 
 impl Shard {
-    /// Makes a record state: from the log, or as it is decided.
+    /// Applies a record, either loaded from the log or just produced by a command.
     pub fn replay(&mut self, record: &Record<'_>) {
         match record {
             Record::Offset(key, value) => {
-                // Who only keeps offsets has a group without members.
+                // A client that only commits offsets gets a group without members.
                 if value.is_some() && !self.groups.contains_key(&*key.group) {
                     self.classic(&key.group);
                 }
@@ -48,7 +48,7 @@ impl Shard {
             Record::Group(key, Some(value)) => self.classic(&key.group).replay(value),
             Record::Consumer(id, record) => {
                 if record.makes_group() && !matches!(self.groups.get(id), Some(Group::Consumer(_))) {
-                    // Offsets may stand in the log before the group that committed them.
+                    // The group's offsets may precede its own records in the log.
                     self.groups.insert(Arc::clone(id), Group::Consumer(Box::new(ConsumerGroup::new(id))));
                 }
                 let Some(Group::Consumer(group)) = self.groups.get_mut(id) else { return };
@@ -60,28 +60,28 @@ impl Shard {
         }
     }
 
-    /// Makes a record of the log state. Its time is all that tells since when a group without members has been empty.
+    /// Applies a record loaded from the log. Its timestamp is the only evidence of when a consumer group became empty.
     pub fn load(&mut self, record: &Record<'_>, written_at: Millis) {
         self.replay(record);
         if let Record::Consumer(id, consumer::Record::Epoch(Some(_))) = record
             && let Some(Group::Consumer(group)) = self.groups.get_mut(id)
         {
-            // A group's epoch changes with its members: last, when the last of them goes.
+            // Membership changes bump the epoch, so an empty group's last epoch record marks when it became empty.
             group.empty_since = Some(written_at);
         }
     }
 
-    /// The log is read to its end: what it knows of members begins to live.
+    /// Starts the session timers of all members once the log is fully loaded.
     pub fn loaded(&mut self, cx: &Cx<'_>) -> Outcome {
         self.begin_sessions(cx, ClassicGroup::loaded)
     }
 
-    /// This node has slept: what members have said meanwhile is still to be read.
+    /// Extends all sessions after this node was paused, because heartbeats sent meanwhile have not been read yet.
     pub fn slept(&mut self, cx: &Cx<'_>) -> Outcome {
         self.begin_sessions(cx, ClassicGroup::give_time)
     }
 
-    /// Every member has its whole session from here on; `classic` gives it to those of a classic group.
+    /// Gives every member a full session timeout from now. `classic` does this for a classic group.
     fn begin_sessions(&mut self, cx: &Cx<'_>, classic: fn(&mut ClassicGroup, &Cx<'_>, &mut Outcome)) -> Outcome {
         let mut all = Outcome::default();
         let ids: Vec<GroupId> = self.groups.keys().cloned().collect();
@@ -98,8 +98,8 @@ impl Shard {
         all
     }
 
-    /// Takes away offsets of topics that are gone: a crash may have come between a topic's end and that of its offsets. Only
-    /// for who knows all topics: right after a start, the newest may still be missing.
+    /// Deletes the offsets of deleted topics, which a crash may have left behind. Call this only with up-to-date
+    /// metadata: right after startup, the newest topics may still be missing.
     pub fn forget_dead(&mut self, cx: &Cx<'_>) -> Outcome {
         let (mut out, mut all) = (Outcome::default(), Outcome::default());
         self.offsets.forget_dead(|id| cx.topics.name_of(id).is_some(), &mut out.records);
@@ -107,7 +107,7 @@ impl Shard {
         all
     }
 
-    /// Decides a command to one group.
+    /// Handles a command to one group.
     pub fn submit(&mut self, cx: &Cx<'_>, token: Token, group: &str, command: Command) -> Outcome {
         let id = self.groups.get_key_value(group).map_or_else(|| group.into(), |(id, _)| Arc::clone(id));
         let cx = &cx.of(&id);
@@ -148,12 +148,12 @@ impl Shard {
         all
     }
 
-    /// When something is to be looked at.
+    /// The time of the next alarm.
     pub fn deadline(&self) -> Option<Millis> {
         self.alarms.first().map(|(at, ..)| *at)
     }
 
-    /// Looks at what is due.
+    /// Handles all alarms that are due.
     pub fn wake(&mut self, cx: &Cx<'_>) -> Outcome {
         let mut all = Outcome::default();
         while let Some((_, id, alarm)) = self.next_due(cx.now) {
@@ -174,7 +174,7 @@ impl Shard {
         all
     }
 
-    /// Takes away offsets that are too old, and groups that have nothing left.
+    /// Deletes expired offsets, and empty groups that have no offsets left.
     pub fn expire(&mut self, cx: &Cx<'_>) -> Outcome {
         let mut out = Outcome::default();
         let (now, retention_ms) = (cx.now, cx.settings.offsets_retention_ms);
@@ -190,7 +190,7 @@ impl Shard {
                 }
                 Group::Consumer(group) => {
                     let subscribed = |topic: &str| group.is_subscribed_to(topic);
-                    // Who is away for a moment finds what was committed long ago.
+                    // A group that is only briefly empty keeps even its old offsets.
                     let expiry = match group.is_empty() {
                         true => Expiry::SinceEmpty(group.empty_since),
                         false => Expiry::SinceCommit,
@@ -207,7 +207,7 @@ impl Shard {
         all
     }
 
-    /// A topic is deleted: what was committed for it means nothing any more.
+    /// Deletes the offsets of a deleted topic.
     pub fn forget_topic(&mut self, topic: &str, id: TopicId) -> Outcome {
         let (mut out, mut all) = (Outcome::default(), Outcome::default());
         self.offsets.forget_topic(topic, id, &mut out.records);
@@ -215,7 +215,7 @@ impl Shard {
         all
     }
 
-    /// Whoever waits for something other than the log: the coordinator goes, and will not answer them.
+    /// Takes the tokens of all pending JoinGroup and SyncGroup requests when the shard is unloaded.
     pub fn abandon(&mut self) -> Vec<Token> {
         let mut tokens = Vec::new();
         for group in self.groups.values_mut() {
@@ -226,7 +226,7 @@ impl Shard {
         tokens
     }
 
-    /// All groups.
+    /// Lists all groups.
     pub fn list(&self) -> impl Iterator<Item = Listed> {
         self.groups.iter().map(|(id, group)| {
             let (protocol_type, state, kind) = match group {
@@ -237,7 +237,7 @@ impl Shard {
         })
     }
 
-    /// How much it keeps in memory.
+    /// Counts the objects held in memory.
     pub fn kept(&self) -> Kept {
         let members = self.groups.values().map(|group| match group {
             Group::Classic(group) => group.size(),
@@ -251,7 +251,7 @@ impl Shard {
         }
     }
 
-    /// Replays what was decided for a group, sets its alarms, and adds the rest to `all`.
+    /// Replays the records in `out`, sets its alarms, and adds its records and replies to `all`.
     fn settle(&mut self, group: &GroupId, out: Outcome, all: &mut Outcome) {
         for record in &out.records {
             self.replay(record);
@@ -266,7 +266,7 @@ impl Shard {
         if *at <= now { self.alarms.pop_first() } else { None }
     }
 
-    /// The classic group of that name; made when there is none.
+    /// Returns the classic group with this id, creating it if needed.
     fn classic(&mut self, group: &str) -> &mut ClassicGroup {
         let id: GroupId = self.groups.get_key_value(group).map_or_else(|| group.into(), |(id, _)| Arc::clone(id));
         let fresh = || Group::Classic(Box::new(ClassicGroup::new(Arc::clone(&id))));
@@ -276,11 +276,11 @@ impl Shard {
         }
         match slot {
             Group::Classic(group) => group,
-            Group::Consumer(_) => unreachable!("it was replaced above"),
+            Group::Consumer(_) => unreachable!("the consumer group was replaced above"),
         }
     }
 
-    /// JoinGroup to a classic group, or to one that becomes classic by it.
+    /// Handles JoinGroup for a classic group, creating it or converting an empty consumer group if needed.
     fn join(&mut self, cx: &Cx<'_>, token: Token, id: &GroupId, request: super::command::Join) -> Outcome {
         let mut all = Outcome::default();
         if !matches!(self.groups.get(id), Some(Group::Classic(_))) {
@@ -292,7 +292,7 @@ impl Shard {
             if let Some(Group::Consumer(empty)) = self.groups.get(id) {
                 out.records.extend(empty.tombstones().into_iter().map(|r| Record::Consumer(Arc::clone(id), r)));
             }
-            // The group is there from here on, even if its first member never comes back.
+            // Persist the group immediately, even though its first member may never rejoin.
             out.records.push(ClassicGroup::new(Arc::clone(id)).began(cx.written_at).record());
             self.settle(id, out, &mut all);
         }
@@ -303,7 +303,7 @@ impl Shard {
     }
 }
 
-/// The record that takes a classic group away.
+/// The tombstone for a classic group.
 fn gone(group: &str) -> Record<'static> {
     Record::Group(GroupMetadataKey { group: group.to_owned().into() }, None)
 }

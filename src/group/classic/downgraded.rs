@@ -1,4 +1,4 @@
-//! A classic group that was a consumer group a moment ago (KIP-848's online downgrade).
+//! Builds a classic group from a consumer group (KIP-848 online downgrade).
 
 use super::{CONSUMER_PROTOCOL, ClassicGroup, Member, State};
 use crate::group::GroupId;
@@ -6,8 +6,8 @@ use crate::types::Millis;
 use std::sync::Arc;
 
 impl ClassicGroup {
-    /// A group of these members, whose assignments are what each of them may hold. All have to join again: nobody leads,
-    /// and whoever loads its record knows by that.
+    /// Creates a group from `members`, each assigned the partitions it may still hold. All must rejoin. The group has
+    /// no leader, which also tells a coordinator that loads its record to rebalance.
     pub fn of_members(
         id: GroupId,
         now: Millis,
@@ -26,12 +26,12 @@ impl ClassicGroup {
         group
     }
 
-    /// Whether its members have to join again, since it was a consumer group whose members were not where they should be.
+    /// Whether the group was downgraded from a consumer group and its members have yet to rejoin.
     pub fn needs_rebalance(&self) -> bool {
         self.leader.is_none() && !self.members.is_empty()
     }
 
-    /// Somebody leads.
+    /// Makes the first member the leader if the group has none.
     pub fn lead(&mut self) {
         self.leader = self.leader.take().or_else(|| self.members.keys().next().cloned());
     }

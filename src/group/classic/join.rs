@@ -1,4 +1,4 @@
-//! JoinGroup: who may come in, and whether that begins a rebalance.
+//! JoinGroup: admits members and decides whether to start a rebalance.
 
 use super::{ClassicGroup, Member, NEW_MEMBER_JOIN_TIMEOUT_MS, PENDING_MEMBERS_MAX, State, arm};
 use crate::error::ErrorCode;
@@ -8,21 +8,21 @@ use crate::types::{Millis, Uuid};
 use std::sync::Arc;
 
 impl ClassicGroup {
-    /// JoinGroup. It is answered when all have joined, or their time is up.
+    /// Handles JoinGroup. The response is sent once all members have joined or the rebalance timeout expires.
     pub fn join(&mut self, cx: &Cx<'_>, token: Token, request: Join, out: &mut Outcome) {
         let refuse =
             |out: &mut Outcome, code, member_id: &str| out.replies.push((token, Joined::refused(code, member_id)));
         if request.protocols.iter().any(|(_, metadata)| metadata.len() > cx.record_bytes_max) {
-            // The group's record could never be written.
+            // The group's record would be too large to write.
             return refuse(out, ErrorCode::UnknownServerError, &request.member_id);
         }
-        // A static member that comes back has its place.
+        // A returning static member does not count as an additional member.
         let statics = request.instance_id.as_ref().and_then(|instance| self.statics.get(instance)).cloned();
         let known = if request.member_id.is_empty() { statics.as_deref() } else { None };
         if !self.has_room(cx, known.unwrap_or(&request.member_id)) {
             self.remove(&request.member_id);
             refuse(out, ErrorCode::GroupMaxSizeReached, "");
-            // It may have been the last one that the others waited for.
+            // The removed member may have been the last one the rebalance was waiting for.
             return self.complete_if_all(cx, out);
         }
         if !self.supports(&request.protocol_type, &request.protocols) {
@@ -33,7 +33,7 @@ impl ClassicGroup {
         }
         if self.pending.contains_key(&*request.member_id) {
             if request.instance_id.is_some() {
-                // A static member is never given an id to come back with.
+                // A static member is never given a pending member id.
                 return refuse(out, ErrorCode::InvalidRequest, &request.member_id);
             }
             let id: Arc<str> = request.member_id.as_str().into();
@@ -50,7 +50,7 @@ impl ClassicGroup {
         let known = self.members.get(member_id);
         match self.state {
             State::Empty => true,
-            // Members that wait are counted: the last ones to come back to a group that is too large are left out.
+            // Count only members that have rejoined, so that an oversized group rejects the last ones to arrive.
             State::PreparingRebalance => known.is_some_and(|m| m.joining.is_some()) || self.joining < max,
             State::CompletingRebalance | State::Stable => known.is_some() || self.members.len() < max,
         }
@@ -74,19 +74,19 @@ impl ClassicGroup {
         out.replies.push((token, Joined::refused(ErrorCode::MemberIdRequired, &id)));
     }
 
-    /// A member that the group knows.
+    /// Handles JoinGroup from an existing member.
     fn rejoin(&mut self, cx: &Cx<'_>, token: Token, request: Join, out: &mut Outcome) {
         let Some((id, member)) = self.members.get_key_value(&*request.member_id) else { return };
         let (id, same) = (Arc::clone(id), member.protocols == request.protocols);
         let is_leader = self.leader.as_ref() == Some(&id);
         match self.state {
             State::Empty => out.replies.push((token, Joined::refused(ErrorCode::UnknownMemberId, &id))),
-            // It has not heard of the generation that it is part of.
+            // The member missed the JoinGroup response for the current generation.
             State::CompletingRebalance if same => {
                 self.touch(cx, &id, out);
                 out.replies.push((token, self.joined(&id, is_leader)));
             }
-            // A leader may want everybody to think again: the topics have changed, perhaps.
+            // A rejoining leader always triggers a rebalance, because topic metadata may have changed.
             State::Stable if same && !is_leader => {
                 self.touch(cx, &id, out);
                 out.replies.push((token, self.joined(&id, false)));
@@ -127,7 +127,7 @@ impl ClassicGroup {
         let Some(mut member) = self.members.remove(id) else { return };
         self.uncount(&member.protocols);
         self.joining -= usize::from(member.joining.is_some());
-        // A client that asks again does not wait for its first request any more.
+        // A retried JoinGroup supersedes the earlier request.
         Self::reply(out, member.joining.replace(token), || Joined::refused(ErrorCode::RebalanceInProgress, id));
         member.protocols = request.protocols;
         member.session_timeout_ms = request.session_timeout_ms;
@@ -135,8 +135,7 @@ impl ClassicGroup {
         self.insert(Arc::clone(id), member);
     }
 
-    /// A static member has started again (KIP-345): it takes its own place under a new id, and whoever speaks under the
-    /// old one is fenced.
+    /// Replaces a restarted static member (KIP-345). It gets a new member id, and the old id is fenced.
     fn replace_static(
         &mut self,
         cx: &Cx<'_>,
@@ -171,27 +170,27 @@ impl ClassicGroup {
                 let Reply::Join(mut joined) = self.joined(&id, was_leader && may_skip) else { return };
                 joined.skip_assignment = was_leader && may_skip;
                 if was_leader && !may_skip {
-                    // An old client that is told to lead would assign: it is told that the old one leads.
+                    // An older client would run the assignor if it were the leader, so report the old id as leader.
                     joined.leader = old.to_string();
                 }
                 self.take_join(&id);
                 out.replies.push((token, Reply::Join(joined)));
             }
             State::Stable => self.rebalance_or_complete(cx, out),
-            // The leader may know the old id already: an assignment to it would be lost.
+            // The leader may already have the old id, and an assignment to that id would be lost.
             State::CompletingRebalance => self.prepare_rebalance(cx, out),
             State::Empty | State::PreparingRebalance => self.complete_if_all(cx, out),
         }
     }
 
-    /// Who waits for the member's join is to be answered.
+    /// Takes the token of the member's pending JoinGroup. The caller must respond to it.
     pub(super) fn take_join(&mut self, id: &str) -> Option<Token> {
         let token = self.members.get_mut(id)?.joining.take();
         self.joining -= usize::from(token.is_some());
         token
     }
 
-    /// The answer to a member's join in this generation.
+    /// Builds a member's JoinGroup response for the current generation.
     pub(super) fn joined(&self, id: &str, with_members: bool) -> Reply {
         let protocol = self.protocol.as_deref().unwrap_or_default();
         let member = |(id, m): (&Arc<str>, &Member)| JoinedMember {
@@ -211,7 +210,7 @@ impl ClassicGroup {
         }))
     }
 
-    /// The answer to a member's sync.
+    /// Builds a SyncGroup response.
     pub(super) fn synced(&self, assignment: &[u8]) -> Reply {
         Reply::Sync(Synced {
             protocol_type: self.protocol_type.clone(),
@@ -221,7 +220,7 @@ impl ClassicGroup {
     }
 }
 
-/// The form that Java gives to a UUID.
+/// Formats a UUID like Java's `UUID.toString`.
 fn hyphenated(id: Uuid) -> String {
     let hex = |range: std::ops::Range<usize>| id.0[range].iter().map(|b| format!("{b:02x}")).collect::<String>();
     format!("{}-{}-{}-{}-{}", hex(0..4), hex(4..6), hex(6..8), hex(8..10), hex(10..16))

@@ -1,17 +1,17 @@
 //! A classic group: JoinGroup, SyncGroup, Heartbeat, LeaveGroup.
 //!
 //! ```text
-//!                 first join                     all are here, or time is up
+//!                 first join                      all joined, or timeout
 //!   Empty ───────────────────▶ PreparingRebalance ─────────────────▶ CompletingRebalance
 //!     ▲                          ▲    ▲        │                       │      │
-//!     └── nobody is left ────────┼────┼────────┘      somebody comes,  │      │ the leader's
-//!                                │    └──────────────── goes or is late┘      │ assignment
+//!     └── no members left ───────┼────┼────────┘      a member joins,  │      │ the leader's
+//!                                │    └────────── leaves or times out ─┘      │ assignment
 //!                                │                                            ▼
-//!                                └──────── somebody comes, goes or is late ─ Stable
+//!                                └─── a member joins, leaves or times out ── Stable
 //! ```
 //!
-//! A group's record is a snapshot: written when the leader has assigned, when a static member takes another's place
-//! without a rebalance, and when the group is empty. What happens between two snapshots is soft.
+//! A group's record is a snapshot. It is written when the leader sends the assignment, when a static member is replaced
+//! without a rebalance, and when the group becomes empty. Changes between snapshots are soft state.
 
 mod downgraded;
 mod join;
@@ -28,31 +28,31 @@ use crate::wire::Reader;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// The type of groups that read topics; only their metadata can be understood here.
+/// Protocol type of consumers. The coordinator can parse member metadata only for this type.
 pub const CONSUMER_PROTOCOL: &str = "consumer";
-/// A new member whose join is not answered is forgotten after this: it does not know its id, so it cannot show that it
-/// lives.
+/// Time after which a new member with an unanswered JoinGroup is removed. It does not know its id yet, so it cannot
+/// send heartbeats.
 const NEW_MEMBER_JOIN_TIMEOUT_MS: Millis = 300_000;
-/// Ids that were given out and not used yet (KIP-394), at most, a group.
+/// Maximum number of member ids per group that were issued but not yet used (KIP-394).
 const PENDING_MEMBERS_MAX: usize = 100_000;
-/// Topics that a member's subscription may name.
+/// Maximum number of topics parsed from a member's subscription.
 const SUBSCRIBED_TOPICS_MAX: usize = 100_000;
 
-/// What a group is doing.
+/// State of a classic group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum State {
-    /// It has no members.
+    /// The group has no members.
     Empty,
-    /// Members are to join.
+    /// Waiting for members to join.
     PreparingRebalance,
-    /// Members have joined; the leader is to assign.
+    /// Waiting for the leader's assignment.
     CompletingRebalance,
-    /// Everybody knows what to do.
+    /// The assignment for the current generation is in effect.
     Stable,
 }
 
 impl State {
-    /// Kafka's name.
+    /// The state's name in Kafka.
     pub fn name(self) -> &'static str {
         match self {
             State::Empty => "Empty",
@@ -63,35 +63,33 @@ impl State {
     }
 }
 
-/// A member.
+/// A member of a classic group.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Member {
-    /// Its own name, when it is a static member.
+    /// The `group.instance.id` of a static member.
     pub instance_id: Option<String>,
-    /// The client's id.
     pub client_id: String,
-    /// The client's address.
     pub client_host: String,
-    /// It needs so long at most to rejoin.
+    /// Maximum time the member may take to rejoin.
     pub rebalance_timeout_ms: i32,
-    /// Silent for so long, it is out.
+    /// The member is removed after this long without a heartbeat.
     pub session_timeout_ms: i32,
-    /// Names and metadata of the protocols it knows, the preferred first.
+    /// Names and metadata of the supported protocols, in order of preference.
     pub protocols: Vec<(String, Vec<u8>)>,
-    /// What it is to do.
+    /// The serialized assignment from the leader.
     pub assignment: Vec<u8>,
-    /// It was to be told something else: a rebalance began before the leader had spoken.
+    /// The assignment is stale: another rebalance started before the leader sent a new one.
     is_outdated: bool,
     is_new: bool,
     joining: Option<Token>,
     syncing: Option<Token>,
     deadline: Millis,
-    /// The earliest alarm that is set for it.
+    /// Time of the earliest alarm set for this member.
     armed: Millis,
 }
 
 impl Member {
-    /// A member of whom only durable things are known.
+    /// Creates a member with no protocols, assignment or soft state.
     pub fn new(client_id: String, client_host: String, session_timeout_ms: i32, rebalance_timeout_ms: i32) -> Member {
         Member {
             instance_id: None,
@@ -110,47 +108,46 @@ impl Member {
         }
     }
 
-    /// Its metadata for a protocol; empty when it does not know it.
+    /// The member's metadata for `protocol`, or empty if it does not support the protocol.
     pub fn metadata(&self, protocol: &str) -> &[u8] {
         self.protocols.iter().find(|(name, _)| name == protocol).map_or(&[], |(_, metadata)| metadata)
     }
 
-    /// Whether it needs no heartbeat: it waits for us.
+    /// Whether the member is waiting for a JoinGroup or SyncGroup response, and so needs no heartbeat.
     fn is_waiting(&self) -> bool {
         !self.is_new && (self.joining.is_some() || self.syncing.is_some())
     }
 }
 
-/// The time by which members are to have joined.
+/// Deadline of the join phase.
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum JoinPhase {
-    /// Until then, or until all are here.
+    /// The phase ends at this time, or earlier once all members have joined.
     Until(Millis),
-    /// The group was empty: it waits in any case, and longer while members come (KIP-134).
+    /// First rebalance of an empty group: always waits, and extends the delay while members arrive (KIP-134).
     Initial { at: Millis, delay_ms: Millis, remaining_ms: Millis },
 }
 
-/// A classic group.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ClassicGroup {
     id: GroupId,
     state: State,
-    /// Since when it is in its state; not known for some that an older version wrote.
+    /// Time of the last state change. Unknown for records written in an older version.
     since: Option<Millis>,
     generation: i32,
     protocol_type: Option<String>,
     protocol: Option<String>,
     leader: Option<Arc<str>>,
     members: BTreeMap<Arc<str>, Member>,
-    /// Static members, by their own names.
+    /// Member ids of static members, by instance id.
     statics: BTreeMap<String, Arc<str>>,
-    /// Topics that members read, as far as they can be understood.
+    /// Subscribed topics, or `None` if the member metadata cannot be parsed.
     subscribed: Option<BTreeSet<String>>,
-    /// Ids that were given out and not used yet, and until when they can be (KIP-394).
+    /// Member ids that were issued but not yet used, with their expiry times (KIP-394).
     pending: BTreeMap<Arc<str>, Millis>,
-    /// Members whose SyncGroup is awaited.
+    /// Members that have not sent SyncGroup yet.
     unsynced: BTreeSet<Arc<str>>,
-    /// How many members know each protocol.
+    /// Number of members that support each protocol.
     supported: BTreeMap<String, usize>,
     joining: usize,
     was_empty: bool,
@@ -160,7 +157,7 @@ pub struct ClassicGroup {
 }
 
 impl ClassicGroup {
-    /// An empty group that nobody has joined yet.
+    /// Creates an empty group.
     pub fn new(id: GroupId) -> ClassicGroup {
         ClassicGroup {
             id,
@@ -184,47 +181,45 @@ impl ClassicGroup {
         }
     }
 
-    /// The same group, empty since `now`.
+    /// Sets the time of the last state change to `now`.
     pub fn began(self, now: Millis) -> ClassicGroup {
         ClassicGroup { since: Some(now), ..self }
     }
 
-    /// Its state.
     pub fn state(&self) -> State {
         self.state
     }
 
-    /// Its generation.
     pub fn generation(&self) -> i32 {
         self.generation
     }
 
-    /// Its type; `None` for a group that only commits.
+    /// The protocol type, or `None` for a group that only commits offsets.
     pub fn protocol_type(&self) -> Option<&str> {
         self.protocol_type.as_deref()
     }
 
-    /// The protocol that was chosen.
+    /// The selected protocol.
     pub fn protocol(&self) -> Option<&str> {
         self.protocol.as_deref()
     }
 
-    /// Its members, by id.
+    /// The members, ordered by id.
     pub fn members(&self) -> impl ExactSizeIterator<Item = (&Arc<str>, &Member)> {
         self.members.iter()
     }
 
-    /// How many members it has, or is about to have.
+    /// Number of members, including pending ones.
     pub fn size(&self) -> usize {
         self.members.len() + self.pending.len()
     }
 
-    /// Whether it has no members, nor any that is about to be one.
+    /// Whether the group has neither members nor pending members.
     pub fn is_vacant(&self) -> bool {
         self.state == State::Empty && self.pending.is_empty()
     }
 
-    /// Makes a snapshot state: what it does not mention is soft, and stays where it fits.
+    /// Applies a snapshot record. Soft state is kept for members whose subscription matches the snapshot.
     pub fn replay(&mut self, value: &GroupMetadataValue<'_>) {
         let mut known = std::mem::take(&mut self.members);
         self.statics.clear();
@@ -246,7 +241,7 @@ impl ClassicGroup {
             let (id, member) = known.remove_entry(&*m.member_id).unwrap_or_else(|| (Arc::from(&*m.member_id), fresh()));
             let protocol = self.protocol.as_deref().unwrap_or_default();
             let agrees = member.protocols.iter().any(|(name, of)| name == protocol && **of == *m.subscription);
-            // While a log is loaded, an earlier snapshot may have made the member: this one knows it better.
+            // During a load, the member may come from an earlier snapshot, which this one overrides.
             let member = if agrees { member } else { fresh() };
             let assignment = m.assignment.to_vec();
             let (rebalance_timeout_ms, session_timeout_ms) = (timeout, m.session_timeout);
@@ -256,7 +251,7 @@ impl ClassicGroup {
         self.understand();
     }
 
-    /// The group as a record, with `assignment` for each member.
+    /// Builds the group's record, taking each member's assignment from `assignment`.
     fn snapshot<'s>(&'s self, assignment: impl Fn(&'s str, &'s Member) -> &'s [u8]) -> Record<'static> {
         let protocol = self.protocol.as_deref().unwrap_or_default();
         let member = |(id, m): (&'s Arc<str>, &'s Member)| MemberMetadata {
@@ -280,13 +275,13 @@ impl ClassicGroup {
         Record::Group(GroupMetadataKey { group: self.id.to_string().into() }, Some(value))
     }
 
-    /// The group as a record, as it is.
+    /// Builds the group's record with the current assignments.
     pub fn record(&self) -> Record<'static> {
         self.snapshot(|_, member| &member.assignment)
     }
 
-    /// After a load: every member has its session timeout to show itself. A group that is too large for its settings, or
-    /// was a consumer group and is to be rebalanced, begins anew.
+    /// Starts every member's session timer after a load. Also starts a rebalance if the group exceeds its maximum size
+    /// or was downgraded and has not rebalanced yet.
     pub fn loaded(&mut self, cx: &Cx<'_>, out: &mut Outcome) {
         self.give_time(cx, out);
         if self.members.len() > cx.settings.max_size.max(1) as usize || self.needs_rebalance() {
@@ -294,9 +289,9 @@ impl ClassicGroup {
         }
     }
 
-    /// Every member has its whole session again; who has more keeps that.
+    /// Extends every member's deadline to at least a full session timeout from now.
     pub fn give_time(&mut self, cx: &Cx<'_>, out: &mut Outcome) {
-        // One that was read from the log has no deadline yet.
+        // A member loaded from the log has no deadline yet.
         let until = |m: &Member| cx.now.saturating_add(Millis::from(m.session_timeout_ms));
         let has_less = |m: &Member| m.deadline == Millis::MAX || m.deadline < until(m);
         let ids: Vec<Arc<str>> =
@@ -304,14 +299,14 @@ impl ClassicGroup {
         ids.iter().for_each(|id| self.touch(cx, id, out));
     }
 
-    /// Answers everybody who waits, and forgets it: the coordinator goes.
+    /// Takes the tokens of all pending JoinGroup and SyncGroup requests, for the caller to fail.
     pub fn abandon(&mut self) -> Vec<Token> {
         let waiting = self.members.values_mut().flat_map(|m| [m.joining.take(), m.syncing.take()]);
         self.joining = 0;
         waiting.flatten().collect()
     }
 
-    /// Something that was to be looked at again.
+    /// Handles an alarm.
     pub fn alarm(&mut self, cx: &Cx<'_>, alarm: &Alarm, out: &mut Outcome) {
         match alarm {
             Alarm::Group => self.phase_alarm(cx, out),
@@ -319,7 +314,7 @@ impl ClassicGroup {
         }
     }
 
-    /// As DescribeGroups shows it.
+    /// Builds the DescribeGroups response.
     pub fn describe(&self) -> Described {
         let stable = self.state == State::Stable;
         let protocol = self.protocol.as_deref().filter(|_| stable).unwrap_or_default();
@@ -339,10 +334,10 @@ impl ClassicGroup {
         }
     }
 
-    /// Which of its offsets may expire (KIP-211).
+    /// The expiry policy for the group's offsets (KIP-211).
     pub fn expiry(&self) -> Expiry {
         match (&self.protocol_type, self.state) {
-            // It was another kind of group until then.
+            // The group had another type until `since`.
             (None, State::Empty) if self.since.is_some() => Expiry::SinceEmpty(self.since),
             (None, _) => Expiry::SinceCommit,
             (Some(_), State::Empty) => Expiry::SinceEmpty(self.since),
@@ -353,7 +348,7 @@ impl ClassicGroup {
         }
     }
 
-    /// Whether members read a topic; where their metadata cannot be understood, they may read any.
+    /// Whether the group subscribes to `topic`. Consumers with unparsable metadata count as subscribed to every topic.
     pub fn is_subscribed(&self, topic: &str) -> bool {
         match &self.subscribed {
             Some(topics) => topics.contains(topic),
@@ -361,7 +356,7 @@ impl ClassicGroup {
         }
     }
 
-    /// Whether offsets may be deleted: active groups that are no consumers may read anything.
+    /// Checks that offsets may be deleted. An active group of another protocol type may be reading any topic.
     ///
     /// # Errors
     /// NON_EMPTY_GROUP.
@@ -378,7 +373,7 @@ impl ClassicGroup {
         if self.state == State::Empty { Ok(()) } else { Err(ErrorCode::NonEmptyGroup) }
     }
 
-    /// Whether `who` is who it says it is.
+    /// Checks that the member exists and owns `instance_id`, if one is given.
     fn check_member(&self, member_id: &str, instance_id: Option<&str>) -> Result<(), ErrorCode> {
         if let Some(instance) = instance_id {
             match self.statics.get(instance) {
@@ -390,7 +385,7 @@ impl ClassicGroup {
         if self.members.contains_key(member_id) { Ok(()) } else { Err(ErrorCode::UnknownMemberId) }
     }
 
-    /// Puts a member in; it is counted for what it knows and whether it waits.
+    /// Adds a member and updates the protocol and join counts.
     pub(super) fn insert(&mut self, id: Arc<str>, member: Member) {
         if let Some(instance) = &member.instance_id {
             self.statics.insert(instance.clone(), Arc::clone(&id));
@@ -421,7 +416,7 @@ impl ClassicGroup {
         }
     }
 
-    /// Takes a member out. Whoever waits under its name has been answered before.
+    /// Removes a member. Its pending requests must already have been answered.
     fn remove(&mut self, id: &str) {
         if let Some(member) = self.members.remove(id) {
             self.uncount(&member.protocols);
@@ -437,7 +432,7 @@ impl ClassicGroup {
         self.unsynced.remove(id);
     }
 
-    /// What all members vote for: the protocol that most of them prefer among those that all of them know.
+    /// Selects the protocol that most members prefer among those that all members support.
     fn elect_protocol(&self) -> Option<String> {
         let all = self.members.len();
         let mut votes: BTreeMap<&str, usize> = BTreeMap::new();
@@ -451,7 +446,7 @@ impl ClassicGroup {
         votes.into_iter().find(|(_, count)| *count == most).map(|(name, _)| name.to_owned())
     }
 
-    /// Whether a member that knows `protocols` could be one of the group's.
+    /// Whether a member with these protocols is compatible with the group.
     fn supports(&self, protocol_type: &str, protocols: &[(String, Vec<u8>)]) -> bool {
         if self.state == State::Empty {
             return !protocol_type.is_empty() && !protocols.is_empty();
@@ -461,7 +456,7 @@ impl ClassicGroup {
         self.protocol_type.as_deref() == Some(protocol_type) && protocols.iter().any(|(name, _)| common(name))
     }
 
-    /// Reads which topics the members subscribe to.
+    /// Recomputes the subscribed topics from the members' metadata.
     fn understand(&mut self) {
         if self.protocol_type.as_deref() != Some(CONSUMER_PROTOCOL) {
             self.subscribed = None;
@@ -475,7 +470,7 @@ impl ClassicGroup {
         self.subscribed = each.collect::<Option<Vec<_>>>().map(|topics| topics.into_iter().flatten().collect());
     }
 
-    /// Somebody hears from the member: it has its session timeout again.
+    /// Restarts the member's session timer.
     fn touch(&mut self, cx: &Cx<'_>, id: &Arc<str>, out: &mut Outcome) {
         let Some(member) = self.members.get_mut(id) else { return };
         member.deadline = cx.now.saturating_add(Millis::from(member.session_timeout_ms));
@@ -495,7 +490,7 @@ impl ClassicGroup {
     }
 }
 
-/// Sets the member's alarm, unless an earlier one is set that will see to it.
+/// Sets an alarm for the member's deadline, unless an earlier alarm is already set.
 fn arm(member: &mut Member, id: &Arc<str>, out: &mut Outcome) {
     if member.armed > member.deadline {
         member.armed = member.deadline;
@@ -503,7 +498,7 @@ fn arm(member: &mut Member, id: &Arc<str>, out: &mut Outcome) {
     }
 }
 
-/// The topics in a consumer's metadata: its version, and what all versions begin with. `None` when it is not that.
+/// Parses the topic list that starts every version of a consumer subscription. Returns `None` if it is malformed.
 fn subscription_topics(metadata: &[u8]) -> Option<Vec<String>> {
     let mut r = Reader::new(metadata);
     r.i16().ok().filter(|version| *version >= 0)?;
@@ -520,7 +515,7 @@ fn subscription_topics(metadata: &[u8]) -> Option<Vec<String>> {
 mod tests {
     use super::*;
 
-    /// A member rejoins with other metadata between two snapshots; whoever loads both of them knows it by the second.
+    /// If a member rejoins with different metadata between two snapshots, a load uses the second.
     #[test]
     fn the_last_snapshot_of_a_log_counts() {
         let snapshot = |generation, subscription: &'static [u8], session_timeout| GroupMetadataValue {

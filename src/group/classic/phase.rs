@@ -1,4 +1,4 @@
-//! The phases of a rebalance, and what time does to them.
+//! Rebalance phases and their timeouts.
 
 use super::{ClassicGroup, JoinPhase, State};
 use crate::error::ErrorCode;
@@ -16,16 +16,16 @@ impl ClassicGroup {
         }
     }
 
-    /// Everybody is to join again.
+    /// Starts a rebalance: all members must rejoin.
     pub(super) fn prepare_rebalance(&mut self, cx: &Cx<'_>, out: &mut Outcome) {
-        // Who waited for its share was not looked after meanwhile, and may be dead.
+        // Session timeouts are not enforced while a member waits for its assignment, so restart those timers.
         let unwatched = self.members.iter().filter(|(_, m)| m.syncing.is_some() || m.armed == Millis::MAX);
         for id in unwatched.map(|(id, _)| Arc::clone(id)).collect::<Vec<_>>() {
             self.touch(cx, &id, out);
         }
         if self.state == State::CompletingRebalance {
-            // What was shared out last stays, though it is not shown any more: a cooperative member may still hold it,
-            // should the group become a consumer group now.
+            // Keep the last assignment, but hide it from DescribeGroups. A cooperative member may still hold it, which
+            // matters if the group is upgraded to a consumer group.
             for member in self.members.values_mut() {
                 member.is_outdated = true;
                 let again = || Reply::Refused(Refusal::from(ErrorCode::RebalanceInProgress));
@@ -50,7 +50,7 @@ impl ClassicGroup {
         }
     }
 
-    /// Ends the join phase when all are here; a group that was empty waits on.
+    /// Ends the join phase if all members have joined, except during the initial rebalance delay.
     pub(super) fn complete_if_all(&mut self, cx: &Cx<'_>, out: &mut Outcome) {
         if self.state == State::PreparingRebalance && !self.was_empty && self.all_joined() {
             self.complete_join(cx, out);
@@ -71,7 +71,7 @@ impl ClassicGroup {
         out.alarms.push((at, Alarm::Group));
     }
 
-    /// The next generation: who has not come is out, static members excepted.
+    /// Starts the next generation. Dynamic members that have not rejoined are removed.
     fn complete_join(&mut self, cx: &Cx<'_>, out: &mut Outcome) {
         self.phase = None;
         let late = self.members.iter().filter(|(_, m)| m.joining.is_none() && m.instance_id.is_none());
@@ -80,7 +80,8 @@ impl ClassicGroup {
             self.remove(id);
         }
         if !self.elect_leader() && !self.members.is_empty() {
-            // Only static members, and none of them is here: sessions tell which of them are gone.
+            // Only static members remain and none has rejoined. Wait for them to rejoin or for their sessions to
+            // expire.
             let until = cx.now.saturating_add(self.rebalance_timeout_ms().max(1));
             return self.set_phase(JoinPhase::Until(until), out);
         }
@@ -113,7 +114,7 @@ impl ClassicGroup {
         out.alarms.push((until, Alarm::Group));
     }
 
-    /// A leader that has not come hands over to one who has.
+    /// Replaces a leader that has not rejoined with a member that has. Returns false if there is none.
     fn elect_leader(&mut self) -> bool {
         let here = |id: &Arc<str>| self.members.get(id).is_some_and(|member| member.joining.is_some());
         match &self.leader {
@@ -177,7 +178,7 @@ impl ClassicGroup {
         }
     }
 
-    /// A member is gone.
+    /// Removes a member and starts or advances the rebalance.
     pub(super) fn expel(&mut self, cx: &Cx<'_>, id: &Arc<str>, out: &mut Outcome) {
         self.dismiss(id, out);
         match self.state {
@@ -187,7 +188,7 @@ impl ClassicGroup {
         }
     }
 
-    /// Takes a member out; its own requests that wait are told.
+    /// Removes a member and fails its pending requests with UNKNOWN_MEMBER_ID.
     pub(super) fn dismiss(&mut self, id: &Arc<str>, out: &mut Outcome) {
         let join = self.take_join(id);
         Self::reply(out, join, || Joined::refused(ErrorCode::UnknownMemberId, ""));
@@ -196,7 +197,7 @@ impl ClassicGroup {
         self.remove(id);
     }
 
-    /// As Kafka does when somebody goes: even the first rebalance ends when nobody else is awaited.
+    /// Ends the join phase if all remaining members have joined. As in Kafka, this also cuts the initial delay short.
     fn complete_if_all_were_awaited(&mut self, cx: &Cx<'_>, out: &mut Outcome) {
         if self.state == State::PreparingRebalance && self.all_joined() {
             self.complete_join(cx, out);

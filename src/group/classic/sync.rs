@@ -1,4 +1,4 @@
-//! SyncGroup, Heartbeat, LeaveGroup, and whether a commit is a member's.
+//! SyncGroup, Heartbeat, LeaveGroup and membership checks for offset commits.
 
 use super::{ClassicGroup, State};
 use crate::error::ErrorCode;
@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 impl ClassicGroup {
-    /// SyncGroup. Followers are answered when the leader has assigned.
+    /// Handles SyncGroup. Followers get their response once the leader has sent the assignment.
     pub fn sync(&mut self, cx: &Cx<'_>, token: Token, request: Sync, out: &mut Outcome) {
         if let Err(code) = self.check_sync(&request) {
             return out.replies.push((token, Reply::Refused(code.into())));
@@ -49,7 +49,7 @@ impl ClassicGroup {
         Ok(())
     }
 
-    /// The leader's word: a snapshot, and everybody who waits gets its share once that is committed.
+    /// Writes the leader's assignment as a snapshot. Waiting members get their assignments once it is committed.
     fn assign(&mut self, cx: &Cx<'_>, assignments: Vec<(String, Vec<u8>)>, out: &mut Outcome) {
         let shares: BTreeMap<String, Vec<u8>> = assignments.into_iter().collect();
         let share = |id: &str| shares.get(id).map_or(&[][..], Vec::as_slice);
@@ -80,7 +80,7 @@ impl ClassicGroup {
         }
     }
 
-    /// Heartbeat.
+    /// Handles Heartbeat.
     pub fn heartbeat(&mut self, cx: &Cx<'_>, who: &Identity, out: &mut Outcome) -> ErrorCode {
         if let Err(code) = self.check_member(&who.member_id, who.instance_id.as_deref()) {
             return code;
@@ -101,7 +101,7 @@ impl ClassicGroup {
         self.touch(cx, &id, out);
     }
 
-    /// LeaveGroup: a code for each who leaves.
+    /// Handles LeaveGroup. Returns an error code for each leaving member.
     pub fn leave(&mut self, cx: &Cx<'_>, leavers: &[Leaver], out: &mut Outcome) -> Vec<ErrorCode> {
         let codes: Vec<ErrorCode> = leavers.iter().map(|leaver| self.leave_one(leaver, out)).collect();
         if codes.contains(&ErrorCode::None) {
@@ -117,7 +117,7 @@ impl ClassicGroup {
     fn leave_one(&mut self, leaver: &Leaver, out: &mut Outcome) -> ErrorCode {
         let instance = leaver.instance_id.as_deref();
         let id = if leaver.member_id.is_empty() {
-            // An administrator names a static member by its own name alone.
+            // An admin client identifies a static member by its instance id alone.
             match instance.and_then(|instance| self.statics.get(instance)) {
                 Some(id) => Arc::clone(id),
                 None => return ErrorCode::UnknownMemberId,
@@ -134,10 +134,10 @@ impl ClassicGroup {
         ErrorCode::None
     }
 
-    /// Whether offsets may be committed by `who`.
+    /// Checks that `who` may commit offsets.
     ///
     /// # Errors
-    /// The code for the client.
+    /// The error code to return to the client.
     pub fn check_commit(&mut self, cx: &Cx<'_>, who: &Identity, out: &mut Outcome) -> Result<(), ErrorCode> {
         let anonymous = who.generation < 0 && who.member_id.is_empty() && who.instance_id.is_none();
         if self.state == State::Empty && who.generation < 0 {

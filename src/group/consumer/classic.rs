@@ -1,9 +1,8 @@
-//! Members of the classic protocol in a consumer group: JoinGroup, SyncGroup, Heartbeat, LeaveGroup (KIP-848).
+//! Classic protocol members in a consumer group: JoinGroup, SyncGroup, Heartbeat, LeaveGroup (KIP-848).
 //!
-//! For the group they are members like all others; nobody of them leads and none of them waits for another: JoinGroup
-//! answers at once with the member's epoch as generation, SyncGroup with what it may read. A rebalance is told by
-//! Heartbeat. A member that may not keep all it has revokes at the next join, as cooperative assignors do; an eager one
-//! joins with nothing.
+//! The group treats them like any other member. There is no leader and no join barrier: JoinGroup responds immediately
+//! with the member epoch as the generation, and SyncGroup with the member's assignment. Heartbeat signals a rebalance.
+//! A cooperative member revokes the partitions it lost before its next join; an eager member joins owning nothing.
 
 use super::convert::{assignment_bytes, by_id, classic_group, downgrades_by_replacing, tombstones_after, version_of};
 use super::draft::{Draft, check_instance, check_size, find, find_static, is_target_young};
@@ -19,13 +18,12 @@ use crate::wire::consumer_protocol::{ConsumerProtocolSubscription, PROTOCOL_TYPE
 use std::collections::BTreeSet;
 
 impl ConsumerGroup {
-    /// Decides a JoinGroup to a group that has members; one to an empty group makes a classic group of it (see
-    /// [`ConsumerGroup::tombstones`]). Session timeouts out of bounds are refused before. Writes down when the member
-    /// is due again; nothing else is touched.
+    /// Handles JoinGroup for a non-empty group. Joining an empty group converts it to a classic group instead (see
+    /// [`ConsumerGroup::tombstones`]). The caller validates the session timeout. Changes only soft state.
     ///
     /// # Errors
-    /// `INCONSISTENT_GROUP_PROTOCOL`, `GROUP_MAX_SIZE_REACHED`, `UNKNOWN_MEMBER_ID`, `FENCED_INSTANCE_ID`,
-    /// `UNKNOWN_SERVER_ERROR` for a subscription that cannot be read.
+    /// `INCONSISTENT_GROUP_PROTOCOL`, `GROUP_MAX_SIZE_REACHED`, `UNKNOWN_MEMBER_ID`, `FENCED_INSTANCE_ID`, or
+    /// `UNKNOWN_SERVER_ERROR` for a malformed subscription.
     pub fn join(&mut self, cx: &Cx<'_>, request: &Join) -> Result<Decision<Joined>, Refusal> {
         let state = &self.state;
         let inconsistent = |text| Err(Refusal::new(ErrorCode::InconsistentGroupProtocol, text));
@@ -54,7 +52,8 @@ impl ConsumerGroup {
         };
         let said = request.protocols.first().map_or(&[][..], |(_, said)| said);
         let said = ConsumerProtocolSubscription::from_bytes(said).map(|(_, said)| said);
-        // Who goes on saying what it owned has been told of its end: with an id it would be told that again, for ever.
+        // A client that has no id but reports owned partitions was already fenced. Making it rejoin with an id would
+        // fence it again, forever.
         let may_be_asked = is_unknown && !said.as_ref().is_ok_and(|said| !said.owned_partitions.is_empty());
         if request.needs_member_id && may_be_asked && request.instance_id.is_none() {
             (reply.code, reply.generation) = (ErrorCode::MemberIdRequired, -1);
@@ -66,8 +65,8 @@ impl ConsumerGroup {
             Refusal::new(ErrorCode::UnknownServerError, text)
         })?;
         if !is_unknown && request.instance_id.is_none() && !said.owned_partitions.is_empty() {
-            // Its session has ended, and others may have what it believes to own: it must know that before it goes on.
-            // Kafka takes it in as a new member.
+            // If the member's session has expired, its partitions may have been reassigned, and it must learn that
+            // before it continues. Kafka instead admits it as a new member.
             find(state, &self.id, &id)?;
         }
         let mut draft = Draft::new(state, cx, &self.seen, &id);
@@ -111,7 +110,7 @@ impl ConsumerGroup {
             let others = state.members.values().filter(|member| Some(member.id.as_str()) != replaced);
             let members: Vec<&Member> = others.chain([&draft.member]).collect();
             let group = classic_group(cx, &self.id, draft.epoch, &members);
-            // All join again: nobody has been told that it leads, and would look for new partitions.
+            // All members rejoin, because none knows that it is the leader and must watch for new partitions.
             becomes = Some(Box::new(group));
             let tombstones = tombstones_after(state, &draft.records);
             draft.records.extend(tombstones);
@@ -130,8 +129,8 @@ impl ConsumerGroup {
         Ok(self.decided(cx, records, &timers, Answer { reply, becomes }))
     }
 
-    /// Decides a SyncGroup; what a leader assigns is not looked at. No records; the answer is what the member may read, or
-    /// `REBALANCE_IN_PROGRESS`. Writes down when the member is due again.
+    /// Handles SyncGroup, ignoring any assignments in the request. Replies with the member's assignment or
+    /// `REBALANCE_IN_PROGRESS`. Updates the member's deadlines and writes no records.
     ///
     /// # Errors
     /// `UNKNOWN_MEMBER_ID`, `FENCED_INSTANCE_ID`, `ILLEGAL_GENERATION`, `INCONSISTENT_GROUP_PROTOCOL`.
@@ -171,8 +170,8 @@ impl ConsumerGroup {
         Ok(self.decided(cx, Vec::new(), &timers, Answer::plain(reply)))
     }
 
-    /// Decides a Heartbeat: no records; the answer is `NONE` or `REBALANCE_IN_PROGRESS`. Writes down when the member is
-    /// due again.
+    /// Handles Heartbeat. Replies `NONE` or `REBALANCE_IN_PROGRESS`. Updates the member's deadlines and writes no
+    /// records.
     ///
     /// # Errors
     /// `UNKNOWN_MEMBER_ID`, `FENCED_INSTANCE_ID`, `ILLEGAL_GENERATION`.
@@ -188,18 +187,18 @@ impl ConsumerGroup {
         };
         let has_target = member.epoch < self.state.target_epoch;
         let (id, rebalance_timeout_ms) = (member.id.clone(), member.rebalance_timeout_ms);
-        // Kafka leaves the last two to members of the consumer protocol; there may be none.
+        // Kafka leaves the last two checks to consumer protocol members, but the group may have none.
         if has_target || has_news || self.needs_target(cx) || self.is_picture_old(cx) {
             error = ErrorCode::RebalanceInProgress;
             timers.push((id, Timer::Join(i64::from(rebalance_timeout_ms.max(0)))));
         } else {
-            // The answer that told it to join may be lost, and the reason for it gone: it does not know of any hurry.
+            // Cancel the join deadline: the response that asked for a rejoin may have been lost, and its cause is gone.
             timers.push((id, Timer::NoJoin));
         }
         Ok(self.decided(cx, Vec::new(), &timers, Answer::plain(error)))
     }
 
-    /// Decides a LeaveGroup, of members of either protocol: a code for each.
+    /// Handles LeaveGroup for members of either protocol. Replies with an error code for each.
     pub fn leave(&mut self, cx: &Cx<'_>, leavers: &[Leaver]) -> Decision<Vec<ErrorCode>> {
         let mut ids = BTreeSet::new();
         let left = leavers
@@ -226,7 +225,7 @@ impl ConsumerGroup {
         self.fence(cx, &ids, left)
     }
 
-    /// Whether another member still holds something of the member's target.
+    /// Whether another member still holds a partition of this member's target assignment.
     fn waits(&self, member: &Member) -> bool {
         self.state.target(&member.id).iter().any(|(topic, partitions)| {
             partitions.iter().any(|partition| {
@@ -235,12 +234,12 @@ impl ConsumerGroup {
         })
     }
 
-    /// Whether a target is due that whoever joins next computes.
+    /// Whether a new target assignment is due. The next join computes it.
     fn needs_target(&self, cx: &Cx<'_>) -> bool {
         self.state.epoch > self.state.target_epoch && !is_target_young(&self.state, cx)
     }
 
-    /// Whether the topics are others than in the group's epoch, which whoever joins next raises.
+    /// Whether topic metadata has changed since the group epoch was last bumped. The next join bumps it.
     fn is_picture_old(&mut self, cx: &Cx<'_>) -> bool {
         let version = Some(cx.topics.version());
         if self.seen.metadata == version {
@@ -282,7 +281,7 @@ impl ConsumerGroup {
     }
 }
 
-/// All classic members must know one of its assignors; the first to come may bring any.
+/// Whether all classic members support one of the request's assignors. The first member may use any assignor.
 fn supports(state: &State, request: &Join) -> bool {
     let votes = |name: &str| state.protocols.get(name).copied().unwrap_or(0);
     request.protocol_type == PROTOCOL_TYPE

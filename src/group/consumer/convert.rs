@@ -1,8 +1,8 @@
-//! From a living classic group to a consumer group and back (KIP-848's online upgrade and downgrade).
+//! Converts an active classic group to a consumer group and back (KIP-848 online upgrade and downgrade).
 //!
-//! A group may change its protocol in the middle of a rebalance. What was shared out last (upgrade), or what shall be
-//! (downgrade), is then not yet what members hold. It goes on with what they may still hold: nobody is given anything
-//! before its owner has given it back.
+//! A group may change protocol during a rebalance, when its members' partitions differ from the last assignment
+//! (upgrade) or the target assignment (downgrade). The converted group starts from the partitions that members may
+//! still hold, so no partition is reassigned before its owner has revoked it.
 
 use super::member::{ClassicMetadata, Member, MemberState, Partitions, with_epoch};
 use super::record::{Current, Record};
@@ -16,13 +16,13 @@ use crate::wire::consumer_protocol::{
 };
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The records that make a consumer group of a classic one, for a [`ConsumerGroup::new`](super::ConsumerGroup::new).
-/// They belong behind the classic group's tombstone, in the same batch; then
-/// [`ConsumerGroup::loaded`](super::ConsumerGroup::loaded). Members that wait in JoinGroup or SyncGroup are told
-/// `REBALANCE_IN_PROGRESS`.
+/// Returns the records that convert a classic group, to be replayed into a
+/// [`ConsumerGroup::new`](super::ConsumerGroup::new). Append them after the classic group's tombstone in the same
+/// batch, then call [`ConsumerGroup::loaded`](super::ConsumerGroup::loaded). Pending JoinGroup and SyncGroup requests
+/// get `REBALANCE_IN_PROGRESS`.
 ///
 /// # Errors
-/// `GROUP_ID_NOT_FOUND` when the settings, or the group's assignor, do not allow it.
+/// `GROUP_ID_NOT_FOUND` if the settings or the group's assignor do not allow the upgrade.
 pub fn upgrade(cx: &Cx<'_>, group_id: &str, group: &ClassicGroup) -> Result<Vec<Record>, Refusal> {
     let cannot = |why: &str| {
         let text = format!("Cannot upgrade classic group {group_id} to consumer group because {why}.");
@@ -81,7 +81,7 @@ pub fn upgrade(cx: &Cx<'_>, group_id: &str, group: &ClassicGroup) -> Result<Vec<
     }
     let mut records = Vec::with_capacity(members.len() * 3 + 2);
     records.extend(members.iter().map(|(m, _)| Record::Member(m.id.clone(), Some(Box::new(m.clone())))));
-    // No checksum: what was shared out last may be of other topics than there are, so the next heartbeat looks at them.
+    // No metadata hash: the last assignment may be based on stale topics, so the next heartbeat must check them.
     records.push(Record::Epoch(Some((generation, 0))));
     records.extend(members.iter().map(|(m, target)| Record::Target(m.id.clone(), Some(target.clone()))));
     records.push(Record::TargetEpoch(Some((generation, 0))));
@@ -89,12 +89,12 @@ pub fn upgrade(cx: &Cx<'_>, group_id: &str, group: &ClassicGroup) -> Result<Vec<
     Ok(records)
 }
 
-/// What cooperative members said that they own when they joined last (KIP-429).
+/// The partitions that cooperative members reported as owned in their last JoinGroup (KIP-429).
 #[derive(Default)]
 struct Claims {
-    /// Who says so, with the highest generation (KIP-792).
+    /// Generation and member index of the claim with the highest generation (KIP-792).
     by: BTreeMap<(TopicId, Partition), (Epoch, usize)>,
-    /// What was shared out since.
+    /// Partitions that the last assignment gave to some member.
     settled: BTreeSet<(TopicId, Partition)>,
 }
 
@@ -108,7 +108,7 @@ impl Claims {
         }
     }
 
-    /// What was taken from a member, who may not know that yet, and given to nobody.
+    /// Claimed partitions that are assigned to no member, by claimant. The claimant may not have revoked them yet.
     fn open(self) -> BTreeMap<usize, Partitions> {
         let mut open: BTreeMap<usize, Partitions> = BTreeMap::new();
         for ((topic, partition), (_, at)) in self.by {
@@ -124,10 +124,10 @@ fn each(partitions: &Partitions) -> impl Iterator<Item = (TopicId, Partition)> {
     partitions.iter().flat_map(|(topic, of)| of.iter().map(|partition| (*topic, *partition)))
 }
 
-/// The classic group that is left when `leaving` are gone, all of whose members have to join again; `None` when it stays
-/// a consumer group.
+/// Returns the classic group that remains without the `leaving` members, or `None` if the group stays a consumer group.
+/// All remaining members must rejoin.
 pub(super) fn downgrade(state: &State, cx: &Cx<'_>, id: &str, leaving: &BTreeSet<String>) -> Option<ClassicGroup> {
-    // Seldom, and asked for each member that goes.
+    // Fast path: this runs for every leaving member, and downgrades are rare.
     if !cx.settings.consumer.migration_policy.downgrades()
         || state.classic_members + leaving.len() < state.members.len()
     {
@@ -144,7 +144,7 @@ pub(super) fn downgrade(state: &State, cx: &Cx<'_>, id: &str, leaving: &BTreeSet
     Some(classic_group(cx, id, state.epoch, &left))
 }
 
-/// A classic group of members that all speak its protocol, each with what it may hold. All have to join again.
+/// Builds a classic group from classic protocol members, each with the partitions it may hold. All must rejoin.
 pub(super) fn classic_group(cx: &Cx<'_>, id: &str, generation: Epoch, members: &[&Member]) -> ClassicGroup {
     let protocol = choose(members);
     let members = members.iter().filter_map(|member| {
@@ -161,7 +161,7 @@ pub(super) fn classic_group(cx: &Cx<'_>, id: &str, generation: Epoch, members: &
     ClassicGroup::of_members(id.into(), cx.written_at, generation, protocol.clone(), members)
 }
 
-/// The assignor that most members put first among those that all know.
+/// Selects the assignor that most members prefer among those that all members support.
 fn choose(members: &[&Member]) -> String {
     let known_to_all = |name: &str| members.iter().all(|member| member.protocols().any(|other| other == name));
     let mut votes = BTreeMap::new();
@@ -174,7 +174,7 @@ fn choose(members: &[&Member]) -> String {
     votes.into_iter().find(|(_, count)| Some(*count) == most).map(|(name, _)| name).unwrap_or_default()
 }
 
-/// What SyncGroup gives a member, in a version of the embedded protocol; topics that are gone are left out.
+/// Serializes an assignment for SyncGroup in `version` of the consumer protocol. Deleted topics are omitted.
 pub(super) fn assignment_bytes(partitions: &Partitions, topics: &dyn Topics, version: i16) -> Vec<u8> {
     let named = partitions.iter().filter_map(|(id, of)| {
         let partitions = of.iter().copied().collect();
@@ -183,7 +183,7 @@ pub(super) fn assignment_bytes(partitions: &Partitions, topics: &dyn Topics, ver
     ConsumerProtocolAssignment { assigned_partitions: named.collect(), user_data: None }.to_bytes(version)
 }
 
-/// Partitions by topic id; topics that are not there are left out.
+/// Maps topic names to ids, omitting unknown topics.
 pub(super) fn by_id<'n>(named: impl Iterator<Item = (&'n str, &'n [Partition])>, topics: &dyn Topics) -> Partitions {
     let mut all = Partitions::new();
     for (name, partitions) in named {
@@ -194,19 +194,19 @@ pub(super) fn by_id<'n>(named: impl Iterator<Item = (&'n str, &'n [Partition])>,
     all
 }
 
-/// What an assignment gives.
+/// The partitions of an assignment, by topic name.
 pub(super) fn assigned<'n>(
     assignment: &'n ConsumerProtocolAssignment<'_>,
 ) -> impl Iterator<Item = (&'n str, &'n [Partition])> {
     assignment.assigned_partitions.iter().map(|of| (&*of.topic, of.partitions.as_slice()))
 }
 
-/// The version in which a member reads its assignment: that of its subscription, or the last one that is known.
+/// The version for a member's assignment: that of its subscription, capped at the latest supported version.
 pub(super) fn version_of(said: &[u8]) -> i16 {
     ConsumerProtocolSubscription::from_bytes(said).map_or(0, |(version, _)| version.min(VERSION))
 }
 
-/// Whether only members of the classic protocol would be there without the static member that `id` replaces.
+/// Whether replacing the static member `old` with a classic protocol member downgrades the group.
 pub(super) fn downgrades_by_replacing(state: &State, cx: &Cx<'_>, old: &Member) -> bool {
     old.classic.is_none()
         && state.classic_members == state.members.len() - 1
@@ -214,7 +214,7 @@ pub(super) fn downgrades_by_replacing(state: &State, cx: &Cx<'_>, old: &Member) 
         && state.members.len() <= usize::try_from(cx.settings.max_size).unwrap_or(0)
 }
 
-/// The tombstones of the whole group, the replaced static member under its new id.
+/// Tombstones for the whole group after applying `records`, which give the replaced static member its new id.
 pub(super) fn tombstones_after(state: &State, records: &[Record]) -> Vec<Record> {
     let mut after = state.clone();
     records.iter().for_each(|record| after.replay(record));

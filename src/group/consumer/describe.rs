@@ -1,4 +1,4 @@
-//! What ConsumerGroupDescribe and ListGroups tell of a group.
+//! Group state for ConsumerGroupDescribe and ListGroups.
 
 use super::draft::preferred;
 use super::member::Partitions;
@@ -7,21 +7,21 @@ use crate::group::Cx;
 use crate::types::Epoch;
 use std::fmt;
 
-/// Where a group stands.
+/// State of a consumer group.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum GroupState {
-    /// Nobody is in it.
+    /// The group has no members.
     Empty,
-    /// The target of its epoch is still to be computed.
+    /// The target assignment for the group epoch has not been computed yet.
     Assigning,
-    /// Not everybody has all of the target yet.
+    /// Some members have not reached their target assignment yet.
     Reconciling,
-    /// Everybody has.
+    /// All members have reached their target assignment.
     Stable,
 }
 
 impl GroupState {
-    /// Kafka's name.
+    /// The state's name in Kafka.
     pub fn name(self) -> &'static str {
         match self {
             GroupState::Empty => "Empty",
@@ -38,72 +38,63 @@ impl fmt::Display for GroupState {
     }
 }
 
-/// A group.
+/// A group in a ConsumerGroupDescribe response.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Description {
-    /// Where it stands.
     pub state: GroupState,
-    /// Its epoch.
     pub group_epoch: Epoch,
-    /// The target's epoch.
+    /// Epoch of the target assignment.
     pub assignment_epoch: Epoch,
-    /// The assignor that most of its members ask for.
+    /// The assignor that most members request.
     pub assignor: Assignor,
-    /// Its members, by id.
+    /// The members, ordered by id.
     pub members: Vec<MemberDescription>,
 }
 
-/// A member.
+/// A member in a ConsumerGroupDescribe response.
 #[derive(Clone, Debug, PartialEq)]
 pub struct MemberDescription {
-    /// Its id.
     pub id: String,
-    /// Its name across restarts.
+    /// The `group.instance.id` of a static member.
     pub instance_id: Option<String>,
-    /// Its rack.
     pub rack_id: Option<String>,
-    /// Its epoch.
     pub epoch: Epoch,
-    /// The client's name for itself.
     pub client_id: String,
-    /// Its address.
     pub client_host: String,
-    /// The topics it asked for by name, sorted.
+    /// Subscribed topic names, sorted.
     pub topic_names: Vec<String>,
-    /// The pattern it asked for; empty for none.
+    /// Subscribed regular expression, or empty if none.
     pub topic_regex: String,
-    /// What it holds, what it has to give back included.
+    /// Current partitions, including those pending revocation.
     pub assignment: Partitions,
-    /// What it shall have.
+    /// The target assignment.
     pub target: Partitions,
-    /// Whether it speaks the classic protocol.
+    /// Whether the member uses the classic protocol.
     pub is_classic: bool,
 }
 
 impl ConsumerGroup {
-    /// The group's id.
     pub fn id(&self) -> &str {
         &self.id
     }
 
-    /// Whether nobody is in it.
+    /// Whether the group has no members.
     pub fn is_empty(&self) -> bool {
         self.state.members.is_empty()
     }
 
-    /// How many members it has.
+    /// Number of members.
     pub fn size(&self) -> usize {
         self.state.members.len()
     }
 
-    /// Whether somebody in it is subscribed to a topic, or may be by a pattern that was not looked at yet: then its offsets do
-    /// not expire.
+    /// Whether a member subscribes to `topic`, or might through an unresolved regular expression. Offsets of subscribed
+    /// topics do not expire.
     pub fn is_subscribed_to(&self, topic: &str) -> bool {
         let matched = |regex: &String| self.state.resolved.get(regex).is_none_or(|of| of.topics.contains(topic));
         self.state.names.contains_key(topic) || self.state.regexes.keys().any(matched)
     }
 
-    /// Where the group stands.
     pub fn group_state(&self) -> GroupState {
         let state = &self.state;
         if state.members.is_empty() {
@@ -117,7 +108,7 @@ impl ConsumerGroup {
         }
     }
 
-    /// The group and all its members.
+    /// Describes the group and all its members.
     pub fn describe(&self, cx: &Cx<'_>) -> Description {
         let members = self.state.members.values().map(|member| MemberDescription {
             id: member.id.clone(),

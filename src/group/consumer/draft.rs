@@ -1,5 +1,5 @@
-//! What one member's request makes of a group, step by step: its subscription, the topics of its pattern, the group's
-//! epoch, the target, and the member's own next step. Nothing is touched: the steps only add records.
+//! Computes the effects of one member's request in steps: subscription, regular expressions, group epoch, target
+//! assignment and reconciliation. The steps only produce records and do not modify the group.
 
 use super::assign::{Assignor, Subscriber};
 use super::member::{JOIN_EPOCH, Member, Partitions, STATIC_LEAVE_EPOCH};
@@ -15,38 +15,38 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-/// Patterns that are resolved are looked at again no sooner than this; Apache Kafka has the same bound.
+/// Minimum interval between refreshes of resolved regular expressions. Apache Kafka has the same limit.
 const REFRESH_INTERVAL_MS_MIN: i64 = 10_000;
-/// Patterns are looked at for the first time no sooner than this after others of the group: a client that changes its
-/// pattern all the time costs no more.
+/// Minimum time since the group's last resolution before a new regular expression is resolved. This bounds the cost of
+/// a client that keeps changing its expression.
 const RESOLVE_INTERVAL_MS_MIN: i64 = 1_000;
 
-/// A member's request on its way.
+/// The pending changes from one member's request.
 pub(super) struct Draft<'a> {
     state: &'a State,
     cx: &'a Cx<'a>,
     seen: &'a Seen,
-    /// What comes of it so far.
+    /// Records produced so far.
     pub records: Vec<Record>,
-    /// Times to look at members again.
+    /// Changes to member deadlines.
     pub timers: Vec<(String, Timer)>,
-    /// What is seen of the topics after it.
+    /// The topic metadata versions seen after this request.
     pub now_seen: Seen,
-    /// Whom it replaces in the group: itself, or the static member of before; nobody for a new member.
+    /// The entry being replaced: the member itself or the previous static member. `None` for a new member.
     pub old: Option<&'a Member>,
-    /// What the group knew of it, under the id that it has now.
+    /// The member before this request, under its current id.
     base: Member,
-    /// What it is now.
+    /// The updated member.
     pub member: Member,
     resolved: Cow<'a, BTreeMap<String, Resolved>>,
-    /// The group's epoch, as far as it was raised.
+    /// The group epoch, including any bump by this request.
     pub epoch: Epoch,
     subscription_changed: bool,
     raise: bool,
 }
 
 impl<'a> Draft<'a> {
-    /// A draft for a member that the group knows, or that is new.
+    /// Starts an update for an existing or new member.
     pub fn new(state: &'a State, cx: &'a Cx<'a>, seen: &'a Seen, id: &str) -> Self {
         let old = state.members.get(id);
         let base = old.cloned().unwrap_or_else(|| Member::new(id));
@@ -63,12 +63,12 @@ impl<'a> Draft<'a> {
             resolved: Cow::Borrowed(&state.resolved),
             epoch: state.epoch,
             subscription_changed: false,
-            // Nobody goes on with epoch 0, which means joining, whatever it is subscribed to.
+            // Epoch 0 means "joining", so always move past it, whatever the subscription.
             raise: state.epoch == 0,
         }
     }
 
-    /// Lets the member take the place of a static member: it has its target and its partitions, under its own id.
+    /// Replaces the static member `old`. The new member id inherits its target assignment and partitions.
     pub fn replace(&mut self, old: &'a Member) {
         let id = self.member.id.clone();
         self.base = Member { id: id.clone(), epoch: JOIN_EPOCH, previous_epoch: JOIN_EPOCH, ..old.clone() };
@@ -81,10 +81,10 @@ impl<'a> Draft<'a> {
         self.records.push(Record::Current(id, Some(Current::from(&self.base))));
     }
 
-    /// All steps. `owned` is what the member says it owns.
+    /// Runs all steps. `owned` holds the partitions that the member reports as owned.
     ///
     /// # Errors
-    /// `INVALID_REGULAR_EXPRESSION`, and `FENCED_MEMBER_EPOCH` for a member in a state that is not known.
+    /// `INVALID_REGULAR_EXPRESSION`, or `FENCED_MEMBER_EPOCH` for a member in an unknown state.
     pub fn run(&mut self, owned: Option<&Partitions>) -> Result<(), Refusal> {
         self.write_member();
         self.write_regexes()?;
@@ -93,7 +93,7 @@ impl<'a> Draft<'a> {
         self.reconcile(target_epoch, &target, owned)
     }
 
-    /// What the member says of itself.
+    /// Writes the member's metadata record if it changed.
     pub fn write_member(&mut self) {
         if self.member != self.base {
             self.records.push(Record::Member(self.member.id.clone(), Some(Box::new(self.member.clone()))));
@@ -104,7 +104,7 @@ impl<'a> Draft<'a> {
         }
     }
 
-    /// The patterns: the member's own, and from time to time all of the group's.
+    /// Resolves the member's regular expression, and periodically refreshes all those of the group.
     pub fn write_regexes(&mut self) -> Result<(), Refusal> {
         let changed = self.member.topic_regex != self.base.topic_regex;
         let mut regexes = Cow::Borrowed(&self.state.regexes);
@@ -114,7 +114,7 @@ impl<'a> Draft<'a> {
             self.member.regex().into_iter().for_each(|regex| add(counts, regex));
             self.subscription_changed = true;
             if let Some(left) = self.base.regex() {
-                // What it matched is not the member's any more, also while the new one's topics are not known.
+                // The member loses the old expression's topics even while the new expression is unresolved.
                 self.raise = true;
                 if !regexes.contains_key(left) {
                     self.records.push(Record::Regex(left.to_owned(), None));
@@ -142,7 +142,7 @@ impl<'a> Draft<'a> {
             if known.is_some() && is_same_picture && !is_old {
                 continue;
             }
-            // One that was valid when it was written and is no more (another broker's syntax) matches nothing.
+            // A stored expression that does not compile (another broker's syntax) matches nothing.
             let topics = regex::compile(regex).map(|regex| regex::resolve(&regex, self.cx.topics)).unwrap_or_default();
             let is_news = known.is_none_or(|known| known.topics != topics);
             if is_news || is_old {
@@ -166,7 +166,7 @@ impl<'a> Draft<'a> {
             || age >= refresh
     }
 
-    /// The group's epoch: raised when what it is subscribed to, or a topic of it, has changed.
+    /// Bumps the group epoch if the subscriptions or a subscribed topic changed.
     pub fn write_epoch(&mut self) {
         let version = self.cx.topics.version();
         if !self.raise && self.seen.metadata == Some(version) {
@@ -188,8 +188,8 @@ impl<'a> Draft<'a> {
         }
     }
 
-    /// The target of the group's epoch, unless it is there, or the last one is too young (KIP-1263). What comes back is
-    /// the target's epoch and the member's part of it.
+    /// Computes the target assignment for the group epoch, unless it exists or the assignment interval has not elapsed
+    /// (KIP-1263). Returns the assignment epoch and this member's target.
     pub fn write_target(&mut self) -> (Epoch, Partitions) {
         let last = self.old.map(|old| self.state.target(&old.id)).cloned().unwrap_or_default();
         if self.state.target_epoch >= self.epoch || is_target_young(self.state, self.cx) {
@@ -211,7 +211,7 @@ impl<'a> Draft<'a> {
         let mut own = Partitions::new();
         for (member, target) in members.iter().zip(targets) {
             let is_own = member.id == self.member.id;
-            // A replaced member's target was written under its new id already.
+            // A replaced member's target has already been written under its new id.
             let written = match is_own && self.old.is_some_and(|old| old.id != member.id) {
                 true => Some(&last),
                 false => self.state.targets.get(&member.id),
@@ -227,7 +227,7 @@ impl<'a> Draft<'a> {
         (self.epoch, own)
     }
 
-    /// The assignor that most members ask for; of several the one that stands first in the settings.
+    /// The assignor that most members request. Ties go to the first one in the settings.
     fn assignor(&self) -> Assignor {
         let mut counts = self.state.assignors.clone();
         self.base.assignor.iter().for_each(|name| sub(&mut counts, name));
@@ -235,10 +235,10 @@ impl<'a> Draft<'a> {
         preferred(&counts, &self.cx.settings.consumer.assignors)
     }
 
-    /// The member's next step.
+    /// Moves the member one step towards its target assignment.
     ///
     /// # Errors
-    /// `FENCED_MEMBER_EPOCH` for a member in a state that is not known.
+    /// `FENCED_MEMBER_EPOCH` for a member in an unknown state.
     pub fn reconcile(
         &mut self,
         target_epoch: Epoch,
@@ -279,25 +279,25 @@ impl<'a> Draft<'a> {
         Ok(())
     }
 
-    /// Whether what the member may read is other than before.
+    /// Whether this request changed the member's assigned partitions.
     pub fn assignment_changed(&self) -> bool {
         self.member.assigned != self.base.assigned
     }
 }
 
-/// Whether the next target has to wait (KIP-1263). That of an upgraded group has no time.
+/// Whether the assignment interval delays the next target (KIP-1263). An upgraded group's target has no timestamp.
 pub(super) fn is_target_young(state: &State, cx: &Cx<'_>) -> bool {
     let interval = i64::from(cx.settings.consumer.assignment_interval_ms);
-    // One from the future is of a coordinator whose clock was wrong.
+    // A future timestamp comes from a coordinator with a wrong clock and is ignored.
     state.target_time != 0 && (0..interval).contains(&cx.now.saturating_sub(state.target_time))
 }
 
-/// The records that take a member out of the group.
+/// The tombstones that remove a member from the group.
 pub(super) fn gone(id: &str) -> [Record; 3] {
     [Record::Current(id.to_owned(), None), Record::Target(id.to_owned(), None), Record::Member(id.to_owned(), None)]
 }
 
-/// The assignor with most votes among those of the settings.
+/// The configured assignor with the most votes.
 pub(super) fn preferred(votes: &BTreeMap<String, usize>, settings: &[String]) -> Assignor {
     let mut best: Option<(usize, Assignor)> = None;
     for (name, assignor) in settings.iter().filter_map(|name| Some((name, Assignor::from_name(name)?))) {
@@ -309,7 +309,7 @@ pub(super) fn preferred(votes: &BTreeMap<String, usize>, settings: &[String]) ->
     best.map_or(Assignor::Uniform, |(_, assignor)| assignor)
 }
 
-/// The topics that members are subscribed to, by id; members that ask for the same share one set.
+/// Resolves subscriptions to topic ids. Members with the same subscription share one set.
 struct Subscriptions<'a> {
     topics: &'a dyn Topics,
     resolved: &'a BTreeMap<String, Resolved>,
@@ -343,10 +343,10 @@ impl<'a> Subscriptions<'a> {
 }
 
 /// # Errors
-/// `GROUP_MAX_SIZE_REACHED` when a new member would be one too many.
+/// `GROUP_MAX_SIZE_REACHED` if a new member would exceed the maximum group size.
 pub(super) fn check_size(state: &State, cx: &Cx<'_>, id: &str, instance_id: Option<&str>) -> Result<(), Refusal> {
     let most = cx.settings.consumer.max_size;
-    // A static member that comes back has its place.
+    // A returning static member does not count as an additional member.
     let is_known =
         state.members.contains_key(id) || instance_id.is_some_and(|name| state.static_member(name).is_some());
     if state.members.len() >= usize::try_from(most).unwrap_or(0) && !is_known {
@@ -357,7 +357,7 @@ pub(super) fn check_size(state: &State, cx: &Cx<'_>, id: &str, instance_id: Opti
 }
 
 /// # Errors
-/// `FENCED_INSTANCE_ID` when another member has the instance id by now.
+/// `FENCED_INSTANCE_ID` if another member owns the instance id.
 pub(super) fn check_instance(member: &Member, id: &str, instance_id: &str) -> Result<(), Refusal> {
     if member.id == id {
         return Ok(());
@@ -367,7 +367,7 @@ pub(super) fn check_instance(member: &Member, id: &str, instance_id: &str) -> Re
 }
 
 /// # Errors
-/// `UNRELEASED_INSTANCE_ID` while the static member of before has not left.
+/// `UNRELEASED_INSTANCE_ID` if the previous static member has not left.
 pub(super) fn check_released(member: &Member, id: &str, instance_id: &str) -> Result<(), Refusal> {
     if member.epoch == STATIC_LEAVE_EPOCH {
         return Ok(());

@@ -1,4 +1,4 @@
-//! ConsumerGroupHeartbeat: joining, staying and leaving with the consumer protocol (KIP-848).
+//! ConsumerGroupHeartbeat: joining, heartbeating and leaving with the consumer protocol (KIP-848).
 
 use super::assign::Assignor;
 use super::draft::{Draft, check_instance, check_released, check_size, find, find_static};
@@ -13,47 +13,43 @@ use crate::group::{Cx, Refusal};
 use crate::types::Epoch;
 use std::collections::BTreeSet;
 
-/// What a member of the consumer protocol says. `None`: as it said last time.
+/// A ConsumerGroupHeartbeat request. `None` means unchanged since the last request.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Heartbeat {
-    /// Its id; it may only be empty before [`check_heartbeat`].
+    /// May be empty only before [`check_heartbeat`].
     pub member_id: String,
-    /// Its epoch; 0 to join, -1 to leave, -2 for a static member that comes back.
+    /// 0 to join, -1 to leave, -2 for a static member that leaves temporarily.
     pub member_epoch: Epoch,
-    /// Its name across restarts.
+    /// The `group.instance.id` of a static member.
     pub instance_id: Option<String>,
-    /// Its rack.
     pub rack_id: Option<String>,
-    /// How long it may take to give partitions back; -1 for "as before".
+    /// Maximum time the member may take to revoke partitions, or -1 if unchanged.
     pub rebalance_timeout_ms: i32,
-    /// The topics it wants, by name.
+    /// Subscribed topic names.
     pub topic_names: Option<BTreeSet<String>>,
-    /// The topics it wants, by pattern; empty for none.
+    /// Subscribed regular expression, or empty if none.
     pub topic_regex: Option<String>,
-    /// The assignor it would like.
+    /// The preferred server-side assignor.
     pub assignor: Option<String>,
-    /// What it owns.
+    /// The partitions that the member owns.
     pub owned: Option<Partitions>,
-    /// The client's name for itself.
     pub client_id: String,
-    /// Its address.
     pub client_host: String,
 }
 
-/// The answer to a [`Heartbeat`].
+/// The response to a [`Heartbeat`].
 #[derive(Clone, Debug, PartialEq)]
 pub struct HeartbeatReply {
-    /// The member's id.
     pub member_id: String,
-    /// The epoch with which it goes on.
+    /// The epoch that the member must use next.
     pub member_epoch: Epoch,
-    /// When it shall be heard of again; 0 for one that left.
+    /// Time until the next heartbeat, or 0 if the member left.
     pub heartbeat_interval_ms: i32,
-    /// All that it may read from now on; `None` when that did not change.
+    /// The member's full assignment, or `None` if it is unchanged.
     pub assignment: Option<Partitions>,
 }
 
-/// What can be said of a heartbeat without looking at the group. `version` is the request's.
+/// Validates a heartbeat without consulting the group. `version` is the request version.
 ///
 /// # Errors
 /// `INVALID_REQUEST`, `UNSUPPORTED_ASSIGNOR`.
@@ -61,7 +57,7 @@ pub fn check_heartbeat(cx: &Cx<'_>, version: i16, group_id: &str, request: &Hear
     let blank = |text: &str| text.trim().is_empty();
     let is_blank = |text: &Option<String>| text.as_deref().is_some_and(blank);
     let epoch = request.member_epoch;
-    // From version 1 on the member makes its own id (KIP-1082).
+    // From version 1, the client generates its member id (KIP-1082).
     let needs_id = version >= 1 || epoch > JOIN_EPOCH || epoch == LEAVE_EPOCH;
     let why = if needs_id && blank(&request.member_id) {
         "MemberId can't be empty."
@@ -99,8 +95,7 @@ pub fn check_heartbeat(cx: &Cx<'_>, version: i16, group_id: &str, request: &Hear
 }
 
 impl ConsumerGroup {
-    /// Decides a heartbeat that [`check_heartbeat`] let pass, whose member id is not empty. Writes down when the member
-    /// is due again; nothing else is touched.
+    /// Handles a heartbeat that passed [`check_heartbeat`] and has a non-empty member id. Changes only soft state.
     ///
     /// # Errors
     /// `UNKNOWN_MEMBER_ID`, `FENCED_MEMBER_EPOCH`, `FENCED_INSTANCE_ID`, `UNRELEASED_INSTANCE_ID`,
@@ -122,7 +117,7 @@ impl ConsumerGroup {
             None => check_epoch(find(state, &self.id, &request.member_id)?, request)?,
             Some(instance_id) if joins => match state.static_member(instance_id) {
                 None => {}
-                // It joins once more: its first answer was lost, or it was fenced.
+                // The same member rejoins: its first response was lost, or it was fenced.
                 Some(old)
                     if old.id == request.member_id && old.classic.is_none() && old.epoch != STATIC_LEAVE_EPOCH => {}
                 Some(old) => {
@@ -189,7 +184,8 @@ impl ConsumerGroup {
             }
         };
         if request.member_epoch == STATIC_LEAVE_EPOCH {
-            // It keeps what it has until it comes back or its session ends. What it had to give back is given back.
+            // The member keeps its assignment until it returns or its session expires. Partitions pending revocation
+            // are released.
             let away = Member {
                 epoch: STATIC_LEAVE_EPOCH,
                 revoking: Held::new(),
@@ -210,13 +206,13 @@ fn update(field: &mut Option<String>, said: &Option<String>) {
     }
 }
 
-/// An answer may be lost: the epoch before is good as long as the member owns nothing that it may not.
+/// A response may be lost, so the previous epoch is accepted if the member owns only partitions assigned to it.
 fn check_epoch(member: &Member, request: &Heartbeat) -> Result<(), Refusal> {
     let (received, known) = (request.member_epoch, member.epoch);
     let owns_only_its_own = || {
         let is_own = |owned: &Partitions| {
             owned.iter().all(|(topic, of)| {
-                // An empty set of a topic it does not have is one too many for Kafka, too.
+                // As in Kafka, listing an unassigned topic fails the check even with an empty partition set.
                 member.assigned.contains_key(topic) && of.iter().all(|p| holds(&member.assigned, *topic, *p))
             })
         };

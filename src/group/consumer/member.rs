@@ -7,30 +7,30 @@ use std::collections::{BTreeMap, BTreeSet};
 pub const JOIN_EPOCH: Epoch = 0;
 /// The epoch with which a member leaves.
 pub const LEAVE_EPOCH: Epoch = -1;
-/// The epoch with which a static member leaves for a while: it keeps its partitions (KIP-345, KIP-848).
+/// The epoch with which a static member leaves temporarily and keeps its partitions (KIP-345, KIP-848).
 pub const STATIC_LEAVE_EPOCH: Epoch = -2;
 
 /// Partitions by topic.
 pub type Partitions = BTreeMap<TopicId, BTreeSet<Partition>>;
-/// Partitions by topic, each with the group epoch in which the member got it.
+/// Partitions by topic, each with the group epoch in which it was assigned to the member.
 pub type Held = BTreeMap<TopicId, BTreeMap<Partition, Epoch>>;
 
-/// Where a member stands between the partitions it has and those it shall have.
+/// A member's reconciliation state.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum MemberState {
-    /// It has what the epoch it is in gives it.
+    /// The member has the full assignment of its epoch.
     #[default]
     Stable,
-    /// It shall give partitions back and has not said yet that it did.
+    /// The member must revoke partitions and has not acknowledged that yet.
     UnrevokedPartitions,
-    /// It is in the target's epoch, and waits for partitions that others still hold.
+    /// The member is at the target epoch and waits for partitions that other members still hold.
     UnreleasedPartitions,
     /// Written by a newer broker.
     Unknown,
 }
 
 impl MemberState {
-    /// Kafka's number.
+    /// The state's numeric code in Kafka.
     pub fn code(self) -> i8 {
         match self {
             MemberState::Stable => 0,
@@ -40,7 +40,7 @@ impl MemberState {
         }
     }
 
-    /// The state of Kafka's number.
+    /// Decodes Kafka's numeric state code.
     pub fn from_code(code: i8) -> MemberState {
         match code {
             0 => MemberState::Stable,
@@ -51,52 +51,47 @@ impl MemberState {
     }
 }
 
-/// What a member of the classic protocol said of itself when it joined.
+/// JoinGroup metadata of a classic protocol member.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct ClassicMetadata {
-    /// Its own session timeout.
     pub session_timeout_ms: i32,
-    /// Its assignors by name, each with the subscription in the consumer's embedded protocol; never empty.
+    /// Supported assignors by name, each with its serialized subscription. Never empty.
     pub protocols: Vec<(String, Vec<u8>)>,
 }
 
-/// A member.
+/// A member of a consumer group.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Member {
-    /// Its id.
     pub id: String,
-    /// Its name across restarts, if it has one (KIP-345).
+    /// The `group.instance.id` of a static member (KIP-345).
     pub instance_id: Option<String>,
-    /// The rack it runs in, for those who look.
+    /// Informational only: the assignors ignore racks.
     pub rack_id: Option<String>,
-    /// The client's name for itself.
     pub client_id: String,
-    /// Its address.
     pub client_host: String,
-    /// The topics it asked for by name.
+    /// Subscribed topic names.
     pub topic_names: BTreeSet<String>,
-    /// The pattern of topics it asked for; empty for none.
+    /// Subscribed regular expression, or empty if none.
     pub topic_regex: String,
-    /// How long it may take to give partitions back; -1 when it never said.
+    /// Maximum time the member may take to revoke partitions, or -1 if never set.
     pub rebalance_timeout_ms: i32,
-    /// The assignor it would like.
+    /// The preferred server-side assignor.
     pub assignor: Option<String>,
-    /// Set when it speaks the classic protocol.
+    /// Set if the member uses the classic protocol.
     pub classic: Option<ClassicMetadata>,
-    /// Its epoch; -2 while a static member is away.
+    /// The member epoch. -2 while a static member has left temporarily.
     pub epoch: Epoch,
-    /// The epoch before, in case the answer with the new one was lost.
+    /// Kept in case the response with the new epoch was lost.
     pub previous_epoch: Epoch,
-    /// Where it stands.
     pub state: MemberState,
-    /// What it may read.
+    /// Partitions that the member may consume.
     pub assigned: Held,
-    /// What it has to give back.
+    /// Partitions pending revocation.
     pub revoking: Held,
 }
 
 impl Member {
-    /// A member of whom nothing is known yet.
+    /// Creates a member with no subscription or assignment.
     pub fn new(id: &str) -> Member {
         Member {
             id: id.to_owned(),
@@ -117,29 +112,29 @@ impl Member {
         }
     }
 
-    /// The pattern it asked for, if any.
+    /// The subscribed regular expression, if any.
     pub fn regex(&self) -> Option<&str> {
         Some(self.topic_regex.as_str()).filter(|regex| !regex.is_empty())
     }
 
-    /// True when the member has all that the assignment of `epoch` gives it.
+    /// Whether the member has its full assignment for `epoch`.
     pub fn is_reconciled_to(&self, epoch: Epoch) -> bool {
         self.state == MemberState::Stable && self.epoch == epoch
     }
 
-    /// Moves to `epoch` and remembers where it came from.
+    /// Moves to `epoch` and saves the previous epoch.
     pub fn enter(&mut self, epoch: Epoch) {
         self.previous_epoch = self.epoch;
         self.epoch = epoch;
     }
 
-    /// The epoch in which it got a partition that it still holds.
+    /// The epoch in which a partition was assigned, if the member still holds it.
     pub fn assignment_epoch(&self, topic: TopicId, partition: Partition) -> Option<Epoch> {
         let of = |held: &Held| held.get(&topic).and_then(|partitions| partitions.get(&partition)).copied();
         of(&self.assigned).or_else(|| of(&self.revoking))
     }
 
-    /// All that it may still read: what it has to give back included.
+    /// All partitions that the member may still be consuming, including those pending revocation.
     pub fn held(&self) -> Partitions {
         let mut held = without_epochs(&self.assigned);
         for (topic, partitions) in &self.revoking {
@@ -148,7 +143,7 @@ impl Member {
         held
     }
 
-    /// The assignors it can work with; empty for a member of the consumer protocol.
+    /// The supported client-side assignors. Empty for a consumer protocol member.
     pub fn protocols(&self) -> impl Iterator<Item = &str> {
         self.classic.iter().flat_map(|classic| classic.protocols.iter().map(|(name, _)| name.as_str()))
     }
@@ -159,7 +154,7 @@ pub fn holds(held: &Held, topic: TopicId, partition: Partition) -> bool {
     held.get(&topic).is_some_and(|partitions| partitions.contains_key(&partition))
 }
 
-/// The partitions of `held`, one by one.
+/// Iterates over the partitions of `held`.
 pub fn each_held(held: &Held) -> impl Iterator<Item = (TopicId, Partition)> {
     held.iter().flat_map(|(topic, partitions)| partitions.keys().map(|partition| (*topic, *partition)))
 }
@@ -169,7 +164,7 @@ pub fn without_epochs(held: &Held) -> Partitions {
     held.iter().map(|(topic, partitions)| (*topic, partitions.keys().copied().collect())).collect()
 }
 
-/// The partitions, all of them got in `epoch`.
+/// Tags every partition with the assignment epoch `epoch`.
 pub fn with_epoch(partitions: &Partitions, epoch: Epoch) -> Held {
     partitions.iter().map(|(topic, of)| (*topic, of.iter().map(|partition| (*partition, epoch)).collect())).collect()
 }

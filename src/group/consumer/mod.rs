@@ -1,29 +1,29 @@
-//! Consumer groups of the new protocol (KIP-848): the broker assigns, members reconcile one by one.
+//! Consumer groups of the KIP-848 protocol: the broker computes assignments and members reconcile independently.
 //!
-//! # The epochs
+//! # Epochs
 //!
-//! The *group epoch* is raised by every change of what the group is about: a member comes or goes, its subscription
-//! changes, a topic of it gets partitions or is deleted. The *target* says who shall read what; it is computed for a
-//! group epoch, at most once per `group.consumer.assignment.interval.ms` (KIP-1263). Each member has an epoch, too: that
-//! of the last target it has fully taken. [`reconcile`](self) is the way there, with each of its heartbeats: give back
-//! first, take what nobody holds. So a partition has one owner at any time.
+//! The *group epoch* is bumped when a member joins, leaves or changes its subscription, and when a subscribed topic
+//! gains partitions or is deleted. The *target assignment* is computed for a group epoch, at most once per
+//! `group.consumer.assignment.interval.ms` (KIP-1263). The *member epoch* is the epoch of the last target that the
+//! member has moved to. Each heartbeat [reconciles](self) the member towards its target: it first revokes partitions,
+//! then receives those that no other member holds. A partition therefore never has two owners.
 //!
 //! # Decide, then replay
 //!
-//! Every command is decided against what the records say and gives records; [`ConsumerGroup::replay`] takes them in.
-//! Records of a [`Decision`] must be replayed before the next command. Deadlines are soft state (`soft`): commands set
-//! them, nobody writes them down.
+//! A command is evaluated against the replayed state and returns a [`Decision`]. Its records must be applied with
+//! [`ConsumerGroup::replay`] before the next command. Deadlines are soft state (`soft`): commands set them directly,
+//! and they are not persisted.
 //!
 //! # Both protocols in one group
 //!
-//! Members that speak the classic protocol (JoinGroup, SyncGroup, Heartbeat) may be members, too, while a group moves
-//! from one to the other (`group.consumer.migration.policy`): [`ConsumerGroup::join`] and its like. For the broker
-//! they are members whose target reaches them by SyncGroup. A living classic group becomes a consumer group by
-//! [`upgrade`]; when the last member of the new protocol leaves, [`Answer::becomes`] is the classic group that is left.
+//! During a migration (`group.consumer.migration.policy`), a group may also have classic protocol members (JoinGroup,
+//! SyncGroup, Heartbeat). See [`ConsumerGroup::join`] and the related methods. These members receive their assignment
+//! through SyncGroup. [`upgrade`] converts an active classic group to a consumer group. When the last consumer protocol
+//! member leaves, [`Answer::becomes`] holds the resulting classic group.
 //!
-//! # Not here
+//! # Out of scope
 //!
-//! Who may do what is for who calls. Racks are written down and not looked at, as in Apache Kafka 4.
+//! Authorization is the caller's job. As in Apache Kafka 4, racks are stored but not used for assignment.
 
 mod assign;
 mod classic;
@@ -60,15 +60,14 @@ use soft::{Deadlines, Overdue, Seen, Timer};
 use state::{State, sub};
 use std::collections::BTreeSet;
 
-/// What comes of a command.
+/// The result of a command.
 pub type Decision<A> = crate::group::Decision<Record, Answer<A>>;
 
-/// The answer to a command, and what the group turns into.
+/// The reply to a command, and the downgraded group if there is one.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Answer<A> {
-    /// The answer.
     pub reply: A,
-    /// Set when the records end this group and it goes on as a classic group: its record belongs into the same batch.
+    /// Set if the records delete this group in a downgrade. The classic group's record must go into the same batch.
     pub becomes: Option<Box<ClassicGroup>>,
 }
 
@@ -78,31 +77,30 @@ impl<A> Answer<A> {
     }
 }
 
-/// A consumer group.
 #[derive(Clone, Debug)]
 pub struct ConsumerGroup {
     id: String,
     state: State,
     seen: Seen,
     deadlines: Deadlines,
-    /// When its last member went, as far as this coordinator knows.
+    /// When the last member left, if this coordinator knows.
     pub empty_since: Option<Millis>,
 }
 
 impl ConsumerGroup {
-    /// An empty group.
+    /// Creates an empty group.
     pub fn new(id: &str) -> ConsumerGroup {
         let (state, seen, deadlines) = (State::default(), Seen::default(), Deadlines::default());
         ConsumerGroup { id: id.to_owned(), state, seen, deadlines, empty_since: None }
     }
 
-    /// Takes one record in: of this group, from the log or from a [`Decision`]. After [`Record::ends_group`] the group
-    /// is to be dropped.
+    /// Applies one of this group's records, from the log or from a [`Decision`]. The caller must drop the group after a
+    /// record for which [`Record::ends_group`] is true.
     pub fn replay(&mut self, record: &Record) {
         self.state.replay(record);
     }
 
-    /// Everybody is due a session from now: after a load, or after [`upgrade`]. What comes back are alarms to set.
+    /// Starts every member's timers after a load or an [`upgrade`]. Returns the alarms to set.
     pub fn loaded(&mut self, cx: &Cx<'_>) -> Vec<(Millis, Alarm)> {
         let session = i64::from(cx.settings.consumer.session_timeout_ms);
         let mut timers = Vec::new();
@@ -117,7 +115,7 @@ impl ConsumerGroup {
         self.deadlines.apply(cx.now, &timers)
     }
 
-    /// An alarm went off: members that are overdue are out.
+    /// Handles an alarm, fencing the member if its deadline has passed.
     pub fn alarm(&mut self, cx: &Cx<'_>, alarm: &Alarm) -> Decision<()> {
         let nothing = |alarms| Decision { records: Vec::new(), alarms, reply: Answer::plain(()) };
         let Alarm::Member(id) = alarm else { return nothing(Vec::new()) };
@@ -133,7 +131,7 @@ impl ConsumerGroup {
         nothing(next.into_iter().collect())
     }
 
-    /// The records after which nothing is left of the group, its offsets aside.
+    /// The tombstones that delete the group, excluding its offsets.
     pub fn tombstones(&self) -> Vec<Record> {
         self.state.tombstones()
     }
@@ -149,7 +147,7 @@ impl ConsumerGroup {
         Decision { records, alarms, reply }
     }
 
-    /// Takes members out. When only members of the classic protocol are left, the group may become a classic one.
+    /// Removes members. If only classic protocol members remain, the group may be downgraded.
     fn fence<A>(&mut self, cx: &Cx<'_>, ids: &BTreeSet<String>, reply: A) -> Decision<A> {
         if ids.is_empty() {
             return self.decided(cx, Vec::new(), &[], Answer::plain(reply));

@@ -1,4 +1,4 @@
-//! Who may commit and read offsets of a consumer group, as far as members and epochs go.
+//! Validates member ids and epochs for a consumer group's offset commits and fetches.
 
 use super::ConsumerGroup;
 use super::draft::find;
@@ -7,27 +7,27 @@ use crate::error::ErrorCode;
 use crate::group::Refusal;
 use crate::types::{Epoch, Partition, TopicId};
 
-/// Who commits.
+/// The sender of an offset commit.
 #[derive(Clone, Copy, Debug)]
 pub struct Committer<'c> {
-    /// The member's id; empty for none.
+    /// Empty if the sender has no member id.
     pub member_id: &'c str,
-    /// Its name across restarts.
+    /// The `group.instance.id` of a static member.
     pub instance_id: Option<&'c str>,
-    /// Its epoch or generation; below 0 for none.
+    /// The member epoch or generation. Negative if there is none.
     pub epoch: Epoch,
     /// The version of OffsetCommit; `None` for TxnOffsetCommit.
     pub version: Option<i16>,
 }
 
-/// A commit that is let in, as far as its partitions are: one that comes with an epoch of before may only say what its
-/// member has had since then.
+/// Per-partition validation of an accepted commit. A commit with an older epoch may include only partitions that the
+/// member has held since that epoch.
 #[derive(Clone, Copy, Debug)]
 pub struct CommitCheck<'g>(Option<(&'g Member, Epoch)>);
 
 impl CommitCheck<'_> {
     /// # Errors
-    /// `STALE_MEMBER_EPOCH`, or `ILLEGAL_GENERATION` for a classic member: nothing of the commit counts then.
+    /// `STALE_MEMBER_EPOCH`, or `ILLEGAL_GENERATION` for a classic member. Either fails the whole commit.
     pub fn partition(&self, topic: &str, id: TopicId, partition: Partition) -> Result<(), Refusal> {
         let Some((member, epoch)) = self.0 else { return Ok(()) };
         let (code, what) = match member.classic {
@@ -46,7 +46,7 @@ impl CommitCheck<'_> {
 }
 
 impl ConsumerGroup {
-    /// Whether offsets may be committed; each partition is asked for on its own.
+    /// Checks that the sender may commit offsets. Each partition must then pass the returned check.
     ///
     /// # Errors
     /// `UNKNOWN_MEMBER_ID`, `STALE_MEMBER_EPOCH`, `ILLEGAL_GENERATION`, `UNSUPPORTED_VERSION`.
@@ -78,7 +78,7 @@ impl ConsumerGroup {
         Ok(CommitCheck((commit.epoch < member.epoch).then_some((member, commit.epoch))))
     }
 
-    /// Whether a member may read offsets; who has no id and no epoch may.
+    /// Checks that a member may fetch offsets. A request with no member id and no epoch is always allowed.
     ///
     /// # Errors
     /// `UNKNOWN_MEMBER_ID`, `STALE_MEMBER_EPOCH`, `ILLEGAL_GENERATION`.

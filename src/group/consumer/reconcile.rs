@@ -1,7 +1,7 @@
-//! One member's way from what it holds to what it shall hold: give back first, take later (KIP-848).
+//! Reconciles a member with its target assignment: revoke first, then assign (KIP-848).
 //!
-//! A partition is given to a member only when nobody holds it. A member that was told to give partitions back holds
-//! them until it says that it no longer owns them, or is out of the group; so no partition has two owners.
+//! A partition is assigned only when no member holds it. A member holds partitions pending revocation until it reports
+//! that it no longer owns them or leaves the group, so no partition has two owners.
 
 use super::member::{Held, Member, MemberState, Partitions, holds};
 use crate::error::ErrorCode;
@@ -9,24 +9,23 @@ use crate::group::Refusal;
 use crate::types::{Epoch, Partition, TopicId};
 use std::collections::BTreeSet;
 
-/// What a member is brought to.
+/// Inputs to one reconciliation step.
 pub(super) struct Reconcile<'a> {
-    /// The epoch of the target.
     pub target_epoch: Epoch,
-    /// What the member shall have.
+    /// The member's target assignment.
     pub target: &'a Partitions,
-    /// The topics it is subscribed to now: the target may be older.
+    /// The member's current subscription, which may be newer than the target.
     pub topics: &'a BTreeSet<TopicId>,
-    /// Whether its subscription has just changed.
+    /// Whether this request changed the subscription.
     pub subscription_changed: bool,
-    /// What it says it owns; `None` when it said nothing.
+    /// The partitions that the member reports as owned, or `None` if the request omits them.
     pub owned: Option<&'a Partitions>,
     /// Whether another member holds a partition.
     pub is_taken: &'a dyn Fn(TopicId, Partition) -> bool,
 }
 
 impl Reconcile<'_> {
-    /// The member's next state; the same one when it cannot move yet.
+    /// Returns the member's next state, which is unchanged if it cannot advance yet.
     pub fn next(&self, member: &Member) -> Result<Member, Refusal> {
         Ok(match member.state {
             MemberState::Stable if member.epoch != self.target_epoch => self.towards_target(member),
@@ -42,13 +41,13 @@ impl Reconcile<'_> {
         })
     }
 
-    /// True as well when the member did not say what it owns.
+    /// Also true if the member did not report its owned partitions.
     fn still_owns(&self, revoking: &Held) -> bool {
         let Some(owned) = self.owned else { return true };
         owned.iter().any(|(topic, partitions)| partitions.iter().any(|partition| holds(revoking, *topic, *partition)))
     }
 
-    /// Takes back, without waiting for the next target, what the member is no longer subscribed to.
+    /// Revokes partitions of unsubscribed topics without waiting for the next target assignment.
     fn within_epoch(&self, member: &Member) -> Member {
         let mut next = member.clone();
         if !self.subscription_changed || member.assigned.keys().all(|topic| self.topics.contains(topic)) {
@@ -156,7 +155,7 @@ mod tests {
                 owned: self.owned.as_ref(),
                 is_taken: &is_taken,
             };
-            reconcile.next(&self.member).expect("a known state")
+            reconcile.next(&self.member).expect("the member state is valid")
         }
         fn check(&self, state: MemberState, epoch: Epoch, assigned: Held, revoking: Held) {
             let next = self.run();
@@ -189,7 +188,7 @@ mod tests {
         case.target = parts(&[(T, 1), (T, 2)]);
         case.check(UnrevokedPartitions, 10, held(&[(T, 1, 3)]), held(&[(T, 0, 3)]));
         case.member = case.run();
-        // It says nothing, or that it still owns it: no step.
+        // No progress while the member omits its owned partitions or still owns the revoked one.
         assert_eq!(case.run(), case.member);
         case.owned = Some(parts(&[(T, 0), (T, 1)]));
         assert_eq!(case.run(), case.member);
@@ -218,7 +217,7 @@ mod tests {
         case.check(UnrevokedPartitions, 10, held(&[(U, 0, 3)]), held(&[(T, 0, 3)]));
         case.owned = Some(parts(&[(U, 0)]));
         case.check(Stable, 10, held(&[(U, 0, 3)]), Held::new());
-        // An old target does not bring it back.
+        // An outdated target does not reassign the topic.
         let mut case = Case::new(Stable, Held::new(), Held::new());
         (case.target, case.topics) = (parts(&[(T, 0)]), [U].into());
         case.check(Stable, 11, Held::new(), Held::new());

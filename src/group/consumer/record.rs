@@ -1,7 +1,8 @@
-//! The records of a consumer group in `__consumer_offsets` (KIP-848): types 3 to 8 and 16, as in Apache Kafka 4.3.
+//! Consumer group records in `__consumer_offsets` (KIP-848): types 3 to 8 and 16, as in Apache Kafka 4.3.
 //!
-//! A key is its type in two bytes and the ids; a value is its version in two bytes and the fields. No value deletes.
-//! The keys are not flexible, the values are. Type 4 is only ever deleted: KIP-1101 put a checksum in its place.
+//! A key is a two-byte type followed by the ids. A value is a two-byte version followed by the fields, or null for a
+//! tombstone. Only values use the flexible encoding. Type 4 is only written as a tombstone, because KIP-1101 replaced
+//! it with the metadata hash.
 
 use super::member::{ClassicMetadata, Held, Member, MemberState, Partitions};
 use crate::message;
@@ -10,7 +11,7 @@ use crate::wire::{Bytes, Message, Reader, Str, WireError, Writer};
 use std::collections::BTreeSet;
 
 message! {
-    /// Type 3: whose epoch.
+    /// Type 3 key: group metadata.
     ConsumerGroupMetadataKey<'a>: key 3, versions 0..=0, flexible none;
     struct ConsumerGroupMetadataKey<'a> {
         group_id: Str<'a> [0..=0],
@@ -18,7 +19,7 @@ message! {
 }
 
 message! {
-    /// Type 3: the group's epoch.
+    /// Type 3 value: the group epoch and metadata hash.
     ConsumerGroupMetadataValue: key 3, versions 0..=0, flexible 0;
     struct ConsumerGroupMetadataValue {
         epoch: i32 [0..],
@@ -27,7 +28,7 @@ message! {
 }
 
 message! {
-    /// Type 4: whose topics, before Kafka 4.1.
+    /// Type 4 key: subscribed topic metadata, written before Kafka 4.1.
     ConsumerGroupPartitionMetadataKey<'a>: key 4, versions 0..=0, flexible none;
     struct ConsumerGroupPartitionMetadataKey<'a> {
         group_id: Str<'a> [0..=0],
@@ -35,7 +36,7 @@ message! {
 }
 
 message! {
-    /// Type 5: which member.
+    /// Type 5 key: member metadata.
     ConsumerGroupMemberMetadataKey<'a>: key 5, versions 0..=0, flexible none;
     struct ConsumerGroupMemberMetadataKey<'a> {
         group_id: Str<'a> [0..=0],
@@ -44,7 +45,7 @@ message! {
 }
 
 message! {
-    /// Type 5: what a member says of itself.
+    /// Type 5 value: a member's subscription and client details.
     ConsumerGroupMemberMetadataValue<'a>: key 5, versions 0..=0, flexible 0;
     struct ConsumerGroupMemberMetadataValue<'a> {
         instance_id: Option<Str<'a>> [0.., null 0.., default Some(Str::Borrowed(""))],
@@ -59,12 +60,12 @@ message! {
             0.., null 0.., tag 0, default Some(ClassicMemberMetadata::default())
         ],
     }
-    /// Of a member that speaks the classic protocol.
+    /// Additional metadata of a classic protocol member.
     struct ClassicMemberMetadata<'a> {
         session_timeout_ms: i32 [0..],
         supported_protocols: Vec<ClassicProtocol<'a>> [0..],
     }
-    /// One assignor of such a member.
+    /// An assignor that a classic protocol member supports.
     struct ClassicProtocol<'a> {
         name: Str<'a> [0..],
         metadata: Bytes<'a> [0..],
@@ -72,7 +73,7 @@ message! {
 }
 
 message! {
-    /// Type 6: whose target.
+    /// Type 6 key: target assignment metadata.
     ConsumerGroupTargetAssignmentMetadataKey<'a>: key 6, versions 0..=0, flexible none;
     struct ConsumerGroupTargetAssignmentMetadataKey<'a> {
         group_id: Str<'a> [0..=0],
@@ -80,7 +81,7 @@ message! {
 }
 
 message! {
-    /// Type 6: the epoch and the time of the target.
+    /// Type 6 value: the epoch and timestamp of the target assignment.
     ConsumerGroupTargetAssignmentMetadataValue: key 6, versions 0..=0, flexible 0;
     struct ConsumerGroupTargetAssignmentMetadataValue {
         assignment_epoch: i32 [0..],
@@ -89,7 +90,7 @@ message! {
 }
 
 message! {
-    /// Type 7: which member.
+    /// Type 7 key: a member's target assignment.
     ConsumerGroupTargetAssignmentMemberKey<'a>: key 7, versions 0..=0, flexible none;
     struct ConsumerGroupTargetAssignmentMemberKey<'a> {
         group_id: Str<'a> [0..=0],
@@ -98,7 +99,7 @@ message! {
 }
 
 message! {
-    /// Type 7: what a member shall have.
+    /// Type 7 value: a member's target assignment.
     ConsumerGroupTargetAssignmentMemberValue: key 7, versions 0..=0, flexible 0;
     struct ConsumerGroupTargetAssignmentMemberValue {
         topic_partitions: Vec<TopicPartition> [0..],
@@ -111,7 +112,7 @@ message! {
 }
 
 message! {
-    /// Type 8: which member.
+    /// Type 8 key: a member's current assignment.
     ConsumerGroupCurrentMemberAssignmentKey<'a>: key 8, versions 0..=0, flexible none;
     struct ConsumerGroupCurrentMemberAssignmentKey<'a> {
         group_id: Str<'a> [0..=0],
@@ -120,7 +121,7 @@ message! {
 }
 
 message! {
-    /// Type 8: what a member has.
+    /// Type 8 value: a member's current assignment.
     ConsumerGroupCurrentMemberAssignmentValue: key 8, versions 0..=0, flexible 0;
     struct ConsumerGroupCurrentMemberAssignmentValue {
         member_epoch: i32 [0..],
@@ -129,7 +130,7 @@ message! {
         assigned_partitions: Vec<TopicPartitions> [0..],
         partitions_pending_revocation: Vec<TopicPartitions> [0..],
     }
-    /// Partitions of one topic, and since which epoch.
+    /// Partitions of one topic with their assignment epochs.
     struct TopicPartitions {
         topic_id: Uuid [0..],
         partitions: Vec<i32> [0..],
@@ -138,7 +139,7 @@ message! {
 }
 
 message! {
-    /// Type 16: which pattern.
+    /// Type 16 key: a subscribed regular expression.
     ConsumerGroupRegularExpressionKey<'a>: key 16, versions 0..=0, flexible none;
     struct ConsumerGroupRegularExpressionKey<'a> {
         group_id: Str<'a> [0..=0],
@@ -147,7 +148,7 @@ message! {
 }
 
 message! {
-    /// Type 16: the topics that match a pattern.
+    /// Type 16 value: the topics that match a regular expression.
     ConsumerGroupRegularExpressionValue<'a>: key 16, versions 0..=0, flexible 0;
     struct ConsumerGroupRegularExpressionValue<'a> {
         topics: Vec<Str<'a>> [0..],
@@ -156,29 +157,25 @@ message! {
     }
 }
 
-/// The topics that match a pattern, as of a version of the topics.
+/// The topics that match a regular expression at one metadata version.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Resolved {
-    /// Their names.
     pub topics: BTreeSet<String>,
-    /// The version of the topics.
+    /// The topic metadata version.
     pub version: i64,
-    /// When they were looked up.
+    /// When the expression was resolved.
     pub timestamp: Millis,
 }
 
-/// What a member has now.
+/// A member's epoch and current assignment.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Current {
-    /// The member's epoch.
     pub epoch: Epoch,
-    /// The one before.
     pub previous_epoch: Epoch,
-    /// Where it stands.
     pub state: MemberState,
-    /// What it may read.
+    /// Partitions that the member may consume.
     pub assigned: Held,
-    /// What it has to give back.
+    /// Partitions pending revocation.
     pub revoking: Held,
 }
 
@@ -194,22 +191,22 @@ impl From<&Member> for Current {
     }
 }
 
-/// One record of a group; `None` deletes.
+/// A consumer group record. A `None` value is a tombstone.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Record {
-    /// Type 3: the group's epoch and the checksum of its topics.
+    /// Type 3: the group epoch and metadata hash.
     Epoch(Option<(Epoch, i64)>),
-    /// Type 4: true when it is there, written before Kafka 4.1; its content counts for nothing, it is only ever deleted.
+    /// Type 4, from Kafka before 4.1: true if it has a value. The value is ignored and only tombstones are written.
     PartitionMetadata(bool),
-    /// Type 5: what a member says of itself. Of the [`Member`], what it holds counts for nothing here.
+    /// Type 5: member metadata. The epoch and assignment fields of the [`Member`] are ignored.
     Member(String, Option<Box<Member>>),
-    /// Type 6: the epoch of the target and when it was computed.
+    /// Type 6: the epoch and timestamp of the target assignment.
     TargetEpoch(Option<(Epoch, Millis)>),
-    /// Type 7: what a member shall have.
+    /// Type 7: a member's target assignment.
     Target(String, Option<Partitions>),
-    /// Type 8: what a member has.
+    /// Type 8: a member's current assignment.
     Current(String, Option<Current>),
-    /// Type 16: the topics of a pattern.
+    /// Type 16: the topics that match a regular expression.
     Regex(String, Option<Resolved>),
 }
 
@@ -217,7 +214,7 @@ pub enum Record {
 pub const TYPES: [i16; 7] = [3, 4, 5, 6, 7, 8, 16];
 
 impl Record {
-    /// Whether the record makes a group that is not there yet.
+    /// Whether the record creates the group if it does not exist.
     pub fn makes_group(&self) -> bool {
         match self {
             Record::Epoch(value) => value.is_some(),
@@ -230,12 +227,12 @@ impl Record {
         }
     }
 
-    /// Whether the group is gone after the record.
+    /// Whether the record deletes the group.
     pub fn ends_group(&self) -> bool {
         matches!(self, Record::Epoch(None))
     }
 
-    /// Key and value as they stand in the log.
+    /// Serializes the key and value.
     pub fn encode(&self, group_id: &str) -> (Vec<u8>, Option<Vec<u8>>) {
         let group_id = Str::Borrowed(group_id);
         match self {
@@ -332,10 +329,10 @@ fn assignment(current: &Current) -> ConsumerGroupCurrentMemberAssignmentValue {
     }
 }
 
-/// Reads a record of one of [`TYPES`]: the group's id and the record; `None` for any other type.
+/// Decodes a record of one of [`TYPES`] along with its group id. Returns `None` for any other type.
 ///
 /// # Errors
-/// [`WireError`] for bytes that are no such record.
+/// [`WireError`] if the record is malformed.
 pub fn decode(key: &[u8], value: Option<&[u8]>) -> Result<Option<(String, Record)>, WireError> {
     let mut r = Reader::new(key);
     let kind = r.i16()?;
@@ -409,7 +406,7 @@ fn member_of(id: &str, v: ConsumerGroupMemberMetadataValue<'_>) -> Member {
         topic_regex: owned(v.subscribed_topic_regex).unwrap_or_default(),
         rebalance_timeout_ms: v.rebalance_timeout_ms,
         assignor: owned(v.server_assignor),
-        // Where Kafka leaves the field out it means an empty one; a member that speaks the classic protocol never has that.
+        // An omitted field decodes as empty metadata, but a classic protocol member always has a protocol.
         classic: v.classic_member_metadata.filter(|classic| !classic.supported_protocols.is_empty()).map(|classic| {
             ClassicMetadata {
                 session_timeout_ms: classic.session_timeout_ms,
@@ -425,7 +422,7 @@ fn member_of(id: &str, v: ConsumerGroupMemberMetadataValue<'_>) -> Member {
 }
 
 fn current_of(v: ConsumerGroupCurrentMemberAssignmentValue) -> Current {
-    // Before Kafka 4.2 no epochs were written; then every partition counts as got in the member's epoch.
+    // Kafka before 4.2 wrote no assignment epochs. Use the member epoch for every partition in that case.
     let since = v.member_epoch.max(0);
     let held = |topics: Vec<TopicPartitions>| {
         let of = |t: TopicPartitions| {

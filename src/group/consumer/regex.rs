@@ -1,18 +1,18 @@
-//! Patterns of topics: RE2's syntax, matched against whole names, resolved by the broker (KIP-848).
+//! Regular expression subscriptions: RE2 syntax, matched against whole topic names on the broker (KIP-848).
 //!
-//! The engine is the `regex` crate: like RE2 it takes linear time, and its programs are bounded here. Patterns are
-//! translated first, because that crate's classes are Unicode and it gives a meaning to some of RE2's literals.
+//! The engine is the `regex` crate, which like RE2 runs in linear time. Compiled size is limited. Patterns are
+//! translated first, because the crate's classes are Unicode and it treats some RE2 literals as operators.
 
 use crate::error::ErrorCode;
 use crate::group::{Refusal, Topics};
 use regex::{Regex, RegexBuilder};
 use std::collections::BTreeSet;
 
-/// A compiled pattern takes no more memory: it bounds the time that one name may take.
+/// Maximum size of a compiled pattern. This also bounds the time to match one name.
 const PROGRAM_BYTES_MAX: usize = 2 << 20;
-/// The cache in which states are made while matching.
+/// Maximum size of the lazy DFA's state cache.
 const CACHE_BYTES_MAX: usize = 1 << 20;
-/// Groups inside groups.
+/// Maximum nesting depth of a pattern.
 const NESTING_MAX: u32 = 200;
 /// Topic names are ASCII. Intersected with this, a class compiles to one state instead of hundreds.
 const ASCII: &str = r"[\x00-\x7f]";
@@ -20,7 +20,7 @@ const ASCII: &str = r"[\x00-\x7f]";
 /// Compiles a pattern so that it matches whole names.
 ///
 /// # Errors
-/// `INVALID_REGULAR_EXPRESSION` for what cannot be read, or is too large.
+/// `INVALID_REGULAR_EXPRESSION` if the pattern is malformed or too large.
 pub fn compile(pattern: &str) -> Result<Regex, Refusal> {
     let refuse = |why: &str| {
         let text = format!("SubscribedTopicRegex `{}` is not a valid regular expression: {why}.", shortened(pattern));
@@ -35,13 +35,13 @@ pub fn compile(pattern: &str) -> Result<Regex, Refusal> {
             .map_err(|error| refuse(&explain(&error)))
     };
     let pattern = translate(pattern);
-    // Alone first: `)|(` must not become valid by what is put around it.
+    // Compile the bare pattern first, so that wrapping it cannot make `)|(` valid.
     build(&pattern)?;
-    // With (?x) a comment at the end would take the bracket in; there a new line counts for nothing else.
+    // With (?x), a trailing comment would swallow the parenthesis. A newline ends it and has no other effect.
     build(&format!("^(?:{pattern})$")).or_else(|_| build(&format!("^(?:{pattern}\n)$")))
 }
 
-/// The topics that match, by name.
+/// Returns the names of the matching topics.
 pub fn resolve(regex: &Regex, topics: &dyn Topics) -> BTreeSet<String> {
     topics.names().filter(|name| regex.is_match(name)).map(str::to_owned).collect()
 }
@@ -54,10 +54,10 @@ fn shortened(pattern: &str) -> String {
     }
 }
 
-/// The last line of the engine's word: the ones before draw a picture of the pattern.
+/// Returns the last line of the engine's error. The earlier lines only point into the pattern.
 fn explain(error: &regex::Error) -> String {
     match error {
-        regex::Error::CompiledTooBig(limit) => format!("it takes more than {limit} bytes when compiled"),
+        regex::Error::CompiledTooBig(limit) => format!("the compiled pattern exceeds {limit} bytes"),
         other => {
             let text = other.to_string();
             let line = text.lines().rev().find(|line| !line.trim().is_empty()).unwrap_or_default();
@@ -66,7 +66,7 @@ fn explain(error: &regex::Error) -> String {
     }
 }
 
-/// An RE2 pattern in the syntax of the `regex` crate. Malformed input stays malformed, for the engine to report.
+/// Translates an RE2 pattern to `regex` crate syntax. Malformed input stays malformed, for the engine to report.
 fn translate(pattern: &str) -> String {
     let mut out = String::with_capacity(pattern.len());
     let mut rest = pattern;
@@ -100,7 +100,7 @@ fn starts_repetition(rest: &str) -> bool {
     after.len() < rest.len() && after.strip_prefix(',').unwrap_or(after).trim_start_matches(digits).starts_with('}')
 }
 
-/// Translates the escape after a backslash. A class comes back in brackets, which may also stand inside another class.
+/// Translates the escape after a backslash. A class is returned in brackets, which can nest inside another class.
 fn escape(rest: &mut &str) -> String {
     let Some(c) = take_char(rest) else { return "\\".into() };
     let mut argument = |unbraced_chars: usize| {

@@ -1,38 +1,38 @@
-//! What a group does not write down: when members are overdue, and which picture of the topics it has looked at.
-//! After a restart every member has a full session to show itself again.
+//! Soft state of a consumer group: member deadlines and the topic metadata versions already processed. After a restart,
+//! every member gets a full session timeout.
 
 use crate::group::Alarm;
 use crate::types::{Epoch, Millis};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// The pictures of the topics that were looked at; none after a restart.
+/// The topic metadata versions that the group last processed. Unset after a restart.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct Seen {
-    /// The version with which the group's checksum was compared.
+    /// The version against which the metadata hash was last checked.
     pub metadata: Option<u64>,
-    /// The version in which patterns were resolved, and when.
+    /// The version and time at which regular expressions were last resolved.
     pub patterns: Option<(u64, Millis)>,
 }
 
-/// A change of what is due for a member; times in ms from now.
+/// A change to a member's deadlines. Durations are in ms from now.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Timer {
-    /// It is out unless it is heard of before.
+    /// Sets the session timeout.
     Session(i64),
-    /// It is out unless it leaves the epoch before: it has partitions to give back.
+    /// Sets the deadline for the member to revoke its partitions and leave the given epoch.
     Rebalance(Epoch, i64),
-    /// It has nothing to give back.
+    /// Cancels the revocation deadline.
     NoRebalance,
-    /// It speaks the classic protocol and is out unless it joins before; what is set already stays.
+    /// Sets the JoinGroup deadline of a classic protocol member, unless one is already set.
     Join(i64),
-    /// It has joined.
+    /// Cancels the JoinGroup deadline.
     NoJoin,
-    /// It speaks the classic protocol and is out unless it syncs before.
+    /// Sets the SyncGroup deadline of a classic protocol member.
     Sync(i64),
-    /// It has synced.
+    /// Cancels the SyncGroup deadline.
     NoSync,
-    /// It is no longer a member.
+    /// Drops all deadlines of a removed member.
     Gone,
 }
 
@@ -42,7 +42,7 @@ struct Due {
     rebalance: Option<(Millis, Epoch)>,
     join: Option<Millis>,
     sync: Option<Millis>,
-    /// The earliest alarm that is set.
+    /// Time of the earliest alarm set for this member.
     alarm: Option<Millis>,
 }
 
@@ -52,23 +52,23 @@ impl Due {
     }
 }
 
-/// What is due, by member.
+/// Deadlines by member id.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Deadlines(BTreeMap<String, Due>);
 
-/// What an alarm found.
+/// The result of checking a member's deadlines.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Overdue {
-    /// Nothing.
+    /// No deadline has passed.
     No,
-    /// It was silent for too long, or did not do what its protocol asks of it in time.
+    /// The session, JoinGroup or SyncGroup deadline has passed.
     Yes,
-    /// It did not leave this epoch in time.
+    /// The deadline to leave this epoch has passed.
     InEpoch(Epoch),
 }
 
 impl Deadlines {
-    /// Takes changes in; what comes back are alarms to set.
+    /// Applies deadline changes and returns the alarms to set.
     pub fn apply(&mut self, now: Millis, timers: &[(String, Timer)]) -> Vec<(Millis, Alarm)> {
         let mut alarms = Vec::new();
         for (id, timer) in timers {
@@ -92,7 +92,7 @@ impl Deadlines {
         alarms
     }
 
-    /// An alarm went off: what is overdue; and the next alarm when nothing is.
+    /// Checks a member's deadlines when its alarm fires. Also returns the next alarm to set, if any.
     pub fn look(&mut self, now: Millis, id: &str) -> (Overdue, Option<(Millis, Alarm)>) {
         let Some(due) = self.0.get_mut(id) else { return (Overdue::No, None) };
         if due.alarm.is_some_and(|at| at <= now) {

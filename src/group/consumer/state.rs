@@ -1,5 +1,4 @@
-//! The durable state of a consumer group: what its records say, and indexes made of that. Only [`State::replay`]
-//! changes it.
+//! The durable state of a consumer group and the indexes derived from it. Only [`State::replay`] changes it.
 
 use super::member::{Member, Partitions, each_held};
 use super::record::{Record, Resolved};
@@ -8,37 +7,37 @@ use crate::group::Topics;
 use crate::types::{Epoch, Millis, Partition, TopicId};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// How often something is there.
+/// Reference counts by name.
 pub(super) type Counts = BTreeMap<String, usize>;
 
-/// What the records of a group say.
+/// The state built from a group's records.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct State {
     pub epoch: Epoch,
     pub metadata_hash: i64,
-    /// The epoch of the targets: never larger than the group's.
+    /// Epoch of the target assignment. Never greater than the group epoch.
     pub target_epoch: Epoch,
     pub target_time: Millis,
     pub members: BTreeMap<String, Member>,
     pub targets: BTreeMap<String, Partitions>,
     pub resolved: BTreeMap<String, Resolved>,
-    /// A record of Kafka before 4.1 that is still to be deleted.
+    /// A type 4 record from Kafka before 4.1 still needs a tombstone.
     pub has_partition_metadata: bool,
 
-    // From here on: indexes.
+    // The remaining fields are indexes.
     pub static_members: BTreeMap<String, String>,
     pub names: Counts,
     pub regexes: Counts,
     pub assignors: Counts,
-    /// Assignors of the members that speak the classic protocol.
+    /// Assignors supported by classic protocol members.
     pub protocols: Counts,
     pub classic_members: usize,
-    /// Who holds a partition, whether it may still read it or has to give it back.
+    /// The member that holds each partition, including partitions pending revocation.
     pub owners: BTreeMap<(TopicId, Partition), String>,
 }
 
 impl Default for State {
-    /// Without any record: Kafka counts the epochs of a group from 1, which is that of nobody with nothing.
+    /// As in Kafka, a new group starts at epoch 1, with no members and an empty target assignment.
     fn default() -> State {
         State {
             epoch: 1,
@@ -79,7 +78,7 @@ pub(super) fn sub(counts: &mut Counts, key: &str) {
 }
 
 impl State {
-    /// Takes one record in. Records may come again, and in any order that compaction leaves.
+    /// Applies one record. Tolerates duplicates and any order that compaction can produce.
     pub fn replay(&mut self, record: &Record) {
         match record {
             Record::Epoch(Some((epoch, hash))) => (self.epoch, self.metadata_hash) = (*epoch, *hash),
@@ -143,7 +142,7 @@ impl State {
         self.members.insert(member.id.clone(), member);
     }
 
-    /// Removes a member from the group and its indexes; its target stays.
+    /// Removes a member from the group and its indexes, but keeps its target assignment.
     fn take(&mut self, id: &str) -> Option<Member> {
         let member = self.members.remove(id)?;
         let instance = member.instance_id.as_ref();
@@ -163,18 +162,18 @@ impl State {
         Some(member)
     }
 
-    /// The static member of an instance id.
+    /// Looks up a static member by instance id.
     pub fn static_member(&self, instance_id: &str) -> Option<&Member> {
         self.members.get(self.static_members.get(instance_id)?)
     }
 
-    /// What a member shall have; nothing when no target was computed for it.
+    /// A member's target assignment, or an empty one if none was computed.
     pub fn target(&self, id: &str) -> &Partitions {
         const NOTHING: &Partitions = &Partitions::new();
         self.targets.get(id).unwrap_or(NOTHING)
     }
 
-    /// The records after which nothing is left of the group.
+    /// The tombstones that delete the group.
     pub fn tombstones(&self) -> Vec<Record> {
         let ids: BTreeSet<&String> = self.members.keys().chain(self.targets.keys()).collect();
         let mut records = Vec::with_capacity(ids.len() * 3 + 3);
@@ -188,7 +187,7 @@ impl State {
         records
     }
 
-    /// The checksum of the topics that the group would be subscribed to with these counts and patterns.
+    /// The metadata hash of the topics subscribed to through `names` and `regexes`.
     pub fn hash(names: &Counts, regexes: &Counts, resolved: &BTreeMap<String, Resolved>, topics: &dyn Topics) -> i64 {
         let matched = resolved.iter().filter(|(regex, _)| regexes.contains_key(*regex));
         let matched = matched.flat_map(|(_, resolved)| resolved.topics.iter());

@@ -1,11 +1,11 @@
-//! A checksum of a group's topics that tells when they changed.
+//! The metadata hash, which detects changes to a group's subscribed topics.
 
 use crate::group::Topics;
 
-/// A checksum of the topics among `names` that exist: it differs when one of them is made, deleted or gets partitions.
+/// Hashes the existing topics among `names`. The hash changes when one is created, is deleted or gains partitions.
 ///
-/// CRC-64 of id, name and partition count, where Apache Kafka takes XXH3 (KIP-1101): a group that moves from one to
-/// the other is balanced once more and no harm is done. `names` must be sorted; 0 when none of them exists.
+/// It is a CRC-64 of id, name and partition count. Apache Kafka uses XXH3 (KIP-1101), so a group that moves between the
+/// two has one extra, harmless rebalance. `names` must be sorted. Returns 0 if none of the topics exists.
 pub fn metadata_hash<'n>(names: impl Iterator<Item = &'n str>, topics: &dyn Topics) -> i64 {
     let mut digest = crc_fast::Digest::new(crc_fast::CrcAlgorithm::Crc64Nvme);
     let mut any = false;

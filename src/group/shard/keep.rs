@@ -1,4 +1,4 @@
-//! What can be asked of a group besides membership: its offsets, what it is, its end.
+//! Group requests other than membership: offset commit, fetch and delete, and describing and deleting groups.
 
 use super::{Group, Shard, gone, not_found};
 use crate::error::ErrorCode;
@@ -34,7 +34,7 @@ impl Shard {
                     }
                 }
             }
-            // Who only keeps offsets has no members: its group is made by what it commits.
+            // A commit without membership creates the group implicitly.
             None if request.who.generation < 0 => {}
             None if request.version >= 9 => return Err(not_found(id)),
             None => return Err(ErrorCode::IllegalGeneration.into()),
@@ -55,7 +55,7 @@ impl Shard {
                 codes.push(ErrorCode::None);
                 let (group, topic_name) = (id.to_string().into(), topic.name.clone().into());
                 let key = OffsetCommitKey { group, topic: topic_name, partition };
-                // The form that has a time to live has no place for an epoch and a topic's id.
+                // The record version with an expiry time has no leader epoch or topic id.
                 let (leader_epoch, topic_id) =
                     if expire_timestamp == -1 { (leader_epoch, topic.id) } else { (-1, TopicId::ZERO) };
                 let value = OffsetCommitValue {
@@ -72,12 +72,12 @@ impl Shard {
         Ok(Reply::Committed(codes))
     }
 
-    /// OffsetFetch. A group that is not there has committed nothing.
+    /// OffsetFetch. An unknown group has no committed offsets.
     pub(super) fn fetch(&self, id: &GroupId, request: FetchOffsets) -> Result<Reply, Refusal> {
         if let Some(Group::Consumer(group)) = self.groups.get(id) {
             group.check_fetch(request.member_id.as_deref(), request.member_epoch)?;
         }
-        // One that is named a million times does not get a million answers.
+        // Deduplicate partitions, so that repeating one cannot inflate the response.
         let mut named: BTreeMap<String, BTreeSet<Partition>> = BTreeMap::new();
         let told = match request.topics {
             Some(topics) => topics

@@ -1,5 +1,4 @@
-//! Consumer groups (KIP-848), members of the classic protocol in them, and the way from one protocol to the other while
-//! the group lives.
+//! Requests to consumer groups (KIP-848), including those of classic protocol members, and online migration.
 
 use super::{ConsumerGroup, Group, Shard, consumer, gone, not_found};
 use crate::error::ErrorCode;
@@ -9,8 +8,8 @@ use crate::group::{Cx, GroupId, Outcome, Record, Refusal};
 use std::sync::Arc;
 
 impl Shard {
-    /// ConsumerGroupHeartbeat. The first one makes the group: of nothing, of a classic group without members, or of a
-    /// living classic group, when the settings allow that.
+    /// Handles ConsumerGroupHeartbeat. The first one creates the group, converts an empty classic group, or upgrades an
+    /// active classic group if the settings allow it.
     pub(super) fn consume(
         &mut self,
         cx: &Cx<'_>,
@@ -40,14 +39,14 @@ impl Shard {
             Some(_) if request.member_epoch < consumer::JOIN_EPOCH => {
                 return Err(Refusal::new(ErrorCode::GroupIdNotFound, format!("Group {id} is not a consumer group.")));
             }
-            // It was silent for long, and its group ended or became a classic one. Kafka answers GROUP_ID_NOT_FOUND, at
-            // which clients give up; at this they join again.
+            // The member timed out, and its group has since been deleted or downgraded. Kafka returns
+            // GROUP_ID_NOT_FOUND, which is fatal to clients. UNKNOWN_MEMBER_ID makes them rejoin.
             None | Some(_) => {
                 let message = format!("Member {} is not a member of group {id}.", request.member_id);
                 return Err(Refusal::new(ErrorCode::UnknownMemberId, message));
             }
         };
-        // Nothing has changed before this heartbeat is let in.
+        // Build the group separately, so that a rejected heartbeat changes nothing.
         let mut group = ConsumerGroup::new(id);
         records.iter().for_each(|record| group.replay(record));
         let mut alarms = if records.is_empty() { Vec::new() } else { group.loaded(cx) };
@@ -67,7 +66,7 @@ impl Shard {
         Ok(Reply::Consuming(Box::new(decision.reply.reply)))
     }
 
-    /// Does what a consumer group has decided; its end as such may be a classic group's beginning.
+    /// Applies a consumer group's decision, including a downgrade to a classic group.
     pub(super) fn take<A>(
         &mut self,
         cx: &Cx<'_>,
@@ -90,7 +89,7 @@ impl Shard {
 
     /// JoinGroup to a consumer group.
     pub(super) fn join_mixed(&mut self, cx: &Cx<'_>, id: &GroupId, request: Join, all: &mut Outcome) -> Reply {
-        let Some(Group::Consumer(group)) = self.groups.get_mut(id) else { unreachable!("the caller has looked") };
+        let Some(Group::Consumer(group)) = self.groups.get_mut(id) else { unreachable!("the caller checked the group type") };
         match group.join(cx, &request) {
             Err(refusal) => Joined::refused(refusal.code, ""),
             Ok(decision) => Reply::Join(Box::new(self.take(cx, id, decision, all))),
@@ -99,16 +98,16 @@ impl Shard {
 
     /// SyncGroup to a consumer group.
     pub(super) fn sync_mixed(&mut self, cx: &Cx<'_>, id: &GroupId, request: Sync, all: &mut Outcome) -> Reply {
-        let Some(Group::Consumer(group)) = self.groups.get_mut(id) else { unreachable!("the caller has looked") };
+        let Some(Group::Consumer(group)) = self.groups.get_mut(id) else { unreachable!("the caller checked the group type") };
         match group.sync(cx, &request) {
             Err(refusal) => Reply::Refused(refusal),
             Ok(decision) => self.take(cx, id, decision, all),
         }
     }
 
-    /// Heartbeat of the classic protocol to a consumer group.
+    /// Classic protocol Heartbeat to a consumer group.
     pub(super) fn heartbeat_mixed(&mut self, cx: &Cx<'_>, id: &GroupId, who: Identity, all: &mut Outcome) -> Reply {
-        let Some(Group::Consumer(group)) = self.groups.get_mut(id) else { unreachable!("the caller has looked") };
+        let Some(Group::Consumer(group)) = self.groups.get_mut(id) else { unreachable!("the caller checked the group type") };
         match group.classic_heartbeat(cx, &who) {
             Err(refusal) => Reply::Refused(refusal),
             Ok(decision) => self.take(cx, id, decision, all).into(),
@@ -117,7 +116,7 @@ impl Shard {
 
     /// LeaveGroup to a consumer group.
     pub(super) fn leave_mixed(&mut self, cx: &Cx<'_>, id: &GroupId, leavers: &[Leaver], all: &mut Outcome) -> Reply {
-        let Some(Group::Consumer(group)) = self.groups.get_mut(id) else { unreachable!("the caller has looked") };
+        let Some(Group::Consumer(group)) = self.groups.get_mut(id) else { unreachable!("the caller checked the group type") };
         let decision = group.leave(cx, leavers);
         Reply::Leave(self.take(cx, id, decision, all))
     }

@@ -1,4 +1,4 @@
-//! Every state of a classic group, and every error.
+//! State transitions and errors of a classic group.
 
 use super::{TWO, after_two, check, check_with};
 use expect_test::expect;
@@ -35,7 +35,7 @@ fn two_members_come_to_share() {
     );
 }
 
-/// A rebalance that comes before the leader has spoken takes away what was shared out before, as in Kafka.
+/// As in Kafka, a rebalance that starts before the leader's SyncGroup hides the previous assignment.
 #[test]
 fn what_was_shared_out_last_is_shown_until_a_rebalance_is_interrupted() {
     after_two(

@@ -1,4 +1,4 @@
-//! How large a group and its records may become.
+//! Limits on group size and record size.
 
 use super::{after_two, check_with};
 use expect_test::expect;
@@ -28,7 +28,7 @@ fn a_full_group_takes_nobody() {
     );
 }
 
-/// Somebody new is faster than a member of a full group: the member is left out, and it was the last one that was awaited.
+/// A new member joins a full group before an existing one rejoins. Rejecting the latter completes the join phase.
 #[test]
 fn who_is_left_out_holds_nobody_up() {
     check_with(

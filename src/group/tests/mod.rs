@@ -1,4 +1,4 @@
-//! Stories of the classic protocol and of offsets, told to one shard.
+//! Scripted tests of the classic protocol and offsets on one shard.
 
 mod classic;
 mod limits;
@@ -11,16 +11,16 @@ mod teller;
 use expect_test::Expect;
 use teller::Teller;
 
-/// A group that does not wait for its first members.
+/// Disables the initial rebalance delay.
 const AT_ONCE: &str = "group.initial.rebalance.delay.ms=0\n";
-/// Two members, `a` leads: generation 1 of both is stable.
+/// Sets up a stable group in generation 1 with members `a` (the leader) and `b`.
 const TWO: &str = "join a; join b; join a; join b; time 0; sync b gen=1; sync a gen=1 gives=a:0,b:1";
 
 fn check(story: &str, expected: Expect) {
     expected.assert_eq(&Teller::new(AT_ONCE).tell(story));
 }
 
-/// Tells what comes after [`TWO`].
+/// Runs a script after [`TWO`] and checks only that script's output.
 fn after_two(story: &str, expected: Expect) {
     let whole = Teller::new(AT_ONCE).tell(&format!("{TWO}; time 0; {story}"));
     let told = whole.split_once("> time 0\n").and_then(|(_, rest)| rest.split_once("> time 0\n"));

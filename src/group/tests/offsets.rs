@@ -1,4 +1,4 @@
-//! Committed offsets: who may, what is kept, and for how long.
+//! Committed offsets: validation, storage and retention.
 
 use super::{after_two, check, check_with};
 use expect_test::expect;
@@ -325,7 +325,7 @@ fn a_group_that_is_not_there() {
     );
 }
 
-/// Offsets of a group count from when its last member went, also for a coordinator that has not seen it go.
+/// Retention counts from when the last member left, even if the coordinator has restarted since.
 #[test]
 fn a_quiet_partition_keeps_its_offset_over_a_restart() {
     check_with(

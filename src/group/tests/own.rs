@@ -1,4 +1,4 @@
-//! Groups with settings of their own: the interval in a heartbeat's answer, and how long a member may be silent.
+//! Per-group overrides of the heartbeat interval and session timeout.
 
 use super::teller::TwoTopics;
 use crate::config::{BrokerSettings, group_config};
@@ -8,7 +8,7 @@ use crate::group::{Command, Cx, NO_OWN, OwnSettings, Reply, Shard};
 use crate::types::{Epoch, Millis, Uuid};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A shard whose members speak the protocol of KIP-848, each the only one of its group.
+/// A shard of KIP-848 groups with one member each.
 struct World {
     shard: Shard,
     broker: BrokerSettings,
@@ -45,7 +45,8 @@ impl World {
         what(&mut self.shard, &cx)
     }
 
-    /// The only member of a group is heard of, for the first time or again; what comes back is the interval that it is told.
+    /// Sends a heartbeat for the group's only member, joining if needed. Returns the heartbeat interval in the
+    /// response.
     fn beat(&mut self, now: Millis, group: &str) -> Result<i32, ErrorCode> {
         let member_epoch = self.epochs.get(group).copied().unwrap_or(JOIN_EPOCH);
         let joins = member_epoch == JOIN_EPOCH;
@@ -65,7 +66,7 @@ impl World {
                 Ok(reply.heartbeat_interval_ms)
             }
             Some((_, Reply::Refused(refusal))) => Err(refusal.code),
-            other => panic!("no answer to a heartbeat: {other:?}"),
+            other => panic!("unexpected reply to a heartbeat: {other:?}"),
         }
     }
 
@@ -81,13 +82,13 @@ fn a_living_group_has_them_with_its_next_heartbeat() {
     world.tune("tuned", &[("consumer.session.timeout.ms", "50000"), ("consumer.heartbeat.interval.ms", "6000")]);
     assert_eq!((world.beat(1_000, "tuned"), world.beat(1_000, "plain")), (Ok(6_000), Ok(5_000)));
     world.wake(46_000);
-    assert_eq!(world.beat(46_000, "plain"), Err(ErrorCode::UnknownMemberId), "45 s of silence");
+    assert_eq!(world.beat(46_000, "plain"), Err(ErrorCode::UnknownMemberId), "45 s without a heartbeat");
     world.wake(50_999);
     assert_eq!(world.beat(50_999, "tuned"), Ok(6_000));
     world.own.clear();
-    assert_eq!(world.beat(51_000, "tuned"), Ok(5_000), "the broker's again");
+    assert_eq!(world.beat(51_000, "tuned"), Ok(5_000), "the broker's interval applies again");
     world.wake(96_000);
-    assert_eq!(world.beat(96_000, "tuned"), Err(ErrorCode::UnknownMemberId), "45 s of silence, again");
+    assert_eq!(world.beat(96_000, "tuned"), Err(ErrorCode::UnknownMemberId), "the broker's 45 s timeout applies again");
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! What a group is after a restart of its coordinator.
+//! Group state after a coordinator restart.
 
 use super::{after_two, check};
 use expect_test::expect;
@@ -61,8 +61,8 @@ fn an_id_that_was_given_out_is_forgotten_by_a_restart() {
     );
 }
 
-/// A member of the classic protocol waits for a partition that the last member of the consumer protocol has held: that
-/// it has to join again is known even when the coordinator stops right after the other one has left.
+/// A classic member waits for a partition held by the last consumer protocol member. It must still be asked to rejoin
+/// if the coordinator restarts right after that member leaves.
 #[test]
 fn a_group_that_was_a_consumer_group_is_rebalanced_after_a_restart() {
     check(

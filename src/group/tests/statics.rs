@@ -144,7 +144,7 @@ fn static_members_keep_their_place_until_their_session_ends() {
 
 #[test]
 fn static_members_that_all_died_in_a_rebalance_do_not_stay() {
-    // b waits for what a, who leads, never shares out: when a is gone, nobody looks after b but the group itself.
+    // b waits for an assignment that the leader a never sends. Once a expires, b's session must expire too.
     check(
         "join a static=one; join b static=two session=9000; time 0; sync b gen=1 static=two; time 9000; time 10000; \
          time 20000; time 80000; list",

@@ -1,5 +1,5 @@
-//! The teller: turns a story's lines into commands to one shard, and what comes of them into lines. Members have names;
-//! their ids are the teller's business. All commands are to the group `g`.
+//! Runs a script of commands against group `g` on one shard and returns a transcript. Scripts refer to members by name,
+//! and the runner tracks their ids.
 
 use crate::config::{BrokerSettings, parse_properties};
 use crate::error::ErrorCode;
@@ -31,20 +31,20 @@ impl Topics for TwoTopics {
     }
 }
 
-/// One story in the telling.
+/// The state of one script run.
 pub struct Teller {
     settings: BrokerSettings,
     shard: Shard,
     now: Millis,
     token: Token,
     ids: BTreeMap<String, String>,
-    /// Who asked, by token.
+    /// The sender of each pending request.
     asked: BTreeMap<Token, String>,
     log: Vec<(Millis, Vec<u8>, Option<Vec<u8>>)>,
     out: String,
 }
 
-/// The words of a line: `name=value` pairs, and the rest.
+/// A command's arguments, both `name=value` pairs and positional ones.
 struct Words<'a>(Vec<&'a str>);
 
 impl<'a> Words<'a> {
@@ -57,7 +57,7 @@ impl<'a> Words<'a> {
 }
 
 impl Teller {
-    /// A shard without groups, under settings that differ from the defaults by `properties`.
+    /// Creates an empty shard with `properties` applied over the default settings.
     pub fn new(properties: &str) -> Teller {
         let entries = parse_properties(properties).expect("properties");
         let (settings, _) = BrokerSettings::load(&entries).expect("settings");
@@ -73,7 +73,7 @@ impl Teller {
         }
     }
 
-    /// Tells a story; returns what happened, line by line.
+    /// Runs a script and returns its transcript.
     pub fn tell(mut self, story: &str) -> String {
         for line in story.split(';').map(str::trim) {
             writeln!(self.out, "> {line}").unwrap();
@@ -116,27 +116,27 @@ impl Teller {
         let outcome = decide(&mut self.shard, &cx);
         for record in &outcome.records {
             let (key, value) = record.encode();
-            let read = Record::decode(&key, value.as_deref()).expect("a record").expect("of a known type");
-            assert_eq!(&read, record, "a record reads back");
+            let read = Record::decode(&key, value.as_deref()).expect("the record decodes").expect("the record type is known");
+            assert_eq!(&read, record, "the record must round-trip");
             let line = self.record(record);
             writeln!(self.out, "record {line}").unwrap();
             self.log.push((self.now, key, value));
         }
         for (token, reply) in outcome.replies {
-            let who = self.asked.remove(&token).expect("somebody asked, once");
+            let who = self.asked.remove(&token).expect("each request gets exactly one reply");
             let line = self.reply(&who, reply);
             writeln!(self.out, "{who}: {line}").unwrap();
         }
     }
 
-    /// The shard is gone; another one reads the log. Who waits is gone, too.
+    /// Replaces the shard with one loaded from the log. Pending requests are dropped.
     fn restart(&mut self) {
         let waiting: Vec<Token> = self.shard.abandon();
         waiting.iter().for_each(|token| drop(self.asked.remove(token)));
-        assert!(self.asked.is_empty(), "nobody else waits: {:?}", self.asked);
+        assert!(self.asked.is_empty(), "requests are still pending: {:?}", self.asked);
         self.shard = Shard::default();
         for (written_at, key, value) in &self.log {
-            let record = Record::decode(key, value.as_deref()).expect("a record").expect("of a known type");
+            let record = Record::decode(key, value.as_deref()).expect("the record decodes").expect("the record type is known");
             self.shard.load(&record, *written_at);
         }
         self.decide(|shard, cx| shard.loaded(cx));
@@ -152,7 +152,7 @@ impl Teller {
         };
         let list = |text: Option<&str>| -> Vec<(String, Vec<u8>)> {
             let pairs = text.unwrap_or_default().split(',').filter_map(|pair| pair.split_once(':'));
-            // BIG is more than a record may hold.
+            // BIG exceeds the maximum record size.
             let bytes = |value: &str| if value == "BIG" { vec![b'x'; 10_001] } else { value.as_bytes().to_vec() };
             pairs.map(|(name, value)| (name.to_owned(), bytes(value))).collect()
         };
@@ -217,7 +217,7 @@ impl Teller {
             "forget-offset" => Command::DeleteOffsets(vec![(name.clone(), vec![0])]),
             "describe" => Command::Describe,
             "delete" => Command::Delete,
-            other => panic!("no such line: {other}"),
+            other => panic!("no such command: {other}"),
         };
         self.token += 1;
         let token = self.token;
@@ -225,7 +225,7 @@ impl Teller {
         self.decide(|shard, cx| shard.submit(cx, token, "g", command));
     }
 
-    /// The id of a member; one that was never given any is meant as it is written.
+    /// A member's id, or empty if it has none. `nobody` and `stranger` stand for an empty and an unknown id.
     fn id_of(&self, name: &str) -> String {
         match name {
             "nobody" => String::new(),
@@ -262,7 +262,7 @@ impl Teller {
                 let mut line = String::from("offsets");
                 for (topic, partitions) in topics {
                     for (partition, at) in partitions {
-                        let at = at.expect("all that there are");
+                        let at = at.expect("fetching all offsets returns only committed ones");
                         write!(line, " {topic}-{partition}={}/{}@{}", at.offset, at.metadata, at.leader_epoch).unwrap();
                     }
                 }
@@ -302,7 +302,7 @@ impl Teller {
     }
 }
 
-/// A consumer's metadata, version 0.
+/// Serializes a version 0 consumer subscription.
 fn subscription(topics: &str) -> Vec<u8> {
     let topics: Vec<&str> = topics.split(',').collect();
     let mut w = crate::wire::Writer::new();

@@ -1,7 +1,8 @@
-//! Uniform, where members want different topics: nobody could take a partition from somebody who has two more.
+//! The uniform assignor for heterogeneous subscriptions. It balances until no member could take a partition from a
+//! member that has at least two more.
 //!
-//! Members keep what they have; what is free goes to whoever has least; then topic by topic partitions move from the
-//! fullest to the emptiest subscriber until no topic can be improved.
+//! Members keep their current partitions, and unassigned partitions go to the least loaded subscriber. Then, topic by
+//! topic, partitions move from the most loaded to the least loaded subscriber until no topic can be improved.
 
 use super::{Subscriber, all, by_member, owners};
 use crate::group::consumer::member::Partitions;
@@ -9,8 +10,8 @@ use crate::types::{Partition, TopicId};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Rounds over all topics at most. Each move brings the sizes closer together, so that it ends anyway; this bounds the
-/// time that one assignment takes. Apache Kafka has the same bound.
+/// Maximum number of balancing rounds over all topics. Every move improves the balance, so the loop terminates anyway;
+/// the limit bounds the time of one assignment. Apache Kafka has the same limit.
 const ROUNDS_MAX: usize = 16;
 
 type Owners = BTreeMap<(TopicId, Partition), usize>;
@@ -28,7 +29,7 @@ pub(super) fn assign(members: &[Subscriber<'_>], counts: &BTreeMap<TopicId, i32>
         sizes[*at] += 1;
     }
 
-    // Topics with much to share among few come first: they leave the least choice.
+    // Topics with the most partitions per subscriber come first, because they are the most constrained.
     let mut order: Vec<(TopicId, &Vec<usize>)> = subscribers.iter().map(|(topic, of)| (*topic, of)).collect();
     let load =
         |topic: &TopicId, of: &[usize]| i64::from(counts.get(topic).copied().unwrap_or(0)) * 1000 / of.len() as i64;
@@ -55,7 +56,7 @@ pub(super) fn assign(members: &[Subscriber<'_>], counts: &BTreeMap<TopicId, i32>
     by_member(members.len(), owners)
 }
 
-/// Moves partitions of one topic until none of its owners has two more than any of its subscribers; says how many.
+/// Moves partitions of one topic until no owner has two more than any subscriber. Returns the number of moves.
 fn balance(topic: TopicId, subscribers: &[usize], sizes: &mut [usize], owners: &mut Owners) -> usize {
     let mut own: BTreeMap<usize, Vec<Partition>> = BTreeMap::new();
     for ((_, partition), at) in owners.range((topic, Partition::MIN)..=(topic, Partition::MAX)) {

@@ -1,7 +1,6 @@
-//! Server-side assignors: who shall read which partition. Racks are not looked at, as in Apache Kafka 4.
+//! Server-side partition assignors. As in Apache Kafka 4, they ignore racks.
 //!
-//! Every partition of a subscribed topic goes to exactly one member that is subscribed to it; the same input gives the
-//! same output.
+//! Every partition of a subscribed topic goes to exactly one of its subscribers. Assignment is deterministic.
 
 mod mixed;
 mod range;
@@ -15,17 +14,17 @@ use crate::types::{Partition, TopicId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-/// A way to share partitions out.
+/// A partition assignment strategy.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Assignor {
-    /// As evenly as possible over all topics; members keep what they have as far as that allows.
+    /// Balances partitions across all topics and keeps existing assignments where the balance allows.
     Uniform,
-    /// A run of neighbouring partitions of each topic: member n of one topic is member n of the next.
+    /// Gives each member a contiguous range of each topic, using the same member order for every topic.
     Range,
 }
 
 impl Assignor {
-    /// Kafka's name.
+    /// The assignor's name in Kafka.
     pub fn name(self) -> &'static str {
         match self {
             Assignor::Uniform => "uniform",
@@ -33,14 +32,14 @@ impl Assignor {
         }
     }
 
-    /// The assignor of a name, as in `group.consumer.assignors`.
+    /// Looks up an assignor by its name in `group.consumer.assignors`.
     pub fn from_name(name: &str) -> Option<Assignor> {
         [Assignor::Uniform, Assignor::Range].into_iter().find(|assignor| assignor.name() == name)
     }
 
-    /// The target of each member, in the order of `members`.
+    /// Computes the target assignment of each member, in the order of `members`.
     ///
-    /// `counts` has the number of partitions of each topic that exists; a topic that is not in it is nobody's.
+    /// `counts` holds the partition count of each existing topic. Other topics are not assigned.
     pub fn assign(self, members: &[Subscriber<'_>], counts: &BTreeMap<TopicId, i32>) -> Vec<Partitions> {
         if members.is_empty() {
             return Vec::new();
@@ -53,16 +52,15 @@ impl Assignor {
     }
 }
 
-/// A member, as an assignor sees it.
+/// A member as input to an assignor.
 #[derive(Clone, Debug)]
 pub struct Subscriber<'a> {
-    /// Its id.
     pub id: &'a str,
-    /// Its name across restarts.
+    /// The `group.instance.id` of a static member.
     pub instance_id: Option<&'a str>,
-    /// What it wants to read; members that want the same may share it.
+    /// The subscribed topics. Members with the same subscription may share one set.
     pub topics: Rc<BTreeSet<TopicId>>,
-    /// Its target until now.
+    /// The member's current target assignment.
     pub current: &'a Partitions,
 }
 
@@ -71,7 +69,7 @@ fn is_homogeneous(members: &[Subscriber<'_>]) -> bool {
     members.iter().all(|member| Rc::ptr_eq(&member.topics, first) || member.topics == *first)
 }
 
-/// The member that has each partition now, by its place in `members`; what nobody may keep is not in it.
+/// Maps each partition to its current owner's index in `members`, omitting partitions the owner may not keep.
 fn owners(members: &[Subscriber<'_>], counts: &BTreeMap<TopicId, i32>) -> BTreeMap<(TopicId, Partition), usize> {
     let mut owners = BTreeMap::new();
     for (at, member) in members.iter().enumerate() {
@@ -85,7 +83,7 @@ fn owners(members: &[Subscriber<'_>], counts: &BTreeMap<TopicId, i32>) -> BTreeM
     owners
 }
 
-/// Partitions by member from members by partition.
+/// Inverts a partition-to-owner map into partitions per member.
 fn by_member(members: usize, owners: BTreeMap<(TopicId, Partition), usize>) -> Vec<Partitions> {
     let mut targets = vec![Partitions::new(); members];
     for ((topic, partition), at) in owners {
@@ -94,7 +92,7 @@ fn by_member(members: usize, owners: BTreeMap<(TopicId, Partition), usize>) -> V
     targets
 }
 
-/// All partitions of the topics that somebody is subscribed to.
+/// Iterates over all partitions of `topics`.
 fn all<'c>(
     topics: impl Iterator<Item = &'c TopicId> + 'c,
     counts: &'c BTreeMap<TopicId, i32>,

@@ -1,4 +1,4 @@
-//! Range: for each topic its subscribers in order, each with a run of neighbouring partitions.
+//! The range assignor: each subscriber of a topic gets a contiguous range of its partitions.
 
 use super::Subscriber;
 use crate::group::consumer::member::Partitions;

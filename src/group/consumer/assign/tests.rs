@@ -1,4 +1,4 @@
-//! What must hold of every assignment, and what it looks like for a few groups.
+//! Property tests and examples for the assignors.
 
 use super::{Assignor, Subscriber};
 use crate::group::consumer::member::Partitions;
@@ -14,7 +14,7 @@ fn topic(at: usize) -> TopicId {
 #[derive(Clone, Debug)]
 struct Group {
     counts: Vec<i32>,
-    /// Of each member: the topics it wants and the partitions it has.
+    /// Each member's subscribed topics and current partitions.
     members: Vec<(BTreeSet<usize>, Partitions)>,
     statics: bool,
 }
@@ -51,7 +51,7 @@ fn size(partitions: &Partitions) -> usize {
     partitions.values().map(BTreeSet::len).sum()
 }
 
-/// How many partitions of `target` the member does not have yet.
+/// Counts the partitions in `targets` that their members do not have yet.
 fn moves(group: &Group, targets: &[Partitions]) -> usize {
     let new = |(had, target): (&Partitions, &Partitions)| -> usize {
         target
@@ -67,7 +67,7 @@ fn every_partition_has_one_subscribed_owner(group: &Group, targets: &[Partitions
     for ((topics, _), target) in group.members.iter().zip(targets) {
         for (id, partitions) in target {
             let at = usize::from(id.0[0]) - 1;
-            assert!(topics.contains(&at), "a member got {id} without having asked for it");
+            assert!(topics.contains(&at), "a member was assigned {id} without subscribing to it");
             assert!(!partitions.is_empty(), "an empty set is written for {id}");
             for partition in partitions {
                 assert!(*partition >= 0 && *partition < group.counts[at], "{id}-{partition} does not exist");
@@ -79,14 +79,14 @@ fn every_partition_has_one_subscribed_owner(group: &Group, targets: &[Partitions
     assert_eq!(seen.len() as i32, wanted, "partitions without an owner");
 }
 
-/// Nobody who wants a partition has two less than its owner.
+/// No subscriber of a partition's topic has at least two partitions fewer than its owner.
 fn nothing_can_be_improved(group: &Group, targets: &[Partitions]) {
     for (from, target) in targets.iter().enumerate() {
         for id in target.keys() {
             let at = usize::from(id.0[0]) - 1;
             for (to, (topics, _)) in group.members.iter().enumerate().filter(|(_, (topics, _))| topics.contains(&at)) {
                 let (large, small) = (size(&targets[from]), size(&targets[to]));
-                assert!(large <= small + 1, "m{from} has {large}, m{to} has {small}, both want {id}: {topics:?}");
+                assert!(large <= small + 1, "m{from} has {large}, m{to} has {small}, both subscribe to {id}: {topics:?}");
             }
         }
     }
@@ -139,7 +139,7 @@ proptest! {
         prop_assert_eq!(again.run(Assignor::Uniform), targets);
     }
 
-    /// One more member takes its share and nothing else moves.
+    /// Only the partitions assigned to the new member move.
     #[test]
     fn uniform_moves_only_the_new_members_share(group in group(true)) {
         let mut more = group.with(group.run(Assignor::Uniform));
@@ -149,7 +149,7 @@ proptest! {
         prop_assert_eq!(moves(&more, &targets), size(targets.last().unwrap()));
     }
 
-    /// What a member leaves behind moves and nothing else.
+    /// Only the partitions of the departed member move.
     #[test]
     fn uniform_moves_only_what_a_member_leaves(group in group(true)) {
         let mut less = group.with(group.run(Assignor::Uniform));
@@ -174,7 +174,7 @@ proptest! {
                 let least = *count as usize / subscribers.len();
                 prop_assert!((least..=least + 1).contains(&of.len()));
                 if let (Some(first), Some(last)) = (of.first(), of.last()) {
-                    prop_assert_eq!((last - first + 1) as usize, of.len(), "not a run");
+                    prop_assert_eq!((last - first + 1) as usize, of.len(), "not a contiguous range");
                 }
             }
         }

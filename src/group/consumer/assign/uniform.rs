@@ -1,4 +1,4 @@
-//! Uniform, where all members want the same topics: member sizes differ by one at most, and nothing moves that need not.
+//! The uniform assignor for identical subscriptions. Assignment sizes differ by at most one, with minimal movement.
 
 use super::{Subscriber, all, by_member, owners};
 use crate::group::consumer::member::Partitions;
@@ -11,8 +11,8 @@ pub(super) fn assign(members: &[Subscriber<'_>], counts: &BTreeMap<TopicId, i32>
     let least = partitions.len() / members.len();
     let mut extras = partitions.len() % members.len();
 
-    // A member keeps up to `least`, and one more while there are extras: those who have them first, so that an extra
-    // moves only when there are more of them than members who may keep one.
+    // Each member's quota is `least`, plus one while extras remain. Members that already have more than `least` get the
+    // extras first, which minimizes movement.
     let mut quotas = vec![least; members.len()];
     let mut sizes = vec![0; members.len()];
     for at in owners.values() {
@@ -45,6 +45,6 @@ pub(super) fn assign(members: &[Subscriber<'_>], counts: &BTreeMap<TopicId, i32>
             owners.insert(partition, at);
         }
     }
-    assert!(free.is_empty(), "the quotas add up to all partitions");
+    assert!(free.is_empty(), "the quotas must add up to the number of partitions");
     by_member(members.len(), owners)
 }

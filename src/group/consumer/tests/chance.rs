@@ -1,9 +1,9 @@
-//! Twenty clients of both protocols, lost requests, lost answers, pauses, crashes, restarts of the coordinator, topics
-//! that change; all from a seed. At no time do two clients read the same partition, and once it is quiet every
-//! partition is read by one that asked for it.
+//! Seeded simulation of twenty clients of both protocols, with lost requests and responses, pauses, crashes,
+//! coordinator restarts and topic changes. No two clients may ever consume the same partition, and once the faults
+//! stop, every subscribed partition must be consumed by a subscriber.
 //!
-//! A client keeps to its protocol: it stops reading what it may not read before it says so, and it stops reading
-//! everything when it has had no answer for as long as its session.
+//! Clients follow the protocol: they stop consuming a revoked partition before acknowledging it, and stop consuming
+//! altogether after a session timeout without a response.
 
 use super::TopicTable;
 use super::teller::{settings, subscription};
@@ -21,14 +21,14 @@ use std::collections::{BTreeMap, BTreeSet};
 const CLIENTS: usize = 20;
 const STEPS: usize = 250;
 const SESSION_MS: i64 = 20_000;
-/// Longer than two sessions: a client that lost an answer learns within one that it shall give back, and may be silent
-/// for another.
+/// Longer than two session timeouts: a client that lost a response may take one to learn of a revocation and another to
+/// acknowledge it.
 const REBALANCE_MS: i32 = 60_000;
-/// A client is heard of at least so often while all is well.
+/// Heartbeat interval once the faults have stopped.
 const BEAT_MS: i64 = 4_000;
 const TOPICS: [&str; 4] = ["a1", "a2", "b1", "b2"];
 
-/// Chance from a seed (splitmix64).
+/// A seeded random number generator (splitmix64).
 struct Chance(u64);
 
 impl Chance {
@@ -51,7 +51,7 @@ enum Kind {
     Eager,
 }
 
-/// What a classic client does next.
+/// A classic client's next request.
 #[derive(Clone, Copy, PartialEq, Debug)]
 enum Next {
     Join,
@@ -62,17 +62,17 @@ enum Next {
 #[derive(Clone, Debug)]
 struct Client {
     kind: Kind,
-    /// Nobody uses an id twice but who joins again.
+    /// Reused only when the same client rejoins.
     id: String,
     instance_id: Option<String>,
     is_on: bool,
     epoch: Epoch,
     names: BTreeSet<String>,
     regex: String,
-    /// Whether the subscription has to be said again.
+    /// Whether the subscription must be sent again.
     is_news: bool,
     reads: Partitions,
-    /// What it may read: it gives back first, and says what it owns with its next request.
+    /// The latest assignment. The client revokes first and reports its owned partitions in the next request.
     may_read: Partitions,
     owes_answer: bool,
     last_answer: Millis,
@@ -154,10 +154,10 @@ impl World {
     }
 
     fn done<A>(&mut self, decision: Decision<A>) -> A {
-        assert!(decision.reply.becomes.is_none(), "downgrades are off");
+        assert!(decision.reply.becomes.is_none(), "downgrades are disabled");
         for record in &decision.records {
             let (key, value) = record.encode("g");
-            let again = record::decode(&key, value.as_deref()).expect("our bytes").expect("our type").1;
+            let again = record::decode(&key, value.as_deref()).expect("the record decodes").expect("the record type is known").1;
             self.group.replay(&again);
             self.log.push((key, value));
         }
@@ -178,7 +178,7 @@ impl World {
         self.give_up();
     }
 
-    /// Whoever has had no answer for a session stops.
+    /// Resets every client that has had no response for a session timeout.
     fn give_up(&mut self) {
         for client in self.clients.iter_mut().filter(|client| client.is_on) {
             if self.now >= client.last_answer + SESSION_MS {
@@ -190,7 +190,7 @@ impl World {
     fn restart(&mut self) {
         self.group = ConsumerGroup::new("g");
         for (key, value) in &self.log {
-            let record = record::decode(key, value.as_deref()).expect("our bytes").expect("our type").1;
+            let record = record::decode(key, value.as_deref()).expect("the record decodes").expect("the record type is known").1;
             self.group.replay(&record);
         }
         self.alarms = self.group.loaded(&Self::cx(self.now, &self.settings, &self.topics)).into_iter().collect();
@@ -203,7 +203,7 @@ impl World {
                 for partition in partitions {
                     if let Some(other) = seen.insert((*topic, *partition), at) {
                         panic!(
-                            "seed {}: {topic}-{partition} is read by two\n{:#?}\n{client:#?}",
+                            "seed {}: {topic}-{partition} has two consumers\n{:#?}\n{client:#?}",
                             self.seed, self.clients[other]
                         );
                     }
@@ -236,7 +236,7 @@ impl World {
         client.last_answer = self.now;
     }
 
-    /// One client does what its protocol asks of it.
+    /// Runs one protocol step of one client.
     fn act(&mut self, at: usize) {
         let client = self.clients[at].clone();
         match client.kind {
@@ -250,7 +250,7 @@ impl World {
     }
 
     fn act_consumer(&mut self, at: usize, mut client: Client) {
-        // It stops reading before it says so.
+        // Stop consuming revoked partitions before acknowledging the revocation.
         client.reads = client.may_read.clone();
         self.clients[at].reads = client.reads.clone();
         let joins = client.epoch == JOIN_EPOCH;
@@ -270,7 +270,7 @@ impl World {
             return self.clients[at].owes_answer = true;
         }
         let cx = Self::cx(self.now, &self.settings, &self.topics);
-        check_heartbeat(&cx, 1, "g", &request).expect("a good request");
+        check_heartbeat(&cx, 1, "g", &request).expect("the request is valid");
         let result = self.group.heartbeat(&cx, &request).map(|decision| self.done(decision));
         if self.lost() {
             return self.clients[at].owes_answer = true;
@@ -283,7 +283,7 @@ impl World {
                 client.is_news = false;
                 client.epoch = reply.member_epoch;
                 if let Some(assignment) = reply.assignment {
-                    // What is new is read at once, what is gone until the next heartbeat at the latest.
+                    // Consume new partitions immediately, and revoked ones until the next heartbeat.
                     client.may_read = assignment.clone();
                     for (topic, partitions) in assignment {
                         client.reads.entry(topic).or_default().extend(partitions);
@@ -310,7 +310,7 @@ impl World {
                 }
                 let names = client.names.iter().cloned().collect::<Vec<_>>().join(",");
                 let join = Join {
-                    // A static client that starts has no id: the coordinator finds the one before by its name.
+                    // A starting static client has no member id. The coordinator finds it by instance id.
                     member_id: match client.epoch {
                         0 if client.instance_id.is_some() => String::new(),
                         _ => client.id.clone(),
@@ -352,7 +352,7 @@ impl World {
                     Err(refusal) => self.refused(at, refusal),
                     Ok(Reply::Refused(_)) => self.clients[at].next = Next::Join,
                     Ok(Reply::Sync(reply)) => {
-                        let (_, given) = ConsumerProtocolAssignment::from_bytes(&reply.assignment).expect("our bytes");
+                        let (_, given) = ConsumerProtocolAssignment::from_bytes(&reply.assignment).expect("the assignment decodes");
                         let given = convert::by_id(convert::assigned(&given), &self.topics);
                         let client = &mut self.clients[at];
                         client.last_answer = self.now;
@@ -362,7 +362,7 @@ impl World {
                             client.reads.entry(topic).or_default().extend(partitions);
                         }
                     }
-                    Ok(other) => panic!("no answer to a sync: {other:?}"),
+                    Ok(other) => panic!("unexpected reply to SyncGroup: {other:?}"),
                 }
             }
             Next::Beat => {
@@ -397,7 +397,7 @@ impl World {
     fn refused(&mut self, at: usize, refusal: Refusal) {
         let client = &mut self.clients[at];
         match refusal.code {
-            // Somebody else has its name: it is fenced for good.
+            // Another member has its instance id, so it is fenced permanently.
             ErrorCode::FencedInstanceId => client.switch_off(),
             ErrorCode::UnreleasedInstanceId => {}
             ErrorCode::UnknownMemberId | ErrorCode::FencedMemberEpoch | ErrorCode::IllegalGeneration => {
@@ -473,10 +473,10 @@ impl World {
         self.be_quiet();
         let group = self.group.clone();
         self.restart();
-        assert!(self.group.state == group.state, "seed {}: the log makes another state", self.seed);
+        assert!(self.group.state == group.state, "seed {}: state differs after replaying the log", self.seed);
     }
 
-    /// Everybody who is on does its part for a while, and nothing is lost.
+    /// Runs all live clients without faults, then checks that the group has converged.
     fn be_quiet(&mut self) {
         self.quiet = true;
         for _ in 0..60 {
@@ -501,7 +501,7 @@ impl World {
             assert_eq!(client.reads, there.collect(), "seed {}: {client:#?}", self.seed);
             for (topic, _) in each_held(held) {
                 let name = self.topics.name_of(topic).unwrap_or("gone");
-                assert!(client.wants(name), "seed {}: {name} was not asked for", self.seed);
+                assert!(client.wants(name), "seed {}: {name} is assigned but not subscribed", self.seed);
             }
             read.extend(each_held(held));
         }
@@ -511,7 +511,7 @@ impl World {
                 (wanted, self.topics.id_of(name), self.topics.partitions_of(name))
             {
                 for partition in 0..partitions {
-                    assert!(read.contains(&(id, partition)), "seed {}: nobody reads {name}-{partition}", self.seed);
+                    assert!(read.contains(&(id, partition)), "seed {}: {name}-{partition} has no consumer", self.seed);
                 }
             }
         }
@@ -543,7 +543,7 @@ impl Client {
     }
 }
 
-/// Seeds in one run of this test alone; the suite's simulator runs more with a node around the group.
+/// Number of seeds per run. The cluster simulator runs more, with a whole node around the group.
 const SEEDS: u64 = 400;
 
 #[test]

@@ -1,4 +1,4 @@
-//! The way from one protocol to the other.
+//! Upgrades and downgrades between the two protocols.
 
 use super::teller::Teller;
 use expect_test::{Expect, expect};
@@ -232,8 +232,8 @@ fn a_group_too_large_or_of_another_kind_is_not_upgraded() {
     );
 }
 
-/// A cooperative leader has taken a partition from a member, who has not heard of it, when the group changes its
-/// protocol: nobody else may have it before.
+/// The group is upgraded after a cooperative leader has taken a partition from a member but before that member knows.
+/// No other member may get the partition until it is revoked.
 #[test]
 fn what_a_cooperative_member_is_to_give_up_is_its_own_after_an_upgrade() {
     check(

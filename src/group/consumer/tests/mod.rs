@@ -1,4 +1,4 @@
-//! Tests of the whole machine: stories, and chance.
+//! Scripted and randomized tests of the consumer group state machine.
 
 mod chance;
 mod migration;
@@ -13,7 +13,7 @@ use crate::group::Topics;
 use crate::types::TopicId;
 use std::collections::BTreeMap;
 
-/// Topics in memory.
+/// In-memory topic metadata.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct TopicTable {
     version: u64,
@@ -21,7 +21,7 @@ pub(super) struct TopicTable {
 }
 
 impl TopicTable {
-    /// Makes a topic, or gives it another number of partitions.
+    /// Creates a topic or changes its partition count.
     pub fn put(&mut self, name: &str, id: TopicId, partitions: i32) {
         self.version += 1;
         self.by_name.insert(name.to_owned(), (id, partitions));

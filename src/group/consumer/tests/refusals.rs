@@ -1,4 +1,4 @@
-//! Every way to be refused.
+//! Requests that are rejected.
 
 use super::teller::Teller;
 use expect_test::{Expect, expect};

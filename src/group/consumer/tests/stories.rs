@@ -1,4 +1,4 @@
-//! Members of the consumer protocol share partitions out: joining, leaving, being late.
+//! Membership and assignment with the consumer protocol: joins, leaves and timeouts.
 
 use super::teller::Teller;
 use expect_test::{Expect, expect};

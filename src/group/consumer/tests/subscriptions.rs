@@ -1,4 +1,4 @@
-//! What members are subscribed to changes: by name, by pattern, by what becomes of the topics.
+//! Subscription changes: by name, by regular expression and through topic changes.
 
 use super::teller::Teller;
 use expect_test::{Expect, expect};

@@ -1,5 +1,5 @@
-//! Tells a story to one group: commands go in one by one, what comes of them is written down. Every record passes
-//! through its bytes, and after every command the log alone must make the same state.
+//! Runs a script of commands against one group and returns a transcript. Every record is encoded and decoded, and after
+//! each command, replaying the log must reproduce the group's state.
 
 use super::TopicTable;
 use crate::config::{GroupSettings, MigrationPolicy, table};
@@ -14,10 +14,10 @@ use crate::wire::consumer_protocol::{ConsumerProtocolAssignment, ConsumerProtoco
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 
-/// One record's bytes.
+/// An encoded key and value.
 type Line = (Vec<u8>, Option<Vec<u8>>);
 
-/// What a client remembers.
+/// Client-side state.
 #[derive(Clone, Debug, Default)]
 pub struct Client {
     pub epoch: Epoch,
@@ -37,10 +37,10 @@ pub struct Teller {
     out: String,
 }
 
-/// Kafka's defaults, but for the pause between two assignments: stories would be all about waiting.
+/// Kafka's defaults, but with no assignment interval, so that scripts need not wait.
 pub fn settings() -> GroupSettings {
     let default = |name: &str| table::find(name).and_then(|setting| setting.default).unwrap_or_default();
-    let mut settings = GroupSettings::read(default).expect("the defaults are good");
+    let mut settings = GroupSettings::read(default).expect("the defaults are valid");
     settings.consumer.assignment_interval_ms = 0;
     settings
 }
@@ -65,7 +65,7 @@ fn words(list: &str) -> impl Iterator<Item = &str> {
     list.split(',').filter(|word| !word.is_empty())
 }
 
-/// A subscription of the embedded protocol.
+/// Serializes a classic protocol subscription.
 pub fn subscription(topics: &str, owned: &Partitions, table: &TopicTable) -> Vec<u8> {
     let said = ConsumerProtocolSubscription {
         topics: words(topics).map(Into::into).collect(),
@@ -106,7 +106,7 @@ impl Teller {
             }
         }
         let arg = |at: usize| args.get(at).copied().unwrap_or_default();
-        let number = |text: &str| text.parse::<i64>().unwrap_or_else(|_| panic!("{line}: a number"));
+        let number = |text: &str| text.parse::<i64>().unwrap_or_else(|_| panic!("{line}: expected a number"));
         match verb {
             "topic" => {
                 let id = self.topics.id_of(arg(0)).unwrap_or(Uuid([arg(0).as_bytes()[0]; 16]));
@@ -174,7 +174,7 @@ impl Teller {
         Cx { now, written_at: now, settings, own: NO_OWN, topics, fresh: Uuid([fresh; 16]), record_bytes_max: 1 << 20 }
     }
 
-    /// Time passes, and every alarm goes off when it should.
+    /// Advances the clock, firing each alarm at its time.
     pub fn wait(&mut self, ms: i64) {
         let end = self.now + ms;
         while let Some((at, alarm)) = self.alarms.first().cloned().filter(|(at, _)| *at <= end) {
@@ -224,13 +224,13 @@ impl Teller {
         }
     }
 
-    /// Sends a heartbeat, replays what comes of it and lets the client take the answer.
+    /// Sends a heartbeat, replays its records and updates the client from the response.
     pub fn heard(&mut self, version: i16, request: &Heartbeat) -> Option<HeartbeatReply> {
         let cx = Self::cx(self.now, &self.settings, &self.topics, 0);
         let decided = check_heartbeat(&cx, version, "g", request).and_then(|()| {
             let before = self.group.state.clone();
             let decided = self.group.heartbeat(&cx, request);
-            assert!(self.group.state == before, "a decision has touched the state");
+            assert!(self.group.state == before, "the heartbeat changed durable state before replay");
             decided
         });
         let decision = match decided {
@@ -264,7 +264,7 @@ impl Teller {
                 text += &format!("\n  {id} {}", self.show_bytes(&member.assignment));
             }
             self.say(&text);
-            assert!(decision.records.last().is_some_and(Record::ends_group), "it goes on as another group");
+            assert!(decision.records.last().is_some_and(Record::ends_group), "a downgrade must end with the group's tombstone");
             self.group = counted_from_zero();
         }
     }
@@ -287,9 +287,9 @@ impl Teller {
             again.replay(&decode(key, value.as_deref()));
         }
         let (again, state) = (&again.state, &self.group.state);
-        // What is left of a group that has ended is dropped with it.
+        // The remaining state of a deleted group is dropped with it.
         let ended = *state == counted_from_zero().state && *again == State::default();
-        assert!(again == state || ended, "the log makes another state: {again:#?}\n{state:#?}");
+        assert!(again == state || ended, "state differs after replaying the log: {again:#?}\n{state:#?}");
     }
 
     fn say_check(&mut self, result: Result<(), Refusal>) {
@@ -360,11 +360,11 @@ impl Teller {
                 let reply = match decision.reply.reply {
                     Reply::Sync(reply) => reply,
                     Reply::Refused(refusal) => return self.say(refusal.code.name()),
-                    other => panic!("no answer to a sync: {other:?}"),
+                    other => panic!("unexpected reply to SyncGroup: {other:?}"),
                 };
                 let text = format!("may read {}", self.show_bytes(&reply.assignment));
                 self.say(&text);
-                let (_, given) = ConsumerProtocolAssignment::from_bytes(&reply.assignment).expect("our own bytes");
+                let (_, given) = ConsumerProtocolAssignment::from_bytes(&reply.assignment).expect("the assignment decodes");
                 let given = convert::by_id(convert::assigned(&given), &self.topics);
                 self.clients.entry(id.to_owned()).or_default().assignment = given;
             }
@@ -400,7 +400,7 @@ impl Teller {
         self.say(text.trim());
     }
 
-    /// `classic GENERATION member:topics:partitions:instance:owned …`: a classic group is upgraded.
+    /// Upgrades a classic group. Syntax: `classic GENERATION member:topics:partitions:instance:owned …`.
     fn upgrade(&mut self, generation: &str, members: &[&str]) {
         let members = members.iter().map(|text| {
             let mut fields = text.split(':');
@@ -478,7 +478,7 @@ impl Teller {
         self.say(&text);
     }
 
-    /// `t-0,t-1` by topic id.
+    /// Parses a list such as `t-0,t-1`.
     fn partitions(&self, list: &str) -> Partitions {
         let mut all = Partitions::new();
         for (name, index) in words(list).filter_map(|word| word.split_once('-')) {
@@ -502,7 +502,7 @@ impl Teller {
     }
 
     fn show_bytes(&self, assignment: &[u8]) -> String {
-        let (_, given) = ConsumerProtocolAssignment::from_bytes(assignment).expect("our own bytes");
+        let (_, given) = ConsumerProtocolAssignment::from_bytes(assignment).expect("the assignment decodes");
         self.show(&convert::by_id(convert::assigned(&given), &self.topics))
     }
 
@@ -548,12 +548,12 @@ impl Teller {
 }
 
 fn decode(key: &[u8], value: Option<&[u8]>) -> Record {
-    let (group, record) = record::decode(key, value).expect("our own bytes").expect("a type of ours");
+    let (group, record) = record::decode(key, value).expect("the record decodes").expect("the record type is known");
     assert_eq!(group, "g");
     record
 }
 
-/// The stories count epochs from 0: a real group's are one higher.
+/// Creates a group whose epochs start at 0, as the scripts expect. A real group's epochs start at 1.
 fn counted_from_zero() -> ConsumerGroup {
     let mut group = ConsumerGroup::new("g");
     (group.state.epoch, group.state.target_epoch) = (0, 0);
