@@ -1,4 +1,5 @@
-//! Logs that are out of the way: those that give way to another topic's log of the same name, stray ones, and deleted ones.
+//! Renames partition directories that are not in use: logs set aside for another topic of the same name, stray logs and
+//! deleted logs.
 
 use super::disk::{Disk, DiskErrorKind, DiskFile, DiskResult};
 use super::names::{
@@ -9,11 +10,11 @@ use super::recover::Opening;
 use crate::event::LogName;
 use crate::types::{Offset, TopicId};
 
-/// What is known of a log that gave way, in its folder.
+/// File in a set-aside log's directory that holds its checkpointed offsets.
 const KNOWN_FILE: &str = "known";
 
-/// Has the log that lies where `name` belongs give way, durably. It is of the topic `id`: of a deleted one, or of one that is
-/// newer than what this node knows yet. What the checkpoints say of it goes with it: the opening and the high watermark.
+/// Durably sets aside the log that occupies the directory of `name`. That log belongs to topic `id`, which is either
+/// deleted or newer than this node's metadata. Its checkpointed state and high watermark (`known`) are saved with it.
 ///
 /// # Errors
 /// Any disk error.
@@ -25,7 +26,7 @@ pub fn give_way<D: Disk>(disk: &D, name: &LogName, id: TopicId, known: (Opening,
     put_in_place(disk, &name.dir_name(), &aside)
 }
 
-/// Brings a log back that gave way to another topic's, and tells what was known of it; `None` when there is none.
+/// Restores a log that was set aside and returns its saved checkpoint state, or `None` if there is no such log.
 ///
 /// # Errors
 /// Any disk error.
@@ -74,13 +75,13 @@ pub fn quarantine<D: Disk>(disk: &D, dir: &str, stray: &str) -> DiskResult<Optio
     Ok(kept)
 }
 
-/// Gives a folder another name, durably.
+/// Renames a directory durably.
 fn put_in_place<D: Disk>(disk: &D, from: &str, to: &str) -> DiskResult<()> {
     rename_over(disk, from, to)?;
     disk.sync_dir("")
 }
 
-/// Gives a folder another name, whatever has that now: what was left there when this was cut short.
+/// Renames a directory, replacing any leftover of an interrupted earlier attempt.
 fn rename_over<D: Disk>(disk: &D, from: &str, to: &str) -> DiskResult<()> {
     match disk.rename(from, to) {
         Err(error) if error.kind == DiskErrorKind::Exists => {
@@ -91,17 +92,16 @@ fn rename_over<D: Disk>(disk: &D, from: &str, to: &str) -> DiskResult<()> {
     }
 }
 
-/// Moves the folder of a log that is deleted out of the way; returns the name that it has now. That is durable with the next
-/// [`Disk::sync_dir`].
+/// Renames a log's directory for deletion and returns the new name. Durable after the next [`Disk::sync_dir`].
 ///
 /// # Errors
 /// Any disk error.
 pub fn move_away<D: Disk>(disk: &D, name: &LogName) -> DiskResult<String> {
     let (dir, gone) = (name.dir_name(), deleted_dir_name(name));
     match rename_over(disk, &dir, &gone) {
-        // No room for the longer name: without the files there is.
+        // There is no space for the longer name, so delete the directory immediately.
         Err(error) if error.kind == DiskErrorKind::Full => disk.remove_dir(&dir)?,
-        // Somebody else took it away.
+        // The directory was already removed.
         Err(error) if error.kind == DiskErrorKind::NotFound => {}
         renamed => renamed?,
     }

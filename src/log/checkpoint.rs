@@ -1,5 +1,5 @@
-//! The small text files of a log directory, in Kafka's formats: offsets of all its logs, leader epochs of one log, whose
-//! directory it is, and whether the last stop was clean. Parsing takes anything; writing replaces a file atomically.
+//! The small text files of a log directory, in Kafka's formats: offset checkpoints, leader epoch checkpoints,
+//! `meta.properties` and the clean shutdown marker. The parsers handle arbitrary input, and writes are atomic.
 
 use super::disk::{Disk, DiskError, DiskErrorKind, DiskResult};
 use super::names::{read_optional, replace_file};
@@ -7,29 +7,29 @@ use crate::types::{Epoch, NodeId, Offset, Partition, Uuid};
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
-/// Up to where each log is on disk.
+/// The offset up to which each log is synced.
 pub const RECOVERY_POINTS: &str = "recovery-point-offset-checkpoint";
-/// Where each log starts, where that is not simply its first segment.
+/// Log start offsets that differ from the first segment's base offset.
 pub const LOG_STARTS: &str = "log-start-offset-checkpoint";
 /// High watermarks.
 pub const HIGH_WATERMARKS: &str = "replication-offset-checkpoint";
-/// Up to where each log was compacted.
+/// The offset up to which each log is compacted.
 pub const CLEANED: &str = "cleaner-offset-checkpoint";
-/// There after a clean stop, removed before the first log is opened.
+/// Marker written on clean shutdown and removed before the first log is opened.
 pub const CLEAN_SHUTDOWN: &str = ".kafka_cleanshutdown";
-/// Is there while the page cache can be relied on: a log directory that has failed loses it.
+/// Marker that the page cache can be trusted. Removed when the log directory fails.
 pub const CACHE_TRUSTED: &str = ".kq_trusted";
-/// Whose directory it is.
+/// Identifies the cluster and node that own the directory.
 pub const META_PROPERTIES: &str = "meta.properties";
 
-/// The largest of these files that is read, in bytes: far more than a million partitions need.
+/// Maximum size of a checkpoint file that is read. Far more than a million partitions need.
 const CHECKPOINT_BYTES_MAX: usize = 512 << 20;
 const META_BYTES_MAX: usize = 64 << 10;
 
 /// Offsets by topic and partition.
 pub type Offsets = BTreeMap<(String, Partition), Offset>;
 
-/// The text of a file of offsets: version, number of entries, one `topic partition offset` a line.
+/// Formats an offset checkpoint: version, entry count, then one `topic partition offset` per line.
 pub fn format_offsets(offsets: &Offsets) -> String {
     let mut text = format!("0\n{}\n", offsets.len());
     for ((topic, partition), offset) in offsets {
@@ -38,7 +38,7 @@ pub fn format_offsets(offsets: &Offsets) -> String {
     text
 }
 
-/// Reads a file of offsets; `None` when it is damaged.
+/// Parses an offset checkpoint. Returns `None` if it is malformed.
 pub fn parse_offsets(text: &str) -> Option<Offsets> {
     let lines = body(text)?;
     let mut offsets = Offsets::new();
@@ -53,7 +53,7 @@ pub fn parse_offsets(text: &str) -> Option<Offsets> {
     Some(offsets)
 }
 
-/// The text of a `leader-epoch-checkpoint`: version, number of entries, one `epoch offset` a line.
+/// Formats a `leader-epoch-checkpoint`: version, entry count, then one `epoch offset` per line.
 pub fn format_epochs(epochs: &[(Epoch, Offset)]) -> String {
     let mut text = format!("0\n{}\n", epochs.len());
     for (epoch, offset) in epochs {
@@ -62,7 +62,7 @@ pub fn format_epochs(epochs: &[(Epoch, Offset)]) -> String {
     text
 }
 
-/// Reads a `leader-epoch-checkpoint`; `None` when it is damaged.
+/// Parses a `leader-epoch-checkpoint`. Returns `None` if it is malformed.
 pub fn parse_epochs(text: &str) -> Option<Vec<(Epoch, Offset)>> {
     let mut epochs: Vec<(Epoch, Offset)> = Vec::new();
     for line in body(text)? {
@@ -76,7 +76,7 @@ pub fn parse_epochs(text: &str) -> Option<Vec<(Epoch, Offset)>> {
     Some(epochs)
 }
 
-/// The entries of a checkpoint file of version 0 that has as many lines as it says.
+/// Returns the entry lines of a version 0 checkpoint, provided they match its entry count.
 fn body(text: &str) -> Option<Vec<&str>> {
     let mut lines = text.lines();
     if lines.next()?.trim() != "0" {
@@ -87,30 +87,30 @@ fn body(text: &str) -> Option<Vec<&str>> {
     (lines.len() == count).then_some(lines)
 }
 
-/// Reads one of the offset files; empty when it is not there.
+/// Reads an offset checkpoint. A missing file reads as empty.
 ///
 /// # Errors
-/// A disk error, or a damaged file: nothing is guessed. A missing recovery point only costs time, so the hint says to
-/// remove the file.
+/// A disk error or a corrupt file. A missing recovery point only slows down startup, so the error suggests removing the
+/// file.
 pub fn read_offsets<D: Disk>(disk: &D, name: &str) -> DiskResult<Offsets> {
     let Some(bytes) = read_optional(disk, name, CHECKPOINT_BYTES_MAX)? else {
         return Ok(Offsets::new());
     };
     parse_offsets(&String::from_utf8_lossy(&bytes)).ok_or_else(|| DiskError {
         kind: DiskErrorKind::Io,
-        what: format!("{name} is damaged: move it away and start again, the logs will be scanned"),
+        what: format!("{name} is corrupt: move it away and restart, and the logs will be scanned"),
     })
 }
 
-/// Replaces one of the offset files.
+/// Atomically replaces an offset checkpoint.
 ///
 /// # Errors
-/// Any disk error; the old file is then still in place.
+/// Any disk error. The old file then remains in place.
 pub fn write_offsets<D: Disk>(disk: &D, name: &str, offsets: &Offsets) -> DiskResult<()> {
     replace_file(disk, "", name, format_offsets(offsets).as_bytes())
 }
 
-/// Whether the last stop was clean; removes the mark, durably, so that a crash from here on is seen as one.
+/// Returns whether the last shutdown was clean. Durably removes the marker, so that a later crash is detected.
 ///
 /// # Errors
 /// Any disk error.
@@ -120,8 +120,8 @@ pub fn take_clean_shutdown<D: Disk>(disk: &D) -> DiskResult<bool> {
     Ok(clean)
 }
 
-/// As [`take_clean_shutdown`], but the caller syncs the log directory, found or not (who ran before may have been killed
-/// between the two steps), before the first log changes.
+/// Like [`take_clean_shutdown`], but the caller must sync the log directory before any log changes. That applies even
+/// if the marker is absent: the previous process may have been killed between the removal and the sync.
 ///
 /// # Errors
 /// Any disk error.
@@ -133,7 +133,7 @@ pub fn remove_clean_shutdown<D: Disk>(disk: &D) -> DiskResult<bool> {
     }
 }
 
-/// Leaves the mark of a clean stop: only after every log of the directory was closed and the checkpoints written.
+/// Writes the clean shutdown marker. Call only after closing every log in the directory and writing the checkpoints.
 ///
 /// # Errors
 /// Any disk error.
@@ -141,19 +141,17 @@ pub fn write_clean_shutdown<D: Disk>(disk: &D) -> DiskResult<()> {
     replace_file(disk, "", CLEAN_SHUTDOWN, b"{\"version\":0,\"brokerEpoch\":-1}")
 }
 
-/// `meta.properties`: whose directory it is.
+/// The contents of `meta.properties`, which identifies a log directory and its owner.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MetaProperties {
-    /// The cluster's id.
     pub cluster_id: String,
-    /// The node's id.
     pub node_id: NodeId,
-    /// The directory's own id (KIP-858).
+    /// The directory id (KIP-858).
     pub directory_id: Uuid,
 }
 
 impl MetaProperties {
-    /// The file's text, version 1.
+    /// Formats the file in version 1.
     pub fn format(&self) -> String {
         format!(
             "#\nversion=1\ncluster.id={}\nnode.id={}\ndirectory.id={}\n",
@@ -161,10 +159,10 @@ impl MetaProperties {
         )
     }
 
-    /// Reads the file's text.
+    /// Parses the file's contents.
     ///
     /// # Errors
-    /// What is missing or wrong.
+    /// A description of the missing or invalid property.
     pub fn parse(text: &str) -> Result<MetaProperties, String> {
         let mut fields = BTreeMap::new();
         for line in text.lines().map(str::trim).filter(|l| !l.is_empty() && !l.starts_with(['#', '!'])) {
@@ -173,24 +171,24 @@ impl MetaProperties {
         }
         let get = |key: &str| fields.get(key).copied().ok_or_else(|| format!("{key} is missing"));
         if get("version")? != "1" {
-            return Err(format!("version {} is not 1", get("version")?));
+            return Err(format!("unsupported version {}, expected 1", get("version")?));
         }
         let node_id = get("node.id")?;
         let directory_id = match fields.get("directory.id") {
-            Some(id) => Uuid::from_text(id).ok_or_else(|| format!("directory.id {id} is no id"))?,
+            Some(id) => Uuid::from_text(id).ok_or_else(|| format!("directory.id {id} is not a valid UUID"))?,
             None => Uuid::ZERO,
         };
         Ok(MetaProperties {
             cluster_id: get("cluster.id")?.to_owned(),
-            node_id: node_id.parse().map_err(|_| format!("node.id {node_id} is no number"))?,
+            node_id: node_id.parse().map_err(|_| format!("node.id {node_id} is not a number"))?,
             directory_id,
         })
     }
 
-    /// Reads it from a log directory; `None` for a directory that is not formatted yet.
+    /// Reads the file from a log directory. Returns `None` if the directory is not formatted yet.
     ///
     /// # Errors
-    /// A disk error, or a file that does not parse.
+    /// A disk error or a malformed file.
     pub fn read<D: Disk>(disk: &D) -> DiskResult<Option<MetaProperties>> {
         let Some(bytes) = read_optional(disk, META_PROPERTIES, META_BYTES_MAX)? else { return Ok(None) };
         match MetaProperties::parse(&String::from_utf8_lossy(&bytes)) {
@@ -199,7 +197,7 @@ impl MetaProperties {
         }
     }
 
-    /// Writes it into a log directory.
+    /// Writes the file to a log directory.
     ///
     /// # Errors
     /// Any disk error.
@@ -220,7 +218,7 @@ mod tests {
         assert_eq!(parse_offsets(&text), Some(offsets));
         for cut in 0..text.len() - 1 {
             let whole = parse_offsets(&text[..cut]);
-            assert!(whole.is_none() || cut > text.rfind(' ').unwrap(), "{cut} bytes of a file pass for all of it");
+            assert!(whole.is_none() || cut > text.rfind(' ').unwrap(), "a file truncated to {cut} bytes was accepted");
         }
         assert_eq!(parse_offsets("1\n0\n"), None);
         assert_eq!(parse_offsets("0\n1\nt x 1\n"), None);

@@ -1,18 +1,18 @@
-//! Compaction (rule 23): of the records of a key, the last one in the closed part of the log stays. Offsets never change.
+//! Log compaction (rule 23): keeps the last record of each key in the closed segments. Offsets never change.
 //!
-//! In three steps. [`Log::compaction_plan`] picks closed segments that are on disk. [`CompactionPlan::run`], on any
-//! thread, writes what is left of them into `.cleaned` files and syncs those. [`Log::install`], on the loop again, swaps
-//! them in so that a crash at any moment leaves either the old segments or the new one:
+//! Compaction has three steps. [`Log::compaction_plan`] selects closed, synced segments. [`CompactionPlan::run`], on
+//! any thread, writes the retained records to `.cleaned` files and syncs them. [`Log::install`], back on the event
+//! loop, swaps them in so that a crash at any point leaves either the old segments or the new one:
 //!
 //! ```text
-//!  X.log.cleaned -> X.log.swap       sync folder    the new segment counts from here on
-//!  other segments of its group go    sync folder    what they held is in the new one
-//!  X.log.swap -> X.log               sync folder
+//!  X.log.cleaned -> X.log.swap          sync directory    commits the new segment
+//!  delete the group's other segments    sync directory    the new segment has their records
+//!  X.log.swap -> X.log                  sync directory
 //! ```
 //!
-//! What stays besides: a tombstone until its batch's delete horizon (KIP-534), the last batches of each live producer
-//! (as many as it may have in flight: it may still retry any of them) and the last one of each group, without records if
-//! need be, so that sequences and the end of a segment stay known.
+//! Compaction also keeps tombstones until their batch's delete horizon (KIP-534), the last batches of each active
+//! producer (as many as it may have in flight and retry), and the last batch of each segment group. Such batches are
+//! kept even if empty, to preserve sequence numbers and the segment's end offset.
 
 use super::config::LogConfig;
 use super::disk::{Disk, DiskErrorKind, DiskFile, DiskResult};
@@ -29,19 +29,19 @@ use crate::types::{Millis, Offset, ProducerId};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-/// Memory for the keys of one round, in bytes; what does not fit is for the next round.
+/// Memory limit for the key map of one round. Keys that do not fit are left for the next round.
 pub const KEYS_BYTES_MAX: usize = 128 << 20;
-/// What a key costs besides its bytes.
+/// Memory overhead per entry of the key map.
 const KEY_OVERHEAD_BYTES: usize = 64;
-/// What a batch may take when it is decompressed, in bytes.
+/// Maximum decompressed size of a batch.
 const DECODED_BYTES_MAX: usize = 256 << 20;
-/// Cleaned batches are collected up to so many bytes before they are written.
+/// Size of the write buffer for cleaned batches.
 const WRITE_BYTES: usize = 1 << 20;
 
 /// The control flag of a batch's attributes.
 const CONTROL_FLAG: i16 = 0x20;
 
-/// What one round of compaction will do. Made by [`Log::compaction_plan`].
+/// The plan for one round of compaction, created by [`Log::compaction_plan`].
 pub struct CompactionPlan<D: Disk> {
     disk: D,
     dir: String,
@@ -49,7 +49,7 @@ pub struct CompactionPlan<D: Disk> {
     now: Millis,
     /// Closed segments, oldest first.
     sources: Vec<Source<D>>,
-    /// Everything below was compacted before.
+    /// Offsets below this are already compacted.
     cleaned_to: Offset,
     keys_bytes_max: usize,
     tombstones: Tombstones,
@@ -63,28 +63,28 @@ struct Source<D: Disk> {
     file: D::File,
 }
 
-/// What a round of compaction made. For [`Log::install`].
+/// The result of a round of compaction, to be passed to [`Log::install`].
 pub struct Compacted {
     outputs: Vec<Output>,
-    /// Everything below is compacted.
+    /// Offsets below this are compacted.
     cleaned_to: Offset,
-    /// Records that stayed, of the segments that were rewritten.
+    /// Number of records retained in the rewritten segments.
     pub records_kept: u64,
-    /// Records that went.
+    /// Number of records removed.
     pub records_dropped: u64,
-    /// For `server.log`: what was wrong, one line each.
+    /// Warnings for `server.log`, one line each.
     pub notes: Vec<String>,
 }
 
 struct Output {
-    /// The base offsets of the segments it replaces; the first one is its own.
+    /// Base offsets of the replaced segments. The first is also the new segment's base offset.
     covers: Vec<Offset>,
     segment: Segment,
 }
 
 impl<D: Disk> Log<D> {
-    /// What to compact now, below `upto` (the last stable offset); `None` when there is too little to gain. There must
-    /// not be another plan of this log under way.
+    /// Plans compaction below `upto` (the last stable offset). Returns `None` if there is too little to gain. Only one
+    /// plan per log may be in progress.
     ///
     /// # Errors
     /// Any disk error.
@@ -117,7 +117,7 @@ impl<D: Disk> Log<D> {
         Ok(Some(CompactionPlan { disk, dir, config, now, sources, cleaned_to, keys_bytes_max, tombstones }))
     }
 
-    /// How many segments at the start are closed, on disk, below `upto` and old enough.
+    /// Number of leading segments that are closed, synced, below `upto` and older than `min.compaction.lag.ms`.
     fn last_cleanable(&mut self, now: Millis, upto: Offset) -> DiskResult<usize> {
         let closed = self.segments.len() - 1;
         let lag = self.config.min_compaction_lag_ms;
@@ -135,7 +135,7 @@ impl<D: Disk> Log<D> {
         Ok(closed)
     }
 
-    /// Whether a record waits longer for compaction than `max.compaction.lag.ms`.
+    /// Whether an uncompacted record is older than `max.compaction.lag.ms`.
     fn overdue(&mut self, now: Millis, cleaned_to: Offset, last: usize) -> DiskResult<bool> {
         if self.config.max_compaction_lag_ms == i64::MAX {
             return Ok(false);
@@ -148,26 +148,26 @@ impl<D: Disk> Log<D> {
         Ok(oldest.is_some_and(|oldest| now.saturating_sub(oldest) > self.config.max_compaction_lag_ms))
     }
 
-    /// Up to where the log was compacted: what belongs in `cleaner-offset-checkpoint`.
+    /// The offset up to which the log is compacted, for `cleaner-offset-checkpoint`.
     pub fn cleaned_to(&self) -> Offset {
         self.cleaned_to
     }
 
-    /// Tells what `cleaner-offset-checkpoint` says, after opening.
+    /// Restores the offset from `cleaner-offset-checkpoint` after opening the log.
     pub fn set_cleaned_to(&mut self, offset: Offset) {
         self.cleaned_to = offset;
     }
 
-    /// Puts compacted segments in the place of those they were made from; what lost its segments to retention in the
-    /// meantime is thrown away. Returns how many bytes smaller the log is.
+    /// Replaces the source segments with the compacted ones. Discards the result if any source segment has left the log
+    /// in the meantime. Returns the number of bytes freed.
     ///
     /// # Errors
-    /// Any disk error; the log must then be closed and opened again.
+    /// Any disk error. The log must then be closed and reopened.
     pub fn install(&mut self, compacted: Compacted) -> DiskResult<u64> {
         let (outputs, stale): (Vec<Output>, Vec<Output>) =
             compacted.outputs.into_iter().partition(|output| self.position_of_run(&output.covers).is_some());
         if !stale.is_empty() {
-            // Some old values stay: then tombstones of theirs must not be taken for done.
+            // Discard all outputs: if some old values remain, their tombstones must not count as processed.
             self.throw_away(outputs.iter().chain(&stale), CLEANED)?;
             return Ok(0);
         }
@@ -182,7 +182,7 @@ impl<D: Disk> Log<D> {
             })
         };
         if let Err(error) = outputs.iter().try_for_each(swap).and_then(|()| self.disk.sync_dir(&self.dir)) {
-            // Half of them, found at a later start, would take the place of what has changed since.
+            // Leftover `.swap` files would overwrite newer data at the next startup.
             self.throw_away(&outputs, SWAP).and_then(|()| self.throw_away(&outputs, CLEANED))?;
             return Err(error);
         }
@@ -205,14 +205,14 @@ impl<D: Disk> Log<D> {
         Ok(before - self.sizes_bytes)
     }
 
-    /// Removes files that were made for segments and are not in place.
+    /// Removes the files of outputs that were not installed.
     fn throw_away<'o>(&self, outputs: impl IntoIterator<Item = &'o Output>, ending: &str) -> DiskResult<()> {
         outputs.into_iter().try_for_each(|output| {
             self.each_file(output.segment.base, |log, path| remove_optional(&log.disk, &format!("{path}{ending}")))
         })
     }
 
-    /// Where these segments stand, one after the other; `None` when they no longer do, or one of them is active.
+    /// The index of this run of consecutive segments, or `None` if it has changed or includes the active segment.
     fn position_of_run(&self, bases: &[Offset]) -> Option<usize> {
         let closed = &self.segments[..self.segments.len() - 1];
         let at = closed.binary_search_by_key(bases.first()?, |s| s.base).ok()?;
@@ -220,29 +220,29 @@ impl<D: Disk> Log<D> {
         there.iter().map(|s| s.base).eq(bases.iter().copied()).then_some(at)
     }
 
-    /// Does something for each file of a segment; the log file comes last.
+    /// Calls `act` for each file of a segment, with the `.log` file last.
     fn each_file(&self, base: Offset, act: impl Fn(&Self, &str) -> DiskResult<()>) -> DiskResult<()> {
         [INDEX, TIME_INDEX, LOG].iter().try_for_each(|ext| act(self, &segment_path(&self.dir, base, ext)))
     }
 }
 
 impl<D: Disk> CompactionPlan<D> {
-    /// Limits the memory for keys, in bytes; [`KEYS_BYTES_MAX`] without it.
+    /// Sets the memory limit for the key map. The default is [`KEYS_BYTES_MAX`].
     pub fn with_keys_bytes_max(mut self, bytes: usize) -> Self {
         self.keys_bytes_max = bytes;
         self
     }
 
-    /// Says what becomes of old tombstones; [`Tombstones::Expire`] without it.
+    /// Sets the policy for old tombstones. The default is [`Tombstones::Expire`].
     pub fn with_tombstones(mut self, tombstones: Tombstones) -> Self {
         self.tombstones = tombstones;
         self
     }
 
-    /// Does the work. The log may be read and appended to meanwhile.
+    /// Writes the compacted segments. The log may be read and appended to concurrently.
     ///
     /// # Errors
-    /// Any disk error. What was written until then goes at once: it may be all the room that there was.
+    /// Any disk error. Partial output is removed immediately, because it may have taken the last free space.
     pub fn run(self) -> DiskResult<Compacted> {
         let made = self.work();
         if made.is_err() {
@@ -251,7 +251,7 @@ impl<D: Disk> CompactionPlan<D> {
         made
     }
 
-    /// Removes what was made in the place of a segment; what cannot be removed now is removed by the next opening.
+    /// Removes a segment's `.cleaned` files. Any that remain are removed when the log is next opened.
     fn give_up(&self, source: &Source<D>) {
         for ext in [LOG, INDEX, TIME_INDEX] {
             let path = segment_path(&self.dir, source.base, ext);
@@ -271,10 +271,10 @@ impl<D: Disk> CompactionPlan<D> {
             let (group, later) = rest.split_at(self.group_length(rest));
             match self.clean(group, &keys, &producers, &mut made) {
                 Ok(output) => made.outputs.extend(output),
-                // What is done makes room once it is in place, and the next round goes on from there.
+                // Installing the finished outputs frees space for the next round to continue.
                 Err(error) if error.kind == DiskErrorKind::Full && !made.outputs.is_empty() => {
                     self.give_up(&group[0]);
-                    made.notes.push(format!("{}: compacted in part: {}", self.dir, error.what));
+                    made.notes.push(format!("{}: compaction stopped early: {}", self.dir, error.what));
                     made.cleaned_to = self.cleaned_to;
                     break;
                 }
@@ -285,7 +285,7 @@ impl<D: Disk> CompactionPlan<D> {
         Ok(made)
     }
 
-    /// The last offset of each key from what was not compacted yet, and how far that reaches.
+    /// Maps each key in the dirty range to its last offset. Also returns the offset up to which the map is complete.
     fn latest_offsets(&self, made: &mut Compacted) -> DiskResult<(BTreeMap<Vec<u8>, Offset>, Offset)> {
         let mut keys: BTreeMap<Vec<u8>, Offset> = BTreeMap::new();
         let (mut bytes, mut mapped_to) = (0, self.cleaned_to);
@@ -307,7 +307,7 @@ impl<D: Disk> CompactionPlan<D> {
                     Ok(records) => records,
                     Err(why) => {
                         made.notes
-                            .push(format!("{}: the batch at {} stays as it is: {why}", self.dir, head.base_offset));
+                            .push(format!("{}: cannot compact the batch at offset {}: {why}", self.dir, head.base_offset));
                         continue;
                     }
                 };
@@ -326,8 +326,7 @@ impl<D: Disk> CompactionPlan<D> {
         Ok((keys, mapped_to))
     }
 
-    /// Where the latest batches of each idempotent producer among the closed segments begin: the last offset of the
-    /// first one that has to stay.
+    /// For each idempotent producer in the closed segments, the last offset of the oldest batch that must be kept.
     fn producers_latest(&self) -> DiskResult<BTreeMap<ProducerId, Offset>> {
         let mut latest: BTreeMap<ProducerId, VecDeque<Offset>> = BTreeMap::new();
         for source in &self.sources {
@@ -345,7 +344,7 @@ impl<D: Disk> CompactionPlan<D> {
         Ok(latest.into_iter().filter_map(|(id, ends)| Some((id, *ends.front()?))).collect())
     }
 
-    /// How many of these segments become one: as many as fit a segment together.
+    /// Number of leading segments that fit into one segment together.
     fn group_length(&self, sources: &[Source<D>]) -> usize {
         let max = u64::from(self.config.segment_bytes).min(SEGMENT_BYTES_MAX);
         let (mut bytes, mut n) = (0, 0);
@@ -360,7 +359,8 @@ impl<D: Disk> CompactionPlan<D> {
         n.max(1)
     }
 
-    /// Writes what is left of a group of segments; `None` when that is all of a single one.
+    /// Writes the retained records of a segment group. Returns `None` for an unchanged single segment or a corrupt
+    /// group.
     fn clean(
         &self,
         group: &[Source<D>],
@@ -399,7 +399,7 @@ impl<D: Disk> CompactionPlan<D> {
                 }
             }
             if walk.position() < u64::from(source.size) {
-                made.notes.push(format!("{}: segment {} is damaged and stays as it is", self.dir, source.base));
+                made.notes.push(format!("{}: segment {} is corrupt and was not compacted", self.dir, source.base));
                 same = true;
                 break;
             }
@@ -416,14 +416,14 @@ impl<D: Disk> CompactionPlan<D> {
         Ok(Some(Output { covers: group.iter().map(|s| s.base).collect(), segment }))
     }
 
-    /// What stays of a batch; a damaged one stays whole.
+    /// Filters the records of a batch. A corrupt batch is kept whole.
     fn filter(&self, batch: &[u8], head: &Head, keys: &BTreeMap<Vec<u8>, Offset>, made: &mut Compacted) -> Kept {
         if head.attributes & CONTROL_FLAG != 0 {
             return Kept::Whole;
         }
         let Ok(header) = BatchHeader::peek(batch) else { return Kept::Whole };
         let horizon = header.delete_horizon();
-        // Beyond what was mapped, older values of the same keys may still stand.
+        // Beyond the mapped range, older values of a tombstone's key may still exist.
         let is_mapped = head.last_offset < made.cleaned_to;
         let forget = is_mapped && self.tombstones == Tombstones::Expire && horizon.is_some_and(|at| at <= self.now);
         let (mut kept, mut tombstones) = (0, false);
@@ -438,7 +438,7 @@ impl<D: Disk> CompactionPlan<D> {
             keep
         });
         if is_mapped && tombstones && horizon.is_none() {
-            // The clock of its tombstones starts now.
+            // Start the retention period of the batch's tombstones.
             let horizon = self.now.saturating_add(self.config.delete_retention_ms);
             outcome = filter(batch, Some(horizon), DECODED_BYTES_MAX, wanted);
         }
@@ -448,7 +448,7 @@ impl<D: Disk> CompactionPlan<D> {
         outcome
     }
 
-    /// Whether this is one of a live producer's latest batches: a retry is known by it, and the sequence that follows.
+    /// Whether this is one of an active producer's latest batches, which are needed for duplicate and sequence checks.
     fn may_be_retried(&self, head: &Head, producers: &BTreeMap<ProducerId, Offset>) -> bool {
         head.producer_id >= 0
             && producers.get(&head.producer_id).is_some_and(|first| head.last_offset >= *first)

@@ -1,41 +1,41 @@
-//! `LogConfig`: one log's settings, typed, with Kafka's defaults. Names are the topic settings' own, dots as underscores.
+//! `LogConfig`: typed settings of one log, with Kafka's defaults. Fields are named after the topic settings.
 
 use crate::types::Millis;
 
-/// A log's settings. Times in milliseconds, sizes in bytes; -1 is "no limit" where Kafka has it so.
+/// A log's settings. Times are in milliseconds and sizes in bytes. As in Kafka, -1 means unlimited where allowed.
 #[derive(Clone, Debug, PartialEq)]
 pub struct LogConfig {
     /// `segment.bytes`: a segment is closed before it would grow past this.
     pub segment_bytes: u32,
     /// `segment.ms`: a segment is closed when it spans more time than this.
     pub segment_ms: i64,
-    /// `segment.jitter.ms`: up to this much is taken off `segment_ms`, so that not all logs roll at once.
+    /// `segment.jitter.ms`: maximum jitter subtracted from `segment_ms`, so that logs do not all roll at once.
     pub segment_jitter_ms: i64,
-    /// `segment.index.bytes`: a segment is closed when one of its indexes has this size.
+    /// `segment.index.bytes`: a segment is closed when one of its indexes reaches this size.
     pub segment_index_bytes: u32,
-    /// `index.interval.bytes`: one index entry after so many bytes.
+    /// `index.interval.bytes`: bytes of batches between index entries.
     pub index_interval_bytes: u32,
-    /// `retention.ms`: segments whose newest record is older go; -1 keeps all.
+    /// `retention.ms`: segments whose newest record is older than this are deleted. -1 is unlimited.
     pub retention_ms: i64,
-    /// `retention.bytes`: oldest segments go while the rest is at least this much; -1 keeps all.
+    /// `retention.bytes`: the oldest segments are deleted as long as at least this much remains. -1 is unlimited.
     pub retention_bytes: i64,
-    /// `cleanup.policy` has `delete`.
+    /// `cleanup.policy` includes `delete`.
     pub delete: bool,
-    /// `cleanup.policy` has `compact`.
+    /// `cleanup.policy` includes `compact`.
     pub compact: bool,
-    /// `min.compaction.lag.ms`: younger records are left alone.
+    /// `min.compaction.lag.ms`: records newer than this are not compacted.
     pub min_compaction_lag_ms: i64,
-    /// `max.compaction.lag.ms`: records older than this are compacted whatever the dirty ratio.
+    /// `max.compaction.lag.ms`: records older than this are compacted regardless of the dirty ratio.
     pub max_compaction_lag_ms: i64,
-    /// `delete.retention.ms`: how long tombstones stay after they were first compacted.
+    /// `delete.retention.ms`: how long tombstones are kept after their first compaction.
     pub delete_retention_ms: i64,
-    /// `min.cleanable.dirty.ratio`: compact when so much of the log was not compacted before.
+    /// `min.cleanable.dirty.ratio`: the uncompacted fraction of the log that triggers compaction.
     pub min_cleanable_dirty_ratio: f64,
-    /// `file.delete.delay.ms`: a removed segment's files stay readable for so long.
+    /// `file.delete.delay.ms`: how long a deleted segment's files remain readable.
     pub file_delete_delay_ms: i64,
-    /// `preallocate`: give a new segment its full size at once.
+    /// `preallocate`: create segment files at their full size.
     pub preallocate: bool,
-    /// `producer.id.expiration.ms` of the broker: a producer silent for so long is forgotten.
+    /// The broker's `producer.id.expiration.ms`: producer state expires after this much inactivity.
     pub producer_id_expiration_ms: i64,
     /// `max.message.bytes`: the largest batch that may be appended; the caller enforces it.
     pub max_message_bytes: u32,
@@ -68,9 +68,9 @@ impl Default for LogConfig {
 }
 
 impl LogConfig {
-    /// `segment_ms` less this segment's share of the jitter: always the same for the same log and segment.
+    /// `segment_ms` minus jitter. The jitter is deterministic for a given log and segment.
     pub(super) fn roll_ms(&self, seed: u64) -> Millis {
-        // Compaction takes closed segments only (KIP-354).
+        // Only closed segments are compacted, so the maximum compaction lag also forces a roll (KIP-354).
         let segment_ms = match self.compact {
             true => self.segment_ms.min(self.max_compaction_lag_ms.max(1)),
             false => self.segment_ms,

@@ -1,9 +1,9 @@
-//! Cutting a log at its end: a follower throws away what its leader does not have.
+//! Log truncation: a follower discards records that its leader does not have.
 //!
-//! Whoever cuts has first lowered the log's recovery point in its checkpoint, durably, to where the log is cut or below:
-//! whatever a power cut then leaves of the files is looked through from there (rule 19), and nothing that lies behind a
-//! missing segment is believed. What is left is to be synced before the log is used again; until then either the old end
-//! or the new one, or something between, may come back.
+//! The caller must first durably lower the checkpointed recovery point to the truncation offset or below. After a power
+//! failure, recovery then scans from there (rule 19) and discards everything after a missing segment. The truncated log
+//! must be synced before it is used again. Until then, a crash may leave it ending anywhere between the new and the old
+//! end offset.
 
 use super::disk::{Disk, DiskFile, DiskResult};
 use super::names::{INDEX, LOG, SNAPSHOT, TIME_INDEX, parse_file_name, remove_optional, segment_path};
@@ -13,24 +13,24 @@ use super::segment::Segment;
 use super::walk::{HOP_BYTES, Walk};
 use crate::types::{Millis, Offset};
 
-/// What goes of a log.
+/// The extent of a truncation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Cut {
-    /// Everything at and above this offset; where it lies within a batch, the whole batch.
+    /// Truncate everything at and above this offset. A batch that contains the offset is removed whole.
     From(Offset),
-    /// Everything: the log begins again, empty, at this offset.
+    /// Truncate fully and start an empty log at this offset.
     All(Offset),
 }
 
 impl<D: Disk> Log<D> {
-    /// Cuts the log and puts what is left on disk. Snapshots and leader epochs of what goes go, too. Ask [`Log::stand`]
+    /// Truncates and syncs the log, along with its producer snapshots and leader epochs. Call [`Log::reload_state`]
     /// afterwards.
     ///
     /// # Errors
-    /// Any disk error, lack of space for the leader epochs too: the log must then be opened anew.
+    /// Any disk error, including no space for the leader epoch checkpoint. The log must then be reopened.
     pub fn cut(&mut self, cut: Cut, now: Millis) -> DiskResult<()> {
         match cut {
-            // Retention has moved the start meanwhile: nothing of it stays.
+            // Retention has moved the log start past `to`, so nothing remains.
             Cut::From(to) if to < self.start => self.begin_again(to, now)?,
             Cut::From(to) => self.truncate(to)?,
             Cut::All(start) => self.begin_again(start, now)?,
@@ -48,7 +48,7 @@ impl<D: Disk> Log<D> {
         let i = self.segment_floor(to);
         let (base, created) = (self.segments[i].base, self.segments[i].created);
         let file = self.segment_file(base)?;
-        // The indexes are made anew from the batches that stay.
+        // Rebuild the indexes from the remaining batches.
         let mut segment = Segment::empty(base, created);
         let mut walk = Walk::new(&file, 0, u64::from(self.segments[i].size), HOP_BYTES);
         let mut end = base;
@@ -59,7 +59,7 @@ impl<D: Disk> Log<D> {
             segment.note(&head, self.config.index_interval_bytes);
             end = head.last_offset + 1;
         }
-        // Compaction may have left a gap before the cut: the log ends where its last batch does.
+        // Compaction may have left a gap before `to`, so the log ends after its last batch.
         let end = end.max(self.start);
         self.recovery_point = self.recovery_point.min(end);
         for gone in self.segments.drain(i + 1..) {
@@ -86,7 +86,7 @@ impl<D: Disk> Log<D> {
         self.forget_above(-1)
     }
 
-    /// What is in the log as it stands: after a cut its producers are those of what is left (rule 25).
+    /// Rebuilds the log's state. After a truncation, producer state reflects only the remaining batches (rule 25).
     ///
     /// # Errors
     /// Any disk error.
@@ -97,13 +97,14 @@ impl<D: Disk> Log<D> {
         Ok(found)
     }
 
-    /// Goes on after an append that failed, where the file has nothing beyond what is known to be there: on a full disk that happens
-    /// again and again, and nothing need be read anew. `None` where it has, or where the log's start is not `durable` yet.
+    /// Resumes after a failed append without reopening the log, which matters on a full disk, where appends fail
+    /// repeatedly. Returns `None` if the active file extends past its known batches or the log start is not `durable`
+    /// yet.
     ///
     /// # Errors
     /// Any disk error.
     pub fn go_on(&mut self, durable: Offset) -> DiskResult<Option<Recovered>> {
-        // Files that retention has taken out of the log are there still: the next start would find them.
+        // Segments pending deletion are still on disk, and a restart would load them.
         let first = self.doomed.first().map_or(self.segments[0].base, |doomed| doomed.base);
         let is_told = self.start <= durable.max(first);
         if !is_told || self.spare || self.active.len()? != u64::from(self.active_segment().size) {
@@ -115,7 +116,7 @@ impl<D: Disk> Log<D> {
         Ok(Some(found))
     }
 
-    /// Snapshots, leader epochs and places above the log's new end go; -1 for all of them.
+    /// Drops snapshots and leader epochs above `end` (all of them for -1), and clears cached read positions.
     fn forget_above(&mut self, end: Offset) -> DiskResult<()> {
         for name in self.disk.list(&self.dir)? {
             if let Some((offset, SNAPSHOT)) = parse_file_name(&name)
@@ -125,7 +126,7 @@ impl<D: Disk> Log<D> {
             }
         }
         self.epochs.entries.retain(|(_, offset)| *offset < end);
-        // The file is written anew even where nothing went: an earlier one may just be on its way there.
+        // Rewrite the checkpoint even if unchanged, because an older staged version may be about to replace it.
         self.epochs.due = true;
         self.places.clear();
         let active = self.active_segment().base;

@@ -1,35 +1,34 @@
-//! `Disk`: all that the log asks of a file system. The daemon does it with real files, the simulator with memory that
-//! forgets what was not synced.
+//! `Disk`: the file system interface of the log. The daemon implements it with real files, and the simulator with
+//! memory that loses unsynced writes.
 
 use crate::types::Millis;
 use std::fmt;
 
-/// Why a disk did not do what it was asked.
+/// The category of a disk error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DiskErrorKind {
     /// No such file or directory.
     NotFound,
-    /// It is already there.
+    /// The file or directory already exists.
     Exists,
-    /// No space, or no quota, left.
+    /// The disk is full or the quota is exhausted.
     Full,
-    /// The bytes are not what was written: what was asked for cannot be had, the rest can.
+    /// The requested data is corrupt. Other data remains readable.
     Damaged,
-    /// Anything else: the directory it happened in must be taken out of service.
+    /// Any other error. The log directory must be taken offline.
     Io,
 }
 
-/// What failed, and on which path.
+/// A failed disk operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DiskError {
-    /// What kind of failure.
     pub kind: DiskErrorKind,
     /// Operation and path.
     pub what: String,
 }
 
 impl DiskError {
-    /// Of a sync: whatever its reason, what was to be written may be lost, and the next sync will not say so again.
+    /// Makes a sync error fatal. Whatever the cause, data may be lost, and a later sync will not report it again.
     pub fn unsynced(self) -> DiskError {
         DiskError { kind: DiskErrorKind::Io, ..self }
     }
@@ -46,28 +45,28 @@ impl std::error::Error for DiskError {}
 /// The result of a disk operation.
 pub type DiskResult<T> = Result<T, DiskError>;
 
-/// One log directory. Paths are relative to it, with `/` between names.
+/// One log directory. Paths are relative to it and separated by `/`.
 ///
-/// A created, renamed or removed name survives a power cut only after [`Disk::sync_dir`] of the folder that holds it.
+/// A create, rename or removal survives a power failure only after [`Disk::sync_dir`] on the parent directory.
 pub trait Disk: Clone + Send + 'static {
-    /// An open file. Cloning gives another handle of the same file; it stays readable after the name is removed.
+    /// An open file. Clones refer to the same file, which remains readable after it is unlinked.
     type File: DiskFile;
 
-    /// Makes a folder; its parent exists. No error when it is already there.
+    /// Creates a directory whose parent exists. Succeeds if it already exists.
     fn create_dir(&self, path: &str) -> DiskResult<()>;
-    /// Names in a folder, sorted, files and folders alike.
+    /// Lists the files and subdirectories of a directory, sorted by name.
     fn list(&self, path: &str) -> DiskResult<Vec<String>>;
-    /// Opens a file that exists.
+    /// Opens an existing file.
     fn open(&self, path: &str) -> DiskResult<Self::File>;
-    /// Makes an empty file, emptying one that exists.
+    /// Creates an empty file, truncating any existing one.
     fn create(&self, path: &str) -> DiskResult<Self::File>;
-    /// Renames a file or folder, replacing a file of the new name.
+    /// Renames a file or directory, replacing any file with the new name.
     fn rename(&self, from: &str, to: &str) -> DiskResult<()>;
     /// Removes a file.
     fn remove(&self, path: &str) -> DiskResult<()>;
-    /// Removes a folder and all in it.
+    /// Removes a directory recursively.
     fn remove_dir(&self, path: &str) -> DiskResult<()>;
-    /// Makes the names in a folder durable.
+    /// Makes a directory's entries durable.
     fn sync_dir(&self, path: &str) -> DiskResult<()>;
 }
 
@@ -75,24 +74,24 @@ pub trait Disk: Clone + Send + 'static {
 pub trait DiskFile: Clone + Send + 'static {
     /// Length in bytes.
     fn len(&self) -> DiskResult<u64>;
-    /// True for a file without bytes.
+    /// Whether the file is empty.
     fn is_empty(&self) -> DiskResult<bool> {
         Ok(self.len()? == 0)
     }
-    /// When it was last written to, if the disk records that.
+    /// The modification time, if the disk records one.
     fn modified(&self) -> DiskResult<Option<Millis>> {
         Ok(None)
     }
-    /// Fills `buffer` from `position`; returns how many bytes were there (fewer only at the end of the file).
+    /// Fills `buffer` from `position`. Returns the number of bytes read, which is short only at the end of the file.
     fn read_at(&self, buffer: &mut [u8], position: u64) -> DiskResult<usize>;
-    /// The same, but only bytes that can be had without waiting for the disk; none of them when it fails, too.
+    /// Like `read_at`, but reads only bytes that are available without blocking. Returns 0 on error.
     fn read_cached(&self, buffer: &mut [u8], position: u64) -> usize {
         self.read_at(buffer, position).unwrap_or(0)
     }
-    /// Writes the parts one after the other at `position`, all of them or an error.
+    /// Writes all parts consecutively at `position`, or fails.
     fn write_at(&self, parts: &[&[u8]], position: u64) -> DiskResult<()>;
-    /// Cuts or extends the file.
+    /// Truncates or extends the file.
     fn set_len(&self, bytes: u64) -> DiskResult<()>;
-    /// Puts contents and length on disk.
+    /// Makes the contents and length durable.
     fn sync(&self) -> DiskResult<()>;
 }

@@ -1,5 +1,5 @@
-//! The file of a log's leader epochs: staged when a sync is asked for, put in place within it, so that it is on disk
-//! before the recovery point passes the batches that tell of the same.
+//! The leader epoch checkpoint. It is staged when a sync is requested and renamed into place during that sync, so it is
+//! durable before the recovery point passes the batches that it describes.
 
 use super::checkpoint::format_epochs;
 use super::disk::{Disk, DiskFile, DiskResult};
@@ -7,26 +7,26 @@ use super::names::EPOCHS_FILE;
 use super::partition::Log;
 use crate::types::{Epoch, Offset};
 
-/// Leader epochs and where each began, oldest first, on their way to the file.
+/// Leader epochs with their start offsets, oldest first, and the state of their checkpoint file.
 #[derive(Clone, Debug, Default)]
 pub struct SavedEpochs {
     pub(super) entries: Vec<(Epoch, Offset)>,
-    /// The file does not have them yet.
+    /// The checkpoint file is out of date.
     pub(super) due: bool,
-    /// Makes the names of what is staged different: an earlier one may wait to be put in place.
+    /// Makes staged file names unique, because an earlier staged file may still await its rename.
     serial: u32,
 }
 
-/// What waits beside a log's epochs' file.
+/// A temporary file that is ready to replace a log's leader epoch checkpoint.
 #[derive(Debug)]
 pub struct StagedEpochs {
-    /// The log's folder: to be synced after [`StagedEpochs::put_in_place`].
+    /// The log's directory, which must be synced after [`StagedEpochs::put_in_place`].
     pub folder: String,
     serial: u32,
 }
 
 impl StagedEpochs {
-    /// Lets it take the file's place; it must have been synced.
+    /// Renames the staged file over the checkpoint. The staged file must already be synced.
     ///
     /// # Errors
     /// Any disk error.
@@ -40,19 +40,19 @@ fn staged_path(folder: &str, serial: u32) -> String {
 }
 
 impl<D: Disk> Log<D> {
-    /// Takes in the leader epochs and where each began, oldest first. They go to their file with the next sync.
+    /// Sets the leader epochs and their start offsets, oldest first. The next sync writes the checkpoint.
     pub fn save_epochs(&mut self, epochs: Vec<(Epoch, Offset)>) {
         self.epochs.entries = epochs;
         self.epochs.due = true;
     }
 
-    /// The leader epochs as last told or found.
+    /// The leader epochs as last set or recovered.
     pub fn epochs(&self) -> &SavedEpochs {
         &self.epochs
     }
 
-    /// Goes on with what the handle before this one knew, whose file may be being put in place just now. Returns the
-    /// epochs, as far as the log reaches.
+    /// Adopts the epochs of this log's previous handle, whose checkpoint may still be in flight. Returns those that
+    /// start below the log end offset.
     pub fn inherit_epochs(&mut self, mut before: SavedEpochs) -> Vec<(Epoch, Offset)> {
         before.entries.retain(|(_, offset)| *offset < self.end);
         before.due = !before.entries.is_empty();
@@ -60,8 +60,8 @@ impl<D: Disk> Log<D> {
         self.epochs.entries.clone()
     }
 
-    /// Writes beside the file what is to replace it; returns the file to be synced first. Where there is no room, it
-    /// stays due: records that are on disk are not to be refused for its sake.
+    /// Writes the new checkpoint to a temporary file and returns it for syncing. On failure, such as a full disk, the
+    /// checkpoint stays pending, so that it does not fail records that were already written.
     pub(super) fn stage_epochs(&mut self) -> Option<(D::File, StagedEpochs)> {
         if !self.epochs.due {
             return None;

@@ -1,12 +1,12 @@
-//! `Index`: the entries of an `.index` or `.timeindex` file, the newest of them in memory. One write of up to 4 KiB for
-//! some two megabytes of log, and no file stays open. Never trusted after an unclean stop.
+//! `Index`: an `.index` or `.timeindex` file, with its newest entries buffered in memory. It costs one write of up to 4
+//! KiB per roughly 2 MB of log and keeps no file open. Index files are not trusted after an unclean shutdown.
 
 use super::disk::{DiskFile, DiskResult};
 use crate::types::{Millis, Offset};
 
-/// Entries are kept in memory up to so many bytes before they go to the file.
+/// Size at which buffered entries are written to the file.
 const TAIL_BYTES_MAX: usize = 4080;
-/// A search reads the rest in one go once it is down to so many bytes.
+/// A binary search reads its remaining range in one call once it is this small.
 const BLOCK_BYTES: usize = 4080;
 
 /// Bytes of an offset index entry: relative offset (4), position (4).
@@ -14,12 +14,12 @@ pub(super) const OFFSET_ENTRY_BYTES: usize = 8;
 /// Bytes of a time index entry: timestamp (8), relative offset (4).
 pub(super) const TIME_ENTRY_BYTES: usize = 12;
 
-/// Entries of `W` bytes, growing in every field.
+/// An index of `W`-byte entries, sorted by every field.
 #[derive(Debug, Default)]
 pub(super) struct Index<const W: usize> {
-    /// Entries in the file.
+    /// Number of entries in the file.
     stored: u32,
-    /// Entries after those.
+    /// Later entries that are not written yet.
     tail: Vec<[u8; W]>,
 }
 
@@ -27,7 +27,7 @@ pub(super) type OffsetIndex = Index<OFFSET_ENTRY_BYTES>;
 pub(super) type TimeIndex = Index<TIME_ENTRY_BYTES>;
 
 impl<const W: usize> Index<W> {
-    /// An index whose file holds `bytes`; `None` when that is no whole number of entries.
+    /// Creates an index for a file of length `bytes`. Returns `None` if that is not a multiple of the entry size.
     pub(super) fn stored(bytes: u64) -> Option<Self> {
         let stored = u32::try_from(bytes / W as u64).ok()?;
         bytes.is_multiple_of(W as u64).then_some(Index { stored, tail: Vec::new() })
@@ -38,13 +38,13 @@ impl<const W: usize> Index<W> {
         self.stored + self.tail.len() as u32
     }
 
-    /// Adds an entry in memory; true when it is time for [`Index::flush`].
+    /// Buffers an entry. Returns true if [`Index::flush`] is due.
     pub(super) fn push(&mut self, entry: [u8; W]) -> bool {
         self.tail.push(entry);
         self.tail.len() >= TAIL_BYTES_MAX / W
     }
 
-    /// Writes to the file what is only in memory.
+    /// Writes the buffered entries to the file.
     pub(super) fn flush<F: DiskFile>(&mut self, file: &F) -> DiskResult<()> {
         if !self.tail.is_empty() {
             file.write_at(&[self.tail.as_flattened()], u64::from(self.stored) * W as u64)?;
@@ -54,7 +54,7 @@ impl<const W: usize> Index<W> {
         Ok(())
     }
 
-    /// True when nothing waits for [`Index::flush`].
+    /// Whether no entries are buffered.
     pub(super) fn is_flushed(&self) -> bool {
         self.tail.is_empty()
     }
@@ -70,7 +70,8 @@ impl<const W: usize> Index<W> {
         Ok((read == W).then_some(entry))
     }
 
-    /// The last entry for which `holds`, which is true for some first entries and false for all others.
+    /// Binary-searches for the last entry that satisfies `holds`, which must be true for exactly a prefix of the
+    /// entries.
     pub(super) fn last_where<F: DiskFile>(
         &self,
         open: impl FnOnce() -> DiskResult<F>,
@@ -81,7 +82,7 @@ impl<const W: usize> Index<W> {
             return Ok(n.checked_sub(1).map(|i| self.tail[i]));
         }
         let file = open()?;
-        // Entry `low - 1` holds (or low is 0), entry `high` does not (or is the first in memory).
+        // Invariant: entry `low - 1` satisfies `holds` (or `low` is 0), and entry `high` does not (or is buffered).
         let (mut low, mut high) = (0u32, self.stored);
         let mut found = None;
         while (high - low) as usize > BLOCK_BYTES / W {
@@ -106,7 +107,7 @@ impl<const W: usize> Index<W> {
     }
 }
 
-/// An offset index entry: the last offset of a batch, relative to the segment's base, and where the batch begins.
+/// Encodes an offset index entry: a batch's last offset, relative to the base offset, and its file position.
 pub(super) fn offset_entry(relative: u32, position: u32) -> [u8; OFFSET_ENTRY_BYTES] {
     (u64::from(relative) << 32 | u64::from(position)).to_be_bytes()
 }
@@ -117,7 +118,7 @@ pub(super) fn read_offset_entry(entry: &[u8; OFFSET_ENTRY_BYTES]) -> (u32, u32) 
     ((both >> 32) as u32, both as u32)
 }
 
-/// A time index entry: the largest timestamp so far, and the last offset of the batch that brought it.
+/// Encodes a time index entry: the largest timestamp so far and the relative last offset of its batch.
 pub(super) fn time_entry(timestamp: Millis, relative: u32) -> [u8; TIME_ENTRY_BYTES] {
     let mut entry = [0; TIME_ENTRY_BYTES];
     entry[..8].copy_from_slice(&timestamp.to_be_bytes());

@@ -1,17 +1,17 @@
-//! `MemoryDisk`: a disk that forgets. It knows for every byte and every name whether it was synced; a power cut keeps,
-//! loses, tears or reorders the rest. It can stop dead at the n-th sync or the n-th change, fill up, and fail writes and
-//! syncs. Deterministic: chance comes from the caller.
+//! `MemoryDisk`: an in-memory disk for crash testing. It tracks which writes and directory entries are synced, and a
+//! power failure keeps, loses, tears or reorders the rest. It can also freeze at the n-th sync or change, fill up, and
+//! fail writes and syncs. It is deterministic, because the caller supplies the randomness.
 
 use super::disk::{Disk, DiskError, DiskErrorKind, DiskFile, DiskResult};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 
-/// Bytes that are written whole or not at all.
+/// The unit of atomic writes.
 const SECTOR_BYTES: usize = 512;
-/// The root folder's node.
+/// Node id of the root directory.
 const ROOT: u64 = 0;
 
-/// A log directory in memory. Clones are the same directory.
+/// An in-memory log directory. Clones share the same state.
 #[derive(Clone)]
 pub struct MemoryDisk {
     state: Arc<Mutex<State>>,
@@ -29,7 +29,7 @@ pub struct MemoryFile {
 struct State {
     nodes: BTreeMap<u64, Node>,
     next_node: u64,
-    /// Grows with every crash: handles of an earlier life are dead.
+    /// Incremented on every crash, which invalidates older handles.
     life: u64,
     frozen: bool,
     syncs: u64,
@@ -52,7 +52,7 @@ struct Folder {
     names: BTreeMap<String, u64>,
     durable: BTreeMap<String, u64>,
     pending: Vec<NameChange>,
-    /// A sync failed: `names` may hold what will never be on disk.
+    /// A sync failed, so `names` may have entries that will never be durable.
     sync_failed: bool,
 }
 
@@ -67,7 +67,7 @@ struct File {
     content: Vec<u8>,
     durable: Vec<u8>,
     pending: Vec<ContentChange>,
-    /// A sync failed: `content` may hold what will never be on disk.
+    /// A sync failed, so `content` may have data that will never be durable.
     sync_failed: bool,
 }
 
@@ -83,15 +83,15 @@ impl Default for MemoryDisk {
 }
 
 impl MemoryDisk {
-    /// An empty directory.
+    /// Creates an empty directory.
     pub fn new() -> MemoryDisk {
         let mut state = State { next_node: ROOT + 1, ..State::default() };
         state.nodes.insert(ROOT, Node::Folder(Folder::default()));
         MemoryDisk { state: Arc::new(Mutex::new(state)), life: 0 }
     }
 
-    /// The process dies: handles are dead, what was written stays, synced or not. What a failed sync was for goes: the
-    /// system takes those pages for clean and may drop them at any time. Returns the disk of the next process.
+    /// Simulates a process kill: handles become invalid, but unsynced writes survive. Data from a failed sync is lost,
+    /// because the kernel marks those pages clean and may evict them. Returns the disk for the next process.
     pub fn kill(&self) -> MemoryDisk {
         let mut state = self.lock();
         for node in state.nodes.values_mut() {
@@ -104,8 +104,8 @@ impl MemoryDisk {
         MemoryDisk { state: self.state.clone(), life: state.life }
     }
 
-    /// The power goes: of what was not synced, `chance` decides what is kept, lost, torn, or came in another order.
-    /// Returns the disk of the next process.
+    /// Simulates a power failure: `chance` decides which unsynced changes are kept, lost, torn or reordered. Returns
+    /// the disk for the next process.
     pub fn power_cut(&self, chance: &mut dyn FnMut() -> u64) -> MemoryDisk {
         let mut state = self.lock();
         for node in state.nodes.values_mut() {
@@ -119,66 +119,65 @@ impl MemoryDisk {
         MemoryDisk { state: self.state.clone(), life: state.life }
     }
 
-    /// The power goes, and everything that was not synced is lost.
+    /// Simulates a power failure that loses all unsynced changes.
     pub fn power_cut_all_lost(&self) -> MemoryDisk {
         self.power_cut(&mut || 0)
     }
 
-    /// The `n`-th sync from now (1 is the next), and every change after it, fails without effect until the next life.
+    /// Makes the `n`-th sync from now (1 is the next) and all later changes fail without effect, until the next crash.
     pub fn freeze_at_sync(&self, n: u64) {
         let mut state = self.lock();
         state.freeze_at_sync = Some(state.syncs + n);
     }
 
-    /// The `n`-th change from now (1 is the next; syncs count), and every one after it, fails without effect until the
-    /// next life.
+    /// Makes the `n`-th change from now (1 is the next; syncs count) and all later ones fail without effect, until the
+    /// next crash.
     pub fn freeze_at_change(&self, n: u64) {
         let mut state = self.lock();
         state.freeze_at_change = Some(state.changes + n);
     }
 
-    /// The `n`-th sync from now fails, and what it should have put on disk will never get there, whatever later syncs
-    /// say: as Linux does it.
+    /// Makes the `n`-th sync from now fail. As on Linux, its data never becomes durable, even if later syncs succeed.
     pub fn fail_sync(&self, n: u64) {
         let mut state = self.lock();
         state.fail_sync = Some(state.syncs + n);
     }
 
-    /// The `n`-th change from now fails without effect; later ones work.
+    /// Makes only the `n`-th change from now fail, without effect.
     pub fn fail_change(&self, n: u64, kind: DiskErrorKind) {
         let mut state = self.lock();
         state.fail_change = Some((state.changes + n, kind));
     }
 
-    /// Writes that would make all files together larger than this fail with [`DiskErrorKind::Full`], after a part got
-    /// through; `None` is no limit.
+    /// Limits the total size of all files, or removes the limit for `None`. A write that exceeds it is partially
+    /// applied and fails with [`DiskErrorKind::Full`].
     pub fn set_capacity(&self, bytes: Option<u64>) {
         self.lock().capacity_bytes = bytes;
     }
 
-    /// Whether it is frozen.
+    /// Whether a freeze has taken effect.
     pub fn is_frozen(&self) -> bool {
         self.lock().frozen
     }
 
-    /// Syncs so far, of files and folders.
+    /// Number of file and directory syncs so far.
     pub fn syncs(&self) -> u64 {
         self.lock().syncs
     }
 
-    /// Changes so far, syncs included.
+    /// Number of changes so far, including syncs.
     pub fn changes(&self) -> u64 {
         self.lock().changes
     }
 
-    /// All files with their contents, as a process sees them now.
+    /// The paths and contents of all files, including unsynced changes.
     pub fn image(&self) -> BTreeMap<String, Vec<u8>> {
         let mut image = BTreeMap::new();
         self.lock().collect(ROOT, String::new(), &mut image);
         image
     }
 
-    /// Changes a file behind everybody's back, on disk too; false when there is none of that name.
+    /// Durably modifies a file, simulating external corruption. Returns false if the file does not exist.
     pub fn tamper(&self, path: &str, change: impl FnOnce(&mut Vec<u8>)) -> bool {
         let mut state = self.lock();
         let node = state.find(path);
@@ -189,7 +188,7 @@ impl MemoryDisk {
         true
     }
 
-    /// Removes a file behind everybody's back, on disk too; false when there is none of that name.
+    /// Durably removes a file, simulating external deletion. Returns false if the file does not exist.
     pub fn take_away(&self, path: &str) -> bool {
         let mut state = self.lock();
         let Ok((folder, name)) = state.parent(path) else { return false };
@@ -199,10 +198,10 @@ impl MemoryDisk {
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().expect("no code panics while it holds the disk")
+        self.state.lock().expect("the disk mutex is not poisoned")
     }
 
-    /// For everything a process does: the state, if this process is alive.
+    /// Locks the state, or fails if this handle predates a crash.
     fn alive(&self) -> DiskResult<MutexGuard<'_, State>> {
         let state = self.lock();
         match state.life == self.life {
@@ -226,15 +225,15 @@ impl State {
         self.changes += 1;
         self.frozen |= self.freeze_at_change.is_some_and(|n| self.changes >= n);
         if self.frozen {
-            return Err(error(DiskErrorKind::Io, &format!("{what} {path}: the disk stands still")));
+            return Err(error(DiskErrorKind::Io, &format!("{what} {path}: the disk is frozen")));
         }
         match self.fail_change {
-            Some((n, kind)) if n == self.changes => Err(error(kind, &format!("{what} {path}: made to fail"))),
+            Some((n, kind)) if n == self.changes => Err(error(kind, &format!("{what} {path}: injected failure"))),
             _ => Ok(()),
         }
     }
 
-    /// Counts a sync; `Ok(false)` when it has to fail and lose what it was for.
+    /// Counts a sync. Returns `Ok(false)` if it must fail and lose its data.
     fn sync(&mut self, path: &str) -> DiskResult<bool> {
         self.syncs += 1;
         self.frozen |= self.freeze_at_sync.is_some_and(|n| self.syncs >= n);
@@ -255,7 +254,7 @@ impl State {
         let node = self.find(path);
         match node.and_then(|node| self.nodes.get_mut(&node)) {
             Some(Node::Folder(folder)) => Ok(folder),
-            _ => Err(error(DiskErrorKind::NotFound, &format!("no folder {path}"))),
+            _ => Err(error(DiskErrorKind::NotFound, &format!("no directory {path}"))),
         }
     }
 
@@ -331,7 +330,7 @@ impl Folder {
 
     fn power_cut(&mut self, chance: &mut dyn FnMut() -> u64) {
         let pending = std::mem::take(&mut self.pending);
-        // Journalling file systems keep a first part of the changes; nobody promises that.
+        // Journaling file systems keep a prefix of the changes, but that is not guaranteed in general.
         let journal = chance().is_multiple_of(2);
         let kept = chance() % (pending.len() as u64 + 1);
         for (i, change) in pending.into_iter().enumerate() {
@@ -375,7 +374,7 @@ impl File {
         for change in std::mem::take(&mut self.pending) {
             match (chance() % 6, change) {
                 (0 | 1, ContentChange::Write(at, bytes)) => {
-                    // Lost; sometimes the file grew already, with zeros or whatever was there.
+                    // The write is lost, but the file may already have grown, filled with zeros or garbage.
                     let filler = match chance() % 4 {
                         1 => 0,
                         2 => chance() as u8,
@@ -395,7 +394,7 @@ impl File {
         self.content = self.durable.clone();
     }
 
-    /// Some sectors of a write get through.
+    /// Persists a random subset of a write's sectors.
     fn tear(&mut self, at: usize, bytes: &[u8], chance: &mut dyn FnMut() -> u64) {
         let mut from = 0;
         while from < bytes.len() {
@@ -437,7 +436,7 @@ impl Disk for MemoryDisk {
     fn create_dir(&self, path: &str) -> DiskResult<()> {
         let mut state = self.alive()?;
         if state.find(path).is_none() {
-            state.change("create folder", path)?;
+            state.change("create directory", path)?;
             state.add(path, Node::Folder(Folder::default()))?;
         }
         Ok(())
@@ -477,15 +476,15 @@ impl Disk for MemoryDisk {
         let mut state = self.alive()?;
         state.change("rename", from)?;
         let (folder, target) = to.rsplit_once('/').unwrap_or(("", to));
-        assert_eq!(from.rsplit_once('/').map_or("", |(f, _)| f), folder, "the log renames within a folder only");
+        assert_eq!(from.rsplit_once('/').map_or("", |(f, _)| f), folder, "renames must stay within one directory");
         let target_node = state.find(to);
         if target_node.is_some_and(|node| matches!(state.nodes.get(&node), Some(Node::Folder(_)))) {
-            return Err(error(DiskErrorKind::Exists, &format!("rename {from}: there is a folder {to}")));
+            return Err(error(DiskErrorKind::Exists, &format!("rename {from}: directory {to} already exists")));
         }
         let replaced = target_node.map_or(0, |node| state.size_of(node));
         let (folder, source) = state.parent(from)?;
         let Some(node) = folder.names.remove(source) else {
-            return Err(error(DiskErrorKind::NotFound, &format!("rename {from}: no such name")));
+            return Err(error(DiskErrorKind::NotFound, &format!("rename {from}: no such file or directory")));
         };
         folder.names.insert(target.to_owned(), node);
         folder.pending.push(NameChange::Rename(source.to_owned(), target.to_owned()));
@@ -520,7 +519,7 @@ impl Disk for MemoryDisk {
             }
         }
         folder.sync_failed |= !works;
-        if works { Ok(()) } else { Err(error(DiskErrorKind::Io, &format!("sync {path}: made to fail"))) }
+        if works { Ok(()) } else { Err(error(DiskErrorKind::Io, &format!("sync {path}: injected failure"))) }
     }
 }
 
@@ -579,6 +578,6 @@ impl DiskFile for MemoryFile {
             }
         }
         file.sync_failed |= !works;
-        if works { Ok(()) } else { Err(error(DiskErrorKind::Io, "sync: made to fail")) }
+        if works { Ok(()) } else { Err(error(DiskErrorKind::Io, "sync: injected failure")) }
     }
 }

@@ -1,78 +1,78 @@
-//! One partition's log, in Kafka's own on-disk format: Apache Kafka can take over a directory, and the other way round.
-//! All numbers are big-endian.
+//! A partition log in Kafka's on-disk format. Apache Kafka can take over a log directory from kq, and vice versa. All
+//! numbers are big-endian.
 //!
-//! # A log directory
+//! # Log directory
 //!
 //! ```text
-//! meta.properties                       whose directory it is: version=1, cluster.id, node.id, directory.id
-//! .kafka_cleanshutdown                  there after a clean stop only; removed before the first log is opened
-//! recovery-point-offset-checkpoint      per log: everything below is on disk
-//! log-start-offset-checkpoint           per log: first offset that may be read
+//! meta.properties                       identity: version=1, cluster.id, node.id, directory.id
+//! .kafka_cleanshutdown                  written on clean shutdown; removed before the first log is opened
+//! recovery-point-offset-checkpoint      per log: all lower offsets are synced
+//! log-start-offset-checkpoint           per log: first readable offset
 //! replication-offset-checkpoint         per log: high watermark
-//! cleaner-offset-checkpoint             per log: everything below was compacted
+//! cleaner-offset-checkpoint             per log: all lower offsets are compacted
 //! <topic>-<partition>/                  one log
-//! <topic>-<partition>.<32 hex>-delete/  one that was deleted; removed when found at start
-//! <topic>-<partition>.<32 hex>-future/  one that is being copied from another directory; removed, too
+//! <topic>-<partition>.<32 hex>-delete/  a deleted log; removed at startup
+//! <topic>-<partition>.<32 hex>-future/  a log being copied from another directory; removed at startup
 //! ```
 //!
-//! The checkpoints are text: a line `0`, a line with the number of entries, one line `topic partition offset` each.
+//! Checkpoints are text: a line `0`, a line with the entry count, then one `topic partition offset` per line.
 //!
-//! # A log
+//! # Partition directory
 //!
 //! ```text
 //! partition.metadata          text: `version: 0`, `topic_id: ` and 22 characters of base64
-//! leader-epoch-checkpoint     text: `0`, number of entries, one line `epoch first-offset` each, both growing
-//! <20 digits>.log             a segment; the digits are its base offset: no batch in it begins below
+//! leader-epoch-checkpoint     text: `0`, entry count, then one `epoch start-offset` per line, both ascending
+//! <20 digits>.log             a segment, named by its base offset, a lower bound for its batches
 //! <20 digits>.index           its offset index
 //! <20 digits>.timeindex       its time index
-//! <20 digits>.snapshot        producers as of that offset; see `record::producer`
-//! *.cleaned, *.swap           compaction under way; see `compact`
+//! <20 digits>.snapshot        producer state as of that offset; see `record::producer`
+//! *.cleaned, *.swap           compaction in progress; see `compact`
 //! ```
 //!
-//! The segment with the largest base offset is the active one: the only one that grows.
+//! The segment with the largest base offset is the active segment. Only that one is appended to.
 //!
-//! # A segment file
+//! # Segment file
 //!
-//! Batches of format 2 (KIP-98), one after the other, offsets growing. Without compaction each begins where the one
-//! before ended; the first begins at the base offset. At most 2^31-1 bytes, and no offset 2^31 or more above the base.
+//! A sequence of v2 record batches (KIP-98) with ascending offsets. Unless compacted, the offsets are contiguous and
+//! start at the base offset. A segment holds at most 2^31-1 bytes, and its offsets are less than 2^31 above the base.
 //!
 //! ```text
 //! byte  bytes  field
 //!    0      8  base offset            set by the broker, not in the checksum
-//!    8      4  length of the rest     size of the batch less 12
+//!    8      4  batch length           size of the batch minus 12
 //!   12      4  leader epoch           set by the broker, not in the checksum
-//!   16      1  format                 2
+//!   16      1  magic                  2
 //!   17      4  CRC-32C of byte 21 to the end
 //!   21      2  attributes             codec (bits 0-2), LogAppendTime (3), transactional (4), control (5),
 //!                                     delete horizon (6)
-//!   23      4  last offset, relative  compaction leaves it as it was
+//!   23      4  last offset delta      unchanged by compaction
 //!   27      8  base timestamp         or the delete horizon
-//!   35      8  largest timestamp
+//!   35      8  max timestamp
 //!   43      8  producer id            -1 without idempotence
 //!   51      2  producer epoch
-//!   53      4  sequence of the first record
-//!   57      4  number of records      0 where compaction kept only the batch itself
-//!   61      .  records, compressed as the codec says
+//!   53      4  base sequence
+//!   57      4  record count           0 if compaction kept only the batch header
+//!   61      .  records, compressed with the codec
 //! ```
 //!
-//! # The indexes
+//! # Indexes
 //!
 //! ```text
-//! .index      8 bytes an entry:  last offset of a batch, less the base (4), where that batch begins (4)
-//! .timeindex  12 bytes an entry: the largest timestamp so far (8), last offset, less the base, of the batch that
-//!                                brought it (4)
+//! .index      8 bytes per entry:  relative last offset of a batch (4), file position of that batch (4)
+//! .timeindex  12 bytes per entry: largest timestamp so far (8), relative last offset of the batch that has it (4)
 //! ```
 //!
-//! A batch gets an entry when more than `index.interval.bytes` of batches came since the last entry; a closed segment's
-//! time index ends with its largest timestamp. Both only grow. They are a help, not the truth: whatever misses or does
-//! not fit is made anew from the batches.
+//! A batch is indexed when more than `index.interval.bytes` were appended since the last entry. A closed segment's time
+//! index ends with its largest timestamp. Both indexes are append-only. They are derived data: a missing or
+//! inconsistent index is rebuilt from the batches.
 //!
-//! # What survives what
+//! # Durability
 //!
-//! - Below the recovery point everything is on disk: files were synced, and then the folder that names them.
-//! - What was appended later may be there, in part, or torn: after an unclean stop it is read from the recovery point
-//!   on, and the log ends before the first batch that is not whole and good ([`Log::open`]).
-//! - Files go only after the checkpoint that makes them unneeded is written: the log start before old segments.
+//! - Everything below the recovery point is durable: the files were synced first, then their directory.
+//! - Later appends may be complete, partial or torn. After an unclean shutdown, the log is scanned from the recovery
+//!   point and truncated at the first incomplete or invalid batch ([`Log::open`]).
+//! - Files are deleted only after the checkpoint that makes them obsolete is written: the log start offset is
+//!   checkpointed before old segments are deleted.
 
 mod aside;
 pub mod checkpoint;

@@ -1,12 +1,12 @@
-//! Names of files and folders, as Kafka gives them.
+//! File and directory names, following Kafka's conventions.
 
 use super::disk::{Disk, DiskError, DiskErrorKind, DiskFile, DiskResult};
 use crate::event::LogName;
 use crate::types::{Offset, TopicId};
 
-/// What holds a partition's topic id, in its folder.
+/// The file in a partition directory that holds the topic id.
 pub const METADATA_FILE: &str = "partition.metadata";
-/// What holds a partition's leader epochs, in its folder.
+/// The file in a partition directory that holds the leader epochs.
 pub const EPOCHS_FILE: &str = "leader-epoch-checkpoint";
 
 pub(super) const LOG: &str = "log";
@@ -26,7 +26,7 @@ pub(super) fn segment_path(dir: &str, base: Offset, ext: &str) -> String {
     format!("{dir}/{base:020}.{ext}")
 }
 
-/// Offset and extension of `00000000000000000000.ext`; the extension may itself hold dots.
+/// Splits `00000000000000000000.ext` into offset and extension. The extension may contain dots.
 pub(super) fn parse_file_name(name: &str) -> Option<(Offset, &str)> {
     let (digits, ext) = name.split_once('.')?;
     if digits.len() != 20 || !digits.bytes().all(|b| b.is_ascii_digit()) {
@@ -35,7 +35,7 @@ pub(super) fn parse_file_name(name: &str) -> Option<(Offset, &str)> {
     digits.parse().ok().map(|offset| (offset, ext))
 }
 
-/// Topic and partition of a folder `topic-partition`; `None` for any other name (deleted and stray folders too).
+/// Parses a `topic-partition` directory name. Returns `None` for other names, including deleted and stray directories.
 pub fn parse_dir_name(name: &str) -> Option<(&str, i32)> {
     let (topic, digits) = name.rsplit_once('-')?;
     let canonical = digits == "0" || !digits.starts_with('0');
@@ -45,32 +45,32 @@ pub fn parse_dir_name(name: &str) -> Option<(&str, i32)> {
     digits.parse().ok().map(|partition| (topic, partition))
 }
 
-/// True for the folder of a log that was being deleted, or copied here: whoever finds one at start removes it.
+/// Whether this is the directory of a deleted log or an unfinished copy. Such directories are removed at startup.
 pub fn is_deleted_dir(name: &str) -> bool {
     name.ends_with(DELETE) || name.ends_with(FUTURE)
 }
 
-/// The name a deleted log's folder takes until it is removed. The topic id makes it unique without randomness.
+/// The directory name of a log pending deletion. The topic id makes it unique without randomness.
 pub(super) fn deleted_dir_name(name: &LogName) -> String {
     unique_dir_name(name, DELETE)
 }
 
-/// The name of a log's folder while it is being copied there.
+/// The directory name of a future log, while it is being copied.
 pub(super) fn future_dir_name(name: &LogName) -> String {
     unique_dir_name(name, FUTURE)
 }
 
-/// The name of a log's folder while one of another topic of its name is in its place.
+/// The directory name of a log that is set aside for another topic of the same name.
 pub fn aside_dir_name(name: &LogName) -> String {
     unique_dir_name(name, ASIDE)
 }
 
-/// The name of the folder of a log whose topic nobody knows any more.
+/// The directory name of a log that belongs to no known topic.
 pub fn stray_dir_name(name: &LogName) -> String {
     unique_dir_name(name, STRAY)
 }
 
-/// The same for a log that gave way to another topic's.
+/// Converts a set-aside directory name to the corresponding stray name.
 pub fn stray_of_aside(name: &str) -> String {
     format!("{}{STRAY}", name.strip_suffix(ASIDE).unwrap_or(name))
 }
@@ -86,7 +86,7 @@ pub fn is_stray_dir(name: &str) -> bool {
     name.ends_with(STRAY)
 }
 
-/// True for the folder of a log that gave way to another topic's.
+/// Whether this is the directory of a log that was set aside for another topic of the same name.
 pub fn is_aside_dir(name: &str) -> bool {
     name.ends_with(ASIDE)
 }
@@ -94,20 +94,20 @@ pub fn is_aside_dir(name: &str) -> bool {
 fn unique_dir_name(name: &LogName, end: &str) -> String {
     let hex: String = name.topic_id.0.iter().map(|b| format!("{b:02x}")).collect();
     let rest = format!("-{}.{hex}{end}", name.partition);
-    // File names end at 255 bytes; a topic name may have 249 of them.
+    // File names are limited to 255 bytes, and a topic name may take 249.
     let topic = &name.topic[..name.topic.floor_char_boundary(255 - rest.len())];
     format!("{topic}{rest}")
 }
 
-/// The text of a partition's metadata file.
+/// The contents of `partition.metadata`.
 pub(super) fn metadata_text(topic_id: TopicId) -> String {
     format!("version: 0\ntopic_id: {topic_id}\n")
 }
 
-/// The topic id that a log's folder was made for; `None` when the folder does not say.
+/// Reads the topic id of a partition directory. Returns `None` if it is missing or malformed.
 ///
 /// # Errors
-/// Any read error but a missing file.
+/// Any read error other than a missing file.
 pub fn topic_id_of<D: Disk>(disk: &D, dir: &str) -> DiskResult<Option<TopicId>> {
     let Some(bytes) = read_optional(disk, &format!("{dir}/{METADATA_FILE}"), METADATA_BYTES_MAX)? else {
         return Ok(None);
@@ -118,7 +118,7 @@ pub fn topic_id_of<D: Disk>(disk: &D, dir: &str) -> DiskResult<Option<TopicId>> 
 
 pub(super) const METADATA_BYTES_MAX: usize = 4 << 10;
 
-/// A whole file of at most `max` bytes; `None` when it is not there.
+/// Reads a whole file of at most `max` bytes. Returns `None` if it does not exist.
 pub(super) fn read_optional<D: Disk>(disk: &D, path: &str, max: usize) -> DiskResult<Option<Vec<u8>>> {
     let file = match disk.open(path) {
         Ok(file) => file,
@@ -129,7 +129,7 @@ pub(super) fn read_optional<D: Disk>(disk: &D, path: &str, max: usize) -> DiskRe
     if bytes > max as u64 {
         return Err(DiskError {
             kind: DiskErrorKind::Io,
-            what: format!("{path} has {bytes} bytes where at most {max} make sense: move it away"),
+            what: format!("{path} has {bytes} bytes, more than the limit of {max}: move it away"),
         });
     }
     let mut content = vec![0; bytes as usize];
@@ -138,7 +138,7 @@ pub(super) fn read_optional<D: Disk>(disk: &D, path: &str, max: usize) -> DiskRe
     Ok(Some(content))
 }
 
-/// Removes a file; one that is not there is fine.
+/// Removes a file if it exists.
 pub(super) fn remove_optional<D: Disk>(disk: &D, path: &str) -> DiskResult<()> {
     match disk.remove(path) {
         Err(error) if error.kind != DiskErrorKind::NotFound => Err(error),
@@ -146,12 +146,12 @@ pub(super) fn remove_optional<D: Disk>(disk: &D, path: &str) -> DiskResult<()> {
     }
 }
 
-/// Replaces a small file so that after a crash either the old or the new content is there, whole.
+/// Atomically replaces a small file: a crash leaves either the complete old or the complete new content.
 ///
-/// `folder` is the path of the folder, empty for the log directory itself.
+/// `folder` is the parent directory, or empty for the log directory itself.
 ///
 /// # Errors
-/// Any disk error; the old content is then still in place.
+/// Any disk error. The old content then remains in place.
 pub fn replace_file<D: Disk>(disk: &D, folder: &str, name: &str, content: &[u8]) -> DiskResult<()> {
     let path = if folder.is_empty() { name.to_owned() } else { format!("{folder}/{name}") };
     let staged = format!("{path}.tmp");

@@ -1,5 +1,5 @@
-//! `Log`: one partition's log. Appends go to the last segment and nowhere else; what was appended is never changed, only
-//! cut off at the start (retention), thinned (compaction) or, after a crash, at the end (recovery).
+//! `Log`: one partition's log. Appends go only to the active segment. Appended data is never modified, only removed:
+//! from the start by retention, by compaction, or from the end by truncation and crash recovery.
 
 use super::aside::move_away;
 use super::config::LogConfig;
@@ -17,50 +17,50 @@ use crate::event::{Appended, LogName};
 use crate::types::{Epoch, FileRange, Millis, Offset};
 use std::sync::Arc;
 
-/// Old segments of one log that stay open for reading.
+/// Maximum number of closed segments per log whose files are kept open for reading.
 const OPEN_SEGMENTS_MAX: usize = 4;
-/// Batches of one append that need no memory of their own.
+/// Maximum number of batches in an append that needs no heap allocation.
 const BATCHES_INLINE: usize = 16;
 
 /// One partition's log.
 pub struct Log<D: Disk> {
     pub(super) disk: D,
     pub(super) name: LogName,
-    /// The folder: `topic-partition`.
+    /// The directory name, `topic-partition`.
     pub(super) dir: String,
     pub(super) config: Arc<LogConfig>,
-    /// Oldest first; the last one is appended to; never empty.
+    /// Oldest first and never empty. The last one is the active segment.
     pub(super) segments: Vec<Segment>,
-    /// The last segment's file.
+    /// The active segment's file.
     pub(super) active: D::File,
-    /// Old segments' files, least recently used first.
+    /// Open files of closed segments, least recently used first.
     pub(super) open_files: Vec<(Offset, D::File)>,
     pub(super) start: Offset,
     pub(super) end: Offset,
-    /// Everything below is on disk.
+    /// All lower offsets are synced.
     pub(super) recovery_point: Offset,
     pub(super) active_dirty: bool,
-    /// The active file may be longer than what is in it: its room was set aside when it was made.
+    /// The active file may be preallocated, and so longer than its batches.
     pub(super) spare: bool,
-    /// Names in the folder changed.
+    /// The directory's entries changed since the last sync.
     pub(super) dir_dirty: bool,
-    /// The folder itself is new.
+    /// The directory's own entry in its parent is not synced yet.
     pub(super) parent_dirty: bool,
-    /// Nothing of it was ever synced.
+    /// The log has never been synced.
     fresh: bool,
-    /// Files of closed segments, and snapshots, that were not synced yet.
+    /// Unsynced closed segment files and snapshots.
     pub(super) dirty: Vec<D::File>,
-    /// Segments below the start, still readable, waiting for [`Log::sweep`].
+    /// Segments below the log start offset. They remain readable until [`Log::sweep`] deletes them.
     pub(super) doomed: Vec<Doomed>,
     pub(super) sizes_bytes: u64,
-    /// Where the latest reads ended.
+    /// Positions at which recent reads ended.
     pub(super) places: Places,
-    /// Everything below was compacted.
+    /// All lower offsets are compacted.
     pub(super) cleaned_to: Offset,
     pub(super) epochs: SavedEpochs,
 }
 
-/// A segment that is no longer part of the log.
+/// A segment that was removed from the log and whose files await deletion.
 pub(super) struct Doomed {
     pub base: Offset,
     pub since: Millis,
@@ -73,32 +73,32 @@ pub struct AppendBatch<'a> {
     pub base_offset: Offset,
     /// The leader epoch.
     pub epoch: Epoch,
-    /// The batch, checked; its own base offset and epoch are not looked at.
+    /// The validated batch. Its embedded base offset and leader epoch are ignored.
     pub bytes: &'a [u8],
 }
 
-/// What has to be synced so that everything below `end` is on disk.
+/// The files and directories to sync to make all offsets below `end` durable.
 pub struct DirtyFiles<D: Disk> {
     /// Files, oldest data first.
     pub files: Vec<D::File>,
-    /// Folders whose names have to be synced, for [`Disk::sync_dir`].
+    /// Directories to pass to [`Disk::sync_dir`].
     pub dirs: Vec<String>,
-    /// What is to be put in place after the files are synced and before the folders are.
+    /// The checkpoint to rename into place after syncing the files and before syncing the directories.
     pub epochs: Option<StagedEpochs>,
-    /// To be handed to [`Log::synced`] once all of it is synced.
+    /// The offset to pass to [`Log::synced`] afterwards.
     pub end: Offset,
 }
 
 impl<D: Disk> DirtyFiles<D> {
-    /// True when there is nothing to do.
+    /// Whether there is nothing to sync.
     pub fn is_empty(&self) -> bool {
         self.files.is_empty() && self.dirs.is_empty() && self.epochs.is_none()
     }
 
-    /// Does it, one after the other: right on any thread.
+    /// Syncs everything in order. May run on any thread.
     ///
     /// # Errors
-    /// The first failure; nothing may then be said to be on disk, now or after another try.
+    /// The first failure. None of the data may then be considered durable, even after a retry.
     pub fn sync(&self, disk: &D) -> DiskResult<()> {
         self.files.iter().try_for_each(DiskFile::sync).map_err(DiskError::unsynced)?;
         if let Some(epochs) = &self.epochs {
@@ -109,8 +109,8 @@ impl<D: Disk> DirtyFiles<D> {
 }
 
 impl<D: Disk> Log<D> {
-    /// Makes a new, empty log: its folder, the topic id in it, and a first segment. Durable with the first sync, which
-    /// comes before anything in it is: a crash before that leaves a folder that may be used as it is, or made again.
+    /// Creates an empty log: its directory, topic id file and first segment. They become durable with the first sync,
+    /// no later than any record. A crash before then leaves a directory that can be reused or recreated.
     ///
     /// # Errors
     /// Any disk error.
@@ -125,8 +125,8 @@ impl<D: Disk> Log<D> {
         Ok(log)
     }
 
-    /// Writes the topic id into the log's folder, for one that does not say whose it is: a crash took it, or a Kafka of
-    /// before topic ids made it. Durable with the next sync.
+    /// Writes the topic id to the log's directory. The id may be missing after a crash, or if a Kafka version without
+    /// topic ids created the directory. Durable after the next sync.
     ///
     /// # Errors
     /// Any disk error.
@@ -172,37 +172,36 @@ impl<D: Disk> Log<D> {
         }
     }
 
-    /// Which partition of which topic.
+    /// The log's topic and partition.
     pub fn name(&self) -> &LogName {
         &self.name
     }
 
-    /// Its settings.
     pub fn config(&self) -> &Arc<LogConfig> {
         &self.config
     }
 
-    /// First offset that may be read.
+    /// The log start offset.
     pub fn start(&self) -> Offset {
         self.start
     }
 
-    /// Offset of the next record.
+    /// The log end offset.
     pub fn end(&self) -> Offset {
         self.end
     }
 
-    /// Everything below is on disk: what belongs in `recovery-point-offset-checkpoint`.
+    /// The offset below which everything is synced, for `recovery-point-offset-checkpoint`.
     pub fn recovery_point(&self) -> Offset {
         self.recovery_point
     }
 
-    /// Bytes of all segment files.
+    /// Total size of all segments.
     pub fn size_bytes(&self) -> u64 {
         self.sizes_bytes
     }
 
-    /// Whether the last segment's file has room at its end that nothing was written to yet (`preallocate`).
+    /// Whether the active segment's file may end in unused preallocated space (`preallocate`).
     pub fn has_spare_room(&self) -> bool {
         self.spare
     }
@@ -212,27 +211,28 @@ impl<D: Disk> Log<D> {
         self.segments.iter().map(|s| (s.base, s.size))
     }
 
-    /// New settings, effective at once.
+    /// Applies new settings immediately.
     pub fn configure(&mut self, config: Arc<LogConfig>) {
         self.config = config;
     }
 
-    /// Appends batches that follow the log's end without a gap, with their base offset and leader epoch filled in: one
-    /// vectored write, or one more for each segment that fills up in between.
+    /// Appends contiguous batches at the log end offset, filling in their base offset and leader epoch. Uses one
+    /// vectored write per segment.
     ///
     /// # Errors
-    /// Any disk error: the caller takes the directory out of service, or for [`DiskErrorKind::Full`] tries again later.
-    /// Batches below [`Log::end`] were appended all the same (a segment was closed in between), the others were not.
+    /// Any disk error. The caller takes the log directory offline, or retries later for [`DiskErrorKind::Full`]. If a
+    /// segment was rolled midway, the batches below [`Log::end`] were appended and the others were not.
     ///
     /// # Panics
-    /// When the first batch does not begin at the log's end, or a batch is none: its bytes must have been checked.
+    /// If the first batch does not start at the log end offset or a batch is malformed. The caller must validate
+    /// batches.
     pub fn append(&mut self, now: Millis, batches: &[AppendBatch<'_>]) -> DiskResult<Appended> {
         let roll_ms = self.roll_ms();
         let mut rolled = false;
         let mut rest = batches;
         while let Some(first) = rest.first() {
             let head = head_of(first);
-            assert_eq!(head.base_offset, self.end, "an append must begin at the log's end");
+            assert_eq!(head.base_offset, self.end, "an append must start at the log end offset");
             if self.active_segment().must_roll(&head, Pending::default(), now, roll_ms, &self.config) {
                 self.roll(now)?;
                 rolled = true;
@@ -246,7 +246,7 @@ impl<D: Disk> Log<D> {
         Ok(Appended { end: self.end, rolled })
     }
 
-    /// How many of these batches (at least one) the active segment takes.
+    /// Number of leading batches that fit into the active segment. At least one.
     fn run_length(&self, batches: &[AppendBatch<'_>], now: Millis, roll_ms: i64) -> usize {
         let segment = self.active_segment();
         let mut pending = Pending { batches: 1, bytes: batches[0].bytes.len() as u32 };
@@ -279,8 +279,8 @@ impl<D: Disk> Log<D> {
             }
         };
         if let Err(error) = written {
-            // What got through must not be taken for an append after a crash. If the cut fails too, recovery meets
-            // batches that nobody was promised.
+            // Remove the partial write, so that crash recovery does not treat it as appended. If this fails too,
+            // recovery may find batches that were never acknowledged.
             let _ = self.active.set_len(position);
             return Err(error);
         }
@@ -289,7 +289,7 @@ impl<D: Disk> Log<D> {
         let mut flush = false;
         for batch in batches {
             let head = head_of(batch);
-            assert_eq!(head.base_offset, self.end, "batches of an append must follow each other");
+            assert_eq!(head.base_offset, self.end, "the batches of an append must be contiguous");
             flush |= self.active_mut().note(&head, interval);
             self.end = head.last_offset + 1;
             self.sizes_bytes += u64::from(head.size);
@@ -301,7 +301,7 @@ impl<D: Disk> Log<D> {
         Ok(())
     }
 
-    /// What has to be synced so that everything appended so far is on disk. Hand `end` to [`Log::synced`] afterwards.
+    /// Takes the files to sync to make all appends so far durable. Pass their `end` to [`Log::synced`] afterwards.
     pub fn take_dirty(&mut self) -> DirtyFiles<D> {
         let mut files = std::mem::take(&mut self.dirty);
         if std::mem::take(&mut self.active_dirty) {
@@ -324,22 +324,22 @@ impl<D: Disk> Log<D> {
         DirtyFiles { files, dirs, epochs, end: self.end }
     }
 
-    /// True when [`Log::take_dirty`] has something.
+    /// Whether [`Log::take_dirty`] would return anything.
     pub fn is_dirty(&self) -> bool {
         self.active_dirty || self.dir_dirty || self.parent_dirty || self.epochs.due || !self.dirty.is_empty()
     }
 
-    /// Notes that everything below `end` is on disk.
+    /// Advances the recovery point to `end` after a sync.
     pub fn synced(&mut self, end: Offset) {
-        assert!(end <= self.end, "more synced than there is");
+        assert!(end <= self.end, "synced offset is beyond the log end offset");
         self.fresh = false;
         self.recovery_point = self.recovery_point.max(end);
     }
 
-    /// The file of a range that [`Log::locate`] returned in this pass: `None` when the segment is gone.
+    /// The file for a range that [`Log::locate`] returned in this pass, or `None` if the segment was deleted.
     ///
     /// # Errors
-    /// Any disk error but a missing file.
+    /// Any disk error other than a missing file.
     pub fn file_of(&mut self, range: &FileRange) -> DiskResult<Option<D::File>> {
         match self.segment_file(range.segment) {
             Ok(file) => Ok(Some(file)),
@@ -348,7 +348,7 @@ impl<D: Disk> Log<D> {
         }
     }
 
-    /// A segment's log file, opened if it is not.
+    /// A segment's `.log` file, opened on demand.
     pub(super) fn segment_file(&mut self, base: Offset) -> DiskResult<D::File> {
         if base == self.active_segment().base {
             return Ok(self.active.clone());
@@ -371,8 +371,8 @@ impl<D: Disk> Log<D> {
         self.open_files.push((base, file));
     }
 
-    /// Writes the producer snapshot that belongs to `offset`; it is durable with the next sync. Snapshots that no
-    /// recovery can need any more go.
+    /// Writes the producer snapshot for `offset`, durable after the next sync. Deletes snapshots that recovery no
+    /// longer needs.
     ///
     /// # Errors
     /// Any disk error.
@@ -380,7 +380,7 @@ impl<D: Disk> Log<D> {
         let path = segment_path(&self.dir, offset, SNAPSHOT);
         let there = read_optional(&self.disk, &path, SNAPSHOT_BYTES_MAX).ok().flatten();
         if there.is_some_and(|there| there == bytes) {
-            // It may be durable, and the only one that tells of records that are gone.
+            // Do not rewrite it: it may be the only durable producer state for records that were deleted.
             return Ok(());
         }
         let file = self.disk.create(&path)?;
@@ -395,16 +395,16 @@ impl<D: Disk> Log<D> {
             .map(|(at, _)| at)
             .collect();
         old.sort_unstable();
-        // One more than needed: the newest may turn out damaged.
+        // Keep one extra snapshot in case the newest is corrupt.
         old.truncate(old.len().saturating_sub(2));
         old.iter().try_for_each(|at| remove_optional(&self.disk, &segment_path(&self.dir, *at, SNAPSHOT)))
     }
 
-    /// Puts everything but the leader epochs on disk, whatever [`Log::take_dirty`] handed out before: whoever took it may
-    /// not have come to it. They stay in memory, for the next sync.
+    /// Syncs everything, including files already returned by [`Log::take_dirty`], whose sync may not have run. The
+    /// leader epochs are left for the next sync.
     ///
     /// # Errors
-    /// Any disk error: nothing above the recovery point may then be said to be on disk.
+    /// Any disk error. Nothing above the recovery point may then be considered durable.
     pub fn sync_all(&mut self) -> DiskResult<()> {
         let due = std::mem::take(&mut self.epochs.due);
         let dirty = self.take_dirty();
@@ -430,10 +430,10 @@ impl<D: Disk> Log<D> {
         Ok(())
     }
 
-    /// Puts everything on disk and closes the log. Afterwards a clean opening finds all of it. Returns the end.
+    /// Syncs and closes the log so that it can be reopened without recovery. Returns the log end offset.
     ///
     /// # Errors
-    /// Any disk error: then the next opening must not be a clean one.
+    /// Any disk error. The shutdown must then be treated as unclean.
     pub fn close(mut self) -> DiskResult<Offset> {
         self.finish()?.sync(&self.disk)?;
         self.sync_all()?;
@@ -442,20 +442,20 @@ impl<D: Disk> Log<D> {
         Ok(self.end)
     }
 
-    /// A clean opening believes the file of the leader epochs: where there was no room for it, none may follow.
+    /// Fails if the leader epoch checkpoint could not be written, because a clean open would trust the stale file.
     pub(super) fn check_epochs(&self) -> DiskResult<()> {
         if self.epochs.due {
-            let what = format!("{}: no room for the leader epochs", self.dir);
+            let what = format!("{}: no disk space for the leader epoch checkpoint", self.dir);
             return Err(DiskError { kind: DiskErrorKind::Full, what });
         }
         Ok(())
     }
 
-    /// Writes what only memory has, for many logs that are closed together: once that is synced, and what was handed out
-    /// before, a clean opening finds everything.
+    /// Writes all buffered state without syncing, for closing many logs together. The log can be reopened without
+    /// recovery once the returned files and all those returned earlier are synced.
     ///
     /// # Errors
-    /// As [`Log::close`].
+    /// See [`Log::close`].
     pub fn finish(&mut self) -> DiskResult<DirtyFiles<D>> {
         let last = self.segments.len() - 1;
         self.segments[last].seal();
@@ -470,8 +470,8 @@ impl<D: Disk> Log<D> {
         Ok(dirty)
     }
 
-    /// Takes the log's folder out of the way, durably, and returns its new name: remove it with [`Disk::remove_dir`] on
-    /// a thread that may block. Folders of that kind found at start ([`super::is_deleted_dir`]) are to be removed too.
+    /// Durably renames the log's directory for deletion and returns the new name. Remove it with [`Disk::remove_dir`]
+    /// on a thread that may block. Also remove such directories found at startup ([`super::is_deleted_dir`]).
     ///
     /// # Errors
     /// Any disk error.
@@ -482,7 +482,8 @@ impl<D: Disk> Log<D> {
         Ok(gone)
     }
 
-    /// As [`Log::delete`], but durable only after [`Disk::sync_dir`] of the log directory, which many may share.
+    /// Like [`Log::delete`], but durable only after [`Disk::sync_dir`] of the log directory, so deletions can share a
+    /// sync.
     ///
     /// # Errors
     /// Any disk error.
@@ -490,7 +491,7 @@ impl<D: Disk> Log<D> {
         self.move_folder_away()
     }
 
-    /// The same for a log whose handle is still of use.
+    /// Like [`Log::move_away`], but keeps the handle.
     ///
     /// # Errors
     /// Any disk error.
@@ -511,14 +512,14 @@ impl<D: Disk> Log<D> {
     }
 }
 
-/// Bytes of a batch that are written from a patched copy: base offset, length, leader epoch.
+/// Length of the batch prefix that is written from a patched copy: base offset, length and leader epoch.
 const PATCHED_BYTES: usize = 16;
 
 fn head_of(batch: &AppendBatch<'_>) -> Head {
-    // What a client says of the base offset is not checked: it may be anything.
+    // Ignore the client's base offset, which is not validated.
     let mut bytes = [0; HEADER_BYTES];
     bytes[8..].copy_from_slice(&batch.bytes[8..HEADER_BYTES]);
-    let head = Head::parse(&bytes).expect("only checked batches are appended");
+    let head = Head::parse(&bytes).expect("appended batches are validated");
     assert_eq!(head.size as usize, batch.bytes.len(), "only whole batches are appended");
     let delta = head.last_offset - head.base_offset;
     Head { base_offset: batch.base_offset, last_offset: batch.base_offset + delta, epoch: batch.epoch, ..head }
@@ -539,7 +540,7 @@ fn interleave<'a>(batches: &[AppendBatch<'a>], heads: &'a [[u8; PATCHED_BYTES]],
     }
 }
 
-/// Makes a segment's three files, empty.
+/// Creates a segment's empty log and index files.
 pub(super) fn create_segment<D: Disk>(disk: &D, dir: &str, base: Offset, config: &LogConfig) -> DiskResult<D::File> {
     disk.create(&segment_path(dir, base, INDEX))?;
     disk.create(&segment_path(dir, base, TIME_INDEX))?;

@@ -1,11 +1,11 @@
-//! `Places`: where the latest reads of a log ended. Who reads on finds the next batch without the index.
+//! Caches the positions at which recent reads ended, so that sequential readers skip the index lookup.
 
 use crate::types::Offset;
 
-/// Readers of one log that are remembered: more of them still find their batches, through the index.
+/// Maximum number of cached positions per log. Additional readers fall back to the index.
 const PLACES_MAX: usize = 8;
 
-/// A batch's beginning: the first batch that ends at or after `offset` stands at `position` of the segment `base`.
+/// The first batch that ends at or after `offset` starts at `position` in the segment `base`.
 #[derive(Clone, Copy, Debug)]
 struct Place {
     offset: Offset,
@@ -13,7 +13,7 @@ struct Place {
     position: u32,
 }
 
-/// The latest places, in a ring. Appends leave them true; whatever else changes a segment must clear them.
+/// A ring of recent read positions. Appends keep them valid. Any other change to a segment must clear them.
 #[derive(Debug, Default)]
 pub(super) struct Places {
     ring: Vec<Place>,
@@ -21,15 +21,15 @@ pub(super) struct Places {
 }
 
 impl Places {
-    /// Where a read of `offset` in the segment `base` begins, if a read ended there. Its own entry is free then: the
-    /// reader moves on.
+    /// Returns the cached position of `offset` in the segment `base`, and marks its slot for the reader's next
+    /// position.
     pub(super) fn take(&mut self, base: Offset, offset: Offset) -> Option<u32> {
         let at = self.ring.iter().position(|place| place.offset == offset && place.base == base)?;
         self.next = at;
         Some(self.ring[at].position)
     }
 
-    /// Remembers where a read ended.
+    /// Records where a read ended.
     pub(super) fn note(&mut self, base: Offset, offset: Offset, position: u32) {
         let place = Place { offset, base, position };
         if self.ring.len() < PLACES_MAX && self.next >= self.ring.len() {
@@ -38,11 +38,11 @@ impl Places {
             let at = self.next % self.ring.len();
             self.ring[at] = place;
         }
-        // A reader whose entry was just taken over comes round again last.
+        // The slot just written is the last to be reused.
         self.next = if self.ring.len() < PLACES_MAX { self.ring.len() } else { (self.next + 1) % PLACES_MAX };
     }
 
-    /// Forgets all: segments were replaced.
+    /// Clears the cache after segments were modified.
     pub(super) fn clear(&mut self) {
         self.ring.clear();
         self.next = 0;
@@ -60,7 +60,7 @@ mod tests {
         for i in 0..8 {
             places.note(0, i * 100, i as u32);
         }
-        // One reader goes on and on: the others stay known.
+        // A sequential reader does not evict the others.
         for i in 0..20 {
             assert_eq!(places.take(0, 300 + i), Some(3 + i as u32));
             places.note(0, 301 + i, 4 + i as u32);

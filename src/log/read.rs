@@ -1,5 +1,5 @@
-//! Reading: where the batches for a fetch are, and which record has a timestamp. Whole batches only, never across
-//! segments; record bytes are read only to find the exact record of a timestamp.
+//! Locates the batches for a fetch and looks up offsets by timestamp. A read returns whole batches from one segment.
+//! Records are decoded only for timestamp lookups.
 
 use super::disk::{Disk, DiskErrorKind, DiskFile, DiskResult};
 use super::partition::Log;
@@ -9,20 +9,22 @@ use crate::event::Read;
 use crate::record::records;
 use crate::types::{FileRange, Millis, Offset};
 
-/// What a batch may take when it is decompressed to find a record in it, in bytes.
+/// Maximum decompressed size of a batch in a timestamp lookup.
 const DECODED_BYTES_MAX: usize = 256 << 20;
-/// What [`Log::load`] reads at most, in bytes.
+/// Maximum size of a read by [`Log::load`].
 const LOADED_BYTES_MAX: u32 = 64 << 10;
-/// So many batches without records are passed over in one go: others wait meanwhile.
+/// Maximum number of empty batches that one read skips, which bounds how long it blocks other requests.
 const SKIPPED_MAX: usize = 1_000;
-/// Up to so far a run's end is sought from header to header, in bytes.
+/// Up to this length, the end of a read is found by scanning batch headers instead of using the index.
 const WALKED_BYTES_MAX: u64 = 128 << 10;
 
 impl<D: Disk> Log<D> {
-    /// Where the batches for a read are: a run of whole batches of one segment. The first one holds `offset`, or is the
-    /// next one where compaction left none. `None` when there is no batch below `upto`, or the first one alone is larger
-    /// than `max_bytes` and `at_least_one` is not asked for; and where the log begins above `offset`, of which the caller
-    /// has yet to hear: whoever wants to read there must not be given what comes later instead.
+    /// Locates a run of whole batches in one segment. The first batch contains `offset`, or follows it if compaction
+    /// removed that offset.
+    ///
+    /// Returns `None` if there is no batch below `upto`, or if the first batch exceeds `max_bytes` and `at_least_one`
+    /// is not set. Also returns `None` if `offset` is below the log start offset: the caller may not know the new start
+    /// yet, and must not silently skip records.
     ///
     /// # Errors
     /// Any disk error.
@@ -30,7 +32,7 @@ impl<D: Disk> Log<D> {
         if read.offset < self.start { Ok(None) } else { self.next_run(read) }
     }
 
-    /// As [`Log::locate`], but for who wants whatever there is from `offset` on.
+    /// Like [`Log::locate`], but also accepts an `offset` below the log start offset.
     ///
     /// # Errors
     /// Any disk error.
@@ -61,7 +63,7 @@ impl<D: Disk> Log<D> {
             }
             let segment = &self.segments[i];
             if stopped < u64::from(segment.size) {
-                // Going on in the next segment would pass over records that are there.
+                // Continuing in the next segment would silently skip records.
                 let what = format!("the batch at byte {stopped} of segment {} cannot be read", segment.base);
                 return Err(self.damage(&what));
             }
@@ -70,23 +72,23 @@ impl<D: Disk> Log<D> {
         Ok(None)
     }
 
-    /// The bytes of the batches of a read; none where there is none in range.
+    /// Reads the batches of `read` into memory. The result is empty if none is in range.
     ///
     /// # Errors
-    /// Any disk error, or a file that is shorter than it was.
+    /// Any disk error, or a file that was unexpectedly truncated.
     pub fn content(&mut self, read: &Read) -> DiskResult<Vec<u8>> {
         let Some(range) = self.next_run(read)? else { return Ok(Vec::new()) };
         let file = self.segment_file(range.segment)?;
         let mut bytes = vec![0; range.len as usize];
         let n = file.read_at(&mut bytes, range.position)?;
         if n < bytes.len() {
-            return Err(self.damage("a segment ends inside a batch that was there before"));
+            return Err(self.damage("a segment file was unexpectedly truncated within a batch"));
         }
         Ok(bytes)
     }
 
-    /// As [`Log::locate`], for the next read of who reads on, when it is a short one and in the page cache: the batches
-    /// come along in `buffer`, looked through where they are. `None` says nothing: ask [`Log::locate`].
+    /// Fast path of [`Log::locate`] for a small sequential read from the page cache. Reads the batches into `buffer`
+    /// and parses their headers there. On `None`, fall back to [`Log::locate`].
     ///
     /// # Errors
     /// Any disk error.
@@ -125,11 +127,11 @@ impl<D: Disk> Log<D> {
         Ok(Some(FileRange { log: read.log, segment: base, position, len, more }))
     }
 
-    /// The first record at or after the log's start and below `upto` whose timestamp is at least `timestamp`, as offset
-    /// and timestamp.
+    /// The offset and timestamp of the first record at or after `timestamp`, from the log start offset up to `upto`
+    /// (exclusive).
     ///
     /// # Errors
-    /// Any disk error, or a damaged batch.
+    /// Any disk error or a corrupt batch.
     pub fn find_time(&mut self, timestamp: Millis, upto: Offset) -> DiskResult<Option<(Offset, Millis)>> {
         for i in self.segment_floor(self.start)..self.segments.len() {
             if self.segments[i].base >= upto {
@@ -154,7 +156,7 @@ impl<D: Disk> Log<D> {
                 }
                 let batch = walk.batch(at, &head)?.unwrap_or(&[]);
                 let found = records::find_time(batch, timestamp, self.start, DECODED_BYTES_MAX).map_err(|why| {
-                    self.damage(&format!("the batch at offset {} is damaged: {why}", head.base_offset))
+                    self.damage(&format!("the batch at offset {} is corrupt: {why}", head.base_offset))
                 })?;
                 if let Some((offset, timestamp)) = found {
                     return Ok((offset < upto).then_some((offset, timestamp)));
@@ -164,10 +166,11 @@ impl<D: Disk> Log<D> {
         Ok(None)
     }
 
-    /// The first record with the largest timestamp at or after the log's start and below `upto`, as offset and timestamp.
+    /// The offset and timestamp of the first record with the largest timestamp, from the log start offset up to `upto`
+    /// (exclusive).
     ///
     /// # Errors
-    /// Any disk error, or a damaged batch.
+    /// Any disk error or a corrupt batch.
     pub fn max_timestamp(&mut self, upto: Offset) -> DiskResult<Option<(Offset, Millis)>> {
         let mut best: Option<Millis> = None;
         for i in self.segment_floor(self.start)..self.segments.len() {
@@ -176,7 +179,7 @@ impl<D: Disk> Log<D> {
             }
             best = best.max(self.segment_max(i, upto)?);
         }
-        // The batch is known by its header; which record it is, and whether another one came first, the search tells.
+        // The headers give only the timestamp. Search for the first record that has it.
         match best {
             Some(timestamp) => self.find_time(timestamp, upto),
             None => Ok(None),
@@ -191,7 +194,7 @@ impl<D: Disk> Log<D> {
         if segment.base >= self.start && self.segment_end(i) <= upto {
             return Ok(Some(max));
         }
-        // What the last time entry below `upto` says holds up to its offset; from there on headers tell.
+        // Start at the last time index entry below `upto`, which covers all earlier batches, then scan headers.
         let floor = segment.time_floor(&self.disk, &self.dir, |_, offset| offset < upto)?;
         let floor = floor.filter(|(_, offset)| *offset >= self.start);
         let from = floor.map_or(self.start, |(_, offset)| offset);
@@ -207,7 +210,7 @@ impl<D: Disk> Log<D> {
                 continue;
             }
             if head.last_offset >= upto || head.base_offset < self.start {
-                // Only a part of this batch counts.
+                // The batch is only partly in range.
                 let batch = walk.batch(at, &head)?.unwrap_or(&[]);
                 best = best.max(self.partial_max(batch, upto)?);
             } else if head.max_timestamp >= 0 {
@@ -218,7 +221,7 @@ impl<D: Disk> Log<D> {
     }
 
     fn partial_max(&self, batch: &[u8], upto: Offset) -> DiskResult<Option<Millis>> {
-        let damaged = |why| self.damage(&format!("a batch is damaged: {why}"));
+        let damaged = |why| self.damage(&format!("a batch is corrupt: {why}"));
         let mut best = None;
         for record in &records::decode(batch, DECODED_BYTES_MAX).map_err(damaged)? {
             let record = record.map_err(damaged)?;
@@ -229,7 +232,7 @@ impl<D: Disk> Log<D> {
         Ok(best)
     }
 
-    /// All batches from the log's start on, as they stand in the files: only for small logs.
+    /// Reads the raw batches from the log start offset to the end. Only for small logs.
     ///
     /// # Errors
     /// Any disk error.
@@ -246,18 +249,18 @@ impl<D: Disk> Log<D> {
             content.resize(at + size - from, 0);
             let read = file.read_at(&mut content[at..], from as u64)?;
             if read < size - from {
-                return Err(self.damage(&format!("segment {base} is shorter than it was")));
+                return Err(self.damage(&format!("segment {base} was unexpectedly truncated")));
             }
         }
         Ok(content)
     }
 
-    /// The segment that holds `offset`, or the first one.
+    /// The index of the segment that contains `offset`, or 0 if it precedes all segments.
     pub(super) fn segment_floor(&self, offset: Offset) -> usize {
         self.segments.partition_point(|s| s.base <= offset).saturating_sub(1)
     }
 
-    /// The offset after a segment's last one.
+    /// The exclusive end offset of a segment.
     pub(super) fn segment_end(&self, i: usize) -> Offset {
         self.segments.get(i + 1).map_or(self.end, |next| next.base)
     }
@@ -267,7 +270,8 @@ impl<D: Disk> Log<D> {
         self.look_for_batch(i, offset).map(|(found, _)| found)
     }
 
-    /// The same, and where the search stopped, in bytes: before the segment's end, where the disk is damaged.
+    /// Like `first_batch`, but also returns where the scan stopped. Stopping early without a batch indicates
+    /// corruption.
     fn look_for_batch(&mut self, i: usize, offset: Offset) -> DiskResult<(Option<(u64, Head)>, u64)> {
         let (position, chunk) = match self.places.take(self.segments[i].base, offset) {
             Some(position) => (position, HEADER_BYTES),
@@ -287,8 +291,8 @@ impl<D: Disk> Log<D> {
         Ok((None, walk.position()))
     }
 
-    /// How many bytes of whole batches from `position`, where `first` stands, fit `max_bytes` and begin below `upto`;
-    /// and the offset after them, where that is known.
+    /// The length of the run of whole batches that starts with `first` at `position`, fits `max_bytes` and has base
+    /// offsets below `upto`. Also returns the next offset, if known.
     fn run_bytes(
         &mut self,
         i: usize,
@@ -304,7 +308,7 @@ impl<D: Disk> Log<D> {
             return Ok(((size - position) as u32, Some(self.segment_end(i))));
         }
         let (mut end, mut next) = (position + u64::from(first.size), Some(first.last_offset + 1));
-        // Over a short way headers are read quicker than the index.
+        // For a short range, scanning headers is faster than an index lookup.
         if limit - position > WALKED_BYTES_MAX {
             self.ensure_indexed(i)?;
             let near = u64::from(self.segments[i].indexed_before(&self.disk, &self.dir, limit as u32, upto)?);
@@ -323,7 +327,7 @@ impl<D: Disk> Log<D> {
         Ok(((end - position) as u32, next))
     }
 
-    /// Looks at an old segment's index files, making them anew when they are missing or damaged.
+    /// Loads a closed segment's indexes, rebuilding them if they are missing or corrupt.
     pub(super) fn ensure_indexed(&mut self, i: usize) -> DiskResult<()> {
         let interval = self.config.index_interval_bytes;
         if self.segments[i].indexed || self.segments[i].load_indexes(&self.disk, &self.dir, interval)? {
@@ -338,10 +342,10 @@ impl<D: Disk> Log<D> {
         }
         if segment.size != size {
             let at = segment.size;
-            return Err(self.damage(&format!("segment {base} is damaged at byte {at}: no batch begins there")));
+            return Err(self.damage(&format!("segment {base} is corrupt at byte {at}: invalid batch header")));
         }
         match segment.rewrite_indexes(&self.disk, &self.dir) {
-            // The entries are in memory: that is enough to read by, and to free room by.
+            // On a full disk, the in-memory entries are enough for reads and retention.
             Err(error) if error.kind != DiskErrorKind::Full => return Err(error),
             Ok(_) | Err(_) => self.segments[i] = segment,
         }

@@ -1,6 +1,6 @@
-//! Opening a log that exists. After a clean stop little is read: the last index entries and what follows them. After any
-//! other stop everything from the recovery point on is checked, batch by batch; the log ends before the first byte that
-//! is not a whole, good batch, and later segments go (rule 19). Index files are then made anew, never believed.
+//! Opens and recovers an existing log. After a clean shutdown, only the last index entries and the batches after them
+//! are read. Otherwise every batch from the recovery point on is validated, the log is truncated at the first invalid
+//! one, later segments are deleted (rule 19), and the indexes of the scanned segments are rebuilt.
 
 use super::checkpoint::parse_epochs;
 use super::config::LogConfig;
@@ -18,61 +18,62 @@ use crate::record::producer::Producers;
 use crate::types::{Epoch, Millis, Offset};
 use std::sync::Arc;
 
-/// The largest leader epoch file that is read, in bytes.
+/// Maximum size of a leader epoch checkpoint that is read.
 const SIDE_FILE_BYTES_MAX: usize = 256 << 20;
-/// The largest producer snapshot that is read, in bytes.
+/// Maximum size of a producer snapshot that is read.
 pub(super) const SNAPSHOT_BYTES_MAX: usize = 16 << 30;
 
-/// How much of the log before a producer snapshot is replayed after a crash, in bytes: what clients may have in flight.
+/// How far before a producer snapshot replay starts after a crash, to cover batches that clients may retry.
 const LOOK_BACK_BYTES: u64 = 8 << 20;
-/// The same after a clean stop, where what was asked was answered.
+/// The same after a clean shutdown, in which pending requests were answered.
 const LOOK_BACK_CLEAN_BYTES: u64 = 32 << 10;
 
-/// What is known about a log before it is opened, from its directory's checkpoints.
+/// A log's state according to its directory's checkpoints, used to open it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Opening {
-    /// The directory carries the mark of a clean stop.
+    /// The log directory has the clean shutdown marker.
     pub clean: bool,
-    /// Everything below was put on disk; 0 when nothing is known.
+    /// All lower offsets were synced. 0 if unknown.
     pub recovery_point: Offset,
-    /// The log's start; 0 when nothing is known.
+    /// The log start offset, or 0 if unknown.
     pub log_start: Offset,
 }
 
-/// What was found when a log was opened.
+/// The state found when opening a log.
 #[derive(Clone, Debug, Default)]
 pub struct Recovered {
-    /// First offset that may be read.
+    /// The log start offset.
     pub start: Offset,
-    /// Offset of the next record.
+    /// The log end offset.
     pub end: Offset,
     /// Producer state as of `end`.
     pub producers: Producers,
-    /// Leader epochs and the offsets at which they began, oldest first.
+    /// Leader epochs with their start offsets, oldest first.
     pub epochs: Vec<(Epoch, Offset)>,
-    /// It ends below what had been on disk: the disk has lost or changed some of that.
+    /// The log ends below its recovery point, so synced data was lost or corrupted.
     pub damaged: bool,
-    /// True when the log was scanned instead of believed.
+    /// Whether the log needed a recovery scan.
     pub scanned: bool,
     /// Bytes whose checksums were verified.
     pub scanned_bytes: u64,
-    /// Bytes cut off because no good batch stood there, dropped segments included.
+    /// Bytes truncated as invalid, including dropped segments.
     pub truncated_bytes: u64,
-    /// Segments dropped because what comes before them was cut.
+    /// Segments deleted because they followed the truncation point.
     pub dropped_segments: usize,
-    /// Segments whose indexes were made anew.
+    /// Segments whose indexes were rebuilt.
     pub rebuilt_indexes: usize,
     /// Batches replayed into `producers` after the newest snapshot.
     pub replayed_batches: u64,
-    /// For `server.log`: what was wrong, one line each.
+    /// Warnings for `server.log`, one line each.
     pub notes: Vec<String>,
 }
 
 impl<D: Disk> Log<D> {
-    /// Opens a log whose folder exists. All that is in it is on disk then.
+    /// Opens a log whose directory exists, and syncs it.
     ///
     /// # Errors
-    /// Any disk error. Damage is not an error: it is cut off and reported, as after a crash it must be.
+    /// Any disk error. Corruption is expected after a crash, so it is truncated and reported rather than returned as an
+    /// error.
     pub fn open(
         disk: D,
         name: &LogName,
@@ -87,11 +88,11 @@ impl<D: Disk> Log<D> {
         Ok((log, found))
     }
 
-    /// As [`Log::open`], but what was found above the recovery point is on disk only after the next sync: nobody may be
-    /// shown it before. Many logs can share that sync.
+    /// Like [`Log::open`], but without the sync, so that many logs can share one. Data above the recovery point must
+    /// not be exposed until then.
     ///
     /// # Errors
-    /// As [`Log::open`].
+    /// See [`Log::open`].
     pub fn open_unsynced(
         disk: D,
         name: &LogName,
@@ -105,7 +106,7 @@ impl<D: Disk> Log<D> {
         let bases = drop_below_start(&disk, &dir, bases, how.log_start)?;
         let (mut segments, file) = stat(&disk, &dir, &bases, how.log_start, &config, now)?;
         let end = match how.clean {
-            // The stop wrote down where the log ends. No checksum covers the offset that a batch says.
+            // Compare with the end offset checkpointed at shutdown, because the CRC does not cover base offsets.
             true => settle(&disk, &dir, &mut segments, &file, config.index_interval_bytes)?
                 .filter(|end| *end == how.recovery_point),
             false => None,
@@ -122,13 +123,13 @@ impl<D: Disk> Log<D> {
         if log.end < how.recovery_point {
             found.damaged = true;
             found.notes.push(format!(
-                "{dir}: it ends at {}, and everything below {} had been on disk: the disk is damaged",
+                "{dir}: the log ends at offset {}, below its recovery point {}: the disk is damaged",
                 log.end, how.recovery_point
             ));
         }
         log.start = log.start.max(how.log_start);
         if log.start > log.end {
-            found.notes.push(format!("{dir}: the log ends at {} but starts at {}: it is emptied", log.end, log.start));
+            found.notes.push(format!("{dir}: log end offset {} is below log start offset {}: truncating the whole log", log.end, log.start));
             log.restart_at(log.start, now)?;
         }
         log.recovery_point = if found.scanned { how.recovery_point.min(log.end) } else { log.end };
@@ -139,15 +140,15 @@ impl<D: Disk> Log<D> {
         Ok((log, found))
     }
 
-    /// Checks everything from the recovery point on and cuts the log at the first flaw; the rest is to be synced.
+    /// Validates the log from the recovery point on and truncates it at the first invalid batch. Does not sync.
     fn scan(&mut self, recovery_point: Offset, now: Millis, found: &mut Recovered) -> DiskResult<()> {
-        // A segment that ends at the recovery point may have been closed after it was synced: its indexes were not.
+        // Include a segment that ends at the recovery point: if it rolled after the sync, its indexes are unsynced.
         let first = self.segment_floor(recovery_point.saturating_sub(1));
         let mut cut = None;
         let mut files = Vec::new();
         for i in first..self.segments.len() {
             let base = self.segments[i].base;
-            // Our compaction leaves no gap between segments, and never touches what is above the recovery point.
+            // kq's compaction leaves no gaps between segments and never touches offsets above the recovery point.
             if i > first && base != self.end && base > recovery_point {
                 found.notes.push(format!("{}: offsets {} to {base} are missing", self.dir, self.end));
                 cut = Some(i);
@@ -164,7 +165,7 @@ impl<D: Disk> Log<D> {
             self.segments[i] = segment;
             if good < length {
                 found.truncated_bytes += length - good;
-                found.notes.push(format!("{}: segment {base} cut at byte {good} of {length}", self.dir));
+                found.notes.push(format!("{}: segment {base} truncated to {good} of {length} bytes", self.dir));
                 file.set_len(good)?;
                 cut = Some(i + 1);
                 break;
@@ -179,21 +180,21 @@ impl<D: Disk> Log<D> {
             };
             match renewed {
                 Ok(renewed) => files.extend(renewed),
-                // Entries stay in memory; a later opening makes the files.
+                // Keep the entries in memory. The files are rebuilt when the log is next opened.
                 Err(error) if error.kind == DiskErrorKind::Full => found.notes.push(format!("{}: {error}", self.dir)),
                 Err(error) => return Err(error),
             }
         }
         self.active = self.disk.open(&segment_path(&self.dir, self.segments[last].base, LOG))?;
         self.drop_snapshots_above(self.end)?;
-        // Who made the log may not have come to its first sync.
+        // The process that created the log may have stopped before its first sync.
         files.extend(open_optional(&self.disk, &format!("{}/{METADATA_FILE}", self.dir))?);
         self.dirty = files;
         (self.dir_dirty, self.parent_dirty) = (true, true);
         Ok(())
     }
 
-    /// Indexes a segment's good batches anew, moving the log's end to the last one's.
+    /// Reindexes a segment's valid batches and sets the log end offset after the last one.
     fn scan_segment(
         &mut self,
         file: &D::File,
@@ -211,7 +212,8 @@ impl<D: Disk> Log<D> {
             if !good || head.base_offset < self.end || head.last_offset - base > i64::from(i32::MAX) {
                 break;
             }
-            // No checksum covers the base offset. Compaction leaves gaps, but what follows one must fit.
+            // The CRC does not cover the base offset. Accept a gap (from compaction) only if the next batch or segment
+            // is consistent with it.
             if head.base_offset > self.end {
                 let next =
                     Walk::new(file, walk.position(), length, HOP_BYTES).next()?.map(|(_, next)| next.base_offset);
@@ -240,7 +242,7 @@ impl<D: Disk> Log<D> {
         Ok(())
     }
 
-    /// Empties the log and lets it begin at `start`.
+    /// Truncates the log fully and starts it at `start`.
     pub(super) fn restart_at(&mut self, start: Offset, now: Millis) -> DiskResult<()> {
         let active = create_segment(&self.disk, &self.dir, start, &self.config)?;
         self.disk.sync_dir(&self.dir)?;
@@ -257,11 +259,11 @@ impl<D: Disk> Log<D> {
         self.drop_snapshots_above(-1)
     }
 
-    /// Leader epochs: the file's, as far as the log reaches, and after an unclean stop what the batches say beyond it.
+    /// Loads the checkpointed leader epochs below the log end offset, and adds those found by the recovery scan.
     fn load_epochs(&mut self, found: &mut Recovered) -> DiskResult<()> {
         let bytes = read_optional(&self.disk, &format!("{}/{EPOCHS_FILE}", self.dir), SIDE_FILE_BYTES_MAX)?;
         let stored = bytes.and_then(|bytes| parse_epochs(&String::from_utf8_lossy(&bytes)));
-        // The metadata log has none. Any other one without them could not be compared with its leader's: the batches tell them.
+        // Rebuild a lost checkpoint from the batches, because divergence checks need it. The metadata log has none.
         let is_lost = stored.is_none() && self.end > self.segments[0].base && !self.name.topic_id.is_zero();
         let stored = stored.unwrap_or_default();
         let mut epochs = if is_lost { self.epochs_of_batches()? } else { stored.clone() };
@@ -288,7 +290,7 @@ impl<D: Disk> Log<D> {
         Ok(epochs)
     }
 
-    /// Producer state: the newest good snapshot, and all batches after it.
+    /// Rebuilds producer state from the newest valid snapshot and all later batches.
     pub(super) fn load_producers(&mut self, found: &mut Recovered) -> DiskResult<()> {
         let mut snapshots = self.snapshots()?;
         let mut from = self.segments[0].base;
@@ -305,12 +307,12 @@ impl<D: Disk> Log<D> {
                     break;
                 }
                 Err(why) => {
-                    found.notes.push(format!("{path} is of no use: {why}"));
+                    found.notes.push(format!("deleting invalid producer snapshot {path}: {why}"));
                     remove_optional(&self.disk, &path)?;
                 }
             }
         }
-        // A snapshot of Apache Kafka has each producer's last batch only. Those before it may still be retried.
+        // An Apache Kafka snapshot has only each producer's last batch, but earlier ones may still be retried.
         let look_back = if found.scanned { LOOK_BACK_BYTES } else { LOOK_BACK_CLEAN_BYTES };
         let (first, mut position) = self.before(from, look_back)?;
         let mut older = Producers::new();
@@ -328,12 +330,12 @@ impl<D: Disk> Log<D> {
                 }
             }
         }
-        // Whoever was silent for too long is forgotten by the broker, which must know whom.
+        // Expired producers are kept here: the broker expires them, because it must know which they are.
         found.producers.remember_earlier(&older);
         Ok(())
     }
 
-    /// Segment and position of a batch at least so many bytes before `offset`, or of the first one.
+    /// The segment index and position of a batch at least `bytes` before `offset`, or of the log's first batch.
     fn before(&mut self, offset: Offset, mut bytes: u64) -> DiskResult<(usize, u64)> {
         let mut i = self.segment_floor(offset);
         let mut position = self.first_batch(i, offset)?.map_or(u64::from(self.segments[i].size), |(at, _)| at);
@@ -367,8 +369,7 @@ impl<D: Disk> Log<D> {
     }
 }
 
-/// Finishes or undoes what was under way when the process stopped, any number of times (rule 21). Returns the base
-/// offsets of the segments, sorted.
+/// Completes or rolls back interrupted file operations. Idempotent (rule 21). Returns the sorted segment base offsets.
 fn tidy<D: Disk>(disk: &D, dir: &str, clean: bool, found: &mut Recovered) -> DiskResult<Vec<Offset>> {
     let names = disk.list(dir)?;
     let mut changed = false;
@@ -376,7 +377,7 @@ fn tidy<D: Disk>(disk: &D, dir: &str, clean: bool, found: &mut Recovered) -> Dis
     let mut bases = Vec::new();
     for name in &names {
         let path = format!("{dir}/{name}");
-        // Without a stop in between, what is staged for the epochs' file is still to be put in place.
+        // If the log is reopened without a restart, a staged epoch checkpoint may still await its rename.
         let staged = name.ends_with(".tmp") && !(clean && name.starts_with(EPOCHS_FILE));
         if name.ends_with(DELETED) || name.ends_with(CLEANED) || staged {
             remove_optional(disk, &path)?;
@@ -387,7 +388,7 @@ fn tidy<D: Disk>(disk: &D, dir: &str, clean: bool, found: &mut Recovered) -> Dis
         match ext.strip_suffix(SWAP) {
             Some(LOG) => swapped.push(base),
             Some(_) => {
-                // Whatever became of its log file, the indexes in place may be another one's.
+                // The existing indexes may not match the `.log` file, whether or not that was swapped.
                 for ext in [INDEX, TIME_INDEX] {
                     remove_optional(disk, &segment_path(dir, base, ext))?;
                 }
@@ -416,7 +417,7 @@ fn tidy<D: Disk>(disk: &D, dir: &str, clean: bool, found: &mut Recovered) -> Dis
         }
         disk.sync_dir(dir)?;
         disk.rename(&path, &segment_path(dir, base, LOG))?;
-        found.notes.push(format!("{dir}: finished putting the compacted segment {base} in place"));
+        found.notes.push(format!("{dir}: completed the interrupted swap of compacted segment {base}"));
         if !bases.contains(&base) {
             bases.push(base);
         }
@@ -429,7 +430,7 @@ fn tidy<D: Disk>(disk: &D, dir: &str, clean: bool, found: &mut Recovered) -> Dis
     Ok(bases)
 }
 
-/// Removes segments that lie wholly below the log's start: retention had moved it before the process stopped.
+/// Deletes segments entirely below the log start offset, which retention had not deleted before the shutdown.
 fn drop_below_start<D: Disk>(disk: &D, dir: &str, mut bases: Vec<Offset>, start: Offset) -> DiskResult<Vec<Offset>> {
     let gone = bases.partition_point(|base| *base <= start).saturating_sub(1);
     for base in bases.drain(..gone) {
@@ -438,7 +439,7 @@ fn drop_below_start<D: Disk>(disk: &D, dir: &str, mut bases: Vec<Offset>, start:
     Ok(bases)
 }
 
-/// The segments as the file sizes have them, and the last one's file. A folder without segments gets one.
+/// Builds the segment list from file sizes and opens the last file. Creates a segment if there is none.
 fn stat<D: Disk>(
     disk: &D,
     dir: &str,
@@ -466,8 +467,8 @@ fn stat<D: Disk>(
     }
 }
 
-/// After a clean stop: the log's end, from the last segment's indexes and what follows their last entries; `None` when
-/// they do not fit together, so that the log has to be scanned after all.
+/// Finds the log end offset after a clean shutdown from the last segment's indexes and the batches after their last
+/// entries. Returns `None` if they are inconsistent and the log needs a recovery scan.
 fn settle<D: Disk>(
     disk: &D,
     dir: &str,
@@ -496,17 +497,17 @@ fn remove_segment<D: Disk>(disk: &D, dir: &str, base: Offset) -> DiskResult<()> 
     Ok(())
 }
 
-/// Whether a folder has a log in it.
+/// Whether the partition's directory contains a log.
 ///
 /// # Errors
-/// Any disk error but a missing folder.
+/// Any disk error other than a missing directory.
 pub fn exists<D: Disk>(disk: &D, name: &LogName) -> DiskResult<bool> {
     let dir = name.dir_name();
-    // Asked by name: a directory of ten thousand logs is not to be listed for each.
+    // Open by name, to avoid listing a log directory of ten thousand logs once per log.
     if open_optional(disk, &format!("{dir}/{METADATA_FILE}"))?.is_some() {
         return Ok(true);
     }
-    // Without it, what is there is not to be emptied all the same.
+    // Segments without a metadata file still count, so that they are not overwritten.
     match disk.list(&dir) {
         Ok(names) => Ok(names.iter().any(|name| matches!(parse_file_name(name), Some((_, LOG))))),
         Err(error) if error.kind == DiskErrorKind::NotFound => Ok(false),

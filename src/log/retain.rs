@@ -1,6 +1,6 @@
-//! Retention: segments at the log's start go when they are too old or too many (`retention.ms`, `retention.bytes`), or
-//! below a start that a client set (DeleteRecords, KIP-107). In two steps: first the start moves, then, once it is
-//! in the log-start checkpoint (rule 22), the files go.
+//! Retention: deletes the oldest segments by age or size (`retention.ms`, `retention.bytes`), or below a log start
+//! offset set by DeleteRecords (KIP-107). The log start offset advances first, and the files are deleted only once it
+//! is checkpointed (rule 22).
 
 use super::disk::{Disk, DiskErrorKind, DiskFile, DiskResult};
 use super::names::{INDEX, LOG, SNAPSHOT, TIME_INDEX, parse_file_name, remove_optional, segment_path};
@@ -8,11 +8,11 @@ use super::partition::{Doomed, Log};
 use crate::types::{Millis, Offset};
 
 impl<D: Disk> Log<D> {
-    /// Moves the log's start over all segments that retention no longer keeps; nothing at or above `upto` goes. Returns
-    /// the log's start when some went: write it to the log-start checkpoint, then call [`Log::sweep`] from time to time.
+    /// Advances the log start offset past all segments that breach retention, but not past `upto`. If any segment was
+    /// removed, returns the log start offset: checkpoint it, then call [`Log::sweep`] periodically.
     ///
-    /// Even the active segment goes when all of it is too old: it is closed first. Records are as old as `clock` says,
-    /// which may be another one than `now`'s: that goes on where it is ahead, and would have new records go.
+    /// A fully expired active segment is rolled and removed too. Record age is measured by `clock`, because `now` may
+    /// be ahead and would then expire new records.
     ///
     /// # Errors
     /// Any disk error.
@@ -32,26 +32,26 @@ impl<D: Disk> Log<D> {
             if error.kind != DiskErrorKind::Full || gone == 0 {
                 return Err(error);
             }
-            // There is no room for a new segment: the closed ones go all the same, and make some.
+            // There is no space for a new segment. Still remove the closed ones, which frees some.
         }
         for segment in self.segments.drain(..gone) {
             self.sizes_bytes -= u64::from(segment.size);
             self.doomed.push(Doomed { base: segment.base, since: now });
         }
-        // A client may have moved it as far before.
+        // DeleteRecords may already have advanced the start further.
         self.start = self.start.max(self.segments[0].base);
         Ok(Some(self.start))
     }
 
-    /// Moves the log's start up to `start`, for DeleteRecords. Write it to the log-start checkpoint before answering.
-    /// Returns the start, which may have been there already; files go with the next [`Log::retain`].
+    /// Advances the log start offset to `start` for DeleteRecords and returns the resulting offset. Checkpoint it
+    /// before responding. The next [`Log::retain`] removes the segments.
     pub fn trim(&mut self, start: Offset) -> Offset {
         self.start = self.start.max(start.min(self.end));
         self.start
     }
 
-    /// Removes the files of segments that left the log at least `file.delete.delay.ms` ago. The log's start must be
-    /// in the log-start checkpoint by now. Returns how many segments went.
+    /// Deletes the files of segments removed at least `file.delete.delay.ms` ago. The log start offset must already be
+    /// checkpointed. Returns the number of segments deleted.
     ///
     /// # Errors
     /// Any disk error.
@@ -61,8 +61,9 @@ impl<D: Disk> Log<D> {
         if due == 0 {
             return Ok(0);
         }
-        // The segment that carries the log's end may be new: its name must outlive the names that go. Where a record in
-        // it is on disk, so is its name; that spares whoever waits for this thread.
+        // A new active segment's directory entry must be durable before old segments are deleted, or the log end offset
+        // could be lost. If the segment has a synced record, the entry is already durable and this blocking sync is
+        // skipped.
         if self.recovery_point <= self.active_segment().base {
             self.disk.sync_dir(&self.dir)?;
         }
@@ -83,12 +84,12 @@ impl<D: Disk> Log<D> {
         Ok(due)
     }
 
-    /// When [`Log::sweep`] has something to do next.
+    /// When [`Log::sweep`] is next due.
     pub fn sweep_due(&self) -> Option<Millis> {
         self.doomed.first().map(|d| d.since.saturating_add(self.config.file_delete_delay_ms))
     }
 
-    /// How many segments at the start are older than `retention.ms`.
+    /// Number of leading segments older than `retention.ms`.
     fn expired(&mut self, now: Millis, upto: Offset) -> DiskResult<usize> {
         if self.config.retention_ms < 0 {
             return Ok(0);
@@ -98,7 +99,7 @@ impl<D: Disk> Log<D> {
                 return Ok(i);
             }
             match self.ensure_indexed(i) {
-                // What cannot be read any more must not keep the rest for ever.
+                // A corrupt segment must not block retention forever.
                 Err(error) if error.kind != DiskErrorKind::Damaged => return Err(error),
                 Ok(()) | Err(_) => {}
             }
@@ -125,7 +126,7 @@ impl<D: Disk> Log<D> {
         Ok(written.max(stamped.unwrap_or(written)))
     }
 
-    /// How many segments at the start can go without leaving less than `retention.bytes`.
+    /// Number of leading segments that can be deleted without leaving less than `retention.bytes`.
     fn excess(&self, upto: Offset) -> usize {
         if self.config.retention_bytes < 0 {
             return 0;

@@ -1,4 +1,4 @@
-//! The end of a segment and the beginning of the next one.
+//! Rolls the active segment.
 
 use super::disk::{Disk, DiskErrorKind, DiskFile, DiskResult};
 use super::names::{INDEX, TIME_INDEX, segment_path};
@@ -7,18 +7,19 @@ use super::segment::{Segment, open_or_create};
 use super::walk::{HEADER_BYTES, Walk};
 use crate::types::Millis;
 
-/// A segment that is closed for the age of its records has stood for so long at least, in milliseconds.
+/// Minimum time since a segment was created or opened before the periodic check rolls it for record age.
 const ROLL_AGAIN_MS: Millis = 3_600_000;
 
 impl<D: Disk> Log<D> {
-    /// Closes the active segment when it is old enough, whatever its size; true when it did. For logs that nobody
-    /// appends to, so that retention and compaction get at their records.
+    /// Rolls the active segment if it is old enough, so that retention and compaction also reach idle logs. Returns
+    /// whether it rolled.
     ///
     /// # Errors
     /// Any disk error.
     pub fn roll_if_due(&mut self, now: Millis) -> DiskResult<bool> {
         let (segment, roll_ms) = (self.active_segment(), self.roll_ms());
-        // It may have been made by an earlier life. Who writes old records is not to fill a segment each time this is asked.
+        // Record age matters because the segment may predate this process. `ROLL_AGAIN_MS` keeps a producer of old
+        // timestamps from causing a roll at every check.
         let here_ms = now.saturating_sub(segment.created);
         let is_old = here_ms > roll_ms || (here_ms > ROLL_AGAIN_MS && segment.age(now, now) > roll_ms);
         let due = segment.size > 0 && is_old;
@@ -28,7 +29,7 @@ impl<D: Disk> Log<D> {
         Ok(due)
     }
 
-    /// At an opening: since when the active segment has been written to. Where that cannot be read, it counts from now.
+    /// Reads the active segment's first timestamp when the log is opened. If that fails, its age counts from now.
     pub(super) fn learn_age(&mut self) {
         let segment = self.active_segment();
         if segment.first_timestamp.is_none() && segment.size > 0 {
@@ -43,12 +44,13 @@ impl<D: Disk> Log<D> {
         self.config.roll_ms(self.name.topic.bytes().fold(seed, |h, b| h.wrapping_mul(31).wrapping_add(u64::from(b))))
     }
 
-    /// Closes the active segment and begins the next one at the log's end.
+    /// Closes the active segment and starts a new one at the log end offset.
     pub(super) fn roll(&mut self, now: Millis) -> DiskResult<()> {
         self.roll_over(now, false)
     }
 
-    /// The same. Of a segment that `goes` at once the indexes need not be whole: there may be no room for them.
+    /// Like `roll`. `goes` means that the old segment is about to be deleted, so its indexes may be left incomplete if
+    /// the disk is full.
     pub(super) fn roll_over(&mut self, now: Millis, goes: bool) -> DiskResult<()> {
         let base = self.end;
         let old = self.active_mut();
@@ -67,7 +69,7 @@ impl<D: Disk> Log<D> {
         }
         let index = open_or_create(&self.disk, &segment_path(&self.dir, old_base, INDEX))?;
         let time_index = open_or_create(&self.disk, &segment_path(&self.dir, old_base, TIME_INDEX))?;
-        // Nothing may fail from here on: what is appended next goes into the new file.
+        // This is the last fallible step: once the new file exists, further appends must go to it.
         let next = create_segment(&self.disk, &self.dir, base, &self.config)?;
         let old_file = std::mem::replace(&mut self.active, next);
         self.spare = self.config.preallocate;

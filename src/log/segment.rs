@@ -1,5 +1,4 @@
-//! `Segment`: what the log remembers of one segment file; the same rules index a batch that is appended and one that is
-//! scanned.
+//! `Segment`: in-memory state of one segment file. Appends and recovery scans share the same indexing code.
 
 use super::config::LogConfig;
 use super::disk::{Disk, DiskFile, DiskResult};
@@ -8,21 +7,21 @@ use super::names::{INDEX, LOG, TIME_INDEX, segment_path};
 use super::walk::{HOP_BYTES, Head, Walk};
 use crate::types::{Millis, Offset};
 
-/// The largest segment file: positions in an index are signed 32-bit numbers.
+/// Maximum segment size, because index positions are signed 32-bit integers.
 pub(super) const SEGMENT_BYTES_MAX: u64 = i32::MAX as u64;
 
-/// The last index entry of a segment of many batches stands no farther than this from its end, in bytes.
+/// Slack in the distance from the last index entry to the segment's end, beyond which the index counts as truncated.
 const LOOSE_BYTES: u64 = 1 << 20;
-/// Batches whose headers are compared with an old segment's indexes when it is first read.
+/// Maximum number of batch headers checked against a closed segment's indexes when they are loaded.
 const BATCHES_LOOKED_AT_MAX: usize = 4096;
 
 #[derive(Debug)]
 pub(super) struct Segment {
-    /// The offset in its name.
+    /// The base offset, as in the file name.
     pub base: Offset,
-    /// Bytes of batches.
+    /// Total size of the batches in bytes.
     pub size: u32,
-    /// False for an old segment whose index files were not looked at yet.
+    /// False until an existing segment's indexes are loaded.
     pub indexed: bool,
     pub offsets: OffsetIndex,
     pub times: TimeIndex,
@@ -33,16 +32,16 @@ pub(super) struct Segment {
     since_index_bytes: u32,
     /// Largest timestamp of the first batch, once known: time-based rolling counts from here.
     pub first_timestamp: Option<Millis>,
-    /// When this process made or opened it.
+    /// When this process created or opened the segment.
     pub created: Millis,
-    /// When it was last appended to, once known.
+    /// Time of the last append, if known.
     pub last_write: Option<Millis>,
-    /// It holds a batch without a timestamp. Of an old segment, only the batches after its max timestamp are looked at.
+    /// Whether a batch has no timestamp. For an existing segment, only batches after the max timestamp are checked.
     pub has_untimed: bool,
 }
 
 impl Segment {
-    /// A segment without batches.
+    /// Creates an empty segment.
     pub(super) fn empty(base: Offset, now: Millis) -> Segment {
         Segment {
             base,
@@ -60,12 +59,12 @@ impl Segment {
         }
     }
 
-    /// An old segment whose indexes will be looked at when they are needed.
+    /// An existing segment whose indexes are loaded on demand.
     pub(super) fn unread(base: Offset, size: u32, now: Millis) -> Segment {
         Segment { size, indexed: false, ..Segment::empty(base, now) }
     }
 
-    /// Takes in a batch that stands at the segment's end. True when the indexes want to be flushed.
+    /// Accounts for a batch at the segment's end and indexes it. Returns true if the indexes should be flushed.
     #[inline]
     pub(super) fn note(&mut self, head: &Head, index_interval_bytes: u32) -> bool {
         self.has_untimed |= head.max_timestamp < 0;
@@ -96,12 +95,12 @@ impl Segment {
         }
     }
 
-    /// Adds the entry that tells the segment's largest timestamp: due when it is closed.
+    /// Adds a time index entry for the segment's largest timestamp. Called when the segment is closed.
     pub(super) fn seal(&mut self) {
         self.push_time();
     }
 
-    /// Writes what the index files lack; returns the files written.
+    /// Writes buffered index entries and returns the files written.
     pub(super) fn flush_indexes<D: Disk>(&mut self, disk: &D, dir: &str) -> DiskResult<Vec<D::File>> {
         let mut written = Vec::new();
         if !self.offsets.is_flushed() {
@@ -117,13 +116,12 @@ impl Segment {
         Ok(written)
     }
 
-    /// True when a batch with this header must not go into this segment any more, `pending` batches of `pending_bytes`
-    /// being about to be written before it.
+    /// Whether the log must roll before appending the batch `head`, given the `pending` batches ahead of it.
     #[inline]
     pub(super) fn must_roll(&self, head: &Head, pending: Pending, now: Millis, roll_ms: i64, c: &LogConfig) -> bool {
         let size = u64::from(self.size) + u64::from(pending.bytes);
         if size == 0 {
-            // Never an empty segment, but for offsets that its index could not express.
+            // Roll an empty segment only if the relative offset would overflow the index.
             return head.last_offset - self.base > i64::from(i32::MAX);
         }
         let entries = self.offsets.len().max(self.times.len() + 1) + pending.batches;
@@ -133,7 +131,7 @@ impl Segment {
             || head.last_offset - self.base > i64::from(i32::MAX)
     }
 
-    /// How much time the segment spans up to `timestamp`, or since it was made where records have no time.
+    /// The time from the first batch to `timestamp`, or since creation if that batch has no timestamp.
     #[inline]
     pub(super) fn age(&self, timestamp: Millis, now: Millis) -> i64 {
         match self.first_timestamp {
@@ -142,7 +140,7 @@ impl Segment {
         }
     }
 
-    /// Where a scan for `offset` has to begin: at or before the batch that holds it.
+    /// The position from which to scan for `offset`: at or before the batch that contains it.
     pub(super) fn position_of<D: Disk>(&self, disk: &D, dir: &str, offset: Offset) -> DiskResult<u32> {
         let relative = (offset - self.base).clamp(0, i64::from(u32::MAX)) as u32;
         let open = || disk.open(&segment_path(dir, self.base, INDEX));
@@ -161,7 +159,7 @@ impl Segment {
         Ok(entry.map_or(0, |e| read_offset_entry(&e).1))
     }
 
-    /// The last time index entry at or below `timestamp`, as timestamp and offset.
+    /// The last time index entry that satisfies `holds`, as timestamp and offset.
     pub(super) fn time_floor<D: Disk>(
         &self,
         disk: &D,
@@ -176,18 +174,18 @@ impl Segment {
         Ok(entry.map(|e| read_time_entry(&e)).map(|(timestamp, relative)| (timestamp, self.base + relative)))
     }
 
-    /// Makes both index files anew from the entries in memory, closing the segment's index.
+    /// Seals the segment and recreates both index files from the entries in memory.
     pub(super) fn rewrite_indexes<D: Disk>(&mut self, disk: &D, dir: &str) -> DiskResult<[D::File; 2]> {
         self.seal();
         self.renew_indexes(disk, dir)
     }
 
-    /// Makes both index files anew and leaves the index open for more.
+    /// Recreates both index files without sealing the segment.
     pub(super) fn renew_indexes<D: Disk>(&mut self, disk: &D, dir: &str) -> DiskResult<[D::File; 2]> {
         self.write_indexes(disk, dir, "")
     }
 
-    /// Makes both index files of a closed segment under names that end in `suffix`.
+    /// Seals the segment and writes both index files with `suffix` appended to their names.
     pub(super) fn create_indexes<D: Disk>(&mut self, disk: &D, dir: &str, suffix: &str) -> DiskResult<[D::File; 2]> {
         self.seal();
         self.write_indexes(disk, dir, suffix)
@@ -201,7 +199,7 @@ impl Segment {
         Ok([offsets, times])
     }
 
-    /// Looks at the index files: cheap checks only. False when they are missing or cannot be right.
+    /// Loads the indexes with cheap sanity checks. Returns false if they are missing or inconsistent.
     pub(super) fn load_indexes<D: Disk>(&mut self, disk: &D, dir: &str, index_interval_bytes: u32) -> DiskResult<bool> {
         let Some(offsets) = open_optional(disk, &segment_path(dir, self.base, INDEX))? else { return Ok(false) };
         let Some(times) = open_optional(disk, &segment_path(dir, self.base, TIME_INDEX))? else { return Ok(false) };
@@ -226,8 +224,8 @@ impl Segment {
             }
             max = Some((timestamp, self.base + at));
         }
-        // Shorter than it was? Few batches come after the last entry, and none of them is younger than the time
-        // index knows. Looking at more of them than that would cost more than it finds.
+        // Detect truncated indexes: only a few batches may follow the last entry, and none may be newer than the last
+        // time index entry. The number of batches checked is limited to keep this cheap.
         let by_time = match max {
             Some((_, at)) => {
                 let relative = (at - self.base) as u32;
@@ -261,8 +259,8 @@ impl Segment {
         Ok(true)
     }
 
-    /// Takes the batches from `position` on into account that came after the last index entries; returns the offset
-    /// after the last batch, or `None` when the file does not end with a batch.
+    /// Accounts for the unindexed batches from `position` on. Returns the offset after the last batch, or `None` if the
+    /// file does not end on a batch boundary.
     pub(super) fn catch_up<F: DiskFile>(&mut self, file: &F, position: u32) -> DiskResult<Option<Offset>> {
         let mut walk = Walk::new(file, u64::from(position), u64::from(self.size), HOP_BYTES);
         let mut end = None;
@@ -277,21 +275,21 @@ impl Segment {
         Ok(if whole { Some(end.unwrap_or(self.base)) } else { None })
     }
 
-    /// Where the last index entry points, 0 without one.
+    /// The position of the last offset index entry, or 0 if there is none.
     pub(super) fn last_indexed<D: Disk>(&self, disk: &D, dir: &str) -> DiskResult<u32> {
         let entry = self.offsets.last(|| disk.open(&segment_path(dir, self.base, INDEX)))?;
         Ok(entry.map_or(0, |e| read_offset_entry(&e).1))
     }
 }
 
-/// What is about to be written into a segment.
+/// Batches that are about to be written to a segment.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Pending {
     pub batches: u32,
     pub bytes: u32,
 }
 
-/// Opens a file, making it when it is not there.
+/// Opens a file, creating it if it does not exist.
 pub(super) fn open_or_create<D: Disk>(disk: &D, path: &str) -> DiskResult<D::File> {
     match open_optional(disk, path)? {
         Some(file) => Ok(file),
@@ -299,7 +297,7 @@ pub(super) fn open_or_create<D: Disk>(disk: &D, path: &str) -> DiskResult<D::Fil
     }
 }
 
-/// Opens a file that may not be there.
+/// Opens a file if it exists.
 pub(super) fn open_optional<D: Disk>(disk: &D, path: &str) -> DiskResult<Option<D::File>> {
     match disk.open(path) {
         Ok(file) => Ok(Some(file)),

@@ -1,28 +1,28 @@
-//! Copies a log to another directory while it is in use (KIP-113): its files only grow, so what was copied stays right.
-//! The last bit is copied while nobody writes.
+//! Copies a log to another log directory while it is in use (KIP-113). Its files are append-only, so copied data stays
+//! valid. The remainder is copied while writes are paused.
 //!
-//! Whoever copies sees to it that the log is neither compacted nor cut meanwhile. The copy has a name of its own until it
-//! is whole and on disk; a copy under that name that is found at a start is removed ([`super::is_deleted_dir`]).
+//! The caller must prevent compaction and truncation during the copy. The copy keeps a `-future` name until it is
+//! complete and synced. Such directories are removed at startup ([`super::is_deleted_dir`]).
 
 use super::disk::{Disk, DiskErrorKind, DiskFile, DiskResult};
 use super::names::{EPOCHS_FILE, METADATA_FILE, SNAPSHOT, future_dir_name, parse_file_name};
 use crate::event::LogName;
 use std::collections::BTreeMap;
 
-/// Copied at once, in bytes.
+/// Size of the copy buffer.
 const PIECE_BYTES: usize = 1 << 20;
-/// What waits to replace a file: it is of no use elsewhere.
+/// Suffix of temporary files, which are not copied.
 const STAGED: &str = ".tmp";
-/// Files that are replaced, not extended: they are copied at the end.
+/// Whether the file is replaced rather than appended to. Such files are copied last.
 fn is_replaced(name: &str) -> bool {
     name == EPOCHS_FILE || name == METADATA_FILE || matches!(parse_file_name(name), Some((_, SNAPSHOT)))
 }
 
-/// A copy under way.
+/// A log copy in progress.
 pub struct Transfer<D: Disk> {
     from: D,
     to: D,
-    /// The log's folder in both directories, and that of the copy until it is whole.
+    /// The partition directory's name in both log directories. The copy is named `future` until it is complete.
     dir: String,
     future: String,
     /// Bytes copied, by file.
@@ -30,7 +30,7 @@ pub struct Transfer<D: Disk> {
 }
 
 impl<D: Disk> Transfer<D> {
-    /// Begins a copy; one that was left there goes.
+    /// Starts a copy, removing any leftover of an earlier one.
     ///
     /// # Errors
     /// Any disk error.
@@ -41,7 +41,7 @@ impl<D: Disk> Transfer<D> {
         Ok(Transfer { from, to, dir, future, copied: BTreeMap::new() })
     }
 
-    /// Copies what has come since the last time; how many bytes that was.
+    /// Copies the data appended since the last call. Returns the number of bytes copied.
     ///
     /// # Errors
     /// Any disk error.
@@ -55,7 +55,7 @@ impl<D: Disk> Transfer<D> {
         Ok(bytes)
     }
 
-    /// Puts on disk what was copied so far: the rest then takes no longer than it has to.
+    /// Syncs the data copied so far, to keep the final step short.
     ///
     /// # Errors
     /// Any disk error.
@@ -63,10 +63,10 @@ impl<D: Disk> Transfer<D> {
         self.copied.keys().try_for_each(|name| self.to.open(&format!("{}/{name}", self.future))?.sync())
     }
 
-    /// Copies the rest, puts the copy on disk and gives it its name. The log must be closed, and all of it on disk.
+    /// Copies the remainder, syncs the copy and gives it its final name. The source log must be closed and synced.
     ///
     /// # Errors
-    /// Any disk error: the log is where it was.
+    /// Any disk error. The source log is unaffected.
     pub fn finish(mut self) -> DiskResult<()> {
         self.catch_up()?;
         let names = self.from.list(&self.dir)?;
@@ -76,7 +76,7 @@ impl<D: Disk> Transfer<D> {
         }
         for name in self.to.list(&self.future)? {
             let path = format!("{}/{name}", self.future);
-            // Retention took it meanwhile.
+            // Retention has since deleted the source file.
             if !names.contains(&name) {
                 self.to.remove(&path)?;
                 continue;
@@ -84,13 +84,13 @@ impl<D: Disk> Transfer<D> {
             self.to.open(&path)?.sync()?;
         }
         self.to.sync_dir(&self.future)?;
-        // An earlier copy that a crash left.
+        // A crash may have left an earlier copy.
         remove_folder(&self.to, &self.dir)?;
         self.to.rename(&self.future, &self.dir)?;
         self.to.sync_dir("")
     }
 
-    /// Removes what was copied.
+    /// Removes the partial copy.
     ///
     /// # Errors
     /// Any disk error.
@@ -108,7 +108,7 @@ impl<D: Disk> Transfer<D> {
         let begun = self.copied.get(name).copied();
         let target = if begun.is_some() { self.to.open(&path)? } else { self.to.create(&path)? };
         let end = source.len()?;
-        // One that has become shorter had room set aside, which was written to since.
+        // A file that shrank was preallocated and has since been written in place, so copy it again.
         let from = begun.filter(|begun| *begun <= end).unwrap_or(0);
         let mut at = from;
         let mut piece = vec![0; PIECE_BYTES.min(usize::try_from(end.saturating_sub(at)).unwrap_or(PIECE_BYTES))];

@@ -1,23 +1,23 @@
-//! `Walk`: from batch header to batch header through a segment file. Reads no more than it must.
+//! `BatchScanner`: iterates over the batch headers of a segment file with minimal reads.
 
 use super::disk::{DiskFile, DiskResult};
 use crate::types::{Epoch, Millis, Offset, ProducerId};
 
-/// Bytes of a batch before its records.
+/// Size of a batch header.
 pub(super) const HEADER_BYTES: usize = 61;
-/// Bytes of a batch that its length field does not count: base offset and the length itself.
+/// Size of the base offset and length fields, which the length excludes.
 pub(super) const LENGTH_PREFIX_BYTES: usize = 12;
-/// How much is read at once when only headers matter, in bytes.
+/// Read size when only headers are needed.
 pub(super) const HOP_BYTES: usize = 8 << 10;
-/// How much is read at once when everything is read, in bytes.
+/// Read size when whole batches are needed.
 pub(super) const SCAN_BYTES: usize = 256 << 10;
 
-/// What the log needs of a batch's header.
+/// The batch header fields that the log uses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Head {
     pub base_offset: Offset,
     pub last_offset: Offset,
-    /// The whole batch, in bytes.
+    /// Size of the whole batch in bytes.
     pub size: u32,
     pub epoch: Epoch,
     pub attributes: i16,
@@ -26,12 +26,12 @@ pub(super) struct Head {
 }
 
 impl Head {
-    /// Whether it has no records.
+    /// Whether the batch has no records.
     pub(super) fn is_empty(&self) -> bool {
         self.size as usize == HEADER_BYTES
     }
 
-    /// Reads a header; `None` when these bytes do not begin a batch of format 2.
+    /// Parses a header. Returns `None` if `bytes` does not start with a v2 batch header.
     #[inline]
     pub(super) fn parse(bytes: &[u8]) -> Option<Head> {
         let h: &[u8; HEADER_BYTES] = bytes.get(..HEADER_BYTES)?.try_into().ok()?;
@@ -53,7 +53,7 @@ impl Head {
     }
 }
 
-/// A walk over the batches of a file between two positions.
+/// Iterates over the batches of a file between two positions.
 pub(super) struct Walk<'a, F> {
     file: &'a F,
     next: u64,
@@ -61,34 +61,34 @@ pub(super) struct Walk<'a, F> {
     buffer: Vec<u8>,
     buffer_at: u64,
     chunk: usize,
-    /// How much is read for the next header.
+    /// Read size for the next header.
     hop: usize,
 }
 
 impl<'a, F: DiskFile> Walk<'a, F> {
-    /// Walks from `position`, where a batch begins, up to `end`, reading `chunk` bytes at a time.
+    /// Scans from the batch at `position` up to `end`, reading `chunk` bytes at a time.
     pub(super) fn new(file: &'a F, position: u64, end: u64, chunk: usize) -> Self {
         Walk { file, next: position, end, buffer: Vec::new(), buffer_at: position, chunk, hop: chunk }
     }
 
-    /// The same, where batches of `size` bytes are expected.
+    /// Tunes the read size for batches of about `size` bytes.
     pub(super) fn like(mut self, size: u32) -> Self {
         self.expect(size);
         self
     }
 
-    /// Between large batches only headers are worth reading.
+    /// For large batches, read only the headers.
     fn expect(&mut self, size: u32) {
         let sparse = self.chunk <= HOP_BYTES && size as usize >= self.chunk;
         self.hop = if sparse { HEADER_BYTES } else { self.chunk };
     }
 
-    /// Where the next batch begins; after the walk is over, where it stopped.
+    /// The position of the next batch, or where the scan stopped.
     pub(super) fn position(&self) -> u64 {
         self.next
     }
 
-    /// The next batch's position and header. `None` at the end, or where no whole batch follows.
+    /// The next batch's position and header. Returns `None` at the end, or at an invalid or incomplete batch.
     pub(super) fn next(&mut self) -> DiskResult<Option<(u64, Head)>> {
         let at = self.next;
         if self.end.saturating_sub(at) < HEADER_BYTES as u64 || !self.fill(at, HEADER_BYTES, self.hop)? {
@@ -105,13 +105,13 @@ impl<'a, F: DiskFile> Walk<'a, F> {
         }
     }
 
-    /// The header's bytes of the batch that [`Walk::next`] returned last.
+    /// The raw header of the batch last returned by [`BatchScanner::next`].
     pub(super) fn header(&self, at: u64) -> Option<&[u8]> {
         let from = at.checked_sub(self.buffer_at)? as usize;
         self.buffer.get(from..from + HEADER_BYTES)
     }
 
-    /// All bytes of the batch that [`Walk::next`] returned last; `None` when the file ends before.
+    /// The raw batch last returned by [`BatchScanner::next`], or `None` if the file is too short.
     pub(super) fn batch(&mut self, at: u64, head: &Head) -> DiskResult<Option<&[u8]>> {
         let size = head.size as usize;
         if !self.fill(at, size, self.chunk)? {
@@ -121,8 +121,7 @@ impl<'a, F: DiskFile> Walk<'a, F> {
         Ok(self.buffer.get(from..from + size))
     }
 
-    /// Has `need` bytes from `at` in the buffer, reading `chunk` of them where that is more; false when the file does not
-    /// hold them.
+    /// Buffers `need` bytes from `at`, reading ahead up to `chunk` bytes. Returns false if the file is too short.
     fn fill(&mut self, at: u64, need: usize, chunk: usize) -> DiskResult<bool> {
         let have_to = self.buffer_at + self.buffer.len() as u64;
         if at >= self.buffer_at && at + need as u64 <= have_to {

@@ -1,5 +1,5 @@
-//! Compaction against an oracle: of each key the last value stays, offsets do not change, and a crash at any step of the
-//! swap loses nothing.
+//! Checks compaction against a model: the last value of each key is kept, offsets do not change, and a crash at any
+//! step of the swap loses nothing.
 
 use super::*;
 use crate::event::Tombstones;
@@ -20,7 +20,7 @@ fn config() -> LogConfig {
     }
 }
 
-/// The last value of each key, with its offset; deleted keys are not in it.
+/// The last value and offset of each key, excluding deleted keys.
 fn latest<'a>(batches: impl Iterator<Item = &'a [u8]>) -> Latest {
     let mut latest = Latest::new();
     for bytes in batches {
@@ -104,7 +104,7 @@ fn the_last_value_of_each_key_stays() {
     }
 }
 
-/// Some clients go on only after a record, whatever else they were given.
+/// Some clients advance their position only when a fetch returns a record.
 #[test]
 fn who_counts_records_gets_past_batches_without_any() {
     let mut model = Model::new(config());
@@ -119,7 +119,7 @@ fn who_counts_records_gets_past_batches_without_any() {
     assert!(decode(&read(&mut model.log, 0, upto, 1).unwrap(), 1 << 20).unwrap().into_iter().next().is_none());
     while offset < upto {
         let read = Read { log: LogId(0), offset, upto, max_bytes: 1, at_least_one: true, skip_empty: true };
-        let range = model.log.locate(&read).unwrap().expect("there is more");
+        let range = model.log.locate(&read).unwrap().expect("a batch exists below the end offset");
         let bytes = model.log.content(&read).unwrap();
         assert_eq!(bytes.len(), range.len as usize);
         let records = decode(&bytes, 1 << 20).unwrap();
@@ -129,7 +129,7 @@ fn who_counts_records_gets_past_batches_without_any() {
     assert!((2..100).contains(&seen), "{seen}");
 }
 
-/// What is done makes room for the rest.
+/// Each partial round frees space for the next.
 #[test]
 fn a_disk_that_is_nearly_full_is_enough_to_compact_on() {
     let (mut model, mut chance) = (Model::new(config()), Chance(1));
@@ -142,7 +142,7 @@ fn a_disk_that_is_nearly_full_is_enough_to_compact_on() {
     while let Some(plan) = model.log.compaction_plan(model.now, model.log.recovery_point()).unwrap() {
         let compacted = plan.run().unwrap();
         parts += usize::from(!compacted.notes.is_empty());
-        assert!(model.log.install(compacted).unwrap() > 0, "each round makes room");
+        assert!(model.log.install(compacted).unwrap() > 0, "each round frees space");
         assert_eq!(latest_in_log(&mut model), expected);
     }
     assert!(parts > 0 && used(&model) < before / 2, "{parts} parts, {} of {before} bytes", used(&model));
@@ -167,7 +167,7 @@ fn rule_21_a_crash_at_any_step_of_the_swap_is_harmless() {
                 assert_eq!(latest_in_log(&mut model), expected, "seed {seed}, crash at change {n}");
                 for offset in 0..end {
                     let bytes = read(&mut model.log, offset, end, 1).unwrap();
-                    assert!(BatchHeader::peek(&bytes).unwrap().next_offset() > offset, "the index leads astray");
+                    assert!(BatchHeader::peek(&bytes).unwrap().next_offset() > offset, "the index points to the wrong batch");
                 }
             }
             compact(&mut model).unwrap();
@@ -180,7 +180,7 @@ fn rule_21_a_crash_at_any_step_of_the_swap_is_harmless() {
     }
 }
 
-/// Closes the segment, so that compaction may have it.
+/// Rolls the active segment so that it can be compacted.
 fn close_segment(model: &mut Model) {
     let filler = "f".repeat(880);
     model.append(&[batch_of(&[(model.now, Some("filler"), Some(&filler))])]).unwrap();
@@ -212,12 +212,12 @@ fn tombstones_stay_for_a_while() {
     model.now = 999;
     close_segment(&mut model);
     compact(&mut model).unwrap();
-    assert_eq!(values_of(&mut model, "a"), [None], "not before delete.retention.ms is over");
+    assert_eq!(values_of(&mut model, "a"), [None], "tombstones are kept for delete.retention.ms");
     model.now = 1000;
     close_segment(&mut model);
     let plan = model.log.compaction_plan(model.now, i64::MAX).unwrap().unwrap();
     model.log.install(plan.with_tombstones(Tombstones::Stay).run().unwrap()).unwrap();
-    assert_eq!(values_of(&mut model, "a"), [None], "nor while a replica may lack them");
+    assert_eq!(values_of(&mut model, "a"), [None], "tombstones are kept while a replica may lack them");
     close_segment(&mut model);
     compact(&mut model).unwrap();
     assert_eq!(values_of(&mut model, "a"), []);
@@ -243,7 +243,7 @@ fn rule_23_the_last_batch_of_a_live_producer_stays_without_records() {
     assert!(found.producers.is_empty(), "an expired producer needs no batch");
 }
 
-/// Seed 9381 of the simulator: a producer retried a batch that compaction had emptied and dropped before its answer came.
+/// A producer may retry a batch whose records compaction removed before the response arrived.
 #[test]
 fn rule_25_whatever_a_live_producer_may_retry_is_known_after_compaction_and_a_crash() {
     let mut model = Model::new(config());
@@ -265,7 +265,7 @@ fn rule_25_whatever_a_live_producer_may_retry_is_known_after_compaction_and_a_cr
     assert_eq!(known, [(2, 2), (3, 3), (4, 4), (5, 5), (6, 6)]);
     let content = model.log.read_all().unwrap();
     let of_producer = crate::record::batches(&content).flatten().filter(|batch| batch.0.producer_id == 5).count();
-    assert_eq!(of_producer, 5, "and no more than that is kept");
+    assert_eq!(of_producer, 5, "older batches are removed");
 }
 
 #[test]
@@ -302,7 +302,7 @@ fn many_keys_take_several_rounds() {
         model.log.install(compacted).unwrap();
         assert_eq!(latest_in_log(&mut model), expected);
         rounds += 1;
-        assert!(rounds < 100, "no end of rounds");
+        assert!(rounds < 100, "compaction does not terminate");
     }
     assert!(rounds > 5, "{rounds} rounds");
 }

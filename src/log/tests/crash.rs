@@ -1,4 +1,4 @@
-//! Crashes: at every sync of a workload, with everything unsynced kept, lost, torn or reordered.
+//! Crashes at every sync of a workload, with unsynced data kept, lost, torn or reordered.
 
 use super::*;
 use crate::log::DiskErrorKind;
@@ -8,9 +8,9 @@ use crate::record::producer::Producers;
 struct Workload {
     model: Model,
     chance: Chance,
-    /// Everything below was said to be on disk.
+    /// All lower offsets were acknowledged as durable.
     acked: Offset,
-    /// The log's start as it was made durable.
+    /// The checkpointed log start offset.
     saved_start: Offset,
     producers: Producers,
     sequences: [i32; 3],
@@ -51,7 +51,7 @@ impl Workload {
                 let point = self.model.log.recovery_point();
                 let offsets = Offsets::from([(("topic".into(), 0), point)]);
                 write_offsets(&self.model.disk, RECOVERY_POINTS, &offsets)?;
-                // Room is set aside from the next segment on, or not any more.
+                // Change preallocation for future segments.
                 let preallocate = self.chance.below(4) == 0;
                 self.model.config = Arc::new(LogConfig { preallocate, ..LogConfig::clone(&self.model.config) });
                 self.model.log.configure(self.model.config.clone());
@@ -112,7 +112,7 @@ impl Workload {
         let (recovery_point, log_start) = (offset(RECOVERY_POINTS), offset(LOG_STARTS));
         let found = self.model.reopen(disk, Opening { clean: false, recovery_point, log_start });
         assert!(!found.damaged, "{:?}", found.notes);
-        assert!(found.end >= self.acked, "acknowledged up to {}, there up to {}", self.acked, found.end);
+        assert!(found.end >= self.acked, "acknowledged up to {}, but recovered only up to {}", self.acked, found.end);
         assert!(found.start >= self.saved_start, "the start went back from {} to {}", self.saved_start, found.start);
         let epochs: Vec<_> = found.epochs.iter().map(|(epoch, _)| *epoch).collect();
         assert_eq!(epochs, if found.end > found.start { vec![7] } else { epochs.clone() });
@@ -131,7 +131,7 @@ impl Workload {
         let last = |producers: &Producers| -> Vec<_> {
             producers.iter().map(|p| (p.id, p.epoch, p.last_sequence(), p.last_offset())).collect()
         };
-        // A producer whose batches are all below the start may or may not be known.
+        // State for a producer whose batches are all below the log start offset is optional.
         let mut model = last(&self.producers);
         let there = last(&found.producers);
         model.retain(|p| p.3 >= found.start || there.contains(p));
@@ -232,7 +232,7 @@ fn rule_20_a_failed_sync_is_not_made_good_by_a_later_one() {
     assert_eq!(model.log.recovery_point(), 1, "a failed sync must not count");
     model.sync().unwrap();
     let found = model.reopen(model.disk.power_cut_all_lost(), Opening::default());
-    assert_eq!(found.end, 1, "this disk does not behave as Linux does");
+    assert_eq!(found.end, 1, "as on Linux, a failed sync must lose its data");
 }
 
 #[test]
@@ -268,7 +268,7 @@ fn a_clean_stop_does_not_rely_on_a_sync_under_way() {
     for i in 0..40 {
         model.append(&[batch_of(&[(i, None, Some("some value of some length"))])]).unwrap();
     }
-    // A flusher has taken it, and will never come to it.
+    // Simulate a flusher that took the dirty files but never syncs them.
     drop(model.log.take_dirty());
     let end = model.log.end();
     let other = Log::create(MemoryDisk::new(), &name(), model.config.clone(), 0).unwrap();

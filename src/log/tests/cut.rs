@@ -1,5 +1,5 @@
-//! A follower's log is cut and begun anew, with a power cut at any moment: what comes back is what was there before, or a
-//! first part of it that holds everything below the cut, and never anything that was cut and then written over.
+//! Truncates a follower's log, with power failures at any point. The recovered log must be a prefix of the original
+//! that includes everything below the truncation offset, and never data that was truncated and overwritten.
 
 use super::*;
 use crate::log::Cut;
@@ -7,14 +7,14 @@ use crate::log::checkpoint::{Offsets, RECOVERY_POINTS, read_offsets, write_offse
 use crate::record::producer::Producers;
 use crate::types::Epoch;
 
-/// A log that only a follower writes: batches of growing epochs, of which some are cut off again.
+/// A follower's workload: appends with increasing leader epochs, and truncations.
 struct Story {
     model: Model,
     chance: Chance,
     epoch: Epoch,
-    /// Everything below was said to be on disk.
+    /// All lower offsets were acknowledged as durable.
     safe: Offset,
-    /// The cut that is under way goes no deeper.
+    /// The target offset of the truncation in progress.
     cutting: Option<Offset>,
 }
 
@@ -60,7 +60,7 @@ impl Story {
         write_offsets(&self.model.disk, RECOVERY_POINTS, &Offsets::from([(("topic".into(), 0), point)]))
     }
 
-    /// As a follower does: the epochs first, then the batches as they stand in the leader's log.
+    /// Appends like a follower: first the leader epoch, then the leader's batch unchanged.
     fn append(&mut self) -> DiskResult<()> {
         let base = self.model.log.end();
         let mut builder = Builder::new(Codec::None, None);
@@ -68,7 +68,7 @@ impl Story {
             let value = vec![b'v'; self.chance.below(150) as usize];
             builder.push(self.model.now, None, Some(&value), &[]);
         }
-        // The sequence says which batch it is: no two are the same.
+        // A unique sequence number identifies each batch.
         builder.set_producer(self.chance.below(3) as i64, 0, self.model.now as i32);
         builder.set_position(base, self.epoch);
         let bytes = builder.finish();
@@ -88,7 +88,7 @@ impl Story {
         let to = start + self.chance.below((end - start + 1) as u64) as i64;
         let cut = if all { Cut::All(end + self.chance.below(50) as i64 - 10.min(end)) } else { Cut::From(to) };
         self.cutting = Some(if all { 0 } else { to });
-        // Nothing is believed of it until the next checkpoint.
+        // Reset the recovery point, so that recovery scans the whole log.
         self.checkpoint(0)?;
         self.model.log.cut(cut, self.model.now)?;
         self.cutting = None;
@@ -122,7 +122,7 @@ impl Story {
         assert_eq!(found, epochs);
     }
 
-    /// False when a new beginning was cut short: whatever is left of the old log goes anyhow.
+    /// Returns false if a full truncation was interrupted. Whatever remains of the old log is then discarded anyway.
     fn recover(&mut self, disk: MemoryDisk) -> bool {
         let points = read_offsets(&disk, RECOVERY_POINTS).unwrap();
         let recovery_point = points.get(&("topic".into(), 0)).copied().unwrap_or(0);
@@ -130,7 +130,7 @@ impl Story {
         assert!(!found.damaged, "{:?}", found.notes);
         let cutting = self.cutting.take();
         let kept = cutting.unwrap_or(i64::MAX).min(self.safe);
-        // A batch that reaches over the cut goes with it.
+        // A batch that spans the truncation offset is removed whole.
         let whole = self.model.batches.iter().map(|(_, bytes)| BatchHeader::peek(bytes).unwrap().next_offset());
         let kept = whole.filter(|next| *next <= kept).max().unwrap_or(0);
         let (start, end) = (found.start, found.end);
@@ -139,7 +139,7 @@ impl Story {
         if cutting == Some(0) {
             return false;
         }
-        assert!(end >= kept, "up to {kept} was safe, there up to {end}");
+        assert!(end >= kept, "synced up to {kept}, but recovered only up to {end}");
         self.same_producers(&found.producers);
         self.same_epochs(&found.epochs);
         self.safe = end;

@@ -1,4 +1,4 @@
-//! Files that are damaged, cut, missing or foreign: the log starts with what is good, and says what was not.
+//! Corrupt, truncated, missing and unrelated files: recovery keeps the valid data and reports the rest.
 
 use super::*;
 use crate::log::recover::exists;
@@ -37,7 +37,7 @@ fn rule_19_damaged_tails_are_cut() {
         ("garbage", |f| f.extend((0..700u32).map(|i| (i * 37 % 251) as u8))),
         ("half a header", |f| f.extend_from_within(..30)),
         ("half a batch", |f| f.extend_from_within(..70)),
-        ("a batch from the past", |f| f.extend_from_within(..)),
+        ("duplicate batches", |f| f.extend_from_within(..)),
     ];
     for (what, damage) in damages {
         let mut model = four_segments();
@@ -108,7 +108,7 @@ fn a_log_that_ends_below_its_recovery_point_says_so() {
     let found = model.reopen(model.disk.kill(), Opening { recovery_point: end, ..scan() });
     assert!(found.damaged && found.end >= base && found.end < end, "{} of {end}: {:?}", found.end, found.notes);
     assert!(found.notes.iter().any(|note| note.contains("the disk is damaged")), "{:?}", found.notes);
-    // Said once: from here on that is the log.
+    // The loss is reported only once.
     let found = model.reopen(model.disk.kill(), Opening { recovery_point: found.end, ..scan() });
     assert!(!found.damaged, "{:?}", found.notes);
 }
@@ -206,7 +206,7 @@ fn a_damaged_snapshot_is_passed_over() {
         let producer = found.producers.get(9).unwrap();
         assert_eq!((producer.epoch, producer.last_sequence(), producer.last_offset()), (2, 29, 29));
         assert_eq!(found.replayed_batches, replayed);
-        assert_eq!(producer.batches.len(), 5, "all that may be in flight");
+        assert_eq!(producer.batches.len(), 5, "all batches that may be in flight");
     }
 }
 
@@ -216,7 +216,7 @@ fn leader_epochs_come_from_the_batches_when_the_file_is_gone() {
     assert_eq!(model.reopen(model.disk.kill(), scan()).epochs, [(7, 0)]);
     model.log.save_epochs(vec![(2, 0), (7, 3), (9, 1000)]);
     model.sync().unwrap();
-    assert_eq!(model.reopen(model.disk.kill(), scan()).epochs, [(2, 0), (7, 3)], "an epoch above the end is cut");
+    assert_eq!(model.reopen(model.disk.kill(), scan()).epochs, [(2, 0), (7, 3)], "epochs past the end are dropped");
 }
 
 #[test]

@@ -1,10 +1,10 @@
-//! Lookups by offset and by time, against walking through everything.
+//! Checks lookups by offset and timestamp against a linear scan.
 
 use super::*;
 use crate::record::decode;
 use proptest::prelude::*;
 
-/// Every record below `upto` from the log's start on: offset and timestamp.
+/// The offset and timestamp of every record from the log start offset up to `upto` (exclusive).
 fn records(model: &Model, upto: Offset) -> Vec<(Offset, Millis)> {
     let mut all = Vec::new();
     for (_, bytes) in &model.batches {
@@ -107,18 +107,18 @@ fn segments_close_by_size_time_and_index() {
     let at = |t| batch_of(&[(t, None, Some("v"))]);
     assert!(!model.append(&[at(1000)]).unwrap());
     assert!(!model.append(&[at(1100)]).unwrap());
-    assert!(model.append(&[at(1101)]).unwrap(), "by the records' time");
+    assert!(model.append(&[at(1101)]).unwrap(), "by record timestamp");
     model.now = 90;
     assert!(!model.log.roll_if_due(model.now).unwrap());
     model.now = 101;
-    assert!(model.log.roll_if_due(model.now).unwrap(), "by the clock, with nobody appending");
+    assert!(model.log.roll_if_due(model.now).unwrap(), "by the clock, without appends");
     assert!(!model.log.roll_if_due(model.now).unwrap(), "an empty segment is not closed");
     let long = "x".repeat(250);
     assert!(!model.append(&[batch_of(&[(1000, None, Some(&long))])]).unwrap());
     assert!(model.append(&[batch_of(&[(1000, None, Some(&long))])]).unwrap(), "by size");
     let run = vec![batch_of(&[(1000, None, Some(&long))]); 5];
     assert!(model.append(&run).unwrap());
-    assert_eq!(model.log.segments().count(), 9, "one of five does not fit with another");
+    assert_eq!(model.log.segments().count(), 9, "each of the five batches needs its own segment");
     model.check(&mut Chance(1));
 
     let full_index = LogConfig { segment_index_bytes: 120, index_interval_bytes: 0, ..LogConfig::default() };

@@ -1,4 +1,4 @@
-//! The log against a model: what was appended, in order, and nothing else, whatever happens to the disk.
+//! Model-based log tests: under any disk fault, the log holds only what was appended, in order.
 
 mod compaction;
 mod crash;
@@ -16,14 +16,14 @@ use crate::record::{BatchHeader, Builder, Codec};
 use crate::types::{LogId, Millis, Offset, TopicId};
 use std::sync::Arc;
 
-/// The folder of the one log there is.
+/// The test log's directory.
 pub(super) const DIR: &str = "topic-0";
 
 pub(super) fn name() -> LogName {
     LogName { topic: "topic".into(), topic_id: TopicId::from_text("GWWRBfA4S5qG1yQbCgT5sg").unwrap(), partition: 0 }
 }
 
-/// Chance from a seed (splitmix64).
+/// A seeded random number generator (splitmix64).
 pub(super) struct Chance(pub u64);
 
 impl Chance {
@@ -49,7 +49,7 @@ pub(super) fn batch_of(records: &[(Millis, Option<&str>, Option<&str>)]) -> Vec<
     builder.finish()
 }
 
-/// A log and what should be in it.
+/// A log and its expected contents.
 pub(super) struct Model {
     pub disk: MemoryDisk,
     pub log: Log<MemoryDisk>,
@@ -80,7 +80,7 @@ impl Model {
             .zip(&patched)
             .map(|(bytes, (base_offset, _))| AppendBatch { base_offset: *base_offset, epoch: 7, bytes })
             .collect();
-        // A crash may keep what an append that failed had written.
+        // Data from a failed append may survive a crash.
         self.batches.extend(patched);
         let done = self.log.append(self.now, &all)?;
         assert_eq!(done.end, next);
@@ -97,7 +97,7 @@ impl Model {
     pub(super) fn reopen(&mut self, disk: MemoryDisk, how: Opening) -> Recovered {
         self.disk = disk.clone();
         if !exists(&disk, &name()).unwrap() {
-            // A crash has taken it: nothing in it was ever synced.
+            // The log was never synced and was lost in the crash.
             self.log = Log::create(disk, &name(), self.config.clone(), self.now).unwrap();
             return Recovered { scanned: !how.clean, ..Recovered::default() };
         }
@@ -107,7 +107,7 @@ impl Model {
         found
     }
 
-    /// Closes the log and opens it again, as after a clean stop.
+    /// Closes and reopens the log, as in a clean restart.
     pub(super) fn restart(&mut self) -> Recovered {
         let (start, recovery_point) = (self.log.start(), self.log.end());
         let fresh = MemoryDisk::new();
@@ -119,12 +119,12 @@ impl Model {
         found
     }
 
-    /// Drops from the model what the log no longer has at its end.
+    /// Truncates the expected contents to `end`.
     pub(super) fn forget_above(&mut self, end: Offset) {
         self.batches.retain(|(base, _)| *base < end);
     }
 
-    /// Reads everything and compares.
+    /// Reads the whole log and compares it with the expected contents.
     pub(super) fn check(&mut self, chance: &mut Chance) {
         let mut offset = self.log.start();
         let mut expected =
@@ -138,7 +138,7 @@ impl Model {
             let mut position = 0;
             while position < bytes.len() {
                 let header = BatchHeader::peek(&bytes[position..]).unwrap();
-                let (base, model) = expected.pop().expect("no batch that was never appended");
+                let (base, model) = expected.pop().expect("every batch read was appended");
                 assert_eq!(header.base_offset, base, "the batches come in order");
                 assert!(base < upto, "no batch begins at or above the limit");
                 assert!(
@@ -158,13 +158,13 @@ impl Model {
 pub(super) fn read(log: &mut Log<MemoryDisk>, offset: Offset, upto: Offset, max_bytes: u32) -> Option<Vec<u8>> {
     let read = Read { log: LogId(0), offset, upto, max_bytes, at_least_one: true, skip_empty: false };
     let range = log.locate(&read).unwrap()?;
-    let file = log.file_of(&range).unwrap().expect("the segment is there");
+    let file = log.file_of(&range).unwrap().expect("the segment exists");
     let mut bytes = vec![0; range.len as usize];
     assert_eq!(file.read_at(&mut bytes, range.position).unwrap(), bytes.len(), "the range is within the file");
     Some(bytes)
 }
 
-/// Small segments and many index entries, so that short tests see much of both.
+/// Uses small segments and dense indexes, so that short tests exercise both.
 pub(super) fn small() -> LogConfig {
     LogConfig { segment_bytes: 2000, index_interval_bytes: 200, file_delete_delay_ms: 0, ..LogConfig::default() }
 }

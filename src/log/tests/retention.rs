@@ -1,4 +1,4 @@
-//! Retention and DeleteRecords: what goes, what stays, and that offsets are never used twice.
+//! Retention and DeleteRecords: which segments are deleted, and that offsets are never reused.
 
 use super::*;
 
@@ -10,7 +10,7 @@ fn bases(model: &Model) -> Vec<Offset> {
     model.log.segments().map(|(base, _)| base).collect()
 }
 
-/// Ten batches of one record, two a segment.
+/// Ten single-record batches, two per segment.
 fn five_segments(config: LogConfig) -> Model {
     let two = 2 * at(0).len() as u32;
     let mut model = Model::new(LogConfig { segment_bytes: two, file_delete_delay_ms: 0, ..config });
@@ -25,14 +25,14 @@ fn five_segments(config: LogConfig) -> Model {
 #[test]
 fn old_segments_go_by_their_newest_record() {
     let mut model = five_segments(LogConfig { retention_ms: 1000, ..LogConfig::default() });
-    assert_eq!(model.log.retain(2100, 2100, 10).unwrap(), None, "the newest of the first segment is exactly as old");
+    assert_eq!(model.log.retain(2100, 2100, 10).unwrap(), None, "the first segment is exactly retention.ms old");
     assert_eq!(model.log.retain(2101, 2101, 10).unwrap(), Some(2));
     assert_eq!(model.log.retain(2101, 2101, 10).unwrap(), None);
     assert_eq!(model.log.retain(2501, 2501, 5).unwrap(), Some(4), "nothing above the high watermark");
     assert_eq!(bases(&model), [4, 6, 8]);
     model.check(&mut Chance(1));
     model.restart();
-    assert_eq!(model.log.retain(2501, 2501, 10).unwrap(), Some(6), "known after a restart too");
+    assert_eq!(model.log.retain(2501, 2501, 10).unwrap(), Some(6), "timestamps survive a restart");
 }
 
 #[test]
@@ -41,7 +41,7 @@ fn when_all_is_too_old_the_end_stays() {
     assert_eq!(model.log.retain(9999, 9999, 10).unwrap(), Some(10));
     assert_eq!((bases(&model), model.log.size_bytes()), (vec![10], 0));
     model.log.sweep(9999).unwrap();
-    // Not even a power cut at once may bring old offsets back.
+    // Offsets must not be reused, even after an immediate power failure.
     for how in [Opening::default(), Opening { log_start: 10, ..Opening::default() }] {
         let found = model.reopen(model.disk.power_cut_all_lost(), how);
         assert_eq!(found.end, 10);
@@ -55,7 +55,7 @@ fn when_all_is_too_old_the_end_stays() {
 fn segments_beyond_the_size_go() {
     let two = 2 * at(0).len() as i64;
     let mut model = five_segments(LogConfig { retention_ms: -1, retention_bytes: 2 * two + 1, ..LogConfig::default() });
-    assert_eq!(model.log.retain(0, 0, 10).unwrap(), Some(4), "no less than the limit is left");
+    assert_eq!(model.log.retain(0, 0, 10).unwrap(), Some(4), "at least retention.bytes remain");
     assert_eq!(model.log.size_bytes(), 3 * two as u64);
     assert_eq!(model.log.retain(0, 0, 10).unwrap(), None);
     let mut model = five_segments(LogConfig { retention_bytes: 0, delete: false, ..LogConfig::default() });
@@ -70,14 +70,14 @@ fn rule_22_deleted_records_stay_deleted() {
     assert_eq!((model.log.start(), bases(&model).len()), (5, 5));
     assert_eq!(model.log.find_time(0, 10).unwrap(), Some((5, 1500)));
     model.check(&mut Chance(1));
-    assert_eq!(model.log.retain(0, 0, 10).unwrap(), Some(5), "what was deleted gives its room back");
+    assert_eq!(model.log.retain(0, 0, 10).unwrap(), Some(5), "segments below the start are removed");
     assert_eq!(bases(&model), [4, 6, 8]);
     assert_eq!(model.log.sweep(0).unwrap(), 2);
     let names: Vec<_> = model.disk.image().into_keys().filter(|n| n.ends_with(".log")).collect();
     assert_eq!(names.len(), 3);
     let found = model.reopen(model.disk.kill(), Opening { log_start: 5, ..Opening::default() });
     assert_eq!(found.start, 5);
-    assert_eq!(model.log.trim(99), 10, "no farther than the end");
+    assert_eq!(model.log.trim(99), 10, "capped at the log end offset");
 }
 
 #[test]
@@ -85,10 +85,10 @@ fn a_start_that_only_memory_knows_is_not_told_after_a_full_disk() {
     let mut model = five_segments(LogConfig { retention_ms: -1, ..LogConfig::default() });
     model.log.trim(6);
     assert_eq!(model.log.retain(0, 0, 10).unwrap(), Some(6));
-    assert!(model.log.go_on(0).unwrap().is_none(), "the files below are there still, and the checkpoint says 0");
+    assert!(model.log.go_on(0).unwrap().is_none(), "the old segments still exist and the checkpoint is 0");
     assert_eq!(model.log.go_on(6).unwrap().map(|found| (found.start, found.end)), Some((6, 10)));
     model.log.sweep(0).unwrap();
-    assert!(model.log.go_on(0).unwrap().is_some(), "the files say it now");
+    assert!(model.log.go_on(0).unwrap().is_some(), "the old segments are deleted");
 }
 
 #[test]
@@ -99,7 +99,7 @@ fn removed_segments_stay_readable_for_a_while() {
     let range = model.log.locate(&read).unwrap().unwrap();
     model.log.configure(Arc::new(LogConfig { retention_ms: 1000, ..(**model.log.config()).clone() }));
     assert_eq!(model.log.retain(2101, 2101, 10).unwrap(), Some(2));
-    assert_eq!(model.log.locate(&read).unwrap(), None, "who wants what is gone is not given what comes later");
+    assert_eq!(model.log.locate(&read).unwrap(), None, "a read of a deleted offset must not skip ahead");
     assert_eq!(model.log.sweep_due(), Some(62_101));
     assert_eq!(model.log.sweep(62_100).unwrap(), 0);
     assert!(model.log.file_of(&range).unwrap().is_some());

@@ -1,4 +1,4 @@
-//! A log is copied to another directory while it is written to.
+//! Copies a log to another directory during appends.
 
 use super::*;
 use crate::log::{Disk, Transfer};
@@ -23,16 +23,16 @@ fn a_log_is_copied_while_it_grows() {
         let target = MemoryDisk::new();
         let mut copy = Transfer::begin(model.disk.clone(), target.clone(), &name()).unwrap();
         for _ in 0..chance.below(4) {
-            assert!(copy.catch_up().unwrap() > 0, "there is something new");
-            assert_eq!(copy.catch_up().unwrap(), 0, "and then there is not");
+            assert!(copy.catch_up().unwrap() > 0, "new data is copied");
+            assert_eq!(copy.catch_up().unwrap(), 0, "nothing is left to copy");
             copy.sync().unwrap();
             more(&mut model, &mut chance);
         }
-        assert!(!exists(&target, &name()).unwrap(), "half a copy is no log");
+        assert!(!exists(&target, &name()).unwrap(), "a partial copy is not a log");
         model.log.finish().unwrap().sync(&model.disk).unwrap();
         model.log.sync_all().unwrap();
         copy.finish().unwrap();
-        // A power cut takes nothing of it.
+        // The finished copy survives a power failure.
         let how = Opening { clean: true, recovery_point: model.log.end(), log_start: 0 };
         let found = model.reopen(target.power_cut_all_lost(), how);
         assert!(!found.scanned && found.notes.is_empty(), "{:?}", found.notes);
