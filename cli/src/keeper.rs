@@ -1,6 +1,6 @@
-//! Keeps kqd running where no systemd does: `kq --keep CONFIG WORDS`, detached from whoever started it. A kqd that
-//! crashed is started again, after longer and longer rests; one that was told to stop, or cannot use its configuration,
-//! is not. SIGTERM stops both.
+//! The supervisor that keeps kqd running without systemd: `kq --keep CONFIG STDERR_FILE`, detached from its parent. It
+//! restarts a crashed kqd with exponential backoff, but not one that was stopped or has an invalid configuration.
+//! SIGTERM stops both processes.
 
 use crate::time::{format_time, now_ms};
 use rustix::process::{Pid, Signal, kill_process, setsid};
@@ -14,30 +14,30 @@ use std::process::{Command, ExitCode, ExitStatus, Stdio};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-/// The first word that makes this executable the keeper.
+/// The first argument that runs this executable as the supervisor.
 pub const WORD: &str = "--keep";
-/// Begins its own lines in the file of kqd's last words.
+/// Prefix of the supervisor's own lines in kqd's stderr file.
 pub const NOTE: &str = "kept: ";
 
-/// The rest after the first crash, and the longest.
+/// The initial and the maximum restart backoff.
 const RESTS: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(30));
-/// A kqd that ran for so long was well: its next crash counts as the first.
+/// The backoff is reset after kqd has run for this long.
 const WELL: Duration = Duration::from_secs(60);
-/// kqd's own code for a configuration that it cannot use.
+/// kqd's exit code for an invalid configuration.
 const WRONG_CONFIG: i32 = 2;
 
-/// Runs until kqd is to run no more.
+/// Supervises kqd until it should no longer be restarted.
 pub fn main(mut words: impl Iterator<Item = OsString>) -> ExitCode {
     let (Some(config), Some(log)) = (words.next(), words.next()) else {
-        eprintln!("{WORD} needs kqd's configuration and a file for its last words");
+        eprintln!("{WORD} requires kqd's configuration file and a file for its stderr");
         return ExitCode::from(2);
     };
-    // A session of its own: what ends the one it was started from does not reach it.
+    // Start a new session so that signals to the parent's session do not reach the supervisor.
     let _ = setsid();
     match keep(&config, Path::new(&log)) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            eprintln!("kqd cannot be kept running: {error}");
+            eprintln!("cannot supervise kqd: {error}");
             ExitCode::FAILURE
         }
     }
@@ -45,7 +45,7 @@ pub fn main(mut words: impl Iterator<Item = OsString>) -> ExitCode {
 
 fn keep(config: &OsStr, log: &Path) -> io::Result<()> {
     let mut signals = Signals::new([SIGTERM, SIGINT, SIGCHLD])?;
-    // Of the release that was started last, also after an upgrade.
+    // Use the kqd of the supervisor's own release, even if the active release changes.
     let program = std::env::current_exe()?.with_file_name("kqd");
     let mut pause = RESTS.0;
     loop {
@@ -59,8 +59,8 @@ fn keep(config: &OsStr, log: &Path) -> io::Result<()> {
             pause = RESTS.0;
         }
         let mut words = File::options().create(true).append(true).open(log)?;
-        // A full disk is no reason to give up.
-        let _ = writeln!(words, "{NOTE}{} kqd ended: {status}; again in {pause:?}", format_time(now_ms()));
+        // Keep supervising even if the disk is full.
+        let _ = writeln!(words, "{NOTE}{} kqd exited: {status}; restarting in {pause:?}", format_time(now_ms()));
         if rest(pause, &mut signals) {
             return Ok(());
         }
@@ -68,7 +68,7 @@ fn keep(config: &OsStr, log: &Path) -> io::Result<()> {
     }
 }
 
-/// Runs kqd to its end; says how that was, and whether it was asked for.
+/// Runs kqd until it exits. Returns its exit status and whether a stop was requested.
 fn run_once(program: &Path, config: &OsStr, words: File, signals: &mut Signals) -> io::Result<(ExitStatus, bool)> {
     let mut command = Command::new(program);
     command.arg("--config").arg(config).args(["--quiet", "--exit-with-parent"]);
@@ -79,7 +79,7 @@ fn run_once(program: &Path, config: &OsStr, words: File, signals: &mut Signals) 
             return Ok((status, wanted));
         }
         for signal in signals.wait() {
-            // A second one would end kqd in the middle of its stop.
+            // A second signal would abort kqd's graceful shutdown.
             if signal != SIGCHLD && !wanted {
                 wanted = true;
                 let _ = kill_process(Pid::from_child(&child), Signal::TERM);
@@ -88,7 +88,7 @@ fn run_once(program: &Path, config: &OsStr, words: File, signals: &mut Signals) 
     }
 }
 
-/// Whether somebody wanted the end meanwhile.
+/// Sleeps for `pause`. Returns true as soon as a stop is requested.
 fn rest(pause: Duration, signals: &mut Signals) -> bool {
     let until = Instant::now() + pause;
     while Instant::now() < until {

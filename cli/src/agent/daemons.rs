@@ -1,4 +1,4 @@
-//! Which kqd run on a host: what `jps` was for Kafka.
+//! Lists the kqd processes on a host, as `jps` does for Kafka.
 
 use super::{Ask, Link};
 use crate::failure::Failure;
@@ -13,29 +13,28 @@ use std::process::{Command, Stdio};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-/// A program that does not tell its version within this has none.
+/// Timeout for `kqd --version`. After it the version is reported as unknown.
 const PATIENCE: Duration = Duration::from_secs(2);
-/// How often to look whether it has.
+/// Interval between checks for the exit of `kqd --version`.
 const LOOK: Duration = Duration::from_millis(1);
 
-/// Which kqd run here?
+/// Request: list the running kqd processes.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Daemons;
 
-/// One process.
+/// A running kqd process.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Daemon {
-    /// Its process id.
     pub pid: u32,
-    /// The program's own word for its version.
+    /// The version that the executable reports.
     pub version: Option<String>,
-    /// Since it started, in seconds.
+    /// Uptime in seconds.
     pub uptime_s: u64,
     /// Resident memory, in bytes.
     pub memory_bytes: u64,
-    /// TCP ports that it listens on, as far as the user may see them.
+    /// Listening TCP ports that are visible to the agent's user.
     pub ports: BTreeSet<u16>,
-    /// Its command line, with blanks between.
+    /// The command line, joined with spaces.
     pub command: String,
 }
 
@@ -58,12 +57,12 @@ fn daemon(pid: u32, dir: &Path) -> Option<Daemon> {
     let line = fs::read(dir.join("cmdline")).ok()?;
     let words: Vec<String> = line.split(|b| *b == 0).map(|word| String::from_utf8_lossy(word).into_owned()).collect();
     let name = Path::new(words.first()?).file_name()?.to_str()?.to_owned();
-    // A playground's broker is kq itself in daemon mode.
+    // A playground broker is kq running in daemon mode.
     if name != "kqd" && !(name == "kq" && words.get(1).is_some_and(|word| word == crate::DAEMON_WORD)) {
         return None;
     }
     let stat = fs::read_to_string(dir.join("stat")).ok()?;
-    // After the name in parentheses: state is field 3, the start 22, resident pages 24.
+    // Fields after the parenthesised name: 3 is the state, 22 the start time, 24 the resident pages.
     let fields: Vec<&str> = stat.rsplit_once(')')?.1.split_whitespace().collect();
     let number = |field: usize| fields.get(field - 3)?.parse::<u64>().ok();
     let started = number(22)? / rustix::param::clock_ticks_per_second().max(1);
@@ -77,8 +76,8 @@ fn daemon(pid: u32, dir: &Path) -> Option<Daemon> {
     })
 }
 
-/// Asks the very program that runs, also when its file has been replaced. Anybody may call a program kqd: it is asked as
-/// the user whose it is, and not for long.
+/// Runs the process's own executable with `--version`, even if the file has been replaced. Any user can name a program
+/// kqd, so it runs as the owner of the process and with a timeout.
 fn version(dir: &Path) -> Option<String> {
     let status = fs::read_to_string(dir.join("status")).ok()?;
     let effective = |name: &str| {
@@ -100,7 +99,7 @@ fn version(dir: &Path) -> Option<String> {
         }
         sleep(LOOK);
     }
-    // Whoever it left behind may still hold the pipe.
+    // A child of that process may still hold the pipe open.
     rustix::io::ioctl_fionbio(&said, true).ok()?;
     let mut words = [0; 256];
     let read = said.read(&mut words).ok()?;
@@ -108,7 +107,7 @@ fn version(dir: &Path) -> Option<String> {
     Some(said.trim().rsplit(' ').next()?.to_owned()).filter(|version| !version.is_empty())
 }
 
-/// The ports of a process's listening sockets, by their inodes; `dir` is its folder in `/proc`.
+/// The listening ports of a process, matched by socket inode. `dir` is its directory in `/proc`.
 pub fn ports(dir: &Path) -> BTreeSet<u16> {
     let links = fs::read_dir(dir.join("fd")).into_iter().flatten().flatten();
     let sockets: BTreeSet<String> = links
@@ -131,7 +130,7 @@ pub fn ports(dir: &Path) -> BTreeSet<u16> {
     ports
 }
 
-/// Who listens on a port, in words: `pid 4211 (nginx)`; `None` when it cannot be seen.
+/// Describes the process that listens on `port`, such as `pid 4211 (nginx)`. `None` if it is not visible.
 pub fn listening(port: u16) -> Option<String> {
     fs::read_dir("/proc").ok()?.flatten().find_map(|entry| {
         let pid: u32 = entry.file_name().to_str()?.parse().ok()?;
@@ -149,6 +148,6 @@ mod tests {
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let port = listener.local_addr().unwrap().port();
         assert!(ports(Path::new("/proc/self")).contains(&port));
-        assert_eq!(daemon(std::process::id(), Path::new("/proc/self")), None, "a test is no kqd");
+        assert_eq!(daemon(std::process::id(), Path::new("/proc/self")), None, "the test process is not a kqd");
     }
 }

@@ -1,28 +1,27 @@
-//! What a host is: told once, with the agent's first line.
+//! Basic host information, sent once in the agent's handshake line.
 
 use serde::{Deserialize, Serialize};
 
-/// Told by every agent when it starts.
+/// Host information that the agent reports at startup.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Facts {
-    /// What the machine calls itself.
     pub hostname: String,
     /// As in `uname -m`.
     pub machine: String,
-    /// Whose processes the agent starts; 0 is root.
+    /// The user id that the agent runs as; 0 is root.
     pub uid: u32,
-    /// That user's name; the number where it has none.
+    /// The user's name, or the numeric id if it has no name.
     pub user: String,
-    /// That user's home.
+    /// The user's home directory.
     pub home: String,
-    /// Milliseconds since 1970, by the host's own clock.
+    /// The host's clock, in milliseconds since the Unix epoch.
     pub now_ms: i64,
-    /// Whether systemd runs the machine.
+    /// Whether the host was booted with systemd.
     pub systemd: bool,
 }
 
 impl Facts {
-    /// Those of this machine.
+    /// Collects the facts of the local machine.
     pub fn here() -> Facts {
         let uname = rustix::system::uname();
         Facts {

@@ -1,24 +1,24 @@
-//! What kqd counts, from its `/metrics`, which only its own host reaches.
+//! Reads counters from kqd's `/metrics` endpoint, which is only reachable from its own host.
 
 use super::service::{Place, http};
 use super::{Ask, Link};
 use crate::failure::Failure;
 use serde::{Deserialize, Serialize};
 
-/// What has kqd counted?
+/// Request: read kqd's counters.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Figures(pub Place);
 
-/// Since it started.
+/// Totals since kqd started.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Counts {
-    /// Bytes from clients and other brokers.
+    /// Bytes received from clients and other brokers.
     pub bytes_in: f64,
-    /// Bytes to them.
+    /// Bytes sent to clients and other brokers.
     pub bytes_out: f64,
-    /// Answered requests.
+    /// Completed requests.
     pub requests: f64,
-    /// Connections of clients, now.
+    /// Currently open client connections.
     pub connections: f64,
 }
 
@@ -27,14 +27,14 @@ impl Ask for Figures {
     type Answer = Counts;
 
     fn answer(self, _: &mut Link) -> Result<Counts, Failure> {
-        let silent = || Failure::new("METRICS", "kqd's /metrics do not answer").hint("`kq ps` shows whether it runs");
+        let silent = || Failure::new("METRICS", "cannot read kqd's /metrics endpoint").hint("`kq ps` shows whether kqd is running");
         let (name, port) = http::settings(&self.0)?.http_listener.ok_or_else(silent)?;
         let (status, text) = http::get(&(http::local(&name).to_owned(), port), "/metrics").ok_or_else(silent)?;
         if status == 200 { Ok(counts(&text)) } else { Err(silent()) }
     }
 }
 
-/// Values by name, those with labels summed up.
+/// Extracts the metrics by name, summing over labels.
 fn counts(text: &str) -> Counts {
     let sum = |name: &str| -> f64 {
         let lines = text.lines().filter_map(|line| line.strip_prefix(name));

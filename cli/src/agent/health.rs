@@ -1,4 +1,5 @@
-//! The cluster as its own host sees it: also where clients' ports cannot be reached from the operator's machine.
+//! Checks cluster health from one of its hosts, which works even if the operator's machine cannot reach the client
+//! ports.
 
 use super::{Ask, Link};
 use crate::args::ConnectArgs;
@@ -11,32 +12,30 @@ use serde::{Deserialize, Serialize};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-/// How often to look.
+/// Interval between health checks.
 const LOOK: Duration = Duration::from_millis(20);
-/// A single look takes no longer.
+/// Timeout of a single health check.
 const LOOK_WITHIN: Duration = Duration::from_secs(5);
 
-/// How is the cluster? With time given, wait until it is healthy.
+/// Request: report cluster health. With a non-zero `within`, wait until the cluster is healthy.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Health {
-    /// Where to ask.
+    /// Bootstrap servers.
     pub bootstrap: String,
-    /// Those that must be there.
+    /// Ids of the brokers that must be registered.
     pub brokers: Vec<i32>,
-    /// For so long, at most.
+    /// Maximum time to wait.
     pub within: Duration,
 }
 
-/// How it is.
+/// The result of a health check.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Picture {
-    /// The cluster's id.
     pub id: Option<String>,
-    /// In figures.
     pub health: health::Health,
-    /// What is not as it should be.
+    /// Reasons why the cluster is unhealthy.
     pub reasons: Vec<String>,
-    /// Each broker's id, and how many partitions it leads and keeps out of sync.
+    /// Per broker: its id, the number of partitions it leads, and its number of out-of-sync replicas.
     pub load: Vec<(i32, usize, usize)>,
 }
 
@@ -65,7 +64,7 @@ impl Ask for Health {
                     let message = format!("the cluster is not healthy after {:?}", self.within);
                     return Err(Failure { kind: Kind::TimedOut, ..Failure::new("UNHEALTHY", message) }
                         .because(picture.reasons.join("; "))
-                        .hint("`kq cluster status` shows who is missing; --wait gives it longer"));
+                        .hint("`kq cluster status` shows which nodes are down; raise --wait to wait longer"));
                 }
                 _ => sleep(LOOK),
             }

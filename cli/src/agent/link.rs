@@ -1,63 +1,64 @@
-//! What goes between kq and its agent: a first line in words, then parcels, each a kind, a length (32 bits, big-endian)
-//! and so many bytes.
+//! The protocol between kq and its agent: one handshake line of text, then frames. A frame is a kind byte, a 32-bit
+//! big-endian length and the payload.
 
 use super::facts::Facts;
 use crate::failure::Failure;
 use serde_json::{Value, json};
 use std::io::{self, BufReader, BufWriter, Read, Write};
 
-/// Largest parcel, in bytes: what the other end can make this one set aside.
+/// Maximum frame payload in bytes. Bounds the memory that the peer can make this side allocate.
 pub const PARCEL_MAX: usize = 8 << 20;
-/// Begins the first line; the number goes up with every change that an older end would not understand.
+/// Prefix of the handshake line. The number is incremented for every incompatible protocol change.
 pub const HELLO: &str = "kq-agent 1 ";
 
 const JSON: u8 = b'j';
 const BYTES: u8 = b'b';
 
-/// One end of the line.
+/// One end of the connection.
 pub struct Link {
     input: BufReader<Box<dyn Read + Send>>,
     output: BufWriter<Box<dyn Write + Send>>,
 }
 
 impl Link {
-    /// A line over two streams.
+    /// Creates a connection over a pair of streams.
     pub fn new(input: Box<dyn Read + Send>, output: Box<dyn Write + Send>) -> Link {
         Link { input: BufReader::with_capacity(256 << 10, input), output: BufWriter::with_capacity(256 << 10, output) }
     }
 
-    /// The agent's first line.
+    /// Sends the agent's handshake line.
     pub(super) fn hello(&mut self, facts: &Facts) -> io::Result<()> {
         writeln!(self.output, "{HELLO}{}", json!(facts))?;
         self.output.flush()
     }
 
-    /// A line of text, without its end: only before the first parcel.
+    /// Reads a line of text without its newline. Only valid before the first frame.
     pub fn line(&mut self) -> io::Result<String> {
         let mut line = Vec::new();
         let mut byte = [0];
         while self.input.read(&mut byte)? == 1 && byte[0] != b'\n' {
             line.push(byte[0]);
             if line.len() > 64 << 10 {
-                return Err(io::Error::new(io::ErrorKind::InvalidData, "a first line without an end"));
+                return Err(io::Error::new(io::ErrorKind::InvalidData, "the handshake line is too long"));
             }
         }
         Ok(String::from_utf8_lossy(&line).into_owned())
     }
 
-    /// The stream to the other end, for what is sent before the first parcel.
+    /// The underlying output stream, for data sent before the first frame.
     pub fn raw(&mut self) -> &mut impl Write {
         &mut self.output
     }
 
-    /// Begins a parcel: so many bytes must follow.
+    /// Writes a frame header. Exactly `length` bytes must follow.
     fn parcel(&mut self, kind: u8, length: usize) -> io::Result<()> {
-        assert!(length <= PARCEL_MAX, "a parcel of {length} bytes");
+        assert!(length <= PARCEL_MAX, "frame of {length} bytes exceeds the limit");
         self.output.write_all(&[kind])?;
         self.output.write_all(&u32::try_from(length).unwrap_or(u32::MAX).to_be_bytes())
     }
 
-    /// The next parcel of this kind, into `buffer`; `None` when the other end has hung up between two parcels.
+    /// Reads the next frame, which must be of `kind`, into `buffer`. Returns `None` if the peer closed the connection
+    /// between frames.
     fn next(&mut self, kind: u8, buffer: &mut Vec<u8>) -> io::Result<Option<()>> {
         let mut head = [0; 5];
         if self.input.read(&mut head[..1])? == 0 {
@@ -66,22 +67,24 @@ impl Link {
         self.input.read_exact(&mut head[1..])?;
         let length = u32::from_be_bytes([head[1], head[2], head[3], head[4]]) as usize;
         if head[0] != kind || length > PARCEL_MAX {
-            let why = format!("a parcel of kind {} with {length} bytes, where {} was due", head[0], char::from(kind));
+            let why = format!("invalid frame of kind {} with {length} bytes (expected kind {})", head[0], char::from(kind));
             return Err(io::Error::new(io::ErrorKind::InvalidData, why));
         }
         buffer.clear();
-        // Grows with what really comes, not with what is claimed.
+        // The buffer grows with the bytes received, not with the declared length.
         let read = (&mut self.input).take(length as u64).read_to_end(buffer)?;
         if read == length { Ok(Some(())) } else { Err(io::ErrorKind::UnexpectedEof.into()) }
     }
 
-    /// Sends bytes, [`PARCEL_MAX`] at most. They leave with the next [`Link::flush`], or when there are many.
+    /// Sends a frame of at most [`FRAME_BYTES_MAX`] bytes. It is buffered until [`Link::flush`] or until the buffer
+    /// fills.
     pub fn send(&mut self, bytes: &[u8]) -> io::Result<()> {
         self.parcel(BYTES, bytes.len())?;
         self.output.write_all(bytes)
     }
 
-    /// As [`Link::send`], in parts of so many bytes: each leaves at once, and `left` may then wait before the next.
+    /// Like [`Link::send`], but flushes every `part` bytes and calls `left` after each part, which may sleep to
+    /// throttle.
     pub fn send_in_parts(&mut self, bytes: &[u8], part: usize, mut left: impl FnMut(usize)) -> io::Result<()> {
         self.parcel(BYTES, bytes.len())?;
         bytes.chunks(part).try_for_each(|part| {
@@ -92,37 +95,36 @@ impl Link {
         })
     }
 
-    /// Sends a value.
+    /// Sends a JSON frame.
     pub fn send_json(&mut self, value: &impl serde::Serialize) -> io::Result<()> {
         let text = serde_json::to_vec(value)?;
         self.parcel(JSON, text.len())?;
         self.output.write_all(&text)
     }
 
-    /// Lets go what was sent.
     pub fn flush(&mut self) -> io::Result<()> {
         self.output.flush()
     }
 
-    /// The bytes that the other end sends next.
+    /// Receives the next binary frame.
     pub fn receive(&mut self, buffer: &mut Vec<u8>) -> io::Result<()> {
         self.next(BYTES, buffer)?.ok_or_else(|| io::ErrorKind::UnexpectedEof.into())
     }
 
-    /// The value that the other end sends next.
+    /// Receives the next JSON frame.
     pub fn receive_json<T: serde::de::DeserializeOwned>(&mut self) -> io::Result<T> {
         let mut buffer = Vec::new();
         self.next(JSON, &mut buffer)?.ok_or(io::ErrorKind::UnexpectedEof)?;
         Ok(serde_json::from_slice(&buffer)?)
     }
 
-    /// Asks.
+    /// Sends a request and flushes.
     pub fn ask(&mut self, name: &str, question: &impl serde::Serialize) -> io::Result<()> {
         self.send_json(&json!({ "ask": name, "with": question }))?;
         self.flush()
     }
 
-    /// The next question; `None` when there will be none.
+    /// Reads the next request. Returns `None` once the peer has closed the connection.
     pub(super) fn question(&mut self) -> io::Result<Option<(String, Value)>> {
         let mut buffer = Vec::new();
         if self.next(JSON, &mut buffer)?.is_none() {

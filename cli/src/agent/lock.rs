@@ -1,5 +1,6 @@
-//! A host's lock: one operator at a time changes what is on it. The asking side renews it over the line; when the line
-//! ends the lock is given back, and one that nobody has renewed for [`STALE`] (the network was cut) is taken over.
+//! A per-host lock that lets only one operator change the host at a time. The client renews it over the connection. It
+//! is released when the connection closes, and can be taken over if it has not been renewed for [`STALE`], as after a
+//! network partition.
 
 use super::{Ask, Link};
 use crate::failure::{Failure, Kind};
@@ -12,30 +13,30 @@ use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
-/// A lock that was not renewed for so long belongs to nobody.
+/// A lock that has not been renewed for this long can be taken over.
 pub const STALE: Duration = Duration::from_secs(30);
-/// How often it is renewed.
+/// Interval between renewals.
 pub const RENEW: Duration = Duration::from_secs(8);
 
-/// May I? Answered at once by a parcel with `true`, or the end; then each parcel with `true` renews, `false` gives back.
+/// Request: acquire the lock. The agent replies at once with a `true` frame or fails the request. After that, each
+/// `true` frame from the client renews the lock and `false` releases it.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Lock {
-    /// The cluster.
+    /// The cluster name.
     pub cluster: String,
-    /// Who asks, and what for.
     pub holder: Holder,
 }
 
-/// Who has it.
+/// The holder of a lock.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Holder {
     /// `user@machine`.
     pub who: String,
-    /// The run's name.
+    /// The run id.
     pub run: String,
-    /// What it does.
+    /// The title of the run.
     pub title: String,
-    /// Since when, in milliseconds since 1970: tells a run from itself before it was resumed.
+    /// Acquisition time in milliseconds since the Unix epoch. Distinguishes a resumed run from its earlier attempt.
     pub since_ms: i64,
 }
 
@@ -44,7 +45,7 @@ impl Ask for Lock {
     type Answer = ();
 
     fn silence(&self) -> Duration {
-        // Who does not hear of its lock for too long must know before it is taken over.
+        // The client must notice an unanswered renewal before the lock can be taken over.
         Duration::ZERO
     }
 
@@ -54,14 +55,14 @@ impl Ask for Lock {
         if let Some(other) = take(&path, &self.holder).map_err(failed)? {
             return Err(held(&self.cluster, &other));
         }
-        let hung_up = |_| Failure::new("LOCK", "the line ended");
+        let hung_up = |_| Failure::new("LOCK", "the connection closed");
         let mut wanted = true;
         while wanted {
             link.send_json(&true).and_then(|()| link.flush()).map_err(hung_up)?;
-            // Whatever comes that is no renewal is the end.
+            // Anything other than a renewal releases the lock.
             wanted = link.receive_json().unwrap_or(false);
             if wanted && let Some(other) = take(&path, &self.holder).map_err(failed)? {
-                return Err(held(&self.cluster, &other).hint("this run was silent for too long, and lost the lock"));
+                return Err(held(&self.cluster, &other).hint("this run did not renew the lock in time and lost it"));
             }
         }
         give_back(&path, &self.holder).map_err(failed)
@@ -71,25 +72,25 @@ impl Ask for Lock {
 fn held(cluster: &str, other: &Holder) -> Failure {
     let since = &format_time(other.since_ms)[11..19];
     let message = format!(
-        "{} is at work on cluster {cluster}: {} (run {}, since {since} UTC)",
+        "{} holds the lock on cluster {cluster}: {} (run {}, since {since} UTC)",
         other.who, other.title, other.run
     );
     Failure { kind: Kind::Preflight, ..Failure::new("LOCKED", message) }
-        .hint("wait until it is over; a lock whose holder is gone ends by itself after 30 seconds")
+        .hint("wait for that run to finish; an abandoned lock expires after 30 seconds")
 }
 
-/// A directory that every user of the host finds, and that is no disk that may be full, where there is such.
+/// A directory shared by all users of the host, preferably in memory so that a full disk does not matter.
 fn lock_dir() -> PathBuf {
     let open_to_all = |dir: &Path| fs::metadata(dir).is_ok_and(|meta| meta.permissions().mode() & 0o1777 == 0o1777);
     let shared = ["/run/lock", "/dev/shm"].map(PathBuf::from).into_iter().find(|dir| open_to_all(dir));
     shared.unwrap_or_else(std::env::temp_dir)
 }
 
-/// Takes or renews the lock, or says who has it.
+/// Acquires or renews the lock. Returns the current holder if another run has it.
 fn take(path: &Path, own: &Holder) -> io::Result<Option<Holder>> {
     let mut file = open(path)?;
     flock(&file, FlockOperation::LockExclusive)?;
-    // A run that is resumed need not wait for what is left of it.
+    // A resumed run need not wait for the lock of its earlier attempt to expire.
     if let Some(other) = holder(&mut file)?.filter(|other| other.run != own.run) {
         let age = SystemTime::now().duration_since(file.metadata()?.modified()?).unwrap_or_default();
         if age < STALE {
@@ -109,14 +110,14 @@ fn give_back(path: &Path, own: &Holder) -> io::Result<()> {
     if holder(&mut file)?.as_ref() == Some(own) { file.set_len(0) } else { Ok(()) }
 }
 
-/// The file stays when nobody has the lock: removing it would let two have it.
+/// The file is never removed, because that could let two runs lock different inodes.
 fn open(path: &Path) -> io::Result<File> {
     let mut options = File::options();
     options.read(true).write(true);
     match options.open(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
             let file = options.create(true).mode(0o666).open(path)?;
-            // The next one may be another user.
+            // The next holder may be a different user.
             file.set_permissions(fs::Permissions::from_mode(0o666))?;
             Ok(file)
         }
@@ -143,11 +144,11 @@ mod tests {
         assert_eq!(take(&path, &by("a@x")).unwrap(), None, "renewed");
         assert_eq!(take(&path, &by("b@y")).unwrap(), Some(by("a@x")));
         give_back(&path, &by("b@y")).unwrap();
-        assert_eq!(take(&path, &by("b@y")).unwrap(), Some(by("a@x")), "only its holder gives it back");
+        assert_eq!(take(&path, &by("b@y")).unwrap(), Some(by("a@x")), "only the holder can release the lock");
         let resumed = Holder { since_ms: 1, ..by("a@x") };
-        assert_eq!(take(&path, &resumed).unwrap(), None, "the same run goes on");
+        assert_eq!(take(&path, &resumed).unwrap(), None, "a resumed run takes over its own lock");
         give_back(&path, &by("a@x")).unwrap();
-        assert_eq!(take(&path, &by("b@y")).unwrap(), Some(resumed), "what is left of it takes nothing away");
+        assert_eq!(take(&path, &by("b@y")).unwrap(), Some(resumed), "the earlier attempt cannot release the resumed run's lock");
         assert_eq!(take(&path, &by("a@x")).unwrap(), None);
         give_back(&path, &by("a@x")).unwrap();
         assert_eq!(take(&path, &by("b@y")).unwrap(), None);

@@ -1,8 +1,8 @@
-//! kq's own hand on a host: this very program, started over there as `kq --agent` by [`host::Agent`](crate::host::Agent),
-//! answers questions on its standard streams. What a shell cannot do well (thousands of files compared, a file replaced
-//! whole or not at all, a process watched) is one file here: a question with its answer, both directions.
+//! The remote agent: this executable, started on a host as `kq --agent` by [`host::Agent`](crate::host::Agent), serving
+//! requests on stdin and stdout. It does what a shell does poorly, such as comparing thousands of files, replacing a
+//! file atomically or watching a process. Each file defines a request together with its response.
 //!
-//! To add one: a type that implements [`Ask`], and its line in [`answer`].
+//! To add a request, implement [`AgentRequest`] and add it to [`dispatch`].
 
 pub mod daemons;
 pub mod facts;
@@ -24,29 +24,29 @@ use std::io::{stdin, stdout};
 use std::process::ExitCode;
 use std::time::Duration;
 
-/// The first word that makes this executable the agent.
+/// The first argument that runs this executable as the agent.
 pub const WORD: &str = "--agent";
 
-/// A question to a host.
+/// A request to the agent on a host.
 pub trait Ask: Serialize + DeserializeOwned {
-    /// Its name on the line.
+    /// The request's name in the protocol.
     const NAME: &'static str;
-    /// What comes back.
     type Answer: Serialize + DeserializeOwned;
 
-    /// For how long the host may work on it without a word. Who asks gives up after that, and a little for the way.
+    /// How long the agent may work on the request without sending anything. The client times out after this plus the
+    /// host's base timeout.
     fn silence(&self) -> Duration {
         Duration::from_secs(30)
     }
 
-    /// Answers it, on the host. Larger things go over the link meanwhile, in parcels that both ends know of.
+    /// Handles the request on the host. Bulk data is exchanged over `link` in request-specific frames.
     ///
     /// # Errors
-    /// What the user should hear; the asking side adds which host it was.
+    /// A failure to show to the user. The client adds the host name.
     fn answer(self, link: &mut Link) -> Result<Self::Answer, Failure>;
 }
 
-/// Serves whoever started this process, until it hangs up.
+/// Serves requests until the client closes the connection.
 pub fn main() -> ExitCode {
     let mut link = Link::new(Box::new(stdin()), Box::new(stdout()));
     if link.hello(&facts::Facts::here()).is_err() {
@@ -64,7 +64,7 @@ pub fn main() -> ExitCode {
 fn answer(name: &str, question: Value, link: &mut Link) -> Result<Value, Failure> {
     fn one<A: Ask>(question: Value, link: &mut Link) -> Result<Value, Failure> {
         let garbled = |error: serde_json::Error| {
-            Failure::new("AGENT", format!("the question {} is garbled", A::NAME)).because(error)
+            Failure::new("AGENT", format!("malformed {} request", A::NAME)).because(error)
         };
         let question: A = serde_json::from_value(question).map_err(garbled)?;
         serde_json::to_value(question.answer(link)?).map_err(garbled)
@@ -98,6 +98,6 @@ fn answer(name: &str, question: Value, link: &mut Link) -> Result<Value, Failure
         inspect::Clock::NAME => one::<inspect::Clock>(question, link),
         figures::Figures::NAME => one::<figures::Figures>(question, link),
         tail::Tail::NAME => one::<tail::Tail>(question, link),
-        other => Err(Failure::new("AGENT", format!("nobody here knows the question {other}"))),
+        other => Err(Failure::new("AGENT", format!("unknown agent request {other}"))),
     }
 }

@@ -1,5 +1,5 @@
-//! kq's own program on a host. The first time it is sent there, compressed, into the user's cache folder; from then on it
-//! is started where it is. It ends with its line.
+//! Starts and talks to the agent on a host. On first use the executable is compressed and uploaded to the user's cache
+//! directory; later runs reuse that copy. The agent exits when its connection closes.
 
 use super::patient::{Patience, Patient};
 use super::slim::slim;
@@ -18,9 +18,9 @@ use std::sync::{Arc, OnceLock};
 use std::thread;
 use std::time::Duration;
 
-/// What the agent's shell does. `$1` is the agent's name, and what follows it the words in front of the program (as
-/// `sudo -n`). Answers `need MACHINE` where there is none yet, and then takes a line with a size, and so many bytes. Others
-/// may do the same at the same time, on other hosts as well where they share the home directory.
+/// The shell script that starts the agent. `$1` is the agent's file name, and the remaining arguments are a command
+/// prefix such as `sudo -n`. If the agent is missing, the script prints `need MACHINE`, then reads a line with a size
+/// followed by that many bytes. It can run concurrently, including on hosts that share a home directory.
 const BEGIN: &str = r#"
 name=$1; shift
 for home in "${XDG_CACHE_HOME:-$HOME/.cache}/kq" "/tmp/kq-agent-$(id -u)"; do
@@ -43,9 +43,9 @@ if ! [ -x "$agent" ]; then
 fi
 exec "$@" "$agent" "#;
 
-/// How long to wait for the last words of an agent that does not answer any more.
+/// How long to wait for the stderr and exit status of a failed agent.
 const LAST_WORDS: Duration = Duration::from_secs(2);
-/// Beside the rest: what has been sent has to arrive, also over a slow line.
+/// Extra timeout for uploading the executable over a slow network.
 const UNPACKING: Duration = Duration::from_secs(60);
 
 /// A running agent.
@@ -53,27 +53,26 @@ pub struct Agent {
     host: Arc<dyn Host>,
     link: Link,
     patience: Patience,
-    /// What it was asked for last.
+    /// The name of the latest request.
     asked: &'static str,
     complaints: Patient<PipeReader>,
     ended: Option<Box<dyn FnOnce() -> Result<Ended, Failure> + Send>>,
-    /// What the host is.
     pub facts: Facts,
 }
 
 impl Agent {
-    /// Starts it as the user who logs in.
+    /// Starts the agent as the login user.
     ///
     /// # Errors
-    /// When the host cannot be reached, cannot hold the program, or is of another kind than this machine.
+    /// The host is unreachable, cannot store the executable, or has a different architecture.
     pub fn start(host: &Arc<dyn Host>) -> Result<Agent, Failure> {
         Agent::start_with(host, &[])
     }
 
-    /// Starts it as root: by `sudo -n`, unless the user who logs in is root already.
+    /// Starts the agent as root, using `sudo -n` unless the login user is root.
     ///
     /// # Errors
-    /// As above, or when sudo wants a password.
+    /// As for [`Agent::start`], or sudo requires a password.
     pub fn start_as_root(host: &Arc<dyn Host>) -> Result<Agent, Failure> {
         let agent = Agent::start(host)?;
         if agent.facts.uid == 0 { Ok(agent) } else { Agent::start_with(host, &["sudo", "-n"]) }
@@ -85,7 +84,7 @@ impl Agent {
         let shell = format!("set -- {}\n{BEGIN}{WORD}", words.join(" "));
         let (stdin, stdout, complaints, ended) = host.start(&shell).map(Process::into_parts)?;
         let patience = Patience::new(host.patience());
-        let failed = |error: io::Error| Failure::new("AGENT", "cannot use a pipe").because(error).on(host.name());
+        let failed = |error: io::Error| Failure::new("AGENT", "cannot configure a pipe").because(error).on(host.name());
         let stdout = Patient::new(stdout, &patience).map_err(failed)?;
         let link = Link::new(Box::new(stdout), Box::new(Patient::new(stdin, &patience).map_err(failed)?));
         let mut agent = Agent {
@@ -93,7 +92,7 @@ impl Agent {
             link,
             complaints: Patient::new(complaints, &patience).map_err(failed)?,
             patience,
-            asked: "its first word",
+            asked: "handshake",
             ended: Some(ended),
             facts: Facts::here(),
         };
@@ -103,16 +102,17 @@ impl Agent {
             line = agent.link.line().map_err(|error| agent.broken(error))?;
         }
         let facts = line.strip_prefix(HELLO).and_then(|text| serde_json::from_str(text).ok());
-        agent.facts = facts.ok_or_else(|| agent.broken(io::Error::other(format!("it said `{line}`"))))?;
+        agent.facts = facts.ok_or_else(|| agent.broken(io::Error::other(format!("unexpected handshake `{line}`"))))?;
         Ok(agent)
     }
 
     fn send_program(&mut self, machine: &str) -> Result<(), Failure> {
         let own = &self.facts.machine;
         if own != machine {
-            let message = format!("{} is a machine of kind {machine}, and this kq is for {own}", self.host.name());
+            let message = format!("{} has architecture {machine}, but this kq is built for {own}", self.host.name());
             return Err(Failure { kind: Kind::Preflight, ..Failure::new("ARCHITECTURE", message) }
-                .hint("run kq from a machine of that kind, or install a release for it there by hand")
+                .hint("run kq from a machine with that architecture, or install a matching release on the host \
+                     manually")
                 .on(self.host.name()));
         }
         let packed = packed()?;
@@ -122,56 +122,55 @@ impl Agent {
         sent.map_err(|error| self.broken(error))
     }
 
-    /// Asks a question and waits for its answer.
+    /// Sends a request and waits for the response.
     ///
     /// # Errors
-    /// The host's own, with its name; or that the connection broke.
+    /// The agent's failure, tagged with the host name, or a broken connection.
     pub fn ask<A: Ask>(&mut self, question: &A) -> Result<A::Answer, Failure> {
         self.begin(question)?;
         self.end::<A>()
     }
 
-    /// Asks a question that comes with more than itself: its parcels go over [`Agent::link`], then [`Agent::end`].
+    /// Sends a request that is followed by more frames. Exchange them over [`Agent::link`], then call [`Agent::end`].
     ///
     /// # Errors
-    /// When the connection broke.
+    /// The connection is broken.
     pub fn begin<A: Ask>(&mut self, question: &A) -> Result<(), Failure> {
         self.asked = A::NAME;
         self.patience.set(self.host.patience() + question.silence());
         self.link.ask(A::NAME, question).map_err(|error| self.broken(error))
     }
 
-    /// The line, between [`Agent::begin`] and [`Agent::end`].
+    /// The connection, for use between [`Agent::begin`] and [`Agent::end`].
     pub fn link(&mut self) -> &mut Link {
         &mut self.link
     }
 
-    /// Waits for the answer.
+    /// Waits for the response.
     ///
     /// # Errors
-    /// As [`Agent::ask`].
+    /// As for [`Agent::call`].
     pub fn end<A: Ask>(&mut self) -> Result<A::Answer, Failure> {
         let answer: Result<A::Answer, Failure> = self.link.receive_json().map_err(|error| self.broken(error))?;
         answer.map_err(|failure| failure.on(self.host.name()))
     }
 
-    /// The host it is on.
     pub fn host(&self) -> &Arc<dyn Host> {
         &self.host
     }
 
-    /// The line does not work any more: what the other side has complained says more than the error here.
+    /// Turns a connection error into a failure, preferring the agent's stderr as the more informative cause.
     pub fn broken(&mut self, error: io::Error) -> Failure {
         let name = self.host.name();
         let mut said = String::new();
         let silence = self.patience.get();
         self.patience.set(LAST_WORDS);
-        // It has ended, or will, now that nobody talks to it.
+        // Closing the connection makes the agent exit, if it has not already.
         self.link = Link::new(Box::new(io::empty()), Box::new(io::sink()));
         if error.kind() == io::ErrorKind::TimedOut {
-            let message = format!("{name} does not answer any more: asked for {}, silent for {silence:?}", self.asked);
+            let message = format!("{name} stopped responding: no reply to the {} request for {silence:?}", self.asked);
             return Failure { kind: Kind::Unreachable, ..Failure::new("SILENT", message) }
-                .hint(format!("it may be overloaded, or wait for a disk: does `ssh {name} uptime` answer?"))
+                .hint(format!("the host may be overloaded or blocked on a disk; check with `ssh {name} uptime`"))
                 .on(name);
         }
         let _ = (&mut self.complaints).take(4096).read_to_string(&mut said);
@@ -181,33 +180,33 @@ impl Agent {
             told.recv_timeout(LAST_WORDS).ok()?.ok()
         });
         let why = said.trim().lines().last().map_or_else(|| error.to_string(), str::to_owned);
-        let failure = Failure::new("AGENT", format!("kq's helper on {name} ended")).because(why).on(name);
+        let failure = Failure::new("AGENT", format!("the kq agent on {name} exited")).because(why).on(name);
         match ended {
-            Some(Ended::Code(_)) => failure.hint(format!("look at {name}: is there room in the home directory?")),
+            Some(Ended::Code(_)) => failure.hint(format!("check that the home directory on {name} has free space")),
             _ => {
-                Failure { kind: Kind::Unreachable, ..failure }.hint(format!("the connection broke: `ssh {name} true`"))
+                Failure { kind: Kind::Unreachable, ..failure }.hint(format!("the connection was lost; check with `ssh {name} true`"))
             }
         }
     }
 }
 
-/// The agent's name, which changes with the program, and the size of what it is made from.
+/// The agent's file name, which changes with the executable, and the executable's size.
 fn program() -> Result<(String, u64), Failure> {
     let meta = own_file().and_then(|file| file.metadata()).map_err(unreadable)?;
     let (size, changed) = (meta.size(), meta.mtime() * 1_000_000_000 + meta.mtime_nsec());
     Ok((format!("agent-{}-{size:x}-{changed:x}", env!("CARGO_PKG_VERSION")), size))
 }
 
-/// This very program, also when its file has been replaced since it started.
+/// Opens the running executable, even if its file has been replaced.
 fn own_file() -> io::Result<File> {
     File::open("/proc/self/exe")
 }
 
 fn unreadable(error: io::Error) -> Failure {
-    Failure::new("AGENT", "kq cannot read its own program file").because(error)
+    Failure::new("AGENT", "kq cannot read its own executable").because(error)
 }
 
-/// This program, compressed: once, for all hosts that lack it.
+/// The compressed executable, computed once for all hosts that need it.
 fn packed() -> Result<&'static [u8], Failure> {
     static PACKED: OnceLock<Result<Vec<u8>, Failure>> = OnceLock::new();
     let pack = || {

@@ -1,9 +1,9 @@
-//! All hosts at once, but not too many.
+//! Parallel execution over hosts with bounded concurrency.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Mutex, PoisonError};
 
-/// Does `work` for every item, `concurrency` at a time, and answers in the items' order.
+/// Runs `work` for every item, `concurrency` at a time, and returns the results in input order.
 pub fn each<I: Sync, T: Send>(items: &[I], concurrency: usize, work: impl Fn(&I) -> T + Sync) -> Vec<T> {
     let next = AtomicUsize::new(0);
     let done: Mutex<Vec<(usize, T)>> = Mutex::new(Vec::with_capacity(items.len()));

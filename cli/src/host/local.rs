@@ -1,4 +1,4 @@
-//! This machine, without ssh: for a cluster of one node where one works.
+//! The local machine as a host, without ssh, for single-node clusters.
 
 use super::{Ended, Host, Process};
 use crate::failure::Failure;
@@ -6,10 +6,9 @@ use std::io::pipe;
 use std::os::unix::process::CommandExt;
 use std::process::Command;
 
-/// What it is called in a topology and after `-N`.
+/// The name of the local host in a topology and in `-N`.
 pub const NAME: &str = "local";
 
-/// This machine.
 pub struct Local;
 
 impl Host for Local {
@@ -23,7 +22,7 @@ impl Host for Local {
             (pipe().map_err(failed)?, pipe().map_err(failed)?, pipe().map_err(failed)?);
         let mut command = Command::new("sh");
         command.args(["-c", shell]).stdin(its_stdin).stdout(its_stdout).stderr(its_stderr);
-        // As over ssh: what ends a command there must not end kq here.
+        // Use a separate process group so that, as over ssh, signals sent to the command do not reach kq.
         command.process_group(0);
         if let Some(home) = std::env::home_dir() {
             command.current_dir(home);

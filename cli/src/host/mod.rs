@@ -1,5 +1,5 @@
-//! A machine that kq works on: reached by the user's own ssh, or this one. One shell text at a time is run there, with
-//! its streams as pipes; everything that needs more than a shell asks kq's own [`Agent`] over there.
+//! Hosts that kq manages, either through the user's ssh or locally. A host runs shell scripts with piped standard
+//! streams. Anything that needs more than a shell goes through the [`Agent`].
 
 mod agent;
 mod fan;
@@ -19,31 +19,27 @@ use std::io::{PipeReader, PipeWriter};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// One machine.
+/// A machine that can run shell scripts.
 pub trait Host: Send + Sync {
-    /// The name it has here: an ssh destination, or `local`.
+    /// An ssh destination, or `local`.
     fn name(&self) -> &str;
 
-    /// Starts a shell text as the user who logs in, in that user's home.
+    /// Starts a shell script as the login user, in that user's home directory.
     ///
     /// # Errors
-    /// [`Kind::Unreachable`](crate::failure::Kind::Unreachable) when the host cannot be reached or does not answer in
-    /// time.
+    /// [`Kind::Unreachable`](crate::failure::Kind::Unreachable) if the host cannot be reached or times out.
     fn start(&self, shell: &str) -> Result<Process, Failure>;
 
-    /// For so long it may be silent over what takes no time there: a host that hangs must not make others wait.
+    /// The timeout for requests that should complete immediately, so that a hung host does not block the others.
     fn patience(&self) -> Duration {
         Reach::default().patience()
     }
 }
 
-/// What runs on a host. Its streams are pipes; dropping it lets it run on.
+/// A process on a host, with piped standard streams. Dropping it does not kill the process.
 pub struct Process {
-    /// What it reads.
     pub stdin: PipeWriter,
-    /// What it writes.
     pub stdout: PipeReader,
-    /// What it complains.
     pub stderr: PipeReader,
     ended: Box<dyn FnOnce() -> Result<Ended, Failure> + Send>,
 }
@@ -51,15 +47,15 @@ pub struct Process {
 /// How a process ended.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Ended {
-    /// With this exit code.
+    /// Exited with this code.
     Code(i32),
-    /// By a signal, or with its connection: ssh does not tell which.
+    /// Killed by a signal or disconnected; ssh does not distinguish the two.
     Killed,
 }
 
 impl Process {
-    /// Its streams, and what waits for its end.
-    #[allow(clippy::type_complexity, reason = "four parts, each named where it is taken")]
+    /// Returns stdin, stdout, stderr and a function that waits for the exit.
+    #[allow(clippy::type_complexity, reason = "callers destructure the tuple into named parts")]
     pub fn into_parts(
         self,
     ) -> (PipeWriter, PipeReader, PipeReader, Box<dyn FnOnce() -> Result<Ended, Failure> + Send>) {
@@ -67,15 +63,15 @@ impl Process {
     }
 }
 
-/// How to reach hosts.
+/// Options for connecting to hosts.
 #[derive(Clone, Copy, Debug)]
 pub struct Reach {
-    /// A host that does not answer within this is unreachable.
+    /// A host that does not respond within this time is unreachable.
     pub connect_timeout: Duration,
 }
 
 impl Reach {
-    /// Hosts that are busy get more time for their first word than for the connection.
+    /// Longer than the connect timeout, because a busy host may be slow to send its first response.
     fn patience(self) -> Duration {
         2 * self.connect_timeout + Duration::from_secs(5)
     }
@@ -87,10 +83,10 @@ impl Default for Reach {
     }
 }
 
-/// Connects to a host: `local` is this machine, everything else what ssh calls a destination.
+/// Connects to a host. `local` is this machine, and any other name is an ssh destination.
 ///
 /// # Errors
-/// [`Kind::Unreachable`](crate::failure::Kind::Unreachable), with ssh's own words as the cause.
+/// [`Kind::Unreachable`](crate::failure::Kind::Unreachable), with ssh's error message as the cause.
 pub fn connect(name: &str, reach: Reach) -> Result<Arc<dyn Host>, Failure> {
     Ok(match name {
         local::NAME => Arc::new(local::Local),

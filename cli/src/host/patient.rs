@@ -1,5 +1,4 @@
-//! Pipes to a host on which nobody waits for ever: a silence that is longer than it may be is an error
-//! ([`ErrorKind::TimedOut`]).
+//! Pipes with an idle timeout. A read or write that makes no progress in time fails with [`ErrorKind::TimedOut`].
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::fs::{OFlags, fcntl_getfl, fcntl_setfl};
@@ -9,40 +8,37 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-/// How long a silence may be: one for all pipes of a process, changed with what is asked of it.
+/// An idle timeout shared by all pipes of a process. It is adjusted for each request.
 #[derive(Clone, Debug)]
 pub struct Patience(Arc<AtomicU64>);
 
 impl Patience {
-    /// So long, to begin with.
     pub fn new(silence: Duration) -> Patience {
         let patience = Patience(Arc::default());
         patience.set(silence);
         patience
     }
 
-    /// So long from now on.
     pub fn set(&self, silence: Duration) {
         self.0.store(u64::try_from(silence.as_millis()).unwrap_or(u64::MAX), Ordering::Relaxed);
     }
 
-    /// How long it may be now.
     pub fn get(&self) -> Duration {
         Duration::from_millis(self.0.load(Ordering::Relaxed))
     }
 }
 
-/// One end of a pipe. The other end is not touched: it blocks as before.
+/// One end of a pipe, with a timeout. The other end stays blocking.
 pub struct Patient<P> {
     pipe: P,
     patience: Patience,
 }
 
 impl<P: AsFd> Patient<P> {
-    /// Takes the pipe.
+    /// Wraps `pipe` and makes it non-blocking.
     ///
     /// # Errors
-    /// When it cannot be asked whether it is ready.
+    /// The pipe's flags cannot be changed.
     pub fn new(pipe: P, patience: &Patience) -> io::Result<Patient<P>> {
         fcntl_setfl(&pipe, fcntl_getfl(&pipe)? | OFlags::NONBLOCK)?;
         Ok(Patient { pipe, patience: patience.clone() })
@@ -52,7 +48,7 @@ impl<P: AsFd> Patient<P> {
         let silence = self.patience.get();
         let most = Timespec { tv_sec: silence.as_secs() as i64, tv_nsec: i64::from(silence.subsec_nanos()) };
         match poll(&mut [PollFd::new(&self.pipe, ready)], Some(&most)) {
-            Ok(0) => Err(io::Error::new(ErrorKind::TimedOut, format!("nothing came for {silence:?}"))),
+            Ok(0) => Err(io::Error::new(ErrorKind::TimedOut, format!("no activity for {silence:?}"))),
             Ok(_) | Err(rustix::io::Errno::INTR) => Ok(()),
             Err(error) => Err(error.into()),
         }

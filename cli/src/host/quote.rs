@@ -1,6 +1,6 @@
-//! Arguments as one word of a POSIX shell.
+//! POSIX shell quoting.
 
-/// Puts an argument in quotes where a shell would see more in it than text.
+/// Quotes an argument if it is empty or contains shell metacharacters.
 pub fn quoted(text: &str) -> String {
     let plain = |c: char| c.is_ascii_alphanumeric() || "_-./:=@%+,".contains(c);
     match !text.is_empty() && text.chars().all(plain) {

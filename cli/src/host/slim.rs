@@ -1,12 +1,12 @@
-//! A program file without what only debuggers read: the sections behind its last loaded segment, and their table.
+//! Strips debug data from an executable: everything after the last loadable segment, including the section table.
 
 use std::io;
 
-/// Shortens a 64-bit ELF file in place; anything else stays as it is.
+/// Truncates a 64-bit little-endian ELF image in place. Other files are left unchanged.
 #[allow(
     clippy::disallowed_methods,
     clippy::little_endian_bytes,
-    reason = "ELF files of our machines are little-endian"
+    reason = "ELF files on the supported architectures are little-endian"
 )]
 pub fn slim(file: &mut Vec<u8>) -> io::Result<()> {
     const HEADER: usize = 64;
@@ -15,7 +15,7 @@ pub fn slim(file: &mut Vec<u8>) -> io::Result<()> {
     if file.len() < HEADER || !file.starts_with(LITTLE_64) {
         return Ok(());
     }
-    let cut = || io::Error::new(io::ErrorKind::InvalidData, "the program file ends too early");
+    let cut = || io::Error::new(io::ErrorKind::InvalidData, "the executable is truncated");
     let u16_at = |at: usize| Some(u16::from_le_bytes(file.get(at..at + 2)?.try_into().ok()?));
     let u32_at = |at: usize| Some(u32::from_le_bytes(file.get(at..at + 4)?.try_into().ok()?));
     let u64_at = |at: usize| usize::try_from(u64::from_le_bytes(file.get(at..at + 8)?.try_into().ok()?)).ok();
@@ -33,7 +33,7 @@ pub fn slim(file: &mut Vec<u8>) -> io::Result<()> {
         return Err(cut());
     }
     file.truncate(end);
-    // Where the table of sections is, how many there are, and which one has their names.
+    // Clear the header fields that describe the section table.
     file[40..48].fill(0);
     file[58..HEADER].fill(0);
     Ok(())

@@ -1,5 +1,6 @@
-//! A host over the user's own ssh: its configuration, agent, jump hosts and known hosts hold. One master connection a
-//! host carries every session, and stays for a minute after kq has ended, so that the next command finds it.
+//! A host reached through the user's ssh, so that their configuration, ssh-agent, jump hosts and known hosts apply. One
+//! master connection per host carries all sessions. It persists for a minute after kq exits, for reuse by the next
+//! command.
 
 use super::{Ended, Host, Process, Reach};
 use crate::failure::{Failure, Kind};
@@ -16,15 +17,15 @@ use std::time::{Duration, SystemTime};
 use tokio::runtime::Runtime;
 use tokio::time::timeout;
 
-/// Names another ssh configuration file than the user's.
+/// Environment variable that names an alternative ssh configuration file.
 const CONFIG: &str = "KQ_SSH_CONFIG";
-/// A socket's path has 108 bytes, and ssh's own additions take half of them.
+/// A socket path is limited to 108 bytes, and ssh's own suffixes take half of that.
 const RUNTIME_DIR_MAX: usize = 48;
-/// An idle master connection ends after so many seconds.
+/// Seconds after which an idle master connection closes.
 const IDLE_S: NonZeroUsize = NonZeroUsize::new(60).unwrap();
-/// A host that says nothing is asked whether it lives so often; ssh gives up after three times.
+/// `ServerAliveInterval`. ssh disconnects after three missed keepalives.
 const ALIVE: Duration = Duration::from_secs(5);
-/// What a master left behind is cleared away at this age.
+/// Age at which the directory of an exited master is removed.
 const LEFT_BEHIND: Duration = Duration::from_secs(600);
 
 /// A host and its master connection.
@@ -34,7 +35,7 @@ pub struct Ssh {
     reach: Reach,
 }
 
-/// What drives the sockets of all masters.
+/// The runtime that drives all master sockets.
 fn runtime() -> &'static Runtime {
     static RUNTIME: OnceLock<Runtime> = OnceLock::new();
     RUNTIME.get_or_init(|| {
@@ -43,10 +44,10 @@ fn runtime() -> &'static Runtime {
 }
 
 impl Ssh {
-    /// Takes the master connection that an earlier command left, or makes one.
+    /// Reuses the master connection of an earlier command, or opens a new one.
     pub fn connect(name: &str, reach: Reach) -> Result<Ssh, Failure> {
         if name.is_empty() || name.starts_with('-') || name.chars().any(|c| c.is_whitespace() || c.is_control()) {
-            return Err(Failure::usage(format!("`{}` is no name of a host", name.escape_debug())));
+            return Err(Failure::usage(format!("`{}` is not a valid host name", name.escape_debug())));
         }
         let dir = control_dir()?;
         let config = std::env::var_os(CONFIG).map(PathBuf::from);
@@ -65,7 +66,7 @@ impl Ssh {
                 if let Some(config) = &config {
                     builder.config_file(config);
                 }
-                // ssh has its own clock; this one is for what ssh waits for without it, as a name that does not resolve.
+                // Covers the waits that ssh's own timeout does not, such as a hanging DNS lookup.
                 let patience = reach.connect_timeout.max(Duration::from_secs(1)) + Duration::from_secs(2);
                 let made = runtime().block_on(async { timeout(patience, builder.connect_mux(name)).await });
                 let made = made.map_err(|_| silent(name, reach))?.map_err(|error| refused(name, &error))?;
@@ -84,10 +85,10 @@ impl Host for Ssh {
     }
 
     fn start(&self, shell: &str) -> Result<Process, Failure> {
-        let failed = |error: io::Error| Failure::new("SSH", "cannot make a pipe").because(error).on(&self.name);
+        let failed = |error: io::Error| Failure::new("SSH", "cannot create a pipe").because(error).on(&self.name);
         let ((its_stdin, stdin), (stdout, its_stdout), (stderr, its_stderr)) =
             (pipe().map_err(failed)?, pipe().map_err(failed)?, pipe().map_err(failed)?);
-        // The login shell may be any; what comes is for a POSIX one.
+        // The login shell can be anything, but the script needs a POSIX shell.
         let text = format!("exec sh -c {}", super::quoted(shell));
         let mut command = Arc::clone(&self.session).arc_raw_command(text);
         command
@@ -97,12 +98,12 @@ impl Host for Ssh {
         let spawned = runtime().block_on(async { timeout(self.reach.connect_timeout, command.spawn()).await });
         let child =
             spawned.map_err(|_| silent(&self.name, self.reach))?.map_err(|error| refused(&self.name, &error))?;
-        // The far ends of the pipes live in the command; it would keep them from ending.
+        // The command holds the child's ends of the pipes, which would prevent EOF.
         drop(command);
         let name = self.name.clone();
         let ended = move || match runtime().block_on(child.wait()) {
             Ok(status) => Ok(status.code().map_or(Ended::Killed, Ended::Code)),
-            // The library takes 127 for its own failure to find the program.
+            // The library reports exit code 127 as its own "command not found" error.
             Err(Error::Remote(_)) => Ok(Ended::Code(127)),
             Err(Error::RemoteProcessTerminated) => Ok(Ended::Killed),
             Err(error) => Err(refused(&name, &error)),
@@ -116,25 +117,25 @@ impl Host for Ssh {
 }
 
 fn silent(name: &str, reach: Reach) -> Failure {
-    let message = format!("{name} does not answer within {:?}", reach.connect_timeout);
+    let message = format!("{name} did not respond within {:?}", reach.connect_timeout);
     Failure { kind: Kind::Unreachable, ..Failure::new("UNREACHABLE", message) }
-        .hint(format!("does `ssh {name} true` work? --connect-timeout waits longer"))
+        .hint(format!("check that `ssh {name} true` works, or raise --connect-timeout"))
         .on(name)
 }
 
 fn refused(name: &str, error: &Error) -> Failure {
     let why = std::iter::successors(std::error::Error::source(error), |error| error.source()).last();
     let why = why.map_or_else(|| error.to_string(), ToString::to_string);
-    // ssh says the most telling thing last, after banners and warnings.
+    // ssh prints the actual error last, after banners and warnings.
     let why = why.trim().lines().last().unwrap_or_default().trim().to_owned();
     let hint = match &why {
         why if why.contains("Permission denied") => {
-            format!("kq never asks for a password: let `ssh {name} true` work without one (ssh-copy-id, ssh-add)")
+            format!("kq never prompts for a password: make `ssh {name} true` work without one (ssh-copy-id, ssh-add)")
         }
         why if why.contains("verification failed") => {
-            format!("the host's key is not the known one, or none is known: find out why, then `ssh-keygen -R {name}`")
+            format!("the host key is unknown or has changed: find out why, then run `ssh-keygen -R {name}`")
         }
-        why if why.contains("resolve") => format!("write {name} into ~/.ssh/config or /etc/hosts, or correct the name"),
+        why if why.contains("resolve") => format!("add {name} to ~/.ssh/config or /etc/hosts, or correct the name"),
         _ => format!("try `ssh {name} true`"),
     };
     Failure { kind: Kind::Unreachable, ..Failure::new("UNREACHABLE", format!("cannot reach {name} over ssh")) }
@@ -143,8 +144,8 @@ fn refused(name: &str, error: &Error) -> Failure {
         .on(name)
 }
 
-/// New hosts are written down, as `ssh` does once it was told yes; unless the user's configuration wants them known
-/// before, which the library's own word would overrule.
+/// Accepts and records new host keys, unless the user's configuration sets `StrictHostKeyChecking yes`. The library
+/// always passes its own value, which would override that setting.
 fn known_hosts(name: &str, config: Option<&Path>) -> KnownHosts {
     let mut ssh = Command::new("ssh");
     if let Some(config) = config {
@@ -153,11 +154,11 @@ fn known_hosts(name: &str, config: Option<&Path>) -> KnownHosts {
     let said = ssh.args(["-G", "--", name]).output().map(|said| said.stdout).unwrap_or_default();
     let said = String::from_utf8_lossy(&said).to_lowercase();
     let value = said.lines().find_map(|line| line.strip_prefix("stricthostkeychecking "));
-    // Without an answer, unknown hosts are not trusted.
+    // If the setting cannot be read, reject unknown hosts.
     if matches!(value, None | Some("true" | "yes")) { KnownHosts::Strict } else { KnownHosts::Add }
 }
 
-/// Where the sockets are: a short path, as sockets demand, that nobody else can write to.
+/// The directory for control sockets. It must have a short path and be private to the user.
 fn control_dir() -> Result<PathBuf, Failure> {
     let uid = rustix::process::getuid().as_raw();
     let own = std::env::var_os("XDG_RUNTIME_DIR").map(PathBuf::from);
@@ -167,17 +168,17 @@ fn control_dir() -> Result<PathBuf, Failure> {
         None => std::env::temp_dir().join(format!("kq-{uid}")),
     };
     let failed = |why: &dyn std::fmt::Display| {
-        Failure::new("SSH", format!("cannot keep ssh's sockets in {}", dir.display())).because(why)
+        Failure::new("SSH", format!("cannot use {} for ssh control sockets", dir.display())).because(why)
     };
     fs::DirBuilder::new().recursive(true).mode(0o700).create(&dir).map_err(|error| failed(&error))?;
     let meta = fs::symlink_metadata(&dir).map_err(|error| failed(&error))?;
     if !meta.is_dir() || meta.uid() != uid || meta.permissions().mode() & 0o077 != 0 {
-        return Err(failed(&"it belongs to somebody else, or others can write there").hint("remove it"));
+        return Err(failed(&"it is owned by another user or accessible to others").hint("remove it"));
     }
     Ok(dir)
 }
 
-/// The file that says where a host's master is. Another configuration or user means another connection.
+/// Name of the file that stores a host's control socket path. Each configuration file and user gets its own connection.
 fn record_name(name: &str, config: Option<&Path>) -> String {
     let mut hash = Sha256::new();
     for part in [name, &config.unwrap_or(Path::new("")).to_string_lossy(), &std::env::var("USER").unwrap_or_default()] {
@@ -198,7 +199,7 @@ fn left_by_another(record: &Path) -> Option<Session> {
     matches!(alive, Ok(Ok(()))).then_some(session)
 }
 
-/// Without this file the next command makes a connection of its own.
+/// Best effort: without this file, the next command opens a new connection.
 fn remember(record: &Path, socket: &Path) {
     let partial = record.with_extension(std::process::id().to_string());
     if fs::write(&partial, socket.to_string_lossy().as_bytes()).is_ok() {
@@ -206,7 +207,7 @@ fn remember(record: &Path, socket: &Path) {
     }
 }
 
-/// Takes away what masters that are long gone have left.
+/// Removes the directories of masters that exited long ago.
 fn clear(dir: &Path) {
     for entry in fs::read_dir(dir).into_iter().flatten().flatten() {
         let old = entry

@@ -1,4 +1,4 @@
-//! What a directory lies on, and whose it is.
+//! The file system of a directory, and the cluster and node that it belongs to.
 
 use kq::log::checkpoint::META_PROPERTIES;
 use rustix::fs::statvfs;
@@ -6,22 +6,20 @@ use serde::{Deserialize, Serialize};
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// A directory that kqd writes; what is told of its disk is that of the nearest directory above when it is not there.
+/// A directory that kqd writes to. If it does not exist, the file system fields describe its nearest existing ancestor.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Disk {
-    /// Which.
     pub path: PathBuf,
-    /// Free for those who are not root.
+    /// Space available to unprivileged users.
     pub free_bytes: u64,
-    /// In all.
     pub total_bytes: u64,
-    /// As in `mount`: ext4, xfs, …
+    /// File system type, as shown by `mount`: ext4, xfs, …
     pub kind: String,
-    /// Where the file system begins.
+    /// The mount point.
     pub mount: PathBuf,
-    /// `cluster.id`, where kqd has been there.
+    /// `cluster.id` from `meta.properties`, if present.
     pub cluster: Option<String>,
-    /// `node.id`, likewise.
+    /// `node.id` from `meta.properties`, if present.
     pub node: Option<i32>,
 }
 
@@ -44,7 +42,7 @@ pub fn look(path: PathBuf) -> Disk {
     }
 }
 
-/// The deepest mount point above a path, and its kind. Of several at one place the last one counts.
+/// The deepest mount point that contains `path`, and its type. Of several mounts at one point, the last wins.
 fn mount_of(path: &Path, mounts: &str) -> Option<(PathBuf, String)> {
     let mount = |line: &str| {
         let (left, right) = line.split_once(" - ")?;

@@ -1,4 +1,4 @@
-//! Ports, tried from both sides of the network.
+//! Port reachability checks: one host listens and the others connect.
 
 use crate::agent::{Ask, Link, daemons};
 use crate::failure::Failure;
@@ -8,16 +8,17 @@ use std::io::{ErrorKind, Read};
 use std::net::{TcpListener, TcpStream, ToSocketAddrs};
 use std::time::Duration;
 
-/// A host that lets nobody in may not answer at all.
+/// Connect timeout. A firewall may drop packets without replying.
 const WITHIN: Duration = Duration::from_secs(2);
 
-/// Listens on these ports for as long as the agent lives. Answers with those that cannot be had, and who has them.
+/// Listens on `ports` until the agent exits. Returns the ports that could not be bound, each with its owner or the
+/// error.
 pub fn open(ports: &[u16]) -> Vec<(u16, String)> {
     let mut taken = Vec::new();
     for port in ports {
         match TcpListener::bind(("::", *port)).or_else(|_| TcpListener::bind(("0.0.0.0", *port))) {
             Ok(listener) => drop(std::thread::spawn(move || {
-                // Whoever comes ends the connection: the port is as free afterwards as before.
+                // Let the client close first, so that the port is not left in TIME_WAIT.
                 listener.incoming().flatten().for_each(|mut guest| drop(guest.read(&mut [0])));
             })),
             Err(error) if error.kind() == ErrorKind::AddrInUse => {
@@ -29,13 +30,13 @@ pub fn open(ports: &[u16]) -> Vec<(u16, String)> {
     taken
 }
 
-/// Which of these doors are closed from here?
+/// Request: try to connect to each host and port.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Doors(pub Vec<(String, u16)>);
 
 impl Ask for Doors {
     const NAME: &'static str = "doors";
-    /// For each: why it is, or nothing.
+    /// Per address: the connection error, or `None` if it is reachable.
     type Answer = Vec<Option<String>>;
 
     fn answer(self, _: &mut Link) -> Result<Vec<Option<String>>, Failure> {
@@ -44,7 +45,7 @@ impl Ask for Doors {
                 Ok(addresses) => addresses,
                 Err(error) => return Some(error.to_string()),
             };
-            let mut why = Some("the name has no address".to_owned());
+            let mut why = Some("the hostname resolves to no address".to_owned());
             for address in addresses {
                 match TcpStream::connect_timeout(&address, WITHIN) {
                     Ok(_) => return None,

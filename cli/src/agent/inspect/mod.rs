@@ -1,5 +1,5 @@
-//! What a host is like, as far as kqd cares: figures without a judgement. Its free ports are held open meanwhile, so that
-//! other hosts can try whether they get through.
+//! Collects the host properties that matter to kqd, without evaluating them. The agent also listens on kqd's free ports
+//! so that other hosts can test connectivity.
 
 mod disk;
 mod doors;
@@ -17,40 +17,40 @@ use std::net::ToSocketAddrs;
 use std::path::PathBuf;
 use std::process::Command;
 
-/// Settings of the kernel that are told, by their names for `sysctl`.
+/// The `sysctl` settings that are reported.
 const KERNEL: [&str; 3] = ["vm.swappiness", "fs.file-max", "net.core.somaxconn"];
 
-/// What is the host like?
+/// Request: inspect the host.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Inspect {
-    /// Directories that kqd writes.
+    /// Directories that kqd writes to.
     pub dirs: Vec<PathBuf>,
     /// Ports that kqd listens on.
     pub ports: Vec<u16>,
-    /// Names by which nodes are told to others.
+    /// Advertised hostnames of the nodes.
     pub names: Vec<String>,
 }
 
-/// That.
+/// The result of [`Inspect`].
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Found {
-    /// Of the machine, in bytes.
+    /// Total memory in bytes.
     pub memory_bytes: u64,
-    /// Files that a process may have open.
+    /// Hard limit on open files per process.
     pub open_files: u64,
-    /// [`KERNEL`], as far as they can be read.
+    /// The readable settings among [`KERNEL`].
     pub kernel: BTreeMap<String, u64>,
-    /// How the processors save power.
+    /// The CPU frequency governor.
     pub governor: Option<String>,
-    /// Whether somebody keeps the clock right, where that can be asked.
+    /// Whether the clock is synchronised by NTP; `None` if unknown.
     pub clock_kept: Option<bool>,
-    /// In the order of the question.
+    /// In the order of the requested directories.
     pub disks: Vec<Disk>,
-    /// Ports that others than kqd listen on, and who.
+    /// Ports in use by processes other than kqd, each with its owner.
     pub taken: Vec<(u16, String)>,
-    /// Names that mean nothing here.
+    /// Hostnames that do not resolve on this host.
     pub unknown_names: Vec<String>,
-    /// Versions of kqd that run.
+    /// Versions of the running kqd processes.
     pub versions: Vec<String>,
 }
 
@@ -88,7 +88,7 @@ impl Ask for Inspect {
     }
 }
 
-/// Where a setting of the kernel is.
+/// The path of a `sysctl` setting under `/proc/sys`.
 fn path(name: &str) -> PathBuf {
     PathBuf::from("/proc/sys").join(name.replace('.', "/"))
 }
@@ -102,12 +102,11 @@ fn clock_kept() -> Option<bool> {
     }
 }
 
-/// Sets a setting of the kernel, now and for every start of the machine.
+/// Request: set a kernel parameter immediately and persist it across reboots.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Tune {
-    /// Its name for `sysctl`.
+    /// The `sysctl` name.
     pub name: String,
-    /// What it shall be.
     pub value: u64,
 }
 
@@ -124,7 +123,7 @@ impl Ask for Tune {
                 .hint(format!("as root: sysctl -w {name}={value}"))
         };
         if !KERNEL.contains(&name.as_str()) {
-            return Err(Failure::new("KERNEL", format!("{name} is none of kq's business")));
+            return Err(Failure::new("KERNEL", format!("kq does not manage the kernel parameter {name}")));
         }
         fs::write(path(&name), value.to_string()).map_err(failed)?;
         let others = fs::read_to_string(FILE).unwrap_or_default();
@@ -135,7 +134,7 @@ impl Ask for Tune {
     }
 }
 
-/// What does the host's clock say? In microseconds since 1970.
+/// Request: read the host's clock, in microseconds since the Unix epoch.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Clock;
 

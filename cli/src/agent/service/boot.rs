@@ -1,4 +1,4 @@
-//! Starting kqd with its host where no systemd does: a line in the crontab of who asks.
+//! Starts kqd at boot on hosts without systemd, using an `@reboot` line in the crontab of the agent's user.
 
 use super::Place;
 use super::prepare::ids;
@@ -7,17 +7,17 @@ use crate::host::quoted;
 use std::io::{ErrorKind, Write};
 use std::process::{Command, Stdio};
 
-/// Sets or removes the line, unless that is only asked for; says whether it is as wanted.
+/// Adds or removes the crontab line, unless `dry_run` is set. Returns whether the crontab is in the wanted state.
 pub fn with_cron(place: &Place, wanted: bool, dry_run: bool) -> Result<bool, Failure> {
     let listed = match Command::new("crontab").arg("-l").output() {
-        // Where no cron is, none starts anything.
+        // Without cron there is no line to remove.
         Err(error) if error.kind() == ErrorKind::NotFound && !wanted => return Ok(true),
         listed => listed.map_err(|error| missing(&error))?,
     };
     let old = String::from_utf8_lossy(&listed.stdout).into_owned();
     let mark = format!("# kqd of cluster {}", place.cluster);
     let (own, others): (Vec<&str>, Vec<&str>) = old.lines().partition(|line| line.ends_with(&mark));
-    // One of an older deployment, with another user or folder, is not the one that is wanted.
+    // A line from an earlier deployment with a different user or directory must be replaced.
     let line = wanted.then(|| format!("@reboot {} {mark}", command(place)));
     if own == line.as_deref().into_iter().collect::<Vec<_>>() {
         return Ok(true);
@@ -26,9 +26,9 @@ pub fn with_cron(place: &Place, wanted: bool, dry_run: bool) -> Result<bool, Fai
         return Ok(false);
     }
     if wanted && !cron_runs() {
-        let message = "cron is installed there and does not run: it would not start kqd with the host";
+        let message = "cron is installed but not running, so it would not start kqd at boot";
         return Err(Failure { kind: Kind::Remote, ..Failure::new("BOOT", message) }
-            .hint("start cron, see to it that it starts with the host, and try again"));
+            .hint("start cron, enable it at boot, and try again"));
     }
     let new: String = others.into_iter().chain(line.as_deref()).flat_map(|line| [line, "\n"]).collect();
     let mut writer = Command::new("crontab").arg("-").stdin(Stdio::piped()).spawn().map_err(|error| missing(&error))?;
@@ -37,7 +37,7 @@ pub fn with_cron(place: &Place, wanted: bool, dry_run: bool) -> Result<bool, Fai
     if ended.success() { Ok(true) } else { Err(missing(&format!("crontab: {ended}"))) }
 }
 
-/// Whether somebody reads crontabs: `cron`, `crond`, `fcron`, or one of a busybox.
+/// Whether a cron daemon is running: `cron`, `crond`, `fcron` or the BusyBox applet.
 fn cron_runs() -> bool {
     let processes = std::fs::read_dir("/proc").into_iter().flatten().flatten();
     let mut lines = processes.filter_map(|process| std::fs::read(process.path().join("cmdline")).ok());
@@ -50,14 +50,14 @@ fn cron_runs() -> bool {
     })
 }
 
-/// What the crontab runs; `%` would end the line there.
+/// The command for the crontab. `%` is escaped because cron treats it as a newline.
 fn command(place: &Place) -> String {
     let program = place.current().join("bin/kq");
     let words = [program, place.config(), place.words()].map(|path| quoted(&path.to_string_lossy()));
     let run = format!("{} {} {} {}", words[0], crate::keeper::WORD, words[1], words[2]);
     let run = match &place.user {
         Some(user) if rustix::process::getuid().is_root() => {
-            // The group need not be called as the user.
+            // The group name may differ from the user name.
             let group = ids(user).map_or_else(|| quoted(user), |(_, gid)| gid.to_string());
             format!("setpriv --reuid {} --regid {group} --init-groups {run}", quoted(user))
         }
@@ -67,8 +67,8 @@ fn command(place: &Place) -> String {
 }
 
 fn missing(why: &dyn std::fmt::Display) -> Failure {
-    let message = "this host has neither systemd nor cron: nothing there can start kqd with it";
+    let message = "cannot start kqd at boot: this host has neither systemd nor cron";
     Failure { kind: Kind::Remote, ..Failure::new("BOOT", message) }
         .because(why)
-        .hint("install cron there, or let its own start scripts run `kq cluster start`'s part")
+        .hint("install cron on the host, or start kqd from the host's own init scripts")
 }

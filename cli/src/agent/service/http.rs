@@ -1,4 +1,4 @@
-//! kqd's own pages, asked on its host: `http.listener` is for loopback.
+//! Client for kqd's HTTP endpoints. It runs on kqd's host because `http.listener` is meant for loopback.
 
 use super::{Place, state};
 use crate::agent::daemons;
@@ -9,25 +9,25 @@ use std::net::{TcpStream, ToSocketAddrs};
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// The code of failures to read kqd's configuration.
+/// Failure code for an unreadable or invalid kqd configuration.
 pub const BAD_CONFIG: &str = "CONFIG";
-/// kqd answers at once, or not at all.
+/// Connect and read timeout. A healthy kqd responds immediately.
 pub const PATIENCE: Duration = Duration::from_secs(5);
 
-/// The settings in the configuration's file.
+/// Loads the settings from the deployed configuration file.
 pub fn settings(place: &Place) -> Result<BrokerSettings, Failure> {
     let path = place.config();
     let wrong = |why: &dyn std::fmt::Display| {
-        Failure::new(BAD_CONFIG, format!("{} cannot be used", path.display()))
+        Failure::new(BAD_CONFIG, format!("cannot load {}", path.display()))
             .because(why)
-            .hint("`kq cluster apply` writes it anew")
+            .hint("`kq cluster apply` rewrites the file")
     };
     let entries = kqd::input::read_properties(&path).map_err(|error| wrong(&error))?;
     let report = BrokerSettings::check(&entries, |_| true);
     report.settings.ok_or_else(|| wrong(&report.errors[0]))
 }
 
-/// A page's status and text; `None` while nobody answers.
+/// Returns the status and body of a GET request, or `None` if there is no response.
 pub fn get(address: &(String, u16), page: &str) -> Option<(u16, String)> {
     let mut stream = connect(&address.0, address.1)?;
     stream.set_read_timeout(Some(PATIENCE)).ok()?;
@@ -38,7 +38,7 @@ pub fn get(address: &(String, u16), page: &str) -> Option<(u16, String)> {
     Some((head.split(' ').nth(1)?.parse().ok()?, body.to_owned()))
 }
 
-/// Where the kqd that runs has its pages, if it has any: its configuration may say something new since it was started.
+/// The HTTP address of the running kqd, if any. The configuration may have changed since kqd started.
 pub fn pages(place: &Place, settings: &BrokerSettings) -> Option<(String, u16)> {
     let running = state::standing(place).running.filter(|running| running.outdated.is_some());
     let ports = running.map(|running| daemons::ports(&PathBuf::from(format!("/proc/{}", running.pid))));
@@ -51,13 +51,14 @@ pub fn pages(place: &Place, settings: &BrokerSettings) -> Option<(String, u16)> 
     doors.find(|address| get(address, "/readyz").is_some())
 }
 
-/// A connection to a listener; `None` while there is none. One that hangs lets nobody in when its queue is full.
+/// Connects to a listener, or returns `None`. A timeout is needed because a hung process with a full accept queue never
+/// responds.
 pub fn connect(host: &str, port: u16) -> Option<TcpStream> {
     let mut addresses = (host, port).to_socket_addrs().ok()?;
     addresses.find_map(|address| TcpStream::connect_timeout(&address, PATIENCE).ok())
 }
 
-/// Where a listener is reached from its own host.
+/// The address at which a listener is reachable from its own host.
 pub fn local(host: &str) -> &str {
     if host.is_empty() || host == "0.0.0.0" || host == "::" { "127.0.0.1" } else { host }
 }

@@ -1,4 +1,4 @@
-//! kqd as a service of a host: under systemd, or a detached process that [`keeper`](crate::keeper) looks after.
+//! Manages kqd as a service on a host, either under systemd or under kq's own [`supervisor`](crate::supervisor).
 
 mod boot;
 pub(super) mod http;
@@ -26,28 +26,28 @@ use crate::topology::{Node, Topology};
 use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
 
-/// Of a configuration: only kqd's user reads it, as there may be secrets in it.
+/// File mode of the configuration. It may contain secrets, so only kqd's user can read it.
 pub const CONFIG_MODE: u32 = 0o600;
 
-/// Where things are on a host, and who runs them.
+/// The directories, user and service manager of kqd on one host.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Place {
-    /// The cluster's name.
+    /// The cluster name.
     pub cluster: String,
     /// Holds `releases/VERSION`, `current` and `config/server.properties`.
     pub deploy_dir: PathBuf,
     /// `log.dirs`.
     pub data_dirs: Vec<PathBuf>,
-    /// Where `server.log` is.
+    /// The directory of `server.log`.
     pub log_dir: PathBuf,
-    /// Whose process kqd is; the agent's user when nobody is named.
+    /// The user that kqd runs as. Defaults to the agent's user.
     pub user: Option<String>,
-    /// Whether systemd keeps it running.
+    /// Whether systemd manages kqd.
     pub systemd: bool,
 }
 
 impl Place {
-    /// That of a node.
+    /// The deployment of `node`.
     pub fn of(cluster: &Topology, node: &Node, systemd: bool) -> Place {
         let global = &cluster.global;
         Place {
@@ -60,27 +60,27 @@ impl Place {
         }
     }
 
-    /// What kqd reads.
+    /// The path of kqd's configuration file.
     pub fn config(&self) -> PathBuf {
         self.deploy_dir.join("config/server.properties")
     }
 
-    /// The link to the release that is started.
+    /// The symlink to the active release.
     pub fn current(&self) -> PathBuf {
         self.deploy_dir.join("current")
     }
 
-    /// What kqd says before it can write `server.log`, and why it ended.
+    /// The file that captures kqd's stderr: output from before `server.log` is opened, and the reason for an exit.
     pub fn words(&self) -> PathBuf {
         self.log_dir.join("kqd.err")
     }
 
-    /// There while kqd is down only to be started again.
+    /// A marker file that exists while kqd is stopped for a restart.
     pub fn restarting(&self) -> PathBuf {
         self.deploy_dir.join("config/restarting")
     }
 
-    /// All folders that belong to the cluster.
+    /// All directories that belong to the cluster.
     fn folders(&self) -> impl Iterator<Item = PathBuf> {
         let own = ["releases", "config"].map(|part| self.deploy_dir.join(part));
         [self.deploy_dir.clone()]

@@ -1,4 +1,4 @@
-//! Whose is what in a cluster's folders? They may have been there before, with files of others.
+//! Identifies the files that belong to kq or kqd. A cluster's directories may predate it and contain unrelated files.
 
 use super::Place;
 use kq::log::checkpoint::{CACHE_TRUSTED, CLEAN_SHUTDOWN, META_PROPERTIES};
@@ -7,7 +7,7 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// Whether kqd has made this, in a data directory.
+/// Whether this entry of a data directory was created by kqd.
 pub fn is_data(path: &Path) -> bool {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     let name = name.strip_suffix(".tmp").unwrap_or(&name);
@@ -17,7 +17,7 @@ pub fn is_data(path: &Path) -> bool {
     of_partition || is_deleted_dir(name) || file
 }
 
-/// Whether it is what kqd says, in the folder of its log.
+/// Whether this entry of the server log directory was written by kqd.
 pub fn is_log(path: &Path) -> bool {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     name.starts_with("server.log") || name.starts_with("kqd.err")
@@ -28,10 +28,10 @@ fn is_deployed(path: &Path) -> bool {
     ["releases", "config", "current", "current.partial", "downloads"].iter().any(|own| name == *own)
 }
 
-/// Something in one of the place's folders that is neither kq's nor kqd's.
+/// Finds an entry in one of the deployment's directories that belongs to neither kq nor kqd.
 ///
 /// # Errors
-/// When the folder cannot be read.
+/// The directory cannot be read.
 pub fn stranger(place: &Place, folder: &Path) -> io::Result<Option<PathBuf>> {
     let (of_data, of_log) = (place.data_dirs.iter().any(|dir| dir == folder), place.log_dir == folder);
     let below = |path: &Path| place.folders().any(|own| own.starts_with(path));

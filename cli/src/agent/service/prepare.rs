@@ -1,4 +1,4 @@
-//! What must be right on a host before anything is put there: the user, the folders, the ports.
+//! Prepares a host for deployment: the user, the directories and the ports.
 
 use super::Place;
 use super::ours::stranger;
@@ -19,31 +19,31 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-/// Let there be the cluster's user and folders.
+/// Request: create the cluster's user and directories.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Prepare {
-    /// Where.
     pub place: Place,
-    /// Only say what is missing.
+    /// Only report what is missing.
     pub dry_run: bool,
 }
 
 impl Ask for Prepare {
     const NAME: &'static str = "prepare";
-    /// What was missing.
+    /// The items that were missing.
     type Answer = Vec<String>;
 
     fn silence(&self) -> Duration {
-        // Folders with many files may get another owner.
+        // Changing the owner of a large directory tree is slow.
         Duration::from_secs(300)
     }
 
     fn answer(self, _: &mut Link) -> Result<Vec<String>, Failure> {
         let Prepare { place, dry_run } = self;
         if let Some(left) = left_behind(&place) {
-            let message = format!("{} has partitions, and cluster.toml names it no more", left.display());
+            let message = format!("{} contains partitions but is no longer listed in cluster.toml", left.display());
             return Err(Failure { kind: Kind::Preflight, ..Failure::new("DATA", message) }.hint(
-                "kqd would begin with nothing: name it, or move what is in it while kqd is down (`kq cluster stop`)",
+                "kqd would start without them: list the directory again, or stop kqd (`kq cluster stop`) and move \
+                 its contents",
             ));
         }
         let mut missing = Vec::new();
@@ -54,11 +54,11 @@ impl Ask for Prepare {
             }
         }
         let owner = match other_user(&place) {
-            // It is yet to be made.
+            // The user has not been created yet.
             Err(_) if dry_run => None,
             owner => owner.map_err(|error| unready(&place.deploy_dir, &error))?,
         };
-        // It would lose what it works with: that is seen to before it is started again.
+        // A running kqd would lose access to the paths it uses. Their owner is changed before its next start.
         let (runs, configured) = (kqd(&place), log_dirs(&place));
         let in_use = |path: &Path| {
             let is_next = place.data_dirs.iter().any(|dir| dir == path) && !configured.iter().any(|dir| dir == path);
@@ -69,7 +69,7 @@ impl Ask for Prepare {
         };
         let config = place.config();
         if is_anothers(&config) {
-            missing.push(format!("the owner of {}", config.display()));
+            missing.push(format!("ownership of {}", config.display()));
             if let Some((uid, gid)) = owner.filter(|_| !dry_run) {
                 give(&config, uid, gid)?;
             }
@@ -82,7 +82,7 @@ impl Ask for Prepare {
                     fs::create_dir_all(folder).map_err(|error| unready(folder, &error))?;
                 }
             } else if is_anothers(folder) {
-                missing.push(format!("the owner of {}", folder.display()));
+                missing.push(format!("ownership of {}", folder.display()));
             }
             if let Some((uid, gid)) = owner.filter(|_| folder.is_dir() && (runs.is_some() || !dry_run)) {
                 is_ours_alone(&place, folder, uid)?;
@@ -95,29 +95,29 @@ impl Ask for Prepare {
             }
             Ok(())
         };
-        // One that is bad does not keep the others from being made right.
+        // A failure in one directory does not prevent the others from being prepared.
         let failures: Vec<Failure> = place.folders().filter_map(|folder| settle(&folder).err()).collect();
         failures.into_iter().next().map_or(Ok(missing), Err)
     }
 }
 
-/// The configuration may have changed since kqd was started: what it holds, it has marked.
+/// Whether `pid` holds the directory's lock file. The configuration may have changed since kqd started.
 fn is_locked_by(dir: &Path, pid: Pid) -> bool {
     let owner = fs::read_to_string(dir.join(".lock")).unwrap_or_default();
     owner.trim().parse() == Ok(pid.as_raw_nonzero().get())
 }
 
-/// The data directories of the configuration that is in place.
+/// The data directories in the deployed configuration.
 fn log_dirs(place: &Place) -> Vec<PathBuf> {
     let entries = kqd::input::read_properties(&place.config()).unwrap_or_default();
     let dirs = entries.iter().rfind(|entry| entry.key == "log.dirs");
     dirs.into_iter().flat_map(|dirs| kq::config::setting::list(&dirs.value)).map(PathBuf::from).collect()
 }
 
-/// A data directory of the configuration that is in place and not of the next one, with logs in it.
+/// Finds a data directory that contains partitions and is in the deployed configuration but not in the new one.
 fn left_behind(place: &Place) -> Option<PathBuf> {
     let dropped = log_dirs(place).into_iter().filter(|dir| !place.data_dirs.contains(dir));
-    // Of a disk that has failed nothing can be moved.
+    // Nothing can be moved off a failed disk.
     let mut dropped = dropped.filter(|dir| access(dir, Access::WRITE_OK).is_ok());
     let is_log = |entry: fs::DirEntry| entry.file_name().to_str().is_some_and(|name| parse_dir_name(name).is_some());
     dropped.find(|dir| fs::read_dir(dir).is_ok_and(|mut names| names.any(|entry| entry.is_ok_and(is_log))))
@@ -125,18 +125,18 @@ fn left_behind(place: &Place) -> Option<PathBuf> {
 
 fn unready(folder: &Path, error: &io::Error) -> Failure {
     let hint = match error.kind() {
-        io::ErrorKind::ReadOnlyFilesystem => "mount it for writing, or name another directory in the topology",
+        io::ErrorKind::ReadOnlyFilesystem => "remount it read-write, or choose another directory in the topology",
         io::ErrorKind::PermissionDenied => {
-            "name a `user` for kqd under [global]: kq uses sudo then; or folders that the one who logs in may write to"
+            "set `user` under [global] so that kq uses sudo, or choose directories that the login user can write to"
         }
-        io::ErrorKind::StorageFull => "make room there",
-        _ => "look at what is there",
+        io::ErrorKind::StorageFull => "free some disk space on the host",
+        _ => "check the path on the host",
     };
-    let message = format!("{} cannot be written", folder.display());
+    let message = format!("cannot write to {}", folder.display());
     Failure { kind: Kind::Preflight, ..Failure::new("FOLDER", message) }.because(error).hint(hint)
 }
 
-/// Whether one of the cluster's folders may go to its user: one that others use as well stays theirs.
+/// Checks that a directory can be given to the cluster's user. A directory with unrelated files keeps its owner.
 fn is_ours_alone(place: &Place, folder: &Path, uid: u32) -> Result<(), Failure> {
     let failed = |error: io::Error| unready(folder, &error);
     let is_part = folder.parent() == Some(&place.deploy_dir);
@@ -145,19 +145,19 @@ fn is_ours_alone(place: &Place, folder: &Path, uid: u32) -> Result<(), Failure> 
         && let Some(other) = stranger(place, folder).map_err(failed)?
     {
         let (folder, user) = (folder.display(), place.user.as_deref().unwrap_or_default());
-        let message = format!("{folder} cannot be {user}'s: there is more in it than kq's, as {}", other.display());
+        let message = format!("cannot make {user} the owner of {folder}: it contains files that do not belong to kq, such as {}", other.display());
         return Err(Failure { kind: Kind::Preflight, ..Failure::new("FOLDER", message) }
-            .hint(format!("name a folder below it in the topology, as {folder}/kq")));
+            .hint(format!("use a subdirectory in the topology, such as {folder}/kq")));
     }
     Ok(())
 }
 
-/// Gives its user what a path leads to: where that is a link, not the link.
+/// Changes the owner of `path`, or of its target if it is a symlink.
 fn give(path: &Path, uid: u32, gid: u32) -> Result<(), Failure> {
     fs::canonicalize(path).and_then(|real| own(&real, uid, gid)).map_err(|error| unready(path, &error))
 }
 
-/// Hands a folder to its user, with what is in it where it was another's.
+/// Changes the owner recursively, skipping subtrees whose root already has that owner.
 fn own(path: &Path, uid: u32, gid: u32) -> io::Result<()> {
     let meta = fs::symlink_metadata(path)?;
     if (meta.uid(), meta.gid()) == (uid, gid) {
@@ -172,7 +172,7 @@ fn own(path: &Path, uid: u32, gid: u32) -> io::Result<()> {
     Ok(())
 }
 
-/// The numbers of a user and of their group, wherever the host keeps its users.
+/// The uid and primary gid of a user. Uses `id` so that any user database works.
 pub fn ids(user: &str) -> Option<(u32, u32)> {
     let number = |flag: &str| {
         let said = Command::new("id").args([flag, "--", user]).output().ok()?;
@@ -181,10 +181,10 @@ pub fn ids(user: &str) -> Option<(u32, u32)> {
     Some((number("-u")?, number("-g")?))
 }
 
-/// The cluster's user, where that is not who asks.
+/// The uid and gid of the cluster's user, if that is not the agent's user.
 pub fn other_user(place: &Place) -> io::Result<Option<(u32, u32)>> {
     let Some(user) = &place.user else { return Ok(None) };
-    let ids = ids(user).ok_or_else(|| io::Error::new(io::ErrorKind::NotFound, format!("there is no user {user}")))?;
+    let ids = ids(user).ok_or_else(|| io::Error::new(io::ErrorKind::NotFound, format!("user {user} does not exist")))?;
     Ok(Some(ids).filter(|(uid, _)| *uid != rustix::process::getuid().as_raw()))
 }
 
@@ -193,16 +193,16 @@ fn add_user(user: &str, home: &Path) -> Result<(), Failure> {
     command.args(["--system", "--user-group", "--no-create-home", "--shell", "/usr/sbin/nologin", "--home-dir"]);
     let said = command.arg(home).args(["--", user]).output();
     let failed = |why: &dyn std::fmt::Display| {
-        Failure::new("USER", format!("cannot make the user {user}"))
+        Failure::new("USER", format!("cannot create user {user}"))
             .because(why)
-            .hint("make the user by hand, or name another in the topology")
+            .hint("create the user manually, or set another user in the topology")
     };
     let said = said.map_err(|error| failed(&error))?;
     if said.status.success() { Ok(()) } else { Err(failed(&String::from_utf8_lossy(&said.stderr).trim())) }
 }
 
-/// Let the cluster's user have what is the cluster's: until kqd was stopped, it may have run as another one. Nothing is made: a
-/// folder that is not there may be that of a disk that is not mounted.
+/// Request: give the cluster's files to its user, since kqd may have last run as a different one. Creates nothing,
+/// because a missing directory may belong to an unmounted disk.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct HandOver(pub Place);
 
@@ -217,12 +217,12 @@ impl Ask for HandOver {
     fn answer(self, _: &mut Link) -> Result<(), Failure> {
         let place = self.0;
         let owner = other_user(&place).map_err(|error| unready(&place.deploy_dir, &error))?;
-        // Under systemd kqd runs as its unit says, which `kq cluster apply` writes anew.
+        // Under systemd, kqd runs as the user in its unit until `kq cluster apply` rewrites the unit.
         let Some((uid, gid)) = owner.filter(|_| !place.systemd || runs_as_wanted(&place)) else { return Ok(()) };
         if kqd(&place).is_some() {
             return Ok(());
         }
-        // One that is neither marked nor a disk of its own may be the place of a disk that is not there.
+        // A data directory that has no `meta.properties` and is not a mount may be the mount point of a missing disk.
         let is_whole = |folder: &PathBuf| {
             let device = |path: &Path| fs::metadata(path).map(|meta| meta.dev()).ok();
             let real = fs::canonicalize(folder).unwrap_or_else(|_| folder.clone());
@@ -242,12 +242,10 @@ impl Ask for HandOver {
     }
 }
 
-/// Hand a file or folder to the cluster's user.
+/// Request: make the cluster's user the owner of a file or directory.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Own {
-    /// Whose.
     pub place: Place,
-    /// What.
     pub path: PathBuf,
 }
 
@@ -262,12 +260,10 @@ impl Ask for Own {
     }
 }
 
-/// Are these ports free, unless the cluster's own kqd has them?
+/// Request: check that the ports are free. Skipped while the cluster's own kqd is running.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Ports {
-    /// Whose kqd.
     pub place: Place,
-    /// Which.
     pub ports: Vec<u16>,
 }
 
@@ -284,10 +280,10 @@ impl Ask for Ports {
             let by = daemons::listening(port).map(|who| format!(" by {who}")).unwrap_or_default();
             let failure = match error.kind() {
                 io::ErrorKind::AddrInUse => Failure::new("PORT", format!("port {port} is in use{by}")),
-                _ => Failure::new("PORT", format!("nobody may listen on port {port}")).because(error),
+                _ => Failure::new("PORT", format!("cannot listen on port {port}")).because(error),
             };
             return Err(Failure { kind: Kind::Preflight, ..failure }
-                .hint("end what has the port, or choose another in the topology"));
+                .hint("stop the process that uses the port, or choose another port in the topology"));
         }
         Ok(())
     }

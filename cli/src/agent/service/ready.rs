@@ -1,4 +1,4 @@
-//! Waiting for kqd: until it serves, and until it may be stopped or has caught up, as its probes say.
+//! Waits until kqd is ready, or until its probes report that it is safe to stop or has caught up.
 
 use super::http::{self, local};
 use super::state::{keeper, kqd};
@@ -11,19 +11,18 @@ use std::fs;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-/// How often to look.
+/// Interval between readiness checks.
 const LOOK: Duration = Duration::from_millis(10);
-/// A process that has just begun another program has no command line for a moment.
+/// How long kqd may be missing before it counts as exited. A process briefly has no command line during `exec`.
 const GONE: Duration = Duration::from_millis(300);
-/// How often to ask a probe.
+/// Interval between probe requests.
 const ASK: Duration = Duration::from_millis(100);
 
-/// Wait until kqd serves clients.
+/// Request: wait until kqd is serving clients.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Ready {
-    /// Where it is.
     pub place: Place,
-    /// For so long, at most.
+    /// Maximum time to wait.
     pub within: Duration,
 }
 
@@ -59,15 +58,15 @@ impl Ask for Ready {
             }
             if seen.elapsed() > GONE {
                 match place.systemd.then(unit::trouble) {
-                    // It waits for something else, as the network.
+                    // The unit is waiting for a dependency, such as the network.
                     Some(None) => seen = Instant::now(),
                     trouble => return Err(ended(&place, trouble.flatten())),
                 }
             }
             if Instant::now() > deadline {
-                let message = format!("kqd does not serve after {within:?}");
+                let message = format!("kqd is not ready after {within:?}");
                 let failure = Failure { kind: Kind::TimedOut, ..Failure::new("TIMED_OUT", message) };
-                return Err(failure.hint("`kq logs` shows what it is doing; --wait gives it longer"));
+                return Err(failure.hint("`kq logs` shows its progress; raise --wait to wait longer"));
             }
             sleep(LOOK);
         }
@@ -75,32 +74,32 @@ impl Ask for Ready {
 }
 
 fn ended(place: &Place, words: Option<String>) -> Failure {
-    let failure = Failure { kind: Kind::Remote, ..Failure::new("KQD", "kqd ended instead of serving") };
+    let failure = Failure { kind: Kind::Remote, ..Failure::new("KQD", "kqd exited during startup") };
     let hint = what_next(words.as_deref().unwrap_or_default());
     let log = place.log_dir.join("server.log");
-    let why = words.unwrap_or_else(|| format!("it left no word; see {}", log.display()));
+    let why = words.unwrap_or_else(|| format!("it printed no error message; see {}", log.display()));
     failure.because(why).hint(hint)
 }
 
 fn what_next(words: &str) -> &'static str {
-    // A log directory can be in use, too.
+    // "in use" alone could also refer to a log directory.
     if words.contains("cannot listen") && words.contains("in use") {
-        "end what has the port, or choose another in the topology"
+        "stop the process that uses the port, or choose another port in the topology"
     } else if words.contains("No space left") {
-        "make room there"
+        "free some disk space on the host"
     } else {
-        "`kq logs` shows more"
+        "see `kq logs` for details"
     }
 }
 
-/// What kqd said last on its standard error since it was started.
+/// The last line that kqd wrote to stderr since it was started.
 fn last_words(place: &Place) -> Option<String> {
     let said = fs::read_to_string(place.words()).ok()?;
     let line = said.lines().rfind(|line| !line.trim().is_empty() && !line.starts_with(crate::keeper::NOTE))?;
     Some(line.trim().trim_start_matches("kqd: ").to_owned())
 }
 
-/// Wait until a probe says yes.
+/// Request: wait until a probe succeeds.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Probe {
     place: Place,
@@ -109,12 +108,12 @@ pub struct Probe {
 }
 
 impl Probe {
-    /// May this broker be stopped?
+    /// The pre-restart probe: whether the broker can be stopped safely.
     pub fn before(place: &Place, within: Duration) -> Probe {
         Probe { place: place.clone(), page: "/probe/pre-restart".into(), within }
     }
 
-    /// Has it caught up?
+    /// The post-restart probe: whether the broker has caught up.
     pub fn after(place: &Place, within: Duration) -> Probe {
         Probe { place: place.clone(), page: "/probe/post-restart".into(), within }
     }
@@ -122,7 +121,7 @@ impl Probe {
 
 impl Ask for Probe {
     const NAME: &'static str = "probe";
-    /// What the probe told last.
+    /// The body of the successful probe response.
     type Answer = Value;
 
     fn silence(&self) -> Duration {
@@ -134,9 +133,9 @@ impl Ask for Probe {
         let Some(address) = http::pages(&self.place, &settings) else {
             return Err(Failure::new(
                 "PROBE",
-                "kqd has no probes to be asked: http.listener is empty, or was when it started",
+                "cannot probe kqd: http.listener is empty, or was empty when kqd started",
             )
-            .hint("set http.listener to 127.0.0.1:9644; for now, --skip-probe, or restart without --rolling"));
+            .hint("set http.listener to 127.0.0.1:9644; until then, use --skip-probe or restart without --rolling"));
         };
         let deadline = Instant::now() + self.within;
         loop {
@@ -148,10 +147,10 @@ impl Ask for Probe {
             if Instant::now() > deadline {
                 let reasons = told.as_ref().and_then(|told| told["reasons"].as_array()).cloned().unwrap_or_default();
                 let reasons: Vec<&str> = reasons.iter().filter_map(Value::as_str).collect();
-                let why = if reasons.is_empty() { "it does not answer".to_owned() } else { reasons.join("; ") };
-                let message = format!("kqd's {} still says no after {:?}", self.page, self.within);
+                let why = if reasons.is_empty() { "kqd does not respond".to_owned() } else { reasons.join("; ") };
+                let message = format!("kqd's {} still fails after {:?}", self.page, self.within);
                 let failure = Failure { kind: Kind::TimedOut, ..Failure::new("PROBE", message) };
-                return Err(failure.because(why).hint("--wait gives it longer, `kq cluster health` shows the whole"));
+                return Err(failure.because(why).hint("raise --wait to wait longer; `kq cluster health` shows the state of the cluster"));
             }
             sleep(ASK);
         }

@@ -1,4 +1,4 @@
-//! What a host keeps: its releases, and the last lines of its broker's log.
+//! Requests about a host's installed releases and the end of its server log.
 
 use super::Place;
 use crate::agent::{Ask, Link};
@@ -9,7 +9,7 @@ use std::fs::File;
 use std::io::{Read, Seek, SeekFrom};
 use std::time::Duration;
 
-/// Which releases are there? The newest first.
+/// Request: list the installed releases, newest first.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Releases(pub Place);
 
@@ -26,12 +26,10 @@ impl Ask for Releases {
     }
 }
 
-/// Is this release there, and whole? Asked before a broker is stopped for it.
+/// Request: verify that a release is installed and intact. Sent before a broker is stopped to switch to it.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Whole {
-    /// Where.
     pub place: Place,
-    /// Its version.
     pub version: Version,
 }
 
@@ -40,7 +38,7 @@ impl Ask for Whole {
     type Answer = ();
 
     fn silence(&self) -> Duration {
-        // It reads the whole release, from a disk that brokers use.
+        // The whole release is read, from a disk that a broker may be keeping busy.
         Duration::from_secs(120)
     }
 
@@ -48,25 +46,24 @@ impl Ask for Whole {
         let Whole { place, version } = self;
         let home = Home::at(&place.deploy_dir);
         let dir = home.find_installed(&version)?;
-        // One that was put together from kq and the kqd beside it has no manifest.
+        // A release assembled from kq and the kqd next to it has no manifest.
         let broken = match home.manifest(&version) {
             Some(manifest) => damaged(&dir, &manifest),
             None => Some("bin/kqd".to_owned()).filter(|program| !dir.join(program).is_file()),
         };
         broken.map_or(Ok(()), |file| {
-            let message = format!("{} is not whole: {file} is not as it was packed", dir.display());
+            let message = format!("{} is damaged: {file} is missing or modified", dir.display());
             Err(Failure { kind: Kind::Preflight, ..Failure::new("RELEASE", message) }
-                .hint(format!("`kq dist --release {version}` puts it there anew")))
+                .hint(format!("`kq dist --release {version}` copies it again")))
         })
     }
 }
 
-/// What did the broker write last?
+/// Request: read the last lines of `server.log`.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct LastLines {
-    /// Whose.
     pub place: Place,
-    /// So many lines, at most.
+    /// Maximum number of lines.
     pub count: usize,
 }
 

@@ -1,4 +1,4 @@
-//! Taking away what `deploy` put on a host, and what kqd has written there.
+//! Removes the files that `deploy` installed on a host and those that kqd wrote.
 
 use super::Place;
 use super::ours::{is_data, is_log};
@@ -16,35 +16,34 @@ use std::io;
 use std::path::Path;
 use std::time::Duration;
 
-/// Remove the cluster from this host.
+/// Request: remove the cluster from this host.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Remove {
-    /// Where it is.
     pub place: Place,
-    /// Leave the records.
+    /// Keep the data directories.
     pub keep_data: bool,
-    /// Leave `server.log`.
+    /// Keep `server.log`.
     pub keep_logs: bool,
 }
 
 impl Ask for Remove {
     const NAME: &'static str = "remove";
-    /// What is left, and why.
+    /// The directories that were kept.
     type Answer = Vec<String>;
 
     fn silence(&self) -> Duration {
-        // Terabytes of records.
+        // There may be terabytes of data to delete.
         Duration::from_secs(1800)
     }
 
     fn answer(self, _: &mut Link) -> Result<Vec<String>, Failure> {
         let Remove { place, keep_data, keep_logs } = self;
         if kqd(&place).is_some() || keeper(&place).is_some() {
-            return Err(Failure::new("RUNNING", "kqd still runs").hint("`kq cluster stop` first"));
+            return Err(Failure::new("RUNNING", "kqd is still running").hint("run `kq cluster stop` first"));
         }
         for dir in place.data_dirs.iter().filter(|_| !keep_data) {
             if is_in_use(dir) {
-                let message = format!("another kqd has its records in {}", dir.display());
+                let message = format!("data directory {} is in use by another kqd", dir.display());
                 return Err(
                     Failure::new("RUNNING", message).hint("correct `data_dirs` in the topology, or stop that kqd")
                 );
@@ -56,17 +55,17 @@ impl Ask for Remove {
         }
         let _ = super::boot::with_cron(&place, false, false);
         let releases = place.deploy_dir.join("releases");
-        // The operator's own kq may be of this host, and one of them.
+        // The operator's kq may be running from one of the releases on this host.
         let kept = is_run_from(&releases);
         for part in ["config", "current.partial"].iter().chain(["current", "releases"].iter().filter(|_| !kept)) {
             remove(&place.deploy_dir.join(part))?;
         }
         left.extend(kept.then(|| releases.display().to_string()));
         for dir in &place.data_dirs {
-            // A wrong line in the topology must not cost somebody else's files.
+            // A mistake in the topology must not delete unrelated files.
             let identity = dir.join(META_PROPERTIES);
             if !keep_data && identity.exists() {
-                // What says that the rest is ours goes last: this may be broken off.
+                // `meta.properties` marks the directory as ours, so delete it last in case this is interrupted.
                 empty(dir, |path| path != identity && is_data(path))?;
                 remove(&identity)?;
             }
@@ -76,7 +75,7 @@ impl Ask for Remove {
             true => left.push(place.log_dir.display().to_string()),
             false => empty(&place.log_dir, is_log)?,
         }
-        // Folders go when nothing else is in them.
+        // Directories are only removed if they are empty.
         for dir in place.data_dirs.iter().chain([&place.log_dir, &place.deploy_dir]) {
             let _ = fs::remove_dir(dir);
         }
@@ -84,7 +83,7 @@ impl Ask for Remove {
     }
 }
 
-/// Whether a program in the directory runs.
+/// Whether a running process has its executable under `dir`.
 fn is_run_from(dir: &Path) -> bool {
     let Ok(dir) = fs::canonicalize(dir) else { return false };
     let mut processes = fs::read_dir("/proc").into_iter().flatten().flatten();
@@ -101,7 +100,7 @@ fn has_entries(dir: &Path) -> bool {
     fs::read_dir(dir).is_ok_and(|mut entries| entries.next().is_some())
 }
 
-/// Removes what is in a directory and is meant.
+/// Removes the entries of `dir` for which `meant` returns true.
 fn empty(dir: &Path, meant: impl Fn(&Path) -> bool) -> Result<(), Failure> {
     let entries = fs::read_dir(dir).into_iter().flatten().flatten();
     entries.map(|entry| entry.path()).filter(|path| meant(path)).try_for_each(|path| remove(&path))
@@ -113,7 +112,7 @@ fn is_partition(path: &Path) -> bool {
 
 fn remove(path: &Path) -> Result<(), Failure> {
     let removed = match fs::symlink_metadata(path) {
-        // Half of it is still known as ours by this name, should this be broken off.
+        // Rename first, so that a partly deleted directory is still recognised as ours after an interruption.
         Ok(meta) if meta.is_dir() && is_partition(path) => {
             let mut gone = path.as_os_str().to_owned();
             gone.push("-delete");

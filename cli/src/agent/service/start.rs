@@ -12,7 +12,7 @@ use std::os::unix::fs::fchown;
 use std::os::unix::process::CommandExt;
 use std::process::{Command, Stdio};
 
-/// Start kqd. It runs on when the agent has ended.
+/// Request: start kqd. It keeps running after the agent exits.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Start(pub Place);
 
@@ -27,7 +27,7 @@ impl Ask for Start {
         if kqd(&place).is_some() {
             return Ok(());
         }
-        // The last run's panic stays readable, but must not be taken for this run's.
+        // Keep the previous run's stderr, but move it so that it is not mistaken for this run's.
         if fs::metadata(place.words()).is_ok_and(|meta| meta.len() > 0) {
             let _ = fs::rename(place.words(), place.words().with_added_extension("1"));
         }
@@ -36,22 +36,22 @@ impl Ask for Start {
             if !is_ours(&place) {
                 return Err(missing());
             }
-            // What went wrong before must not be taken for what goes wrong now.
+            // Clear earlier failures so that they are not attributed to this start.
             let _ = systemctl(&["reset-failed", UNIT]);
             return systemctl(&["start", "--no-block", UNIT]);
         }
         match keeper(&place) {
             Some(_) => Ok(()),
             None => detach(&place)
-                .map_err(|error| Failure::new("START", "cannot start the process that keeps kqd").because(error)),
+                .map_err(|error| Failure::new("START", "cannot start the kqd supervisor").because(error)),
         }
     }
 }
 
-/// Starts the keeper as the cluster's user.
+/// Starts the supervisor as the cluster's user.
 fn detach(place: &Place) -> io::Result<()> {
     let words = File::create(place.words())?;
-    // Not by way of the link: who is started keeps its release until it is stopped.
+    // Resolve the symlink so that the supervisor stays on this release until it is stopped.
     let program = fs::canonicalize(place.current())?.join("bin/kq");
     let mut command = Command::new(program);
     command.arg(crate::keeper::WORD).arg(place.config()).arg(place.words()).current_dir(&place.deploy_dir);
@@ -59,7 +59,7 @@ fn detach(place: &Place) -> io::Result<()> {
         fchown(&words, Some(uid), Some(gid))?;
         command.uid(uid).gid(gid);
     }
-    // It is this process's child until this process ends, which is soon.
+    // The child is not waited for: the agent exits soon and the child is reparented.
     command.stdin(Stdio::null()).stdout(words.try_clone()?).stderr(words).spawn()?;
     Ok(())
 }

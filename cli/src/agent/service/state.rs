@@ -1,4 +1,4 @@
-//! What a host has of the cluster, and whether its kqd runs.
+//! Reports what is deployed on a host and whether kqd is running.
 
 use super::Place;
 use super::prepare::ids;
@@ -12,51 +12,49 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
-/// How do things stand?
+/// Request: report the service status.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct State(pub Place);
 
-/// How things stand.
+/// The status of kqd on a host.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Standing {
-    /// The release that the next start takes.
+    /// The active release, which the next start will use.
     pub release: Option<String>,
-    /// Whether it has a program and a configuration.
+    /// Whether both the kqd executable and the configuration exist.
     pub whole: bool,
-    /// kqd, while it runs.
+    /// The kqd process, if it is running.
     pub running: Option<Running>,
-    /// Whether something sees to it that kqd runs.
+    /// Whether systemd or the supervisor is keeping kqd running.
     pub kept: bool,
-    /// Whether it was stopped only to be started again.
+    /// Whether kqd was stopped as part of a restart.
     pub restarting: bool,
-    /// Bytes of the first data directory's disk, and how many of them are free.
+    /// Total and free bytes on the file system of the first data directory.
     pub disk: Option<(u64, u64)>,
 }
 
-/// A kqd that runs.
+/// A running kqd process.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Running {
-    /// Its process.
     pub pid: u32,
-    /// Since it started, in milliseconds.
     pub uptime_ms: u64,
     /// The release it was started from.
     pub release: Option<String>,
-    /// Why it has to be started again before everything that is in place holds.
+    /// Why kqd needs a restart to match what is deployed, if it does.
     pub outdated: Option<String>,
 }
 
 impl Standing {
-    /// Checks that there is something to start.
+    /// Checks that kqd is deployed.
     ///
     /// # Errors
-    /// When the release or the configuration is missing.
+    /// The release or the configuration is missing.
     pub fn require_deployed(&self, place: &Place) -> Result<(), Failure> {
         if self.whole {
             return Ok(());
         }
-        let message = format!("there is no whole release with a configuration in {}", place.deploy_dir.display());
-        Err(Failure::new("NOT_DEPLOYED", message).hint("`kq cluster deploy` puts it there"))
+        let message = format!("the release or the configuration is missing in {}", place.deploy_dir.display());
+        Err(Failure::new("NOT_DEPLOYED", message).hint("run `kq cluster deploy` first"))
     }
 }
 
@@ -73,7 +71,7 @@ impl Ask for State {
     }
 }
 
-/// What does the configuration say? `None` where there is none.
+/// Request: read the configuration file. The response is `None` if there is none.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Config(pub Place);
 
@@ -86,7 +84,7 @@ impl Ask for Config {
     }
 }
 
-/// The same, for other questions.
+/// Collects the service status.
 pub fn standing(place: &Place) -> Standing {
     let release = fs::read_link(place.current()).ok().as_deref().and_then(last_part);
     let disk = place.data_dirs.first().and_then(|dir| rustix::fs::statvfs(existing(dir)).ok());
@@ -103,21 +101,21 @@ pub fn standing(place: &Place) -> Standing {
 fn running(place: &Place, pid: Pid, current: Option<&str>) -> Option<Running> {
     let uptime = uptime(pid)?;
     let program = fs::read_link(proc(pid).join("exe")).ok();
-    // The program's path has no links in it.
+    // The path of the executable has its symlinks resolved.
     let releases = place.deploy_dir.join("releases");
     let releases = fs::canonicalize(&releases).unwrap_or(releases);
     let release = program.as_deref().and_then(|program| program.strip_prefix(releases).ok()?.iter().next());
     let release = release.map(|part| part.to_string_lossy().into_owned());
-    // Times of files and processes have steps of 10 ms.
+    // File and process timestamps have a resolution of 10 ms.
     let started = SystemTime::now() - uptime + Duration::from_millis(20);
     let changed = fs::metadata(place.config()).and_then(|meta| meta.modified()).is_ok_and(|at| at > started);
     let uid = fs::metadata(proc(pid)).map(|meta| meta.uid()).ok();
     let user = place.user.as_deref().filter(|user| ids(user).is_some_and(|(wanted, _)| Some(wanted) != uid));
     let outdated = match (&release, current) {
-        _ if user.is_some() => user.map(|user| format!("it does not run as {user}")),
-        (Some(from), Some(current)) if from != current => Some(format!("it runs {from}, and {current} is in place")),
+        _ if user.is_some() => user.map(|user| format!("it is not running as {user}")),
+        (Some(from), Some(current)) if from != current => Some(format!("it is running {from}, but the active release is {current}")),
         _ if program.is_some_and(|program| program.to_string_lossy().ends_with(" (deleted)")) => {
-            Some("its program was replaced".to_owned())
+            Some("its executable was replaced".to_owned())
         }
         _ => changed.then(|| "its configuration was changed".to_owned()),
     };
@@ -125,7 +123,7 @@ fn running(place: &Place, pid: Pid, current: Option<&str>) -> Option<Running> {
     Some(Running { pid: pid.as_raw_nonzero().get().unsigned_abs(), uptime_ms, release, outdated })
 }
 
-/// The cluster's kqd on this host.
+/// The pid of the cluster's kqd on this host.
 pub fn kqd(place: &Place) -> Option<Pid> {
     let config = place.config();
     process(|words| {
@@ -134,13 +132,13 @@ pub fn kqd(place: &Place) -> Option<Pid> {
     })
 }
 
-/// The process that looks after it, where systemd does not.
+/// The pid of the supervisor, which is used instead of systemd.
 pub fn keeper(place: &Place) -> Option<Pid> {
     let config = place.config();
     process(|words| words.len() > 2 && words[1] == crate::keeper::WORD && Path::new(&words[2]) == config)
 }
 
-/// The first process whose command line is as wanted; it has one word at least.
+/// The first process whose arguments satisfy `wanted`. The slice is never empty.
 fn process(wanted: impl Fn(&[String]) -> bool) -> Option<Pid> {
     fs::read_dir("/proc").ok()?.flatten().find_map(|entry| {
         let pid = entry.file_name().to_str()?.parse().ok()?;
@@ -155,10 +153,9 @@ fn proc(pid: Pid) -> PathBuf {
     PathBuf::from(format!("/proc/{}", pid.as_raw_nonzero()))
 }
 
-/// Since it started.
 fn uptime(pid: Pid) -> Option<Duration> {
     let stat = fs::read_to_string(proc(pid).join("stat")).ok()?;
-    // After the name in parentheses comes field 3; the start is field 22.
+    // The fields after the parenthesised name begin with field 3. Field 22 is the start time.
     let ticks: f64 = stat.rsplit_once(')')?.1.split_whitespace().nth(19)?.parse().ok()?;
     let up = since_boot_s();
     let started = ticks / rustix::param::clock_ticks_per_second().max(1) as f64;
@@ -169,7 +166,7 @@ fn last_part(path: &Path) -> Option<String> {
     Some(path.file_name()?.to_str()?.to_owned())
 }
 
-/// The path, or the nearest above it that is there.
+/// `path`, or its nearest existing ancestor.
 fn existing(path: &Path) -> &Path {
     path.ancestors().find(|path| path.exists()).unwrap_or(Path::new("/"))
 }

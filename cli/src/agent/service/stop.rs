@@ -1,4 +1,5 @@
-//! Stopping kqd: it gives its partitions away, flushes, and writes the mark that spares the next start a check.
+//! Stops kqd gracefully: it hands over leadership, flushes, and writes the clean shutdown marker that lets the next
+//! start skip log recovery.
 
 use super::ready::Probe;
 use super::state::{keeper, kqd};
@@ -12,29 +13,28 @@ use std::fs;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-/// How often to look whether it is gone.
+/// Interval between checks for the process exit.
 const LOOK: Duration = Duration::from_millis(10);
-/// A killed process is gone within this, unless its disk hangs.
+/// Time to wait after SIGKILL. Only a process blocked on a hung disk takes longer.
 const KILLED: Duration = Duration::from_secs(10);
 
-/// Stop kqd and wait until it is down.
+/// Request: stop kqd and wait until it has exited.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Stop {
-    /// Where it is.
     pub place: Place,
-    /// For so long, at most.
+    /// Maximum time to wait.
     pub within: Duration,
-    /// Kill it when it takes longer.
+    /// Kill kqd if it does not stop in time.
     pub force: bool,
-    /// Ask first, for so long at most, whether it may be stopped: who said so before may have changed its mind.
+    /// Wait for the pre-restart probe first, for at most `within`. An earlier result may be stale.
     pub probe: bool,
-    /// It is to be started again, by whoever comes next should this run not come to it.
+    /// The stop is part of a restart. If this run is interrupted, the next run starts kqd again.
     pub returns: bool,
 }
 
 impl Ask for Stop {
     const NAME: &'static str = "stop";
-    /// Whether it had to be killed.
+    /// Whether kqd had to be killed.
     type Answer = bool;
 
     fn silence(&self) -> Duration {
@@ -47,7 +47,7 @@ impl Ask for Stop {
             Probe::before(&place, within).answer(link)?;
         }
         if returns {
-            // Where it cannot be written, only this run knows.
+            // Best effort: without the marker, only this run knows that a restart is pending.
             let _ = fs::write(place.restarting(), "");
         } else {
             let _ = fs::remove_file(place.restarting());
@@ -56,22 +56,24 @@ impl Ask for Stop {
         if by_systemd {
             systemctl(&["stop", "--no-block", UNIT])?;
         }
-        // The keeper passes it on, and starts nobody any more. There may be one from before systemd was told of kqd.
+        // The supervisor forwards the signal and does not restart kqd. One may remain from before the unit was
+        // installed.
         if let Some(pid) = keeper(&place).or_else(|| if by_systemd { None } else { kqd(&place) }) {
             let _ = kill_process(pid, Signal::TERM);
         }
         if gone(&place, within) {
             return Ok(false);
         }
-        let message = format!("kqd still runs after {within:?}");
+        let message = format!("kqd is still running after {within:?}");
         let late = Failure { kind: Kind::TimedOut, ..Failure::new("TIMED_OUT", message) };
         if !force {
-            return Err(late.hint("--wait gives it longer; --force kills it then, and its next start checks the logs"));
+            return Err(late.hint("raise --wait to wait longer, or add --force to kill it after the timeout (its \
+                 next start then runs log recovery)"));
         }
         for pid in [keeper(&place), kqd(&place)].into_iter().flatten() {
             let _ = kill_process(pid, Signal::KILL);
         }
-        if gone(&place, KILLED) { Ok(true) } else { Err(late.because("not even a kill ended it")) }
+        if gone(&place, KILLED) { Ok(true) } else { Err(late.because("it did not exit after SIGKILL")) }
     }
 }
 

@@ -1,4 +1,4 @@
-//! kqd under systemd: its unit, and `systemctl`.
+//! Runs kqd under systemd: generates its unit file and calls `systemctl`.
 
 use super::Place;
 use crate::agent::{Ask, Link};
@@ -9,12 +9,11 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-/// The unit's name.
 pub const UNIT: &str = "kqd.service";
-/// Where units of the host's administrator are.
+/// The directory for administrator-installed units.
 const UNITS: &str = "/etc/systemd/system";
 
-/// The text of the unit.
+/// Renders the unit file.
 fn text(place: &Place) -> String {
     let user = place.user.as_ref().map(|user| format!("User={user}\n")).unwrap_or_default();
     // kqd runs without a failed data directory, except the first, which holds the metadata. For the others the unit only
@@ -64,7 +63,7 @@ fn owner(place: &Place) -> String {
     format!("kqd of cluster {} in {}", place.cluster, place.deploy_dir.display())
 }
 
-/// A path as one word of a unit.
+/// Quotes a path as a single argument in a unit file.
 fn word(path: &Path) -> String {
     let text = path.display().to_string().replace('%', "%%");
     if text.contains([' ', '"', '\'', '\\', '\t']) {
@@ -74,18 +73,17 @@ fn word(path: &Path) -> String {
     }
 }
 
-/// Let systemd know of kqd.
+/// Request: install or update the systemd unit.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Install {
-    /// Where kqd is.
     pub place: Place,
-    /// Only say whether it has to be done.
+    /// Only report whether a change is needed.
     pub dry_run: bool,
 }
 
 impl Ask for Install {
     const NAME: &'static str = "install";
-    /// Whether that changed anything, or would.
+    /// Whether the unit changed, or would change in a dry run.
     type Answer = bool;
 
     fn answer(self, _: &mut Link) -> Result<bool, Failure> {
@@ -96,9 +94,9 @@ impl Ask for Install {
             return Ok(false);
         }
         if !old.is_empty() && !old.contains(&format!("# {}\n", owner(&place))) {
-            let message = format!("{} is another kqd's", path.display());
+            let message = format!("{} belongs to another kqd deployment", path.display());
             return Err(Failure { kind: Kind::Preflight, ..Failure::new("UNIT", message) }
-                .hint("remove it, or write service = \"process\" into the topology"));
+                .hint("remove it, or set service = \"process\" in the topology"));
         }
         if !dry_run {
             let written = fs::write(&path, new);
@@ -110,10 +108,10 @@ impl Ask for Install {
 }
 
 impl Install {
-    /// Takes the unit away again, where it is this cluster's.
+    /// Disables and removes the unit if it belongs to this cluster.
     ///
     /// # Errors
-    /// When systemd refuses.
+    /// `systemctl` fails or the file cannot be removed.
     pub fn take_back(place: &Place) -> Result<(), Failure> {
         let path = Path::new(UNITS).join(UNIT);
         if !is_ours(place) {
@@ -126,20 +124,19 @@ impl Install {
     }
 }
 
-/// Start kqd with its host, or not.
+/// Request: enable or disable starting kqd at boot.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Boot {
-    /// Which kqd.
     pub place: Place,
-    /// From now on, or no more.
+    /// True to enable, false to disable.
     pub wanted: bool,
-    /// Only say whether it is so.
+    /// Only report whether the host is already in the wanted state.
     pub dry_run: bool,
 }
 
 impl Ask for Boot {
     const NAME: &'static str = "boot";
-    /// Whether it is as wanted now.
+    /// Whether the host is in the wanted state.
     type Answer = bool;
 
     fn answer(self, _: &mut Link) -> Result<bool, Failure> {
@@ -147,7 +144,7 @@ impl Ask for Boot {
         if !place.systemd {
             return super::boot::with_cron(&place, wanted, dry_run);
         }
-        // It may have been started by cron before.
+        // Remove any crontab line from before the switch to systemd.
         let _ = super::boot::with_cron(&place, false, dry_run);
         if !is_ours(&place) {
             return if wanted { Err(missing()) } else { Ok(true) };
@@ -159,7 +156,7 @@ impl Ask for Boot {
     }
 }
 
-/// Whether there is a unit, and this cluster's: a host has one only.
+/// Whether the unit exists and belongs to this cluster. A host has only one kqd unit.
 pub fn is_ours(place: &Place) -> bool {
     let text = fs::read_to_string(Path::new(UNITS).join(UNIT));
     text.is_ok_and(|text| text.contains(&format!("# {}\n", owner(place))))
@@ -172,7 +169,7 @@ pub fn runs_as_wanted(place: &Place) -> bool {
     user == place.user.as_deref()
 }
 
-/// Whether systemd runs kqd, or is about to.
+/// Whether the unit is active or in transition.
 pub fn is_kept(place: &Place) -> bool {
     if !is_ours(place) {
         return false;
@@ -183,29 +180,29 @@ pub fn is_kept(place: &Place) -> bool {
     })
 }
 
-/// There is no unit to start.
+/// The failure for a unit that is missing or belongs to another deployment.
 pub fn missing() -> Failure {
-    let message = format!("{UNITS}/{UNIT} is not there, or another kqd's");
-    Failure { kind: Kind::Preflight, ..Failure::new("UNIT", message) }.hint("`kq cluster deploy` puts it there")
+    let message = format!("{UNITS}/{UNIT} is missing or belongs to another kqd deployment");
+    Failure { kind: Kind::Preflight, ..Failure::new("UNIT", message) }.hint("`kq cluster deploy` installs it")
 }
 
-/// Why systemd could not start kqd, or keep it.
+/// The reason why the unit failed, if it did.
 pub fn trouble() -> Option<String> {
     let asked = ["show", "--property=SubState,Result,ExecMainStatus", UNIT];
     let said = Command::new("systemctl").args(asked).output().ok()?;
     let said = String::from_utf8_lossy(&said.stdout).into_owned();
     let value = |name: &str| said.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix('=')).unwrap_or("");
     let ended = matches!(value("SubState"), "auto-restart" | "failed" | "dead") && value("Result") != "success";
-    ended.then(|| format!("systemd says: {}, status {}", value("Result"), value("ExecMainStatus")))
+    ended.then(|| format!("systemd reports {}, exit status {}", value("Result"), value("ExecMainStatus")))
 }
 
-/// Runs `systemctl` to its end.
+/// Runs `systemctl` and waits for it to exit.
 pub fn systemctl(args: &[&str]) -> Result<(), Failure> {
     let command = format!("systemctl {}", args.join(" "));
     let failed = |why: &dyn std::fmt::Display| {
         Failure { kind: Kind::Remote, ..Failure::new("SYSTEMD", format!("`{command}` failed")) }
             .because(why)
-            .hint("write service = \"process\" into the topology where systemd does not run the machine")
+            .hint("set service = \"process\" in the topology if the host does not use systemd")
     };
     let said = Command::new("systemctl").args(args).output().map_err(|error| failed(&error))?;
     if said.status.success() { Ok(()) } else { Err(failed(&String::from_utf8_lossy(&said.stderr).trim())) }
@@ -216,7 +213,7 @@ mod tests {
     use super::*;
     use std::path::PathBuf;
 
-    /// systemd's own tool reads the unit; where there is none, its text is compared only.
+    /// Checks the unit's text, and runs `systemd-analyze verify` on it if that is installed.
     #[test]
     fn systemd_accepts_the_unit() {
         let dir = tempfile::tempdir().unwrap();

@@ -1,4 +1,4 @@
-//! Where to begin, found from the end: of a long log only the part that is wanted is read.
+//! Finds the start position by scanning backwards, so that only the requested part of a long log is read.
 
 use super::Filter;
 use super::series::Open;
@@ -6,7 +6,7 @@ use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt;
 
-/// The file, by its place among `files` (newest first), and the offset in it.
+/// Returns the index in `files` (newest first) and the offset at which to start reading.
 pub fn start(files: &[Open], filter: &Filter<'_>) -> io::Result<(usize, u64)> {
     let question = filter.question;
     let mut wanted = question.lines.unwrap_or(usize::MAX);
@@ -34,10 +34,10 @@ pub fn start(files: &[Open], filter: &Filter<'_>) -> io::Result<(usize, u64)> {
     Ok(start)
 }
 
-/// A file's lines, the last one first.
+/// Reads a file's lines in reverse order.
 struct Backward<'a> {
     file: &'a File,
-    /// The offset of what is held.
+    /// The file offset of the start of `held`.
     begin: u64,
     held: Vec<u8>,
 }
@@ -76,7 +76,7 @@ mod tests {
         format!("2026-01-02T03:{:02}:{:02}.000Z {level} note {n}\n", n / 60 % 60, n % 60)
     }
 
-    /// Three files of 1,000 notes: where the first wanted one is.
+    /// Checks the start position in three files of 1,000 lines each.
     fn check(dir: &Path, lines: Option<usize>, since: Option<usize>, level: Level, want: (usize, usize)) {
         let path = dir.join("server.log");
         let since = since.map(|n| note(n)[..24].to_owned());

@@ -1,5 +1,5 @@
-//! Lines of a log that kqd writes and rotates (`server.log`, `server.log.1`, …): the last ones, those of a time, and those
-//! that come. What is not wanted does not leave the host.
+//! Reads kqd's rotated server log (`server.log`, `server.log.1`, …): the last lines, a time range, or new lines as they
+//! are written. Lines are filtered on the host.
 
 mod back;
 mod series;
@@ -13,67 +13,67 @@ use std::io::{self, Read, Seek, SeekFrom};
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-/// A line begins with `2026-01-02T03:04:05.678Z`, a blank, and its level in five letters.
+/// Length of the timestamp. A line starts with `2026-01-02T03:04:05.678Z`, a space and a five-character level.
 pub const STAMP: usize = 24;
-/// How often a file that is followed is looked at.
+/// Poll interval when following a file.
 const LOOK: Duration = Duration::from_millis(100);
-/// So often something is said, so that a line to nobody is noticed.
+/// Interval between empty batches, sent so that a closed connection is detected.
 const ALIVE: Duration = Duration::from_secs(1);
 
-/// Which lines?
+/// Request: stream log lines.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Tail {
-    /// The newest file.
+    /// The path of the newest file.
     pub path: PathBuf,
-    /// The last ones, so many.
+    /// Only the last N lines.
     pub lines: Option<usize>,
-    /// From this stamp on.
+    /// Earliest timestamp, inclusive.
     pub since: Option<String>,
-    /// Up to this stamp.
+    /// Latest timestamp, inclusive.
     pub until: Option<String>,
-    /// Of this level, or a graver one.
+    /// Minimum level.
     pub level: Level,
-    /// Those that match this.
+    /// A regular expression that lines must match.
     pub grep: Option<String>,
-    /// Also those that will come, for ever.
+    /// Keep streaming new lines indefinitely.
     pub follow: bool,
-    /// What comes after this: where an earlier answer broke off.
+    /// Resume from this position, where an earlier stream was interrupted.
     pub after: Option<Place>,
 }
 
-/// How grave a note is.
+/// The severity of a log message.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, clap::ValueEnum)]
 pub enum Level {
-    /// Everything
+    /// All messages
     #[default]
     Debug,
-    /// Normal life, and graver
+    /// Informational messages, warnings and errors
     Info,
-    /// Something is off
+    /// Warnings and errors
     Warn,
-    /// Something failed
+    /// Errors only
     Error,
 }
 
-/// A place in a file, whatever it is called by now.
+/// A position in a log file that stays valid when the file is renamed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Place {
     pub inode: u64,
     pub offset: u64,
 }
 
-/// Goes before each parcel of whole lines; a last one without a parcel says that there will be none.
+/// Header sent before each frame of complete lines. The final header has `last` set and no frame follows it.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct Batch {
-    /// Where the lines end.
+    /// The position after these lines.
     pub place: Place,
-    /// All that was there has been told; what comes now is new.
+    /// All existing lines have been sent; these lines are new.
     pub live: bool,
-    /// Nothing follows.
+    /// Marks the end of the stream.
     pub last: bool,
 }
 
-/// Whose lines are wanted.
+/// Selects the lines that match a request.
 struct Filter<'a> {
     question: &'a Tail,
     grep: Option<Regex>,
@@ -98,7 +98,7 @@ impl Filter<'_> {
             && self.grep.as_ref().is_none_or(|grep| grep.is_match(String::from_utf8_lossy(line).trim_end()))
     }
 
-    /// No line before this one can be wanted.
+    /// Whether the line is older than `since`, so that no earlier line can match.
     fn is_before_all(&self, line: &[u8]) -> bool {
         let stamp = line.get(..STAMP).filter(|stamp| stamp.ends_with(b"Z") && stamp[10] == b'T');
         stamp.zip(self.question.since.as_ref()).is_some_and(|(stamp, since)| stamp < since.as_bytes())
@@ -111,7 +111,7 @@ impl Ask for Tail {
 
     fn answer(self, link: &mut Link) -> Result<(), Failure> {
         let grep = self.grep.as_ref().map(|text| Regex::new(text)).transpose();
-        let grep = grep.map_err(|error| Failure::usage("the pattern cannot be read").because(error))?;
+        let grep = grep.map_err(|error| Failure::usage("invalid pattern").because(error))?;
         let outcome = tell(&Filter { question: &self, grep }, link);
         let last = Batch { place: Place::default(), live: false, last: true };
         let failed =
@@ -119,7 +119,7 @@ impl Ask for Tail {
         link.send_json(&last).map_err(failed)?;
         outcome.map_err(|error| match error.kind() {
             io::ErrorKind::NotFound => {
-                Failure::new("NO_LOG", format!("there is no {}", self.path.display())).hint("has kqd run there?")
+                Failure::new("NO_LOG", format!("{} does not exist", self.path.display())).hint("check that kqd has been started on this host")
             }
             _ => failed(error),
         })
@@ -145,12 +145,12 @@ fn tell(filter: &Filter<'_>, link: &mut Link) -> io::Result<()> {
     });
     let (at, offset) = match (known, question.after) {
         (Some(known), _) => known,
-        // Rotated away meanwhile: what is left is new.
+        // The file has been rotated out, so all remaining files are newer.
         (None, Some(_)) => (files.len() - 1, 0),
         (None, None) => back::start(&files, filter)?,
     };
     files.truncate(at + 1);
-    let mut current = files.pop().expect("a file to begin with");
+    let mut current = files.pop().expect("at least one log file");
     current.file.seek(SeekFrom::Start(offset))?;
     let mut reader = Reader { place: Place { inode: current.inode, offset }, held: Vec::new(), told: Instant::now() };
     loop {
@@ -169,7 +169,7 @@ fn tell(filter: &Filter<'_>, link: &mut Link) -> io::Result<()> {
             continue;
         }
         if let Some(next) = newer(&question.path, &current)? {
-            // What was written between the last look and the rotation.
+            // Drain the lines written between the last read and the rotation.
             while reader.more(&mut current, filter, link, true)? {}
             reader.turn_to(&mut current, next);
             continue;
@@ -187,15 +187,15 @@ fn tell(filter: &Filter<'_>, link: &mut Link) -> io::Result<()> {
 }
 
 struct Reader {
-    /// Where the next line begins.
+    /// The start of the next line.
     place: Place,
-    /// A line that has no end yet.
+    /// An incomplete last line.
     held: Vec<u8>,
     told: Instant,
 }
 
 impl Reader {
-    /// Reads on; says whether there was anything.
+    /// Reads the next block and sends its matching lines. Returns false at the end of the file.
     fn more(&mut self, from: &mut Open, filter: &Filter<'_>, link: &mut Link, live: bool) -> io::Result<bool> {
         const BLOCK: u64 = 256 << 10;
         let read = (&mut from.file).take(BLOCK).read_to_end(&mut self.held)?;
@@ -213,7 +213,7 @@ impl Reader {
         Ok(read > 0)
     }
 
-    /// A last line that never got its end.
+    /// Sends a final line that has no trailing newline.
     fn rest(&mut self, filter: &Filter<'_>, link: &mut Link) -> io::Result<()> {
         let mut line = std::mem::take(&mut self.held);
         line.push(b'\n');

@@ -1,11 +1,11 @@
-//! A rotated log: the newest file under its own name, older ones with numbers that go up.
+//! A rotated log: the newest file has the base name, and older files have increasing numeric suffixes.
 
 use std::fs::File;
 use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-/// A file, by what stays when it is renamed.
+/// An open log file, identified by its inode so that renames do not matter.
 pub struct Open {
     pub file: File,
     pub inode: u64,
@@ -19,7 +19,7 @@ fn open(path: &Path) -> io::Result<Option<Open>> {
     }
 }
 
-/// All files, newest first. A rotation meanwhile neither hides one nor shows it twice.
+/// Opens all files, newest first. A concurrent rotation neither skips nor duplicates a file.
 pub fn series(path: &Path) -> io::Result<Vec<Open>> {
     let mut files: Vec<Open> = Vec::new();
     for n in 0.. {
@@ -34,7 +34,7 @@ pub fn series(path: &Path) -> io::Result<Vec<Open>> {
         match open(&name)? {
             Some(file) if files.iter().any(|known| known.inode == file.inode) => {}
             Some(file) => files.push(file),
-            // Between two renames the first name is free for a moment.
+            // The base name is briefly missing during a rotation.
             None if n == 0 => {}
             None => break,
         }
@@ -42,7 +42,7 @@ pub fn series(path: &Path) -> io::Result<Vec<Open>> {
     Ok(files)
 }
 
-/// The file that was begun after `current`; none while that is the newest.
+/// The file that follows `current`, or `None` if `current` is the newest.
 pub fn newer(path: &Path, current: &Open) -> io::Result<Option<Open>> {
     match open(path)? {
         Some(newest) if newest.inode != current.inode => {}
