@@ -1,6 +1,6 @@
-//! What a run has done, one file each under `runs/` beside the profiles: a line for the plan, one for each host and step,
-//! one for the end. Every line is on disk before the run goes on, so that `kq resume` knows what there was, whatever ended
-//! kq, and `kq audit` can tell of it.
+//! The journal of a run: one file under `runs/` in kq's configuration directory, with a line for the plan, one per host
+//! and step, and one for the result. Each line is synced before the run continues, so `kq resume` and `kq audit` see
+//! the progress however kq exited.
 
 use super::redact::redact;
 use crate::failure::{Failure, Kind};
@@ -14,99 +14,95 @@ use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-/// A line of the file.
+/// One line of the journal.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(tag = "event", rename_all = "snake_case")]
 pub enum Entry {
-    /// Always the first.
+    /// Always the first entry.
     Began(Began),
-    /// `kq resume` goes on from here.
+    /// `kq resume` continued the run here.
     Resumed {
-        /// Milliseconds since 1970.
+        /// Milliseconds since the Unix epoch.
         at_ms: i64,
-        /// Who asked for it.
+        /// The user who resumed the run.
         who: String,
     },
-    /// A host is through with a step.
+    /// A step finished on one host.
     Step(Outcome),
-    /// The run is over.
+    /// The run finished.
     Ended {
-        /// Milliseconds since 1970.
+        /// Milliseconds since the Unix epoch.
         at_ms: i64,
-        /// Why it did not get to its end.
+        /// The failure, if the run did not succeed.
         failure: Option<Failure>,
     },
 }
 
-/// What was ordered, and what was planned.
+/// The command and plan of a run.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Began {
-    /// The run's name.
+    /// The run id.
     pub id: String,
-    /// Milliseconds since 1970.
+    /// Milliseconds since the Unix epoch.
     pub at_ms: i64,
     /// `user@machine`.
     pub who: String,
-    /// The words after `kq`.
+    /// The arguments after `kq`.
     pub argv: Vec<String>,
-    /// Where they were typed.
+    /// The working directory.
     pub directory: PathBuf,
-    /// The cluster's file.
+    /// The topology file.
     pub topology: PathBuf,
-    /// The plan's first line.
+    /// The title of the plan.
     pub title: String,
-    /// Its steps, each with its hosts.
+    /// The title and hosts of each step.
     pub steps: Vec<(String, Vec<String>)>,
 }
 
-/// How a step went on a host.
+/// The outcome of a step on one host.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Outcome {
     /// The step's title.
     pub step: String,
-    /// The host.
     pub host: String,
-    /// How it ended.
     pub result: Word,
-    /// In a few words, or why not.
+    /// A short description, or the error message.
     pub detail: String,
-    /// How long it took.
     pub took_ms: u64,
 }
 
-/// How a step ended.
+/// The result of a step.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Word {
-    /// It was done.
+    /// The step was applied.
     Done,
-    /// It had been done before.
+    /// There was nothing to do.
     Already,
-    /// It could not be done.
+    /// The step failed.
     Failed,
-    /// In a dry run: it would be done.
+    /// Dry run only: the step would be applied.
     Due,
 }
 
-/// The open file of a run.
+/// The open journal of a run.
 pub struct Journal {
-    /// The run's name.
     pub id: String,
-    /// When the run began for the first time, in milliseconds since 1970.
+    /// When the run was first started, in milliseconds since the Unix epoch.
     pub began_ms: i64,
-    /// Locked for as long as the run is going on.
+    /// Locked while the run is in progress.
     file: Mutex<File>,
 }
 
-/// Who looks at a run has its lock for a moment. So often another moment is waited for.
+/// Number of attempts to lock a journal. Readers hold the lock briefly.
 const LOCK_TRIES: u32 = 20;
 
-/// Tries to lock a journal; true when another kq has it.
+/// Tries to lock a journal. Returns true if another kq holds the lock.
 fn is_held(file: &File, lock: FlockOperation) -> bool {
     flock(file, lock) == Err(rustix::io::Errno::WOULDBLOCK)
 }
 
-/// The directory of all runs.
+/// The directory that holds the journals.
 fn home() -> PathBuf {
     config_home().join("runs")
 }
@@ -118,14 +114,14 @@ fn path(dir: &Path, id: &str) -> PathBuf {
 fn failed(path: &Path, error: &io::Error) -> Failure {
     Failure::new("JOURNAL", format!("cannot write the run's journal {}", path.display()))
         .because(error)
-        .hint("KQ_CONFIG_HOME names another directory for kq's own files")
+        .hint("set KQ_CONFIG_HOME to use another directory for kq's files")
 }
 
 impl Journal {
-    /// Begins a file of its own for a run; `began` gets the run's name.
+    /// Creates the journal of a new run and assigns the run id.
     ///
     /// # Errors
-    /// When it cannot be written: then nothing must happen.
+    /// The journal cannot be written. The run must not start in that case.
     pub fn begin(mut began: Began) -> Result<Journal, Failure> {
         let dir = home();
         fs::create_dir_all(&dir).map_err(|error| failed(&dir, &error))?;
@@ -139,7 +135,7 @@ impl Journal {
                 Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
                 Err(error) => return Err(failed(&path, &error)),
                 Ok(file) => {
-                    // Some file systems have no locks: one goes on without then.
+                    // Continue without a lock on file systems that do not support locking.
                     let _ = flock(&file, FlockOperation::LockExclusive);
                     let journal = Journal { id: began.id.clone(), began_ms: began.at_ms, file: Mutex::new(file) };
                     journal.write(&Entry::Began(began))?;
@@ -150,10 +146,10 @@ impl Journal {
         }
     }
 
-    /// Goes on with the file of a run that did not get to its end, and tells what it came to.
+    /// Reopens the journal of an unfinished run and returns the outcomes recorded so far.
     ///
     /// # Errors
-    /// When there is none, or somebody is at it.
+    /// The run does not exist or is still in progress.
     pub fn resume(id: &str, who: String) -> Result<(Journal, Vec<Outcome>), Failure> {
         let run = Run::load(id)?;
         let path = path(&home(), &run.began.id);
@@ -168,16 +164,16 @@ impl Journal {
         }
         let Run { began, outcomes, .. } = run;
         let journal = Journal { id: began.id, began_ms: began.at_ms, file: Mutex::new(file) };
-        // A line that was cut off must not swallow the next one.
+        // Terminate a truncated last line so that it does not corrupt the next entry.
         journal.raw(b"\n")?;
         journal.write(&Entry::Resumed { at_ms: now_ms(), who })?;
         Ok((journal, outcomes))
     }
 
-    /// Adds a line, and waits until it is on disk.
+    /// Appends an entry and syncs it to disk.
     ///
     /// # Errors
-    /// When it is not.
+    /// The write or the sync fails.
     pub fn write(&self, entry: &Entry) -> Result<(), Failure> {
         let mut value = serde_json::to_value(entry).map_err(|error| failed(Path::new(&self.id), &error.into()))?;
         redact(&mut value);
@@ -190,31 +186,30 @@ impl Journal {
     }
 }
 
-/// A run as its file tells it.
+/// A run, as read from its journal.
 #[derive(Clone, Debug)]
 pub struct Run {
-    /// What was ordered.
     pub began: Began,
-    /// How each host went through each step, in the order of their ends.
+    /// The outcome of each step on each host, in completion order.
     pub outcomes: Vec<Outcome>,
-    /// The last word: when, and why it failed. `None` while it runs, or when kq was ended.
+    /// The end time and the failure, if any. `None` while the run is in progress or if kq was killed.
     pub ended: Option<(i64, Option<Failure>)>,
-    /// Whether a kq is at it.
+    /// Whether a kq process is executing the run.
     pub live: bool,
 }
 
 impl Run {
-    /// Reads a run's file.
+    /// Reads a run's journal.
     ///
     /// # Errors
-    /// When there is none.
+    /// The run does not exist.
     pub fn load(id: &str) -> Result<Run, Failure> {
         let named = !id.is_empty() && id.chars().all(|c| c.is_ascii_alphanumeric() || c == '-');
         let run = if named { Run::of_file(&path(&home(), id)) } else { None };
-        run.ok_or_else(|| Failure::usage(format!("there is no run {id}")).hint("`kq audit` lists them"))
+        run.ok_or_else(|| Failure::usage(format!("run {id} does not exist")).hint("`kq audit` lists the runs"))
     }
 
-    /// All runs, the oldest first.
+    /// All runs, oldest first.
     pub fn all() -> Vec<Run> {
         let files = fs::read_dir(home()).into_iter().flatten().flatten();
         let mut runs: Vec<Run> = files.filter_map(|file| Run::of_file(&file.path())).collect();
@@ -231,7 +226,7 @@ impl Run {
     }
 
     fn read(text: &str) -> Option<Run> {
-        // A crash may have cut the last line off.
+        // A crash may have truncated the last line.
         let mut entries = text.lines().filter_map(|line| serde_json::from_str(line).ok());
         let Some(Entry::Began(began)) = entries.next() else { return None };
         let mut run = Run { began, outcomes: Vec::new(), ended: None, live: false };
@@ -246,12 +241,12 @@ impl Run {
         Some(run)
     }
 
-    /// Whether it got to its end.
+    /// Whether the run finished successfully.
     pub fn is_done(&self) -> bool {
         matches!(self.ended, Some((_, None)))
     }
 
-    /// In a word or two.
+    /// The run's status, as shown by `kq audit`.
     pub fn result(&self) -> &'static str {
         match &self.ended {
             Some((_, None)) => "done",
@@ -261,17 +256,17 @@ impl Run {
         }
     }
 
-    /// Why it cannot be resumed while somebody is at it.
+    /// The failure for an attempt to resume a run that is still in progress.
     pub fn is_going_on(&self) -> Failure {
         let Began { id, title, who, .. } = &self.began;
-        let failure = Failure::new("RUNNING", format!("run {id} is still going on: {title}, by {who}"));
-        Failure { kind: Kind::Preflight, ..failure }.hint(format!("`kq audit {id}` tells how far it is"))
+        let failure = Failure::new("RUNNING", format!("run {id} is still in progress: {title}, started by {who}"));
+        Failure { kind: Kind::Preflight, ..failure }.hint(format!("`kq audit {id}` shows its progress"))
     }
 
-    /// Forgets it.
+    /// Deletes the run's journal.
     ///
     /// # Errors
-    /// When its file stays.
+    /// The file cannot be removed.
     pub fn forget(&self) -> Result<(), Failure> {
         let path = path(&home(), &self.began.id);
         fs::remove_file(&path).map_err(|error| failed(&path, &error))

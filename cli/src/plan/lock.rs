@@ -1,4 +1,4 @@
-//! This end of a host's lock: a line of its own, on which a thread renews it while the run goes on.
+//! The client side of a host's lock. A thread renews the lock over a dedicated connection during the run.
 
 use crate::agent::lock::{Holder, Lock, RENEW};
 use crate::failure::Failure;
@@ -8,22 +8,22 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
 use std::time::Duration;
 
-/// A host that is cut off cannot take its lock back: the run ends without its word after this.
+/// How long to wait for a host to confirm the release of its lock. An unreachable host never does.
 const GIVE_BACK_WITHIN: Duration = Duration::from_secs(2);
 
-/// The lock of one host, for as long as this lives.
+/// Holds the lock of one host until dropped.
 pub struct Held {
-    /// Dropped to give the lock back.
+    /// Dropped to release the lock.
     keep: Option<Sender<()>>,
     given_back: Receiver<()>,
     lost: Arc<Mutex<Option<Failure>>>,
 }
 
 impl Held {
-    /// Takes the lock.
+    /// Acquires the lock.
     ///
     /// # Errors
-    /// Says who has it.
+    /// Another run holds the lock. The failure names it.
     pub fn take(host: &Arc<dyn Host>, cluster: &str, holder: &Holder) -> Result<Held, Failure> {
         let mut agent = Agent::start(host)?;
         agent.begin(&Lock { cluster: cluster.to_owned(), holder: holder.clone() })?;
@@ -49,10 +49,10 @@ impl Held {
         Ok(Held { keep: Some(keep), given_back, lost })
     }
 
-    /// Whether it is still ours.
+    /// Checks that the lock is still held.
     ///
     /// # Errors
-    /// Says who has it now, or that the connection broke.
+    /// Another run has taken the lock, or the connection was lost.
     pub fn check(&self) -> Result<(), Failure> {
         self.lost.lock().unwrap_or_else(PoisonError::into_inner).clone().map_or(Ok(()), Err)
     }
@@ -65,7 +65,7 @@ impl Drop for Held {
     }
 }
 
-/// The host's word: the lock is ours, or the question's end with the reason why not.
+/// Reads the agent's reply: either a confirmation of the lock or the final response with the failure.
 fn granted(agent: &mut Agent) -> Result<(), Failure> {
     let answer: serde_json::Value = match agent.link().receive_json() {
         Ok(answer) => answer,
@@ -77,6 +77,6 @@ fn granted(agent: &mut Agent) -> Result<(), Failure> {
     let ended: Result<Result<(), Failure>, _> = serde_json::from_value(answer);
     Err(match ended {
         Ok(Err(failure)) => failure.on(agent.host().name()),
-        _ => agent.broken(std::io::Error::other("it ended the lock by itself")),
+        _ => agent.broken(std::io::Error::other("the agent released the lock unexpectedly")),
     })
 }

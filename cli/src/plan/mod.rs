@@ -1,6 +1,6 @@
-//! A run over hosts that reads as the runbook: steps in order, each on all of its hosts at once. The plan is told before
-//! anything happens; a step first looks whether it is done already, so that the same run may go on after whatever broke
-//! it ([`journal`]); a lock on each host keeps other operators off ([`lock`]).
+//! Plans: ordered steps, each run on all of its hosts in parallel. The plan is printed before anything changes. Each
+//! step first checks whether it is already done, so an interrupted run can be resumed ([`journal`]). A lock on each
+//! host excludes other operators ([`lock`]).
 
 pub mod journal;
 mod lock;
@@ -18,50 +18,50 @@ pub use site::{Site, enter, visit};
 use crate::failure::Failure;
 use crate::topology::{Node, Topology};
 
-/// One thing that is done on a host.
+/// One operation on a host.
 pub trait Step: Send + Sync {
-    /// What it is, as an order: `Start kqd`.
+    /// The title, in the imperative: `Start kqd`.
     fn title(&self) -> String;
 
-    /// Says why there is nothing to do on this host, when that is so. Changes nothing.
+    /// Returns a reason if there is nothing to do on this host. Makes no changes.
     ///
     /// # Errors
-    /// When the host cannot be looked at, or what is found there must not be touched.
+    /// The host cannot be inspected, or its state makes the step unsafe.
     fn done(&self, site: &mut Site<'_>) -> Result<Option<String>, Failure>;
 
-    /// Whether a host gets through it only when others do, too: all begin at once then, however many at a time were asked
-    /// for.
+    /// Whether the step can only complete on one host if it also runs on the others. If so, it starts on all hosts at
+    /// once, ignoring the concurrency limit.
     fn together(&self) -> bool {
         false
     }
 
-    /// Does it, and says in a few words what came of it.
+    /// Performs the step and returns a short description of the result.
     ///
     /// # Errors
-    /// Why not, and what to do next.
+    /// The step failed.
     fn apply(&self, site: &mut Site<'_>) -> Result<String, Failure>;
 
-    /// Stands in for [`Step::apply`] in a dry run: makes the checks that it would make, and notes its effect in
-    /// [`Site::planned`] so that later steps decide as they would in the real run.
+    /// Replaces [`Step::apply`] in a dry run. Performs the same checks and records the effect in
+    /// [`HostContext::planned`], so that later steps decide as they would in a real run.
     ///
     /// # Errors
-    /// What the real run would fail with.
+    /// The failure that a real run would have.
     fn rehearse(&self, _: &mut Site<'_>) -> Result<String, Failure> {
         Ok(String::new())
     }
 }
 
-/// A step and the hosts it concerns, by their places in the plan.
+/// A step and the indexes of its hosts in the plan's nodes.
 struct Planned {
     step: Box<dyn Step>,
     on: Vec<usize>,
 }
 
-/// What is going to happen.
+/// The steps of a run and the nodes they apply to.
 pub struct Plan {
-    /// In one line: `start cluster prod`.
+    /// A one-line summary: `start cluster prod`.
     title: String,
-    /// What follows the command line when the run is resumed: what it found out by itself, and may not find again.
+    /// Arguments appended to the command line on resume. They pin choices that the run made and might not make again.
     settled: Vec<String>,
     cluster: Topology,
     nodes: Vec<Node>,
@@ -69,21 +69,21 @@ pub struct Plan {
 }
 
 impl Plan {
-    /// A plan without steps for some nodes of a cluster.
+    /// Creates an empty plan for some nodes of a cluster.
     pub fn new(title: impl Into<String>, cluster: &Topology, nodes: &[&Node]) -> Plan {
-        assert!(!nodes.is_empty(), "a plan without hosts");
+        assert!(!nodes.is_empty(), "a plan needs at least one host");
         let nodes = nodes.iter().map(|node| (*node).clone()).collect();
         Plan { title: title.into(), settled: Vec::new(), cluster: cluster.clone(), nodes, steps: Vec::new() }
     }
 
-    /// The run chose this itself; a run that goes on with it is given it as a further word.
+    /// Records a choice that the run made, as an extra argument to use on resume.
     #[must_use]
     pub fn settled(mut self, word: impl Into<String>) -> Plan {
         self.settled.push(word.into());
         self
     }
 
-    /// The next step is for all hosts at once.
+    /// Adds a step that runs on all hosts.
     #[must_use]
     pub fn all(mut self, step: impl Step + 'static) -> Plan {
         let on = (0..self.nodes.len()).collect();
@@ -91,16 +91,16 @@ impl Plan {
         self
     }
 
-    /// The next step is for one of the nodes.
+    /// Adds a step that runs on node `id` only.
     #[must_use]
     pub fn one(mut self, id: i32, step: impl Step + 'static) -> Plan {
         let at = self.nodes.iter().position(|node| node.id == id);
-        let on = vec![at.expect("a node of this plan")];
+        let on = vec![at.expect("the node is part of the plan")];
         self.steps.push(Planned { step: Box::new(step), on });
         self
     }
 
-    /// The hosts of a step by their names.
+    /// The host names of a step.
     fn hosts(&self, planned: &Planned) -> Vec<String> {
         planned.on.iter().map(|at| self.nodes[*at].host.clone()).collect()
     }

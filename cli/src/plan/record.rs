@@ -1,5 +1,5 @@
-//! A run's record: its journal, and the name under which it holds the hosts' locks. Also for a command that changes hosts
-//! in one go and tells of it in its own way.
+//! A run's journal and its identity as a lock holder. Also used by commands that change hosts without a plan and print
+//! their own output.
 
 use super::journal::{Began, Entry, Journal, Outcome, Word};
 use super::lock::Held;
@@ -12,34 +12,33 @@ use crate::topology::Topology;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Of a title, as much stands in the lock of a host.
+/// Maximum length of the title stored in a host's lock.
 const TITLE_CHARS_MAX: usize = 200;
 
-/// An open record.
+/// The journal and lock identity of a run in progress.
 pub struct Record {
     pub(super) journal: Journal,
     pub(super) holder: Holder,
-    /// What the run came to before it was resumed.
+    /// The outcomes recorded before the run was resumed.
     pub(super) earlier: Vec<Outcome>,
 }
 
-/// What is going to happen.
+/// Describes a run that is about to start.
 pub struct Intent<'a> {
-    /// Whose hosts.
     pub cluster: &'a Topology,
-    /// In one line.
+    /// A one-line summary.
     pub title: &'a str,
-    /// Each step with its hosts.
+    /// The title and hosts of each step.
     pub steps: Vec<(String, Vec<String>)>,
-    /// Words that follow the command line when the run is resumed.
+    /// Arguments appended to the command line on resume.
     pub settled: &'a [String],
 }
 
 impl Record {
-    /// Begins one, or goes on with that of the run which is resumed.
+    /// Creates a journal, or reopens that of the run `resumes`.
     ///
     /// # Errors
-    /// When it cannot be written: then nothing must happen.
+    /// The journal cannot be written. The run must not start in that case.
     pub fn open(intent: Intent<'_>, resumes: Option<&str>) -> Result<Record, Failure> {
         let (title, facts) = (intent.title.to_owned(), Facts::here());
         let who = format!("{}@{}", facts.user, facts.hostname);
@@ -60,24 +59,24 @@ impl Record {
                 (Journal::begin(began)?, Vec::new())
             }
         };
-        // Whoever is kept off reads a line, not the whole list of hosts.
+        // A blocked operator should see one line, not the full list of hosts.
         let title = title.chars().take(TITLE_CHARS_MAX).collect();
         let holder = Holder { who, run: journal.id.clone(), title, since_ms: now_ms() };
         Ok(Record { journal, holder, earlier })
     }
 
-    /// Keeps other operators off a host, until it is dropped.
+    /// Locks a host against other operators until the result is dropped.
     ///
     /// # Errors
-    /// Says who is at work there.
+    /// Another run holds the lock. The failure names it.
     pub fn lock(&self, host: &Arc<dyn Host>, cluster: &Topology) -> Result<Held, Failure> {
         Held::take(host, &cluster.name, &self.holder)
     }
 
-    /// A host is through with a step, in a few words.
+    /// Records the outcome of a step on a host.
     ///
     /// # Errors
-    /// When that cannot be written down.
+    /// The journal cannot be written.
     pub fn through(
         &self,
         step: &str,
@@ -97,15 +96,15 @@ impl Record {
         }))
     }
 
-    /// The run is over; says how it goes on after a failure.
+    /// Records the end of the run. On failure, adds a hint on how to resume.
     ///
     /// # Errors
-    /// That of the run, or that this could not be written down.
+    /// The run failed, or the journal cannot be written.
     pub fn end(self, result: Result<(), Failure>) -> Result<(), Failure> {
         self.journal.write(&Entry::Ended { at_ms: now_ms(), failure: result.as_ref().err().cloned() })?;
         result.map_err(|mut failure| {
             let resume = format!("`kq resume {}`", self.journal.id);
-            let hint = failure.hint.take().map_or(format!("{resume} goes on"), |hint| format!("{hint}; then {resume}"));
+            let hint = failure.hint.take().map_or(format!("continue with {resume}"), |hint| format!("{hint}; then {resume}"));
             failure.hint(hint)
         })
     }

@@ -1,13 +1,13 @@
-//! Nothing secret is written into the journal: what follows a name that sounds like a secret is left out.
+//! Keeps secrets out of the journal by hiding the values of keys whose names suggest a secret.
 
 use regex_lite::Regex;
 use serde_json::Value;
 use std::sync::OnceLock;
 
-/// Stands where a secret was.
+/// Replaces a secret value.
 pub const HIDDEN: &str = "[hidden]";
 
-/// Hides secrets in all texts of a document.
+/// Hides secrets in every string of a JSON value.
 pub fn redact(value: &mut Value) {
     match value {
         Value::String(text) => *text = redacted(text),
@@ -22,7 +22,7 @@ fn redacted(text: &str) -> String {
     static SECRET: OnceLock<Regex> = OnceLock::new();
     let secret = SECRET.get_or_init(|| {
         let names = r"(?i)([\w.-]*(?:password|passwd|secret|token|credential|jaas\.config)[\w.-]*\s*[=:]\s*)";
-        Regex::new(&format!(r#"{names}("[^"]*"|'[^']*'|\S+)"#)).expect("a sound pattern")
+        Regex::new(&format!(r#"{names}("[^"]*"|'[^']*'|\S+)"#)).expect("a valid regular expression")
     });
     secret.replace_all(text, format!("${{1}}{HIDDEN}")).into_owned()
 }

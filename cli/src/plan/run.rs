@@ -1,5 +1,5 @@
-//! Carries a plan out: each step on all of its hosts at once, the next one when all are through. The first step that fails
-//! somewhere is the last.
+//! Executes a plan. Each step runs on its hosts in parallel, and the next starts when all have finished. The run stops
+//! after the first step that fails on any host.
 
 use super::journal::{Entry, Outcome, Word};
 use super::record::{Intent, Record};
@@ -15,30 +15,30 @@ use serde_json::json;
 use std::sync::{Mutex, PoisonError};
 use std::time::Instant;
 
-/// How a plan is to be carried out.
+/// Options for executing a plan.
 pub struct Order<'a> {
-    /// How to reach the hosts, and how many at a time.
+    /// Connection and concurrency flags.
     pub hosts: &'a HostArgs,
-    /// Tell what would happen, and change nothing.
+    /// Report what would happen without changing anything.
     pub dry_run: bool,
-    /// The run that this one continues.
+    /// The id of the run to resume.
     pub resumes: Option<&'a str>,
 }
 
 const OUTCOMES: &[Column<Outcome>] = &[
-    Column::new("step", "string: what was to be done", |o| json!(o.step)),
-    Column::new("host", "string: its name for ssh", |o| json!(o.host)),
-    Column::new("result", "string: done, already (nothing was to be done), failed, or due (--dry-run)", |o| {
+    Column::new("step", "string: the title of the step", |o| json!(o.step)),
+    Column::new("host", "string: the ssh destination", |o| json!(o.host)),
+    Column::new("result", "string: done, already (nothing to do), failed, or due (--dry-run)", |o| {
         json!(o.result)
     }),
-    Column::new("detail", "string: what came of it", |o| json!(o.detail)),
-    Column::new("took_ms", "integer: how long it took, in milliseconds", |o| json!(o.took_ms)),
+    Column::new("detail", "string: a description of the result", |o| json!(o.detail)),
+    Column::new("took_ms", "integer: duration in milliseconds", |o| json!(o.took_ms)),
 ];
 
-/// Tells the plan and carries it out.
+/// Prints the plan and executes it.
 ///
 /// # Errors
-/// That of the first step that failed, with its host, the reason and what to do next.
+/// The failure of the first step that failed, with its host, cause and hint.
 pub fn run(ui: &mut Ui, plan: &Plan, order: &Order<'_>) -> Result<(), Failure> {
     if ui.wants_schema() {
         return ui.rows(OUTCOMES, &[]);
@@ -91,12 +91,12 @@ fn perform(
     Failure::of_hosts(ui, failures, plan.nodes.len()).map_err(|mut failure| {
         if order.resumes.is_none() {
             failure.hint.get_or_insert_with(|| {
-                format!("nothing was done: -x {} goes on without, or bring them back", out.join(","))
+                format!("nothing was changed: fix these hosts, or exclude them with -x {}", out.join(","))
             });
         }
         failure
     })?;
-    ui.detail(format!("connected within {:?}", connecting.elapsed()));
+    ui.detail(format!("connected in {:?}", connecting.elapsed()));
     for planned in &plan.steps {
         let title = planned.step.title();
         story.step(&title, planned.on.len());
@@ -119,7 +119,7 @@ fn perform(
     Ok(())
 }
 
-/// One step on one host.
+/// Runs one step on one host.
 fn one(planned: &Planned, site: &mut Site<'_>, dry_run: bool) -> (Outcome, Option<Failure>) {
     let began = Instant::now();
     let step = planned.step.as_ref();

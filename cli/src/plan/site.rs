@@ -1,4 +1,4 @@
-//! A host while a run is at work on it.
+//! Per-host state during a run.
 
 use super::journal::{Outcome, Word};
 use super::lock::Held;
@@ -11,61 +11,60 @@ use crate::time::now_ms;
 use crate::topology::{Node, Service, Topology, cluster_of};
 use std::sync::Arc;
 
-/// One host: its node, and kq's agent there.
+/// A host in a run: its node and its agent.
 pub struct Site<'a> {
-    /// The whole cluster.
     pub cluster: &'a Topology,
     /// The node on this host.
     pub node: &'a Node,
-    /// Answers questions, as root where that is needed.
+    /// Runs as root if necessary.
     pub agent: Agent,
-    /// Where things are there, and who runs them.
     pub place: Place,
-    /// Whether the run had begun before, and was broken off.
+    /// Whether the run is being resumed after an interruption.
     pub resumed: bool,
     /// In a dry run, what earlier steps would have changed.
     pub planned: PlannedChanges,
-    /// The steps that this host was through with by then.
+    /// Titles of the steps that this host completed before the run was resumed.
     through: Vec<String>,
     began_ms: i64,
     lock: Option<Held>,
     story: &'a Story<'a>,
 }
 
-/// Changes to a host that a dry run has only pretended to make.
+/// Changes to a host that a dry run has simulated.
 #[derive(Debug, Default)]
 pub struct PlannedChanges {
     /// The configuration was rewritten.
     pub config: bool,
-    /// This release was put in use.
+    /// This release was activated.
     pub release: Option<String>,
     /// kqd was stopped.
     pub stopped: bool,
 }
 
-/// How the run began.
+/// Parameters of the run that are the same for all hosts.
 #[derive(Clone, Copy)]
 pub(super) struct Begin<'a> {
     pub reach: Reach,
     pub at_ms: i64,
     pub resumed: bool,
-    /// What it came to before it was resumed.
+    /// The outcomes recorded before the run was resumed.
     pub earlier: &'a [Outcome],
 }
 
-/// kq's agent on a node's host, as root where whoever logs in could not change what is kqd's; and where things are there.
+/// Starts the agent on a node's host and returns it with the node's deployment. The agent runs as root if the login
+/// user cannot manage kqd.
 ///
 /// # Errors
-/// When the host cannot be used, sudo wants a password, or another cluster is there.
+/// The host is unusable, sudo requires a password, or another cluster is deployed there.
 pub fn enter(cluster: &Topology, node: &Node, host: &Arc<dyn Host>) -> Result<(Agent, Place), Failure> {
     let (agent, place, as_root) = arrive(cluster, node, host)?;
     only_ours(if as_root { Agent::start_as_root(host)? } else { agent }, place)
 }
 
-/// The same, to look only: what is for root to see stays unseen where sudo does not let us.
+/// Like [`start_agent`], for read-only use. Falls back to the login user if sudo fails.
 ///
 /// # Errors
-/// When the host cannot be used, or another cluster is there.
+/// The host is unusable, or another cluster is deployed there.
 pub fn visit(cluster: &Topology, node: &Node, reach: Reach) -> Result<(Agent, Place), Failure> {
     let host = connect(&node.host, reach)?;
     let (agent, place, as_root) = arrive(cluster, node, &host)?;
@@ -84,22 +83,22 @@ fn arrive(cluster: &Topology, node: &Node, host: &Arc<dyn Host>) -> Result<(Agen
     let as_root = agent.facts.uid != 0 && (systemd || other_user);
     let mut place = Place::of(cluster, node, systemd);
     if as_root {
-        // Root is for setting it up only.
+        // Root is only used for setup; kqd runs as the login user.
         place.user.get_or_insert_with(|| agent.facts.user.clone());
     }
     Ok((agent, place, as_root))
 }
 
-/// Two clusters in the same folders would stop, overwrite and delete each other.
+/// Two clusters in the same directories would stop, overwrite and delete each other.
 fn only_ours(mut agent: Agent, place: Place) -> Result<(Agent, Place), Failure> {
     let there = agent.ask(&Config(place.clone()))?;
     match there.as_deref().and_then(cluster_of).filter(|other| *other != place.cluster) {
         None => Ok((agent, place)),
         Some(other) => {
             let (dir, config) = (place.deploy_dir.display(), place.config());
-            let message = format!("{dir} has cluster {other}, not {}", place.cluster);
+            let message = format!("{dir} belongs to cluster {other}, not {}", place.cluster);
             let hint = format!(
-                "name other folders and ports in the topology; or, when it is the same cluster by another name, remove {}",
+                "choose other directories and ports in the topology, or, if the cluster was only renamed, remove {}",
                 config.display()
             );
             let failure = Failure { kind: Kind::Preflight, ..Failure::new("OTHER_CLUSTER", message) };
@@ -109,7 +108,7 @@ fn only_ours(mut agent: Agent, place: Place) -> Result<(Agent, Place), Failure> 
 }
 
 impl<'a> Site<'a> {
-    /// Connects, and takes the host's lock where the run changes something.
+    /// Connects to the host, and takes its lock if `holder` is given.
     pub(super) fn open(
         cluster: &'a Topology,
         node: &'a Node,
@@ -138,10 +137,10 @@ impl<'a> Site<'a> {
         })
     }
 
-    /// The state of kqd on the host; in a dry run, as it would be after the earlier steps.
+    /// The status of kqd on the host. In a dry run, includes the simulated effects of earlier steps.
     ///
     /// # Errors
-    /// When the host does not answer.
+    /// The host does not respond.
     pub fn state(&mut self) -> Result<Standing, Failure> {
         let mut state = self.agent.ask(&State(self.place.clone()))?;
         let planned = &self.planned;
@@ -156,22 +155,22 @@ impl<'a> Site<'a> {
         Ok(state)
     }
 
-    /// Tells the user something that happens in the middle of a step.
+    /// Prints a progress message in the middle of a step.
     pub fn say(&self, text: &str) {
         self.story.say(&self.node.host, text);
     }
 
-    /// Whether the host was through with a step whose title begins so, before the run was resumed.
+    /// Whether the host completed a step whose title starts with `title` before the run was resumed.
     pub fn was_through(&self, title: &str) -> bool {
         self.through.iter().any(|step| step.starts_with(title))
     }
 
-    /// For how long the run has been going, in milliseconds, also before it was resumed.
+    /// Milliseconds since the run was first started.
     pub fn run_age_ms(&self) -> u64 {
         u64::try_from(now_ms() - self.began_ms).unwrap_or(0)
     }
 
-    /// Whether the host is still ours alone.
+    /// Checks that the host's lock is still held.
     pub fn check_lock(&self) -> Result<(), Failure> {
         self.lock.as_ref().map_or(Ok(()), Held::check)
     }

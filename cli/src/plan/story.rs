@@ -1,4 +1,4 @@
-//! What the user sees of a run: the plan, then a line for each host and step. On a terminal a bar moves below them.
+//! Progress output of a run: the plan, then one line per host and step. A terminal also shows a progress bar.
 
 use super::Plan;
 use super::journal::{Outcome, Word};
@@ -6,7 +6,7 @@ use crate::ui::{Progress, Ui};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-/// Tells of a run, from all of its threads.
+/// Prints the progress of a run. Shared by all of its threads.
 pub struct Story<'a> {
     ui: &'a Ui,
     width: usize,
@@ -14,13 +14,12 @@ pub struct Story<'a> {
 }
 
 impl<'a> Story<'a> {
-    /// A story of these hosts.
     pub fn new(ui: &'a Ui, plan: &Plan) -> Story<'a> {
         let width = plan.nodes.iter().map(|node| node.host.chars().count()).max().unwrap_or(0);
         Story { ui, width, bar: Mutex::new(None) }
     }
 
-    /// The plan, before anything happens.
+    /// Prints the plan.
     pub fn plan(&self, plan: &Plan, run: Option<&str>) {
         let run = run.map(|run| format!("   run {run}")).unwrap_or_default();
         self.ui.note(format!("Plan: {}{run}", plan.title));
@@ -31,23 +30,23 @@ impl<'a> Story<'a> {
         }
     }
 
-    /// A step begins on so many hosts.
+    /// Reports the start of a step on `hosts` hosts.
     pub fn step(&self, title: &str, hosts: usize) {
         self.ui.note(format!("+ {title}"));
         *self.bar() = Some((self.ui.progress(title, hosts as u64), 0));
     }
 
-    /// The step is over.
+    /// Removes the progress bar at the end of a step.
     pub fn step_over(&self) {
         *self.bar() = None;
     }
 
-    /// Something that happens meanwhile.
+    /// Prints a message about one host.
     pub fn say(&self, host: &str, text: &str) {
         self.line(&format!("  - {host:width$}  {text}", width = self.width));
     }
 
-    /// A host is through with the step.
+    /// Prints the outcome of the step on one host.
     pub fn outcome(&self, outcome: &Outcome) {
         let word = match outcome.result {
             Word::Done => "done  ",

@@ -1,4 +1,4 @@
-//! What is put on hosts: a release that is installed here, or where there is none, the programs that kq itself came with.
+//! Selects the release to deploy: a locally installed one, or else the running kq and the kqd next to it.
 
 use super::{Home, damaged};
 use crate::failure::Failure;
@@ -12,26 +12,24 @@ use std::process::Command;
 /// A release on this machine.
 #[derive(Debug)]
 pub struct Release {
-    /// Its version.
     pub version: String,
-    /// Its folder.
     pub dir: PathBuf,
-    /// Made for this run only.
+    /// The directory was created for this run and is removed on drop.
     temporary: bool,
 }
 
 impl Release {
-    /// The release asked for, else the one in use, else the programs beside this one.
+    /// Finds the requested release, else the active one, else the executables next to this one.
     ///
     /// # Errors
-    /// When it is not here, or not whole.
+    /// The release is not installed or is damaged.
     pub fn find(version: Option<&str>) -> Result<Release, Failure> {
         let home = Home::find(None);
         let version = version.map(str::parse).transpose()?.or_else(|| home.current());
         let Some(version) = version else { return Release::beside() };
         let dir = match home.find_installed(&version) {
             Ok(dir) => dir,
-            // Nothing is installed where kq was built, and its own version is there all the same.
+            // On a build machine nothing is installed, but kq's own version is still available.
             Err(missing) => return Release::beside().ok().filter(|r| r.version == version.as_str()).ok_or(missing),
         };
         let broken = home.manifest(&version).map(|manifest| damaged(&dir, &manifest));
@@ -39,28 +37,28 @@ impl Release {
             return Ok(Release { version: version.to_string(), dir, temporary: false });
         }
         let why =
-            broken.flatten().map_or("its MANIFEST is missing".to_owned(), |file| format!("{file} is not as it was"));
-        Err(Failure::new("RELEASE", format!("release {version} in {} is not whole", dir.display()))
+            broken.flatten().map_or("its MANIFEST is missing".to_owned(), |file| format!("{file} is missing or modified"));
+        Err(Failure::new("RELEASE", format!("release {version} in {} is damaged", dir.display()))
             .because(why)
             .hint(format!("`kq uninstall {version}`, then `kq install {version}`")))
     }
 
-    /// This program and the kqd in the same folder, as a release.
+    /// Assembles a temporary release from this executable and the kqd in the same directory.
     fn beside() -> Result<Release, Failure> {
         let kq = std::env::current_exe().map_err(|error| unmade(&error))?;
         let kqd = kq.with_file_name("kqd");
         let said = Command::new(&kqd).arg("--version").output().map_err(|error| {
-            Failure::new("RELEASE", "no release is installed, and there is no kqd beside kq")
+            Failure::new("RELEASE", "no release is installed, and there is no kqd next to kq")
                 .because(error)
-                .hint("`kq install` gets one; from source: cargo build --release")
+                .hint("install one with `kq install`, or build from source with `cargo build --release`")
         })?;
         let version = String::from_utf8_lossy(&said.stdout).trim().rsplit(' ').next().unwrap_or_default().to_owned();
-        // Nobody else may put anything there.
+        // Use a private directory so that other users cannot add files to the release.
         let dir = tempfile::Builder::new().prefix("kq-release-").tempdir().map_err(|error| unmade(&error))?.keep();
         let release = Release { version, dir, temporary: true };
         let bin = release.dir.join("bin");
         fs::create_dir_all(&bin).map_err(|error| unmade(&error))?;
-        // On hosts others than who puts it there run it, whatever the umask is here.
+        // Other users run the release on the hosts, so ignore the local umask.
         for folder in [&release.dir, &bin] {
             fs::set_permissions(folder, fs::Permissions::from_mode(0o755)).map_err(|error| unmade(&error))?;
         }
@@ -72,10 +70,10 @@ impl Release {
 }
 
 fn unmade(error: &io::Error) -> Failure {
-    Failure::new("RELEASE", "cannot make a release of kq and the kqd beside it").because(error)
+    Failure::new("RELEASE", "cannot assemble a release from kq and the kqd next to it").because(error)
 }
 
-/// Without what only debuggers read, and as old as the original: so that the next run sees that it is the same.
+/// Copies an executable without its debug data. Keeps the modification time so that the next run sees it as unchanged.
 fn copy_slim(program: &Path, to: &Path) -> io::Result<()> {
     let mut content = fs::read(program)?;
     slim(&mut content)?;

@@ -1,4 +1,4 @@
-//! A file from a web server, however often the connection breaks: what is here already is not sent again.
+//! HTTP downloads that resume after a broken connection.
 
 use super::home::cannot;
 use crate::failure::{Failure, Kind};
@@ -11,18 +11,18 @@ use std::io::{self, Read, Write};
 use std::path::Path;
 use std::time::Duration;
 
-/// A server that says nothing for so long is gone.
+/// Connect and read timeout.
 const SILENCE: Duration = Duration::from_secs(20);
-/// Largest list of releases, in bytes.
+/// Maximum size of a release list in bytes.
 const TEXT_MAX: u64 = 4 << 20;
-/// Largest archive, in bytes: a server that never ends does not fill the disk.
+/// Maximum archive size in bytes, so that an endless response cannot fill the disk.
 const FILE_MAX: u64 = 4 << 30;
-/// So many connections in a row may bring nothing.
+/// Maximum number of consecutive attempts without progress.
 const TRIES: u32 = 4;
 
-#[allow(deprecated, reason = "the one that needs no other compiler; who reads along learns of a public file")]
+#[allow(deprecated, reason = "the provider that needs no extra compiler; only public files are downloaded")]
 fn client(url: &str) -> Result<Client, Failure> {
-    // A second call finds it installed.
+    // Fails harmlessly if the provider is already installed.
     let _ = rustls::crypto::ring::default_provider().install_default();
     let builder = || {
         Client::builder()
@@ -38,10 +38,10 @@ fn client(url: &str) -> Result<Client, Failure> {
     client.map_err(|error| failed(url, &error))
 }
 
-/// A small text.
+/// Downloads a small text file.
 ///
 /// # Errors
-/// [`Kind::Unreachable`] when nobody answers; else what the server says.
+/// [`Kind::Unreachable`] if the server does not respond; otherwise the server's error.
 pub fn text(url: &str) -> Result<String, Failure> {
     let client = client(url)?;
     let get = || {
@@ -62,10 +62,10 @@ pub fn text(url: &str) -> Result<String, Failure> {
     get()
 }
 
-/// A file to `path`, from where the file there ends. `is_complete` decides where the server does not give the length.
+/// Downloads to `path`, resuming at the end of the existing file. `is_complete` is used if the server sends no length.
 ///
 /// # Errors
-/// As [`text`], when several connections in a row brought nothing; `path` has what came, for the next time.
+/// As for [`text`], after several consecutive attempts without progress. The partial file is kept for the next call.
 pub fn file(url: &str, path: &Path, ui: &Ui, is_complete: impl Fn() -> bool) -> Result<(), Failure> {
     let client = client(url)?;
     let size = || fs::metadata(path).map_or(0, |meta| meta.len());
@@ -85,10 +85,10 @@ pub fn file(url: &str, path: &Path, ui: &Ui, is_complete: impl Fn() -> bool) -> 
         if failure.kind != Kind::Unreachable || fruitless >= TRIES {
             return Err(match now {
                 0 => failure,
-                _ => failure.hint(format!("run it again: it goes on after the {now} bytes that are here")),
+                _ => failure.hint(format!("run the command again to resume after the {now} bytes already downloaded")),
             });
         }
-        ui.detail(format!("{}; going on at byte {now}", failure.message));
+        ui.detail(format!("{}; resuming at byte {now}", failure.message));
         back_off(fruitless);
     }
 }
@@ -97,14 +97,14 @@ fn back_off(failures: u32) {
     std::thread::sleep(Duration::from_millis(100 << failures));
 }
 
-/// Appends what one response brings. Returns the length of the whole file, if the server gives it.
+/// Appends the body of one response. Returns the length of the whole file, if the server gives it.
 fn piece(client: &Client, url: &str, path: &Path, from: u64, ui: &Ui) -> Result<Option<u64>, Failure> {
     let mut request = client.get(url);
     if from > 0 {
         request = request.header(RANGE, format!("bytes={from}-"));
     }
     let response = request.send().map_err(|error| failed(url, &error))?;
-    // Nothing is left to send: the file's sum will tell whether it is the right one.
+    // The local file is already full length. Its checksum is verified by the caller.
     if response.status() == StatusCode::RANGE_NOT_SATISFIABLE && from > 0 {
         return Ok(Some(from));
     }
@@ -119,7 +119,7 @@ fn piece(client: &Client, url: &str, path: &Path, from: u64, ui: &Ui) -> Result<
     let mut at = if goes_on { from } else { 0 };
     let mut file = OpenOptions::new().create(true).append(true).open(path).map_err(|e| cannot("write", path, &e))?;
     file.set_len(at).map_err(|error| cannot("write", path, &error))?;
-    let progress = ui.transfer("Getting the release", total.unwrap_or(0));
+    let progress = ui.transfer("Downloading the release", total.unwrap_or(0));
     let mut buffer = vec![0; 256 << 10];
     loop {
         progress.at(at);
@@ -129,7 +129,7 @@ fn piece(client: &Client, url: &str, path: &Path, from: u64, ui: &Ui) -> Result<
         }
         at += read as u64;
         if at > FILE_MAX {
-            return Err(Failure::new("MIRROR", format!("{url} does not end after {FILE_MAX} bytes")));
+            return Err(Failure::new("MIRROR", format!("{url} is larger than the limit of {FILE_MAX} bytes")));
         }
         file.write_all(&buffer[..read]).map_err(|error| cannot("write", path, &error))?;
     }
@@ -145,27 +145,28 @@ fn good(url: &str, response: Response) -> Result<Response, Failure> {
         {
             let seconds = response.headers().get(RETRY_AFTER).and_then(|value| value.to_str().ok()?.parse().ok());
             std::thread::sleep(Duration::from_secs(seconds.unwrap_or(0)).min(SILENCE));
-            Err(failed(url, &io::Error::other(format!("it answers {status}"))))
+            Err(failed(url, &io::Error::other(format!("the server returned {status}"))))
         }
         false => Err(Failure::new("MIRROR", format!("{url}: {status}"))
-            .hint("is the address that of a mirror? There must be a SHA256SUMS, as `kq release pack` writes it")),
+            .hint("check the mirror URL: it must serve the SHA256SUMS file that `kq release pack` writes")),
     }
 }
 
 fn failed(url: &str, error: &(dyn std::error::Error + 'static)) -> Failure {
     let chain = || std::iter::successors(Some(error), |error| error.source());
     if let Some(why) = chain().find_map(refused) {
-        return Failure::new("CERTIFICATE", format!("{url}: the server's certificate is not trusted here"))
+        return Failure::new("CERTIFICATE", format!("{url}: the server's certificate is not trusted"))
             .because(why)
-            .hint("is it the right server? SSL_CERT_FILE=FILE names the authorities to trust");
+            .hint("check the server address, or set SSL_CERT_FILE to a file of trusted CA certificates");
     }
     let why = chain().last().map(ToString::to_string);
-    Failure { kind: Kind::Unreachable, ..Failure::new("MIRROR", format!("cannot get {url}")) }
+    Failure { kind: Kind::Unreachable, ..Failure::new("MIRROR", format!("cannot download {url}")) }
         .because(why.unwrap_or_default())
-        .hint("is the address right, and the server up?")
+        .hint("check the URL and that the server is up")
 }
 
-/// Why a certificate was refused, when it was that. Errors of the line have it inside, not behind them.
+/// The reason why a certificate was rejected, if that is the error. I/O errors wrap it instead of exposing it as
+/// `source`.
 fn refused(error: &(dyn std::error::Error + 'static)) -> Option<String> {
     if let Some(inside) = error.downcast_ref::<io::Error>().and_then(io::Error::get_ref) {
         return refused(inside);
@@ -180,7 +181,7 @@ mod tests {
     use std::io::{BufRead, BufReader};
     use std::net::TcpListener;
 
-    /// The URL of a server that gives these responses, one a connection.
+    /// Starts a server that sends one of `responses` per connection, and returns its URL.
     fn serve(responses: &'static [&'static str]) -> String {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let url = format!("http://{}/f", listener.local_addr().unwrap());

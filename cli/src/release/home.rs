@@ -1,5 +1,5 @@
-//! Where releases are on a machine, this one's or a host's: `releases/VERSION`, and `current`, which leads to one of them.
-//! A release is there whole or not at all, and `current` changes in one step.
+//! The layout of installed releases on a machine: `releases/VERSION`, and a `current` symlink to the active one.
+//! Installing a release and switching `current` are both atomic.
 
 use super::{Manifest, Version, manifest};
 use crate::failure::Failure;
@@ -9,14 +9,14 @@ use std::io::{self, Read};
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
-/// A directory with releases in it.
+/// A directory of installed releases.
 #[derive(Clone, Debug)]
 pub struct Home {
     dir: PathBuf,
 }
 
 impl Home {
-    /// The one that the flag names, or `KQ_HOME`, or `/opt/kq` for root, or `~/.local/share/kq`.
+    /// Uses the flag, else `KQ_HOME`, else `/opt/kq` for root and `~/.local/share/kq` for other users.
     pub fn find(flag: Option<&Path>) -> Home {
         let named = |name: &str| std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
         let own = || match (rustix::process::getuid().is_root(), named("HOME")) {
@@ -26,35 +26,34 @@ impl Home {
         Home::at(flag.map(Path::to_owned).or_else(|| named("KQ_HOME")).unwrap_or_else(own))
     }
 
-    /// This directory: `deploy_dir` on a host.
+    /// Uses `dir`, which is `deploy_dir` on a host.
     pub fn at(dir: impl Into<PathBuf>) -> Home {
         Home { dir: dir.into() }
     }
 
-    /// The directory itself.
     pub fn dir(&self) -> &Path {
         &self.dir
     }
 
-    /// Where all releases are.
+    /// The `releases` directory.
     pub fn releases(&self) -> PathBuf {
         self.dir.join("releases")
     }
 
-    /// Where this one is, or would be.
+    /// The directory of a release, whether or not it is installed.
     pub fn release(&self, version: &Version) -> PathBuf {
         self.releases().join(version.as_str())
     }
 
-    /// Where this one is while it is not whole; such a folder may be removed by anyone who holds the lock.
+    /// The staging directory of an incomplete release. Any holder of the lock may remove it.
     pub fn partial(&self, version: &Version) -> PathBuf {
         self.releases().join(format!("{version}.partial"))
     }
 
-    /// Those that are installed, the newest first.
+    /// The installed versions, newest first.
     ///
     /// # Errors
-    /// When the directory cannot be read.
+    /// The directory cannot be read.
     pub fn installed(&self) -> Result<Vec<Version>, Failure> {
         let dir = self.releases();
         let entries = match fs::read_dir(&dir) {
@@ -67,25 +66,25 @@ impl Home {
         Ok(found)
     }
 
-    /// The active one.
+    /// The active version.
     pub fn current(&self) -> Option<Version> {
         let leads_to = fs::read_link(self.dir.join("current")).ok()?;
         leads_to.file_name()?.to_str()?.parse().ok().filter(|version| self.release(version).is_dir())
     }
 
-    /// The folder of one that is installed.
+    /// The directory of an installed release.
     ///
     /// # Errors
-    /// When it is not, says which are.
+    /// The release is not installed. The hint lists those that are.
     pub fn find_installed(&self, version: &Version) -> Result<PathBuf, Failure> {
         let path = self.release(version);
         if path.is_dir() { Ok(path) } else { Err(self.missing(version)) }
     }
 
-    /// Makes this one the active one, in one step. `false` when it was already.
+    /// Atomically activates a release. Returns false if it was already active.
     ///
     /// # Errors
-    /// When it is not installed, or `current` cannot be replaced.
+    /// The release is not installed, or `current` cannot be replaced.
     pub fn switch(&self, version: &Version) -> Result<bool, Failure> {
         self.find_installed(version)?;
         if self.current().as_ref() == Some(version) {
@@ -100,10 +99,10 @@ impl Home {
         Ok(true)
     }
 
-    /// Removes this one; the active one leaves `current` behind with it.
+    /// Removes a release, and also `current` if the release is active.
     ///
     /// # Errors
-    /// When it is not installed, or something in it cannot be removed.
+    /// The release is not installed, or its files cannot be removed.
     pub fn remove(&self, version: &Version) -> Result<(), Failure> {
         let (path, partial) = (self.find_installed(version)?, self.partial(version));
         if self.current().as_ref() == Some(version) {
@@ -111,15 +110,15 @@ impl Home {
             fs::remove_file(&link).map_err(|error| cannot("remove", &link, &error))?;
         }
         let _ = fs::remove_dir_all(&partial);
-        // From here on it is not installed, however much of it is removed.
+        // After the rename the release counts as uninstalled, even if the deletion is interrupted.
         let removed = fs::rename(&path, &partial).and_then(|()| fs::remove_dir_all(&partial));
         removed.map_err(|error| cannot("remove", &path, &error))
     }
 
-    /// Keeps two installations apart: held until dropped.
+    /// Takes a lock that serialises installations. It is held until the file is dropped.
     ///
     /// # Errors
-    /// When the directory cannot be made or locked.
+    /// The directory cannot be created or locked.
     pub fn lock(&self) -> Result<File, Failure> {
         let dir = self.releases();
         let lock = || -> io::Result<File> {
@@ -128,10 +127,10 @@ impl Home {
             dir.lock()?;
             Ok(dir)
         };
-        lock().map_err(|error| cannot("use", &dir, &error).hint("--dir or KQ_HOME name another directory"))
+        lock().map_err(|error| cannot("use", &dir, &error).hint("choose another directory with --dir or KQ_HOME"))
     }
 
-    /// What a release that is installed says of itself; `None` when it has no manifest that can be read.
+    /// The manifest of an installed release, or `None` if it is missing or invalid.
     pub fn manifest(&self, version: &Version) -> Option<Manifest> {
         let text = fs::read_to_string(self.release(version).join(manifest::FILE)).ok()?;
         Manifest::parse(&text).ok().filter(|manifest| manifest.version == *version)
@@ -141,20 +140,20 @@ impl Home {
         let installed = self.installed().unwrap_or_default();
         let installed: Vec<&str> = installed.iter().map(Version::as_str).collect();
         let hint = match installed.is_empty() {
-            true => format!("`kq install {version}` gets it"),
-            false => format!("installed are: {}; `kq install {version}` gets it", installed.join(", ")),
+            true => format!("install it with `kq install {version}`"),
+            false => format!("installed releases: {}; install this one with `kq install {version}`", installed.join(", ")),
         };
         Failure::new("NOT_INSTALLED", format!("{version} is not installed in {}", self.dir.display())).hint(hint)
     }
 }
 
-/// The first file of a release that is not what its manifest says.
+/// The first file of a release that does not match the manifest.
 pub fn damaged(dir: &Path, manifest: &Manifest) -> Option<String> {
     let sound = |path: &str, sum: &str| sum_of(&dir.join(path)).is_ok_and(|found| found == sum);
     manifest.files.iter().find(|(path, sum)| !sound(path, sum)).map(|(path, _)| path.clone())
 }
 
-/// A file's sha256.
+/// The SHA-256 of a file.
 pub fn sum_of(path: &Path) -> io::Result<manifest::Sum> {
     let (mut file, mut hash, mut buffer) = (File::open(path)?, Sha256::new(), vec![0; 256 << 10]);
     loop {
@@ -165,12 +164,12 @@ pub fn sum_of(path: &Path) -> io::Result<manifest::Sum> {
     }
 }
 
-/// Makes a directory's entries last.
+/// Syncs a directory's entries to disk.
 pub fn sync(dir: &Path) -> io::Result<()> {
     File::open(dir)?.sync_all()
 }
 
-/// A failure at a path.
+/// The failure for an I/O operation on `path`.
 pub fn cannot(what: &str, path: &Path, error: &io::Error) -> Failure {
     Failure::new("RELEASE", format!("cannot {what} {}", path.display())).because(error)
 }

@@ -1,7 +1,7 @@
-//! Whose releases are installed. A release's manifest is signed (ed25519) by whoever packs it; a machine installs what is
-//! signed by a key that its user trusts, and nothing else. The key that is made here is trusted here.
+//! Release signing keys. A release's manifest is signed with Ed25519 when it is packed, and only releases signed by a
+//! trusted key are installed. A locally generated key is trusted automatically.
 //!
-//! In kq's configuration directory: `release.key` is the secret one, `trusted-keys` has a line for each key.
+//! In kq's configuration directory, `release.key` holds the private key and `trusted-keys` has one public key per line.
 
 use crate::failure::Failure;
 use ed25519_dalek::{Signature, Signer, SigningKey, VerifyingKey};
@@ -12,7 +12,7 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
-/// A public key, as people pass it on: 64 hexadecimal digits.
+/// A public key, written as 64 hexadecimal digits.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Key([u8; 32]);
 
@@ -28,28 +28,28 @@ impl FromStr for Key {
     fn from_str(text: &str) -> Result<Key, Failure> {
         let bytes = unhex(text).and_then(|bytes| <[u8; 32]>::try_from(bytes).ok());
         bytes.filter(|bytes| VerifyingKey::from_bytes(bytes).is_ok_and(|key| !key.is_weak())).map(Key).ok_or_else(
-            || Failure::usage(format!("`{}` is no key", text.escape_debug())).hint("`kq release key` prints one"),
+            || Failure::usage(format!("`{}` is not a valid public key", text.escape_debug())).hint("`kq release key` prints one"),
         )
     }
 }
 
-/// The keys of one user.
+/// A user's signing key and trusted keys.
 pub struct Keys {
     dir: PathBuf,
 }
 
 impl Keys {
-    /// Those in kq's configuration directory.
+    /// The keys in kq's configuration directory.
     pub fn own() -> Keys {
         Keys::in_dir(crate::profile::config_home())
     }
 
-    /// Those in a directory.
+    /// The keys in `dir`.
     pub fn in_dir(dir: PathBuf) -> Keys {
         Keys { dir }
     }
 
-    /// Where the secret key is.
+    /// The path of the private key.
     pub fn secret_path(&self) -> PathBuf {
         self.dir.join("release.key")
     }
@@ -58,10 +58,10 @@ impl Keys {
         self.dir.join("trusted-keys")
     }
 
-    /// The public half of the key that signs here; made when there is none yet, and `true` then.
+    /// Returns the public signing key, generating the key pair if necessary, and whether it was generated.
     ///
     /// # Errors
-    /// When the file cannot be read or written.
+    /// The key file cannot be read or written.
     pub fn make(&self) -> Result<(Key, bool), Failure> {
         let path = self.secret_path();
         let made = !path.exists();
@@ -85,28 +85,28 @@ impl Keys {
         let text = kqd::input::read_config(&path).map_err(|error| cannot("read", &path, &error))?;
         let seed = unhex(text.trim()).and_then(|bytes| <[u8; 32]>::try_from(bytes).ok());
         seed.map(|seed| SigningKey::from_bytes(&seed)).ok_or_else(|| {
-            Failure::new("KEY", format!("{} is no key", path.display()))
-                .hint("restore it, or remove it to have a new one")
+            Failure::new("KEY", format!("{} is not a valid private key", path.display()))
+                .hint("restore the file, or remove it to generate a new key")
         })
     }
 
-    /// A signature's file: the key and what it signed with it, in hexadecimal digits.
+    /// Signs `text` and returns the contents of the signature file: the public key and the signature, in hexadecimal.
     ///
     /// # Errors
-    /// When there is no key.
+    /// The private key is missing or invalid.
     pub fn sign(&self, text: &[u8]) -> Result<String, Failure> {
         let secret = self.secret()?;
         Ok(format!("{} {}\n", Key(secret.verifying_key().to_bytes()), hex(&secret.sign(text).to_bytes())))
     }
 
-    /// Checks a signature's file. The answer is whose it is: somebody who is trusted here.
+    /// Verifies a signature file and returns the trusted key that signed it.
     ///
     /// # Errors
-    /// When the signature is not that of the text, or the key is unknown here.
+    /// The signature does not match `text`, or the key is not trusted.
     pub fn verify(&self, text: &[u8], signature: &str) -> Result<Key, Failure> {
         let wrong = || {
-            Failure::new("SIGNATURE", "the signature is not that of this release")
-                .hint("it was changed after it was signed: do not use it, and ask whoever packed it")
+            Failure::new("SIGNATURE", "the signature does not match this release")
+                .hint("the release was modified after signing: do not use it, and contact its publisher")
         };
         let (key, signed) = signature.trim_end().split_once(' ').ok_or_else(wrong)?;
         let key: Key = key.parse().map_err(|_| wrong())?;
@@ -116,16 +116,17 @@ impl Keys {
         if self.trusted()?.iter().any(|(trusted, _)| *trusted == key) {
             return Ok(key);
         }
-        Err(Failure::new("UNKNOWN_KEY", format!("the release is signed by a key that is not trusted here: {key}"))
+        Err(Failure::new("UNKNOWN_KEY", format!("the release is signed by an untrusted key: {key}"))
             .hint(format!(
-                "compare it with `kq release key` where the release was packed, then `kq release trust {key}`"
+                "compare it with `kq release key` on the machine that packed the release, then run `kq release \
+                 trust {key}`"
             )))
     }
 
-    /// Who is trusted here, each with a remark.
+    /// The trusted keys, each with its comment.
     ///
     /// # Errors
-    /// When the file cannot be read, or a line of it is none.
+    /// The file cannot be read or contains an invalid key.
     pub fn trusted(&self) -> Result<Vec<(Key, String)>, Failure> {
         let path = self.trusted_path();
         let text = match kqd::input::read_config(&path) {
@@ -139,10 +140,10 @@ impl Keys {
         text.lines().map(str::trim).filter(|text| !text.is_empty() && !text.starts_with('#')).map(line).collect()
     }
 
-    /// Installs what this key signs, from now on. `false` when it was trusted before.
+    /// Adds a trusted key. Returns false if it was already trusted.
     ///
     /// # Errors
-    /// When the file cannot be written.
+    /// The file cannot be written.
     pub fn trust(&self, key: Key, remark: &str) -> Result<bool, Failure> {
         let mut keys = self.trusted()?;
         if keys.iter().any(|(trusted, _)| *trusted == key) {
@@ -152,10 +153,10 @@ impl Keys {
         self.save(&keys).map(|()| true)
     }
 
-    /// Installs nothing more of this key. `false` when it was not trusted.
+    /// Removes a trusted key. Returns false if it was not trusted.
     ///
     /// # Errors
-    /// As above.
+    /// The file cannot be written.
     pub fn distrust(&self, key: Key) -> Result<bool, Failure> {
         let mut keys = self.trusted()?;
         let before = keys.len();
@@ -178,7 +179,7 @@ fn cannot(what: &str, path: &Path, error: &io::Error) -> Failure {
     Failure::new("KEY", format!("cannot {what} {}", path.display())).because(error)
 }
 
-/// Bytes in hexadecimal digits.
+/// Encodes bytes as lower-case hexadecimal.
 pub fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }

@@ -1,5 +1,5 @@
-//! `MANIFEST`: what a release consists of. Text that `sha256sum -c MANIFEST` understands; what its first lines say is in
-//! comments:
+//! `MANIFEST` lists the files of a release in a format that `sha256sum -c MANIFEST` accepts. The header fields are
+//! comment lines:
 //!
 //! ```text
 //! # kq release 1
@@ -15,38 +15,37 @@ use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::path::{Component, Path};
 
-/// The file's name in a release.
+/// The file name of the manifest in a release.
 pub const FILE: &str = "MANIFEST";
-/// The name of its signature.
+/// The file name of the manifest's signature.
 pub const SIGNATURE: &str = "MANIFEST.sig";
-/// Largest manifest, in bytes: what is read of an archive before it is known whose it is.
+/// Maximum manifest size in bytes. Bounds how much of an archive is read before its signature is verified.
 pub const BYTES_MAX: u64 = 1 << 20;
 
 const HEAD: &str = "# kq release 1";
 
-/// A sha256 in hexadecimal digits.
+/// A SHA-256 checksum in hexadecimal.
 pub type Sum = String;
 
-/// What a release says of itself.
+/// The metadata and file list of a release.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Manifest {
-    /// Its version.
     pub version: Version,
-    /// The machines it is for, as `x86_64-linux`.
+    /// The target platform, such as `x86_64-linux`.
     pub target: String,
-    /// All its files together.
+    /// The total size of all files.
     pub bytes: u64,
-    /// Each file, by its path with `/`.
+    /// The checksum of each file, by its `/`-separated path.
     pub files: BTreeMap<String, Sum>,
 }
 
 impl Manifest {
-    /// What its archive and the folder in it are called.
+    /// The base name of the archive and of its top-level directory.
     pub fn name(&self) -> String {
         format!("kq-{}-{}", self.version, self.target)
     }
 
-    /// As it stands in the file.
+    /// Serialises the manifest.
     pub fn to_text(&self) -> String {
         let mut text =
             format!("{HEAD}\n# version {}\n# target {}\n# bytes {}\n", self.version, self.target, self.bytes);
@@ -56,46 +55,46 @@ impl Manifest {
         text
     }
 
-    /// Reads it. Every path is one that stays inside the release.
+    /// Parses a manifest. Rejects paths that escape the release directory.
     ///
     /// # Errors
-    /// Names the line that is wrong.
+    /// The manifest is invalid. The failure gives the line number.
     pub fn parse(text: &str) -> Result<Manifest, Failure> {
         let wrong = |line: usize, why: &str| Failure::new("MANIFEST", format!("{FILE}, line {line}: {why}"));
         let mut lines = text.lines().zip(1..);
         if lines.next().is_none_or(|(line, _)| line != HEAD) {
-            return Err(wrong(1, "this is no release of a kind that this kq knows").hint("install a newer kq first"));
+            return Err(wrong(1, "this kq does not support the release format").hint("install a newer kq first"));
         }
         let mut told = |word: &str, number: usize| {
             let line =
                 lines.next().and_then(|(line, _)| line.strip_prefix("# ")?.strip_prefix(word)?.strip_prefix(' '));
-            line.map(str::to_owned).ok_or_else(|| wrong(number, &format!("no {word}")))
+            line.map(str::to_owned).ok_or_else(|| wrong(number, &format!("missing {word}")))
         };
         let version = told("version", 2)?.parse().map_err(|failure: Failure| wrong(2, &failure.message))?;
         let target = told("target", 3)?;
-        let bytes = told("bytes", 4)?.parse().map_err(|_| wrong(4, "no number"))?;
+        let bytes = told("bytes", 4)?.parse().map_err(|_| wrong(4, "invalid size"))?;
         let mut files = BTreeMap::new();
         for (line, number) in lines {
-            let (sum, path) = line.split_once("  ").ok_or_else(|| wrong(number, "no sha256 and path"))?;
+            let (sum, path) = line.split_once("  ").ok_or_else(|| wrong(number, "expected a SHA-256 checksum and a path"))?;
             if sum.len() != 64 || !sum.bytes().all(|b| b.is_ascii_digit() || (b'a'..=b'f').contains(&b)) {
-                return Err(wrong(number, "no sha256"));
+                return Err(wrong(number, "invalid SHA-256 checksum"));
             }
             if !stays_inside(path) {
-                return Err(wrong(number, &format!("`{}` is outside of the release", path.escape_debug())));
+                return Err(wrong(number, &format!("`{}` is outside the release", path.escape_debug())));
             }
             if files.insert(path.to_owned(), sum.to_owned()).is_some() {
-                return Err(wrong(number, &format!("{path} is there twice")));
+                return Err(wrong(number, &format!("{path} is listed twice")));
             }
         }
         let target_is_plain = target.bytes().all(|b| b.is_ascii_alphanumeric() || b"_-".contains(&b));
         match target_is_plain && !target.is_empty() && files.contains_key("bin/kqd") {
             true => Ok(Manifest { version, target, bytes, files }),
-            false => Err(wrong(3, "a release is for a kind of machine, and has bin/kqd")),
+            false => Err(wrong(3, "a release needs a valid target and must contain bin/kqd")),
         }
     }
 }
 
-/// Whether a path names a file below the folder it is taken to be in, and in one way only.
+/// Whether `path` is a normalised relative path that stays inside the release directory.
 fn stays_inside(path: &str) -> bool {
     let plain = Path::new(path).components().all(|part| matches!(part, Component::Normal(_)));
     let again = Path::new(path).components().collect::<std::path::PathBuf>();

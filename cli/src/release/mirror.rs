@@ -1,5 +1,5 @@
-//! Where releases are offered: a directory, or the same directory behind a web server. `SHA256SUMS` there, as
-//! `kq release pack` writes it, lists the archives; nothing that is not in it is taken.
+//! Release mirrors: a directory, either local or served over HTTP. Its `SHA256SUMS` file, written by `kq release pack`,
+//! lists the archives. Unlisted archives are ignored.
 
 use super::home::{cannot, sum_of};
 use super::manifest::Sum;
@@ -12,39 +12,37 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// The list's name.
+/// The file name of the archive list.
 pub const LIST: &str = "SHA256SUMS";
 
-/// A place that offers releases.
+/// A source of releases.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Mirror {
-    /// A directory of this machine.
+    /// A local directory.
     Directory(PathBuf),
-    /// An address, without a `/` at its end.
+    /// A URL without a trailing `/`.
     Web(String),
 }
 
-/// One archive for machines like this one.
+/// An archive that a mirror has for this platform.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Offer {
-    /// The release that it says it is; the archive must agree.
+    /// The version in the file name. The archive's manifest must match it.
     pub version: Version,
-    /// The file's name.
     pub file: String,
-    /// The file's sha256.
+    /// The SHA-256 of the archive.
     pub sum: Sum,
 }
 
-/// An archive on this machine, ready to be read.
+/// A local archive that is ready to be unpacked.
 pub struct Fetched {
-    /// Where it is.
     pub path: PathBuf,
-    /// Whether it was fetched for this one use.
+    /// Whether it is a temporary download.
     pub ours: bool,
 }
 
 impl Mirror {
-    /// What the flag names: an address with `http://` or `https://`, else a directory.
+    /// Parses an `http://` or `https://` URL. Anything else is a directory.
     pub fn new(text: &str) -> Mirror {
         match text.starts_with("http://") || text.starts_with("https://") {
             true => Mirror::Web(text.trim_end_matches('/').to_owned()),
@@ -52,21 +50,21 @@ impl Mirror {
         }
     }
 
-    /// The one that the flag names, or `KQ_MIRROR`.
+    /// The mirror given by the flag or by `KQ_MIRROR`.
     ///
     /// # Errors
-    /// When neither does: nobody is asked without being named.
+    /// Neither is set. There is no default mirror.
     pub fn find(flag: Option<&str>) -> Result<Mirror, Failure> {
         let named = flag.map(str::to_owned).or_else(|| std::env::var("KQ_MIRROR").ok()).filter(|text| !text.is_empty());
         named.map(|text| Mirror::new(&text)).ok_or_else(|| {
-            Failure::usage("where are the releases?").hint("--from-file FILE, or --mirror DIR-or-URL (or KQ_MIRROR)")
+            Failure::usage("no release source was given").hint("use --from-file FILE or --mirror DIR-or-URL, or set KQ_MIRROR")
         })
     }
 
-    /// What it has for machines like this one, the newest first.
+    /// The archives for this platform, newest first.
     ///
     /// # Errors
-    /// When it cannot be reached, or has no list.
+    /// The mirror is unreachable or has no list.
     pub fn offers(&self) -> Result<Vec<Offer>, Failure> {
         let text = match self {
             Mirror::Directory(dir) => kqd::input::read_config(&dir.join(LIST)).map_err(|error| {
@@ -84,34 +82,34 @@ impl Mirror {
         Ok(offers)
     }
 
-    /// The offer of this version, or of the newest.
+    /// The archive of `version`, or the newest one.
     ///
     /// # Errors
-    /// When it has none, says what there is.
+    /// There is no such archive. The hint lists the available versions.
     pub fn choose(&self, version: Option<&Version>) -> Result<Offer, Failure> {
         let offers = self.offers()?;
         let there: Vec<&str> = offers.iter().map(|offer| offer.version.as_str()).collect();
         let what = version.map_or_else(|| "no release".to_owned(), |version| format!("no release {version}"));
         let missing =
             Failure::new("NO_RELEASE", format!("{self} has {what} for {}", target())).hint(if there.is_empty() {
-                "ask whoever keeps it".into()
+                "contact the mirror's maintainer".into()
             } else {
-                format!("it has: {}", there.join(", "))
+                format!("available releases: {}", there.join(", "))
             });
         offers.into_iter().find(|offer| version.is_none_or(|version| *version == offer.version)).ok_or(missing)
     }
 
-    /// Brings an archive here and compares its sha256. What was broken off goes on where it was.
+    /// Fetches an archive and verifies its SHA-256. An interrupted download is resumed.
     ///
     /// # Errors
-    /// When it cannot be had, or is another than the list says.
+    /// The archive cannot be fetched or does not match the listed checksum.
     pub fn fetch(&self, offer: &Offer, home: &Home, ui: &Ui) -> Result<Fetched, Failure> {
         let fetched = match self {
             Mirror::Directory(dir) => Fetched { path: dir.join(&offer.file), ours: false },
             Mirror::Web(url) => {
                 let dir = home.dir().join("downloads");
                 fs::create_dir_all(&dir).map_err(|error| cannot("make", &dir, &error))?;
-                // Another archive under the same name is another file here: parts of two are never put together.
+                // The file name includes the checksum, so that parts of different archives are never combined.
                 let path = dir.join(format!("{}.{}.partial", offer.file, &offer.sum[..16]));
                 download::file(&format!("{url}/{}", offer.file), &path, ui, || {
                     sum_of(&path).is_ok_and(|sum| sum == offer.sum)
@@ -124,10 +122,10 @@ impl Mirror {
             return Ok(fetched);
         }
         fetched.done();
-        let message = format!("{} from {self} is not what {LIST} there says", offer.file);
+        let message = format!("{} from {self} does not match its checksum in {LIST}", offer.file);
         Err(Failure::new("CHECKSUM", message)
-            .because(format!("sha256 {sum}, where {} was due", offer.sum))
-            .hint("try again; if it stays so, the mirror is damaged: tell whoever keeps it"))
+            .because(format!("sha256 is {sum}, expected {}", offer.sum))
+            .hint("try again; if the error persists, the mirror is corrupt: contact its maintainer"))
     }
 }
 
@@ -141,7 +139,7 @@ impl std::fmt::Display for Mirror {
 }
 
 impl Fetched {
-    /// It has been read, and is not needed again.
+    /// Deletes the archive if it is a temporary download.
     pub fn done(&self) {
         if self.ours {
             let _ = fs::remove_file(&self.path);
@@ -149,7 +147,7 @@ impl Fetched {
     }
 }
 
-/// Puts an archive into the list of its directory.
+/// Adds an archive to the list in its directory.
 pub fn enlist(dir: &Path, file: &str, sum: &str) -> io::Result<()> {
     let path = dir.join(LIST);
     let mut files = match fs::read_to_string(&path) {
@@ -161,7 +159,7 @@ pub fn enlist(dir: &Path, file: &str, sum: &str) -> io::Result<()> {
     whole(&path, text.as_bytes())
 }
 
-/// The lines of a list that name a file beside it; others are for others.
+/// Parses a list, ignoring lines that do not name a file in the same directory.
 fn list(text: &str) -> BTreeMap<String, Sum> {
     let line = |line: &str| {
         let (sum, file) = line.split_once("  ")?;
@@ -190,7 +188,7 @@ mod tests {
         assert_eq!(there, [format!("0.10.0 {two}"), format!("0.2.0 {one}")]);
         assert_eq!(mirror.choose(None).unwrap().version.as_str(), "0.10.0");
         let missing = mirror.choose(Some(&"0.3.0".parse().unwrap())).unwrap_err();
-        assert_eq!(missing.hint.unwrap(), "it has: 0.10.0, 0.2.0");
+        assert_eq!(missing.hint.unwrap(), "available releases: 0.10.0, 0.2.0");
     }
 
     #[test]

@@ -1,12 +1,12 @@
-//! Releases: packed into one signed archive, fetched from a file or a mirror, verified, and installed whole or not at all.
+//! Releases: packed into a signed archive, fetched from a file or a mirror, verified, and installed atomically.
 //!
 //! ```text
-//! version manifest keys    what a release is called, consists of, and is signed with
-//! pack                     binaries beside kq, and what kq itself knows, to an archive
-//! mirror download          where archives come from
-//! unpack                   an archive to a folder: nothing is written before the signature holds
-//! home                     where releases are on a machine: `releases/VERSION`, `current`
-//! choice                   which release hosts get
+//! version manifest keys    a release's version, file list and signature
+//! pack                     builds an archive from kq, kqd and the bundled files
+//! mirror download          fetch archives
+//! unpack                   extracts an archive, writing nothing before the signature is verified
+//! home                     the layout on a machine: `releases/VERSION`, `current`
+//! choice                   selects the release to deploy
 //! ```
 
 mod choice;
@@ -30,7 +30,7 @@ pub use pack::{Packed, pack};
 pub use unpack::{Outcome, Wanted, unpack};
 pub use version::Version;
 
-/// The kind of machine that this program is for, as `x86_64-linux`.
+/// The platform that this executable was built for, such as `x86_64-linux`.
 pub fn target() -> String {
     format!("{}-{}", std::env::consts::ARCH, std::env::consts::OS)
 }

@@ -1,5 +1,5 @@
-//! kq and the kqd beside it, with what belongs to them, to one signed archive. The same programs give the same bytes: no
-//! names, no times, one order.
+//! Packs kq, the kqd next to it and the supporting files into a signed archive. The output is reproducible: it has no
+//! owner names or timestamps, and a fixed file order.
 
 use super::keys::hex;
 use super::{Keys, Manifest, Version, manifest, mirror};
@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use tar::{Builder, Header};
 
-/// What every release has beside its programs, by its path there.
+/// The text files bundled with every release, by path.
 const TEXTS: [(&str, &str); 7] = [
     ("CHANGELOG.md", include_str!("../../../CHANGELOG.md")),
     ("LICENSE", include_str!("../../../LICENSE")),
@@ -25,25 +25,23 @@ const TEXTS: [(&str, &str); 7] = [
     ("config/server.toml", include_str!("../../../config/server.toml")),
 ];
 
-/// Files by their paths.
+/// File contents by path.
 pub type Files = BTreeMap<String, Vec<u8>>;
 
-/// An archive that was made.
+/// A packed archive.
 pub struct Packed {
-    /// Where it is.
     pub path: PathBuf,
-    /// What it consists of.
     pub manifest: Manifest,
-    /// Its own sha256.
+    /// The SHA-256 of the archive.
     pub sum: String,
-    /// Its size.
     pub bytes: u64,
 }
 
-/// Packs this kq, the kqd beside it, `more` and what every release has into a directory, and into that one's list.
+/// Packs this kq, the kqd next to it, the bundled files and `more` into an archive in `to`, and adds it to the list
+/// there.
 ///
 /// # Errors
-/// When there is no kqd, or one of another version, or the directory cannot be written.
+/// kqd is missing or has a different version, or the directory cannot be written.
 pub fn pack(to: &Path, more: Files, keys: &Keys) -> Result<Packed, Failure> {
     let mut files = more;
     files.extend(TEXTS.map(|(path, text)| (path.to_owned(), text.as_bytes().to_vec())));
@@ -51,11 +49,11 @@ pub fn pack(to: &Path, more: Files, keys: &Keys) -> Result<Packed, Failure> {
     let broker = own.with_file_name("kqd");
     let version = Version::own();
     let said = Command::new(&broker).arg("--version").output().map_err(|error| {
-        unreadable(&broker, &error).hint("a release has both programs: `cargo build --release` makes them")
+        unreadable(&broker, &error).hint("a release needs both kq and kqd: build them with `cargo build --release`")
     })?;
     let said = String::from_utf8_lossy(&said.stdout).trim().to_owned();
     if said != format!("kqd {version}") {
-        let message = format!("{} says it is `{said}`, and this is kq {version}", broker.display());
+        let message = format!("{} reports version `{said}`, but this is kq {version}", broker.display());
         return Err(Failure::new("VERSION", message).hint("build both from the same source"));
     }
     for (name, path) in [("bin/kq", Path::new("/proc/self/exe")), ("bin/kqd", &broker)] {
@@ -76,13 +74,13 @@ pub fn pack(to: &Path, more: Files, keys: &Keys) -> Result<Packed, Failure> {
     Ok(Packed { path, manifest, sum, bytes: archive.len() as u64 })
 }
 
-/// What these files are as a release.
+/// Builds the manifest for `files`.
 pub fn manifest_of(version: Version, target: String, files: &Files) -> Manifest {
     let sums = files.iter().map(|(path, content)| (path.clone(), hex(&Sha256::digest(content)))).collect();
     Manifest { version, target, bytes: files.values().map(|content| content.len() as u64).sum(), files: sums }
 }
 
-/// The archive's bytes: the manifest, its signature, then the files in order, all in one folder.
+/// Builds the archive: the manifest, its signature, then the files in order, all in one directory.
 pub fn archive(folder: &str, manifest: &str, signature: &str, files: &Files) -> io::Result<Vec<u8>> {
     let mut archive = Builder::new(GzBuilder::new().mtime(0).write(Vec::new(), Compression::new(6)));
     let first = [(manifest::FILE, manifest.as_bytes()), (manifest::SIGNATURE, signature.as_bytes())];
@@ -98,7 +96,7 @@ pub fn archive(folder: &str, manifest: &str, signature: &str, files: &Files) -> 
     archive.into_inner()?.finish()
 }
 
-/// Writes a file whole or not at all.
+/// Writes a file atomically.
 pub fn whole(path: &Path, content: &[u8]) -> io::Result<()> {
     let mut partial = path.as_os_str().to_owned();
     partial.push(".partial");

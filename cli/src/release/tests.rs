@@ -1,4 +1,4 @@
-//! Archives as they should be, and as somebody hostile or a broken disk would have them.
+//! Tests with valid, malicious and corrupt archives.
 
 use super::pack::{Files, archive, manifest_of};
 use super::*;
@@ -7,7 +7,7 @@ use std::fs;
 use std::path::Path;
 use tempfile::TempDir;
 
-/// A machine with a key of its own, and a small release that it has signed.
+/// An installation directory, a signing key and a small release signed with it.
 struct Scene {
     dir: TempDir,
     home: Home,
@@ -39,7 +39,7 @@ impl Scene {
         unpack(archive, &self.home, &self.keys, &wanted, |_| ()).map(|(_, outcome)| outcome)
     }
 
-    /// The archive is refused with these words, and nothing is left of it.
+    /// Asserts that the archive is rejected with a message containing `words`, and that no files remain.
     #[track_caller]
     fn refuses(&self, archive: &[u8], words: &str) {
         let failure = self.install(archive).expect_err(words);
@@ -83,7 +83,7 @@ fn a_version_is_one_release() {
     scene.files.insert("more".into(), b"x".to_vec());
     scene.manifest = manifest_of(scene.manifest.version.clone(), target(), &scene.files);
     let failure = scene.install(&scene.archive()).unwrap_err();
-    assert!(failure.message.starts_with("another 0.4.0 is installed"), "{failure:?}");
+    assert!(failure.message.starts_with("a different build of 0.4.0 is installed"), "{failure:?}");
     let wanted = Wanted { version: Some("0.5.0".parse().unwrap()), target: target() };
     let archive = scene.archive();
     let failure = unpack(archive.as_slice(), &scene.home, &scene.keys, &wanted, |_| ()).unwrap_err();
@@ -94,10 +94,10 @@ fn a_version_is_one_release() {
 fn what_is_for_others_is_refused() {
     let mut other = scene("0.4.0");
     other.manifest.target = "pdp11-unix".into();
-    other.refuses(&other.archive(), "is for pdp11-unix, and this machine is");
+    other.refuses(&other.archive(), "is built for pdp11-unix, but this machine is");
     let mut liar = scene("0.4.0");
     liar.manifest.version = "0.5.0".parse().unwrap();
-    liar.refuses(&liar.archive(), "its broker says it is kqd 0.4.0");
+    liar.refuses(&liar.archive(), "its broker reports version kqd 0.4.0");
     let mut broken = scene("0.4.0");
     broken.files.insert("bin/kqd".into(), b"#!/bin/sh\necho no such library >&2; exit 127\n".to_vec());
     broken.manifest = manifest_of(broken.manifest.version.clone(), target(), &broken.files);
@@ -109,7 +109,7 @@ fn a_manifest_that_lies_is_found_out() {
     let sum = |scene: &mut Scene, path: &str| scene.manifest.files.insert(path.into(), "0".repeat(64));
     let mut other = scene("0.4.0");
     sum(&mut other, "man/kq.1");
-    other.refuses(&other.archive(), "man/kq.1 is not what the release's manifest says");
+    other.refuses(&other.archive(), "man/kq.1 does not match its checksum in the manifest");
     let mut missing = scene("0.4.0");
     sum(&mut missing, "more");
     missing.refuses(&missing.archive(), "more is missing");
@@ -118,20 +118,20 @@ fn a_manifest_that_lies_is_found_out() {
     unnamed.refuses(&unnamed.archive(), "more` is not in its manifest");
     let mut large = scene("0.4.0");
     large.manifest.bytes -= 1;
-    large.refuses(&large.archive(), "bytes it is said to have");
+    large.refuses(&large.archive(), "bytes declared in the manifest");
 }
 
 #[test]
 fn nobody_signs_for_another() {
     let (mine, theirs) = (scene("0.4.0"), scene("0.4.0"));
-    mine.refuses(&theirs.archive(), "signed by a key that is not trusted here");
+    mine.refuses(&theirs.archive(), "signed by an untrusted key");
     let text = mine.manifest.to_text();
     let signature = mine.keys.sign(text.as_bytes()).unwrap();
     let changed = text.replace("config/server.toml", "config/server.yaml");
     let changed = archive(&mine.manifest.name(), &changed, &signature, &mine.files).unwrap();
-    mine.refuses(&changed, "the signature is not that of this release");
+    mine.refuses(&changed, "the signature does not match this release");
     let renamed = archive("kq-0.5.0-x86_64-linux", &text, &signature, &mine.files).unwrap();
-    mine.refuses(&renamed, "it calls itself kq-0.5.0");
+    mine.refuses(&renamed, "its directory is named kq-0.5.0");
 }
 
 #[test]
@@ -145,7 +145,7 @@ fn an_archive_that_is_cut_leaves_nothing() {
                 refused += 1;
                 assert_eq!(scene.left(), [""; 0], "{end}");
             }
-            // Only what is behind the last file was missing.
+            // Only the trailer after the last file was missing.
             Ok(_) => {
                 installed += 1;
                 scene.home.remove(&scene.manifest.version).unwrap();
@@ -155,7 +155,7 @@ fn an_archive_that_is_cut_leaves_nothing() {
     assert!(refused > whole.len() - 100, "{refused} refused, {installed} installed of {}", whole.len());
 }
 
-/// Entries as no packer of ours makes them, behind a manifest and a signature that hold.
+/// Builds an archive with a valid manifest and signature, followed by an entry that `pack` would never write.
 fn with(scene: &Scene, change: impl FnOnce(&mut tar::Header)) -> Vec<u8> {
     let text = scene.manifest.to_text();
     let signature = scene.keys.sign(text.as_bytes()).unwrap();
@@ -190,10 +190,10 @@ fn hostile_entries_are_refused() {
     scene.refuses(&kind(tar::EntryType::Link), "is a link");
     scene.refuses(&kind(tar::EntryType::Char), "is a device");
     scene.refuses(&kind(tar::EntryType::Fifo), "is a device");
-    // Names longer than a header, which a reader would have to hold in memory.
-    scene.refuses(&kind(tar::EntryType::GNULongName), "is no plain file");
-    scene.refuses(&kind(tar::EntryType::XHeader), "is no plain file");
-    scene.refuses(&kind(tar::EntryType::Directory), "is no plain file");
+    // Extended headers, which a reader would have to buffer in memory.
+    scene.refuses(&kind(tar::EntryType::GNULongName), "is not a regular file");
+    scene.refuses(&kind(tar::EntryType::XHeader), "is not a regular file");
+    scene.refuses(&kind(tar::EntryType::Directory), "is not a regular file");
     let name = |name: &str| {
         with(&scene, |header| {
             header.as_old_mut().name[..name.len() + 1].copy_from_slice(&[name.as_bytes(), &[0]].concat());
@@ -203,8 +203,8 @@ fn hostile_entries_are_refused() {
     scene.refuses(&name(&up), "is not in its manifest");
     scene.refuses(&name("/etc/kq-was-here"), "is not in its manifest");
     assert_eq!(fs::read_dir(&outside).unwrap().count(), 0);
-    // A bomb: a claim of much, with little behind it.
-    scene.refuses(&with(&scene, |header| header.set_size(1 << 40)), "bytes it is said to have");
+    // An entry that declares a huge size but has no data.
+    scene.refuses(&with(&scene, |header| header.set_size(1 << 40)), "bytes declared in the manifest");
     scene.refuses(&with(&scene, |header| header.set_size(u64::MAX)), "");
 }
 
@@ -215,8 +215,8 @@ fn a_bomb_is_not_read_to_its_end() {
     let bomb = archive("kq", &String::from_utf8(zeros).unwrap(), "", &Files::new()).unwrap();
     assert!(bomb.len() < 1 << 20);
     scene.refuses(&bomb, "MANIFEST has 67108864 bytes");
-    scene.refuses(b"no archive", "this is no release of kq");
-    scene.refuses(b"", "this is no release of kq");
+    scene.refuses(b"no archive", "this is not a kq release");
+    scene.refuses(b"", "this is not a kq release");
 }
 
 #[test]

@@ -1,6 +1,6 @@
-//! An archive to `releases/VERSION`. The manifest stands first, and its signature second: before both hold, nothing is
-//! written, and no more is read than a manifest may have. After that, every file must be in the manifest, be a plain file,
-//! and be what the manifest says; whatever else happens, nothing half stays.
+//! Extracts an archive to `releases/VERSION`. The manifest is the first entry and its signature the second. Until both
+//! are verified, nothing is written and reads are bounded by the manifest size limit. Every later entry must be a
+//! regular file that matches the manifest. A failure leaves no partial installation.
 
 use super::home::{cannot, damaged, sync};
 use super::keys::hex;
@@ -17,36 +17,36 @@ use std::process::Command;
 use std::time::Duration;
 use tar::{Archive, Entries, Entry, EntryType};
 
-/// Largest signature, in bytes.
+/// Maximum size of the signature file in bytes.
 const SIGNATURE_MAX: u64 = 1 << 10;
 
-/// What the archive must be.
+/// The requirements that an archive must meet.
 #[derive(Clone, Debug)]
 pub struct Wanted {
-    /// The version that was asked for, if one was.
+    /// The requested version, if any.
     pub version: Option<Version>,
-    /// The kind of machine.
+    /// The target platform.
     pub target: String,
 }
 
-/// What became of it.
+/// The result of an installation.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Outcome {
-    /// It is installed now.
+    /// The release was newly installed.
     Installed,
-    /// It was before, and is whole.
+    /// The release was already installed and is intact.
     Already,
-    /// It was before, but not as it should be: replaced.
+    /// A damaged installation was replaced.
     Mended,
 }
 
 type Input<'a, R> = Entry<'a, GzDecoder<R>>;
 
-/// Installs the release in an archive, and says which it was. `at` hears how many bytes are written.
+/// Installs the release in an archive and returns its manifest. `at` is called with the size of each chunk written.
 ///
 /// # Errors
-/// When it is not what was wanted, is not signed by somebody who is trusted, or is not what its manifest says; or when
-/// there is no room. Nothing half stays.
+/// The archive does not meet `wanted`, is not signed by a trusted key or does not match its manifest, or the disk is
+/// full. No partial installation remains.
 pub fn unpack(
     archive: impl Read,
     home: &Home,
@@ -56,14 +56,14 @@ pub fn unpack(
 ) -> Result<(Manifest, Outcome), Failure> {
     let _lock = home.lock()?;
     let mut archive = Archive::new(GzDecoder::new(archive));
-    // Raw: nobody interprets names or links that are longer than a header, or lets them grow.
+    // Raw mode does not interpret or buffer extended headers for long names and links.
     let mut entries = archive.entries().map_err(|error| cut(&error))?.raw(true);
     let (folder, text) = first(&mut entries, manifest::FILE, manifest::BYTES_MAX)?;
     let (other, signature) = first(&mut entries, manifest::SIGNATURE, SIGNATURE_MAX)?;
     keys.verify(text.as_bytes(), &signature)?;
     let manifest = Manifest::parse(&text)?;
     if folder != manifest.name() || other != folder {
-        return Err(lies(format!("it calls itself {folder}, and its manifest {}", manifest.name())));
+        return Err(lies(format!("its directory is named {folder}, but its manifest describes {}", manifest.name())));
     }
     fits(&manifest, wanted)?;
     let path = home.release(&manifest.version);
@@ -72,9 +72,9 @@ pub fn unpack(
     match (before, broken) {
         (Some(true), Some(None)) => return Ok((manifest, Outcome::Already)),
         (Some(false), Some(None)) => {
-            let message = format!("another {} is installed in {}", manifest.version, home.dir().display());
+            let message = format!("a different build of {} is installed in {}", manifest.version, home.dir().display());
             return Err(Failure::new("EXISTS", message)
-                .hint(format!("a version is one release for good; `kq uninstall {}` makes room", manifest.version)));
+                .hint(format!("an installed release is never overwritten; run `kq uninstall {}` first", manifest.version)));
         }
         _ => {}
     }
@@ -95,7 +95,7 @@ pub fn unpack(
     Ok((manifest, if before.is_some() { Outcome::Mended } else { Outcome::Installed }))
 }
 
-/// A folder that goes away again, unless it was renamed.
+/// A staging directory that is removed on drop unless it was renamed.
 struct Partial(PathBuf);
 
 impl Partial {
@@ -115,7 +115,8 @@ impl Drop for Partial {
     }
 }
 
-/// Both change places where the file system can do that; the old one goes away with the partial folder.
+/// Swaps the directories atomically if the file system supports it. The old one is then removed as the staging
+/// directory.
 fn replace(partial: &Path, path: &Path) -> io::Result<()> {
     let cwd = rustix::fs::CWD;
     rustix::fs::renameat_with(cwd, partial, cwd, path, rustix::fs::RenameFlags::EXCHANGE).or_else(|_| {
@@ -124,21 +125,21 @@ fn replace(partial: &Path, path: &Path) -> io::Result<()> {
     })
 }
 
-/// A folder that everybody may read, whatever the umask: the broker may run as another user.
+/// Creates a world-readable directory regardless of the umask, because the broker may run as another user.
 fn folder(path: &Path) -> Result<(), Failure> {
     let made = fs::create_dir(path).and_then(|()| fs::set_permissions(path, Permissions::from_mode(0o755)));
     made.map_err(|error| cannot("make", path, &error))
 }
 
-/// One of the two small texts at the beginning, with the folder that it is in.
+/// Reads the manifest or signature entry. Returns its directory name and its contents.
 fn first<R: Read>(
     entries: &mut Entries<'_, GzDecoder<R>>,
     name: &str,
     bytes_max: u64,
 ) -> Result<(String, String), Failure> {
     let other = || {
-        Failure::new("ARCHIVE", format!("this is no release of kq: there is no {name} at its beginning"))
-            .hint("`kq release pack` makes one")
+        Failure::new("ARCHIVE", format!("this is not a kq release: the archive does not start with {name}"))
+            .hint("create a release with `kq release pack`")
     };
     let entry = entries.next().ok_or_else(other)?.map_err(|_| other())?;
     let path = plain(&entry)?;
@@ -151,34 +152,34 @@ fn first<R: Read>(
     Ok((folder, text))
 }
 
-/// The name of an entry that is a plain file.
+/// The path of an entry, which must be a regular file.
 fn plain<R: Read>(entry: &Input<'_, R>) -> Result<String, Failure> {
     let path = String::from_utf8_lossy(&entry.path_bytes()).into_owned();
     let kind = match entry.header().entry_type() {
         EntryType::Regular => return Ok(path),
         EntryType::Symlink | EntryType::Link => "a link",
         EntryType::Char | EntryType::Block | EntryType::Fifo => "a device",
-        _ => "no plain file",
+        _ => "not a regular file",
     };
     Err(lies(format!("`{}` is {kind}", path.escape_debug())))
 }
 
-/// Whether it is what was asked for, for a machine like this one.
+/// Checks that the release has the requested version and platform.
 fn fits(manifest: &Manifest, wanted: &Wanted) -> Result<(), Failure> {
     if let Some(version) = wanted.version.as_ref().filter(|version| **version != manifest.version) {
         let message = format!("this is release {}, not {version}", manifest.version);
-        return Err(Failure::new("VERSION", message).hint("a release is installed under its own name only"));
+        return Err(Failure::new("VERSION", message).hint("a release can only be installed under its own version"));
     }
     if manifest.target != wanted.target {
         let message =
-            format!("release {} is for {}, and this machine is {}", manifest.version, manifest.target, wanted.target);
+            format!("release {} is built for {}, but this machine is {}", manifest.version, manifest.target, wanted.target);
         return Err(Failure::new("ARCHITECTURE", message)
-            .hint(format!("take kq-{}-{}.tar.gz", manifest.version, wanted.target)));
+            .hint(format!("use kq-{}-{}.tar.gz", manifest.version, wanted.target)));
     }
     Ok(())
 }
 
-/// All other entries, written and compared.
+/// Extracts the remaining entries and verifies them against the manifest.
 fn files<R: Read>(
     entries: Entries<'_, GzDecoder<R>>,
     manifest: &Manifest,
@@ -193,11 +194,11 @@ fn files<R: Read>(
         let known = path.strip_prefix(&inside).and_then(|path| manifest.files.get_key_value(path));
         let (name, sum) = known.ok_or_else(|| lies(format!("`{}` is not in its manifest", path.escape_debug())))?;
         if !seen.insert(name) {
-            return Err(lies(format!("{name} is there twice")));
+            return Err(lies(format!("{name} appears twice")));
         }
         bytes = bytes.saturating_add(entry.size());
         if bytes > manifest.bytes {
-            return Err(lies(format!("with {name} it has more than the {} bytes it is said to have", manifest.bytes)));
+            return Err(lies(format!("{name} takes the total size over the {} bytes declared in the manifest", manifest.bytes)));
         }
         let path = to.join(name);
         for dir in path.ancestors().skip(1).take_while(|dir| *dir != to).collect::<Vec<_>>().into_iter().rev() {
@@ -206,8 +207,8 @@ fn files<R: Read>(
             }
         }
         if write(&mut entry, &path, &at)? != *sum {
-            return Err(Failure::new("CHECKSUM", format!("{name} is not what the release's manifest says"))
-                .hint("the archive is damaged: get it again"));
+            return Err(Failure::new("CHECKSUM", format!("{name} does not match its checksum in the manifest"))
+                .hint("the archive is corrupt: download it again"));
         }
     }
     if let Some(missing) = manifest.files.keys().find(|name| !seen.contains(name)) {
@@ -216,7 +217,7 @@ fn files<R: Read>(
     folders.iter().try_for_each(|dir| sync(dir).map_err(|error| cannot("sync", dir, &error)))
 }
 
-/// Writes one file so that it lasts; answers with its sha256.
+/// Writes and syncs one file, and returns its SHA-256.
 fn write<R: Read>(entry: &mut Input<'_, R>, path: &Path, at: &impl Fn(u64)) -> Result<String, Failure> {
     let failed = |error: io::Error| cannot("write", path, &error);
     let mode = if path.parent().is_some_and(|dir| dir.ends_with("bin")) { 0o755 } else { 0o644 };
@@ -235,10 +236,10 @@ fn write<R: Read>(entry: &mut Input<'_, R>, path: &Path, at: &impl Fn(u64)) -> R
     Ok(hex(&hash.finalize()))
 }
 
-/// The broker itself must run here, and give the same version.
+/// Checks that the extracted kqd runs on this machine and reports the manifest's version.
 fn answers(dir: &Path, manifest: &Manifest) -> Result<(), Failure> {
     let mut said = Command::new(dir.join("bin/kqd")).arg("--version").output();
-    // Whatever this process starts at the same time holds the new file open for a moment.
+    // A process forked concurrently by another thread briefly holds the new file open for writing.
     for _ in 0..100 {
         match &said {
             Err(error) if error.kind() == io::ErrorKind::ExecutableFileBusy => {
@@ -251,21 +252,21 @@ fn answers(dir: &Path, manifest: &Manifest) -> Result<(), Failure> {
     let wrong = |why: &dyn std::fmt::Display| {
         Failure::new("ARCHITECTURE", format!("kqd of release {} does not run on this machine", manifest.version))
             .because(why)
-            .hint("install what it misses, or take a release that was built on a system like this one")
+            .hint("install the missing libraries, or use a release built on a similar system")
     };
     let said = said.map_err(|error| wrong(&error))?;
     let (out, complaint) = (String::from_utf8_lossy(&said.stdout), String::from_utf8_lossy(&said.stderr));
     match out.trim() == format!("kqd {}", manifest.version) {
         true => Ok(()),
-        false if said.status.success() => Err(lies(format!("its broker says it is {}", out.trim()))),
-        false => Err(wrong(&complaint.trim().lines().last().unwrap_or("it said nothing"))),
+        false if said.status.success() => Err(lies(format!("its broker reports version {}", out.trim()))),
+        false => Err(wrong(&complaint.trim().lines().last().unwrap_or("it printed no error message"))),
     }
 }
 
 fn lies(what: String) -> Failure {
-    Failure::new("ARCHIVE", format!("the archive is refused: {what}")).hint("do not use it; get the release again")
+    Failure::new("ARCHIVE", format!("invalid archive: {what}")).hint("do not use it; download the release again")
 }
 
 fn cut(error: &io::Error) -> Failure {
-    Failure::new("ARCHIVE", "the archive ends too early, or is damaged").because(error).hint("get it again")
+    Failure::new("ARCHIVE", "the archive is truncated or corrupt").because(error).hint("download it again")
 }

@@ -1,4 +1,4 @@
-//! A release's version: what it is called, and which of two is newer (as in Semantic Versioning, without the ceremony).
+//! Release versions and their ordering, a lenient form of Semantic Versioning.
 
 use crate::failure::Failure;
 use serde::{Deserialize, Serialize};
@@ -6,7 +6,8 @@ use std::cmp::Ordering;
 use std::fmt;
 use std::str::FromStr;
 
-/// As `0.4.0` or `0.4.0-rc.1`: also a folder's name, so it consists of letters, digits, `.`, `-` and `+`.
+/// A version such as `0.4.0` or `0.4.0-rc.1`. It is also a directory name, so only letters, digits, `.`, `-` and `+`
+/// are allowed.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct Version(String);
@@ -14,17 +15,16 @@ pub struct Version(String);
 const LENGTH_MAX: usize = 64;
 
 impl Version {
-    /// This program's own.
+    /// The version of this executable.
     pub fn own() -> Version {
         Version(env!("CARGO_PKG_VERSION").to_owned())
     }
 
-    /// As text.
     pub fn as_str(&self) -> &str {
         &self.0
     }
 
-    /// The numbers in front, and what follows a `-`; build metadata after `+` does not count.
+    /// The numeric components and the pre-release identifiers after `-`. Build metadata after `+` is ignored.
     fn parts(&self) -> (Vec<&str>, Option<Vec<&str>>) {
         let text = self.0.split('+').next().unwrap_or_default();
         let (numbers, before) = text.split_once('-').map_or((text, None), |(numbers, pre)| (numbers, Some(pre)));
@@ -40,7 +40,7 @@ impl FromStr for Version {
         let sound = text.len() <= LENGTH_MAX && text.starts_with(|c: char| c.is_ascii_digit());
         match sound && text.chars().all(allowed) && !text.ends_with(".partial") {
             true => Ok(Version(text.to_owned())),
-            false => Err(Failure::usage(format!("`{}` is no version", text.escape_debug())).hint("as in 0.4.0")),
+            false => Err(Failure::usage(format!("`{}` is not a valid version", text.escape_debug())).hint("use a version such as 0.4.0")),
         }
     }
 }
@@ -69,7 +69,7 @@ impl Ord for Version {
     fn cmp(&self, other: &Version) -> Ordering {
         let ((numbers, pre), (other_numbers, other_pre)) = (self.parts(), other.parts());
         let before = match (&pre, &other_pre) {
-            // What is only a candidate comes before the thing itself.
+            // A pre-release sorts before the release itself.
             (None, Some(_)) => Ordering::Greater,
             (Some(_), None) => Ordering::Less,
             (pre, other_pre) => compare(pre.as_deref().unwrap_or_default(), other_pre.as_deref().unwrap_or_default()),

@@ -1,14 +1,12 @@
-//! Whether kqd starts with its host.
+//! Step: enable or disable starting kqd at boot.
 
 use crate::agent::service;
 use crate::failure::Failure;
 use crate::plan::{Site, Step};
 
-/// Makes it so, or not.
+/// Whether kqd should start at boot.
 pub enum Boot {
-    /// It does.
     Enabled,
-    /// It does not.
     Disabled,
 }
 
@@ -28,13 +26,13 @@ impl Step for Boot {
     }
 
     fn done(&self, site: &mut Site<'_>) -> Result<Option<String>, Failure> {
-        Ok(self.ask(site, true)?.then(|| "so it is".to_owned()))
+        Ok(self.ask(site, true)?.then(|| "already configured".to_owned()))
     }
 
     fn apply(&self, site: &mut Site<'_>) -> Result<String, Failure> {
         match self.ask(site, false)? {
             true => Ok(if site.place.systemd { "by systemd" } else { "by cron" }.to_owned()),
-            false => Err(Failure::new("BOOT", "the host took the change and does not show it")),
+            false => Err(Failure::new("BOOT", "the host accepted the boot setting, but it did not take effect")),
         }
     }
 }

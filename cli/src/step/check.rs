@@ -1,13 +1,13 @@
-//! Before anything is put on a host or started there: is there room for kqd?
+//! Preflight steps that run before anything is deployed or started on a host.
 
 use crate::agent::service::Ports;
 use crate::failure::{Failure, Kind};
 use crate::plan::{Site, Step};
 use kq::config::BrokerSettings;
 
-/// Ports are free, and no other release runs.
+/// Checks that the ports are free and that no other release is running.
 pub struct Check {
-    /// The release that is to be put there.
+    /// The release to be deployed.
     pub version: Option<String>,
 }
 
@@ -19,14 +19,14 @@ impl Step for Check {
     fn done(&self, site: &mut Site<'_>) -> Result<Option<String>, Failure> {
         let state = site.state()?;
         if let Some(running) = state.running {
-            let release = running.release.as_deref().unwrap_or("a release that is gone");
+            let release = running.release.as_deref().unwrap_or("(unknown release)");
             match &self.version {
                 Some(wanted) if running.release.as_ref() != Some(wanted) => {
-                    let message = format!("kqd {release} runs there, and {wanted} would take its place");
+                    let message = format!("kqd {release} is running and would be replaced by {wanted}");
                     return Err(Failure { kind: Kind::Preflight, ..Failure::new("RUNNING", message) }
-                        .hint(format!("`kq cluster upgrade {wanted}` does that host by host")));
+                        .hint(format!("use `kq cluster upgrade {wanted}` for a rolling upgrade")));
                 }
-                _ => return Ok(Some(format!("kqd {release} runs already"))),
+                _ => return Ok(Some(format!("kqd {release} is already running"))),
             }
         }
         let (settings, _) = BrokerSettings::load(&site.cluster.entries(site.node))
@@ -44,7 +44,7 @@ impl Step for Check {
     }
 }
 
-/// The release that cluster.toml names is in place.
+/// Checks that the active release is the one in cluster.toml.
 pub struct IsRelease(pub String);
 
 impl Step for IsRelease {
@@ -55,12 +55,13 @@ impl Step for IsRelease {
     fn done(&self, site: &mut Site<'_>) -> Result<Option<String>, Failure> {
         let state = site.state()?;
         let Some(other) = state.release.filter(|release| *release != self.0) else {
-            return Ok(Some("it is".to_owned()));
+            return Ok(Some("no other release is active".to_owned()));
         };
         let wanted = &self.0;
-        let message = format!("release {other} is in place, and cluster.toml names {wanted}");
+        let message = format!("release {other} is active, but cluster.toml specifies {wanted}");
         Err(Failure { kind: Kind::Preflight, ..Failure::new("RELEASE", message) }
-            .hint(format!("`kq cluster upgrade {wanted}` changes it host by host; or write {other} into cluster.toml")))
+            .hint(format!("use `kq cluster upgrade {wanted}` for a rolling upgrade, or set the version to {other} \
+                 in cluster.toml")))
     }
 
     fn apply(&self, _: &mut Site<'_>) -> Result<String, Failure> {

@@ -1,4 +1,4 @@
-//! The cluster as a whole is well.
+//! Step: wait until the cluster is healthy.
 
 use crate::agent::health::Health;
 use crate::failure::Failure;
@@ -6,9 +6,9 @@ use crate::plan::{Site, Step};
 use crate::topology::Role;
 use std::time::Duration;
 
-/// Waits until all brokers are there and all partitions complete. One host is enough to ask.
+/// Waits until all brokers are registered and all partitions are fully replicated. Needs to run on only one host.
 pub struct Healthy {
-    /// For so long, at most.
+    /// Maximum time to wait.
     pub within: Duration,
 }
 

@@ -1,18 +1,19 @@
-//! What the operator wants done on his own machine around a broker's restart: a load balancer told, an alarm silenced.
+//! Hooks that run on the operator's machine around a broker restart, for example to update a load balancer or silence
+//! an alert.
 
 use crate::failure::{Failure, Kind};
 use crate::plan::Site;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-/// Programs of the operator's.
+/// User-supplied programs to run around each restart.
 #[derive(clap::Args, Clone, Debug, Default)]
 pub struct Hooks {
-    /// Run this program here before a host's kqd is stopped; when it fails, the host is left as it is. KQ_HOST, KQ_NODE
-    /// and KQ_CLUSTER_NAME say which one
+    /// Run this program locally before stopping kqd on a host; if it fails, the host is left unchanged. KQ_HOST,
+    /// KQ_NODE and KQ_CLUSTER_NAME identify the host
     #[arg(long, value_name = "FILE")]
     pre_hook: Option<PathBuf>,
-    /// Run this program here when a host's kqd serves again and has caught up
+    /// Run this program locally after kqd on a host has restarted and caught up
     #[arg(long, value_name = "FILE")]
     post_hook: Option<PathBuf>,
 }
@@ -38,7 +39,7 @@ impl Hooks {
 fn run(hook: &Path, site: &Site<'_>) -> Result<(), Failure> {
     let name = hook.display();
     site.say(&format!("running {name}"));
-    // A name without a slash would be looked for in PATH.
+    // A name without a slash would be looked up in PATH.
     let program = std::path::absolute(hook).unwrap_or_else(|_| hook.to_owned());
     let ended = Command::new(program)
         .env("KQ_HOST", &site.node.host)
@@ -47,7 +48,7 @@ fn run(hook: &Path, site: &Site<'_>) -> Result<(), Failure> {
         .stdin(Stdio::null())
         .output()
         .map_err(|error| {
-            Failure::new("HOOK", format!("{name} cannot be run")).because(error).hint("it must be an executable file")
+            Failure::new("HOOK", format!("cannot run {name}")).because(error).hint("it must be an executable file")
         })?;
     if ended.status.success() {
         return Ok(());

@@ -1,4 +1,4 @@
-//! What runs consist of: one file a step, for [`Plan`](crate::plan::Plan)s to put in order.
+//! The steps from which a [`Plan`](crate::plan::Plan) is built, one per file.
 
 mod boot;
 mod check;

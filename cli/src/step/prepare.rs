@@ -1,10 +1,10 @@
-//! The cluster's user and folders.
+//! Step: create the cluster's user and directories.
 
 use crate::agent::service;
 use crate::failure::Failure;
 use crate::plan::{Site, Step};
 
-/// Makes what is missing of them.
+/// Creates the user and directories that are missing.
 pub struct Prepare;
 
 impl Step for Prepare {
@@ -14,11 +14,11 @@ impl Step for Prepare {
 
     fn done(&self, site: &mut Site<'_>) -> Result<Option<String>, Failure> {
         let missing = site.agent.ask(&service::Prepare { place: site.place.clone(), dry_run: true })?;
-        Ok(missing.is_empty().then(|| "they are there".to_owned()))
+        Ok(missing.is_empty().then(|| "already present".to_owned()))
     }
 
     fn apply(&self, site: &mut Site<'_>) -> Result<String, Failure> {
         let made = site.agent.ask(&service::Prepare { place: site.place.clone(), dry_run: false })?;
-        Ok(format!("made {}", made.join(", ")))
+        Ok(format!("set up {}", made.join(", ")))
     }
 }

@@ -1,4 +1,4 @@
-//! Each node's `server.properties`, made from the topology.
+//! Step: write each node's `server.properties`, generated from the topology.
 
 use crate::agent::service::{CONFIG_MODE, Config, Own};
 use crate::failure::Failure;
@@ -6,7 +6,7 @@ use crate::plan::{Site, Step};
 use crate::sync::put;
 use std::collections::BTreeSet;
 
-/// Puts it where kqd reads it.
+/// Writes the configuration file if it has changed.
 pub struct PushConfig;
 
 impl Step for PushConfig {
@@ -16,7 +16,7 @@ impl Step for PushConfig {
 
     fn done(&self, site: &mut Site<'_>) -> Result<Option<String>, Failure> {
         let there = site.agent.ask(&Config(site.place.clone()))?;
-        Ok((there.as_deref() == Some(&site.cluster.server_properties(site.node))).then(|| "the same".to_owned()))
+        Ok((there.as_deref() == Some(&site.cluster.server_properties(site.node))).then(|| "unchanged".to_owned()))
     }
 
     fn rehearse(&self, site: &mut Site<'_>) -> Result<String, Failure> {
@@ -37,7 +37,7 @@ impl Step for PushConfig {
     }
 }
 
-/// The names of settings that are not the same in both.
+/// The names of the settings that differ between two configurations.
 fn differing<'a>(before: &'a str, after: &'a str) -> Vec<&'a str> {
     let lines = |text: &'a str| text.lines().collect::<BTreeSet<&str>>();
     let (before, after) = (lines(before), lines(after));

@@ -1,4 +1,4 @@
-//! A release's folder, to every host.
+//! Step: copy a release to every host.
 
 use crate::failure::Failure;
 use crate::plan::{Site, Step};
@@ -6,17 +6,17 @@ use crate::release::{Home, Release};
 use crate::sync::{Excludes, Item, Options, Outcome, Source};
 use crate::topology::Topology;
 
-/// Copies what is missing of it, so that it is there whole or not at all. The release in use stays the one it was.
+/// Copies the missing files of a release. A new release appears atomically, and the active release does not change.
 pub struct PushRelease {
     release: Release,
     source: Source,
 }
 
 impl PushRelease {
-    /// Reads the release, for so many hosts.
+    /// Scans the release for copying to `hosts` hosts.
     ///
     /// # Errors
-    /// When it cannot be read.
+    /// The release cannot be read.
     pub fn new(release: Release, cluster: &Topology, hosts: usize) -> Result<PushRelease, Failure> {
         let to = Home::at(&cluster.global.deploy_dir).release(&release.version.parse()?);
         let item = Item { from: release.dir.clone(), to };
@@ -39,7 +39,7 @@ impl Step for PushRelease {
 
     fn done(&self, site: &mut Site<'_>) -> Result<Option<String>, Failure> {
         let found = self.push(site, true)?;
-        Ok((found.changed + found.deleted == 0).then(|| format!("{} files are the same", found.unchanged)))
+        Ok((found.changed + found.deleted == 0).then(|| format!("{} files unchanged", found.unchanged)))
     }
 
     fn apply(&self, site: &mut Site<'_>) -> Result<String, Failure> {

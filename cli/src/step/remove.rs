@@ -1,14 +1,14 @@
-//! Nothing of the cluster is left on the host.
+//! Step: remove the cluster from a host.
 
 use crate::agent::service;
 use crate::failure::Failure;
 use crate::plan::{Site, Step};
 
-/// Removes release, configuration, service, records and logs.
+/// Removes the releases, configuration, service, data and server logs.
 pub struct Remove {
-    /// Leave the records.
+    /// Keep the data directories.
     pub keep_data: bool,
-    /// Leave `server.log`.
+    /// Keep `server.log`.
     pub keep_logs: bool,
 }
 
@@ -27,6 +27,6 @@ impl Step for Remove {
     fn apply(&self, site: &mut Site<'_>) -> Result<String, Failure> {
         let (place, keep_data, keep_logs) = (site.place.clone(), self.keep_data, self.keep_logs);
         let left = site.agent.ask(&service::Remove { place, keep_data, keep_logs })?;
-        Ok(if left.is_empty() { String::new() } else { format!("left there: {}", left.join(", ")) })
+        Ok(if left.is_empty() { String::new() } else { format!("kept {}", left.join(", ")) })
     }
 }

@@ -1,4 +1,5 @@
-//! One broker at a time: only when its going costs nobody anything, and the next one only when it has caught up.
+//! Step: restart kqd. In a rolling restart, a broker is stopped only when that is safe, and the next one only after it
+//! has caught up.
 
 use super::hook::Hooks;
 use super::start::start;
@@ -11,41 +12,39 @@ use crate::topology::{Node, Role};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-/// Whom to restart.
+/// Selects the nodes to restart.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum When {
-    /// Whoever has not been restarted since the run began.
+    /// Nodes that have not been restarted since the run began.
     Once,
-    /// Only those for whom something in place is newer than they are.
+    /// Nodes whose deployed configuration, release or user differs from the running process.
     Outdated,
-    /// Whoever does not run the release, those that do not run at all among them.
+    /// Nodes that are not running the release, including stopped ones.
     Elsewhere,
 }
 
-/// How the step's title begins; its end may change with the order of the hosts.
+/// Prefix of the step's title. The suffix depends on the order of the hosts.
 const TITLE: &str = "Restart kqd";
-/// How often to look whether enough controllers are there.
+/// Interval between checks for a controller majority.
 const LOOK: Duration = Duration::from_millis(500);
-/// How long the probe of a broker is asked that does not serve, and controllers are waited for that may be starting.
+/// How long to retry the probe of a broker that is not ready, and to wait for controllers that may be starting.
 const PATIENCE: Duration = Duration::from_secs(5);
-/// Lines of the broker's log that are shown when it does not come back.
+/// Number of server log lines shown if the broker fails to start.
 const LINES: usize = 20;
 
 /// Restarts kqd.
 pub struct Restart {
-    /// Whom.
     pub when: When,
-    /// Ask the broker's probes before and after.
+    /// Run the pre-restart and post-restart probes.
     pub probes: bool,
-    /// The release that is put in use while it is down.
+    /// The release to activate while kqd is stopped.
     pub release: Option<String>,
-    /// How long stopping, starting and each probe may take.
+    /// Timeout for the stop, the start and each probe.
     pub within: Duration,
-    /// Kill it when it does not stop in time.
+    /// Kill kqd if it does not stop in time.
     pub force: bool,
-    /// `1/3`, for the title.
+    /// The position in a rolling restart, such as `1/3`, for the title.
     pub place: Option<String>,
-    /// What is done here before and after.
     pub hooks: Hooks,
 }
 
@@ -59,7 +58,7 @@ impl Restart {
         }
     }
 
-    /// Whether this run restarted it and was broken off before it had said so to the operator's program.
+    /// Whether this run restarted the node but was interrupted before running the post-hook.
     fn owes_hook(&self, site: &Site<'_>, running: &Running) -> bool {
         let is_new = running.uptime_ms < site.run_age_ms();
         self.hooks.has_after() && site.resumed && is_new && !site.was_through(TITLE)
@@ -74,7 +73,7 @@ impl Restart {
         Ok(())
     }
 
-    /// A node that votes stops only where the others are a majority, as far as they can be reached from its host.
+    /// Waits until the other controllers that are reachable from this host form a majority without this node.
     fn others_vote(&self, site: &mut Site<'_>) -> Result<(), Failure> {
         let is_other = |node: &&Node| node.is(Role::Controller) && node.id != site.node.id;
         let others = site.cluster.nodes.iter().filter(is_other);
@@ -85,23 +84,23 @@ impl Restart {
         let (all, began) = (doors.len() + 1, Instant::now());
         loop {
             let there = site.agent.ask(&Doors(doors.clone()))?.iter().filter(|closed| closed.is_none()).count();
-            // Where all others are there, none can be started first; and where there is no majority, there is none to lose.
+            // Also proceed if all others are up, since no more can be started, or if there is no majority to lose.
             if there > all / 2 || there == all - 1 || (there < all / 2 && began.elapsed() > PATIENCE) {
                 return Ok(());
             }
             if began.elapsed() > self.within.max(PATIENCE) {
-                let message = format!("without this node {there} of {all} controllers would be left: no majority");
+                let message = format!("stopping this node would leave {there} of {all} controllers, which is not a majority");
                 let failure = Failure { kind: Kind::TimedOut, ..Failure::new("PROBE", message) };
-                return Err(failure.hint("`kq cluster status` shows who is down; start them first"));
+                return Err(failure.hint("`kq cluster status` shows which controllers are down; start them first"));
             }
             sleep(LOOK);
         }
     }
 
-    /// One that serves nobody, after an upgrade that went wrong perhaps, is not waited for: its probe may never say yes.
-    /// True when it said yes itself, and can be asked again.
+    /// Waits until the node is safe to stop. A broker that is not ready, for example after a failed upgrade, is not
+    /// waited for, because its probe may never succeed. Returns true if the probe succeeded and can be repeated.
     fn probe_before(&self, site: &mut Site<'_>) -> Result<bool, Failure> {
-        // A broker's probe knows of all voters that are brokers, too.
+        // A broker's probe already covers the voters that are also brokers.
         let is_other = |node: &&Node| node.is(Role::Controller) && node.id != site.node.id;
         let all_told =
             site.node.is(Role::Broker) && site.cluster.nodes.iter().filter(is_other).all(|n| n.is(Role::Broker));
@@ -116,9 +115,9 @@ impl Restart {
                     return Ok(asked);
                 }
             }
-            // It would not start with that file again.
+            // kqd would not start again with this configuration.
             Err(failure) if failure.code == BAD_CONFIG => return Err(failure),
-            Err(_) if self.probe(site, patience).is_err() => site.say("serves nobody"),
+            Err(_) if self.probe(site, patience).is_err() => site.say("not serving clients"),
             Err(_) => {}
         }
         self.others_vote(site).map(|()| asked)
@@ -135,9 +134,9 @@ impl Step for Restart {
     fn done(&self, site: &mut Site<'_>) -> Result<Option<String>, Failure> {
         let state = site.state()?;
         let Some(running) = state.running else {
-            // Down by somebody's will, unless this very run was broken off between its end and its start.
+            // kqd was stopped deliberately, unless a run was interrupted between stopping and starting it.
             let leave = self.when == When::Outdated && !site.resumed && !state.restarting;
-            return Ok(leave.then(|| "it does not run, and stays so".to_owned()));
+            return Ok(leave.then(|| "not running; left stopped".to_owned()));
         };
         let is_in_place = self.release.is_none() || self.release == state.release;
         if self.is_due(site, &running) || self.owes_hook(site, &running) || !is_in_place {
@@ -145,13 +144,13 @@ impl Step for Restart {
         }
         self.probe(site, Probe::after)?;
         Ok(Some(match self.when {
-            When::Once => format!("pid {} is new", running.pid),
-            When::Outdated => "nothing changed for it".to_owned(),
-            When::Elsewhere => format!("pid {} is of this release", running.pid),
+            When::Once => format!("already restarted (pid {})", running.pid),
+            When::Outdated => "no restart needed".to_owned(),
+            When::Elsewhere => format!("already running this release (pid {})", running.pid),
         }))
     }
 
-    /// A restart of all at once is one of a cluster that nobody leads meanwhile.
+    /// When all nodes restart at once, the cluster has no controller until enough of them are back.
     fn together(&self) -> bool {
         !self.probes && self.place.is_none()
     }
@@ -171,23 +170,23 @@ impl Step for Restart {
         let running = state.running;
         if let Some(running) = running.as_ref().filter(|running| !self.is_due(site, running)) {
             if let Some(version) = self.release.as_ref().filter(|release| state.release.as_ref() != Some(*release)) {
-                // It runs that release; another one was put in place for the next start.
+                // kqd already runs this release, but another one is active for the next start.
                 switch(site, version)?;
             }
             self.probe(site, Probe::after)?;
             self.hooks.after(site)?;
-            return Ok(format!("pid {} is new", running.pid));
+            return Ok(format!("already restarted (pid {})", running.pid));
         }
         if running.is_some() {
             let mut probe = self.probe_before(site)?;
             if self.hooks.has_before() {
                 self.hooks.before(site)?;
-                // That may have taken long.
+                // The hook may have taken a long time.
                 probe = self.probe_before(site)?;
             }
-            // Somebody else may be at work since, if this program slept.
+            // If kq was suspended, another run may have taken the lock.
             site.check_lock()?;
-            site.say("may stop: stopping");
+            site.say("safe to stop; stopping");
             let (place, within, force) = (site.place.clone(), self.within, self.force);
             let stop = Stop { place, within, force, probe, returns: true };
             site.agent.ask(&stop)?;
@@ -202,17 +201,17 @@ impl Step for Restart {
 impl Restart {
     fn come_back(&self, site: &mut Site<'_>) -> Result<String, Failure> {
         let started = start(site, self.within)?;
-        site.say("serves: catching up");
+        site.say("started; catching up");
         self.probe(site, Probe::after)?;
         self.hooks.after(site)?;
         Ok(started)
     }
 }
 
-/// Adds what the broker wrote last.
+/// Adds the last lines of the server log to a failure.
 fn with_log(site: &mut Site<'_>, failure: Failure) -> Failure {
     let question = LastLines { place: site.place.clone(), count: LINES };
-    // A host that is gone has said enough.
+    // If the host is unreachable, the original failure is enough.
     match site.agent.ask(&question) {
         Ok(lines) if !lines.is_empty() => {
             let log = site.place.log_dir.join("server.log");

@@ -1,10 +1,10 @@
-//! What keeps kqd running: a systemd unit, or kq's own keeper, which needs nothing.
+//! Step: install the systemd unit. Hosts without systemd use kq's supervisor, which needs no setup.
 
 use crate::agent::service::Install;
 use crate::failure::Failure;
 use crate::plan::{Site, Step};
 
-/// Lets the host's service manager know of kqd.
+/// Registers kqd with the host's service manager.
 pub struct Service;
 
 impl Step for Service {
@@ -14,10 +14,10 @@ impl Step for Service {
 
     fn done(&self, site: &mut Site<'_>) -> Result<Option<String>, Failure> {
         if !site.place.systemd {
-            return Ok(Some("no systemd: kq itself keeps kqd running".to_owned()));
+            return Ok(Some("no systemd: kq supervises kqd".to_owned()));
         }
         let due = site.agent.ask(&Install { place: site.place.clone(), dry_run: true })?;
-        Ok((!due).then(|| "its unit is there".to_owned()))
+        Ok((!due).then(|| "the unit is up to date".to_owned()))
     }
 
     fn apply(&self, site: &mut Site<'_>) -> Result<String, Failure> {

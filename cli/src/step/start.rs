@@ -1,13 +1,13 @@
-//! kqd runs and serves.
+//! Step: start kqd.
 
 use crate::agent::service::{self, HandOver, Ready, Stop};
 use crate::failure::{Failure, Kind};
 use crate::plan::{Site, Step};
 use std::time::Duration;
 
-/// Starts kqd where it does not run, and waits until it serves.
+/// Starts kqd if it is not running, and waits until it is ready.
 pub struct Start {
-    /// For so long, at most.
+    /// Maximum time to wait.
     pub within: Duration,
 }
 
@@ -18,13 +18,13 @@ impl Step for Start {
 
     fn done(&self, site: &mut Site<'_>) -> Result<Option<String>, Failure> {
         let Some(running) = site.state()?.running else { return Ok(None) };
-        // It may have been started a moment ago, by the run that this one continues.
+        // The run being resumed may have started kqd just now, so it may not be ready yet.
         site.agent.ask(&Ready { place: site.place.clone(), within: self.within })?;
         let outdated = running.outdated.map(|why| format!("; {why}: `kq cluster restart --rolling`"));
-        Ok(Some(format!("pid {} serves{}", running.pid, outdated.unwrap_or_default())))
+        Ok(Some(format!("already running (pid {}){}", running.pid, outdated.unwrap_or_default())))
     }
 
-    /// Nobody serves before the quorum has a leader.
+    /// No node is ready until the quorum has a leader.
     fn together(&self) -> bool {
         true
     }
@@ -38,9 +38,10 @@ impl Step for Start {
     }
 }
 
-/// Starts kqd and waits until it serves. One that ended instead is not tried again and again behind the user's back.
+/// Starts kqd and waits until it is ready. If it exits instead, the service is stopped so that it does not restart in a
+/// loop.
 pub fn start(site: &mut Site<'_>, within: Duration) -> Result<String, Failure> {
-    // What is wrong with one folder need not keep kqd from the others.
+    // An ownership error in one directory need not prevent kqd from using the others.
     let handed_over = site.agent.ask(&HandOver(site.place.clone()));
     site.agent.ask(&service::Start(site.place.clone()))?;
     let ready = site.agent.ask(&Ready { place: site.place.clone(), within });
@@ -52,7 +53,7 @@ pub fn start(site: &mut Site<'_>, within: Duration) -> Result<String, Failure> {
             probe: false,
             returns: false,
         };
-        // What matters is why it did not start.
+        // Ignore errors here: the startup failure is the one to report.
         let _ = site.agent.ask(&stop);
     }
     let ready = ready.map_err(|failure| match handed_over {

@@ -1,17 +1,17 @@
-//! kqd is down, cleanly.
+//! Step: stop kqd gracefully.
 
 use crate::agent::service::{self};
 use crate::failure::Failure;
 use crate::plan::{Site, Step};
 use std::time::Duration;
 
-/// Stops kqd and waits for its end.
+/// Stops kqd and waits for it to exit.
 pub struct Stop {
-    /// For so long, at most.
+    /// Maximum time to wait.
     pub within: Duration,
-    /// Kill it then.
+    /// Kill kqd if it does not stop in time.
     pub force: bool,
-    /// One that runs this release already goes on.
+    /// Skip a kqd that is already running this release.
     pub unless: Option<String>,
 }
 
@@ -24,9 +24,9 @@ impl Step for Stop {
         let state = site.state()?;
         let release = state.running.as_ref().and_then(|running| running.release.as_ref());
         if let Some(release) = release.filter(|release| self.unless.as_ref() == Some(release)) {
-            return Ok(Some(format!("it runs {release}")));
+            return Ok(Some(format!("already running {release}")));
         }
-        Ok((state.running.is_none() && !state.kept && !state.restarting).then(|| "it does not run".to_owned()))
+        Ok((state.running.is_none() && !state.kept && !state.restarting).then(|| "not running".to_owned()))
     }
 
     fn rehearse(&self, site: &mut Site<'_>) -> Result<String, Failure> {
@@ -37,6 +37,6 @@ impl Step for Stop {
     fn apply(&self, site: &mut Site<'_>) -> Result<String, Failure> {
         let (place, within, force) = (site.place.clone(), self.within, self.force);
         let killed = site.agent.ask(&service::Stop { place, within, force, probe: false, returns: false })?;
-        Ok(if killed { "killed: its next start checks the logs" } else { "stopped cleanly" }.to_owned())
+        Ok(if killed { "killed: the next start runs log recovery" } else { "stopped cleanly" }.to_owned())
     }
 }

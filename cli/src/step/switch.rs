@@ -1,12 +1,11 @@
-//! Which release the next start takes.
+//! Step: select the release for the next start.
 
 use crate::failure::Failure;
 use crate::plan::{Site, Step};
 use crate::sync;
 
-/// Makes a release that is on the hosts the one in use.
+/// Activates a release that is already on the hosts.
 pub struct Switch {
-    /// Its version.
     pub version: String,
 }
 
@@ -32,7 +31,7 @@ impl Step for Switch {
     }
 }
 
-/// Lets the next start take this release.
+/// Activates a release for the next start.
 pub fn switch(site: &mut Site<'_>, version: &str) -> Result<(), Failure> {
     let question = sync::Switch { dir: site.place.deploy_dir.clone(), version: version.parse()? };
     site.agent.ask(&question).map(drop)

@@ -1,11 +1,11 @@
-//! The release that is about to be used is there, and is what was packed.
+//! Step: verify that a release is installed and intact before it is used.
 
 use crate::agent::service;
 use crate::failure::Failure;
 use crate::plan::{Site, Step};
 use crate::release::Version;
 
-/// Looks at every file of it; changes nothing.
+/// Verifies every file of the release. Makes no changes.
 pub struct Whole(pub Version);
 
 impl Step for Whole {

@@ -1,5 +1,5 @@
-//! A new folder that should be there whole or not at all grows beside its place, as `NAME.partial`; one that is there
-//! already is mended where it is. The lock is the one that installations on the host itself take.
+//! Creates a directory atomically by staging it as `NAME.partial` next to its destination. An existing directory is
+//! repaired in place instead. Uses the same lock as local installations on the host.
 
 use super::replace::io_failure;
 use crate::failure::Failure;
@@ -7,25 +7,25 @@ use std::fs::{self, File, TryLockError};
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// Such a folder.
+/// A directory that is being staged.
 pub struct Aside {
-    /// Where it will be.
+    /// The final path.
     pub place: PathBuf,
     partial: PathBuf,
     folder: File,
 }
 
 impl Aside {
-    /// Nobody else may work on it meanwhile.
+    /// Locks the parent directory against concurrent installations.
     pub fn begin(place: &Path) -> Result<Aside, Failure> {
         let above = place.parent().unwrap_or(Path::new("/"));
         let opened = fs::create_dir_all(above).and_then(|()| File::open(above));
         let folder = opened.map_err(|error| io_failure(place, &error))?;
         match folder.try_lock() {
             Err(TryLockError::WouldBlock) => {
-                let message = format!("something else is being installed into {}", above.display());
+                let message = format!("another installation into {} is in progress", above.display());
                 return Err(
-                    Failure::new("LOCKED", message).hint("do it again when that is done: `kq ps` and `ps aux` tell")
+                    Failure::new("LOCKED", message).hint("try again when it has finished; check with `kq ps` and `ps aux`")
                 );
             }
             Err(TryLockError::Error(error)) => return Err(io_failure(above, &error)),
@@ -36,16 +36,16 @@ impl Aside {
         Ok(Aside { place: place.to_owned(), partial: partial.into(), folder })
     }
 
-    /// Where a path really is until then.
+    /// Rewrites a path under the destination to its staging path.
     pub fn lead(&self, path: &mut PathBuf) {
         if let Ok(below) = path.strip_prefix(&self.place) {
-            // Joining nothing would leave a slash at the end.
+            // Joining an empty path would add a trailing slash.
             let whole = below.as_os_str().is_empty();
             *path = if whole { self.partial.clone() } else { self.partial.join(below) };
         }
     }
 
-    /// It is complete.
+    /// Renames the completed directory into place.
     pub fn place(&self) -> io::Result<()> {
         fs::rename(&self.partial, &self.place)?;
         self.folder.sync_all()

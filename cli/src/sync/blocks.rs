@@ -1,53 +1,50 @@
-//! The sums of a file's blocks: what a host tells of its old file, so that only what it lacks has to come.
+//! Block checksums of a host's existing file, which let the sender transfer only the missing data.
 
 use kq::record::crc::crc32c;
 use kq::wire::{Reader, WireError, Writer};
 use sha2::{Digest, Sha256};
 use std::io::{self, Read};
 
-/// Files below this size go whole.
+/// Files smaller than this are sent in full.
 pub const WORTH_BYTES: u64 = 256 << 10;
 const BLOCK_BYTES_MIN: u64 = 8 << 10;
 const BLOCK_BYTES_MAX: u64 = 16 << 20;
-/// What is beyond them is sent whole.
+/// Maximum number of blocks. Data beyond them is sent in full.
 const BLOCKS_MAX: usize = 1 << 18;
 
-/// A block's sums.
+/// The checksums of one block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Block {
     /// CRC-32C.
     pub rolling: u32,
-    /// The first half of a SHA-256.
+    /// The first 16 bytes of the SHA-256.
     pub sure: [u8; 16],
 }
 
 impl Block {
-    /// Of these bytes.
     pub fn of(bytes: &[u8]) -> Block {
         Block { rolling: crc32c(bytes), sure: sure(bytes) }
     }
 }
 
-/// The first half of a SHA-256.
+/// The first 16 bytes of the SHA-256 of `bytes`.
 pub fn sure(bytes: &[u8]) -> [u8; 16] {
     let mut out = [0; 16];
     out.copy_from_slice(&Sha256::digest(bytes)[..16]);
     out
 }
 
-/// All blocks of a file. The last may be short.
+/// The checksums of all blocks of a file, in order. The last block may be short.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Blocks {
-    /// Bytes a block.
     pub block_bytes: u32,
-    /// The file's size.
     pub size: u64,
-    /// In order.
     pub blocks: Vec<Block>,
 }
 
 impl Blocks {
-    /// Sums up a file of so many bytes: about 16,000 blocks, or larger ones than one would like.
+    /// Computes the checksums of a file. The block size is chosen to give about 16,000 blocks for `size` bytes, within
+    /// its limits.
     pub fn of(file: &mut impl Read, size: u64) -> io::Result<Blocks> {
         let block_bytes = (size >> 14).next_power_of_two().clamp(BLOCK_BYTES_MIN, BLOCK_BYTES_MAX);
         let (mut blocks, mut buffer, mut read) = (Vec::new(), Vec::new(), 0);
@@ -62,7 +59,6 @@ impl Blocks {
         }
     }
 
-    /// As they travel.
     pub fn encode(&self) -> Vec<u8> {
         let mut to = Writer::with_capacity(16 + self.blocks.len() * 20);
         to.u32(self.block_bytes);
@@ -74,7 +70,6 @@ impl Blocks {
         to.into_bytes()
     }
 
-    /// What came.
     pub fn decode(bytes: &[u8]) -> Result<Blocks, WireError> {
         let mut from = Reader::new(bytes);
         let (block_bytes, size) = (from.u32()?, from.varlong()? as u64);

@@ -1,43 +1,43 @@
-//! Whether a host has something already. Nothing is changed here.
+//! Compares entries with the host's file system. Makes no changes.
 
 use super::blocks::WORTH_BYTES;
 use super::entry::{Entry, Kind, Meta, sum};
 use std::fs::{self, Metadata};
 use std::io::{self, ErrorKind};
 
-/// What a host needs from the sender to have an entry.
+/// The data that a host needs from the sender for an entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
 pub enum Lack {
-    /// Nothing: it has it, or can make it from what it knows.
+    /// Nothing: the entry is up to date or can be created from the listing.
     Nothing = 0,
-    /// The content.
+    /// The full content.
     Content = 1,
-    /// Some of the content: it has an older file.
+    /// A delta against the host's existing file.
     Blocks = 2,
 }
 
-/// How things stand with an entry.
+/// The result of comparing an entry with the host.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum State {
-    /// As it should be. Of a folder the time may differ.
+    /// Up to date. A directory's modification time may differ.
     Same,
-    /// The same content with other permissions or another time.
+    /// Same content, but different permissions or modification time.
     Touch,
-    /// Something else is there, or nothing.
+    /// Missing or different.
     Differs { new: bool, lack: Lack },
-    /// A folder is in the way of something that is none.
+    /// A directory is in the way of a file or symlink.
     Blocked,
 }
 
 impl State {
-    /// What the sender hears of it.
+    /// What to request from the sender.
     pub fn lack(self) -> Lack {
         if let State::Differs { lack, .. } = self { lack } else { Lack::Nothing }
     }
 }
 
-/// Compares an entry with what is there. `None` there means that nothing can be, as its folder is missing.
+/// Compares an entry with the metadata of the existing path. `there` is `None` if the path does not exist.
 pub fn state(entry: &Entry, there: Option<&Metadata>, checksum: bool) -> io::Result<State> {
     let Some(meta) = there else {
         let lack = if matches!(entry.kind, Kind::File { .. }) { Lack::Content } else { Lack::Nothing };
@@ -59,7 +59,7 @@ pub fn state(entry: &Entry, there: Option<&Metadata>, checksum: bool) -> io::Res
             let alike = meta.is_file() && meta.len() == *size;
             let same = match wanted {
                 Some(wanted) if alike => sum(&entry.path).is_ok_and(|sum| sum == *wanted),
-                // It could not be summed up here, so that it goes there if it can be read at all.
+                // The sender could not compute a checksum, so the file is sent if it can be read at all.
                 None if checksum => false,
                 _ => alike && own.same_time(&entry.meta),
             };
@@ -73,7 +73,7 @@ pub fn state(entry: &Entry, there: Option<&Metadata>, checksum: bool) -> io::Res
     })
 }
 
-/// What is at the entry's place.
+/// The metadata of the entry's path, if it exists.
 pub fn there(entry: &Entry) -> io::Result<Option<Metadata>> {
     match fs::symlink_metadata(&entry.path) {
         Ok(meta) => Ok(Some(meta)),

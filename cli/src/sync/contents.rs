@@ -1,5 +1,5 @@
-//! The host's part while contents come: each file grows beside its place, from what was sent and from blocks of the old
-//! one.
+//! Receives file contents on the host. Each file is assembled next to its destination from received data and blocks of
+//! the old file.
 
 use super::blocks::{Block, Blocks};
 use super::compare::{Lack, State};
@@ -13,18 +13,18 @@ use std::fs::{self, File};
 use std::io::{self, ErrorKind, Seek, SeekFrom, Write};
 use std::os::unix::fs::FileExt;
 
-/// A file that comes.
+/// A file that is being received.
 struct Coming<'a> {
     entry: &'a Entry,
     new: bool,
     partial: Partial,
     old: Option<(File, Blocks)>,
-    /// Whether it may end with a hole, which has to be told to the file.
+    /// Whether the file may end in a hole, in which case its length must be set explicitly.
     holes: bool,
 }
 
 impl Taking {
-    /// Takes what comes for a batch, until it is said that this was all.
+    /// Receives the contents of a batch, up to [`Op::End`].
     pub(super) fn contents(
         &mut self,
         link: &mut Link,
@@ -41,12 +41,12 @@ impl Taking {
                 Op::Begin(number) => {
                     drop(coming.take());
                     let at = number as usize;
-                    let entry = entries.get(at).ok_or_else(|| garbled(&"a file that was not listed"))?;
+                    let entry = entries.get(at).ok_or_else(|| garbled(&"the file is not in the listing"))?;
                     coming = self.begin(link, entry, states[at], lacks[at] == Lack::Blocks as u8)?;
                     continue;
                 }
                 Op::Show(number) => {
-                    let entry = entries.get(number as usize).ok_or_else(|| garbled(&"a file that was not listed"))?;
+                    let entry = entries.get(number as usize).ok_or_else(|| garbled(&"the file is not in the listing"))?;
                     let short = fs::symlink_metadata(&entry.path)
                         .is_ok_and(|meta| meta.is_file() && meta.len() <= PIECE_BYTES as u64);
                     link.send(&if short { fs::read(&entry.path).unwrap_or_default() } else { Vec::new() })?;
@@ -91,7 +91,8 @@ impl Taking {
         }
     }
 
-    /// Opens what the file needs. The sender waits for the sums of blocks where they were agreed on, whatever else is.
+    /// Opens the temporary file and the old file. For a delta transfer the sender waits for block checksums, so they
+    /// are sent even on failure.
     fn begin<'a>(
         &mut self,
         link: &mut Link,
@@ -147,9 +148,9 @@ impl Taking {
 }
 
 impl Coming<'_> {
-    /// Blocks of the old file, if they are still what was said of them.
+    /// Copies blocks from the old file, verifying that their checksums have not changed.
     fn copy(&mut self, first: u32, count: u32) -> io::Result<()> {
-        let changed = || io::Error::new(ErrorKind::ResourceBusy, "the old file changed while it was compared");
+        let changed = || io::Error::new(ErrorKind::ResourceBusy, "the existing file changed during the transfer");
         let (old, blocks) = self.old.as_ref().ok_or_else(changed)?;
         let mut buffer = Vec::new();
         for number in first..first.saturating_add(count) {

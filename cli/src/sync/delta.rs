@@ -1,6 +1,6 @@
-//! Of a big file only what the other side lacks. The host sends the sums of its old file's blocks, each one that rolls
-//! and one that cannot err; the sender looks for them at every byte of the new one, so that what was put in or taken out
-//! moves the rest without sending it.
+//! Delta transfer of large files, as in rsync. The host sends a rolling and a strong checksum for each block of its old
+//! file. The sender searches for those blocks at every byte offset of the new file, so data shifted by an insertion or
+//! deletion is not resent.
 
 use super::blocks::{Blocks, sure};
 use super::op::{Op, PIECE_BYTES, packed};
@@ -8,21 +8,20 @@ use kq::record::crc::crc32c;
 use std::collections::HashMap;
 use std::io::{self, Read};
 
-/// A CRC-32C that moves on by a byte without looking at those between: it is linear, so that what a byte has done to it
-/// can be taken out again.
+/// A rolling CRC-32C. The CRC is linear, so the contribution of the byte that leaves the window can be removed.
 struct Rolling {
-    /// Of the window, less `zeros`.
+    /// The CRC of the window, XORed with `zeros`.
     sum: u32,
-    /// Of a window of zeros.
+    /// The CRC of an all-zero window.
     zeros: u32,
-    /// What the byte that comes in does.
+    /// The contribution of the byte that enters the window.
     into: [u32; 256],
-    /// What the byte that goes out has done.
+    /// The contribution of the byte that leaves the window.
     out_of: [u32; 256],
 }
 
 impl Rolling {
-    /// For windows of so many bytes.
+    /// Creates the tables for a window of `block_bytes`.
     fn new(block_bytes: usize) -> Rolling {
         const POLYNOMIAL: u32 = 0x82f6_3b78;
         let mut window = vec![0; block_bytes + 1];
@@ -55,8 +54,8 @@ impl Rolling {
     }
 }
 
-/// Tells `say` how to make the content of `file` from the host's blocks, without the last word: `true` when it is just
-/// the host's file, and then nothing was said.
+/// Calls `say` with the operations that rebuild `file` from the host's blocks, excluding the final `Done` or `Keep`.
+/// Returns true, without emitting anything, if the files are identical.
 pub fn differences(
     file: &mut impl Read,
     theirs: &Blocks,
@@ -68,7 +67,7 @@ pub fn differences(
     let mut by_sum: HashMap<u32, Vec<u32>> = HashMap::with_capacity(full);
     for (number, sums) in theirs.blocks[..full].iter().enumerate() {
         let same = by_sum.entry(sums.rolling).or_default();
-        // A file of zeros has one block many times; any of them will do.
+        // A file of zeros repeats one block many times, and any copy will do.
         if same.len() < 8 {
             same.push(number as u32);
         }
@@ -88,7 +87,7 @@ pub fn differences(
             break;
         }
         let here = &window[at..at + block];
-        // Most often it goes on as it did.
+        // The next block in sequence is the most likely match.
         let next = said.next();
         let found = if !rolls && next < full && theirs.blocks[next].sure == sure(here) {
             Some(next as u32)
@@ -119,7 +118,7 @@ pub fn differences(
             }
         }
     }
-    // A short last block can only be the end of the file.
+    // A short last block can only match the end of the file.
     let rest = &window[start..];
     let (before, last) = rest.split_at(rest.len().saturating_sub(tail));
     let ends_alike = tail > 0 && last.len() == tail && theirs.blocks[full].sure == sure(last);
@@ -134,14 +133,14 @@ pub fn differences(
     Ok(false)
 }
 
-/// What was said so far. A run of blocks is said when it ends.
+/// Emits delta operations. Consecutive blocks are merged into one `Copy`, emitted when the run ends.
 struct Said {
     run: Option<(u32, u32)>,
     silent: bool,
 }
 
 impl Said {
-    /// The block that would make the run longer.
+    /// The block that would extend the current run.
     fn next(&self) -> usize {
         self.run.map_or(0, |(first, count)| first + count) as usize
     }
@@ -186,7 +185,7 @@ mod tests {
         std::iter::repeat_with(next).take(length).collect()
     }
 
-    /// Makes `new` from `old` as a host would; says how many bytes of content went over, and whether it was the same.
+    /// Rebuilds `new` from `old` as a host would. Returns the bytes sent and whether the files were identical.
     fn check(old: &[u8], new: &[u8]) -> (usize, bool) {
         let theirs = Blocks::of(&mut &old[..], old.len() as u64).unwrap();
         let theirs = Blocks::decode(&theirs.encode()).unwrap();
@@ -206,7 +205,7 @@ mod tests {
             Ok(())
         });
         let same = same.unwrap();
-        assert!(if same { made.is_empty() && old == new } else { made == new }, "another file came out");
+        assert!(if same { made.is_empty() && old == new } else { made == new }, "the rebuilt file differs");
         (sent, same)
     }
 
@@ -217,7 +216,7 @@ mod tests {
         let appended = [&old[..], b"more"].concat();
         assert!(check(&old, &appended).0 < 9_000, "an append costs one block");
         let inserted = [&old[..500], b"x", &old[500..]].concat();
-        assert!(check(&old, &inserted).0 < 9_000, "what is behind an insertion moved, and did not change");
+        assert!(check(&old, &inserted).0 < 9_000, "data after an insertion is not resent");
         let removed = [&old[..300_000], &old[300_001..]].concat();
         assert!(check(&old, &removed).0 < 17_000);
         let mut touched = old.clone();

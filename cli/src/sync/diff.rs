@@ -1,4 +1,4 @@
-//! How a text file differs from the one that a host has, as `diff -u` says it.
+//! Unified diffs between a local text file and the host's copy.
 
 use super::entry::Entry;
 use super::op::Op;
@@ -8,12 +8,12 @@ use std::fs;
 use std::io;
 use std::path::Path;
 
-/// Lines shown around a difference.
+/// Number of context lines.
 const AROUND: usize = 3;
-/// Beyond this many pairs of lines the part that differs is told as a whole.
+/// Above this number of line pairs, the differing region is shown as one replacement.
 const PAIRS_MAX: usize = 4_000_000;
 
-/// Asks the host for its file.
+/// Fetches the host's copy of a file and returns the diff.
 pub fn show(link: &mut Link, number: u32, from: &Path, entry: &Entry) -> io::Result<Option<String>> {
     link.send(&Op::Show(number).encode())?;
     link.flush()?;
@@ -35,7 +35,7 @@ enum Line<'a> {
     New(&'a str),
 }
 
-/// The differences, or nothing.
+/// The unified diff, or `None` if the texts are equal.
 pub fn unified(path: &str, old: &str, new: &str) -> Option<String> {
     let lines =
         compared(&old.split_inclusive('\n').collect::<Vec<_>>(), &new.split_inclusive('\n').collect::<Vec<_>>());
@@ -74,7 +74,7 @@ pub fn unified(path: &str, old: &str, new: &str) -> Option<String> {
     (!differs.is_empty()).then_some(out)
 }
 
-/// By the longest sequence of lines that both have.
+/// Aligns the lines by their longest common subsequence.
 fn compared<'a>(old: &[&'a str], new: &[&'a str]) -> Vec<Line<'a>> {
     let head = old.iter().zip(new).take_while(|(a, b)| a == b).count();
     let tail = old[head..].iter().rev().zip(new[head..].iter().rev()).take_while(|(a, b)| a == b).count();
@@ -82,7 +82,7 @@ fn compared<'a>(old: &[&'a str], new: &[&'a str]) -> Vec<Line<'a>> {
     let mut lines: Vec<Line> = old[..head].iter().map(|line| Line::Both(line)).collect();
     let (mut i, mut j) = (0, 0);
     if was.len().saturating_mul(is.len()) <= PAIRS_MAX {
-        // How much is common to what follows each pair of lines.
+        // The length of the longest common subsequence of each pair of suffixes.
         let width = is.len() + 1;
         let mut common = vec![0u32; (was.len() + 1) * width];
         for a in (0..was.len()).rev() {

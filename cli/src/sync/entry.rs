@@ -1,5 +1,4 @@
-//! What a tree consists of, in the form that goes to hosts: one entry after the other, each path told by what it does not
-//! share with the one before.
+//! Entries of a file tree and their wire format. Each path is prefix-compressed against the previous one.
 
 use kq::wire::{Reader, WireError, Writer};
 use sha2::{Digest, Sha256};
@@ -11,59 +10,55 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
-/// No clock says more; times beyond would overflow where they are added.
+/// Bound on timestamps, far beyond any real clock, that prevents overflow in time arithmetic.
 const TIME_LIMIT_S: i64 = 1 << 40;
 
 /// SHA-256 of a file's content.
 pub type Sum = [u8; 32];
 
-/// A file, folder or symlink, as it should be.
+/// The desired state of a file, directory or symlink.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Entry {
-    /// Its absolute place on the host.
+    /// The absolute path on the host.
     pub path: PathBuf,
-    /// What it is.
     pub kind: Kind,
-    /// Its permissions and time.
     pub meta: Meta,
 }
 
-/// What an entry is.
+/// The type of an entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Kind {
-    /// A folder.
     Folder,
-    /// A symlink, with what it says.
+    /// A symlink and its target.
     Link(PathBuf),
-    /// A file of so many bytes, of which so many need room; its sum only where contents are compared.
+    /// A file of `size` bytes that needs `stored` bytes on disk. `sum` is only set when comparing by checksum.
     File { size: u64, stored: u64, sum: Option<Sum> },
 }
 
-/// Permissions and time.
+/// Permissions and modification time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Meta {
     /// The lower twelve bits of the mode.
     pub mode: u32,
-    /// Last change: seconds since 1970.
+    /// Modification time in seconds since the Unix epoch.
     pub mtime_s: i64,
-    /// And nanoseconds.
+    /// The nanosecond part of the modification time.
     pub mtime_ns: u32,
 }
 
 impl Meta {
-    /// Those of a file here.
     pub fn of(meta: &Metadata) -> Meta {
         let mtime_s = meta.mtime().clamp(1 - TIME_LIMIT_S, TIME_LIMIT_S - 1);
         Meta { mode: meta.mode() & 0o7777, mtime_s, mtime_ns: meta.mtime_nsec() as u32 }
     }
 
-    /// Whether the times are the same. Some file systems keep whole seconds only.
+    /// Whether the modification times match. Some file systems store only whole seconds.
     pub fn same_time(&self, other: &Meta) -> bool {
         let coarse = self.mtime_ns == 0 || other.mtime_ns == 0;
         self.mtime_s == other.mtime_s && (coarse || self.mtime_ns == other.mtime_ns)
     }
 
-    /// The time, as files take it.
+    /// The modification time as a `SystemTime`.
     pub fn modified(&self) -> SystemTime {
         let part = Duration::from_nanos(self.mtime_ns.into());
         match u64::try_from(self.mtime_s) {
@@ -72,14 +67,12 @@ impl Meta {
         }
     }
 
-    /// Writes them.
     pub fn encode(&self, to: &mut Writer) {
         to.u16(self.mode as u16);
         to.varlong(self.mtime_s);
         to.u32(self.mtime_ns);
     }
 
-    /// Reads them.
     pub fn decode(from: &mut Reader) -> Result<Meta, WireError> {
         let meta = Meta { mode: from.u16()?.into(), mtime_s: from.varlong()?, mtime_ns: from.u32()? };
         let sane = meta.mode <= 0o7777 && meta.mtime_ns < 1_000_000_000 && meta.mtime_s.abs() < TIME_LIMIT_S;
@@ -92,10 +85,10 @@ const LINK: i8 = 1;
 const FILE: i8 = 2;
 const SUMMED_FILE: i8 = 3;
 
-/// Writes an entry behind the one with the path `before`.
+/// Encodes an entry. `before` is the path of the previous entry.
 pub fn encode(entry: &Entry, before: &Path, to: &mut Writer) {
     let (path, before) = (entry.path.as_os_str().as_bytes(), before.as_os_str().as_bytes());
-    // Most entries are in the same folder as the one before, or below it.
+    // Most entries are in the same directory as the previous entry, or below it.
     let folder = before.iter().rposition(|byte| *byte == b'/').map_or(0, |slash| slash + 1);
     let shared = match path.starts_with(before) {
         true => before.len(),
@@ -120,7 +113,7 @@ pub fn encode(entry: &Entry, before: &Path, to: &mut Writer) {
     }
 }
 
-/// Reads the entry behind the one with the path `before`.
+/// Decodes an entry. `before` is the path of the previous entry.
 pub fn decode(before: &Path, from: &mut Reader) -> Result<Entry, WireError> {
     let shared = from.uvarint()? as usize;
     let before = before.as_os_str().as_bytes();
@@ -150,7 +143,7 @@ fn take<'a>(from: &mut Reader<'a>) -> Result<&'a [u8], WireError> {
     from.take(length)
 }
 
-/// The sum of a file.
+/// The SHA-256 of a file.
 pub fn sum(path: &Path) -> io::Result<Sum> {
     let (mut file, mut hash, mut buffer) = (File::open(path)?, Sha256::new(), vec![0; 256 << 10]);
     loop {

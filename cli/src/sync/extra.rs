@@ -1,4 +1,4 @@
-//! What a host has in the folders of a listing, and the listing has not.
+//! Finds extraneous paths: those that exist in a listed directory on the host but are not in the listing.
 
 use super::entry::{Entry, Kind};
 use super::replace::PARTIAL;
@@ -7,7 +7,7 @@ use std::ffi::OsString;
 use std::fs;
 use std::path::PathBuf;
 
-/// Folders whose entries are going by, outermost first, each with the names that it should have.
+/// Tracks the directories being traversed, outermost first, each with the names that it should contain.
 #[derive(Default)]
 pub struct Extras {
     open: Vec<(PathBuf, BTreeSet<OsString>)>,
@@ -16,17 +16,17 @@ pub struct Extras {
 }
 
 impl Extras {
-    /// The listing lacks `keep` on purpose.
+    /// `keep` holds paths that were deliberately left out of the listing.
     pub fn but(keep: Vec<PathBuf>) -> Extras {
         Extras { keep: keep.into_iter().collect(), ..Extras::default() }
     }
 
-    /// One more path that is not an extra.
+    /// Marks another path as not extraneous.
     pub fn keep(&mut self, path: PathBuf) {
         self.keep.insert(path);
     }
 
-    /// The next entry of the listing. What is in a folder follows it; something may be told twice.
+    /// Processes the next entry of the listing. A directory's contents follow it, and entries may be repeated.
     pub fn see(&mut self, entry: &Entry) {
         while self.open.last().is_some_and(|(folder, _)| entry.path.parent() != Some(folder)) {
             self.close();
@@ -41,7 +41,7 @@ impl Extras {
 
     fn close(&mut self) {
         let Some((folder, names)) = self.open.pop() else { return };
-        // A folder that is not there yet has nothing to lose; what a link in its place leads to is not the listing's.
+        // Skip a directory that does not exist yet, and never follow a symlink in its place.
         if !fs::symlink_metadata(&folder).is_ok_and(|there| there.is_dir()) {
             return;
         }
@@ -54,7 +54,7 @@ impl Extras {
         }
     }
 
-    /// All of them, when the listing is at its end.
+    /// Returns all extraneous paths. Call after the last entry.
     pub fn all(mut self) -> Vec<PathBuf> {
         while !self.open.is_empty() {
             self.close();

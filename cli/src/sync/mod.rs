@@ -1,7 +1,9 @@
-//! Files and folders from here to hosts: modes, symlinks and times kept, only what changed, and each file whole or not at
-//! all. A [`Source`] is looked at once and pushed to many hosts, each of which says what it lacks; [`put`] is for a file
-//! that stands in memory. Owners, hard links and extended attributes are not kept: new
-//! files belong to who logs in, and a file that replaces another keeps that one's owner.
+//! Copies files and directories to hosts. Only changes are sent, each file is replaced atomically, and modes, symlinks
+//! and modification times are preserved. A [`Source`] is scanned once and pushed to many hosts, each of which reports
+//! what it needs. [`put`] writes a single file from memory.
+//!
+//! Owners, hard links and extended attributes are not copied. New files belong to the login user, and a replaced file
+//! keeps its owner.
 
 mod aside;
 mod blocks;
@@ -35,67 +37,67 @@ use crate::ui::Ui;
 use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
 
-/// A file or folder here, and its absolute place on a host.
+/// A local file or directory and its destination on a host.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Item {
-    /// Here.
+    /// The local path.
     pub from: PathBuf,
-    /// There.
+    /// The absolute path on the host.
     pub to: PathBuf,
 }
 
-/// How to copy.
+/// Options for a copy.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Options {
-    /// Compare contents, not sizes and times.
+    /// Compare checksums instead of sizes and modification times.
     pub checksum: bool,
-    /// Remove what is not here from folders there.
+    /// Delete extraneous files from the destination directories.
     pub delete: bool,
     /// Change nothing.
     pub dry_run: bool,
-    /// Bytes sent to all hosts together in a second, at most.
+    /// Bandwidth limit in bytes per second, shared by all hosts.
     pub bytes_per_s: Option<u64>,
-    /// Say how text files differ.
+    /// Produce diffs of changed text files.
     pub diff: bool,
 }
 
-/// What was done on a host, or would be.
+/// The result of a copy or dry run on one host.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Outcome {
-    /// Files, links and folders that are as here now, and were not.
+    /// Files, symlinks and directories that were created or updated.
     pub changed: u64,
-    /// Those that were already.
+    /// Entries that were already up to date.
     pub unchanged: u64,
-    /// Those that are not as here.
+    /// Entries that could not be copied or deleted.
     pub failed: u64,
-    /// What is not here, and not there any more; a folder counts as one.
+    /// Extraneous paths that were deleted. A directory counts as one.
     pub deleted: u64,
-    /// Those that were left alone because they are in a data directory there.
+    /// Entries skipped because they are in a data directory on the host.
     pub skipped: u64,
-    /// The data directories that were left alone.
+    /// The data directories that were skipped.
     pub data_dirs: Vec<PathBuf>,
-    /// Bytes that went over the line for the content of files.
+    /// Bytes of file content sent over the connection.
     pub sent_bytes: u64,
-    /// Why some failed: the first of them.
+    /// The failures, truncated to a limit.
     pub failures: Vec<Failure>,
-    /// What was done to which path: the first of them.
+    /// The action taken for each path, truncated to a limit.
     pub paths: Vec<String>,
-    /// How text files differ, as `diff -u` says it.
+    /// Unified diffs of the changed text files.
     pub diffs: Vec<String>,
 }
 
 impl Outcome {
-    /// One more thing that was done, or was so already.
+    /// Counts one item as changed or unchanged.
     pub fn count(&mut self, changed: bool, what: &str) {
         *(if changed { &mut self.changed } else { &mut self.unchanged }) += 1;
         self.paths.extend(changed.then(|| what.to_owned()));
     }
 
-    /// What went wrong on the host, as one failure; when there was more, each is told by itself.
+    /// Summarises the host's failures as one. If there are several, each is printed first.
     pub fn failure(&self, ui: &Ui, host: &str) -> Option<Failure> {
         if self.failures.len() > 1 {
             self.failures.iter().for_each(|failure| ui.error(failure));
-            let message = format!("{} things on {host} are not as here", self.failed);
+            let message = format!("{} paths could not be updated on {host}", self.failed);
             return Some(Failure::new(&self.failures[0].code, message).on(host));
         }
         self.failures.first().cloned()

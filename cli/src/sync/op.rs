@@ -1,4 +1,4 @@
-//! What is said about files on their way: each in a parcel of its own, a letter and what belongs to it.
+//! File transfer operations. Each is one frame: a tag letter followed by its arguments.
 
 use super::entry::Meta;
 use kq::record::Codec;
@@ -6,41 +6,40 @@ use kq::record::compress::{compress, decompress};
 use kq::wire::{Reader, WireError, Writer};
 use std::io;
 
-/// Content travels in pieces of so many bytes at most.
+/// Maximum size of a chunk of file content.
 pub const PIECE_BYTES: usize = 1 << 20;
-/// The quickest: the line and the disks should not wait for it.
+/// The fastest zstd level, so that compression does not hold up the network or the disks.
 const LEVEL: i32 = 1;
 
-/// One word of the sender.
+/// An operation sent to the host.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Op<'a> {
-    /// Here comes the file with this number in the batch, from its beginning. Where blocks were agreed on, the host
-    /// answers with the sums of its own.
+    /// Starts or restarts the file with this index in the batch. For a delta transfer, the host replies with its block
+    /// checksums.
     Begin(u32),
-    /// Content.
+    /// Uncompressed content.
     Data(&'a [u8]),
-    /// The same, compressed.
+    /// Compressed content.
     Packed(&'a [u8]),
-    /// So many zeros that need no room on disk.
+    /// A hole of this many bytes in a sparse file.
     Hole(u64),
-    /// So many of the host's own blocks, from this one on.
+    /// Copies `count` blocks of the host's old file, starting at block `first`.
     Copy { first: u32, count: u32 },
-    /// That was all of it.
+    /// The file is complete.
     Done(Meta),
-    /// The host's own file has this content already; only its permissions and time may differ.
+    /// The host's file already has this content. Only its permissions and modification time may differ.
     Keep(Meta),
-    /// It cannot be read to its end: leave the old one.
+    /// The source cannot be read completely, so the old file is kept.
     Leave,
-    /// Send the old content of this file, if it is short.
+    /// Requests the old content of this file, if it is small.
     Show(u32),
-    /// Put in place what is done, before there is too much of it.
+    /// Moves the completed files into place, to bound the space used by temporary files.
     Commit,
-    /// No more of this batch.
+    /// Ends the batch.
     End,
 }
 
 impl Op<'_> {
-    /// As it travels.
     pub fn encode(&self) -> Vec<u8> {
         let mut to = Writer::new();
         match self {
@@ -84,7 +83,6 @@ impl Op<'_> {
         to.into_bytes()
     }
 
-    /// What a parcel says.
     pub fn decode(parcel: &[u8]) -> Result<Op<'_>, WireError> {
         let (letter, rest) = parcel.split_first().ok_or(WireError::Truncated { need: 1, have: 0 })?;
         let mut from = Reader::new(rest);
@@ -105,7 +103,7 @@ impl Op<'_> {
     }
 }
 
-/// Content as it travels: compressed where that saves a tenth of it.
+/// Encodes content, compressed if that saves at least a tenth.
 pub fn packed(bytes: &[u8]) -> Vec<u8> {
     let packed = if bytes.len() < 128 { Vec::new() } else { compress(Codec::Zstd, Some(LEVEL), bytes) };
     match !packed.is_empty() && packed.len() < bytes.len() / 10 * 9 {
@@ -114,7 +112,7 @@ pub fn packed(bytes: &[u8]) -> Vec<u8> {
     }
 }
 
-/// What [`Op::Packed`] holds.
+/// Decompresses the payload of [`Op::Packed`].
 pub fn unpacked(bytes: &[u8]) -> io::Result<Vec<u8>> {
     decompress(Codec::Zstd, bytes, PIECE_BYTES)
         .map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error.to_string()))
@@ -146,7 +144,7 @@ mod tests {
         assert!(Op::decode(b"").is_err() && Op::decode(b"b").is_err() && Op::decode(b"?").is_err());
         let same = vec![b'a'; PIECE_BYTES];
         let word = packed(&same);
-        let Ok(Op::Packed(bytes)) = Op::decode(&word) else { panic!("what compresses is compressed") };
+        let Ok(Op::Packed(bytes)) = Op::decode(&word) else { panic!("compressible data must be compressed") };
         assert_eq!(unpacked(bytes).unwrap(), same);
     }
 }

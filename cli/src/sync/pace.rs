@@ -1,25 +1,23 @@
-//! Holds back what would go out too quickly: one clock for all hosts, so that those that are through leave their part to the
-//! others.
+//! A bandwidth limit shared by all hosts, so that hosts that have finished leave their share to the others.
 
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-/// Time that nobody used may be made up for, but no more of it: a pause is not followed by a flood.
+/// Maximum unused time that can be caught up, which limits the burst after a pause.
 const MADE_UP: Duration = Duration::from_millis(100);
 
-/// A limit, and when what was sent so far may have gone out.
+/// A rate limit, and the time at which the bytes sent so far are paid for.
 pub struct Pace {
     bytes_per_s: u64,
     free: Mutex<Instant>,
 }
 
 impl Pace {
-    /// So many bytes in a second.
     pub fn new(bytes_per_s: u64) -> Pace {
         Pace { bytes_per_s: bytes_per_s.max(1), free: Mutex::new(Instant::now()) }
     }
 
-    /// So many bytes were sent: waits until more may be.
+    /// Accounts for `bytes` sent and sleeps until more may be sent.
     pub fn hold(&self, bytes: u64) {
         std::thread::sleep(self.early(bytes, Instant::now()));
     }
@@ -40,10 +38,10 @@ mod tests {
     fn all_senders_share_one_limit() {
         let (pace, now) = (Pace::new(1_000), Instant::now() + Duration::from_secs(9));
         let ms = |ms| Duration::from_millis(ms);
-        assert_eq!(pace.early(100, now), ms(0), "a little is free after a pause");
+        assert_eq!(pace.early(100, now), ms(0), "a small burst is allowed after a pause");
         assert_eq!(pace.early(1_000, now), ms(1_000));
-        assert_eq!(pace.early(1_000, now), ms(2_000), "whoever it is that sends");
+        assert_eq!(pace.early(1_000, now), ms(2_000), "the limit is shared by all senders");
         assert_eq!(pace.early(500, now + ms(2_000)), ms(500));
-        assert_eq!(pace.early(500, now + ms(60_000)), ms(400), "but not a minute's worth");
+        assert_eq!(pace.early(500, now + ms(60_000)), ms(400), "the burst is capped after a long pause");
     }
 }

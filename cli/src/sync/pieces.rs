@@ -1,5 +1,5 @@
-//! Pieces of files, read and compressed by the first host's sender that needs them, for all of them. A host that falls
-//! behind by more than the room here has its pieces made again.
+//! A cache of file chunks. The first sender that needs a chunk reads and compresses it for all hosts. A host that lags
+//! by more than the cache size has its chunks read again.
 
 use super::op::{Op, PIECE_BYTES, packed};
 use rustix::fs::{SeekFrom, seek};
@@ -9,13 +9,13 @@ use std::io;
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
-/// Room for pieces that some host has not taken yet, in bytes before compression.
+/// Capacity of the cache, in uncompressed bytes.
 const KEPT_BYTES: u64 = 64 << 20;
 
-/// A version of a file and a place in it: device, inode, last change in seconds and nanoseconds, offset.
+/// Identifies a chunk of one version of a file: device, inode, ctime in seconds and nanoseconds, and offset.
 type Key = (u64, u64, i64, i64, u64);
 
-/// A piece in the words that make it there, and its length here.
+/// A chunk as an encoded operation, and the number of file bytes that it covers.
 #[derive(Clone)]
 pub struct Piece {
     pub word: Arc<[u8]>,
@@ -24,7 +24,6 @@ pub struct Piece {
 
 type Making = Arc<OnceLock<Result<Piece, (io::ErrorKind, String)>>>;
 
-/// The pieces.
 pub struct Pieces {
     hosts: usize,
     kept: Mutex<Kept>,
@@ -38,12 +37,12 @@ struct Kept {
 }
 
 impl Pieces {
-    /// For so many hosts.
+    /// Creates a cache shared by `hosts` senders.
     pub fn new(hosts: usize) -> Pieces {
         Pieces { hosts, kept: Mutex::default() }
     }
 
-    /// The piece of `file` at `offset`. The file is this long, or was.
+    /// The chunk of `file` at `offset`. `meta` is from when the file was opened; its length may have changed since.
     pub fn get(&self, file: &File, meta: &Metadata, offset: u64) -> io::Result<Piece> {
         if self.hosts == 1 {
             return make(file, meta, offset);
@@ -66,11 +65,11 @@ impl Pieces {
         }
         let making = Making::default();
         kept.pieces.insert(key, (Arc::clone(&making), self.hosts - 1));
-        // A little for what it takes to remember it.
+        // Add the bookkeeping overhead.
         let length = length + 256;
         kept.order.push_back((key, length));
         kept.bytes += length;
-        // Those that everybody has are in the order still: there is never more than this.
+        // Chunks that all hosts have consumed stay in `order` and still count, so this is an upper bound.
         while kept.bytes > KEPT_BYTES
             && let Some((oldest, length)) = kept.order.pop_front()
         {
@@ -86,9 +85,9 @@ fn make(file: &File, meta: &Metadata, offset: u64) -> io::Result<Piece> {
     if meta.blocks() * 512 < meta.len() {
         let data = match seek(file, SeekFrom::Data(offset)) {
             Ok(data) => data,
-            // No data behind: a hole to the end.
+            // No more data: the hole extends to the end of the file.
             Err(rustix::io::Errno::NXIO) => meta.len(),
-            // This file system knows of no holes.
+            // The file system does not support sparse files.
             Err(_) => offset,
         };
         if data > offset {

@@ -1,4 +1,4 @@
-//! What single things need to be in their place on a host.
+//! File system operations on individual entries on a host.
 
 use super::entry::{Kind, Meta};
 use rustix::fs::{AtFlags, CWD, Timespec, Timestamps, UTIME_OMIT, utimensat};
@@ -7,7 +7,7 @@ use std::io::{self, ErrorKind};
 use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
 use std::path::Path;
 
-/// Does something in a folder, which is made if it must be.
+/// Runs `work`, creating the parent directory of `path` and retrying if it is missing.
 pub fn with_parent<T>(path: &Path, mut work: impl FnMut() -> io::Result<T>) -> io::Result<T> {
     match work() {
         Err(error) if error.kind() == ErrorKind::NotFound => {
@@ -18,7 +18,7 @@ pub fn with_parent<T>(path: &Path, mut work: impl FnMut() -> io::Result<T>) -> i
     }
 }
 
-/// Its permissions come last: what is in it must be written first.
+/// Creates a directory. Its final permissions are set later, after its contents have been written.
 pub fn make_folder(path: &Path) -> io::Result<()> {
     if fs::symlink_metadata(path).is_ok_and(|there| !there.is_dir()) {
         fs::remove_file(path)?;
@@ -26,7 +26,7 @@ pub fn make_folder(path: &Path) -> io::Result<()> {
     with_parent(path, || fs::DirBuilder::new().mode(0o700).create(path))
 }
 
-/// Gives permissions and time.
+/// Sets the permissions and modification time.
 pub fn touch(path: &Path, kind: &Kind, meta: &Meta) -> io::Result<()> {
     if !matches!(kind, Kind::Link(_)) {
         fs::set_permissions(path, Permissions::from_mode(meta.mode))?;
@@ -36,7 +36,7 @@ pub fn touch(path: &Path, kind: &Kind, meta: &Meta) -> io::Result<()> {
     Ok(utimensat(CWD, path, &Timestamps { last_access, last_modification }, AtFlags::SYMLINK_NOFOLLOW)?)
 }
 
-/// Removes what is there, a folder with everything in it. Symlinks are not followed.
+/// Removes a path recursively, without following symlinks.
 pub fn remove(path: &Path) -> io::Result<()> {
     if fs::symlink_metadata(path)?.is_dir() { fs::remove_dir_all(path) } else { fs::remove_file(path) }
 }

@@ -1,4 +1,4 @@
-//! What a copy leaves alone, here and on the hosts: brokers' data directories, and paths that the user excludes.
+//! Paths that a copy never touches, locally or on the hosts: broker data directories and paths that the user excludes.
 
 use crate::failure::Failure;
 use globset::{GlobBuilder, GlobSet, GlobSetBuilder};
@@ -16,7 +16,7 @@ pub fn is_data_dir(dir: &Path) -> bool {
     (meta.is_file() && names_a_broker(&meta)) || dir.join(RECOVERY_POINTS).exists()
 }
 
-/// The data directory that `path` lies below, if any.
+/// The data directory that contains `path`, if any.
 pub fn enclosing_data_dir(path: &Path) -> Option<PathBuf> {
     let real = path.ancestors().skip(1).find_map(|above| fs::canonicalize(above).ok())?;
     real.ancestors().find(|dir| is_data_dir(dir)).map(Path::to_owned)
@@ -30,8 +30,8 @@ pub struct Excludes {
 }
 
 impl Excludes {
-    /// A pattern without `/` matches a name at any depth; one with `/` matches a path below the copied folder, or an
-    /// absolute path.
+    /// A pattern without `/` matches a name at any depth. A pattern with `/` matches a path relative to the copied
+    /// directory, or an absolute path.
     ///
     /// # Errors
     /// A usage failure for a malformed pattern.
@@ -61,16 +61,16 @@ impl Excludes {
     }
 }
 
-/// Why a path on a host must stay.
+/// Why a path on a host must not be replaced or deleted.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Protected {
-    /// It is, or holds, this data directory.
+    /// The path is, or contains, this data directory.
     Data(PathBuf),
-    /// It is, or holds, an excluded path.
+    /// The path is, or contains, an excluded path.
     Excluded,
 }
 
-/// Searches a path that is about to be deleted for something that must stay.
+/// Searches a path that is about to be deleted for protected content.
 pub fn find_protected(path: &Path, is_excluded: &impl Fn(&Path) -> bool) -> Option<Protected> {
     if is_excluded(path) {
         return Some(Protected::Excluded);
@@ -78,7 +78,7 @@ pub fn find_protected(path: &Path, is_excluded: &impl Fn(&Path) -> bool) -> Opti
     if is_data_dir(path) {
         return Some(Protected::Data(path.to_owned()));
     }
-    // Deleting a link does not touch what it leads to.
+    // Deleting a symlink does not affect its target.
     fs::symlink_metadata(path).ok().filter(fs::Metadata::is_dir)?;
     fs::read_dir(path).ok()?.flatten().find_map(|entry| find_protected(&entry.path(), is_excluded))
 }

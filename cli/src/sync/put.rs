@@ -1,4 +1,4 @@
-//! One file, written on a host whole or not at all. What is there already is compared first.
+//! Writes a single file on a host atomically, unless it is already up to date.
 
 use super::Options;
 use super::diff::unified;
@@ -13,31 +13,31 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
 
-/// A longer file is not shown.
+/// Maximum size of an existing file to include in a diff.
 const SHOWN_BYTES_MAX: u64 = 1 << 20;
 
-/// Put what comes in parcels, up to an empty one, at this place.
+/// Request: write a file. Its content follows in frames, terminated by an empty one.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Put {
     to: PathBuf,
     mode: u32,
     dry_run: bool,
-    /// Tell what was there.
+    /// Return the previous content.
     diff: bool,
 }
 
-/// Writes `content` to the absolute path `to` on a host, folders above it included; says whether that changed anything.
+/// Writes `content` to the absolute path `to` on a host, creating parent directories. Returns whether the file changed.
 ///
 /// # Errors
-/// The host's own: no room, no permission, a folder in the way. The old file is whole then.
+/// The disk is full, permission is denied, or a directory is in the way. The old file is left intact.
 pub fn put(agent: &mut Agent, to: &Path, content: &[u8], mode: u32) -> Result<bool, Failure> {
     Ok(put_with(agent, to, content, mode, &Options::default())?.0)
 }
 
-/// The same by these options, as far as they concern one file; also says how it differed, where that was asked for.
+/// Like [`put`], with the `dry_run` and `diff` options. Also returns the diff, if one was requested.
 ///
 /// # Errors
-/// As [`put`].
+/// As for [`put`].
 pub fn put_with(
     agent: &mut Agent,
     to: &Path,
@@ -63,7 +63,7 @@ impl Ask for Put {
         let (mut content, mut part) = (Vec::new(), Vec::new());
         loop {
             link.receive(&mut part)
-                .map_err(|error| Failure::new("AGENT", "the content did not come").because(error))?;
+                .map_err(|error| Failure::new("AGENT", "cannot receive the file content").because(error))?;
             if part.is_empty() {
                 break;
             }

@@ -1,6 +1,6 @@
-//! Files that are not whole yet have a name of their own, beside the place where they go. Many are finished together: all
-//! of them reach the disk first, then each takes its place by one rename. Whatever ends the program before leaves the old
-//! files whole; what it leaves beside them the next copy clears away.
+//! Atomic file replacement. Files are written under temporary names next to their destinations and committed in groups:
+//! all are synced, then each is renamed into place. A crash leaves the old files intact, and the next copy removes
+//! leftover temporary files.
 
 use super::entry::Meta;
 use crate::failure::Failure;
@@ -12,14 +12,13 @@ use std::io::{self, ErrorKind};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt, fchown};
 use std::path::{Path, PathBuf};
 
-/// Begins the names of files that are not whole yet; then come the process that writes them and a number.
+/// Prefix of temporary file names. The hostname, the writer's pid and a counter follow.
 pub const PARTIAL: &str = ".kq-partial-";
-/// So many files are synced one by one; for more it is quicker to sync the file system.
+/// Up to this many files are synced individually. For more, syncing the file system is faster.
 const SYNCED_SINGLY_MAX: usize = 16;
 
-/// A file that grows beside its place.
+/// A temporary file next to its destination.
 pub struct Partial {
-    /// What is written.
     pub file: File,
     path: PathBuf,
     place: PathBuf,
@@ -34,11 +33,11 @@ impl Drop for Partial {
     }
 }
 
-/// Files that are complete and wait for their place.
+/// Completed temporary files that are waiting to be committed.
 #[derive(Default)]
 pub struct Replacing {
     ready: Vec<Ready>,
-    /// Open while there are few, so that they can be synced whatever their mode.
+    /// Kept open while there are few, so that they can be synced regardless of their mode.
     files: Vec<File>,
     number: u64,
     cleared: BTreeSet<PathBuf>,
@@ -51,7 +50,7 @@ struct Ready {
 }
 
 impl Replacing {
-    /// A name that nothing has, beside this place.
+    /// Returns an unused temporary path next to `place`.
     pub fn beside(&mut self, place: &Path) -> PathBuf {
         let folder = place.parent().unwrap_or(Path::new("/"));
         if !self.cleared.contains(folder) {
@@ -62,21 +61,22 @@ impl Replacing {
         folder.join(format!("{}{}-{}", own_partial(), std::process::id(), self.number))
     }
 
-    /// Begins a file for this place.
+    /// Creates a temporary file for `place`.
     pub fn begin(&mut self, place: &Path) -> io::Result<Partial> {
         let path = self.beside(place);
-        // Nobody else may look before the mode is right.
+        // Keep the file private until its final mode is set.
         let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&path)?;
         Ok(Partial { file, path, place: place.to_owned(), placed: false })
     }
 
-    /// It is complete: it takes its permissions, its time, and the owner of the file that it will replace.
+    /// Queues a completed file for commit, setting its permissions and modification time and copying the owner of the
+    /// file it replaces.
     pub fn finish(&mut self, mut partial: Partial, meta: &Meta) -> io::Result<()> {
         let own = partial.file.metadata()?;
         if let Ok(old) = fs::symlink_metadata(&partial.place)
             && (old.uid(), old.gid()) != (own.uid(), own.gid())
         {
-            // Who is not root may not give files away, and keeps them.
+            // Only root can change the owner. Other users keep ownership.
             let _ = fchown(&partial.file, Some(old.uid()), Some(old.gid()));
         }
         partial.file.set_permissions(Permissions::from_mode(meta.mode))?;
@@ -90,8 +90,8 @@ impl Replacing {
         Ok(())
     }
 
-    /// Puts in place what is complete, and says how many that were. `way` makes way where something else is. What
-    /// cannot take its place is dropped, and told.
+    /// Renames the completed files into place, calling `way` first to clear each destination. Returns the number
+    /// committed and the errors of the files that were discarded.
     pub fn commit(&mut self, way: impl Fn(&Path) -> io::Result<()>) -> (u64, Vec<(PathBuf, io::Error)>) {
         let (files, ready) = (std::mem::take(&mut self.files), std::mem::take(&mut self.ready));
         let Some(first) = ready.first().map(|ready| ready.place.clone()) else { return (0, Vec::new()) };
@@ -142,19 +142,19 @@ impl Drop for Replacing {
     }
 }
 
-/// By device.
+/// Directories by device.
 type Folders = BTreeMap<u64, BTreeSet<PathBuf>>;
 
 fn sync_file_systems(folders: &Folders) -> io::Result<()> {
     folders.values().filter_map(BTreeSet::first).try_for_each(|folder| Ok(syncfs(File::open(folder)?)?))
 }
 
-/// How names of this host's partial files begin: others may share the folder.
+/// The temporary file prefix of this host. Other hosts may share the directory.
 fn own_partial() -> String {
     format!("{PARTIAL}{}.", rustix::system::uname().nodename().to_string_lossy().replace('/', "_"))
 }
 
-/// Takes away what a copy that was killed has left.
+/// Removes the temporary files left by a killed copy.
 fn clear(folder: &Path) {
     let own = own_partial();
     for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
@@ -167,23 +167,23 @@ fn clear(folder: &Path) {
     }
 }
 
-/// Whether it makes no sense to go on with other files.
+/// Whether the error would affect all remaining files too.
 pub fn is_fatal(error: &io::Error) -> bool {
     use ErrorKind::{QuotaExceeded, ReadOnlyFilesystem, StorageFull};
     matches!(error.kind(), StorageFull | QuotaExceeded | ReadOnlyFilesystem)
         || error.raw_os_error() == Some(rustix::io::Errno::IO.raw_os_error())
 }
 
-/// Why a file could not be written, and what to do.
+/// The failure for a file that could not be written, with a hint.
 pub fn io_failure(path: &Path, error: &io::Error) -> Failure {
     let hint = match error.kind() {
-        ErrorKind::StorageFull => "free space there, then do it again; files that were there are whole",
-        ErrorKind::QuotaExceeded => "the user's quota is used up: free space there, then do it again",
-        ErrorKind::ReadOnlyFilesystem => "the file system is mounted read-only there: `dmesg` may say why",
-        ErrorKind::PermissionDenied => "log in as a user who may write there (`User` in ~/.ssh/config)",
-        ErrorKind::IsADirectory | ErrorKind::DirectoryNotEmpty => "a folder is in the way there: remove it",
-        ErrorKind::NotADirectory => "a file is in the way there: remove it",
-        _ => "look at the path there",
+        ErrorKind::StorageFull => "free some space on the host and try again; existing files are intact",
+        ErrorKind::QuotaExceeded => "the user's disk quota is exceeded: free some space on the host and try again",
+        ErrorKind::ReadOnlyFilesystem => "the file system is mounted read-only: check `dmesg` on the host",
+        ErrorKind::PermissionDenied => "log in as a user with write access (`User` in ~/.ssh/config)",
+        ErrorKind::IsADirectory | ErrorKind::DirectoryNotEmpty => "a directory is in the way on the host: remove it",
+        ErrorKind::NotADirectory => "a file is in the way on the host: remove it",
+        _ => "check the path on the host",
     };
     Failure::new("FILE", format!("cannot write {}", path.display())).because(error).hint(hint)
 }

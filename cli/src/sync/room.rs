@@ -1,4 +1,4 @@
-//! Whether what is to come has room, told before anything is written.
+//! Checks free disk space before anything is written.
 
 use super::compare::State;
 use super::entry::{Entry, Kind};
@@ -9,7 +9,7 @@ use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
-/// What surely does not fit: new files need more than what is free and what the old ones give back.
+/// Returns a failure if the new files need more than the free space plus the space of the files they replace.
 pub fn full(entries: &[Entry], states: &[State]) -> Option<Failure> {
     let mut needs: BTreeMap<u64, (&Path, i64)> = BTreeMap::new();
     let mut last: Option<(&Path, u64)> = None;
@@ -30,8 +30,8 @@ pub fn full(entries: &[Entry], states: &[State]) -> Option<Failure> {
         let room = statvfs(there).ok()?;
         let (need, free) = (u64::try_from(need).ok()?, room.f_bavail.saturating_mul(room.f_frsize));
         let there = there.display();
-        let message = format!("{:.1} MiB do not fit into {there}: {:.1} MiB are free", mib(need), mib(free));
-        let hint = "free space there, then do it again; files that were there are whole";
+        let message = format!("not enough space in {there}: {:.1} MiB needed, {:.1} MiB free", mib(need), mib(free));
+        let hint = "free some space on the host and try again; existing files are intact";
         (need > free).then(|| Failure::new("NO_ROOM", message).hint(hint))
     })
 }

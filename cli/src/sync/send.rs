@@ -1,4 +1,4 @@
-//! The sender's part: the listing goes to the host, which says what it lacks; that goes there.
+//! The sending side: sends the listing, then the contents that the host requests.
 
 use super::blocks::Blocks;
 use super::compare::Lack;
@@ -19,26 +19,27 @@ use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering;
 
-/// A file that changes while it is read is read so many times.
+/// Maximum number of attempts to read a file that keeps changing.
 const READS_MAX: u32 = 3;
-/// With a limit, so much leaves at a time: a line is not filled and then left alone in turns.
+/// Write size under a bandwidth limit. Small writes avoid bursts.
 const PART_BYTES: usize = 32 << 10;
-/// What was sent is put in place at the latest when it is this much.
+/// Received files are committed at the latest after this many bytes.
 const COMMIT_BYTES: u64 = 1 << 30;
 
 impl Source {
-    /// Copies everything to a host. What failed on the way is in the outcome, and in [`Source::troubles`].
+    /// Copies everything to a host. Per-file failures are reported in the outcome and in [`Source::read_failures`].
     ///
     /// # Errors
-    /// When the host can take nothing more, or is gone.
+    /// The host cannot continue or is unreachable.
     pub fn push(&self, agent: &mut Agent, options: &Options) -> Result<Outcome, Failure> {
         self.push_with(agent, options, Vec::new())
     }
 
-    /// The same for folders that should be there whole or not at all, with nothing else in them: a release.
+    /// Like [`Source::push`], but new directories appear atomically and extraneous files are deleted. Used for
+    /// releases.
     ///
     /// # Errors
-    /// As [`Source::push`].
+    /// As for [`Source::push`].
     pub fn push_whole(&self, agent: &mut Agent, options: &Options) -> Result<Outcome, Failure> {
         let places = self.items.iter().map(|item| item.to.clone()).collect();
         self.push_with(agent, &Options { delete: true, ..*options }, places)
@@ -95,7 +96,7 @@ impl Sender<'_> {
         }
         let (mut listing, mut before) = (Reader::new(&batch.listing), PathBuf::new());
         for (number, (item, lack)) in (0..).zip(batch.items.iter().zip(&lacks)) {
-            let entry = decode(&before, &mut listing).expect("a listing that was made here");
+            let entry = decode(&before, &mut listing).expect("a locally encoded listing is valid");
             before.clone_from(&entry.path);
             if *lack == Lack::Nothing as u8 {
                 continue;
@@ -115,16 +116,16 @@ impl Sender<'_> {
 
     fn file(&mut self, link: &mut Link, number: u32, from: &Path, entry: &Entry, blocks: bool) -> io::Result<()> {
         if !matches!(entry.kind, Kind::File { .. }) {
-            return Err(io::Error::new(io::ErrorKind::InvalidData, "it asked for the content of what has none"));
+            return Err(io::Error::new(io::ErrorKind::InvalidData, "the host requested the content of an entry that is not a file"));
         }
         for _ in 0..READS_MAX {
-            // What was a file may be a pipe by now, and nobody waits for its writer.
+            // The path may have become a FIFO, and opening it must not block.
             let flags = (OFlags::NONBLOCK | OFlags::NOFOLLOW).bits() as i32;
             let opened = OpenOptions::new().read(true).custom_flags(flags).open(from);
             let (mut file, meta) = match opened.and_then(|file| file.metadata().map(|meta| (file, meta))) {
                 Ok((file, meta)) if meta.is_file() => (file, meta),
                 opened => {
-                    let error = opened.err().unwrap_or_else(|| io::Error::other("it is no file any more"));
+                    let error = opened.err().unwrap_or_else(|| io::Error::other("it is no longer a regular file"));
                     self.source.trouble(from, &error);
                     return Ok(());
                 }
@@ -154,11 +155,11 @@ impl Sender<'_> {
                 return Ok(());
             }
         }
-        self.source.trouble(from, &io::Error::new(io::ErrorKind::ResourceBusy, "it changed while it was read"));
+        self.source.trouble(from, &io::Error::new(io::ErrorKind::ResourceBusy, "it changed while it was being read"));
         link.send(&Op::Leave.encode())
     }
 
-    /// All of it. The outer error is the line's, the inner one the file's.
+    /// Sends the full content. The outer error is a connection error, and the inner one a read error.
     fn whole(&mut self, link: &mut Link, file: &File, meta: &std::fs::Metadata) -> io::Result<io::Result<bool>> {
         let mut offset = 0;
         while offset < meta.len() {
@@ -173,7 +174,7 @@ impl Sender<'_> {
         Ok(Ok(false))
     }
 
-    /// What the host's file lacks; `true` when that is nothing.
+    /// Sends a delta against the host's file. Returns true if the files are identical.
     fn blocks(&mut self, link: &mut Link, file: &mut File) -> io::Result<io::Result<bool>> {
         let mut theirs = Vec::new();
         link.flush()?;

@@ -1,5 +1,5 @@
-//! What is to be copied, looked at once for all hosts: its listing in the form that travels, and its content in pieces
-//! that are read and compressed once while the hosts keep up with each other.
+//! The files to copy, scanned once for all hosts. The listing is encoded once, and each chunk of content is read and
+//! compressed once as long as the hosts keep pace with each other.
 
 use super::blocks::WORTH_BYTES;
 use super::entry::{Entry, Kind, Meta, encode, sum};
@@ -20,48 +20,48 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::AtomicU64;
 use std::sync::{Mutex, PoisonError};
 
-/// Entries that a host compares at a time.
+/// Maximum number of entries per batch.
 const BATCH_ENTRIES: usize = 16_384;
-/// A listing is one parcel; paths are 4096 bytes long at most.
+/// A batch's listing must fit in one frame, with room for one more path of up to 4096 bytes.
 const BATCH_BYTES: usize = 4 << 20;
 
-/// Files and folders here, on their way to hosts.
+/// Local files and directories to be copied to hosts.
 pub struct Source {
     pub(super) items: Vec<Item>,
     pub(super) batches: Vec<Batch>,
     pub(super) pieces: Pieces,
-    /// Where there is a limit.
+    /// The bandwidth limit, if any.
     pub(super) pace: Option<Pace>,
-    /// Files, links and folders.
+    /// The number of files, symlinks and directories.
     pub entries: u64,
-    /// Whether nothing is missing, so that what is not here can be deleted there.
+    /// Whether the listing is complete, which makes it safe to delete extraneous files on the hosts.
     pub complete: bool,
-    /// Sockets, pipes and devices, which are left out.
+    /// Skipped sockets, FIFOs and devices.
     pub special: Vec<PathBuf>,
-    /// Brokers' data directories, which are left out.
+    /// Skipped broker data directories.
     pub data_dirs: Vec<PathBuf>,
     pub(super) excludes: Excludes,
-    /// The places on hosts of all that is left out: nothing is deleted there.
+    /// The destination paths of everything that was skipped. They are never deleted.
     pub(super) kept: Vec<PathBuf>,
-    /// Bytes of files that have gone to hosts.
+    /// Bytes of file content sent to hosts.
     pub passed: AtomicU64,
     troubles: Mutex<BTreeMap<PathBuf, Failure>>,
 }
 
-/// Some entries.
+/// A part of the listing.
 pub(super) struct Batch {
-    /// As they travel.
+    /// The encoded entries.
     pub listing: Vec<u8>,
-    /// For each the number of its item.
+    /// The index of the [`Item`] that each entry belongs to.
     pub items: Vec<u32>,
 }
 
 impl Source {
-    /// Looks at everything, for so many hosts.
+    /// Scans the items for copying to `hosts` hosts.
     ///
     /// # Errors
-    /// When an item is not there, or cannot be copied to where it should go. What cannot be read below one is told by
-    /// [`Source::troubles`], and the rest is copied.
+    /// An item does not exist or has an invalid destination. Unreadable paths below an item are reported by
+    /// [`Source::read_failures`], and the rest is copied.
     pub fn scan(items: &[Item], excludes: &Excludes, options: &Options, hosts: usize) -> Result<Source, Failure> {
         let mut source = Source {
             items: items.to_vec(),
@@ -81,7 +81,7 @@ impl Source {
         for (number, item) in (0..).zip(items) {
             check(item)?;
             let meta = fs::symlink_metadata(&item.from).map_err(|error| {
-                let message = format!("{} cannot be copied", item.from.display());
+                let message = format!("cannot copy {}", item.from.display());
                 Failure { kind: crate::failure::Kind::Usage, ..Failure::new("FILE", message) }.because(error)
             })?;
             match enclosing_data_dir(&item.from) {
@@ -111,7 +111,7 @@ impl Source {
         Ok(source)
     }
 
-    /// A folder comes before what is in it, and everything in it before what is beside it.
+    /// Walks depth-first, listing each directory before its contents.
     fn walk(&mut self, item: &Item, number: u32, meta: Metadata, found: &mut Vec<(Entry, u32)>) {
         let mut open = vec![(item.from.clone(), item.to.clone(), meta)];
         while let Some((from, path, meta)) = open.pop() {
@@ -163,14 +163,14 @@ impl Source {
             sum(&self.here(*item, &entry.path))
         });
         for (at, sum) in files.into_iter().zip(sums) {
-            // One that cannot be read is told when it should be sent.
+            // An unreadable file is reported when it is about to be sent.
             if let (Kind::File { sum: own, .. }, Ok(sum)) = (&mut found[at].0.kind, sum) {
                 *own = Some(sum);
             }
         }
     }
 
-    /// Where here the thing is that goes there.
+    /// The local path that corresponds to the destination path `there`.
     pub(super) fn here(&self, item: u32, there: &Path) -> PathBuf {
         let item = &self.items[item as usize];
         match there.strip_prefix(&item.to) {
@@ -179,19 +179,19 @@ impl Source {
         }
     }
 
-    /// Something here cannot be read: told once, whatever the number of hosts.
+    /// Records a local read error, once per path regardless of the number of hosts.
     pub(super) fn trouble(&self, path: &Path, error: &io::Error) {
         let failure = Failure::new("FILE", format!("cannot read {}", path.display())).because(error);
         let hint = match error.kind() {
-            io::ErrorKind::PermissionDenied => "become a user who may read it; everything else was copied",
-            io::ErrorKind::ResourceBusy => "do it again when nobody writes to it; hosts keep what they had",
+            io::ErrorKind::PermissionDenied => "run as a user who can read it; everything else was copied",
+            io::ErrorKind::ResourceBusy => "try again when the file is not being written; the hosts keep their existing copy",
             _ => "everything else was copied",
         };
         let mut troubles = self.troubles.lock().unwrap_or_else(PoisonError::into_inner);
         troubles.entry(path.to_owned()).or_insert_with(|| failure.hint(hint));
     }
 
-    /// What could not be read here.
+    /// The local paths that could not be read.
     pub fn troubles(&self) -> Vec<Failure> {
         self.troubles.lock().unwrap_or_else(PoisonError::into_inner).values().cloned().collect()
     }
@@ -203,28 +203,28 @@ fn check(item: &Item) -> Result<(), Failure> {
     if to.is_absolute() && plain && to.parent().is_some() {
         return Ok(());
     }
-    let message = format!("{} cannot go to `{}`", item.from.display(), to.display());
-    Err(Failure::usage(message).hint("name a place below /, in full"))
+    let message = format!("cannot copy {} to `{}`", item.from.display(), to.display());
+    Err(Failure::usage(message).hint("the destination must be an absolute path below /, without `..`"))
 }
 
-/// Whether a file has holes. That it has few blocks may also come from a file system that compresses.
+/// Whether a file has holes. A low block count alone may be due to a compressing file system.
 fn sparse(path: &Path, meta: &Metadata) -> bool {
     let hole = || Some(seek(File::open(path).ok()?, SeekFrom::Hole(0)).ok()? < meta.len());
     meta.len() >= WORTH_BYTES && meta.blocks() * 512 < meta.len() && hole().unwrap_or(false)
 }
 
-/// What is in a folder, by name.
+/// The entries of a directory, sorted by name.
 fn within(folder: &Path) -> io::Result<Vec<(std::ffi::OsString, Metadata)>> {
     let mut names = Vec::new();
     for entry in fs::read_dir(folder)? {
         let entry = entry?;
-        // This machine is a host, too, and what was cut off here is nobody's file.
+        // This machine may also be a destination. Skip temporary files from interrupted copies.
         if entry.file_name().as_encoded_bytes().starts_with(PARTIAL.as_bytes()) {
             continue;
         }
         match entry.metadata() {
             Ok(meta) => names.push((entry.file_name(), meta)),
-            // Gone since it was listed.
+            // Deleted since the directory was read.
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
             Err(error) => return Err(error),
         }

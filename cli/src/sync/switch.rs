@@ -1,4 +1,4 @@
-//! The release that a host runs next.
+//! Switches the active release on a host.
 
 use crate::agent::{Ask, Link};
 use crate::failure::Failure;
@@ -6,12 +6,12 @@ use crate::release::{Home, Version};
 use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
 
-/// Let `current` lead to this release; says whether it led elsewhere. What runs goes on running.
+/// Request: point `current` at this release. Returns whether it changed. A running kqd is not affected.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Switch {
     /// `deploy_dir`.
     pub dir: PathBuf,
-    /// Installed there.
+    /// Must be installed in `dir`.
     pub version: Version,
 }
 

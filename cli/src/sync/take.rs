@@ -1,5 +1,5 @@
-//! The host's part: compares each batch of the listing with what is there, says what it lacks, and puts in place what
-//! comes. After an error that would meet every file it changes nothing more, and only listens to the end.
+//! The receiving side: compares each batch of the listing with the file system, requests the missing contents and
+//! writes them. After an error that would affect every file, it makes no more changes and only drains the stream.
 
 use super::Outcome;
 use super::aside::Aside;
@@ -20,22 +20,22 @@ use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// So many failures are told; the others are counted.
+/// Maximum number of failures reported. The rest are only counted.
 const FAILURES_MAX: usize = 20;
-/// So many paths are told after a copy, and after a dry run.
+/// Maximum number of paths reported after a copy and after a dry run.
 const PATHS_MAX: (usize, usize) = (1_000, 20_000);
 
-/// Take the files whose listing follows.
+/// Request: receive the files whose listing follows.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Take {
     pub checksum: bool,
     pub delete: bool,
     pub dry_run: bool,
-    /// Folders that appear when they are complete.
+    /// Directories to create atomically.
     pub whole: Vec<PathBuf>,
-    /// Not in the listing, and not to be deleted either: what cannot be copied.
+    /// Paths that were skipped by the sender and must not be deleted.
     pub keep: Vec<PathBuf>,
-    /// Where the copied items go.
+    /// The destinations of the copied items.
     pub roots: Vec<PathBuf>,
     /// Patterns of paths that are not deleted.
     pub excludes: Vec<String>,
@@ -46,7 +46,7 @@ impl Ask for Take {
     type Answer = Outcome;
 
     fn silence(&self) -> Duration {
-        // Files are compared and put on disk without a word: all contents with `checksum`.
+        // The agent sends nothing while it compares and syncs files. With `checksum` it reads all their contents.
         Duration::from_secs(if self.checksum { 3600 } else { 600 })
     }
 
@@ -73,14 +73,14 @@ impl Ask for Take {
                 Err(failure) => taking.stop(failure),
             }
         }
-        taking.listen(link).map_err(|error| Failure::new("AGENT", "the copy was cut off").because(error))?;
+        taking.listen(link).map_err(|error| Failure::new("AGENT", "the copy was interrupted").because(error))?;
         taking.finish();
         taking.place_folders();
         Ok(taking.outcome)
     }
 }
 
-/// What the host knows while it listens.
+/// The receiver's state during a copy.
 pub(super) struct Taking {
     pub(super) how: Take,
     pub(super) outcome: Outcome,
@@ -90,11 +90,11 @@ pub(super) struct Taking {
     seen: u64,
     extras: Extras,
     excludes: Excludes,
-    /// The entry that must not be replaced: it is left alone with everything below it.
+    /// A protected entry, which is skipped together with everything below it.
     skipping: Option<PathBuf>,
-    /// The folder that was not there: nothing below it can be.
+    /// A directory that does not exist, so that nothing below it needs to be checked.
     missing: Option<PathBuf>,
-    /// The folder that could not be made: that it is told is enough.
+    /// A directory that could not be created. Entries below it are not reported separately.
     lost: Option<PathBuf>,
     pub(super) stopped: bool,
 }
@@ -131,7 +131,7 @@ impl Taking {
         }
     }
 
-    /// Whether an entry would be written into a data directory, or would replace a path that must stay.
+    /// Whether an entry would be written into a data directory or would replace a protected path.
     fn must_skip(&mut self, entry: &Entry) -> bool {
         let path = &entry.path;
         if self.skipping.as_ref().is_some_and(|skipped| path.starts_with(skipped)) {
@@ -194,15 +194,15 @@ impl Taking {
                 State::Differs { new: false, lack }
             }
             State::Blocked => {
-                let failure = Failure::new("FILE", format!("a folder is where {} should go", entry.path.display()));
-                self.tell(failure.hint("remove it there, or let --delete do it"));
+                let failure = Failure::new("FILE", format!("cannot write {}: a directory is in the way", entry.path.display()));
+                self.tell(failure.hint("remove it on the host, or use --delete"));
                 State::Blocked
             }
             state => state,
         }
     }
 
-    /// Does what needs no content: folders, links, permissions and times.
+    /// Applies the changes that need no content: directories, symlinks, permissions and times.
     fn prepare(&mut self, entry: &Entry, state: &mut State) {
         let Entry { path, kind, meta } = entry;
         if self.lost.as_ref().is_some_and(|lost| path.starts_with(lost)) {
@@ -252,13 +252,14 @@ impl Taking {
         })
     }
 
-    /// A folder in the way of a file goes, where that was allowed.
+    /// Removes a directory that is in the way of a file, if deletion is enabled.
     pub(super) fn make_way(&self, path: &Path) -> io::Result<()> {
         let folder = self.how.delete && fs::symlink_metadata(path).is_ok_and(|meta| meta.is_dir());
         if folder { fs::remove_dir_all(path) } else { Ok(()) }
     }
 
-    /// What comes last: what should not be there, and the folders' times, which everything before has moved.
+    /// Deletes extraneous paths, then sets the directories' permissions and times, since every earlier change updates
+    /// the times.
     fn finish(&mut self) {
         for path in std::mem::take(&mut self.extras).all() {
             if self.stopped {
@@ -294,7 +295,7 @@ impl Taking {
         self.note(what, path);
     }
 
-    /// Folders that are complete take their place.
+    /// Renames the staged directories into place if the copy is complete.
     fn place_folders(&mut self) {
         let complete = self.outcome.failures.is_empty()
             && self.outcome.changed + self.outcome.unchanged == self.seen
@@ -314,7 +315,7 @@ impl Taking {
         }
     }
 
-    /// Something could not be written.
+    /// Records a write error.
     pub(super) fn fail(&mut self, path: &Path, error: &io::Error) {
         let failure = io_failure(path, error);
         if is_fatal(error) { self.stop(failure) } else { self.tell(failure) }
@@ -331,7 +332,7 @@ impl Taking {
             self.outcome.failures.insert(0, failure);
         }
         self.stopped = true;
-        // What waits for its place takes room that somebody may need.
+        // Discard uncommitted files to free their disk space.
         self.replacing = Replacing::default();
     }
 }
