@@ -1,4 +1,5 @@
-//! Flags that commands share, in small sets to flatten: so that `-o` may mean output here and offset there.
+//! Flags shared between commands. They come in small sets to flatten, so that `-o` can mean output in one command and
+//! offset in another.
 
 use crate::failure::Failure;
 use crate::time;
@@ -8,16 +9,16 @@ use kq::config::text::Legacy;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// Which cluster, and how to talk to it.
+/// Selects the cluster and the client settings.
 #[derive(Args, Clone, Debug, Default)]
 pub struct ConnectArgs {
-    /// Brokers to start from; several with commas [env: KQ_BOOTSTRAP_SERVER] [default: the profile's, else 127.0.0.1:9092]
+    /// Bootstrap servers, comma-separated [env: KQ_BOOTSTRAP_SERVER] [default: from the profile, else 127.0.0.1:9092]
     #[arg(short = 'b', long = "bootstrap-server", value_name = "HOST:PORT", help_heading = "Connection")]
     pub bootstrap_server: Option<String>,
     /// Use this profile (see `kq profile`) [env: KQ_CLUSTER]
     #[arg(short = 'C', long = "cluster", value_name = "NAME", help_heading = "Connection")]
     pub cluster: Option<String>,
-    /// Set a client setting by its Kafka name; `-X list` shows them
+    /// Set a client setting by its Kafka name; `-X list` lists the settings
     #[arg(short = 'X', value_name = "K=V", help_heading = "Connection")]
     pub settings: Vec<String>,
     /// Read client settings from a Kafka properties file
@@ -25,7 +26,7 @@ pub struct ConnectArgs {
     pub command_config: Option<PathBuf>,
 }
 
-/// How long a command may take.
+/// The command timeout.
 #[derive(Args, Clone, Debug, Default)]
 pub struct TimeoutArgs {
     /// Give up after this long (30s, 500ms, 2m) with exit code 124 [default: 30s]
@@ -40,13 +41,13 @@ impl TimeoutArgs {
     }
 }
 
-/// How much of the story to tell.
+/// Verbosity and colour flags.
 #[derive(Args, Clone, Debug, Default)]
 pub struct StoryArgs {
-    /// Say what is done; twice: every request
+    /// Print progress details; repeat (-vv) to print every request
     #[arg(short = 'v', action = clap::ArgAction::Count, help_heading = "Output", conflicts_with = "quiet")]
     pub verbose: u8,
-    /// Errors only
+    /// Print only errors
     #[arg(short = 'q', long, help_heading = "Output")]
     pub quiet: bool,
     /// When to use colours: auto (on a terminal, unless NO_COLOR is set), always, never
@@ -63,7 +64,7 @@ pub struct StoryArgs {
 }
 
 impl StoryArgs {
-    /// With a form for stdout, all that the ui needs.
+    /// The UI settings for these flags and the given output format.
     pub fn settings(&self, format: Format) -> Settings {
         let loudness = match (self.quiet, self.verbose) {
             (true, _) => Loudness::Quiet,
@@ -75,10 +76,10 @@ impl StoryArgs {
     }
 }
 
-/// The form of what goes to stdout, and the story.
+/// Output format, verbosity and colour flags.
 #[derive(Args, Clone, Debug, Default)]
 pub struct OutputArgs {
-    /// Form of the output: table, wide, json, yaml, tsv, or schema (what it consists of)
+    /// Output format: table, wide, json, yaml, tsv, or schema (describes the fields)
     #[arg(
         short = 'o',
         long = "output",
@@ -95,13 +96,12 @@ pub struct OutputArgs {
 }
 
 impl OutputArgs {
-    /// All that the ui needs.
     pub fn settings(&self) -> Settings {
         self.story.settings(self.format)
     }
 }
 
-/// What every verb of the admin families takes.
+/// Flags accepted by every admin subcommand.
 #[derive(Args, Clone, Debug, Default)]
 pub struct CommonArgs {
     #[command(flatten)]
@@ -113,36 +113,35 @@ pub struct CommonArgs {
 }
 
 impl CommonArgs {
-    /// All that the ui needs.
     pub fn settings(&self) -> Settings {
         self.output.settings()
     }
 }
 
-/// For verbs that change something.
+/// Flags for subcommands that make changes.
 #[derive(Args, Clone, Debug, Default)]
 pub struct ChangeArgs {
-    /// Go ahead without asking
+    /// Do not ask for confirmation
     #[arg(short = 'y', long)]
     pub yes: bool,
-    /// Say what would be done, and let the broker check it; change nothing
+    /// Show what would be done and have the broker validate it, without changing anything
     #[arg(long)]
     pub dry_run: bool,
 }
 
 impl ChangeArgs {
-    /// Asks before something that cannot be undone, unless -y has answered already.
+    /// Asks for confirmation of an irreversible action, unless `-y` was given.
     ///
     /// # Errors
-    /// When the answer is no, or nobody can be asked.
+    /// The user declines, or there is no terminal to prompt on.
     pub fn confirm(&self, ui: &mut Ui, question: &str) -> Result<(), Failure> {
         if self.yes { Ok(()) } else { ui.confirm(question) }
     }
 
-    /// As above, before things are deleted, each by its name, with what hangs on them.
+    /// Asks for confirmation before deleting the named items. `with` describes what is deleted along with them.
     ///
     /// # Errors
-    /// As above.
+    /// See [`ChangeArgs::confirm`].
     pub fn confirm_delete(&self, ui: &mut Ui, kind: &str, names: &[String], with: &str) -> Result<(), Failure> {
         let what = match names {
             [only] => format!("{kind} {only}"),
@@ -166,10 +165,10 @@ pub fn key_value<'a>(flag: &str, text: &'a str) -> Result<(&'a str, &'a str), Fa
 /// The largest reassignment plan or offsets file, in bytes: about a million partitions.
 const PLAN_BYTES_MAX: u64 = 64 << 20;
 
-/// The text of a reassignment plan or an offsets file.
+/// Reads a reassignment plan or an offsets file.
 ///
 /// # Errors
-/// It cannot be read, is too large, or is not text.
+/// The file cannot be read, is too large, or is not text.
 pub fn read_plan(path: &Path) -> std::io::Result<String> {
     kqd::input::read_text(path, PLAN_BYTES_MAX, Legacy::Refuse)
 }

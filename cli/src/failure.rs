@@ -1,4 +1,4 @@
-//! One failure type: what and where, why, what next, and the exit code.
+//! The CLI's error type: a message, causes, a hint and an exit code.
 
 use crate::ui::Ui;
 use kq::client::ClientError;
@@ -8,27 +8,27 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::fmt;
 
-/// The code of failures of which standard error has read already.
+/// Code of failures that have already been printed to stderr.
 pub const TOLD: &str = "HOSTS";
 
-/// What went wrong, as far as the exit code cares.
+/// The category of a failure, which determines the exit code.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Kind {
-    /// Something that was asked for failed (or one item of several).
+    /// The operation failed, for at least one item.
     Failed,
-    /// The command line is wrong, or a question could not be asked.
+    /// The command line is invalid, or a confirmation prompt was not possible.
     Usage,
-    /// A preflight check said no.
+    /// A preflight check failed.
     Preflight,
-    /// A host cannot be reached, or does not let us in.
+    /// A host is unreachable or refused the login.
     Unreachable,
-    /// What was run on a host ended with another code than 0.
+    /// A command on a host exited with a non-zero status.
     Remote,
-    /// What was watched is above the limit that was given.
+    /// A monitored value exceeds the given limit.
     OverLimit,
-    /// Time ran out.
+    /// The command timed out.
     TimedOut,
-    /// The user interrupted.
+    /// The user interrupted the command.
     Interrupted,
 }
 
@@ -48,25 +48,25 @@ impl Kind {
     }
 }
 
-/// A failure on its way to the user, also from a host to here.
+/// An error to report to the user. Also sent by the agent in its responses.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Failure {
-    /// Which exit code.
+    /// Determines the exit code.
     pub kind: Kind,
-    /// A word for scripts: Kafka's error name, or one of ours in capitals.
+    /// A machine-readable code: Kafka's error name, or an upper-case code of kq's own.
     pub code: String,
     /// What failed, and where.
     pub message: String,
-    /// Why, outermost first.
+    /// The chain of causes, outermost first.
     pub causes: Vec<String>,
     /// What to do next.
     pub hint: Option<String>,
-    /// The host where it happened, by the name it is known by here.
+    /// The host on which the failure occurred, as kq names it.
     pub host: Option<Box<str>>,
 }
 
 impl Failure {
-    /// Something failed: exit 1.
+    /// A general failure (exit code 1).
     pub fn new(code: &str, message: impl Into<String>) -> Self {
         Failure {
             kind: Kind::Failed,
@@ -78,29 +78,29 @@ impl Failure {
         }
     }
 
-    /// The command line is wrong: exit 2.
+    /// A usage error (exit code 2).
     pub fn usage(message: impl Into<String>) -> Self {
         Failure { kind: Kind::Usage, ..Failure::new("USAGE", message) }
     }
 
-    /// Time ran out: exit 124.
+    /// A timeout (exit code 124).
     pub fn timed_out(message: impl Into<String>) -> Self {
         Failure {
             kind: Kind::TimedOut,
-            hint: Some("give it longer with --timeout".into()),
+            hint: Some("raise --timeout to wait longer".into()),
             ..Failure::new("TIMED_OUT", message)
         }
     }
 
-    /// Hosts failed, and the command has told its user already: only the exit code and JSON are left to say it.
+    /// A failure on hosts that the command has already printed. It only affects the exit code and the JSON output.
     pub fn told(kind: Kind, message: impl Into<String>) -> Self {
         Failure { kind, ..Failure::new(TOLD, message) }
     }
 
-    /// The broker's answer to one item: its code, and its own words where it sent some.
+    /// A failure from the broker's error code for one item, with the broker's error message if it sent one.
     pub fn answered(code: ErrorCode, what: impl fmt::Display, words: Option<&str>) -> Self {
         let message = match words {
-            // Some brokers have words for this one and some do not; they say no more than ours.
+            // Only some brokers send a message for this code, and it adds nothing to ours.
             Some(words) if !words.is_empty() && code != ErrorCode::UnknownTopicOrPartition => {
                 format!("{what}: {words}")
             }
@@ -113,25 +113,25 @@ impl Failure {
         failure
     }
 
-    /// Adds the reason.
+    /// Adds a cause.
     pub fn because(mut self, cause: impl fmt::Display) -> Self {
         self.causes.push(cause.to_string());
         self
     }
 
-    /// Adds what to do next.
+    /// Sets the hint.
     pub fn hint(mut self, hint: impl Into<String>) -> Self {
         self.hint = Some(hint.into());
         self
     }
 
-    /// Says where it happened, unless that is known already.
+    /// Sets the host, unless it is already set.
     pub fn on(mut self, host: &str) -> Self {
         self.host.get_or_insert_with(|| host.into());
         self
     }
 
-    /// As it stands in the JSON envelope.
+    /// The `error` object of the JSON envelope.
     pub fn to_json(&self) -> Value {
         let mut error = json!({ "code": self.code, "message": self.message, "cause": self.causes, "hint": self.hint });
         if let Some(host) = &self.host {
@@ -140,10 +140,10 @@ impl Failure {
         error
     }
 
-    /// Some of the hosts failed: each is told by itself, with its reason and what to do; the sum is the command's end.
+    /// Prints each host's failure with its cause and hint, and returns a summary. `of` is the total number of hosts.
     ///
     /// # Errors
-    /// Unless there was no failure.
+    /// `failures` is not empty.
     pub fn of_hosts(ui: &Ui, mut failures: Vec<Failure>, of: usize) -> Result<(), Failure> {
         if failures.len() == 1 && of == 1 {
             return Err(failures.remove(0));
@@ -155,7 +155,8 @@ impl Failure {
         Err(Failure { kind: worst.kind, ..Failure::new(&worst.code, message) })
     }
 
-    /// Several items failed: the first failure decides the exit code, unless a later one is no time-out.
+    /// Combines the failures of `of` items. If they all have the same kind it sets the exit code; otherwise the code is
+    /// 1.
     pub fn of_many(mut failures: Vec<Failure>, of: usize) -> Result<(), Failure> {
         match failures.len() {
             0 => Ok(()),
@@ -174,8 +175,8 @@ impl Failure {
 }
 
 impl Kind {
-    /// Of what happened on several hosts the gravest decides the exit code: unreachable, then a failed command, then
-    /// anything else.
+    /// When several hosts fail, the most severe kind sets the exit code: unreachable, then a failed remote command,
+    /// then anything else.
     fn weight(self) -> u8 {
         match self {
             Kind::Unreachable => 2,
@@ -195,23 +196,23 @@ pub fn json_error(error: &serde_json::Error) -> String {
     kq::config::excerpt(error.to_string().trim_end_matches(&position)) + &position
 }
 
-/// Plain words for the codes that users meet; the name for the others.
+/// Describes common error codes in plain words. Other codes are shown by name.
 pub fn explain(code: ErrorCode) -> String {
     let words = match code {
         ErrorCode::UnknownTopicOrPartition => "no such topic or partition",
-        ErrorCode::TopicAlreadyExists => "the topic exists already",
+        ErrorCode::TopicAlreadyExists => "the topic already exists",
         ErrorCode::InvalidTopicException => "not a valid topic name",
         ErrorCode::LeaderNotAvailable => "the partition has no leader",
-        ErrorCode::NotController => "the broker is not the controller any more",
-        ErrorCode::OffsetOutOfRange => "the offset is outside the log",
+        ErrorCode::NotController => "the broker is no longer the controller",
+        ErrorCode::OffsetOutOfRange => "the offset is out of range",
         ErrorCode::UnsupportedVersion => "the broker does not support this request",
         ErrorCode::TopicDeletionDisabled => "the broker has delete.topic.enable=false",
-        ErrorCode::PolicyViolation => "a policy forbids it",
-        ErrorCode::KafkaStorageError => "the log directory is out of service",
+        ErrorCode::PolicyViolation => "the request violates a policy",
+        ErrorCode::KafkaStorageError => "the log directory is offline",
         ErrorCode::NotEnoughReplicas | ErrorCode::NotEnoughReplicasAfterAppend => {
-            "fewer replicas in sync than min.insync.replicas"
+            "fewer in-sync replicas than min.insync.replicas"
         }
-        other => return format!("the broker answered {other}"),
+        other => return format!("the broker returned {other}"),
     };
     format!("{words} ({})", code.name())
 }
@@ -226,7 +227,7 @@ impl std::error::Error for Failure {}
 
 impl From<WireError> for Failure {
     fn from(error: WireError) -> Self {
-        Failure::new("BAD_ANSWER", "the broker sent bytes that are no answer to the request").because(error)
+        Failure::new("BAD_ANSWER", "cannot decode the broker's response").because(error)
     }
 }
 

@@ -1,4 +1,5 @@
-//! kq: the operator's tool. stdout is data, stderr is the story, the exit code tells.
+//! kq, the command-line tool for operators. Data goes to stdout, messages go to stderr, and the exit code reports the
+//! result.
 
 mod agent;
 mod args;
@@ -20,7 +21,7 @@ mod ui;
 use clap::Parser;
 use std::process::ExitCode;
 
-/// The first word that makes this executable the broker daemon: how `kq playground` starts one.
+/// The first argument that runs this executable as the broker daemon. Used by `kq playground`.
 pub const DAEMON_WORD: &str = "--daemon";
 
 fn main() -> ExitCode {

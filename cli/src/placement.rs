@@ -1,22 +1,21 @@
-//! Which brokers partitions should be on: for `kq topic move --brokers` and `kq broker decommission`. Decides only; the
-//! same input gives the same plan.
+//! Replica placement for `kq topic move --brokers` and `kq broker decommission`. Planning is deterministic and does no
+//! I/O.
 
 use crate::kafka::offsets::TopicPartition;
 use std::collections::BTreeMap;
 
-/// A broker that may get replicas.
+/// A broker that can receive replicas.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Site {
-    /// Its id.
     pub id: i32,
     /// `broker.rack`.
     pub rack: Option<String>,
 }
 
-/// Replicas of partitions, the preferred leader first.
+/// The replicas of each partition, preferred leader first.
 pub type Assignments = BTreeMap<TopicPartition, Vec<i32>>;
 
-/// How much brokers carry.
+/// Replica and preferred leader counts per broker.
 #[derive(Clone, Debug, Default)]
 pub struct Load {
     replicas: BTreeMap<i32, usize>,
@@ -50,19 +49,19 @@ impl Load {
     }
 }
 
-/// How many of `others` are in the rack of `site`: fewer is better. Without racks, none.
+/// The number of `others` in the same rack as `site`; lower is better. Zero without racks.
 fn neighbours(site: &Site, others: &[i32], sites: &[Site]) -> usize {
     let rack_of = |id: i32| sites.iter().find(|other| other.id == id).and_then(|other| other.rack.as_ref());
     let same = |id: &&i32| site.rack.is_some() && rack_of(**id) == site.rack.as_ref();
     others.iter().filter(same).count()
 }
 
-/// Takes a broker out of every partition that it is in: another one takes its place in the list, so that leaders stay
-/// where they are. Who has the fewest replicas comes first, of those in racks that the partition is not in yet. `all` is
-/// every partition of the cluster, `sites` who may get replicas.
+/// Removes a broker from all its partitions. The replacement takes the same position in the replica list, so that other
+/// leaders do not change. Brokers in racks that the partition does not use yet are preferred, then those with the
+/// fewest replicas. `all` is every partition of the cluster, and `sites` are the candidate brokers.
 ///
 /// # Errors
-/// The partitions that have no broker to go to.
+/// The partitions for which no replacement exists.
 pub fn drain(all: &Assignments, leaving: i32, sites: &[Site]) -> Result<Assignments, Vec<TopicPartition>> {
     let mut load = Load::of(all.values());
     let (mut plan, mut stuck) = (Assignments::new(), Vec::new());
@@ -88,19 +87,19 @@ pub fn drain(all: &Assignments, leaving: i32, sites: &[Site]) -> Result<Assignme
     if stuck.is_empty() { Ok(plan) } else { Err(stuck) }
 }
 
-/// Spreads the partitions of a topic evenly over `sites`, with as many replicas as they have, and moves as little as that
-/// takes. Preferred leaders are even, too. Where that leaves a choice, `others` decides: what other topics were given, to which
-/// this one is added.
+/// Spreads a topic's replicas and preferred leaders evenly over `sites`, keeping the replication factor and moving as
+/// few replicas as possible. Ties are broken by `others`, the load of the topics planned so far, to which this topic is
+/// added.
 ///
 /// # Errors
-/// How many replicas a partition has, when there are fewer sites.
+/// The replication factor, if it exceeds the number of brokers.
 pub fn spread(topic: &Assignments, sites: &[Site], others: &mut Load) -> Result<Assignments, usize> {
     let mut plan: Assignments = topic.clone();
     if let Some(most) = topic.values().map(Vec::len).max().filter(|most| *most > sites.len()) {
         return Err(most);
     }
     let mut load = Load::default();
-    // Who is on one of them stays, for now.
+    // Start by keeping the replicas that are already on a target broker.
     for replicas in plan.values_mut() {
         replicas.retain(|id| sites.iter().any(|site| site.id == *id));
         load.add(replicas);
@@ -122,7 +121,7 @@ pub fn spread(topic: &Assignments, sites: &[Site], others: &mut Load) -> Result<
     Ok(plan)
 }
 
-/// Moves one replica from who has many to who has few; false when nobody has two more than another one.
+/// Moves one replica to a broker that has at least two fewer. Returns false if no such move is possible.
 fn level(plan: &mut Assignments, load: &mut Load, sites: &[Site]) -> bool {
     let mut by_load: Vec<&Site> = sites.iter().collect();
     by_load.sort_by_key(|site| (load.replicas(site.id), site.id));
@@ -148,8 +147,8 @@ fn level(plan: &mut Assignments, load: &mut Load, sites: &[Site]) -> bool {
     false
 }
 
-/// Puts another replica first where one broker is preferred at least twice more often than another one of the same
-/// partition; or once, and more often by other topics.
+/// Changes the preferred leader of a partition if it leads at least two more partitions than another replica does, or
+/// one more and also more in other topics.
 fn even_leaders(plan: &mut Assignments, others: &Load) {
     let mut load = Load::of(plan.values());
     loop {
@@ -227,7 +226,7 @@ mod tests {
         let moved: usize =
             plan.iter().map(|(place, now)| now.iter().filter(|id| !before[place].contains(id)).count()).sum();
         assert_eq!(moved, 4);
-        assert_eq!(spread(&plan, &sites(&[1, 2, 3])).unwrap(), plan, "what is even stays");
+        assert_eq!(spread(&plan, &sites(&[1, 2, 3])).unwrap(), plan, "a balanced assignment is unchanged");
     }
 
     #[test]
@@ -241,7 +240,7 @@ mod tests {
     fn spreading_keeps_racks_apart() {
         let sites = racks(&[(1, "a"), (2, "a"), (3, "b"), (4, "b")]);
         let plan = spread(&topic(&[&[1, 2], &[1, 2], &[2, 1], &[3, 4]]), &sites).unwrap();
-        // A partition that is in one rack stays there: only what moves anyway gets a better place.
+        // A partition within a single rack stays there: only replicas that move anyway get a better rack.
         assert_eq!(counts(&plan).0, [2, 2, 2, 2]);
         let fresh = spread(&topic(&[&[9, 8], &[9, 8]]), &sites).unwrap();
         assert!(fresh.values().all(|replicas| (replicas[0] <= 2) != (replicas[1] <= 2)), "{fresh:?}");

@@ -7,26 +7,24 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-/// The whole file.
+/// The contents of `profiles.toml`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Profiles {
-    /// The one in use.
+    /// The name of the active profile.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub current: Option<String>,
-    /// By name.
     #[serde(default)]
     pub profiles: BTreeMap<String, Profile>,
 }
 
-/// One cluster.
+/// The connection settings of one cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 pub struct Profile {
-    /// Where to start.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub bootstrap_server: Option<String>,
-    /// The file that names its hosts.
+    /// The cluster's topology file.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub topology: Option<PathBuf>,
     /// Client settings by their Kafka names.
@@ -34,7 +32,7 @@ pub struct Profile {
     pub settings: BTreeMap<String, String>,
 }
 
-/// The directory of kq's own files.
+/// kq's configuration directory.
 pub fn config_home() -> PathBuf {
     let dir = |name: &str| std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
     dir("KQ_CONFIG_HOME")
@@ -43,16 +41,16 @@ pub fn config_home() -> PathBuf {
         .unwrap_or_else(|| PathBuf::from(".kq"))
 }
 
-/// The file's path.
+/// The path of `profiles.toml`.
 pub fn path() -> PathBuf {
     config_home().join("profiles.toml")
 }
 
 impl Profiles {
-    /// Reads the file; none is the same as an empty one.
+    /// Loads the profiles. A missing file is treated as empty.
     ///
     /// # Errors
-    /// When it cannot be read, or is no such file.
+    /// The file cannot be read or parsed.
     pub fn load() -> Result<Self, Failure> {
         Self::load_from(&path())
     }
@@ -61,31 +59,31 @@ impl Profiles {
         let text = match kqd::input::read_config(path) {
             Ok(text) => text,
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(Profiles::default()),
-            Err(error) => return Err(Failure::usage(format!("{} cannot be read", path.display())).because(error)),
+            Err(error) => return Err(Failure::usage(format!("cannot read {}", path.display())).because(error)),
         };
         toml::from_str(&text).map_err(|error| {
             let line = LineIndex::new(&text).line_of(error.span().map_or(0, |span| span.start));
-            Failure::usage(format!("{} is no file of profiles", path.display()))
+            Failure::usage(format!("{} is not a valid profiles file", path.display()))
                 .because(format!("line {line}: {}", excerpt(error.message().trim())))
-                .hint("mend it with `kq profile edit`")
+                .hint("fix it with `kq profile edit`")
         })
     }
 
-    /// Writes the file: whole or not at all.
+    /// Saves the profiles atomically.
     ///
     /// # Errors
-    /// When it cannot be written.
+    /// The file cannot be written.
     pub fn save(&self) -> Result<(), Failure> {
         self.save_to(&path())
     }
 
-    /// What to say of a name that no profile has.
+    /// The failure for an unknown profile name.
     pub fn unknown(&self, name: &str) -> Failure {
         let known = self.profiles.keys().cloned().collect::<Vec<_>>().join(", ");
         let failure = Failure::new("UNKNOWN_PROFILE", format!("no profile named {name}"));
         match known.as_str() {
-            "" => failure.hint("`kq profile create NAME -b HOST:PORT` makes one"),
-            known => failure.hint(format!("there are: {known}")),
+            "" => failure.hint("create one with `kq profile create NAME -b HOST:PORT`"),
+            known => failure.hint(format!("available profiles: {known}")),
         }
     }
 

@@ -1,4 +1,4 @@
-//! Durations and points in time as people write them.
+//! Parsing and formatting of durations and timestamps.
 
 use jiff::Timestamp;
 use jiff::civil::DateTime;
@@ -6,41 +6,41 @@ use jiff::tz::Offset;
 use kq::config::excerpt;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-/// Reads `30s`, `500ms`, `2m`, `1h`, `7d`; a bare number is seconds.
+/// Parses `30s`, `500ms`, `2m`, `1h` or `7d`. A bare number is in seconds.
 ///
 /// # Errors
-/// Says what would be right.
+/// A message that lists the accepted forms.
 pub fn parse_duration(text: &str) -> Result<Duration, String> {
     let unit_at = text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len());
     let (number, unit) = text.split_at(unit_at);
-    let number: f64 = number.parse().map_err(|_| format!("`{text}` is no duration: write 30s, 500ms, 2m, 1h or 7d"))?;
+    let number: f64 = number.parse().map_err(|_| format!("`{text}` is not a valid duration: use 30s, 500ms, 2m, 1h or 7d"))?;
     let seconds = match unit.trim() {
         "ms" => number / 1_000.0,
         "" | "s" => number,
         "m" | "min" => number * 60.0,
         "h" => number * 3_600.0,
         "d" => number * 86_400.0,
-        other => return Err(format!("`{other}` is no unit of time: write ms, s, m, h or d")),
+        other => return Err(format!("`{other}` is not a valid time unit: use ms, s, m, h or d")),
     };
     Duration::try_from_secs_f64(seconds).map_err(|_| format!("`{text}` is too long"))
 }
 
-/// Milliseconds since the Unix epoch, now.
+/// The current time in milliseconds since the Unix epoch.
 pub fn now_ms() -> i64 {
     now_us() / 1_000
 }
 
-/// Microseconds since the Unix epoch, now.
+/// The current time in microseconds since the Unix epoch.
 pub fn now_us() -> i64 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     i64::try_from(since.as_micros()).unwrap_or(i64::MAX)
 }
 
-/// Reads a point in time, with or without the leading `@`: milliseconds since 1970, `now`, `-1h` (before now), or
-/// `2026-11-23`, `2026-11-23T01:02:03[.456][Z|+02:00]` (UTC where no zone is given). Answers in milliseconds since 1970.
+/// Parses a time, with an optional leading `@`, into milliseconds since the Unix epoch. Accepts epoch milliseconds,
+/// `now`, `-1h` (before now), `2026-11-23` and `2026-11-23T01:02:03[.456][Z|+02:00]`. The default zone is UTC.
 ///
 /// # Errors
-/// Says what would be right.
+/// A message that lists the accepted forms.
 pub fn parse_time(text: &str, now_ms: i64) -> Result<i64, String> {
     let text = text.strip_prefix('@').unwrap_or(text);
     if text == "now" {
@@ -51,12 +51,12 @@ pub fn parse_time(text: &str, now_ms: i64) -> Result<i64, String> {
         return Ok(now_ms.saturating_sub(i64::try_from(ago.as_millis()).unwrap_or(i64::MAX)).max(0));
     }
     if !text.is_empty() && text.bytes().all(|b| b.is_ascii_digit()) {
-        return text.parse().map_err(|_| format!("`{text}` milliseconds is too far away"));
+        return text.parse().map_err(|_| format!("`{text}` milliseconds is out of range"));
     }
     // Negative timestamps have special meanings in ListOffsets: -1 is the end of the log.
     parse_date(text).filter(|ms| *ms >= 0).ok_or_else(|| {
         format!(
-            "`{}` is not a valid time since 1970: write milliseconds, -1h, 2026-11-23 or 2026-11-23T01:02:03Z",
+            "`{}` is not a valid time since 1970: use milliseconds, -1h, 2026-11-23 or 2026-11-23T01:02:03Z",
             excerpt(text)
         )
     })
@@ -74,7 +74,7 @@ pub fn format_time(ms: i64) -> String {
     Timestamp::from_millisecond(ms).map_or_else(|_| ms.to_string(), |time| format!("{time:.3}"))
 }
 
-/// Seconds since the machine's start, as processes' starts are counted; `/proc/uptime` may tell a container's.
+/// Seconds since boot, on the clock used for process start times. `/proc/uptime` may show a container's uptime instead.
 pub fn since_boot_s() -> f64 {
     let time = rustix::time::clock_gettime(rustix::time::ClockId::Boottime);
     time.tv_sec as f64 + time.tv_nsec as f64 / 1e9

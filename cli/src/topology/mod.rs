@@ -1,5 +1,5 @@
-//! `cluster.toml`: which machines are the cluster, and what they have in common. The file is the truth; what hosts have
-//! is made from it. Narrower scopes win: a node's own settings over `[server]`, over kqd's defaults.
+//! `cluster.toml`: the nodes of a cluster and their shared settings. It is the source of truth from which host
+//! configurations are generated. A node's own settings override `[server]`, which overrides kqd's defaults.
 
 mod read;
 mod render;
@@ -14,62 +14,60 @@ use crate::failure::Failure;
 use kq::config::Entry;
 use std::path::{Path, PathBuf};
 
-/// The name of the file where one looks first.
+/// The default name of the topology file.
 pub const FILE: &str = "cluster.toml";
-/// Where `server.log` is on hosts, unless the topology says otherwise.
+/// The default directory of `server.log` on hosts.
 pub const LOG_DIR: &str = "/var/log/kq";
 
-/// A whole cluster.
+/// A parsed topology file.
 #[derive(Clone, Debug)]
 pub struct Topology {
     /// The file it was read from.
     pub path: PathBuf,
-    /// `cluster.name`: what it is called here, and typed before it is destroyed.
+    /// `cluster.name`: the name used by kq, which must be typed to confirm destroying the cluster.
     pub name: String,
-    /// `cluster.version`: the release that its hosts should run; the active one when not given.
+    /// `cluster.version`: the release that the hosts should run. Defaults to the active release.
     pub version: Option<String>,
-    /// Where things are on hosts, and who runs them.
     pub global: Global,
-    /// The machines, in the file's order.
+    /// The nodes, in file order.
     pub nodes: Vec<Node>,
 }
 
-/// What is the same on all hosts.
+/// Settings shared by all hosts.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Global {
-    /// Whose process kqd is; who logs in, when not given.
+    /// The user that kqd runs as. Defaults to the login user.
     pub user: Option<String>,
     /// Holds `releases/VERSION`, `current` and `config/server.properties`.
     pub deploy_dir: PathBuf,
-    /// `log.dirs` of nodes that name none.
+    /// The default `log.dirs`.
     pub data_dirs: Vec<PathBuf>,
-    /// Where `server.log` is.
+    /// The directory of `server.log`.
     pub log_dir: PathBuf,
-    /// What keeps kqd running.
     pub service: Service,
 }
 
-/// What keeps kqd running on a host.
+/// The service manager that keeps kqd running on a host.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Service {
-    /// systemd where it runs the machine, else a process of kq's own.
+    /// systemd if the host uses it, otherwise kq's supervisor.
     #[default]
     Auto,
     /// A systemd unit.
     Systemd,
-    /// A detached process that kq watches.
+    /// A detached process under kq's supervisor.
     #[serde(alias = "none")]
     Process,
 }
 
-/// What a node does.
+/// A node's role, as in `process.roles`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Deserialize, clap::ValueEnum)]
 #[serde(rename_all = "lowercase")]
 pub enum Role {
-    /// Keeps records.
+    /// Stores partitions and serves clients.
     Broker,
-    /// Votes on metadata.
+    /// Votes in the metadata quorum.
     Controller,
 }
 
@@ -78,82 +76,82 @@ pub enum Role {
 pub struct Node {
     /// `node.id`.
     pub id: i32,
-    /// What ssh calls it; `local` is this machine.
+    /// The ssh destination, or `local` for this machine.
     pub host: String,
     /// `broker.rack`.
     pub rack: Option<String>,
-    /// Its roles, in order.
+    /// The roles, in file order.
     pub roles: Vec<Role>,
-    /// Where other nodes reach it: a name or an address.
+    /// The hostname or IP address that other nodes connect to.
     pub address: String,
-    /// The port of clients.
+    /// The client port.
     pub port: u16,
-    /// Where clients are told to come, with the port: [`Node::address`], unless the file says otherwise.
+    /// The `HOST:PORT` advertised to clients. Defaults to [`Node::address`] and the client port.
     pub advertised: String,
-    /// `listeners` for clients as the file has them, with their line; all of the machine's addresses when not given.
+    /// The line number and value of the client `listeners`. By default kqd listens on all interfaces.
     listeners: Option<(usize, String)>,
     /// The port of the metadata quorum.
     pub controller_port: u16,
     /// `log.dirs`.
     pub data_dirs: Vec<PathBuf>,
-    /// Its settings from the file, narrower over wider, each with the line it is in.
+    /// The merged `[server]` and node settings, each with its line number.
     settings: Vec<Entry>,
 }
 
 impl Node {
-    /// Ports that its roles listen on for others.
+    /// The port of each of the node's roles.
     pub fn ports(&self) -> impl Iterator<Item = (Role, u16)> {
         let roles = [(Role::Broker, self.port), (Role::Controller, self.controller_port)];
         roles.into_iter().filter(|(role, _)| self.is(*role))
     }
 
-    /// Whether it has the role.
+    /// Whether the node has `role`.
     pub fn is(&self, role: Role) -> bool {
         self.roles.contains(&role)
     }
 }
 
 impl Topology {
-    /// Reads the file that the flag names, or `KQ_TOPOLOGY`, `./cluster.toml`, or the profile's
-    /// `~/.config/kq/clusters/NAME.toml`.
+    /// Loads the topology. Uses the flag, else the named cluster's profile or `~/.config/kq/clusters/NAME.toml`, else
+    /// `KQ_TOPOLOGY`, else `./cluster.toml`.
     ///
     /// # Errors
-    /// A usage failure that names the file, the line and what is wrong there.
+    /// A usage failure with the file, the line and the problem.
     pub fn load(flag: Option<&Path>, cluster: Option<&str>) -> Result<Topology, Failure> {
         let path = find(flag, cluster)?;
         let text = kqd::input::read_config(&path).map_err(|error| {
-            Failure::usage(format!("{} cannot be read", path.display()))
+            Failure::usage(format!("cannot read {}", path.display()))
                 .because(error)
-                .hint("`kq cluster init` writes one")
+                .hint("create one with `kq cluster init`")
         })?;
         read::read(&path, &text)
     }
 
-    /// The same from text, as if it stood in the file at `path`.
+    /// Parses `text` as the contents of the file at `path`.
     ///
     /// # Errors
-    /// As above.
+    /// As for [`Topology::load`].
     pub fn read(path: &Path, text: &str) -> Result<Topology, Failure> {
         read::read(path, text)
     }
 
-    /// The node on this host.
+    /// The node on `host`.
     pub fn node(&self, host: &str) -> Option<&Node> {
         self.nodes.iter().find(|node| node.host == host)
     }
 
-    /// The same.
+    /// Like [`Topology::node`], but fails if there is none.
     ///
     /// # Errors
-    /// When the host is not the cluster's.
+    /// The host is not part of the cluster.
     pub fn member(&self, host: &str) -> Result<&Node, Failure> {
         self.node(host).ok_or_else(|| {
-            Failure::usage(format!("{host} is no host of cluster {}", self.name))
-                .hint(format!("its hosts are in {}", self.path.display()))
+            Failure::usage(format!("{host} is not a host of cluster {}", self.name))
+                .hint(format!("its hosts are listed in {}", self.path.display()))
         })
     }
 
-    /// Where clients begin: all brokers.
+    /// The bootstrap servers: the advertised addresses of all brokers.
     pub fn bootstrap(&self) -> String {
         let brokers = self.nodes.iter().filter(|node| node.is(Role::Broker));
         brokers.map(|node| node.advertised.as_str()).collect::<Vec<_>>().join(",")
@@ -177,7 +175,7 @@ fn find(flag: Option<&Path>, cluster: Option<&str>) -> Result<PathBuf, Failure> 
     let here = PathBuf::from(FILE);
     match here.exists() {
         true => Ok(here),
-        false => Err(Failure::usage(format!("there is no {FILE} here"))
-            .hint("write one with `kq cluster init --hosts a,b,c`, or name one with --topology or KQ_TOPOLOGY")),
+        false => Err(Failure::usage(format!("there is no {FILE} in the current directory"))
+            .hint("create one with `kq cluster init --hosts a,b,c`, or give its path with --topology or KQ_TOPOLOGY")),
     }
 }

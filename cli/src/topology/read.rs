@@ -1,4 +1,4 @@
-//! Text to [`Topology`]. Whatever is wrong is told with file and line, and where two things do not go together, with both.
+//! Parses and validates a [`Topology`]. Errors give the file and line, or both lines for a conflict.
 
 use super::{Global, Node, Role, Service, Topology};
 use crate::failure::Failure;
@@ -60,7 +60,7 @@ struct NodeTable {
     server: Settings,
 }
 
-/// A place in the file, for messages.
+/// The file being parsed, for locating errors.
 struct Source<'a> {
     path: &'a Path,
     lines: LineIndex,
@@ -78,11 +78,11 @@ impl Source<'_> {
     fn absolute(&self, paths: &Spanned<Vec<PathBuf>>) -> Result<(), Failure> {
         let line = self.line(paths.span().start);
         if paths.get_ref().is_empty() {
-            return Err(self.wrong(line, "there must be one directory at least"));
+            return Err(self.wrong(line, "at least one directory is required"));
         }
         match paths.get_ref().iter().find(|path| !path.is_absolute()) {
             None => Ok(()),
-            Some(path) => Err(self.wrong(line, format!("`{}` is no absolute path", path.display()))),
+            Some(path) => Err(self.wrong(line, format!("`{}` is not an absolute path", path.display()))),
         }
     }
 
@@ -95,23 +95,23 @@ impl Source<'_> {
     }
 }
 
-/// Reads the text of the file at `path`.
+/// Parses `text`, the contents of the file at `path`.
 pub fn read(path: &Path, text: &str) -> Result<Topology, Failure> {
     let source = Source { path, lines: LineIndex::new(text) };
     let file: File = toml::from_str(text).map_err(|error| {
         let line = source.line(error.span().map_or(0, |span| span.start));
         source
             .wrong(line, excerpt(error.message().trim()))
-            .hint("`kq cluster init --help` shows what a topology consists of")
+            .hint("`kq cluster init --help` describes the topology format")
     })?;
     let name = file.cluster.name;
     if name.get_ref().is_empty() || !name.get_ref().chars().all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c)) {
         let line = source.line(name.span().start);
-        return Err(source.wrong(line, "a cluster's name consists of letters, digits, `-`, `_` and `.`"));
+        return Err(source.wrong(line, "a cluster name may only contain letters, digits, `-`, `_` and `.`"));
     }
     if let Some(id) = file.cluster.id.filter(|id| id.get_ref() != "auto") {
-        let what = format!("`{}` cannot be the cluster's id: its nodes make one at their first start", id.get_ref());
-        return Err(source.wrong(source.line(id.span().start), what).hint("write id = \"auto\", or leave it out"));
+        let what = format!("cannot set the cluster id to `{}`: the nodes generate it on their first start", id.get_ref());
+        return Err(source.wrong(source.line(id.span().start), what).hint("set id = \"auto\", or remove the line"));
     }
     let global = file.global;
     if let Some(dirs) = &global.data_dirs {
@@ -143,7 +143,7 @@ pub fn read(path: &Path, text: &str) -> Result<Topology, Failure> {
     Ok(topology)
 }
 
-/// Two nodes that cannot both be: the second is told with the line of the first.
+/// Rejects duplicate node ids and hosts, citing the line of the first occurrence.
 fn check_twice(source: &Source<'_>, nodes: &[Spanned<NodeTable>]) -> Result<(), Failure> {
     let mut ids: BTreeMap<i32, usize> = BTreeMap::new();
     let mut hosts: BTreeMap<&str, usize> = BTreeMap::new();
@@ -152,26 +152,26 @@ fn check_twice(source: &Source<'_>, nodes: &[Spanned<NodeTable>]) -> Result<(), 
         let (id_line, host_line) = (source.line(node.id.span().start), source.line(node.host.span().start));
         if let Some(first) = ids.insert(id, id_line) {
             return Err(source
-                .wrong(id_line, format!("id {id} is taken by the node in line {first}"))
-                .hint("every node has an id of its own, for good"));
+                .wrong(id_line, format!("id {id} is already used by the node on line {first}"))
+                .hint("every node needs a unique, permanent id"));
         }
         if let Some(first) = hosts.insert(host, host_line) {
             return Err(source
-                .wrong(host_line, format!("host {host} is there already, in line {first}"))
-                .hint("one node a host: two would fall together"));
+                .wrong(host_line, format!("host {host} is already listed on line {first}"))
+                .hint("use one node per host: nodes on the same host would fail together"));
         }
     }
     Ok(())
 }
 
-/// Two names of one machine: its second kqd would find the first one's ports taken.
+/// Rejects nodes with the same address and port, such as two names for one machine.
 fn check_places(source: &Source<'_>, topology: &Topology, lines: &[usize]) -> Result<(), Failure> {
     let mut taken: BTreeMap<(&str, u16), usize> = BTreeMap::new();
     for (node, line) in topology.nodes.iter().zip(lines) {
         for (_, port) in node.ports() {
             if let Some(first) = taken.insert((&node.address, port), *line) {
-                let what = format!("{}:{port} is taken by the node in line {first}", node.address);
-                return Err(source.wrong(*line, what).hint("one node a machine: two would fall together"));
+                let what = format!("{}:{port} is already used by the node on line {first}", node.address);
+                return Err(source.wrong(*line, what).hint("use one node per machine: nodes on the same machine would fail together"));
             }
         }
     }
@@ -190,7 +190,7 @@ fn node(
     let table = table.into_inner();
     let roles = table.roles.map_or_else(|| vec![Role::Broker, Role::Controller], Spanned::into_inner);
     if roles.is_empty() || (roles.len() == 2 && roles[0] == roles[1]) || roles.len() > 2 {
-        return Err(source.wrong(line, "roles are \"broker\", \"controller\", or both"));
+        return Err(source.wrong(line, "roles must be \"broker\", \"controller\", or both"));
     }
     if let Some(dirs) = &table.data_dirs {
         source.absolute(dirs)?;
@@ -202,13 +202,13 @@ fn node(
         Some(own) => {
             let at = source.line(own.span().start);
             if let Some(port) = &table.port {
-                let what = format!("listeners say the port, and so does line {}", source.line(port.span().start));
-                return Err(source.wrong(at, what).hint("leave `port` out"));
+                let what = format!("listeners conflicts with port on line {}", source.line(port.span().start));
+                return Err(source.wrong(at, what).hint("remove `port`"));
             }
             let port = own.get_ref().first().and_then(|first| first.rsplit_once(':')?.1.parse().ok());
             let port = port.ok_or_else(|| {
                 source
-                    .wrong(at, "there must be a listener with a port")
+                    .wrong(at, "at least one listener with a port is required")
                     .hint("listeners = [\"PLAINTEXT://10.0.0.1:9092\"]")
             })?;
             (port, Some((at, own.into_inner().join(","))))
@@ -216,7 +216,7 @@ fn node(
     };
     if port == controller_port {
         let at = table.port.as_ref().or(table.controller_port.as_ref()).map_or(line, |p| source.line(p.span().start));
-        let what = format!("port {port} is for clients and for the quorum of node {}", table.id.get_ref());
+        let what = format!("port {port} is both the client port and the controller port of node {}", table.id.get_ref());
         return Err(source.wrong(at, what).hint("port and controller_port must differ"));
     }
     let mut settings = shared.to_vec();
@@ -232,8 +232,8 @@ fn node(
             told.into_inner()
         }
         Some(told) => {
-            let what = format!("`{}` is no address for clients", told.get_ref());
-            return Err(source.wrong(source.line(told.span().start), what).hint("write NAME:PORT"));
+            let what = format!("`{}` is not a valid advertised address", told.get_ref());
+            return Err(source.wrong(source.line(told.span().start), what).hint("use the form NAME:PORT"));
         }
     };
     Ok(Node {
@@ -251,7 +251,7 @@ fn node(
     })
 }
 
-/// The machine's name in an ssh destination (`user@name`, `ssh://user@name:22`).
+/// The hostname in an ssh destination (`user@name`, `ssh://user@name:22`).
 fn plain_name(host: &str) -> String {
     if host == "local" {
         return "127.0.0.1".to_owned();
@@ -261,9 +261,9 @@ fn plain_name(host: &str) -> String {
     host.split(':').next().unwrap_or(host).to_owned()
 }
 
-/// Settings by their Kafka names, as a configuration has them.
+/// Converts a table of Kafka settings to configuration entries.
 fn entries(source: &Source<'_>, settings: &Settings) -> Result<Vec<Entry>, Failure> {
-    /// What the topology itself decides.
+    /// Settings that are derived from the topology, each with the fields that determine it.
     const DECIDED: [(&str, &str); 9] = [
         ("node.id", "id"),
         ("broker.id", "id"),
@@ -279,10 +279,10 @@ fn entries(source: &Source<'_>, settings: &Settings) -> Result<Vec<Entry>, Failu
     for (key, value) in settings {
         let line = source.line(value.span().start);
         if let Some((_, by)) = DECIDED.iter().find(|(name, _)| name == key) {
-            return Err(source.wrong(line, format!("{key} is set by {by}")).hint("leave it out here"));
+            return Err(source.wrong(line, format!("{key} is set by {by}")).hint("remove this setting"));
         }
         let value = text(value.get_ref()).ok_or_else(|| {
-            source.wrong(line, format!("{key} cannot have this kind of value")).hint("names with dots are in quotes")
+            source.wrong(line, format!("{key} has an unsupported value type")).hint("setting names that contain dots must be quoted")
         })?;
         entries.push(Entry { line, key: key.clone(), value });
     }
@@ -300,11 +300,11 @@ fn text(value: &Value) -> Option<String> {
     }
 }
 
-/// What only shows when all nodes are there: kqd itself reads each one's configuration.
+/// Checks that need the whole topology. Each node's configuration is validated with kqd's own parser.
 fn check_whole(source: &Source<'_>, topology: &Topology) -> Result<(), Failure> {
     let brokers = topology.nodes.iter().filter(|node| node.is(Role::Broker)).count();
     if brokers == 0 || !topology.nodes.iter().any(|node| node.is(Role::Controller)) {
-        return Err(source.wrong(1, "there must be a broker and a controller among the nodes"));
+        return Err(source.wrong(1, "the cluster needs at least one broker and one controller"));
     }
     for node in &topology.nodes {
         let entries = topology.entries(node);
@@ -321,18 +321,18 @@ fn check_whole(source: &Source<'_>, topology: &Topology) -> Result<(), Failure> 
         for name in ["default.replication.factor", "min.insync.replicas", "offsets.topic.replication.factor"] {
             let wanted = count(name);
             let Some(entry) = given(name).filter(|_| wanted > brokers) else { continue };
-            let what = format!("{name} = {wanted}, and there are {brokers} brokers");
-            return Err(source.wrong(entry.line, what).hint("add nodes, or ask for less"));
+            let what = format!("{name} = {wanted}, but there are only {brokers} brokers");
+            return Err(source.wrong(entry.line, what).hint("add brokers, or lower the value"));
         }
         let (copies, in_sync) = ("default.replication.factor", "min.insync.replicas");
         if let (Some(less), Some(more)) = (given(copies), given(in_sync))
             && count(in_sync) > count(copies)
         {
             let what =
-                format!("{in_sync} = {}, and {copies} = {} in line {}", count(in_sync), count(copies), less.line);
+                format!("{in_sync} = {} exceeds {copies} = {} on line {}", count(in_sync), count(copies), less.line);
             return Err(source
                 .wrong(more.line, what)
-                .hint("topics would refuse acks=all: ask for less, or for more copies"));
+                .hint("topics would reject acks=all: lower min.insync.replicas or raise the replication factor"));
         }
     }
     Ok(())

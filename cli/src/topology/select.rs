@@ -1,4 +1,4 @@
-//! Which hosts: all of the topology, or those that `-N`, `-R` and `-x` leave.
+//! Host selection: all hosts of the topology, filtered by `-N`, `-R` and `-x`.
 
 use super::{Node, Role, Topology};
 use crate::failure::Failure;
@@ -7,64 +7,65 @@ use crate::time::parse_duration;
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// Flags of everything that works on hosts.
+/// Flags shared by all commands that operate on hosts.
 #[derive(clap::Args, Clone, Debug, Default)]
 pub struct HostArgs {
-    /// Only these hosts or node ids: `kq1,kq3`, `kq[1-3]`, `id=2`; names that no topology has are ssh destinations
+    /// Only these hosts or node ids: `kq1,kq3`, `kq[1-3]`, `id=2`; names not in the topology are used as ssh
+    /// destinations
     #[arg(short = 'N', long = "node", value_name = "HOSTS", help_heading = "Hosts")]
     pub nodes: Vec<String>,
     /// Only nodes with this role
     #[arg(short = 'R', long = "role", value_name = "ROLE", value_enum, help_heading = "Hosts")]
     pub role: Option<Role>,
-    /// Not these
+    /// Exclude these hosts or node ids
     #[arg(short = 'x', long = "exclude", value_name = "HOSTS", help_heading = "Hosts")]
     pub exclude: Vec<String>,
-    /// Hosts at a time [default: 16]
+    /// Number of hosts to work on in parallel [default: 16]
     #[arg(short = 'c', long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..), help_heading = "Hosts")]
     pub concurrency: Option<u16>,
-    /// A host that does not answer within this is unreachable [default: 5s]
+    /// Treat a host as unreachable if it does not respond within this time [default: 5s]
     #[arg(long, value_name = "TIME", value_parser = parse_duration, help_heading = "Hosts")]
     pub connect_timeout: Option<Duration>,
-    /// The cluster of this name, as `kq cluster start` wrote it down
+    /// Use the cluster with this name, as recorded by `kq cluster start`
     #[arg(short = 'C', long, value_name = "NAME", help_heading = "Hosts")]
     pub cluster: Option<String>,
-    /// The file that names the hosts [env: KQ_TOPOLOGY] [default: ./cluster.toml]
+    /// The topology file that lists the hosts [env: KQ_TOPOLOGY] [default: ./cluster.toml]
     #[arg(long, value_name = "FILE", help_heading = "Hosts")]
     pub topology: Option<PathBuf>,
 }
 
-/// A host that was chosen, with its node where the topology has one.
+/// A selected host.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Target {
-    /// What ssh calls it.
+    /// The ssh destination.
     pub host: String,
-    /// Its node's id.
+    /// The node id, if the host is in the topology.
     pub id: Option<i32>,
 }
 
 impl HostArgs {
-    /// How to reach them.
     pub fn reach(&self) -> Reach {
         self.connect_timeout.map_or_else(Reach::default, |connect_timeout| Reach { connect_timeout })
     }
 
-    /// How many at a time.
+    /// The number of hosts to work on in parallel.
     pub fn concurrency(&self) -> usize {
         self.concurrency.unwrap_or(16).into()
     }
 
-    /// The topology that the flags or the environment name.
+    /// Loads the topology given by the flags or the environment.
     ///
     /// # Errors
-    /// When there is none, or something is wrong in it.
+    /// The topology is missing or invalid.
     pub fn topology(&self) -> Result<Topology, Failure> {
         Topology::load(self.topology.as_deref(), self.cluster.as_deref())
     }
 
-    /// Hosts of the topology, in its order; with `-N`, also others that ssh knows, and then a topology need not be.
+    /// The selected hosts, in topology order. `-N` may also name other ssh destinations, and makes the topology
+    /// optional.
     ///
     /// # Errors
-    /// When nobody is left, or a name is none.
+    /// No host is selected, or a name is invalid.
     pub fn targets(&self) -> Result<Vec<Target>, Failure> {
         let topology = match self.topology() {
             Ok(topology) => Some(topology),
@@ -79,10 +80,10 @@ impl HostArgs {
         self.choose(topology.as_ref())
     }
 
-    /// As [`HostArgs::targets`], of a topology that is read already.
+    /// Like [`HostArgs::targets`], with an already loaded topology.
     ///
     /// # Errors
-    /// As above.
+    /// As for [`HostArgs::targets`].
     pub fn choose(&self, topology: Option<&Topology>) -> Result<Vec<Target>, Failure> {
         let nodes = topology.map(|topology| topology.nodes.as_slice()).unwrap_or_default();
         let all = nodes.iter().map(|node| Target { host: node.host.clone(), id: Some(node.id) }).collect::<Vec<_>>();
@@ -107,19 +108,19 @@ impl HostArgs {
         }
         let out = expand(&self.exclude)?;
         if let Some(word) = out.iter().find(|word| !all.iter().chain(&chosen).any(|target| names(word, target))) {
-            return Err(Failure::usage(format!("-x {word}: there is no such host, and nothing was done")));
+            return Err(Failure::usage(format!("-x {word}: no such host; nothing was changed")));
         }
         chosen.retain(|target| !out.iter().any(|word| names(word, target)));
         match chosen.is_empty() {
-            true => Err(Failure::usage("no host is left").hint("look at -N, -R and -x")),
+            true => Err(Failure::usage("no hosts are selected").hint("check -N, -R and -x")),
             false => Ok(chosen),
         }
     }
 
-    /// As [`HostArgs::choose`]: the topology's nodes.
+    /// Like [`HostArgs::choose`], but returns the topology's nodes.
     ///
     /// # Errors
-    /// When nobody is left, or a host is not the cluster's.
+    /// No host is selected, or a host is not part of the cluster.
     pub fn nodes<'t>(&self, topology: &'t Topology) -> Result<Vec<&'t Node>, Failure> {
         self.choose(Some(topology))?.iter().map(|target| topology.member(&target.host)).collect()
     }
@@ -132,12 +133,12 @@ fn names(word: &str, target: &Target) -> bool {
     }
 }
 
-/// `a,b[1-3,7],c` in full. Leading zeros stay: `kq[08-10]` is `kq08`, `kq09`, `kq10`.
+/// Expands host patterns such as `a,b[1-3,7],c`. Leading zeros are kept: `kq[08-10]` is `kq08`, `kq09`, `kq10`.
 fn expand(words: &[String]) -> Result<Vec<String>, Failure> {
     const HOSTS_MAX: usize = 10_000;
     let mut out = Vec::new();
     for word in words.iter().flat_map(|word| split(word)) {
-        let wrong = || Failure::usage(format!("`{word}` is no set of hosts")).hint("write kq1,kq2 or kq[1-3,7]");
+        let wrong = || Failure::usage(format!("`{word}` is not a valid host pattern")).hint("use kq1,kq2 or kq[1-3,7]");
         let Some((before, rest)) = word.split_once('[') else {
             out.push(word.to_owned());
             continue;
@@ -155,7 +156,7 @@ fn expand(words: &[String]) -> Result<Vec<String>, Failure> {
     Ok(out)
 }
 
-/// At commas outside of brackets.
+/// Splits at commas outside brackets.
 fn split(word: &str) -> Vec<&str> {
     let (mut parts, mut start, mut inside) = (Vec::new(), 0, false);
     for (at, c) in word.char_indices() {

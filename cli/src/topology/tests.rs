@@ -1,4 +1,4 @@
-//! Topologies, good ones and bad ones: what is told of each.
+//! Tests of valid topologies and of the error messages for invalid ones.
 
 use super::read::read;
 use super::{HostArgs, Role, Topology};
@@ -33,7 +33,7 @@ fn three() -> Topology {
     read(Path::new("cluster.toml"), THREE).unwrap()
 }
 
-/// What is said of `THREE` with `from` changed into `to`.
+/// The error message for `THREE` with `from` replaced by `to`.
 fn wrong(from: &str, to: &str) -> String {
     assert!(THREE.contains(from), "{from}");
     let failure = read(Path::new("cluster.toml"), &THREE.replacen(from, to, 1)).unwrap_err();
@@ -65,17 +65,17 @@ log.retention.hours=72
 
 #[test]
 fn what_is_wrong_is_told_with_its_line() {
-    assert_eq!(wrong("id = 2", "id = 1"), "cluster.toml:14: id 1 is taken by the node in line 10");
-    assert_eq!(wrong("\"kq3\"", "\"kq1\""), "cluster.toml:21: host kq1 is there already, in line 11");
+    assert_eq!(wrong("id = 2", "id = 1"), "cluster.toml:14: id 1 is already used by the node on line 10");
+    assert_eq!(wrong("\"kq3\"", "\"kq1\""), "cluster.toml:21: host kq1 is already listed on line 11");
     let unknown = wrong("rack = \"b\"", "rock = \"b\"");
     assert!(unknown.starts_with("cluster.toml:16: unknown field `rock`, expected one of `id`"), "{unknown}");
     assert_eq!(
         wrong("port = 19092", "port = 9093"),
-        "cluster.toml:23: port 9093 is for clients and for the quorum of node 3"
+        "cluster.toml:23: port 9093 is both the client port and the controller port of node 3"
     );
     assert_eq!(
         wrong("replicas\" = 2", "replicas\" = 4"),
-        "cluster.toml:6: min.insync.replicas = 4, and there are 3 brokers"
+        "cluster.toml:6: min.insync.replicas = 4, but there are only 3 brokers"
     );
     assert_eq!(
         wrong("log.retention.hours\" = 24", "log.retention.hour\" = 24"),
@@ -91,19 +91,19 @@ fn what_is_wrong_is_told_with_its_line() {
 fn what_cannot_be_together_is_told_with_both_lines() {
     assert_eq!(
         wrong("\"kq3\"\naddress = \"10.0.0.3\"\nport = 19092", "\"root@kq1\""),
-        "cluster.toml:21: kq1:9092 is taken by the node in line 11"
+        "cluster.toml:21: kq1:9092 is already used by the node on line 11"
     );
     assert_eq!(
         wrong("replicas\" = 2", "replicas\" = 3\n\"default.replication.factor\" = 2"),
-        "cluster.toml:6: min.insync.replicas = 3, and default.replication.factor = 2 in line 7"
+        "cluster.toml:6: min.insync.replicas = 3 exceeds default.replication.factor = 2 on line 7"
     );
     assert_eq!(
         wrong("port = 19092", "port = 19092\nlisteners = [\"PLAINTEXT://:1\"]"),
-        "cluster.toml:24: listeners say the port, and so does line 23"
+        "cluster.toml:24: listeners conflicts with port on line 23"
     );
 }
 
-/// As operators of tiup would write it.
+/// The style that TiUP users would write.
 #[test]
 fn listeners_can_be_written_out() {
     let node = "id = 3\nhost = \"kq3\"\nroles = [\"broker\", \"controller\"]\n\
@@ -127,13 +127,13 @@ fn hosts_are_chosen_by_name_range_id_and_role() {
         chosen.map(|chosen| chosen.into_iter().map(|t| t.host).collect::<Vec<_>>().join(" ")).map_err(|f| f.message)
     };
     assert_eq!(choose(&[], &[], None).unwrap(), "kq1 admin@kq2 kq3");
-    assert_eq!(choose(&["kq[1-3]"], &["kq3"], None).unwrap(), "kq1 kq2", "kq2 is what ssh may call another machine");
+    assert_eq!(choose(&["kq[1-3]"], &["kq3"], None).unwrap(), "kq1 kq2", "kq2 is not in the topology, so it is used as an ssh destination");
     assert_eq!(choose(&["id=2", "kq1"], &[], None).unwrap(), "kq1 admin@kq2");
     assert_eq!(choose(&["web[08-10,12]"], &[], None).unwrap(), "web08 web09 web10 web12");
     assert_eq!(choose(&[], &["id=1"], Some(Role::Broker)).unwrap(), "admin@kq2 kq3");
     assert!(choose(&["kq1"], &["kq1"], None).is_err());
     assert!(choose(&["id=9"], &[], None).unwrap_err().contains("id=9"));
-    assert!(choose(&[], &["kq33"], None).unwrap_err().contains("-x kq33"), "a slip must not mean everybody");
+    assert!(choose(&[], &["kq33"], None).unwrap_err().contains("-x kq33"), "a typo in -x must not select all hosts");
     for wrong in ["kq[", "kq[3-1]", "kq[a]", "kq[0-4294967295]"] {
         assert!(choose(&[wrong], &[], None).is_err(), "{wrong}");
     }

@@ -1,43 +1,42 @@
-//! Rows declared once: name, meaning, value.
+//! Column definitions, declared once for all output formats.
 
 use serde_json::{Map, Value};
 
-/// One column of a kind of row.
+/// A column for rows of type `T`.
 pub struct Column<T> {
-    /// The field's name in JSON; the table's heading is the same in capitals, with `-` for `_`.
+    /// The JSON field name. The table heading is its upper-case form, with `-` for `_`.
     pub name: &'static str,
-    /// What it means, for `-o schema`.
+    /// The description shown by `-o schema`.
     pub about: &'static str,
     /// Shown in tables only with `-o wide`.
     pub wide: bool,
-    /// The row's value.
+    /// Extracts the value from a row.
     pub value: fn(&T) -> Value,
 }
 
 impl<T> Column<T> {
-    /// A column that every form shows.
+    /// A column shown in every format.
     pub const fn new(name: &'static str, about: &'static str, value: fn(&T) -> Value) -> Self {
         Column { name, about, wide: false, value }
     }
 
-    /// A column that plain tables leave out.
+    /// A column that tables only show with `-o wide`.
     pub const fn wide(name: &'static str, about: &'static str, value: fn(&T) -> Value) -> Self {
         Column { name, about, wide: true, value }
     }
 }
 
-/// Rows of one kind, with their kind forgotten.
+/// A named, type-erased set of rows.
 #[derive(Clone, Debug)]
 pub struct Section {
-    /// What they are.
     pub name: String,
-    /// Name, meaning, wide.
+    /// The name, description and `wide` flag of each column.
     pub columns: Vec<(&'static str, &'static str, bool)>,
-    /// Values, as many in each row as there are columns.
+    /// One value per column in each row.
     pub rows: Vec<Vec<Value>>,
 }
 
-/// Rows under a name.
+/// Builds a section from typed rows.
 pub fn section<T>(name: &str, columns: &[Column<T>], rows: &[T]) -> Section {
     Section {
         name: name.into(),

@@ -1,8 +1,8 @@
-//! Everything the user sees. stdout is data, stderr is the story.
+//! All user-facing output. Data goes to stdout and messages go to stderr.
 //!
-//! Rows are declared once ([`Column`]) and shown as table, wide table, JSON, YAML, TSV, or as their own description
-//! (`-o schema`). JSON stands in the envelope `{"kq":1,"command":"topic.list","data":…}`, with `"error"` beside it when
-//! the command failed: stdout is valid JSON either way. A reader that goes away ends the command quietly.
+//! Columns are declared once ([`Column`]) and rendered as a table, wide table, JSON, YAML, TSV or schema (`-o schema`).
+//! JSON is wrapped in the envelope `{"kq":1,"command":"topic.list","data":…}`, with an `"error"` field if the command
+//! failed, so stdout is always valid JSON. If stdout is closed, the command exits quietly.
 
 mod column;
 mod paint;
@@ -22,21 +22,21 @@ use clap::ValueEnum;
 use serde_json::{Map, Value, json};
 use std::io::{self, BufWriter, IsTerminal, Write};
 
-/// The form of what goes to stdout.
+/// The output format.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, ValueEnum)]
 pub enum Format {
     /// Aligned columns
     #[default]
     Table,
-    /// Aligned columns, all of them
+    /// Aligned columns, including the extra ones
     Wide,
     /// One JSON document
     Json,
     /// One YAML document
     Yaml,
-    /// Tab-separated, no heading, for cut and awk
+    /// Tab-separated values without a header, for cut and awk
     Tsv,
-    /// What the output consists of
+    /// A description of the output fields
     Schema,
 }
 
@@ -52,32 +52,29 @@ pub enum Color {
     Never,
 }
 
-/// How much of the story is told.
+/// How much is printed to stderr.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
 pub enum Loudness {
     /// Errors only.
     Quiet,
-    /// Notices too.
+    /// Also notices and warnings.
     #[default]
     Normal,
-    /// What is done, too.
+    /// Also progress details.
     Verbose,
-    /// Every request, too.
+    /// Also every request.
     Chatty,
 }
 
-/// What the flags say about output.
+/// Output settings from the command line.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Settings {
-    /// Form of stdout.
     pub format: Format,
-    /// Colours.
     pub color: Color,
-    /// The story's detail.
     pub loudness: Loudness,
 }
 
-/// The user, as a command sees them.
+/// A command's interface for output and prompts.
 pub struct Ui {
     command: &'static str,
     settings: Settings,
@@ -85,15 +82,15 @@ pub struct Ui {
     documents: Option<Value>,
 }
 
-/// The code of the failure that is none: whoever read stdout has enough (`kq … | head`).
+/// Code of the pseudo-failure for a closed stdout, as in `kq … | head`.
 const NO_READER: &str = "NO_READER";
 
-/// What a command that writes to stdout itself passes up when its reader is gone: it ends quietly.
+/// The failure that a command writing directly to stdout returns on a broken pipe. It makes kq exit quietly.
 pub fn no_reader() -> Failure {
-    Failure::new(NO_READER, "nobody reads standard output any more")
+    Failure::new(NO_READER, "standard output was closed")
 }
 
-/// Whether stdout still has a reader: passed up so that a command cleans up after itself, then ends quietly.
+/// Converts the result of a write. A broken pipe is propagated so that the command cleans up before exiting quietly.
 fn written(result: io::Result<()>) -> Result<(), Failure> {
     match result {
         Ok(()) => Ok(()),
@@ -103,17 +100,16 @@ fn written(result: io::Result<()>) -> Result<(), Failure> {
 }
 
 impl Ui {
-    /// The user of `command` (its dotted name, as the JSON envelope has it).
+    /// Creates the UI for `command`, the dotted name used in the JSON envelope.
     pub fn new(command: &'static str, settings: Settings) -> Self {
         Ui { command, settings, out: BufWriter::with_capacity(64 << 10, io::stdout()), documents: None }
     }
 
-    /// The form asked for.
     pub fn format(&self) -> Format {
         self.settings.format
     }
 
-    /// Whether stdout carries a table or text for people.
+    /// Whether the output format is meant for humans.
     pub fn is_for_people(&self) -> bool {
         matches!(self.settings.format, Format::Table | Format::Wide)
     }
@@ -123,22 +119,21 @@ impl Ui {
         self.settings.format == Format::Schema
     }
 
-    /// Shows all columns where a table was asked for: a command's `--detailed`.
+    /// Switches table output to wide output, for a command's `--detailed` flag.
     pub fn widen(&mut self) {
         if self.settings.format == Format::Table {
             self.settings.format = Format::Wide;
         }
     }
 
-    /// How much of the story is told.
     pub fn loudness(&self) -> Loudness {
         self.settings.loudness
     }
 
-    /// Rows of one kind.
+    /// Prints rows in the selected format.
     ///
     /// # Errors
-    /// When stdout cannot be written.
+    /// Writing to stdout fails.
     pub fn rows<T>(&mut self, columns: &[Column<T>], rows: &[T]) -> Result<(), Failure> {
         let section = section("", columns, rows);
         match self.settings.format {
@@ -153,10 +148,10 @@ impl Ui {
         }
     }
 
-    /// Rows of several kinds, each under its name.
+    /// Prints several named sections.
     ///
     /// # Errors
-    /// When stdout cannot be written.
+    /// Writing to stdout fails.
     pub fn sections(&mut self, sections: &[Section]) -> Result<(), Failure> {
         match self.settings.format {
             Format::Json | Format::Yaml => {
@@ -191,71 +186,71 @@ impl Ui {
         }
     }
 
-    /// Text or bytes as they are, to stdout.
+    /// Writes text to stdout unchanged.
     ///
     /// # Errors
-    /// When stdout cannot be written.
+    /// Writing to stdout fails.
     pub fn text(&mut self, text: &str) -> Result<(), Failure> {
         self.bytes(text.as_bytes())
     }
 
-    /// Bytes as they are, to stdout.
+    /// Writes bytes to stdout unchanged.
     ///
     /// # Errors
-    /// When stdout cannot be written.
+    /// Writing to stdout fails.
     pub fn bytes(&mut self, bytes: &[u8]) -> Result<(), Failure> {
         written(self.out.write_all(bytes))
     }
 
-    /// Sends what was written so far on its way.
+    /// Flushes stdout.
     ///
     /// # Errors
-    /// When stdout cannot be written.
+    /// Writing to stdout fails.
     pub fn flush(&mut self) -> Result<(), Failure> {
         written(self.out.flush())
     }
 
-    /// The data of the JSON or YAML document, printed when the command ends.
+    /// Sets the data of the JSON or YAML document, which is printed when the command ends.
     ///
     /// # Errors
-    /// None today; it writes to stdout in other formats.
+    /// Never fails. The `Result` matches the methods that write to stdout.
     pub fn document(&mut self, data: Value) -> Result<(), Failure> {
         self.documents = Some(data);
         Ok(())
     }
 
-    /// A notice: what happened, to stderr.
+    /// Prints a notice to stderr.
     pub fn note(&self, text: impl AsRef<str>) {
         if self.settings.loudness >= Loudness::Normal {
             eprintln!("{}", printable(text.as_ref()));
         }
     }
 
-    /// A notice of several lines.
+    /// Prints a multi-line notice.
     pub fn note_lines(&self, text: impl AsRef<str>) {
         text.as_ref().lines().for_each(|line| self.note(line));
     }
 
-    /// Whether notices are told.
+    /// Whether notices are printed.
     pub fn tells(&self) -> bool {
         self.settings.loudness >= Loudness::Normal
     }
 
-    /// Something to be careful about, to stderr.
+    /// Prints a warning to stderr.
     pub fn warn(&self, text: impl AsRef<str>) {
         if self.settings.loudness >= Loudness::Normal {
             eprintln!("{} {}", self.painted("33", "warning:"), printable(text.as_ref()));
         }
     }
 
-    /// What is being done, to stderr with -v.
+    /// Prints a progress detail to stderr, with `-v`.
     pub fn detail(&self, text: impl AsRef<str>) {
         if self.settings.loudness >= Loudness::Verbose {
             eprintln!("{}", self.painted("2", &printable(text.as_ref())));
         }
     }
 
-    /// An error that does not end the command, to stderr.
+    /// Prints an error to stderr without ending the command.
     pub fn error(&self, failure: &Failure) {
         eprintln!("{} {}", self.painted("1;31", "error:"), printable(&failure.message));
         for cause in &failure.causes {
@@ -266,49 +261,49 @@ impl Ui {
         }
     }
 
-    /// A progress display on stderr: a bar when it is a terminal, else nothing.
+    /// A progress bar on stderr, hidden unless stderr is a terminal.
     pub fn progress(&self, what: &str, total: u64) -> Progress {
         Progress::new(what, total, self.settings.loudness > Loudness::Quiet && io::stderr().is_terminal())
     }
 
-    /// The same for so many bytes on their way.
+    /// Like [`Ui::progress`], for a byte count.
     pub fn transfer(&self, what: &str, total: u64) -> Progress {
         Progress::bytes(what, total, self.settings.loudness > Loudness::Quiet && io::stderr().is_terminal())
     }
 
-    /// Asks before something that cannot be undone. The default is no.
+    /// Asks for confirmation of an irreversible action. The default is no.
     ///
     /// # Errors
-    /// A usage failure where nobody can answer, or when the answer is no.
+    /// A usage failure if there is no terminal or the user declines.
     pub fn confirm(&mut self, question: &str) -> Result<(), Failure> {
         if !(io::stdin().is_terminal() && io::stderr().is_terminal()) {
-            return Err(Failure::usage(format!("{question}: refused, as nobody can be asked here"))
-                .hint("add -y to go ahead without being asked"));
+            return Err(Failure::usage(format!("{question}: cannot ask for confirmation without a terminal"))
+                .hint("add -y to proceed without confirmation"));
         }
         eprint!("{} [y/N] ", printable(question));
         let mut line = String::new();
         let read = io::stdin().read_line(&mut line);
         match read {
             Ok(_) if matches!(line.trim(), "y" | "Y" | "yes") => Ok(()),
-            _ => Err(Failure::usage("not done: the answer was no")),
+            _ => Err(Failure::usage("cancelled: the action was not confirmed")),
         }
     }
 
-    /// Asks for a line of text.
+    /// Prompts for a line of text.
     ///
     /// # Errors
-    /// A usage failure with `instead` as the hint where nobody can answer.
+    /// A usage failure with `instead` as the hint if there is no terminal.
     pub fn ask(&mut self, question: &str, instead: &str) -> Result<String, Failure> {
         if !(io::stdin().is_terminal() && io::stderr().is_terminal()) {
-            return Err(Failure::usage(format!("{question} refused, as nobody can be asked here")).hint(instead));
+            return Err(Failure::usage(format!("{question} cannot prompt without a terminal")).hint(instead));
         }
         eprint!("{} ", printable(question));
         let mut line = String::new();
-        io::stdin().read_line(&mut line).map_err(|error| Failure::usage("not done: no answer").because(error))?;
+        io::stdin().read_line(&mut line).map_err(|error| Failure::usage("cancelled: cannot read the answer").because(error))?;
         Ok(line.trim().to_owned())
     }
 
-    /// Ends the command: prints what is left, and the failure. Returns the exit code.
+    /// Ends the command: prints the remaining output and any failure. Returns the exit code.
     pub fn finish(mut self, result: Result<(), Failure>) -> u8 {
         let quiet = |result: Result<(), Failure>| match result {
             Err(failure) if failure.code == NO_READER => Ok(()),
@@ -348,7 +343,7 @@ impl Ui {
         }
     }
 
-    /// Whether colours go to this stream.
+    /// Whether to use colours on `stream`.
     pub fn colored(&self, stream: &impl IsTerminal) -> bool {
         match self.settings.color {
             Color::Always => true,

@@ -1,9 +1,9 @@
-//! Progress on stderr: a bar on a terminal, silence elsewhere.
+//! Progress bars on stderr, shown only on a terminal.
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressState, ProgressStyle};
 use std::fmt::Write;
 
-/// A running display; it goes away when dropped.
+/// A progress display that is cleared on drop.
 pub struct Progress {
     bar: Option<ProgressBar>,
 }
@@ -21,7 +21,7 @@ impl Progress {
             "{msg} [{bar:30}] {human_pos}/{human_len} ({rate}/s, {eta} left)"
         };
         if let Ok(style) = ProgressStyle::with_template(template) {
-            // The plain rate has four decimals.
+            // The built-in rate has four decimals.
             let rate = |state: &ProgressState, w: &mut dyn Write| {
                 let _ = write!(w, "{:.0}", state.per_sec());
             };
@@ -31,7 +31,7 @@ impl Progress {
         Progress { bar: Some(bar) }
     }
 
-    /// The same for bytes, with their units.
+    /// Like [`Progress::new`], formatted as bytes.
     pub fn bytes(what: &str, total: u64, visible: bool) -> Self {
         let progress = Progress::new(what, total, visible);
         let template = match total {
@@ -44,14 +44,14 @@ impl Progress {
         progress
     }
 
-    /// `done` so far.
+    /// Sets the position.
     pub fn at(&self, done: u64) {
         if let Some(bar) = &self.bar {
             bar.set_position(done);
         }
     }
 
-    /// A line above the bar.
+    /// Prints a line above the bar.
     pub fn line(&self, text: &str) {
         match &self.bar {
             Some(bar) => bar.println(text),

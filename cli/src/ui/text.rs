@@ -1,10 +1,10 @@
-//! Rows as text: table, TSV, schema; and YAML from JSON.
+//! Renders rows as a table, TSV or schema, and JSON values as YAML.
 
 use super::Section;
 use serde_json::Value;
 use std::fmt::Write;
 
-/// A value in a table cell.
+/// Formats a value for a table cell.
 fn cell(value: &Value, absent: &str) -> String {
     match value {
         Value::Null => absent.into(),
@@ -20,7 +20,7 @@ fn cell(value: &Value, absent: &str) -> String {
     }
 }
 
-/// Aligned columns under capitals without spaces, so that awk can count them.
+/// Renders aligned columns. Headings are upper case without spaces, so that awk can count fields.
 pub fn table(section: &Section, wide: bool, color: bool) -> String {
     let shown: Vec<usize> = (0..section.columns.len()).filter(|&i| wide || !section.columns[i].2).collect();
     let heads: Vec<String> = shown.iter().map(|&i| section.columns[i].0.to_uppercase().replace('_', "-")).collect();
@@ -64,7 +64,7 @@ fn is_unprintable(c: char) -> bool {
         || matches!(c, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}' | '\u{feff}' | '\u{fffe}' | '\u{ffff}')
 }
 
-/// Text for one line of a message. It may hold names from a broker or a host, so unprintable characters are escaped.
+/// Escapes unprintable characters in one line of a message, which may contain names from a broker or a host.
 pub fn printable(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     for c in text.chars() {
@@ -73,7 +73,8 @@ pub fn printable(text: &str) -> String {
     out
 }
 
-/// Text of several lines inside a message. All but the first are indented, so none can pass for a message of its own.
+/// Formats multi-line text inside a message. Continuation lines are indented so that they cannot pass for separate
+/// messages.
 pub fn indented(text: &str) -> String {
     text.lines().map(|line| printable(line.strip_prefix("    ").unwrap_or(line))).collect::<Vec<_>>().join("\n    ")
 }
@@ -87,7 +88,7 @@ pub fn escape_json(json: &str) -> String {
     out
 }
 
-/// One line a row, tabs between, every column, nothing for what is absent.
+/// Renders one tab-separated line per row, with all columns. Absent values are empty.
 pub fn tsv(section: &Section) -> String {
     let mut text = String::new();
     for row in &section.rows {
@@ -98,7 +99,7 @@ pub fn tsv(section: &Section) -> String {
     text
 }
 
-/// What the rows consist of.
+/// Lists each column with its description.
 pub fn schema(section: &Section) -> String {
     let width = section.columns.iter().map(|column| column.0.len()).max().unwrap_or(0);
     let mut text = String::new();
@@ -153,7 +154,7 @@ fn yaml_value(value: &Value, depth: usize, text: &mut String) {
     }
 }
 
-/// Plain where plain is safe, else quoted as JSON quotes (which YAML reads).
+/// Renders a plain scalar if that is safe, otherwise a JSON string, which is valid YAML.
 fn yaml_scalar(value: &Value) -> String {
     let Value::String(text) = value else { return value.to_string() };
     let safe = |c: char| c.is_ascii_alphanumeric() || "._-/".contains(c);
