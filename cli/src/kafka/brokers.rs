@@ -1,30 +1,29 @@
-//! The brokers, those that are down among them, and what each carries.
+//! Lists the brokers, including fenced ones, with their partition counts.
 
 use super::{Kafka, To};
 use crate::failure::Failure;
 use kq::api::describe_cluster::{DescribeCluster, DescribeClusterRequest};
 use kq::client::Broker;
 
-/// A broker and what it carries.
+/// A broker and its partition counts.
 pub struct Row {
-    /// Its id and its address.
     pub broker: Broker,
-    /// Partitions that it leads.
+    /// Number of partitions led.
     pub leaders: usize,
-    /// Replicas that it keeps.
+    /// Number of replicas hosted.
     pub replicas: usize,
-    /// Of these, out of sync.
+    /// Number of hosted replicas outside the ISR.
     pub out_of_sync: usize,
-    /// Takes changes to the cluster.
+    /// Metadata reports this broker as the controller.
     pub controller: bool,
-    /// Registered, and not heard of.
+    /// Registered but not heartbeating.
     pub fenced: bool,
 }
 
-/// All brokers with what they carry.
+/// Returns all brokers with their partition counts.
 ///
 /// # Errors
-/// When the cluster cannot be asked.
+/// If the cluster is unreachable.
 pub fn rows(kafka: &mut Kafka) -> Result<Vec<Row>, Failure> {
     kafka.refresh_all()?;
     let fenced = fenced(kafka)?;
@@ -48,10 +47,10 @@ pub fn rows(kafka: &mut Kafka) -> Result<Vec<Row>, Failure> {
     Ok(rows)
 }
 
-/// Whether the cluster tells of brokers that are registered and fenced (KIP-1073).
+/// Whether the cluster reports fenced brokers (KIP-1073).
 ///
 /// # Errors
-/// When no broker can be reached.
+/// If no broker is reachable.
 pub fn tells_of_fenced(kafka: &mut Kafka) -> Result<bool, Failure> {
     let version = kafka.link(To::Any)?.connection().version_of::<DescribeCluster>();
     Ok(version.is_ok_and(|version| version >= 2))

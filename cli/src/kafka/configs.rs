@@ -1,4 +1,4 @@
-//! Settings of topics, brokers and groups, as the cluster has them.
+//! Describes and alters the configs of topics, brokers and groups.
 
 use super::{Kafka, To};
 use crate::failure::Failure;
@@ -17,19 +17,19 @@ use kq::config::{Use, group_config, table, topic};
 use kq::error::ErrorCode;
 use kq::types::NodeId;
 
-/// How long a change may take to be seen, in milliseconds.
+/// Maximum wait for a change to become visible.
 const SETTLE_MS_MAX: i64 = 1_000;
 
-/// What has settings.
+/// A config resource.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Entity {
     /// A topic by name.
     Topic(String),
     /// A broker by id.
     Broker(NodeId),
-    /// All brokers: the dynamic defaults.
+    /// The dynamic defaults of all brokers.
     Cluster,
-    /// A group by its id (KIP-848).
+    /// A group by id (KIP-848).
     Group(String),
 }
 
@@ -43,7 +43,7 @@ impl Entity {
         }
     }
 
-    /// Where a value of its own comes from.
+    /// The config source of a value that is set on this entity itself.
     fn source(&self) -> Source {
         Source(match self {
             Entity::Topic(_) => 1,
@@ -53,7 +53,7 @@ impl Entity {
         })
     }
 
-    /// A broker's own settings are only known to itself.
+    /// Returns the request's destination. Only a broker itself knows its own settings.
     fn to(&self, change: Direction) -> To {
         match (self, change) {
             (Entity::Broker(id), _) => To::Broker(*id),
@@ -80,36 +80,34 @@ impl std::fmt::Display for Entity {
     }
 }
 
-/// One setting in force.
+/// The effective value of one setting.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Setting {
-    /// Kafka's name.
     pub name: String,
-    /// Its value; `None` when it is secret or unset.
+    /// `None` if the setting is sensitive or unset.
     pub value: Option<String>,
-    /// Where the value comes from.
     pub source: Source,
-    /// Whether it can only be changed in the broker's file.
+    /// Whether it can only be changed in the broker's configuration file.
     pub read_only: bool,
-    /// Whether the value is kept secret.
+    /// Whether the broker hides the value.
     pub sensitive: bool,
-    /// The default, where the broker tells.
+    /// The default value, if the broker reports it.
     pub default: Option<String>,
-    /// What holds where the entity itself has no value, if the broker tells.
+    /// The value that applies without this entity's override, if the broker reports it.
     pub inherited: Option<String>,
-    /// What it does, where the broker tells.
+    /// The documentation, if the broker reports it.
     pub about: Option<String>,
 }
 
-/// Where a value comes from, under the names that Kafka's tools print.
+/// Kafka's `ConfigSource`: the origin of a value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Source(pub i8);
 
 impl Source {
-    /// Nothing set it.
+    /// The built-in default.
     pub const DEFAULT: Source = Source(5);
 
-    /// Kafka's name.
+    /// Returns the name that Kafka's tools print.
     pub fn name(self) -> &'static str {
         match self.0 {
             1 => "DYNAMIC_TOPIC_CONFIG",
@@ -125,7 +123,7 @@ impl Source {
     }
 }
 
-/// The value of the strongest synonym of a setting for which something holds.
+/// Returns the value of the highest-precedence synonym that matches the predicate.
 fn synonym(
     config: &DescribeConfigsResourceResult<'_>,
     holds: &dyn Fn(&DescribeConfigsSynonym<'_>) -> bool,
@@ -134,24 +132,24 @@ fn synonym(
     found.value.as_ref().map(|value| value.to_string())
 }
 
-/// What to do with a setting, as in KIP-339.
+/// An IncrementalAlterConfigs operation (KIP-339).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Change {
-    /// Give it a value.
+    /// Set the value.
     Set = 0,
-    /// Back to the default.
+    /// Reset to the default.
     Unset = 1,
     /// Add to a list.
     Append = 2,
-    /// Take from a list.
+    /// Remove from a list.
     Subtract = 3,
 }
 
 impl Kafka {
-    /// All settings of each entity, by name; an entity's own error stands in its place.
+    /// Returns each entity's settings sorted by name, or that entity's error.
     ///
     /// # Errors
-    /// When nobody can be asked.
+    /// If no broker is reachable.
     pub fn describe_configs(
         &mut self,
         entities: &[Entity],
@@ -160,7 +158,7 @@ impl Kafka {
         if entities.iter().any(|entity| matches!(entity, Entity::Broker(_))) && self.cluster.brokers.is_empty() {
             self.refresh::<&str>(&[])?;
         }
-        // A broker answers for itself only; topics are asked all at once.
+        // Each broker must be described by itself. Other entities are batched.
         let mut all = Vec::new();
         let mut rest = entities;
         while let Some(first) = rest.first() {
@@ -193,7 +191,7 @@ impl Kafka {
             let (resource_type, name) = entity.resource();
             let result = response.results.iter().find(|r| r.resource_type == resource_type && r.resource_name == name);
             let Some(result) = result else {
-                return Err(Failure::new("BAD_ANSWER", format!("{entity}: the broker did not answer for it")));
+                return Err(Failure::new("BAD_ANSWER", format!("{entity}: missing from the broker's response")));
             };
             let code = ErrorCode::from_code(result.error_code);
             if !code.is_none() {
@@ -209,7 +207,8 @@ impl Kafka {
                     read_only: config.read_only,
                     sensitive: config.is_sensitive,
                     default: synonym(config, &|one| Source(one.source) == Source::DEFAULT),
-                    // Others of a broker's are in other units: log.retention.hours is one of log.retention.ms.
+                    // Broker synonyms with another name may use another unit, such as log.retention.hours for
+                    // log.retention.ms.
                     inherited: synonym(config, &|one| {
                         Source(one.source) != entity.source() && (resource_type != 4 || one.name == config.name)
                     }),
@@ -222,7 +221,7 @@ impl Kafka {
         Ok(entities.iter().map(one).collect())
     }
 
-    /// Warns of each of these settings that the cluster accepts and ignores. Only kqd's are known here.
+    /// Warns about each of these settings that the cluster accepts but ignores. This is only known for kqd.
     pub fn warn_ineffective<'a>(&mut self, ui: &Ui, entity: &Entity, names: impl IntoIterator<Item = &'a str>) {
         for name in names {
             let usage = match entity {
@@ -241,10 +240,11 @@ impl Kafka {
         }
     }
 
-    /// Refuses names that kqd does not know. It would store them without effect, as Kafka does for its plugins.
+    /// Rejects setting names that kqd does not know. Like Kafka, which allows them for plugins, kqd would store them
+    /// without effect.
     ///
     /// # Errors
-    /// `INVALID_CONFIG`, with the nearest known name.
+    /// `INVALID_CONFIG`, with the closest known name.
     pub fn check_names<'a>(
         &mut self,
         entity: &Entity,
@@ -258,7 +258,7 @@ impl Kafka {
         }
     }
 
-    /// Only kqd offers this API.
+    /// Detects kqd by TransferQuorumLeader, an API that only kqd supports.
     fn is_kqd(&mut self) -> bool {
         self.link(To::Any).is_ok_and(|link| link.connection().version_of::<TransferQuorumLeader>().is_ok())
     }
@@ -266,7 +266,7 @@ impl Kafka {
     /// Changes settings of one entity.
     ///
     /// # Errors
-    /// When nobody can be asked, or the broker refuses.
+    /// If no broker is reachable, or the broker rejects the change.
     pub fn alter_configs(
         &mut self,
         entity: &Entity,
@@ -301,8 +301,8 @@ impl Kafka {
         if validate_only == ValidateOnly::No { self.settle(entity, changes) } else { Ok(()) }
     }
 
-    /// Waits until who asks sees the changes, too: the broker that took them tells the others. Not for ever, as a broker
-    /// may write a value in its own way.
+    /// Waits until DescribeConfigs shows the changes, which propagate asynchronously. The wait is bounded, because a
+    /// broker may normalize a value so that it never matches.
     fn settle(&mut self, entity: &Entity, changes: &[(Change, String, Option<String>)]) -> Result<(), Failure> {
         let mut retry = Retry::until(now_ms().saturating_add(SETTLE_MS_MAX));
         loop {
@@ -324,20 +324,16 @@ impl Kafka {
     }
 }
 
-/// Whether settings come with their meaning.
+/// Whether to request the documentation of settings.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Documented {
-    /// With it.
     Yes,
-    /// Without.
     No,
 }
 
-/// Whether a change is only checked.
+/// Whether a change is only validated, not applied.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum ValidateOnly {
-    /// Checked, not made.
     Yes,
-    /// Made.
     No,
 }

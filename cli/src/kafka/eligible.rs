@@ -1,4 +1,4 @@
-//! Eligible leader replicas (KIP-966), from brokers that tell.
+//! Fetches eligible leader replicas (KIP-966) from brokers that report them.
 
 use super::offsets::TopicPartition;
 use super::{Kafka, To};
@@ -8,23 +8,23 @@ use kq::api::describe_topic_partitions::{
 };
 use std::collections::BTreeMap;
 
-/// Partitions of one answer at most.
+/// Maximum partitions per response.
 const PAGE: i32 = 2000;
 
-/// Who may lead a partition though it is not in sync.
+/// Replicas outside the ISR that may become the leader.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Eligible {
-    /// They have every acknowledged record.
+    /// Replicas that have every acknowledged record.
     pub elr: Vec<i32>,
-    /// Who led last, when nobody was left.
+    /// The last known leader, if no eligible replica is left.
     pub last_known: Vec<i32>,
 }
 
 impl Kafka {
-    /// The eligible leader replicas of every partition of `topics`; empty where the broker does not tell.
+    /// Returns the eligible leader replicas of every partition of `topics`. Empty if the broker does not report them.
     ///
     /// # Errors
-    /// As [`Kafka::call`].
+    /// See [`Kafka::call`].
     pub fn eligible(&mut self, topics: &[String]) -> Result<BTreeMap<TopicPartition, Eligible>, Failure> {
         let mut found = BTreeMap::new();
         let told = self.link(To::Any)?.connection().version_of::<DescribeTopicPartitions>().is_ok();

@@ -1,4 +1,4 @@
-//! What the cluster says of itself, and what of that is not as it should be.
+//! Collects a cluster's health summary and lists its problems.
 
 use super::brokers::{Row, rows};
 use super::configs::{Documented, Entity, Setting};
@@ -8,37 +8,37 @@ use crate::failure::Failure;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// The cluster in one line.
+/// A summary of the cluster's health.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Health {
-    /// Who leads the metadata quorum.
+    /// The metadata quorum leader.
     pub controller: Option<i32>,
-    /// Who listens to the quorum and does not vote.
+    /// Non-voting members of the quorum.
     pub observers: Vec<i32>,
-    /// Brokers that are registered.
+    /// Number of registered brokers.
     pub brokers: usize,
-    /// Of these, those that are down.
+    /// Registered brokers that are down.
     pub fenced: Vec<i32>,
-    /// Kafka's own among them.
+    /// Number of topics, including internal ones.
     pub topics: usize,
-    /// Of all topics.
+    /// Total number of partitions.
     pub partitions: usize,
-    /// Of these, those that nobody leads.
+    /// Partitions without a leader.
     pub leaderless: usize,
-    /// Those that refuse acks=all.
+    /// Partitions below `min.insync.replicas`, which reject acks=all.
     pub under_min_isr: usize,
-    /// Those with replicas out of sync.
+    /// Partitions with out-of-sync replicas.
     pub under_replicated: usize,
-    /// Those on their way to other brokers.
+    /// Partitions being reassigned.
     pub moving: usize,
 }
 
 impl Health {
-    /// What is not as it should be.
+    /// Returns the reasons why the cluster is unhealthy, if any.
     pub fn reasons(&self) -> Vec<String> {
         let mut reasons = Vec::new();
         if self.controller.is_none() {
-            reasons.push("nobody leads the metadata quorum".to_string());
+            reasons.push("the metadata quorum has no leader".to_string());
         }
         if !self.fenced.is_empty() {
             let ids: Vec<String> = self.fenced.iter().map(i32::to_string).collect();
@@ -46,8 +46,8 @@ impl Health {
         }
         for (count, what) in [
             (self.leaderless, "without a leader"),
-            (self.under_min_isr, "with fewer in sync than min.insync.replicas"),
-            (self.under_replicated, "with replicas out of sync"),
+            (self.under_min_isr, "below min.insync.replicas"),
+            (self.under_replicated, "with out-of-sync replicas"),
         ] {
             let partitions = if count == 1 { "partition" } else { "partitions" };
             if count > 0 {
@@ -58,26 +58,26 @@ impl Health {
     }
 }
 
-/// Asks the cluster.
+/// Fetches the health summary.
 ///
 /// # Errors
-/// When it cannot be asked.
+/// If the cluster is unreachable.
 pub fn look(kafka: &mut Kafka) -> Result<Health, Failure> {
     look_closely(kafka).map(|(health, _)| health)
 }
 
-/// As above, and tells what each broker carries.
+/// Fetches the health summary and the per-broker partition counts.
 ///
 /// # Errors
-/// As above.
+/// If the cluster is unreachable.
 pub fn look_closely(kafka: &mut Kafka) -> Result<(Health, Vec<Row>), Failure> {
     let brokers = rows(kafka)?;
-    // Brokers that are as old as ZooKeeper have no quorum; their controller is in the metadata.
+    // ZooKeeper-mode Kafka brokers have no quorum, so take the controller from the metadata.
     let (controller, observers) = match quorum::leader(kafka) {
         Err(failure) if failure.code == "PROTOCOL" => (kafka.cluster.controller, Vec::new()),
         leader => leader?,
     };
-    // Who moves what is for the controller to say, too.
+    // Only the controller can list reassignments.
     let moves = if controller.is_some() { kafka.moves_if_told()? } else { Moves::new() };
     let topics: Vec<String> = kafka.cluster.topics.keys().cloned().collect();
     let min_isr = min_isr(kafka, &topics)?;

@@ -1,4 +1,4 @@
-//! One blocking connection to one broker.
+//! A blocking connection to one broker.
 
 use super::{DISCONNECTED, Settings, UNREACHABLE};
 use crate::failure::Failure;
@@ -10,10 +10,10 @@ use std::io::{self, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpStream, ToSocketAddrs};
 use std::time::{Duration, Instant};
 
-/// Bytes collected before they are sent without being asked.
+/// The send buffer is flushed automatically at this size.
 const OUT_BYTES_MAX: usize = 1 << 20;
 
-/// A negotiated connection. Requests may be sent ahead of their answers, which come in the same order.
+/// A connection with negotiated API versions. Requests may be pipelined, and responses arrive in order.
 pub struct Link {
     address: String,
     reader: BufReader<TcpStream>,
@@ -24,10 +24,10 @@ pub struct Link {
 }
 
 impl Link {
-    /// Connects and negotiates versions, by `deadline`.
+    /// Connects and negotiates versions before `deadline`.
     ///
     /// # Errors
-    /// Says which address could not be reached and why.
+    /// Includes the address and the reason for the failure.
     pub fn open(
         host: &str,
         port: u16,
@@ -58,23 +58,23 @@ impl Link {
         }
     }
 
-    /// What the broker serves, and the state of what is in flight.
+    /// Returns the protocol state: the broker's API versions and the requests in flight.
     pub fn connection(&self) -> &Connection {
         &self.connection
     }
 
-    /// Puts a request into the send buffer; [`Link::flush`] or [`Link::receive`] sends it.
+    /// Appends a request to the send buffer. [`Link::flush`] or [`Link::receive`] sends it.
     ///
     /// # Errors
-    /// When the broker does not speak the key, or cannot be written to.
+    /// If the broker does not support the API, or the write fails.
     pub fn send<A: Api>(&mut self, request: &A::Request<'_>) -> Result<(), Failure> {
         self.send_up_to::<A>(request, i16::MAX)
     }
 
-    /// As [`Link::send`], at most in version `version_max`.
+    /// Like [`Link::send`], but uses at most version `version_max`.
     ///
     /// # Errors
-    /// As [`Link::send`].
+    /// See [`Link::send`].
     pub fn send_up_to<A: Api>(&mut self, request: &A::Request<'_>, version_max: i16) -> Result<(), Failure> {
         let frame = self.connection.request_up_to::<A>(request, version_max);
         let frame = frame.map_err(|error| self.protocol(&error))?;
@@ -88,20 +88,20 @@ impl Link {
         if self.out.len() >= OUT_BYTES_MAX { self.flush() } else { Ok(()) }
     }
 
-    /// As [`Link::send_up_to`], for a request that gets no answer (Produce with acks=0).
+    /// Like [`Link::send_up_to`], for a request that gets no response (Produce with acks=0).
     ///
     /// # Errors
-    /// As [`Link::send`].
+    /// See [`Link::send`].
     pub fn send_unanswered<A: Api>(&mut self, request: &A::Request<'_>, version_max: i16) -> Result<(), Failure> {
         self.send_up_to::<A>(request, version_max)?;
         self.connection.forget_last();
         Ok(())
     }
 
-    /// Sends what is buffered.
+    /// Sends the buffered requests.
     ///
     /// # Errors
-    /// When the broker cannot be written to.
+    /// If the write fails.
     pub fn flush(&mut self) -> Result<(), Failure> {
         if !self.out.is_empty() {
             let out = std::mem::take(&mut self.out);
@@ -112,17 +112,17 @@ impl Link {
         Ok(())
     }
 
-    /// The bare socket and its `host:port`, for who goes on alone once versions are agreed upon (benchmarks). Nothing may
-    /// be in flight.
+    /// Returns the raw socket and its `host:port`, for callers that do their own I/O after version negotiation
+    /// (benchmarks). No request may be in flight.
     pub fn into_stream(self) -> (TcpStream, String) {
         (self.reader.into_inner(), self.address)
     }
 
-    /// The answer to the oldest request in flight, which was an `A`; waits for it, at most until `deadline` and no
+    /// Receives the response to the oldest request in flight, which must be an `A`. Waits until `deadline`, but no
     /// longer than `request.timeout.ms`.
     ///
     /// # Errors
-    /// When the time is up, the connection breaks, or the bytes are no such answer.
+    /// On a timeout, a lost connection or a malformed response.
     pub fn receive<A: Api>(&mut self, deadline: Instant) -> Result<Answer<A>, Failure> {
         self.flush()?;
         let frame = self.frame(deadline, A::NAME)?;
@@ -133,19 +133,19 @@ impl Link {
         Ok(answer)
     }
 
-    /// Sends one request and waits for its answer.
+    /// Sends one request and waits for its response.
     ///
     /// # Errors
-    /// As [`Link::send`] and [`Link::receive`].
+    /// See [`Link::send`] and [`Link::receive`].
     pub fn call<A: Api>(&mut self, request: &A::Request<'_>, deadline: Instant) -> Result<Answer<A>, Failure> {
         self.send::<A>(request)?;
         self.receive::<A>(deadline)
     }
 
-    /// As [`Link::call`], at most in version `version_max`.
+    /// Like [`Link::call`], but uses at most version `version_max`.
     ///
     /// # Errors
-    /// As [`Link::call`].
+    /// See [`Link::call`].
     pub fn call_up_to<A: Api>(
         &mut self,
         request: &A::Request<'_>,
@@ -156,10 +156,10 @@ impl Link {
         self.receive::<A>(deadline)
     }
 
-    /// Whether an answer has begun to come; waits for that, at most so long.
+    /// Waits up to the given time for response bytes, and returns whether any have arrived.
     ///
     /// # Errors
-    /// When the request could not be sent.
+    /// If the buffered requests cannot be sent.
     pub fn has_answer(&mut self, patience: Duration) -> Result<bool, Failure> {
         self.flush()?;
         if !self.reader.buffer().is_empty() {
@@ -181,7 +181,7 @@ impl Link {
         self.fill(&mut length, deadline, what)?;
         let length = frame_length(length).map_err(|error| self.protocol(&error))?;
         let mut frame = Vec::new();
-        // A hostile length must not reserve what is never sent: grow as bytes come.
+        // Grow the buffer as bytes arrive, so that a bogus length cannot force a large allocation.
         while frame.len() < length {
             let (have, take) = (frame.len(), (length - frame.len()).min(8 << 20));
             frame.resize(have + take, 0);
@@ -203,7 +203,7 @@ impl Link {
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
                 Err(error) if matches!(error.kind(), io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut) => {
                     if Instant::now() >= end {
-                        return Err(Failure::timed_out(format!("{} did not answer {what} in time", self.address)));
+                        return Err(Failure::timed_out(format!("{} did not respond to {what} in time", self.address)));
                     }
                 }
                 Err(error) => return Err(self.broken("read from", error)),
@@ -214,10 +214,10 @@ impl Link {
 
     fn closed(&self, what: &str) -> Failure {
         let failure =
-            Failure::new(DISCONNECTED, format!("{} closed the connection instead of answering {what}", self.address));
+            Failure::new(DISCONNECTED, format!("{} closed the connection without responding to {what}", self.address));
         match what {
-            "ApiVersions" => failure.hint("the port may want TLS or SASL, or speak no Kafka; `kq doctor` looks closer"),
-            _ => failure.hint("the broker's log says why"),
+            "ApiVersions" => failure.hint("the port may require TLS or SASL, or may not be a Kafka listener; run `kq doctor` to diagnose"),
+            _ => failure.hint("check the broker's log"),
         }
     }
 
@@ -239,19 +239,19 @@ fn connect(host: &str, port: u16, address: &str, timeout: Duration, deadline: In
     };
     let found: Vec<SocketAddr> = match (host, port).to_socket_addrs() {
         Ok(found) => found.collect(),
-        Err(error) => return Err(failed(&format!("the name does not resolve: {error}"))),
+        Err(error) => return Err(failed(&format!("cannot resolve the hostname: {error}"))),
     };
-    let mut last = failed(&"the name has no address");
+    let mut last = failed(&"the hostname has no address");
     for socket in found {
         let left = timeout.min(deadline.saturating_duration_since(Instant::now()));
         if left.is_zero() {
-            return Err(Failure::timed_out(format!("no time left to connect to {address}")));
+            return Err(Failure::timed_out(format!("timed out before connecting to {address}")));
         }
         match TcpStream::connect_timeout(&socket, left) {
             Ok(stream) => return Ok(stream),
             Err(error) if error.kind() == io::ErrorKind::TimedOut => {
                 last = Failure::timed_out(format!("{address} did not accept a connection within {left:.1?}"));
-                last.hint = Some("a firewall may drop the packets; `kq doctor` looks closer".into());
+                last.hint = Some("a firewall may be dropping packets; run `kq doctor` to diagnose".into());
             }
             Err(error) => last = failed(&error),
         }

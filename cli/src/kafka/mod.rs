@@ -1,4 +1,4 @@
-//! Drives [`kq::client`] with blocking sockets: one connection a broker, made when first needed.
+//! Drives [`kq::client`] over blocking sockets, with one lazily opened connection per broker.
 
 pub mod brokers;
 pub mod configs;
@@ -26,89 +26,88 @@ use kq::types::NodeId;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-/// Who is asked.
+/// The destination of a request.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum To {
-    /// Whichever broker is connected already, or the first that can be.
+    /// The connected bootstrap broker, or the first one that is reachable.
     Any,
-    /// Who takes changes to the cluster.
+    /// The controller.
     Controller,
-    /// This one.
+    /// A specific broker.
     Broker(NodeId),
 }
 
-/// So many brokers beside the first ones are asked for the way.
+/// Number of brokers from the metadata to try after the bootstrap servers.
 const KNOWN_DOORS: usize = 3;
 
-/// The last version of Produce that names topics; later ones want ids.
+/// Last Produce version that uses topic names. Later versions use topic ids.
 pub const PRODUCE_VERSION_MAX: i16 = 12;
-/// The same of Fetch.
+/// Last Fetch version that uses topic names.
 pub const FETCH_VERSION_MAX: i16 = 12;
-/// The same of OffsetCommit.
+/// Last OffsetCommit version that uses topic names.
 pub const OFFSET_COMMIT_VERSION_MAX: i16 = 9;
-/// The same of OffsetFetch.
+/// Last OffsetFetch version that uses topic names.
 pub const OFFSET_FETCH_VERSION_MAX: i16 = 9;
 
-/// The code of failures to connect.
+/// Failure code for a connection that cannot be established.
 pub const UNREACHABLE: &str = "UNREACHABLE";
-/// The code of connections that broke.
+/// Failure code for a lost connection.
 pub const DISCONNECTED: &str = "DISCONNECTED";
-/// What to do where the controller does not answer: a broker that cannot pass a request on keeps it, and hangs up.
+/// Hint for a controller request without a response. A broker that cannot forward a request holds it and then
+/// disconnects.
 const NO_CONTROLLER: &str =
-    "the cluster may have no controller: most of the nodes that vote must be up; `kq cluster health` says more";
+    "the cluster may have no active controller, which needs a majority of the quorum voters; see `kq cluster health`";
 
-/// A cluster, as one command uses it.
+/// A blocking Kafka client for the duration of one command.
 pub struct Kafka {
     settings: Settings,
     loudness: Loudness,
     deadline: Instant,
     seed: Option<Link>,
     links: BTreeMap<NodeId, Link>,
-    /// What is known of it so far.
+    /// Cached cluster metadata.
     pub cluster: Cluster,
 }
 
 impl Kafka {
-    /// Nothing is connected yet.
+    /// Creates a client without connecting.
     pub fn new(settings: Settings, loudness: Loudness) -> Kafka {
         let deadline = Instant::now() + settings.timeout;
         Kafka { settings, loudness, deadline, seed: None, links: BTreeMap::new(), cluster: Cluster::default() }
     }
 
-    /// The settings it was made with.
     pub fn settings(&self) -> &Settings {
         &self.settings
     }
 
-    /// When the command's time is up.
+    /// Returns the command's deadline.
     pub fn deadline(&self) -> Instant {
         self.deadline
     }
 
-    /// Gives the command another deadline: long-running commands bound each step, not the whole.
+    /// Replaces the deadline. Long-running commands set one per step.
     pub fn set_deadline(&mut self, deadline: Instant) {
         self.deadline = deadline;
     }
 
-    /// The user has thought about a question, which is not the cluster's time.
+    /// Restarts the timeout, so that time spent at a prompt does not count.
     pub fn begin_anew(&mut self) {
         self.deadline = Instant::now() + self.settings.timeout;
     }
 
-    /// What is left of the command's time, in milliseconds, for requests that carry a time-out: at most
-    /// `request.timeout.ms`.
+    /// Returns the remaining time for a request's timeout field, capped at `request.timeout.ms`.
     pub fn timeout_ms(&self) -> i32 {
         let left = self.deadline.saturating_duration_since(Instant::now()).min(self.settings.request_timeout);
         i32::try_from(left.as_millis()).unwrap_or(i32::MAX).max(1)
     }
 
-    /// Attempts until the command's time is up.
+    /// Returns a retry schedule that ends at the command's deadline.
     pub fn retry(&self) -> Retry {
         let left = self.deadline.saturating_duration_since(Instant::now());
         Retry::until(now_ms().saturating_add(i64::try_from(left.as_millis()).unwrap_or(i64::MAX)))
     }
 
-    /// Gives `ask` less than the command's time.
+    /// Runs `ask` with the deadline temporarily shortened to at most `most` from now.
     pub fn within<T>(&mut self, most: Duration, ask: impl FnOnce(&mut Kafka) -> T) -> T {
         let whole = self.deadline;
         self.deadline = whole.min(Instant::now() + most);
@@ -117,18 +116,18 @@ impl Kafka {
         answer
     }
 
-    /// Sends one request and waits for its answer. A connection that turns out to be dead is made anew once.
+    /// Sends one request and waits for its response. If a reused connection is dead, reconnects once.
     ///
     /// # Errors
-    /// When nobody can be reached, or the answer does not come.
+    /// If no broker is reachable, or no response arrives.
     pub fn call<A: Api>(&mut self, to: To, request: &A::Request<'_>) -> Result<Answer<A>, Failure> {
         self.call_up_to::<A>(to, request, i16::MAX)
     }
 
-    /// As [`Kafka::call`], at most in version `version_max`.
+    /// Like [`Kafka::call`], but uses at most version `version_max`.
     ///
     /// # Errors
-    /// As [`Kafka::call`].
+    /// See [`Kafka::call`].
     pub fn call_up_to<A: Api>(
         &mut self,
         to: To,
@@ -142,7 +141,7 @@ impl Kafka {
                 Err(failure) if is_silence(&failure) => failure,
                 answer => return answer,
             };
-            // An answer that comes late must not be taken for that to the next request.
+            // Drop the connection, so that a late response is not matched to the next request.
             self.drop_link(to);
             if failure.code == DISCONNECTED && std::mem::take(&mut reused) {
                 continue;
@@ -151,8 +150,8 @@ impl Kafka {
         }
     }
 
-    /// As [`Kafka::link`]. Where the controller cannot be reached, any broker will do: it passes on what is for the
-    /// controller, and who that is may have changed.
+    /// Like [`Kafka::link`], but falls back to any broker if the controller is unreachable. Brokers forward controller
+    /// requests, and the controller may have changed.
     fn way(&mut self, to: To) -> Result<&mut Link, Failure> {
         if to == To::Controller && !self.is_connected(to) {
             let patience = self.settings.connect_timeout;
@@ -166,10 +165,10 @@ impl Kafka {
         self.link(to)
     }
 
-    /// The connection to someone, made if there is none.
+    /// Returns the connection to a destination, opening it if necessary.
     ///
     /// # Errors
-    /// When it cannot be made.
+    /// If the connection fails.
     pub fn link(&mut self, to: To) -> Result<&mut Link, Failure> {
         match self.resolve(to)? {
             Some(id) => {
@@ -188,31 +187,32 @@ impl Kafka {
         }
     }
 
-    /// A connection of one's own to a broker, beside those kept here: for producers, consumers and benchmarks.
+    /// Opens a dedicated, uncached connection to a broker, for producers, consumers and benchmarks.
     ///
     /// # Errors
-    /// When it cannot be made.
+    /// If the connection fails.
     pub fn open(&self, id: NodeId) -> Result<Link, Failure> {
         self.open_with(id, &self.settings)
     }
 
-    /// As [`Kafka::open`], with other settings: a longer `request.timeout.ms` for requests that the broker holds back.
+    /// Like [`Kafka::open`], but with other settings, such as a longer `request.timeout.ms` for long-polling requests.
     ///
     /// # Errors
-    /// As [`Kafka::open`].
+    /// See [`Kafka::open`].
     pub fn open_with(&self, id: NodeId, settings: &Settings) -> Result<Link, Failure> {
         let broker = self.cluster.brokers.get(&id).ok_or_else(|| unknown_broker(id))?;
         Link::open(&broker.host, broker.port, settings, self.loudness, self.deadline).map_err(|mut failure| {
             failure.message = format!("broker {id}: {}", failure.message);
             failure.hint.get_or_insert_with(|| {
-                "this is the address that the broker advertises (advertised.listeners); `kq doctor` checks the path"
+                "this is the address that the broker advertises (advertised.listeners); run `kq doctor` to check \
+                 connectivity"
                     .into()
             });
             failure
         })
     }
 
-    /// Forgets a connection, so that the next call makes it anew.
+    /// Closes a connection, so that the next call reconnects.
     pub fn drop_link(&mut self, to: To) {
         match self.resolve(to) {
             Ok(Some(id)) => drop(self.links.remove(&id)),
@@ -220,18 +220,19 @@ impl Kafka {
         }
     }
 
-    /// Learns brokers and controller, and all topics.
+    /// Refreshes the metadata of the brokers, the controller and all topics.
     ///
     /// # Errors
-    /// As [`Kafka::call`].
+    /// See [`Kafka::call`].
     pub fn refresh_all(&mut self) -> Result<(), Failure> {
         self.refresh_with(&MetadataRequest { topics: None, allow_auto_topic_creation: false, ..Default::default() })
     }
 
-    /// Learns brokers and controller, and these topics. Topics that do not exist are kept with their error.
+    /// Refreshes the metadata of the brokers, the controller and these topics. Unknown topics are cached with their
+    /// error.
     ///
     /// # Errors
-    /// As [`Kafka::call`].
+    /// See [`Kafka::call`].
     pub fn refresh<S: AsRef<str>>(&mut self, topics: &[S]) -> Result<(), Failure> {
         self.refresh_with(&MetadataRequest {
             topics: Some(named(topics)),
@@ -240,10 +241,10 @@ impl Kafka {
         })
     }
 
-    /// As [`Kafka::refresh`], and lets the broker make the topics that are missing, if its settings allow.
+    /// Like [`Kafka::refresh`], but lets the broker auto-create missing topics if its settings allow it.
     ///
     /// # Errors
-    /// As [`Kafka::call`].
+    /// See [`Kafka::call`].
     pub fn refresh_creating<S: AsRef<str>>(&mut self, topics: &[S]) -> Result<(), Failure> {
         self.refresh_with(&MetadataRequest {
             topics: Some(named(topics)),
@@ -257,7 +258,7 @@ impl Kafka {
         let response = answer.read()?;
         let error = ErrorCode::from_code(response.error_code);
         if !error.is_none() {
-            return Err(Failure::answered(error, "cannot learn about the cluster", None));
+            return Err(Failure::answered(error, "cannot fetch cluster metadata", None));
         }
         if request.topics.is_none() {
             self.cluster.topics.clear();
@@ -266,22 +267,22 @@ impl Kafka {
         Ok(())
     }
 
-    /// A topic that was learned.
+    /// Returns a topic from the cached metadata.
     ///
     /// # Errors
-    /// What the broker said of it, or that there is none.
+    /// The topic's metadata error, or `UNKNOWN_TOPIC_OR_PARTITION` if it is not cached.
     pub fn topic(&self, name: &str) -> Result<&Topic, Failure> {
         let found = self.cluster.topics.get(name);
         found.filter(|topic| topic.error.is_none()).ok_or_else(|| {
             let code = found.map_or(ErrorCode::UnknownTopicOrPartition, |topic| topic.error);
-            Failure::answered(code, format!("topic {name}"), None).hint("`kq topic list` shows what exists")
+            Failure::answered(code, format!("topic {name}"), None).hint("run `kq topic list` to see the existing topics")
         })
     }
 
-    /// Learns these topics, and waits (within the command's time) until every partition has a leader.
+    /// Refreshes these topics and waits, up to the command's deadline, until every partition has a leader.
     ///
     /// # Errors
-    /// A topic's own error, or a time-out that names the partition without a leader.
+    /// A topic's metadata error, or a timeout that names the partition without a leader.
     pub fn require_topics<S: AsRef<str>>(&mut self, topics: &[S]) -> Result<(), Failure> {
         let mut retry = self.retry();
         loop {
@@ -293,7 +294,8 @@ impl Kafka {
                 let mut failure = Failure::answered(code, what, None);
                 if code == ErrorCode::UnknownTopicOrPartition {
                     failure =
-                        failure.hint(format!("`kq topic create {name}` makes it; `kq topic list` shows what exists"));
+                        failure.hint(format!("create it with `kq topic create {name}`, or run `kq topic list` to \
+                             see the existing topics"));
                 } else if waits {
                     failure.kind = Kind::TimedOut;
                 }
@@ -302,10 +304,11 @@ impl Kafka {
         }
     }
 
-    /// As [`Kafka::require_topics`], for topics that were just made: brokers learn of them one after the other.
+    /// Like [`Kafka::require_topics`], but also retries unknown topics, because new topics reach the brokers
+    /// asynchronously.
     ///
     /// # Errors
-    /// As [`Kafka::require_topics`], when the command's time is up.
+    /// Those of [`Kafka::require_topics`], once the deadline has passed.
     pub fn await_topics<S: AsRef<str>>(&mut self, topics: &[S]) -> Result<(), Failure> {
         let mut retry = self.retry();
         loop {
@@ -334,7 +337,7 @@ impl Kafka {
         None
     }
 
-    /// Waits before the next attempt; false when the command's time would be up.
+    /// Sleeps before the next attempt. Returns false if that would exceed the deadline.
     pub fn pause(&self, retry: &mut Retry) -> bool {
         match retry.pause_ms(now_ms()) {
             Some(pause_ms) => {
@@ -363,8 +366,8 @@ impl Kafka {
 
     fn open_seed(&self) -> Result<Link, Failure> {
         let mut failures: Vec<Failure> = Vec::new();
-        // A command that runs for long may outlive those it began with. A few others are tried, and other ones each time: all
-        // share the time that there is.
+        // A long-running command may outlive its bootstrap servers, so also try a few known brokers, different ones
+        // each time. All attempts share the remaining time.
         let mut doors = self.settings.seeds.clone();
         let known = self.cluster.brokers.values().map(|broker| (broker.host.clone(), broker.port));
         let mut known: Vec<(String, u16)> = known.filter(|door| !doors.contains(door)).collect();
@@ -372,7 +375,7 @@ impl Kafka {
         known.rotate_left(first);
         doors.extend(known.into_iter().take(KNOWN_DOORS));
         for (at, (host, port)) in doors.iter().enumerate() {
-            // One that lets us in and then says nothing must leave time for those behind it.
+            // A broker that accepts the connection but never responds must leave time for the remaining candidates.
             let (now, behind) = (Instant::now(), (doors.len() - at - 1) as u32);
             let share = self.deadline.saturating_duration_since(now) / (behind + 1);
             let until = if behind == 0 { self.deadline } else { now + share.min(self.settings.connect_timeout) };
@@ -387,18 +390,19 @@ impl Kafka {
             failure.causes.extend(other.causes);
         }
         failure.hint.get_or_insert_with(|| {
-            "start a broker with `kq playground`, or name one with -b HOST:PORT; `kq doctor` checks the path".into()
+            "start a broker with `kq playground`, or specify one with -b HOST:PORT; run `kq doctor` to check \
+             connectivity".into()
         });
         Err(failure)
     }
 }
 
-/// Whether no answer came: the time was up, or the connection broke.
+/// Whether the failure is a timeout or a lost connection.
 pub fn is_silence(failure: &Failure) -> bool {
     failure.code == DISCONNECTED || failure.kind == Kind::TimedOut
 }
 
-/// There is no such broker.
+/// Returns the failure for an unknown broker id.
 pub fn unknown_broker(id: NodeId) -> Failure {
     Failure::new("BROKER_NOT_AVAILABLE", format!("broker {id} is not part of the cluster")).hint("see `kq broker list`")
 }

@@ -1,4 +1,4 @@
-//! Partitions on their way to other brokers (KIP-455), elections, and brokers that will not come back.
+//! Partition reassignments (KIP-455), leader elections and broker unregistration.
 
 use super::offsets::TopicPartition;
 use super::{DISCONNECTED, Kafka, To, quorum};
@@ -14,58 +14,56 @@ use kq::client::{Answer, Partition, Retry, Topic, Verdict, verdict};
 use kq::error::ErrorCode;
 use std::collections::BTreeMap;
 
-/// A partition that moves.
+/// A reassignment in progress.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Moving {
-    /// All replicas: those that come and those that go, too.
+    /// All replicas, including those being added and removed.
     pub replicas: Vec<i32>,
-    /// Those that come.
     pub adding: Vec<i32>,
-    /// Those that go.
     pub removing: Vec<i32>,
 }
 
 impl Moving {
-    /// The replicas when it is done.
+    /// Returns the replicas after the reassignment.
     pub fn target(&self) -> Vec<i32> {
         self.replicas.iter().copied().filter(|id| !self.removing.contains(id)).collect()
     }
 
-    /// The replicas before it began.
+    /// Returns the replicas before the reassignment.
     pub fn origin(&self) -> Vec<i32> {
         self.replicas.iter().copied().filter(|id| !self.adding.contains(id)).collect()
     }
 }
 
-/// The partitions that move, of all topics.
+/// The reassignments in progress, by partition.
 pub type Moves = BTreeMap<TopicPartition, Moving>;
 
-/// Whether a move may leave a partition with another number of replicas.
+/// Whether a reassignment may change the replication factor.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Factor {
-    /// It is refused: what the move was planned by is old.
+    /// Reject a change, which would mean that the plan is based on stale metadata.
     Stays,
-    /// That is what is asked for, perhaps.
+    /// Allow a change.
     MayChange,
 }
 
-/// What became of each partition.
+/// Per-partition results.
 pub type Results = BTreeMap<TopicPartition, Result<(), Failure>>;
 
-/// Replicas that a partition is to have and are not in sync: those on their way to it do not count, nor does it count
-/// whether those that leave are in sync.
+/// Whether the ISR is smaller than the replication factor. Replicas being added by a reassignment do not count toward
+/// the factor, and any in-sync replica counts toward the ISR.
 pub fn is_under_replicated(partition: &Partition, moving: Option<&Moving>) -> bool {
     let wanted = moving.map_or_else(|| partition.replicas.len(), |moving| moving.origin().len());
     partition.isr.len() < wanted
 }
 
-/// How many partitions of a topic are under-replicated.
+/// Counts a topic's under-replicated partitions.
 pub fn under_replicated(topic: &Topic, moves: &Moves) -> usize {
     let moving = |index: i32| moves.get(&(topic.name.clone(), index));
     topic.partitions.iter().filter(|partition| is_under_replicated(partition, moving(partition.index))).count()
 }
 
-/// acks=all is refused: fewer in sync than `min_isr`, or than there are replicas where these are fewer.
+/// Whether acks=all is rejected: the ISR is smaller than `min_isr`, capped at the replica count.
 pub fn is_under_min_isr(partition: &Partition, min_isr: usize) -> bool {
     partition.isr.len() < min_isr.min(partition.replicas.len())
 }
@@ -85,8 +83,8 @@ fn result(place: &TopicPartition, code: i16, words: Option<&str>) -> Result<(), 
 }
 
 impl Kafka {
-    /// Asks the controller for what may be asked twice: again where the connection breaks, which is what happens when the
-    /// controller moves meanwhile.
+    /// Sends an idempotent request to the controller. Retries after a lost connection, which happens on controller
+    /// failover.
     fn ask_controller<A: Api>(&mut self, request: &A::Request<'_>, retry: &mut Retry) -> Result<Answer<A>, Failure> {
         loop {
             match self.call::<A>(To::Controller, request) {
@@ -96,10 +94,10 @@ impl Kafka {
         }
     }
 
-    /// Whether to ask again after `code`: another controller is elected, and this has waited a moment.
+    /// Returns whether to retry. For a retriable `code`, backs off and refreshes the controller first.
     ///
     /// # Errors
-    /// Any other code: what it says of `what`, in the controller's words where it has some.
+    /// Any other error code, as a failure about `what` with the controller's message if there is one.
     fn asks_again(&mut self, code: i16, what: &str, words: Option<&str>, retry: &mut Retry) -> Result<bool, Failure> {
         let code = ErrorCode::from_code(code);
         if matches!(verdict(code), Verdict::Elsewhere | Verdict::Again) && self.pause(retry) {
@@ -109,10 +107,10 @@ impl Kafka {
         if code.is_none() { Ok(false) } else { Err(Failure::answered(code, what, words)) }
     }
 
-    /// All partitions that move.
+    /// Lists all reassignments in progress.
     ///
     /// # Errors
-    /// As [`Kafka::call`], or what the controller says.
+    /// Those of [`Kafka::call`], or the controller's error.
     pub fn moves(&mut self) -> Result<Moves, Failure> {
         let mut retry = self.retry();
         loop {
@@ -120,7 +118,7 @@ impl Kafka {
             let answer = self.ask_controller::<ListPartitionReassignments>(&request, &mut retry)?;
             let response = answer.read()?;
             let (code, words) = (response.error_code, response.error_message.as_deref());
-            if self.asks_again(code, "cannot learn which partitions move", words, &mut retry)? {
+            if self.asks_again(code, "cannot list partition reassignments", words, &mut retry)? {
                 continue;
             }
             let mut moves = Moves::new();
@@ -138,28 +136,27 @@ impl Kafka {
         }
     }
 
-    /// As [`Kafka::moves`]; none where the broker does not know of such a thing.
+    /// Like [`Kafka::moves`], but empty if the broker does not support the API.
     ///
     /// # Errors
-    /// As [`Kafka::call`].
+    /// See [`Kafka::call`].
     pub fn moves_if_told(&mut self) -> Result<Moves, Failure> {
         let told = self.link(To::Any)?.connection().version_of::<ListPartitionReassignments>().is_ok();
         if told { self.moves() } else { Ok(Moves::new()) }
     }
 
-    /// What moves, for who only counts under-replicated partitions of the topics that were learned: none where that
-    /// cannot be learnt. Nobody is asked while all replicas are in sync, nor while nobody leads the quorum, when no
-    /// answer would come.
+    /// Lists reassignments on a best-effort basis, for counting under-replicated partitions of the cached topics. Skips
+    /// the request if all replicas are in sync, or if the quorum has no leader to respond.
     pub fn moves_if_behind(&mut self) -> Moves {
         let mut partitions = self.cluster.topics.values().flat_map(|topic| &topic.partitions);
         let behind = partitions.any(|partition| is_under_replicated(partition, None));
         if behind && quorum::is_led(self) { self.moves_if_told().unwrap_or_default() } else { Moves::new() }
     }
 
-    /// Moves partitions to these replicas; `None` calls a move off.
+    /// Reassigns partitions to these replicas. `None` cancels a reassignment.
     ///
     /// # Errors
-    /// As [`Kafka::call`], or what the controller says of the whole. A partition's own failure stands in its place.
+    /// Those of [`Kafka::call`], or the controller's top-level error. Other errors are returned per partition.
     pub fn reassign(
         &mut self,
         wanted: &BTreeMap<TopicPartition, Option<Vec<i32>>>,
@@ -182,7 +179,7 @@ impl Kafka {
             let answer = self.ask_controller::<AlterPartitionReassignments>(&request, &mut retry)?;
             let response = answer.read()?;
             let (code, words) = (response.error_code, response.error_message.as_deref());
-            if self.asks_again(code, "cannot move partitions", words, &mut retry)? {
+            if self.asks_again(code, "cannot reassign partitions", words, &mut retry)? {
                 continue;
             }
             let mut results = Results::new();
@@ -197,10 +194,10 @@ impl Kafka {
         }
     }
 
-    /// Elects leaders: `kind` is Kafka's number, 0 for the preferred ones, 1 for any that lives.
+    /// Triggers leader elections. `kind` is Kafka's election type: 0 for preferred, 1 for unclean.
     ///
     /// # Errors
-    /// As [`Kafka::reassign`].
+    /// See [`Kafka::reassign`].
     pub fn elect(&mut self, kind: i8, places: &[TopicPartition]) -> Result<Results, Failure> {
         let mut retry = self.retry();
         loop {
@@ -231,10 +228,10 @@ impl Kafka {
         }
     }
 
-    /// Lets the cluster forget a broker.
+    /// Unregisters a broker.
     ///
     /// # Errors
-    /// As [`Kafka::call`], or what the controller says.
+    /// Those of [`Kafka::call`], or the controller's error.
     pub fn unregister(&mut self, broker_id: i32) -> Result<(), Failure> {
         let mut retry = self.retry();
         loop {

@@ -1,4 +1,4 @@
-//! Offsets of many partitions at once: asked of their leaders, again where a leader moved.
+//! ListOffsets for many partitions, batched by leader and retried on leader changes.
 
 use super::{DISCONNECTED, Kafka, To, UNREACHABLE};
 use crate::failure::Failure;
@@ -8,28 +8,28 @@ use kq::error::ErrorCode;
 use kq::types::NodeId;
 use std::collections::BTreeMap;
 
-/// Asks for the first offset.
+/// Requests the log start offset.
 pub const EARLIEST: i64 = -2;
-/// Asks for the end: the high watermark.
+/// Requests the high watermark.
 pub const LATEST: i64 = -1;
-/// Asks for the record with the largest timestamp (KIP-734).
+/// Requests the record with the largest timestamp (KIP-734).
 pub const MAX_TIMESTAMP: i64 = -3;
 
-/// A partition of a topic.
+/// A topic name and a partition index.
 pub type TopicPartition = (String, i32);
 
-/// What was found: offset and timestamp, -1 where there is none.
+/// An offset and a timestamp. Each is -1 if there is none.
 pub type Found = (i64, i64);
 
-/// What each partition's leader said.
+/// Per-partition results from one leader.
 type Answers = Vec<(TopicPartition, Result<Found, ErrorCode>)>;
 
 impl Kafka {
-    /// The offset of each partition at `timestamp` ([`EARLIEST`], [`LATEST`], [`MAX_TIMESTAMP`] or milliseconds: the
-    /// first record at or after). The topics must be known ([`Kafka::refresh`]).
+    /// Looks up each partition's offset for `timestamp`: [`EARLIEST`], [`LATEST`], [`MAX_TIMESTAMP`], or a time in
+    /// milliseconds to find the first record at or after it. The topics must be in the metadata ([`Kafka::refresh`]).
     ///
     /// # Errors
-    /// When a leader cannot be asked. A partition's own error stands in its place.
+    /// If a leader is unreachable. Other errors are returned per partition.
     pub fn list_offsets(
         &mut self,
         partitions: &[TopicPartition],
@@ -50,7 +50,7 @@ impl Kafka {
             for (leader, asked) in by_leader {
                 match self.offsets_at(leader, &asked, timestamp) {
                     Ok(answers) => found.extend(answers),
-                    // It may be down, and another one leads soon.
+                    // The leader may be down. Retry, because a new one may be elected soon.
                     Err(failure) if matches!(failure.code.as_str(), UNREACHABLE | DISCONNECTED) => {
                         found.extend(asked.into_iter().map(|asked| (asked, Err(ErrorCode::NetworkException))));
                         unreachable = Some(failure);

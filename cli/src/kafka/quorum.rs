@@ -1,4 +1,4 @@
-//! The nodes that agree on the cluster's metadata: who leads them, and how far each has come.
+//! Describes the metadata quorum: its leader and the replication progress of its members.
 
 use super::{Kafka, To, is_silence};
 use crate::failure::Failure;
@@ -10,49 +10,48 @@ use kq::meta::METADATA_TOPIC;
 use kq::types::Uuid;
 use std::time::{Duration, Instant};
 
-/// A leader that is there answers at once, and the election of another takes less than this.
+/// A live leader responds immediately, and electing a new one takes less than this.
 const ELECTION: Duration = Duration::from_secs(5);
 
-/// The code of failures for want of a leader.
+/// Failure code for a quorum without a leader.
 const NO_CONTROLLER: &str = "NO_CONTROLLER";
 
-/// The role of who does not vote.
+/// The role of a non-voting member.
 pub const OBSERVER: &str = "observer";
 
-/// The quorum as a whole.
+/// Quorum-wide state.
 pub struct Summary {
-    /// Where the metadata are, if not with these nodes.
+    /// The broker's message if the metadata is stored in ZooKeeper instead of the quorum.
     pub elsewhere: Option<String>,
-    /// The node that leads; -1 while there is none.
+    /// The leader's node id, or -1 if there is none.
     pub leader: i32,
-    /// How often there was an election, at least.
+    /// The leader epoch.
     pub epoch: i32,
-    /// Everything below is agreed upon.
+    /// All records below this offset are committed.
     pub high_watermark: i64,
-    /// How many nodes vote.
+    /// Number of voters.
     pub voters: usize,
 }
 
-/// One of its nodes.
+/// A voter or observer.
 pub struct Member {
-    /// Its `node.id`.
     pub id: i32,
     /// `leader`, `follower`, or [`OBSERVER`].
     pub role: &'static str,
-    /// The end of its log, where the leader knows it.
+    /// The log end offset, if the leader knows it.
     pub end: Option<i64>,
-    /// How far that is behind the leader's.
+    /// Number of records behind the leader.
     pub lag: Option<i64>,
-    /// Name, host and port of its controller listener.
+    /// Name, host and port of the controller listener.
     pub listener: Option<(String, String, u16)>,
-    /// The directory that has its metadata log; zero where the brokers do not say.
+    /// Id of the metadata log directory. Zero if the broker does not report it.
     pub directory: Uuid,
 }
 
-/// Asks for the quorum and its nodes, for as long as the command has.
+/// Describes the quorum and its members, waiting up to the command's deadline.
 ///
 /// # Errors
-/// When nobody leads in time, or the brokers know of no such quorum.
+/// If no leader responds in time, or the cluster has no metadata quorum.
 pub fn ask(kafka: &mut Kafka) -> Result<(Vec<Summary>, Vec<Member>), Failure> {
     let partitions = vec![PartitionData { partition_index: 0 }];
     let request = DescribeQuorumRequest { topics: vec![TopicData { topic_name: METADATA_TOPIC.into(), partitions }] };
@@ -64,9 +63,9 @@ pub fn ask(kafka: &mut Kafka) -> Result<(Vec<Summary>, Vec<Member>), Failure> {
     };
     failed(response.error_code, response.error_message.as_deref())?;
     let quorum = response.topics.first().and_then(|topic| topic.partitions.first());
-    let quorum = quorum.ok_or_else(|| Failure::new("PROTOCOL", "the answer does not have the metadata quorum"))?;
+    let quorum = quorum.ok_or_else(|| Failure::new("PROTOCOL", "the response does not include the metadata quorum"))?;
     failed(quorum.error_code, quorum.error_message.as_deref())?;
-    // A quorum has nothing to say besides.
+    // Only the ZooKeeper backend adds a message to a successful response.
     let elsewhere = response.error_message.as_deref().filter(|words| words.contains("ZooKeeper")).map(str::to_owned);
     let summary = Summary {
         elsewhere,
@@ -78,27 +77,27 @@ pub fn ask(kafka: &mut Kafka) -> Result<(Vec<Summary>, Vec<Member>), Failure> {
     Ok((vec![summary], members(&response, quorum)))
 }
 
-/// As [`ask`], for who need not wait until somebody leads.
+/// Like [`describe`], but gives up early if there is no leader.
 ///
 /// # Errors
-/// As [`ask`].
+/// See [`describe`].
 pub fn ask_soon(kafka: &mut Kafka) -> Result<(Vec<Summary>, Vec<Member>), Failure> {
     kafka.link(To::Any)?;
-    // Whoever asks has other questions, too.
+    // Leave time for the caller's other requests.
     let left = kafka.deadline().saturating_duration_since(Instant::now());
     kafka.within(ELECTION.min(left / 2), ask).map_err(|failure| {
         if !is_silence(&failure) {
             return failure;
         }
-        Failure::new(NO_CONTROLLER, "nobody leads the metadata quorum, as far as this broker knows")
-            .hint("most of the nodes that vote must be up: start those that are down")
+        Failure::new(NO_CONTROLLER, "the metadata quorum has no leader, as far as this broker knows")
+            .hint("a majority of the voters must be running: start the ones that are down")
     })
 }
 
-/// The node that leads the metadata quorum, if one does, and those that only listen to it.
+/// Returns the quorum leader, if any, and the observers.
 ///
 /// # Errors
-/// When nobody can be asked, or the brokers know of no such quorum.
+/// If no broker is reachable, or the cluster has no metadata quorum.
 pub fn leader(kafka: &mut Kafka) -> Result<(Option<i32>, Vec<i32>), Failure> {
     let (summary, members) = match ask_soon(kafka) {
         Err(failure) if failure.code == NO_CONTROLLER => return Ok((None, Vec::new())),
@@ -108,12 +107,12 @@ pub fn leader(kafka: &mut Kafka) -> Result<(Option<i32>, Vec<i32>), Failure> {
     Ok((leader, members.iter().filter(|member| member.role == OBSERVER).map(|member| member.id).collect()))
 }
 
-/// Whether somebody leads the metadata quorum, or that is not known.
+/// Returns false only if the metadata quorum is known to have no leader.
 pub fn is_led(kafka: &mut Kafka) -> bool {
     !matches!(leader(kafka), Ok((None, _)))
 }
 
-/// Whether a node votes in the metadata quorum, as far as that can be learnt.
+/// Whether a node is a quorum voter. Returns false if the quorum cannot be described.
 pub fn is_voter(kafka: &mut Kafka, id: i32) -> bool {
     ask(kafka).is_ok_and(|(_, members)| members.iter().any(|member| member.id == id && member.role != OBSERVER))
 }

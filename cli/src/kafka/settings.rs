@@ -1,4 +1,4 @@
-//! Client settings: where they come from, which are known.
+//! Resolves and validates client settings from flags, files, profiles and the environment.
 
 use crate::args::{ConnectArgs, key_value};
 use crate::failure::{Failure, Kind};
@@ -10,34 +10,33 @@ use std::time::Duration;
 
 pub use client::BOOTSTRAP_DEFAULT;
 
-/// How long a command may take when nothing says otherwise.
+/// Default timeout of a command.
 const TIMEOUT_DEFAULT: Duration = Duration::from_secs(30);
 
-/// A file with more unknown keys than this is refused.
+/// A file with more unknown keys than this is rejected.
 const UNKNOWN_MAX: usize = 500;
 
-/// The client settings that kq acts on, by name.
+/// Returns the client settings that kq uses, sorted by name.
 pub fn known_settings() -> impl Iterator<Item = &'static kq::config::Setting> {
     client::all().iter().filter(|setting| client::is_used(setting.name))
 }
 
-/// Refuses a name on the command line that Kafka's clients do not know.
+/// Rejects a setting name on the command line that Kafka's clients do not know.
 ///
 /// # Errors
-/// A usage failure with a suggestion.
+/// A usage error with a suggestion.
 pub fn check_name(name: &str) -> Result<(), Failure> {
     if client::is_known(name) {
         return Ok(());
     }
     let near = client::suggestion(name).map(|near| format!("did you mean {near}? ")).unwrap_or_default();
     Err(Failure::usage(format!("-X {}: no such client setting", excerpt(name)))
-        .hint(format!("{near}`-X list` shows all")))
+        .hint(format!("{near}`-X list` shows all settings")))
 }
 
-/// A setting in force, and where it came from.
+/// A setting's effective value and its source.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Origin {
-    /// The value.
     pub value: String,
     /// `flag -b`, `-X`, `env KQ_BOOTSTRAP_SERVER`, `profile NAME`, a file, or `default`.
     pub from: String,
@@ -46,29 +45,30 @@ pub struct Origin {
 /// Everything a client needs before the first connection.
 #[derive(Clone, Debug)]
 pub struct Settings {
-    /// Where to start: host and port, in the order given.
+    /// Host and port of each bootstrap server, in the order given.
     pub seeds: Vec<(String, u16)>,
-    /// All settings by Kafka's name, with their origin. Defaults are not in it.
+    /// The explicitly set values by Kafka name, with their sources. Defaults are not included.
     pub all: BTreeMap<String, Origin>,
-    /// How long the whole command may take.
+    /// Timeout of the whole command.
     pub timeout: Duration,
-    /// How long one request may take.
+    /// Timeout of one request.
     pub request_timeout: Duration,
-    /// How long connecting may take.
+    /// Timeout of one connection attempt.
     pub connect_timeout: Duration,
-    /// Settings that were given and have no effect.
+    /// Warnings about settings that were given but have no effect.
     pub warnings: Vec<String>,
 }
 
 impl Settings {
-    /// Resolves flags over `-X` over the file and the profile over the defaults. The environment's brokers come before those of
-    /// the current profile, and after those of one that is named.
+    /// Resolves the settings. From highest to lowest, the precedence is flags, `-X`, the file, the profile and the
+    /// defaults. `KQ_BOOTSTRAP_SERVER` overrides the current profile's brokers, but not those of an explicitly named
+    /// profile or file.
     ///
     /// # Errors
-    /// A usage failure that says which setting is wrong.
+    /// A usage error that names the invalid setting.
     pub fn resolve(args: &ConnectArgs, timeout: Option<Duration>, profiles: &Profiles) -> Result<Self, Failure> {
         let mut all: BTreeMap<String, Origin> = BTreeMap::new();
-        // Who names a cluster for this command means it, whatever the environment says of all others.
+        // A cluster named for this command takes precedence over the environment.
         let mut is_named = false;
         let mut set = |name: &str, value: &str, from: &str| {
             all.insert(name.to_string(), Origin { value: value.to_string(), from: from.to_string() });
@@ -82,11 +82,11 @@ impl Settings {
             }
         }
         let mut warnings = Vec::new();
-        // Why the default address would be a surprise.
+        // The error to report instead of falling back to the default address, if the user probably meant another one.
         let mut no_address =
             profiles.current.as_ref().filter(|name| !profiles.profiles.contains_key(*name)).map(|name| {
                 let failure = Failure { kind: Kind::Usage, ..profiles.unknown(name) };
-                failure.because("it is the current profile; choose another with `kq profile use`, or give -b")
+                failure.because("it is the current profile; choose another with `kq profile use`, or pass -b")
             });
         if let Some(path) = &args.command_config {
             for entry in read_client_config(path)? {
@@ -127,14 +127,14 @@ impl Settings {
             return Err(failure);
         }
         for (name, origin) in &mut all {
-            // kq's own form of a codec, `zstd:9`, is checked where it is used.
+            // kq's `codec:level` syntax, such as `zstd:9`, is validated where it is used.
             if name != "compression.type" || !origin.value.contains(':') {
                 origin.value = client::check(name, &origin.value).map_err(|error| invalid(&origin.from, error))?;
             }
         }
         let security = all.get("security.protocol").map_or("PLAINTEXT", |origin| &origin.value);
         if security != "PLAINTEXT" {
-            return Err(Failure::usage(format!("security.protocol={security}: this version speaks PLAINTEXT only")));
+            return Err(Failure::usage(format!("security.protocol={security}: this version supports only PLAINTEXT")));
         }
         let servers = all.get("bootstrap.servers").map_or(BOOTSTRAP_DEFAULT, |origin| &origin.value);
         let seeds = parse_seeds(servers)?;
@@ -152,28 +152,28 @@ impl Settings {
         Ok(settings)
     }
 
-    /// A setting by Kafka's name, if something set it.
+    /// Returns a setting by its Kafka name, if it was set explicitly.
     pub fn get(&self, name: &str) -> Option<&str> {
         self.all.get(name).map(|origin| origin.value.as_str())
     }
 
-    /// The client's name.
+    /// Returns `client.id`.
     pub fn client_id(&self) -> &str {
         self.get("client.id").unwrap_or("kq")
     }
 
-    /// A setting in milliseconds.
+    /// Returns a setting in milliseconds as a duration.
     ///
     /// # Errors
-    /// A usage failure when it is no number.
+    /// A usage error if the value is not a number.
     pub fn millis(&self, name: &str, default: Duration) -> Result<Duration, Failure> {
         Ok(self.number(name)?.map_or(default, Duration::from_millis))
     }
 
-    /// A setting that is a number.
+    /// Returns a numeric setting.
     ///
     /// # Errors
-    /// A usage failure when it is none.
+    /// A usage error if the value is not a number.
     pub fn number(&self, name: &str) -> Result<Option<u64>, Failure> {
         let Some(origin) = self.all.get(name) else { return Ok(None) };
         let parsed = origin.value.parse();
@@ -188,11 +188,11 @@ fn chosen<'p>(args: &ConnectArgs, profiles: &'p Profiles) -> Result<Option<(&'p 
     let Some(name) = named.as_ref().or(profiles.current.as_ref()) else { return Ok(None) };
     match profiles.profiles.get_key_value(name) {
         Some((name, profile)) => Ok(Some((name, profile))),
-        // The current profile went away, which matters only if nothing else names a broker.
+        // The current profile no longer exists. That is an error only if no broker is given elsewhere.
         None if named.is_none() => Ok(None),
-        // Only the environment has it, and it is not needed.
+        // The missing profile comes only from the environment, and -b makes it unnecessary.
         None if args.cluster.is_none() && args.bootstrap_server.is_some() => Ok(None),
-        // A flag that is wrong, as any other.
+        // An unknown profile is a usage error, like any invalid flag.
         None => Err(Failure { kind: Kind::Usage, ..profiles.unknown(name) }),
     }
 }
@@ -209,7 +209,7 @@ fn invalid(place: &str, error: ConfigError) -> Failure {
 /// The entries of a client's properties file, with config providers resolved.
 fn read_client_config(path: &Path) -> Result<Vec<Entry>, Failure> {
     let mut entries = kqd::input::read_properties(path).map_err(|error| {
-        Failure::usage(format!("--command-config {}: cannot be read", path.display())).because(error)
+        Failure::usage(format!("--command-config {}: cannot read the file", path.display())).because(error)
     })?;
     match provider::resolve(&mut entries, &kqd::input::Process, client::is_used).into_iter().next() {
         Some(error) => Err(invalid(&path.display().to_string(), error)),
@@ -217,10 +217,10 @@ fn read_client_config(path: &Path) -> Result<Vec<Entry>, Failure> {
     }
 }
 
-/// Reads broker addresses: `host:port,[::1]:port,host`.
+/// Parses broker addresses: `host:port,[::1]:port,host`.
 ///
 /// # Errors
-/// A usage failure that shows the part that is wrong.
+/// A usage error that shows the invalid part.
 pub fn parse_seeds(text: &str) -> Result<Vec<(String, u16)>, Failure> {
     client::parse_servers(text).map_err(|error| Failure { hint: error.hint, ..Failure::usage(error.message) })
 }

@@ -1,4 +1,4 @@
-//! Topics that are to be there, whoever makes them.
+//! Creates topics that do not exist yet.
 
 use super::{Kafka, To};
 use crate::failure::Failure;
@@ -6,18 +6,18 @@ use kq::api::create_topics::{CreatableTopic, CreateTopics, CreateTopicsRequest};
 use kq::error::ErrorCode;
 
 impl Kafka {
-    /// Makes a topic; one that exists is fine as it is. Without a replication factor the broker's own counts. Does not
-    /// wait until the topic can be used: [`Kafka::await_topics`] does.
+    /// Creates a topic unless it exists. Without a replication factor, the broker's default applies. Use
+    /// [`Kafka::await_topics`] to wait until the topic is usable.
     ///
     /// # Errors
-    /// When the broker does not want to, or cannot be asked.
+    /// If the broker rejects the request or is unreachable.
     pub fn ensure_topic(
         &mut self,
         name: &str,
         partitions: i32,
         replication_factor: Option<i16>,
     ) -> Result<(), Failure> {
-        // Who the controller is.
+        // Find the controller.
         self.refresh::<&str>(&[])?;
         let wanted = CreatableTopic {
             name: name.into(),

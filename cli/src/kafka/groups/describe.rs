@@ -1,4 +1,4 @@
-//! Members and assignments of groups, of the classic and of the consumer protocol (KIP-848).
+//! Describes the members and assignments of classic and consumer-protocol (KIP-848) groups.
 
 use super::{Kafka, Told, Trouble};
 use crate::failure::Failure;
@@ -12,34 +12,32 @@ use kq::types::NodeId;
 use kq::wire::consumer_protocol::{ConsumerProtocolAssignment, ConsumerProtocolSubscription, PROTOCOL_TYPE};
 use std::collections::BTreeMap;
 
-/// The first version of DescribeGroups in which a group that is not there is an error (KIP-1043).
+/// First DescribeGroups version that returns an error for an unknown group (KIP-1043).
 const NOT_FOUND_FROM: i16 = 6;
-/// The state in which older coordinators describe a group that is not there.
+/// The state that older coordinators report for an unknown group.
 const DEAD: &str = "Dead";
 
 /// A group as its coordinator describes it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Described {
-    /// Its id.
+    /// The group id.
     pub group: String,
     /// `Classic` or `Consumer`.
     pub kind: &'static str,
     /// `Stable`, `Empty`, …
     pub state: String,
-    /// The assignor or protocol in use; empty while there is none.
+    /// The assignor or protocol in use. Empty if there is none.
     pub assignor: String,
-    /// Its epoch, of the consumer protocol.
+    /// The group epoch (consumer protocol only).
     pub epoch: Option<i32>,
-    /// The epoch of its assignment, of the consumer protocol.
+    /// The target assignment epoch (consumer protocol only).
     pub assignment_epoch: Option<i32>,
-    /// Who coordinates it.
     pub coordinator: NodeId,
-    /// Its members.
     pub members: Vec<Member>,
 }
 
 impl Described {
-    /// Whether nobody is in it, so that its offsets can be changed from outside.
+    /// Whether the group has no members, so that an admin client may change its offsets.
     pub fn is_inactive(&self) -> bool {
         matches!(self.state.as_str(), "Empty" | DEAD)
     }
@@ -48,36 +46,34 @@ impl Described {
 /// A member as the coordinator describes it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Member {
-    /// Its id.
     pub id: String,
     /// `group.instance.id` of a static member.
     pub instance: Option<String>,
-    /// What it calls itself.
     pub client_id: String,
-    /// From where it is connected, as Kafka writes it: `/127.0.0.1`.
+    /// The client address in Kafka's format, such as `/127.0.0.1`.
     pub host: String,
-    /// Its epoch, of the consumer protocol.
+    /// The member epoch (consumer protocol only).
     pub epoch: Option<i32>,
-    /// What it asks for: topics by name, or a regular expression.
+    /// Subscribed topic names, or the subscription regex.
     pub subscribed: Vec<String>,
-    /// What it is given to read: topics and partitions.
+    /// Assigned partitions by topic.
     pub assigned: BTreeMap<String, Vec<i32>>,
-    /// What it will be given, where that is something else.
+    /// The target assignment, if it differs from the current one.
     pub target: Option<BTreeMap<String, Vec<i32>>>,
 }
 
 impl Member {
-    /// How many partitions it reads.
+    /// Returns the number of assigned partitions.
     pub fn partitions(&self) -> usize {
         self.assigned.values().map(Vec::len).sum()
     }
 }
 
 impl Kafka {
-    /// Describes groups of either protocol; a group's own failure stands in its place.
+    /// Describes groups of either protocol. Errors are returned per group.
     ///
     /// # Errors
-    /// When a coordinator cannot be asked.
+    /// If a coordinator is unreachable.
     pub fn describe_groups(
         &mut self,
         groups: &[String],
@@ -85,7 +81,7 @@ impl Kafka {
         self.at_coordinators(groups, |kafka, id, groups| {
             let speaks = kafka.link(To::Broker(id))?.connection().version_of::<ConsumerGroupDescribe>().is_ok();
             let mut told = if speaks { consumers(kafka, id, groups)? } else { Vec::new() };
-            // A group of the classic protocol is not found there.
+            // ConsumerGroupDescribe does not find classic groups, so fall back to DescribeGroups.
             let elsewhere = |result: &Result<Described, Trouble>| {
                 matches!(result, Err(trouble)
                     if matches!(trouble.code, ErrorCode::GroupIdNotFound | ErrorCode::UnsupportedVersion))
@@ -168,7 +164,7 @@ fn classics(kafka: &mut Kafka, id: NodeId, groups: &[String]) -> Result<Told<Des
     Ok(response.groups.iter().map(|group| (group.group_id.to_string(), one(group))).collect())
 }
 
-/// Members of other protocols than the consumers' (Connect) bring bytes of their own: those are left alone.
+/// Metadata and assignments of other protocol types, such as Connect, are opaque and not decoded.
 fn classic_member(member: &classic::DescribedGroupMember<'_>, protocol_type: &str) -> Member {
     let ours = protocol_type == PROTOCOL_TYPE;
     let subscription = ConsumerProtocolSubscription::from_bytes(&member.member_metadata);
@@ -188,7 +184,7 @@ fn classic_member(member: &classic::DescribedGroupMember<'_>, protocol_type: &st
     }
 }
 
-/// Coordinators tell members in no order.
+/// Sorts members by id, because coordinators return them in arbitrary order.
 fn in_order(members: impl Iterator<Item = Member>) -> Vec<Member> {
     let mut members: Vec<Member> = members.collect();
     members.sort_by(|a, b| a.id.cmp(&b.id));

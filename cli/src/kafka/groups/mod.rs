@@ -1,7 +1,8 @@
-//! Groups: who coordinates them, what their coordinators know, and the changes that they take.
+//! Group administration: coordinator lookup, listing, describing and deleting.
 //!
-//! Everything about a group is asked of its coordinator; where that has moved or still loads, it is looked up and asked
-//! again until the command's time is up. Several groups of one coordinator share a request where its version allows.
+//! Requests about a group go to its coordinator. If the coordinator has moved or is still loading, the lookup and the
+//! request are retried until the command's deadline. Groups with the same coordinator share a request if the API
+//! version allows it.
 
 mod describe;
 mod offsets;
@@ -19,30 +20,29 @@ use kq::error::ErrorCode;
 use kq::types::NodeId;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The first version of FindCoordinator that takes several keys (KIP-699).
+/// First FindCoordinator version that accepts multiple keys (KIP-699).
 const FIND_BATCH_FROM: i16 = 4;
-/// The kind of key that is a group.
+/// The FindCoordinator key type for groups.
 const KEY_OF_A_GROUP: i8 = 0;
 
 /// A group as its coordinator lists it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Listed {
-    /// Its id.
+    /// The group id.
     pub group: String,
-    /// `Classic`, `Consumer`, `Share`, `Streams`; empty from brokers that do not tell.
+    /// `Classic`, `Consumer`, `Share` or `Streams`. Empty if the broker does not report it.
     pub kind: String,
     /// `consumer`, `connect`; empty for groups that only commit offsets.
     pub protocol: String,
-    /// `Stable`, `Empty`, …; empty from brokers that do not tell.
+    /// `Stable`, `Empty`, … Empty if the broker does not report it.
     pub state: String,
-    /// Who coordinates it.
     pub coordinator: NodeId,
 }
 
-/// What one broker says of each group that it was asked about.
+/// Per-group results from one broker.
 type Told<T> = Vec<(String, Result<T, Trouble>)>;
 
-/// Why a coordinator has no answer.
+/// An error code and optional message for one group.
 #[derive(Clone, Debug)]
 struct Trouble {
     code: ErrorCode,
@@ -56,25 +56,25 @@ impl From<ErrorCode> for Trouble {
 }
 
 impl Trouble {
-    /// Whether to look the coordinator up again and ask once more.
+    /// Whether to look up the coordinator again and retry.
     fn passes(&self) -> bool {
         self.code == ErrorCode::NotCoordinator || verdict(self.code) == Verdict::Again
     }
 }
 
-/// Brokers write the type of a group small, Kafka's tools with a capital.
+/// Brokers report the group type in lower case, but Kafka's tools capitalize it.
 fn capital(word: &str) -> String {
     let mut letters = word.chars();
     letters.next().map_or_else(String::new, |first| first.to_uppercase().chain(letters).collect())
 }
 
-/// Turns a code into words for the user, with what to do next.
+/// Converts a group error code to a failure with a message and a hint.
 pub fn explain(code: ErrorCode, what: impl std::fmt::Display, words: Option<&str>) -> Failure {
     let own = match code {
         ErrorCode::GroupIdNotFound => Some("there is no such group"),
         ErrorCode::NonEmptyGroup => Some("the group has members"),
-        ErrorCode::GroupSubscribedToTopic => Some("the group reads the topic"),
-        ErrorCode::UnknownMemberId | ErrorCode::IllegalGeneration => Some("the group has members by now"),
+        ErrorCode::GroupSubscribedToTopic => Some("the group is subscribed to the topic"),
+        ErrorCode::UnknownMemberId | ErrorCode::IllegalGeneration => Some("a member has joined the group"),
         ErrorCode::UnknownTopicOrPartition => Some("there is no such topic or partition"),
         ErrorCode::InvalidGroupId => Some("not a valid group id"),
         _ => None,
@@ -82,22 +82,22 @@ pub fn explain(code: ErrorCode, what: impl std::fmt::Display, words: Option<&str
     let own = own.map(|own| format!("{own} ({})", code.name()));
     let failure = Failure::answered(code, what, own.as_deref().or(words));
     match code {
-        ErrorCode::GroupIdNotFound => failure.hint("`kq group list` shows what exists"),
+        ErrorCode::GroupIdNotFound => failure.hint("run `kq group list` to see the existing groups"),
         ErrorCode::NonEmptyGroup | ErrorCode::UnknownMemberId | ErrorCode::IllegalGeneration => {
-            failure.hint("stop its members first; `kq group describe --members` shows them")
+            failure.hint("stop the group's consumers first; `kq group describe --members` lists them")
         }
         ErrorCode::GroupSubscribedToTopic => {
-            failure.hint("stop its members first, or let them subscribe to something else")
+            failure.hint("stop the group's consumers first, or unsubscribe them from the topic")
         }
         _ => failure,
     }
 }
 
 impl Kafka {
-    /// The coordinator of each group; a group's own error stands in its place.
+    /// Looks up the coordinator of each group. Errors are returned per group.
     ///
     /// # Errors
-    /// When nobody can be asked.
+    /// If no broker is reachable.
     fn coordinators(&mut self, groups: &[String]) -> Result<BTreeMap<String, Result<NodeId, Trouble>>, Failure> {
         let version = self.link(To::Any)?.connection().version_of::<FindCoordinator>().unwrap_or(0);
         let batch = if version >= FIND_BATCH_FROM { groups.len().max(1) } else { 1 };
@@ -127,17 +127,17 @@ impl Kafka {
         Ok(found)
     }
 
-    /// The coordinator of one group, waited for until the command's time is up.
+    /// Looks up one group's coordinator, retrying until the command's deadline.
     ///
     /// # Errors
-    /// When there is none by then, or nobody can be asked.
+    /// If there is no coordinator by then, or no broker is reachable.
     pub fn coordinator(&mut self, group: &str) -> Result<NodeId, Failure> {
         let groups = [group.to_string()];
         let found = self.at_coordinators(&groups, |_, id, groups| Ok(vec![(groups[0].clone(), Ok(id))]))?;
         found.into_values().next().unwrap_or_else(|| Err(explain(ErrorCode::CoordinatorNotAvailable, group, None)))
     }
 
-    /// Asks the coordinator of each group, as `ask` does for those of one broker; again where that passes.
+    /// Calls `ask` once per coordinator with that coordinator's groups, and retries the groups with retriable errors.
     fn at_coordinators<T>(
         &mut self,
         groups: &[String],
@@ -171,7 +171,7 @@ impl Kafka {
                         done.insert(group.clone(), Err(explain(trouble.code, what, trouble.words.as_deref())));
                     }
                     None => {
-                        let what = format!("group {group}: the broker did not answer for it");
+                        let what = format!("group {group}: missing from the broker's response");
                         done.insert(group.clone(), Err(Failure::new("BAD_ANSWER", what)));
                     }
                 }
@@ -190,10 +190,10 @@ impl Kafka {
         Ok(done)
     }
 
-    /// All groups of the cluster, by id: of these states and types (any case), where any are given.
+    /// Lists the cluster's groups, sorted by id. Non-empty `states` and `kinds` filter them, ignoring case.
     ///
     /// # Errors
-    /// When a broker cannot be asked.
+    /// If a broker is unreachable.
     pub fn list_groups(&mut self, states: &[String], kinds: &[String]) -> Result<Vec<Listed>, Failure> {
         self.refresh::<&str>(&[])?;
         let brokers: Vec<NodeId> = self.cluster.brokers.keys().copied().collect();
@@ -223,7 +223,7 @@ impl Kafka {
                 }
             }
         }
-        // Brokers that do not know a filter ignore it.
+        // Filter again here, because older brokers ignore the filters.
         let fits = |wanted: &[String], is: &str| {
             wanted.is_empty() || is.is_empty() || wanted.iter().any(|wanted| wanted.eq_ignore_ascii_case(is))
         };
@@ -235,7 +235,7 @@ impl Kafka {
     /// Deletes groups that have no members.
     ///
     /// # Errors
-    /// When a coordinator cannot be asked. A group's own failure stands in its place.
+    /// If a coordinator is unreachable. Other errors are returned per group.
     pub fn delete_groups(&mut self, groups: &[String]) -> Result<BTreeMap<String, Result<(), Failure>>, Failure> {
         self.at_coordinators(groups, |kafka, id, groups| {
             let groups_names = groups.iter().map(|group| group.as_str().into()).collect();

@@ -1,4 +1,4 @@
-//! Committed offsets: read, written and deleted from outside of the group.
+//! Fetches, commits and deletes a group's offsets as an admin client.
 
 use super::{Kafka, Told, Trouble};
 use crate::failure::Failure;
@@ -18,37 +18,36 @@ use kq::error::ErrorCode;
 use kq::types::NodeId;
 use std::collections::BTreeMap;
 
-/// The first version of OffsetFetch that takes several groups (KIP-709).
+/// First OffsetFetch version that accepts multiple groups (KIP-709).
 const FETCH_BATCH_FROM: i16 = 8;
-/// What is committed beside an offset when there is nothing to say.
 const NO_METADATA: &str = "";
 
-/// What a group has committed for a partition.
+/// A committed offset.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Committed {
     /// The next offset to read.
     pub offset: i64,
-    /// The leader epoch of the record before it; -1 when it was not told.
+    /// Leader epoch of the preceding record, or -1 if unknown.
     pub leader_epoch: i32,
-    /// What the client wrote beside it.
+    /// Metadata that the client committed with the offset.
     pub metadata: String,
 }
 
 impl Committed {
-    /// An offset with nothing beside it.
+    /// Creates an offset without a leader epoch or metadata.
     pub fn at(offset: i64) -> Committed {
         Committed { offset, leader_epoch: -1, metadata: NO_METADATA.into() }
     }
 }
 
-/// What a group has committed, by partition.
+/// A group's committed offsets by partition.
 pub type Offsets = BTreeMap<TopicPartition, Committed>;
 
 impl Kafka {
-    /// Everything that each group has committed; a group that is not there has committed nothing.
+    /// Fetches all committed offsets of each group. An unknown group has none.
     ///
     /// # Errors
-    /// When a coordinator cannot be asked. A group's own failure stands in its place.
+    /// If a coordinator is unreachable. Other errors are returned per group.
     pub fn committed(&mut self, groups: &[String]) -> Result<BTreeMap<String, Result<Offsets, Failure>>, Failure> {
         self.at_coordinators(groups, |kafka, id, groups| {
             let version = kafka.link(To::Broker(id))?.connection().version_of::<OffsetFetch>().unwrap_or(0);
@@ -61,10 +60,10 @@ impl Kafka {
         })
     }
 
-    /// Commits for a group from outside, which it only takes while it has no members.
+    /// Commits offsets as an admin client. The coordinator accepts this only while the group has no members.
     ///
     /// # Errors
-    /// When the coordinator cannot be asked, or has no place for the group. A partition's own failure stands in its place.
+    /// If the coordinator is unreachable or unavailable. Other errors are returned per partition.
     pub fn commit(
         &mut self,
         group: &str,
@@ -83,10 +82,10 @@ impl Kafka {
         })
     }
 
-    /// Forgets what a group has committed for these partitions.
+    /// Deletes a group's committed offsets for these partitions.
     ///
     /// # Errors
-    /// When the coordinator cannot be asked, or refuses the group. A partition's own failure stands in its place.
+    /// If the coordinator is unreachable or returns a group-level error. Other errors are returned per partition.
     pub fn delete_offsets(
         &mut self,
         group: &str,
@@ -117,7 +116,7 @@ impl Kafka {
         })
     }
 
-    /// Asks one group's coordinator for something whose answer is a code for each partition.
+    /// Sends a request with per-partition error codes to one group's coordinator.
     fn at_one(
         &mut self,
         group: &str,
@@ -126,7 +125,7 @@ impl Kafka {
         let groups = [group.to_string()];
         let mut told = self.at_coordinators(&groups, |kafka, id, _| {
             let codes = ask(kafka, id)?.and_then(|codes| {
-                // The coordinator says of each partition that it is not the group's, or not ready.
+                // Coordinator errors are reported per partition. Treat them as group errors, so that they are retried.
                 let mut all = codes.iter().map(|(_, code)| ErrorCode::from_code(*code));
                 match all.find(|code| is_the_coordinators(*code)) {
                     Some(code) => Err(code.into()),
@@ -148,7 +147,7 @@ impl Kafka {
     }
 }
 
-/// Offsets as OffsetCommit takes them, topic by topic.
+/// Groups offsets by topic for an OffsetCommit request.
 pub fn commit_topics(offsets: &Offsets) -> Vec<OffsetCommitRequestTopic<'_>> {
     let mut topics: Vec<OffsetCommitRequestTopic<'_>> = Vec::new();
     for ((topic, partition_index), committed) in offsets {
@@ -166,7 +165,7 @@ pub fn commit_topics(offsets: &Offsets) -> Vec<OffsetCommitRequestTopic<'_>> {
     topics
 }
 
-/// Codes that are the coordinator's, though they stand beside a partition.
+/// Whether a per-partition error code is really about the coordinator.
 fn is_the_coordinators(code: ErrorCode) -> bool {
     matches!(
         code,
@@ -203,7 +202,7 @@ fn fetch(kafka: &mut Kafka, id: NodeId, groups: &[String]) -> Result<Told<Offset
     Ok(response.groups.iter().map(|group| (group.group_id.to_string(), one(group))).collect())
 }
 
-/// The answer for one group, before version 8.
+/// Parses the single-group response of versions before 8.
 fn single(response: &OffsetFetchResponse<'_>) -> Result<Offsets, Trouble> {
     let mut offsets = Offsets::new();
     match ErrorCode::from_code(response.error_code) {
@@ -226,7 +225,7 @@ fn batched(p: &OffsetFetchResponsePartitions<'_>) -> Option<(i32, Committed)> {
     known(p.partition_index, p.error_code, p.committed_offset, p.committed_leader_epoch, p.metadata.as_deref())
 }
 
-/// A partition without a commit is told as offset -1.
+/// A partition without a committed offset is reported with offset -1.
 fn known(index: i32, code: i16, offset: i64, leader_epoch: i32, metadata: Option<&str>) -> Option<(i32, Committed)> {
     let committed = Committed { offset, leader_epoch, metadata: metadata.unwrap_or(NO_METADATA).to_string() };
     (ErrorCode::from_code(code).is_none() && offset >= 0).then_some((index, committed))
