@@ -1,4 +1,4 @@
-//! `kq audit`: what was done to hosts from here.
+//! `kq audit`: the history of runs that changed hosts from this machine.
 
 use crate::args::OutputArgs;
 use crate::failure::Failure;
@@ -8,14 +8,15 @@ use crate::ui::{Column, Ui, section};
 use clap::Subcommand;
 use serde_json::json;
 
-/// List the runs that changed hosts, or show one: its command, plan, and how each host went through it
+/// List the runs that changed hosts, or show one run's command, plan and per-host results
 #[derive(clap::Args, Debug)]
 #[command(
     args_conflicts_with_subcommands = true,
-    after_help = "Secrets are never written down.\n\nExamples:\n  kq audit\n  kq audit 20261217-3f2a\n  kq audit cleanup --retain-days 60"
+    after_help = "Secrets are never recorded.\n\nExamples:\n  kq audit\n  kq audit 20261217-3f2a\n  kq audit \
+         cleanup --retain-days 60"
 )]
 pub struct Args {
-    /// The run to show
+    /// Id of the run to show
     id: Option<String>,
     #[command(subcommand)]
     verb: Option<Verb>,
@@ -25,24 +26,24 @@ pub struct Args {
 
 #[derive(Subcommand, Debug)]
 enum Verb {
-    /// Forget old runs
+    /// Delete old runs from the history
     #[command(after_help = "Example:\n  kq audit cleanup --retain-days 60")]
     Cleanup {
-        /// Keep those of so many days
+        /// Keep runs from the last N days
         #[arg(long, value_name = "N", default_value_t = 60)]
         retain_days: u32,
     },
 }
 
 const RUNS: &[Column<Run>] = &[
-    Column::new("run", "string: its name", |r| json!(r.began.id)),
-    Column::new("began", "string: when, in UTC", |r| json!(format_time(r.began.at_ms))),
+    Column::new("run", "string: run id", |r| json!(r.began.id)),
+    Column::new("began", "string: start time in UTC", |r| json!(format_time(r.began.at_ms))),
     Column::new("who", "string: user and machine", |r| json!(r.began.who)),
     Column::new("result", "string: done, failed, running, or broken off", |r| json!(r.result())),
-    Column::new("what", "string: the plan's title", |r| json!(r.began.title)),
-    Column::wide("command", "list of strings: the words after kq", |r| json!(r.began.argv)),
-    Column::wide("directory", "string: where it was typed", |r| json!(r.began.directory)),
-    Column::wide("why", "string or null: why it failed", |r| {
+    Column::new("what", "string: title of the plan", |r| json!(r.began.title)),
+    Column::wide("command", "list of strings: command-line arguments", |r| json!(r.began.argv)),
+    Column::wide("directory", "string: working directory", |r| json!(r.began.directory)),
+    Column::wide("why", "string or null: error message if the run failed", |r| {
         json!(r.ended.as_ref().and_then(|(_, failure)| failure.as_ref()).map(|failure| &failure.message))
     }),
 ];
@@ -53,16 +54,16 @@ struct Planned {
 }
 
 const PLAN: &[Column<Planned>] = &[
-    Column::new("step", "string: what was to be done", |p| json!(p.step)),
-    Column::new("hosts", "list of strings: where", |p| json!(p.hosts)),
+    Column::new("step", "string: step name", |p| json!(p.step)),
+    Column::new("hosts", "list of strings: hosts the step applies to", |p| json!(p.hosts)),
 ];
 
 const OUTCOMES: &[Column<Outcome>] = &[
-    Column::new("step", "string: what was to be done", |o| json!(o.step)),
-    Column::new("host", "string: its name for ssh", |o| json!(o.host)),
+    Column::new("step", "string: step name", |o| json!(o.step)),
+    Column::new("host", "string: ssh host name", |o| json!(o.host)),
     Column::new("result", "string: done, already, or failed", |o| json!(o.result)),
-    Column::new("took_ms", "integer: milliseconds", |o| json!(o.took_ms)),
-    Column::new("detail", "string: what came of it", |o| json!(o.detail)),
+    Column::new("took_ms", "integer: duration in milliseconds", |o| json!(o.took_ms)),
+    Column::new("detail", "string: details of the result", |o| json!(o.detail)),
 ];
 
 pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
@@ -70,7 +71,7 @@ pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
         let oldest = now_ms() - i64::from(retain_days) * 86_400_000;
         let old: Vec<Run> = Run::all().into_iter().filter(|run| run.began.at_ms < oldest).collect();
         old.iter().try_for_each(Run::forget)?;
-        ui.note(format!("{} runs forgotten", old.len()));
+        ui.note(format!("{} runs deleted", old.len()));
         return Ok(());
     }
     let Some(id) = &args.id else {

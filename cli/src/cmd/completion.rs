@@ -1,4 +1,4 @@
-//! `kq completion`, and what else is made from the command tree: man pages, JSON.
+//! `kq completion` and the other output generated from the command tree: man pages and JSON help.
 
 use crate::failure::Failure;
 use crate::ui::Ui;
@@ -7,7 +7,7 @@ use clap_complete::Shell;
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
 
-/// Print a shell's completion script
+/// Print a shell completion script
 #[derive(clap::Args, Debug)]
 #[command(
     after_help = "Examples:\n  source <(kq completion bash)\n  kq completion zsh > ~/.zfunc/_kq\n  kq completion fish > ~/.config/fish/completions/kq.fish"
@@ -18,14 +18,14 @@ pub struct Args {
     shell: Shell,
 }
 
-/// Write completions and man pages into a directory
+/// Write completion scripts and man pages to a directory
 #[derive(clap::Args, Debug)]
 pub struct GenerateArgs {
-    /// Where to
+    /// Output directory
     dir: PathBuf,
 }
 
-/// The command as JSON: name, about, flags, subcommands; hidden ones left out.
+/// Converts a command to JSON: name, about, flags and subcommands. Hidden items are omitted.
 pub fn to_json(command: &Command) -> Value {
     let flags: Vec<Value> = command.get_arguments().filter(|arg| !arg.is_hide_set()).map(flag).collect();
     let commands: Vec<Value> =
@@ -51,7 +51,7 @@ fn flag(arg: &clap::Arg) -> Value {
     })
 }
 
-/// Prints the tree below the words on the command line that name commands.
+/// Prints the JSON help of the subcommand that `words` names.
 pub fn help_json(ui: &mut Ui, mut command: Command, words: &[String]) -> Result<(), Failure> {
     command.build();
     let mut at = &command;
@@ -69,7 +69,7 @@ pub fn run(ui: &mut Ui, mut command: Command, args: &Args) -> Result<(), Failure
     ui.bytes(&script)
 }
 
-/// Every generated file: its path under the directory, and its content.
+/// Returns the relative path and content of every generated file.
 pub fn files(command: &Command) -> std::io::Result<Vec<(PathBuf, Vec<u8>)>> {
     let mut files = Vec::new();
     for (shell, name) in

@@ -1,4 +1,5 @@
-//! `kq dist`, also `kq xsync`: files and folders to all hosts; without any, the release and each host's configuration.
+//! `kq dist` (alias `kq xsync`): copies paths to all hosts. Without paths, copies the release and each host's
+//! configuration.
 
 use crate::agent::service::{CONFIG_MODE, Own, Place, State};
 use crate::args::OutputArgs;
@@ -17,16 +18,17 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-/// Copy files and folders to the same place on all hosts; without any, the active release and each host's configuration
+/// Copy files and directories to the same path on all hosts; without paths, copy the active release and each host's
+/// configuration
 #[derive(clap::Args, Debug)]
 #[command(
     alias = "xsync",
-    after_help = "Only what differs in size or time is copied, and of a big file only the blocks that changed. Each file is replaced whole \
-or not at all; permissions, symlinks and times are kept. Brokers' data directories, here and on the hosts, are never copied, \
-overwritten or deleted. Hosts need nothing but sshd. Without paths, hosts get \
-DIR/releases/VERSION, DIR/current and DIR/config/server.properties, with DIR from `deploy_dir` in cluster.toml.
+    after_help = "Only files that differ in size or modification time are copied, and for large files only the changed blocks. Each file is \
+replaced atomically; permissions, symlinks and times are preserved. Broker data directories, local or remote, are never copied, \
+overwritten or deleted. The hosts only need sshd. Without paths, the hosts receive \
+DIR/releases/VERSION, DIR/current and DIR/config/server.properties, where DIR is `deploy_dir` in cluster.toml.
 
-Exit codes: 0 hosts are as here, 1 something could not be copied, 2 wrong usage, 4 a host cannot be reached.
+Exit codes: 0 the hosts are in sync, 1 something could not be copied, 2 usage error, 4 a host is unreachable.
 
 Examples:
   kq dist
@@ -35,37 +37,38 @@ Examples:
   kq dist --diff -N kq2 /etc/sysctl.d/kq.conf"
 )]
 pub struct Args {
-    /// Files and folders here
+    /// Local files and directories to copy
     #[arg(value_name = "PATH")]
     paths: Vec<PathBuf>,
-    /// Put them into this folder on hosts, not where they are here
+    /// Copy into this directory on the hosts instead of the same path
     #[arg(long, value_name = "DIR", requires = "paths")]
     to: Option<PathBuf>,
-    /// Neither copy nor delete what matches: a name at any depth (*.tmp), or a path below the copied folder (config/local.*)
+    /// Do not copy or delete matching files: a name at any depth (*.tmp), or a path inside the copied directory
+    /// (config/local.*)
     #[arg(long, value_name = "PATTERN", requires = "paths")]
     exclude_path: Vec<String>,
-    /// Compare contents, not sizes and times
+    /// Compare file contents instead of sizes and times
     #[arg(long)]
     checksum: bool,
-    /// Remove from the folders on hosts what is not in them here
+    /// Delete files in the remote directories that do not exist locally
     #[arg(long)]
     delete: bool,
-    /// Say what would be done; change nothing
+    /// Show what would be copied without changing anything
     #[arg(long)]
     dry_run: bool,
-    /// Show how text files on hosts differ
+    /// Show a diff of the text files that differ on the hosts
     #[arg(long)]
     diff: bool,
-    /// Send so many bytes in a second at most, to all hosts together: 500K, 20M (K is 1024)
+    /// Limit the total bytes per second sent to all hosts: 500K, 20M (K is 1024)
     #[arg(long, value_name = "RATE", value_parser = parse_rate)]
     bwlimit: Option<u64>,
-    /// This release, not the active one
+    /// Copy this release instead of the active one
     #[arg(long, value_name = "VERSION", conflicts_with_all = ["paths", "config_only"])]
     release: Option<String>,
-    /// Only the configuration
+    /// Copy only the configuration
     #[arg(long, conflicts_with = "paths")]
     config_only: bool,
-    /// Where releases are on this machine [env: KQ_HOME] [default: /opt/kq for root, else ~/.local/share/kq]
+    /// Local installation directory [env: KQ_HOME] [default: /opt/kq for root, else ~/.local/share/kq]
     #[arg(long, value_name = "DIR", conflicts_with = "paths")]
     dir: Option<PathBuf>,
     #[command(flatten)]
@@ -74,7 +77,7 @@ pub struct Args {
     pub output: OutputArgs,
 }
 
-/// What the journal calls it.
+/// Step name in the journal.
 const STEP: &str = "Copy";
 
 struct Row {
@@ -84,23 +87,23 @@ struct Row {
 }
 
 const COLUMNS: &[Column<Row>] = &[
-    Column::new("host", "string: its name for ssh", |r| json!(r.host)),
-    Column::new("changed", "integer: files, links and folders that are as here now", |r| json!(r.outcome.changed)),
-    Column::new("unchanged", "integer: those that were already", |r| json!(r.outcome.unchanged)),
-    Column::new("deleted", "integer: removed there, a folder counts as one", |r| json!(r.outcome.deleted)),
-    Column::new("failed", "integer: those that are not as here", |r| json!(r.outcome.failed)),
-    Column::new("sent_bytes", "integer: of their contents, after compression", |r| json!(r.outcome.sent_bytes)),
-    Column::new("seconds", "number: from the first word to the last", |r| {
+    Column::new("host", "string: ssh host name", |r| json!(r.host)),
+    Column::new("changed", "integer: files, links and directories updated", |r| json!(r.outcome.changed)),
+    Column::new("unchanged", "integer: entries that were already up to date", |r| json!(r.outcome.unchanged)),
+    Column::new("deleted", "integer: entries deleted; a directory counts as one", |r| json!(r.outcome.deleted)),
+    Column::new("failed", "integer: entries that could not be updated", |r| json!(r.outcome.failed)),
+    Column::new("sent_bytes", "integer: content bytes sent, after compression", |r| json!(r.outcome.sent_bytes)),
+    Column::new("seconds", "number: total time for this host", |r| {
         json!((r.took.as_secs_f64() * 100.0).round() / 100.0)
     }),
 ];
 
-/// What goes to hosts.
+/// The content to distribute.
 struct Cargo {
     items: Vec<Item>,
-    /// Each host's configuration, and the release to switch to.
+    /// The topology that generates each host's configuration, and the release to switch to.
     cluster: Option<(Topology, Option<Version>)>,
-    /// Somebody has named the release: it may take the place of another one that runs.
+    /// The release was chosen explicitly, so it may replace a different running release.
     is_named: bool,
 }
 
@@ -112,7 +115,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         true => args.cluster()?,
         false => (Cargo { items: args.items()?, cluster: None, is_named: true }, args.hosts.targets()?),
     };
-    // What is the cluster's is changed by one operator at a time, and written down.
+    // Changes to the cluster's own files take the cluster lock and are recorded in the journal.
     let record = match &cargo.cluster {
         Some((cluster, version)) if !args.dry_run => {
             let what = version.as_ref().map_or("the configuration".to_owned(), |version| format!("release {version}"));
@@ -142,7 +145,7 @@ fn copy(ui: &mut Ui, args: &Args, cargo: &Cargo, targets: &[Target], record: Opt
     let (progress, ended) = (ui.transfer("Copying", 0), AtomicBool::new(false));
     let answers = std::thread::scope(|scope| {
         scope.spawn(|| {
-            // Looked at while hosts are being connected.
+            // Scan the local files while the connections are being set up.
             let source = source.get_or_init(|| Source::scan(&cargo.items, &excludes, &options, targets.len()));
             while let (Ok(source), false) = (source, ended.load(Ordering::Relaxed)) {
                 progress.at(source.passed.load(Ordering::Relaxed));
@@ -159,7 +162,7 @@ fn copy(ui: &mut Ui, args: &Args, cargo: &Cargo, targets: &[Target], record: Opt
                     (agent, Some(place), record.map(|record| record.lock(&host, cluster)).transpose()?)
                 }
             };
-            // Its failure is the same for all hosts, and told once.
+            // A scan failure affects all hosts, so it is reported once, below.
             let Ok(source) = source.wait() else { return Ok(None) };
             let outcome = cargo.deliver(&mut agent, source, target, place, &options);
             if let Some(record) = record {
@@ -172,7 +175,7 @@ fn copy(ui: &mut Ui, args: &Args, cargo: &Cargo, targets: &[Target], record: Opt
         answers
     });
     drop(progress);
-    let source = source.into_inner().expect("the thread above has filled it")?;
+    let source = source.into_inner().expect("the scan thread has finished")?;
     let (mut rows, mut failures) = (Vec::new(), Vec::new());
     for answer in answers {
         match answer {
@@ -191,10 +194,10 @@ fn copy(ui: &mut Ui, args: &Args, cargo: &Cargo, targets: &[Target], record: Opt
     }
     if !source.special.is_empty() {
         let (first, count) = (source.special[0].display(), source.special.len());
-        ui.warn(format!("left out {count} that are no files (pipes, sockets, devices), as {first}"));
+        ui.warn(format!("skipped {count} special files (pipes, sockets, devices), such as {first}"));
     }
     if args.delete && !source.complete {
-        ui.warn("nothing was deleted, as not all that is here could be seen");
+        ui.warn("nothing was deleted, because some local files could not be read");
     }
     let troubles = source.troubles();
     troubles.iter().for_each(|trouble| ui.error(trouble));
@@ -202,15 +205,15 @@ fn copy(ui: &mut Ui, args: &Args, cargo: &Cargo, targets: &[Target], record: Opt
     Failure::of_hosts(ui, failures, targets.len())?;
     match troubles.len() {
         0 => Ok(()),
-        count => Err(Failure::new("FILE", format!("{count} could not be read here; everything else was copied"))),
+        count => Err(Failure::new("FILE", format!("{count} local path(s) could not be read; everything else was copied"))),
     }
 }
 
 fn node<'a>(topology: &'a Topology, target: &Target) -> &'a Node {
-    topology.node(&target.host).expect("a target of the topology")
+    topology.node(&target.host).expect("targets come from the topology")
 }
 
-/// What was done to which path, where that was asked for.
+/// Prints the per-path changes and diffs, if requested.
 fn tell(ui: &mut Ui, args: &Args, rows: &[Row]) -> Result<(), Failure> {
     for Row { host, outcome, .. } in rows {
         for path in &outcome.paths {
@@ -224,8 +227,8 @@ fn tell(ui: &mut Ui, args: &Args, rows: &[Row]) -> Result<(), Failure> {
 }
 
 impl Args {
-    /// The paths here, each with its place there. As `xsync` always did, folders above a path are told by their real
-    /// names, and the last part by the name it has.
+    /// Maps each local path to its destination. Like the classic `xsync` script, it resolves symlinks in the parent
+    /// directories but not in the last component.
     fn items(&self) -> Result<Vec<Item>, Failure> {
         let mut items: Vec<Item> = Vec::new();
         for path in &self.paths {
@@ -233,7 +236,7 @@ impl Args {
                 |error: std::io::Error| Failure::usage(format!("{} cannot be copied", path.display())).because(error);
             fs::symlink_metadata(path).map_err(wrong)?;
             let from = match path.file_name() {
-                // `.`, `..` and what ends with them have no name of their own.
+                // `.`, `..` and paths that end in them have no file name.
                 None => fs::canonicalize(path).map_err(wrong)?,
                 Some(name) => {
                     let above = path.parent().filter(|above| !above.as_os_str().is_empty()).unwrap_or(Path::new("."));
@@ -241,12 +244,12 @@ impl Args {
                 }
             };
             let Some(name) = from.file_name() else {
-                return Err(Failure::usage("the whole of / cannot be copied").hint("name folders below it"));
+                return Err(Failure::usage("cannot copy the root directory").hint("specify directories under / instead"));
             };
             let to = self.to.as_ref().map_or_else(|| from.clone(), |to| to.join(name));
             if let Some(other) = items.iter().find(|item| item.to == to && item.from != from) {
                 let (one, two) = (other.from.display(), from.display());
-                return Err(Failure::usage(format!("{one} and {two} would both become {}", to.display())));
+                return Err(Failure::usage(format!("{one} and {two} would both be copied to {}", to.display())));
             }
             if !items.iter().any(|item| item.to == to) {
                 items.push(Item { from, to });
@@ -259,8 +262,8 @@ impl Args {
         let topology = self.hosts.topology()?;
         let targets = self.hosts.choose(Some(&topology))?;
         if let Some(stranger) = targets.iter().find(|target| target.id.is_none()) {
-            let message = format!("{} is no node of {}", stranger.host, topology.path.display());
-            return Err(Failure::usage(message).hint("name paths to copy, or write the node into the file"));
+            let message = format!("{} is not a node in {}", stranger.host, topology.path.display());
+            return Err(Failure::usage(message).hint("specify the paths to copy, or add the node to the topology file"));
         }
         if self.config_only {
             return Ok((Cargo { items: Vec::new(), cluster: Some((topology, None)), is_named: true }, targets));
@@ -270,7 +273,7 @@ impl Args {
         let is_named = named.is_some();
         let version = named.or_else(|| home.current()).ok_or_else(|| {
             Failure::new("NOT_INSTALLED", format!("no release is installed in {}", home.dir().display()))
-                .hint("`kq install` gets one; --config-only copies only the configuration")
+                .hint("run `kq install`, or use --config-only to copy only the configuration")
         })?;
         let from = home.find_installed(&version)?;
         let to = Home::at(&topology.global.deploy_dir).release(&version);
@@ -294,9 +297,9 @@ impl Cargo {
             let running = agent.ask(&State(place.clone()))?.running.and_then(|running| running.release);
             if let Some(other) = running.filter(|other| *other != version.to_string()) {
                 let message =
-                    format!("kqd {other} runs there, and {version}, which is in use here, would take its place");
+                    format!("the host runs kqd {other}, which would be replaced by the active local release {version}");
                 return Err(Failure { kind: Kind::Preflight, ..Failure::new("RUNNING", message) }
-                    .hint(format!("`kq install --use {other}` first; or `--release {version}`, if that is meant")));
+                    .hint(format!("run `kq install --use {other}` first, or pass `--release {version}` to replace it")));
             }
         }
         let mut outcome = match version {
@@ -327,10 +330,10 @@ impl Cargo {
     }
 }
 
-/// Bytes in a second: `500K`, `20M`, `1G`, or a plain number.
+/// Parses a rate in bytes per second: `500K`, `20M`, `1G` or a plain number.
 fn parse_rate(text: &str) -> Result<u64, String> {
     let (number, unit) = text.split_at(text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len()));
-    let wrong = || format!("`{text}` is no rate: write 500K, 20M or 1G");
+    let wrong = || format!("`{text}` is not a valid rate: expected a value such as 500K, 20M or 1G");
     let factor = match unit.trim_end_matches("/s").trim_end_matches(['B', 'b']).trim_end_matches('i') {
         "" => 1u64,
         "k" | "K" => 1 << 10,

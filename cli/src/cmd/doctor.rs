@@ -1,4 +1,4 @@
-//! `kq doctor`: the path from this machine to the cluster, step by step.
+//! `kq doctor`: checks connectivity from this machine to the cluster, step by step.
 
 use crate::args::CommonArgs;
 use crate::cmd::Ctx;
@@ -17,7 +17,7 @@ use serde_json::json;
 use std::net::ToSocketAddrs;
 use std::time::{Duration, Instant};
 
-/// Check the path from here to the cluster: names, ports, protocol, advertised addresses, leaders
+/// Check connectivity to the cluster: DNS, ports, protocol, advertised addresses and leaders
 #[derive(clap::Args, Debug)]
 #[command(
     after_help = "Exit code 3 when a check fails.\n\nExamples:\n  kq doctor -b kq1:9092\n  kq doctor --topic demo      # writes one record and reads it back"
@@ -55,13 +55,13 @@ impl Outcome {
 }
 
 const COLUMNS: &[Column<Row>] = &[
-    Column::new("check", "string: what was looked at", |r| json!(r.check)),
+    Column::new("check", "string: name of the check", |r| json!(r.check)),
     Column::new("result", "string: Pass, Warn or Fail", |r| json!(r.result.name())),
-    Column::new("value", "string: what was found", |r| json!(r.value)),
-    Column::new("fix", "string or null: what to do", |r| json!(r.fix)),
+    Column::new("value", "string: observed value", |r| json!(r.value)),
+    Column::new("fix", "string or null: suggested fix", |r| json!(r.fix)),
 ];
 
-/// The keys without which nothing can be produced or consumed.
+/// API keys required to produce and consume.
 const NEEDED: &[i16] = &[0, 1, 2, 3, 18];
 
 #[derive(Default)]
@@ -82,7 +82,7 @@ impl Report {
         self.rows.push(Row { check: check.into(), result: Outcome::Fail, value: value.into(), fix: Some(fix.into()) });
     }
 
-    /// A failure as a row: its message and causes, and its hint as the fix.
+    /// Adds a failed check whose value is the failure's message and causes.
     fn failure(&mut self, check: impl Into<String>, failure: &Failure, fix: &str) {
         let value = std::iter::once(&failure.message).chain(&failure.causes).cloned().collect::<Vec<_>>().join(": ");
         self.fail(check, value, fix);
@@ -112,7 +112,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     }
 }
 
-/// Names, ports, and the protocol of each bootstrap server; true when one can be used.
+/// Checks DNS, port and protocol of each bootstrap server. Returns true if at least one is usable.
 fn seeds(report: &mut Report, kafka: &Kafka, ui: &Ui) -> bool {
     let mut usable = false;
     for (host, port) in kafka.settings().seeds.clone() {
@@ -134,7 +134,7 @@ fn seeds(report: &mut Report, kafka: &Kafka, ui: &Ui) -> bool {
         let check = format!("connect {host}:{port}");
         match Link::open(&host, port, kafka.settings(), ui.loudness(), kafka.deadline()) {
             Ok(link) => {
-                report.pass(check, format!("{:.1?}, speaks Kafka", began.elapsed()));
+                report.pass(check, format!("{:.1?}, Kafka protocol", began.elapsed()));
                 let versions = link.connection().versions().cloned().unwrap_or_default();
                 let missing: Vec<&str> = NEEDED
                     .iter()
@@ -146,7 +146,7 @@ fn seeds(report: &mut Report, kafka: &Kafka, ui: &Ui) -> bool {
                 } else {
                     report.fail(
                         "protocol",
-                        format!("without {}", missing.join(", ")),
+                        format!("missing {}", missing.join(", ")),
                         "connect to a broker, not to a controller",
                     );
                 }
@@ -155,9 +155,9 @@ fn seeds(report: &mut Report, kafka: &Kafka, ui: &Ui) -> bool {
             Err(failure) => {
                 let fix = match failure.code.as_str() {
                     "UNREACHABLE" => "start the broker, or correct the port; see listeners in its configuration",
-                    "TIMED_OUT" => "open the port in the firewall between here and there",
-                    "DISCONNECTED" => "the port may want TLS or SASL: use a PLAINTEXT listener",
-                    _ => "the port does not speak Kafka: correct the address",
+                    "TIMED_OUT" => "open the port in any firewall between this machine and the broker",
+                    "DISCONNECTED" => "the port may require TLS or SASL: use a PLAINTEXT listener",
+                    _ => "the port does not use the Kafka protocol: correct the address",
                 };
                 report.failure(check, &failure, fix);
             }
@@ -168,7 +168,7 @@ fn seeds(report: &mut Report, kafka: &Kafka, ui: &Ui) -> bool {
 
 fn cluster(report: &mut Report, kafka: &mut Kafka, topic: Option<&str>) {
     if let Err(failure) = kafka.refresh_all() {
-        report.failure("metadata", &failure, "the broker's log says why");
+        report.failure("metadata", &failure, "check the broker's log");
         return;
     }
     let id = kafka.cluster.id.clone().unwrap_or_else(|| "unknown".into());
@@ -191,7 +191,7 @@ fn cluster(report: &mut Report, kafka: &mut Kafka, topic: Option<&str>) {
                 report.pass(format!("round trip {topic}"), format!("offset {offset}, {:.1?}", began.elapsed()))
             }
             Err(failure) => {
-                let fix = failure.hint.clone().unwrap_or_else(|| "the broker's log says why".into());
+                let fix = failure.hint.clone().unwrap_or_else(|| "check the broker's log".into());
                 report.failure(format!("round trip {topic}"), &failure, &fix);
             }
         }
@@ -208,10 +208,10 @@ fn leaders(report: &mut Report, kafka: &mut Kafka) {
         report.fail(
             "partitions",
             value,
-            "`kq topic describe --unavailable` names them; start the brokers that have them",
+            "list them with `kq topic describe --unavailable`, then start the brokers that host them",
         );
     } else if behind > 0 {
-        report.warn("partitions", value, "`kq topic describe --under-replicated` names them");
+        report.warn("partitions", value, "list them with `kq topic describe --under-replicated`");
     } else {
         report.pass("partitions", value);
     }
@@ -247,12 +247,12 @@ pub fn round_trip(kafka: &mut Kafka, topic: &str) -> Result<i64, Failure> {
     let answer = link.receive::<Produce>(deadline)?;
     let response = answer.read()?;
     let result = response.responses.first().and_then(|topic| topic.partition_responses.first());
-    let result = result.ok_or_else(|| Failure::new("BAD_ANSWER", "the broker did not answer for the partition"))?;
+    let result = result.ok_or_else(|| Failure::new("BAD_ANSWER", "the broker's response does not include the partition"))?;
     let code = ErrorCode::from_code(result.error_code);
     if !code.is_none() {
         return Err(Failure::answered(
             code,
-            format!("topic {topic}: the record was refused"),
+            format!("topic {topic}: the record was rejected"),
             result.error_message.as_deref(),
         ));
     }
@@ -284,5 +284,5 @@ pub fn round_trip(kafka: &mut Kafka, topic: &str) -> Result<i64, Failure> {
             return Ok(offset);
         }
     }
-    Err(Failure::timed_out(format!("topic {topic}: the record at offset {offset} did not come back")))
+    Err(Failure::timed_out(format!("topic {topic}: the record at offset {offset} could not be read back")))
 }

@@ -1,4 +1,4 @@
-//! `kq feature`: what the whole cluster can do, and since which level.
+//! `kq feature`: cluster-wide feature levels.
 
 use super::{Ctx, perform};
 use crate::args::{ChangeArgs, CommonArgs, key_value};
@@ -11,7 +11,7 @@ use kq::api::update_features::{FeatureUpdateKey, UpdateFeatures, UpdateFeaturesR
 use kq::error::ErrorCode;
 use serde_json::json;
 
-/// What to do with features.
+/// Subcommands of `kq feature`.
 #[derive(Subcommand, Debug)]
 pub enum Verb {
     #[command(alias = "describe")]
@@ -20,7 +20,7 @@ pub enum Verb {
     Downgrade(DowngradeArgs),
 }
 
-/// Show each feature's level, and which levels the broker knows
+/// Show each feature's current level and the levels the broker supports
 #[derive(clap::Args, Debug)]
 #[command(after_help = "Example:\n  kq feature list")]
 pub struct ListArgs {
@@ -28,23 +28,25 @@ pub struct ListArgs {
     pub common: CommonArgs,
 }
 
-/// Raise features to a level that every broker knows; without names all of them, as far as it goes
+/// Raise feature levels; without arguments, raise every feature to its highest supported level
 #[derive(clap::Args, Debug)]
 #[command(
-    after_help = "After an upgrade of all brokers this switches on what is new. All changes are made, or none.\n\nExamples:\n  kq feature upgrade\n  kq feature upgrade group.version=1 --dry-run"
+    after_help = "Run this after upgrading all brokers to enable new features. Every broker must support the new \
+         level. Either all changes are applied or none.\n\nExamples:\n  kq feature upgrade\n  kq feature upgrade \
+         group.version=1 --dry-run"
 )]
 pub struct UpgradeArgs {
     /// Features and their new levels
     #[arg(value_name = "NAME=LEVEL")]
     updates: Vec<String>,
-    /// Let the cluster check it; change nothing
+    /// Validate the change on the cluster without applying it
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
     pub common: CommonArgs,
 }
 
-/// Lower features; level 0 switches one off
+/// Lower feature levels; level 0 disables a feature
 #[derive(clap::Args, Debug)]
 #[command(after_help = "Example:\n  kq feature downgrade group.version=0")]
 pub struct DowngradeArgs {
@@ -58,7 +60,7 @@ pub struct DowngradeArgs {
 }
 
 impl Verb {
-    /// Runs it and returns the exit code.
+    /// Runs the subcommand and returns the exit code.
     pub fn run(self, ctx: &Ctx) -> u8 {
         match self {
             Verb::List(args) => perform("feature.list", args.common.settings(), |ui| list(ui, ctx, &args)),
@@ -78,10 +80,10 @@ struct Row {
 }
 
 const FEATURES: &[Column<Row>] = &[
-    Column::new("feature", "string: its name", |r| json!(r.name)),
-    Column::new("level", "integer: the cluster's level; 0 is off", |r| json!(r.level)),
-    Column::new("min", "integer: the lowest level that the broker knows", |r| json!(r.min)),
-    Column::new("max", "integer: the highest level that the broker knows", |r| json!(r.max)),
+    Column::new("feature", "string: feature name", |r| json!(r.name)),
+    Column::new("level", "integer: finalized level; 0 means disabled", |r| json!(r.level)),
+    Column::new("min", "integer: lowest level the broker supports", |r| json!(r.min)),
+    Column::new("max", "integer: highest level the broker supports", |r| json!(r.max)),
 ];
 
 struct Changed {
@@ -92,13 +94,13 @@ struct Changed {
 }
 
 const CHANGES: &[Column<Changed>] = &[
-    Column::new("feature", "string: its name", |r| json!(r.name)),
-    Column::new("before", "integer: the level that it had", |r| json!(r.before)),
-    Column::new("after", "integer: the level that it has now, or would have", |r| json!(r.after)),
+    Column::new("feature", "string: feature name", |r| json!(r.name)),
+    Column::new("before", "integer: old level", |r| json!(r.before)),
+    Column::new("after", "integer: new level", |r| json!(r.after)),
     Column::new("result", "string: changed, or valid (--dry-run)", |r| json!(r.result)),
 ];
 
-/// Kafka's numbers for the way that a level may go.
+/// Values of the `UpgradeType` field in UpdateFeatures.
 const UPGRADE: i8 = 1;
 const SAFE_DOWNGRADE: i8 = 2;
 
@@ -122,7 +124,7 @@ fn upgrade(ui: &mut Ui, ctx: &Ctx, args: &UpgradeArgs) -> Result<(), Failure> {
         updates => parse(updates)?,
     };
     if wanted.is_empty() && ui.is_for_people() {
-        ui.note("every feature has the highest level that the broker knows");
+        ui.note("every feature is already at the highest level the broker supports");
     }
     change(ui, &mut kafka, &features, wanted, UPGRADE, args.dry_run)
 }
@@ -136,7 +138,7 @@ fn downgrade(ui: &mut Ui, ctx: &Ctx, args: &DowngradeArgs) -> Result<(), Failure
     let features = known(&mut kafka)?;
     if !args.change.dry_run {
         let names: Vec<&str> = wanted.iter().map(|(name, _)| name.as_str()).collect();
-        args.change.confirm(ui, &format!("take {} back from the whole cluster?", names.join(", ")))?;
+        args.change.confirm(ui, &format!("downgrade {} for the whole cluster?", names.join(", ")))?;
         kafka.begin_anew();
     }
     change(ui, &mut kafka, &features, wanted, SAFE_DOWNGRADE, args.change.dry_run)
@@ -202,7 +204,7 @@ fn change(
             .chain(one_by_one)
             .find(|(code, _)| *code != 0);
         if let Some((code, words)) = refused {
-            return Err(Failure::answered(ErrorCode::from_code(code), "nothing is changed", words));
+            return Err(Failure::answered(ErrorCode::from_code(code), "no features were changed", words));
         }
     }
     let result = if dry_run { "valid" } else { "changed" };

@@ -1,4 +1,4 @@
-//! `kq install`: a release of kq onto this machine, from where `kq dist` and `kq cluster` take it to others.
+//! `kq install`: installs a release on this machine. `kq dist` and `kq cluster` copy it to other hosts from here.
 
 use super::releases::offered;
 use crate::args::OutputArgs;
@@ -9,14 +9,14 @@ use serde_json::json;
 use std::fs::File;
 use std::path::{Path, PathBuf};
 
-/// Install a release of kq: broker, tool, configuration, completions and man pages
+/// Install a kq release: broker, CLI, configuration, completions and man pages
 #[derive(clap::Args, Debug)]
 #[command(
-    after_help = "A release is installed when it is signed by a key that is trusted here (`kq release trust`) and every file is what \
-its manifest says; there is no way around that. It goes to DIR/releases/VERSION, whole or not at all. The first \
-release becomes the active one (DIR/current); later ones do with --use.
+    after_help = "A release is installed only if it is signed by a trusted key (`kq release trust`) and every file matches its \
+manifest. This check cannot be skipped. The release is installed atomically in DIR/releases/VERSION. The first \
+release becomes the active one (DIR/current); later ones only with --use.
 
-Exit codes: 0 it is there, 1 refused or failed, 2 wrong usage, 4 the mirror cannot be reached.
+Exit codes: 0 installed, 1 rejected or failed, 2 usage error, 4 the mirror is unreachable.
 
 Examples:
   kq install --from-file kq-0.4.0-x86_64-linux.tar.gz
@@ -24,22 +24,22 @@ Examples:
   kq install --mirror http://files.example.com/kq"
 )]
 pub struct Args {
-    /// Which release; `latest` is the newest that there is [default: latest]
+    /// Release to install; `latest` is the newest available [default: latest]
     #[arg(value_name = "VERSION")]
     version: Option<String>,
-    /// Take this archive
+    /// Install from this archive
     #[arg(long, value_name = "FILE", conflicts_with_all = ["mirror", "list"])]
     from_file: Option<PathBuf>,
-    /// Take it from this directory or web address; both have a SHA256SUMS [env: KQ_MIRROR]
+    /// Install from this directory or URL, which must have a SHA256SUMS file [env: KQ_MIRROR]
     #[arg(long, value_name = "DIR-or-URL")]
     mirror: Option<String>,
-    /// Where releases are on this machine [env: KQ_HOME] [default: /opt/kq for root, else ~/.local/share/kq]
+    /// Local installation directory [env: KQ_HOME] [default: /opt/kq for root, else ~/.local/share/kq]
     #[arg(long, value_name = "DIR")]
     dir: Option<PathBuf>,
-    /// Make it the active one
+    /// Make this release the active one
     #[arg(long = "use")]
     switch: bool,
-    /// Show what the mirror has; install nothing
+    /// List the releases on the mirror without installing
     #[arg(long)]
     list: bool,
     #[command(flatten)]
@@ -56,8 +56,8 @@ struct Row {
 const COLUMNS: &[Column<Row>] = &[
     Column::new("version", "string", |r| json!(r.version)),
     Column::new("result", "string: installed, already there, mended", |r| json!(r.result)),
-    Column::new("active", "boolean: what `current` leads to", |r| json!(r.active)),
-    Column::new("path", "string: its folder", |r| json!(r.path)),
+    Column::new("active", "boolean: whether `current` points to this release", |r| json!(r.active)),
+    Column::new("path", "string: directory of the release", |r| json!(r.path)),
 ];
 
 pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
@@ -93,7 +93,7 @@ pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
     };
     let row = Row { result, active: home.current().as_ref() == Some(&version), path: home.release(&version), version };
     if !row.active {
-        ui.note(format!("{} stays active; `kq install {} --use` changes that", active(&home), row.version));
+        ui.note(format!("{} is still the active release; to switch, run `kq install {} --use`", active(&home), row.version));
     }
     ui.rows(COLUMNS, &[row])
 }

@@ -1,8 +1,8 @@
-//! The command tree: one file a subcommand, a folder a noun. Each file has its `Args`, whose doc comments are the help,
-//! and `run(ui, ctx, args)`.
+//! The command tree, with one file per subcommand and one directory per command group. Each file defines `Args`, whose
+//! doc comments are the help text, and `run(ui, ctx, args)`.
 //!
-//! To add a command: a file with those two, a line in the enum below (or in its noun's `Verb`), a line in the match that
-//! runs it, and a line in `CONTENTS`, which a test holds against the enum.
+//! To add a command, create such a file, add a variant to the enum below (or to its group's `Verb`), add an arm to the
+//! match that runs it, and add a line to `CONTENTS`. A test checks `CONTENTS` against the enum.
 
 mod audit;
 mod bench;
@@ -48,8 +48,8 @@ use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 const CONTENTS: &str = "\
-Begin
-  playground        brokers to try things on, on this machine: `kq playground -n 3`; kill, restart
+Getting started
+  playground        run local test brokers: `kq playground -n 3`; kill, restart
 
 Topics and records
   topic             create, list, describe, alter, delete, trim, offsets, elect-leaders, move
@@ -59,46 +59,46 @@ Topics and records
 Groups
   group             list, describe, lag, seek, delete, delete-offsets, copy
 
-The cluster
-  cluster           from bare hosts to healthy, and all its life: `kq cluster deploy --start`
+Cluster
+  cluster           deploy, start, stop, upgrade and check a cluster: `kq cluster deploy --start`
   broker            list, describe, logdirs, decommission, api-versions
-  top               brokers, topics and groups, live: what comes in, who is behind
-  quorum            status, add, remove, transfer: who agrees on the metadata, and who leads
-  feature           list, upgrade, downgrade: what all brokers of a cluster can do
-  config            get, set, unset, diff: settings of topics, brokers and groups while they run
-  doctor            check the path from here to the cluster
-  dump-log          what stands in log segments, indexes and snapshots
-  bench             produce, consume, e2e; compare: against Apache Kafka; curves
+  top               live throughput and lag of brokers, topics and groups
+  quorum            status, add, remove, transfer: voters and leader of the metadata quorum
+  feature           list, upgrade, downgrade: cluster-wide feature levels
+  config            get, set, unset, diff: dynamic settings of topics, brokers and groups
+  doctor            check connectivity from this machine to the cluster
+  dump-log          print the contents of log segments, indexes and snapshots
+  bench             produce, consume, e2e; compare (with Apache Kafka); curves
 
-Hosts, over ssh
-  xcall             a command on all hosts at once: `kq xcall -- uptime`
-  dist              files and folders to the same place on all hosts, as xsync did
-  ps                where kqd runs: pid, version, uptime, memory, ports
-  logs              server.log of all hosts in one stream: `kq logs -f`
-  resume            go on with a run that was broken off
-  audit             what was done to hosts, by whom, and how it went
+Hosts (over ssh)
+  xcall             run a command on all hosts in parallel: `kq xcall -- uptime`
+  dist              copy files and directories to the same path on all hosts, like xsync
+  ps                list kqd processes: pid, version, uptime, memory, ports
+  logs              merge server.log from all hosts: `kq logs -f`
+  resume            continue an interrupted run
+  audit             show who changed which hosts, and the results
 
 Releases
-  install           a release onto this machine, verified: from a file, a folder, a web server
-  uninstall         off it again
-  releases          which are installed, which one is active; --remote: what there is
-  release           pack, key, trust: make releases, and say whose are installed
+  install           verify and install a release from a file, directory or web server
+  uninstall         remove a release from this machine
+  releases          list installed releases; --remote lists available ones
+  release           pack, key, trust: build releases and manage signing keys
 
-This tool
-  profile           named clusters, so that -b need not be typed
-  completion        for bash, zsh, fish, powershell
-  version           print it
+Client
+  profile           save named clusters, so that -b is not needed
+  completion        print completions for bash, zsh, fish, powershell
+  version           print the version
 
-Every command explains itself: `kq topic create --help`. Addresses come from -b, KQ_BOOTSTRAP_SERVER, or a profile.
-Exit codes: 0 done, 1 failed, 2 wrong usage, 3 check failed, 4 host unreachable, 5 failed on a host,
+Every command has help: `kq topic create --help`. Broker addresses come from -b, KQ_BOOTSTRAP_SERVER or a profile.
+Exit codes: 0 success, 1 failed, 2 usage error, 3 check failed, 4 host unreachable, 5 failed on a host,
 10 unhealthy or over a limit, 124 timed out, 130 interrupted.";
 
-/// A Kafka cluster's operator in one tool
+/// Command-line tool for operating Kafka clusters
 #[derive(Parser, Debug)]
 #[command(
     name = "kq",
     version,
-    about = "kq: operate kqd brokers, and any Kafka cluster",
+    about = "kq: operate kqd brokers and any Kafka cluster",
     after_help = CONTENTS,
     help_template = "{about}\n\n{usage-heading} {usage}{after-help}\n",
     disable_help_subcommand = true,
@@ -123,13 +123,13 @@ enum Command {
     #[command(alias = "consume")]
     ConsoleConsumer(Box<console_consumer::ConsumerArgs>),
     DumpLog(Box<dump_log::DumpArgs>),
-    /// List and describe groups, watch their lag, move their offsets
+    /// List and describe consumer groups, monitor their lag and reset their offsets
     #[command(alias = "groups", subcommand_required = true, arg_required_else_help = true)]
     Group {
         #[command(subcommand)]
         verb: group::Verb,
     },
-    /// Put a cluster on its hosts, start, stop, restart and watch it
+    /// Deploy, start, stop, restart and monitor a cluster
     #[command(subcommand_required = true, arg_required_else_help = true)]
     Cluster {
         #[command(subcommand)]
@@ -141,13 +141,13 @@ enum Command {
         #[command(subcommand)]
         verb: broker::Verb,
     },
-    /// Look at the metadata quorum, and change who votes in it
+    /// Show the metadata quorum and change its voters
     #[command(subcommand_required = true, arg_required_else_help = true)]
     Quorum {
         #[command(subcommand)]
         verb: quorum::Verb,
     },
-    /// See what the whole cluster can do, and change that
+    /// Show and change cluster-wide feature levels
     #[command(alias = "features", subcommand_required = true, arg_required_else_help = true)]
     Feature {
         #[command(subcommand)]
@@ -163,7 +163,7 @@ enum Command {
     Install(install::Args),
     Uninstall(uninstall::Args),
     Releases(releases::Args),
-    /// Make releases, and say whose are installed here
+    /// Build releases and manage trusted signing keys
     #[command(subcommand_required = true, arg_required_else_help = true)]
     Release {
         #[command(subcommand)]
@@ -177,13 +177,13 @@ enum Command {
     Top(Box<top::Args>),
     Logs(Box<logs::Args>),
     Doctor(doctor::Args),
-    /// Measure how fast a cluster takes and gives records
+    /// Measure a cluster's produce and consume performance
     #[command(subcommand_required = true, arg_required_else_help = true)]
     Bench {
         #[command(subcommand)]
         verb: bench::Verb,
     },
-    /// Keep named clusters with their settings
+    /// Manage named clusters and their client settings
     #[command(alias = "profiles", subcommand_required = true, arg_required_else_help = true)]
     Profile {
         #[command(subcommand)]
@@ -202,7 +202,7 @@ impl Cli {
         self.run_in(&Ctx::default())
     }
 
-    /// The same, perhaps as a part of something else.
+    /// Runs the command with the given context, as `kq resume` does.
     fn run_in(self, ctx: &Ctx) -> u8 {
         match self.command {
             Command::Topic { verb } => verb.run(ctx),
@@ -249,18 +249,18 @@ impl Cli {
     }
 }
 
-/// What commands share that is not the user's face: how to get at a cluster.
+/// State shared by all commands, other than the UI.
 #[derive(Debug, Default)]
 pub struct Ctx {
-    /// The run that goes on: `kq resume`.
+    /// Id of the run that `kq resume` is continuing.
     pub resumes: Option<String>,
 }
 
 impl Ctx {
-    /// The cluster that the flags, the environment and the profiles name. Nothing is connected yet.
+    /// Creates a client for the cluster selected by the flags, environment and profiles. It connects lazily.
     ///
     /// # Errors
-    /// A usage failure for settings that are wrong.
+    /// A usage error if a setting is invalid.
     pub fn kafka(&self, ui: &Ui, connect: &ConnectArgs, timeout: Option<Duration>) -> Result<Kafka, Failure> {
         let settings = Settings::resolve(connect, timeout, &Profiles::load()?)?;
         settings.warnings.iter().for_each(|warning| ui.warn(warning));
@@ -268,38 +268,38 @@ impl Ctx {
     }
 }
 
-/// Runs one command under its dotted name, with its user; returns the exit code.
+/// Runs one command with a new UI and returns the exit code. `name` is the dotted command name.
 pub fn perform(name: &'static str, settings: UiSettings, run: impl FnOnce(&mut Ui) -> Result<(), Failure>) -> u8 {
     let mut ui = Ui::new(name, settings);
     let result = run(&mut ui);
     ui.finish(result)
 }
 
-/// Set by Ctrl-C and by SIGTERM. A second Ctrl-C ends kq at once.
+/// Returns a flag that Ctrl-C and SIGTERM set. A second Ctrl-C exits immediately.
 ///
 /// # Errors
-/// When the system does not let kq listen for signals.
+/// If the signal handlers cannot be installed.
 pub fn stop_flag() -> Result<Arc<AtomicBool>, Failure> {
     stop_flag_on(&[SIGINT, SIGTERM])
 }
 
-/// As [`stop_flag`], set by these signals.
+/// Like [`stop_flag`], but set by the given signals.
 ///
 /// # Errors
-/// As [`stop_flag`].
+/// See [`stop_flag`].
 pub fn stop_flag_on(signals: &[c_int]) -> Result<Arc<AtomicBool>, Failure> {
     let stop = Arc::default();
-    // Before what sets the flag, or the first Ctrl-C would do. Only Ctrl-C: `timeout`, and a terminal that closes, may
-    // send their signals twice in a row.
+    // Register this before the handler that sets the flag, or the first Ctrl-C would exit. It applies only to SIGINT,
+    // because `timeout` and a closing terminal may send their signals twice.
     signal_hook::flag::register_conditional_shutdown(SIGINT, 130, Arc::clone(&stop)).map_err(deaf)?;
     set_by(&stop, signals)?;
     Ok(stop)
 }
 
-/// As [`stop_flag_on`], for who has to tidy up: a second Ctrl-C changes nothing.
+/// Like [`stop_flag_on`], but ignores a second Ctrl-C. For commands that must clean up.
 ///
 /// # Errors
-/// As [`stop_flag`].
+/// See [`stop_flag`].
 pub fn patient_stop_flag_on(signals: &[c_int]) -> Result<Arc<AtomicBool>, Failure> {
     let stop = Arc::default();
     set_by(&stop, signals)?;
@@ -311,10 +311,10 @@ fn set_by(stop: &Arc<AtomicBool>, signals: &[c_int]) -> Result<(), Failure> {
 }
 
 fn deaf(error: std::io::Error) -> Failure {
-    Failure::new("SIGNAL", "cannot listen for Ctrl-C").because(error)
+    Failure::new("SIGNAL", "cannot install the Ctrl-C handler").because(error)
 }
 
-/// What is answered before the command line is parsed: the daemon's part, `--help-json`, `-X list`.
+/// Handles the invocations that bypass clap: daemon, agent and supervisor modes, `--help-json` and `-X list`.
 pub fn early(words: &[OsString]) -> Option<ExitCode> {
     if words.get(1).is_some_and(|word| word == crate::DAEMON_WORD) {
         return Some(kqd::main(words.iter().skip(2).cloned()));
@@ -342,7 +342,7 @@ pub fn early(words: &[OsString]) -> Option<ExitCode> {
     })
 }
 
-/// Shows what clap has to say: help on stdout, a usage error on stderr (and in the JSON envelope when JSON was asked for).
+/// Prints clap's output: help on stdout, or a usage error on stderr (and in the JSON envelope if JSON was requested).
 pub fn usage(error: &clap::Error, words: &[OsString]) -> u8 {
     let _ = error.print();
     if !error.use_stderr() {

@@ -1,4 +1,4 @@
-//! What the commands that move partitions share: the rows they show, and waiting until everything is where it should be.
+//! Shared by the commands that reassign partitions: the output rows, and waiting for completion.
 
 use crate::failure::Failure;
 use crate::kafka::Kafka;
@@ -10,12 +10,12 @@ use serde_json::json;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-/// Between two looks at what moves.
+/// Interval between polls of the reassignments in progress.
 const LOOK_EVERY: Duration = Duration::from_millis(250);
-/// All brokers know where a partition is so long after the move is over.
+/// Time allowed for the new replica set to appear in broker metadata after a reassignment ends.
 const SETTLED_WITHIN: Duration = Duration::from_secs(5);
 
-/// A partition, where it is and where it goes.
+/// A partition with its current and target replicas.
 pub struct Row {
     pub place: TopicPartition,
     pub before: Vec<i32>,
@@ -23,25 +23,25 @@ pub struct Row {
     pub result: String,
 }
 
-/// What a partition's line says.
+/// Columns of the reassignment table.
 pub const COLUMNS: &[Column<Row>] = &[
-    Column::new("topic", "string: its name", |r| json!(r.place.0)),
-    Column::new("partition", "integer: its index", |r| json!(r.place.1)),
-    Column::new("replicas", "list of integers: brokers, the preferred leader first", |r| json!(r.before)),
-    Column::new("target", "list of integers: brokers when the move is over", |r| json!(r.after)),
+    Column::new("topic", "string: topic name", |r| json!(r.place.0)),
+    Column::new("partition", "integer: partition index", |r| json!(r.place.1)),
+    Column::new("replicas", "list of integers: current replicas, preferred leader first", |r| json!(r.before)),
+    Column::new("target", "list of integers: replicas after the reassignment", |r| json!(r.after)),
     Column::new(
         "result",
-        "string: planned (without -y), same, moving, moved, called-off, or Kafka's name of the error",
+        "string: planned (without -y), same, moving, moved, called-off (cancelled), or the Kafka error name",
         |r| json!(r.result),
     ),
 ];
 
-/// The cluster's brokers that are up.
+/// Returns the live brokers.
 pub fn sites(kafka: &Kafka) -> Vec<Site> {
     kafka.cluster.brokers.values().map(|broker| Site { id: broker.id, rack: broker.rack.clone() }).collect()
 }
 
-/// Where the partitions of these topics are.
+/// Returns the current replica assignments of these topics.
 pub fn assignments<'a>(kafka: &Kafka, topics: impl IntoIterator<Item = &'a String>) -> Assignments {
     let topics = topics.into_iter().filter_map(|name| kafka.cluster.topics.get(name));
     let parts = topics.flat_map(|topic| {
@@ -50,10 +50,10 @@ pub fn assignments<'a>(kafka: &Kafka, topics: impl IntoIterator<Item = &'a Strin
     parts.collect()
 }
 
-/// Waits until none of these moves any more, until `deadline` where there is one. Moves go on when this gives up.
+/// Waits until these reassignments end or `deadline` passes. They continue on the cluster after a timeout.
 ///
 /// # Errors
-/// When the time is up, or nobody can be asked.
+/// If the deadline passes or no broker is reachable.
 pub fn wait(
     ui: &Ui,
     kafka: &mut Kafka,
@@ -70,8 +70,8 @@ pub fn wait(
             break;
         }
         if deadline.is_some_and(|deadline| Instant::now() >= deadline) {
-            let mut failure = Failure::timed_out(format!("{left} of {} partitions still move", wanted.len()));
-            failure.hint = Some("they go on: `kq topic move --status` shows them, --cancel calls them off".into());
+            let mut failure = Failure::timed_out(format!("{left} of {} partitions are still being reassigned", wanted.len()));
+            failure.hint = Some("the reassignments continue: `kq topic move --status` shows them, and --cancel cancels them".into());
             return Err(failure);
         }
         std::thread::sleep(LOOK_EVERY);
@@ -80,7 +80,7 @@ pub fn wait(
     arrived(kafka, wanted)
 }
 
-/// What came of moves that are over: somebody may have called them off.
+/// Returns the outcome of each finished reassignment, which another client may have cancelled.
 fn arrived(kafka: &mut Kafka, wanted: &Assignments) -> Result<BTreeMap<TopicPartition, &'static str>, Failure> {
     let until = now_ms().saturating_add(i64::try_from(SETTLED_WITHIN.as_millis()).unwrap_or(0));
     let mut names: Vec<String> = wanted.keys().map(|place| place.0.clone()).collect();

@@ -1,4 +1,4 @@
-//! `kq ps`: what `xcall.sh jps` was.
+//! `kq ps`: lists the kqd processes on all hosts, like `xcall.sh jps`.
 
 use crate::agent::daemons::{Daemon, Daemons};
 use crate::args::OutputArgs;
@@ -8,10 +8,11 @@ use crate::topology::{HostArgs, Target};
 use crate::ui::{Column, Ui};
 use serde_json::json;
 
-/// Show where kqd runs: its process, version, uptime, memory and ports on every host
+/// List the kqd processes on every host, with version, uptime, memory and ports
 #[derive(clap::Args, Debug)]
 #[command(
-    after_help = "Exit codes: 0 every host was asked, 4 a host cannot be reached.\n\nExamples:\n  kq ps\n  kq ps -N kq[1-3]\n  kq ps -o json"
+    after_help = "Exit codes: 0 every host responded, 4 a host is unreachable.\n\nExamples:\n  kq ps\n  kq ps -N \
+         kq[1-3]\n  kq ps -o json"
 )]
 pub struct Args {
     #[command(flatten)]
@@ -26,15 +27,15 @@ struct Row {
 }
 
 const COLUMNS: &[Column<Row>] = &[
-    Column::new("host", "string: its name for ssh", |r| json!(r.host)),
-    Column::new("pid", "integer or null: none runs there", |r| json!(r.daemon.as_ref().map(|d| d.pid))),
+    Column::new("host", "string: ssh host name", |r| json!(r.host)),
+    Column::new("pid", "integer or null: process id; null if kqd is not running", |r| json!(r.daemon.as_ref().map(|d| d.pid))),
     Column::new("version", "string", |r| json!(r.daemon.as_ref().map(|d| &d.version))),
-    Column::new("uptime_s", "integer: seconds since it started", |r| json!(r.daemon.as_ref().map(|d| d.uptime_s))),
-    Column::new("memory_mib", "number: resident", |r| {
+    Column::new("uptime_s", "integer: seconds since the process started", |r| json!(r.daemon.as_ref().map(|d| d.uptime_s))),
+    Column::new("memory_mib", "number: resident memory", |r| {
         json!(r.daemon.as_ref().map(|d| (d.memory_bytes as f64 / 104_857.6).round() / 10.0))
     }),
-    Column::new("ports", "list of integers: TCP, listening", |r| json!(r.daemon.as_ref().map(|d| &d.ports))),
-    Column::wide("command", "string: its command line", |r| json!(r.daemon.as_ref().map(|d| &d.command))),
+    Column::new("ports", "list of integers: listening TCP ports", |r| json!(r.daemon.as_ref().map(|d| &d.ports))),
+    Column::wide("command", "string: command line", |r| json!(r.daemon.as_ref().map(|d| &d.command))),
 ];
 
 pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
@@ -47,7 +48,7 @@ pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
         let host = connect(&target.host, reach)?;
         let mut agent = Agent::start(&host)?;
         let seen = agent.ask(&Daemons)?;
-        // What another user's process runs and listens on is for root to see, where sudo lets us.
+        // Only root can see the executable and ports of another user's process, so retry with sudo if possible.
         let hidden = agent.facts.uid != 0 && seen.iter().any(|daemon| daemon.version.is_none());
         match hidden.then(|| Agent::start_as_root(&host)) {
             Some(Ok(mut root)) => root.ask(&Daemons),

@@ -1,4 +1,4 @@
-//! `kq releases`: which are here, and which a mirror has.
+//! `kq releases`: lists installed releases, or those on a mirror.
 
 use crate::args::OutputArgs;
 use crate::failure::Failure;
@@ -11,13 +11,13 @@ use std::path::PathBuf;
 #[derive(clap::Args, Debug)]
 #[command(after_help = "Examples:\n  kq releases\n  kq releases --remote --mirror /mnt/releases")]
 pub struct Args {
-    /// Show what the mirror has
+    /// List the releases on the mirror instead
     #[arg(long)]
     remote: bool,
-    /// The mirror: a directory or a web address [env: KQ_MIRROR]
+    /// Mirror directory or URL [env: KQ_MIRROR]
     #[arg(long, value_name = "DIR-or-URL", requires = "remote")]
     mirror: Option<String>,
-    /// Where releases are on this machine [env: KQ_HOME] [default: /opt/kq for root, else ~/.local/share/kq]
+    /// Local installation directory [env: KQ_HOME] [default: /opt/kq for root, else ~/.local/share/kq]
     #[arg(long, value_name = "DIR")]
     dir: Option<PathBuf>,
     #[command(flatten)]
@@ -34,10 +34,10 @@ struct Row {
 
 const COLUMNS: &[Column<Row>] = &[
     Column::new("version", "string", |r| json!(r.version)),
-    Column::new("active", "boolean: what `current` leads to", |r| json!(r.active)),
-    Column::new("target", "string or null: the machines it is for", |r| json!(r.target)),
-    Column::new("mib", "integer or null: its size", |r| json!(r.mib)),
-    Column::new("path", "string: its folder", |r| json!(r.path)),
+    Column::new("active", "boolean: whether `current` points to this release", |r| json!(r.active)),
+    Column::new("target", "string or null: target platform", |r| json!(r.target)),
+    Column::new("mib", "integer or null: installed size", |r| json!(r.mib)),
+    Column::new("path", "string: directory of the release", |r| json!(r.path)),
 ];
 
 struct Remote {
@@ -47,9 +47,9 @@ struct Remote {
 
 const REMOTE: &[Column<Remote>] = &[
     Column::new("version", "string", |r| json!(r.offer.version)),
-    Column::new("installed", "boolean: on this machine", |r| json!(r.installed)),
-    Column::new("file", "string: its archive", |r| json!(r.offer.file)),
-    Column::wide("sha256", "string: the archive's", |r| json!(r.offer.sum)),
+    Column::new("installed", "boolean: whether it is installed on this machine", |r| json!(r.installed)),
+    Column::new("file", "string: file name of the archive", |r| json!(r.offer.file)),
+    Column::wide("sha256", "string: checksum of the archive", |r| json!(r.offer.sum)),
 ];
 
 pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
@@ -73,15 +73,15 @@ pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
     };
     let rows: Vec<Row> = home.installed()?.into_iter().map(row).collect();
     if rows.is_empty() {
-        ui.note(format!("nothing is installed in {}; `kq install` changes that", home.dir().display()));
+        ui.note(format!("no releases are installed in {}; install one with `kq install`", home.dir().display()));
     }
     ui.rows(COLUMNS, &rows)
 }
 
-/// What a mirror has for machines like this one.
+/// Prints the releases that a mirror has for this platform.
 ///
 /// # Errors
-/// When it cannot be asked.
+/// If the mirror cannot be read.
 pub fn offered(ui: &mut Ui, mirror: Option<&str>, home: &Home) -> Result<(), Failure> {
     if ui.wants_schema() {
         return ui.rows(REMOTE, &[]);

@@ -1,4 +1,4 @@
-//! `kq uninstall`: a release off this machine.
+//! `kq uninstall`: removes a release from this machine.
 
 use crate::args::{ChangeArgs, StoryArgs};
 use crate::failure::Failure;
@@ -6,14 +6,14 @@ use crate::release::{Home, Version};
 use crate::ui::Ui;
 use std::path::PathBuf;
 
-/// Remove a release from this machine; asks before it removes the active one
+/// Remove a release from this machine; the active one requires confirmation
 #[derive(clap::Args, Debug)]
 #[command(after_help = "Examples:\n  kq uninstall 0.3.1\n  kq uninstall 0.4.0 -y")]
 pub struct Args {
-    /// Which release
+    /// Release to remove
     #[arg(value_name = "VERSION")]
     version: String,
-    /// Where releases are on this machine [env: KQ_HOME] [default: /opt/kq for root, else ~/.local/share/kq]
+    /// Local installation directory [env: KQ_HOME] [default: /opt/kq for root, else ~/.local/share/kq]
     #[arg(long, value_name = "DIR")]
     dir: Option<PathBuf>,
     #[command(flatten)]

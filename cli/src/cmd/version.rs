@@ -8,7 +8,7 @@ use serde_json::json;
 /// Print the version
 #[derive(clap::Args, Debug)]
 pub struct Args {
-    /// As JSON (the same as -o json)
+    /// Print JSON (the same as -o json)
     #[arg(long)]
     json: bool,
     #[command(flatten)]
@@ -16,7 +16,7 @@ pub struct Args {
 }
 
 impl Args {
-    /// What the ui needs.
+    /// Returns the output settings.
     pub fn settings(&self) -> Settings {
         let mut settings = self.output.settings();
         if self.json {
@@ -33,7 +33,8 @@ pub fn run(ui: &mut Ui) -> Result<(), Failure> {
     match ui.format() {
         Format::Json | Format::Yaml => ui.document(json!({ "version": version, "os": os, "arch": arch, "apis": speaks })),
         Format::Tsv => ui.text(&format!("{version}\t{os}\t{arch}\n")),
-        Format::Schema => ui.text("version  string: kq's version\nos       string\narch     string\napis     integer: Kafka requests it speaks\n"),
+        Format::Schema => ui.text("version  string: kq's version\nos       string\narch     string\napis     \
+             integer: number of supported Kafka APIs\n"),
         Format::Table | Format::Wide => ui.text(&format!("kq {version} ({arch} {os})\n")),
     }
 }

@@ -8,7 +8,7 @@ use crate::ui::{Column, Ui};
 use kq::client::Version;
 use serde_json::json;
 
-/// Kafka's names of the keys that kq does not speak itself, by number.
+/// Kafka's names for the API keys that kq does not implement.
 const OTHER_NAMES: &[(i16, &str)] = &[
     (4, "LeaderAndIsr"),
     (5, "StopReplica"),
@@ -85,11 +85,11 @@ const OTHER_NAMES: &[(i16, &str)] = &[
     (92, "DeleteShareGroupOffsets"),
 ];
 
-/// Show which requests a broker takes, in which versions
+/// Show the APIs and versions that a broker supports
 #[derive(clap::Args, Debug)]
 #[command(after_help = "Example:\n  kq broker api-versions 1")]
 pub struct Args {
-    /// Its id [default: whoever answers]
+    /// Broker id [default: any broker]
     #[arg(value_name = "ID")]
     id: Option<i32>,
     #[command(flatten)]
@@ -114,10 +114,10 @@ fn name_of(key: i16) -> Option<&'static str> {
 
 const COLUMNS: &[Column<Row>] = &[
     Column::new("key", "integer: the API key", |r| json!(r.key)),
-    Column::new("api", "string or null: Kafka's name of it", |r| json!(name_of(r.key))),
-    Column::new("min", "integer: the broker's first version", |r| json!(r.theirs.0)),
-    Column::new("max", "integer: the broker's last version", |r| json!(r.theirs.1)),
-    Column::wide("kq_max", "integer or null: the last version that kq speaks", |r| json!(r.ours().map(|ours| ours.1))),
+    Column::new("api", "string or null: Kafka's name for the API", |r| json!(name_of(r.key))),
+    Column::new("min", "integer: lowest version the broker supports", |r| json!(r.theirs.0)),
+    Column::new("max", "integer: highest version the broker supports", |r| json!(r.theirs.1)),
+    Column::wide("kq_max", "integer or null: highest version kq supports", |r| json!(r.ours().map(|ours| ours.1))),
 ];
 
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {

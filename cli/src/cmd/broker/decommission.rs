@@ -13,47 +13,49 @@ use std::collections::BTreeMap;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-/// Where nobody leads, somebody may within this.
+/// How long to wait for leaderless partitions to get a leader.
 const ELECTION: Duration = Duration::from_secs(5);
-/// How often to look whether that is so.
+/// Poll interval during that wait.
 const LOOK: Duration = Duration::from_millis(200);
-/// Partitions that are named in a message.
+/// Maximum number of partitions listed in a message.
 const NAMED_MAX: usize = 5;
 
-/// Take everything off a broker and let the cluster forget it; shows the plan, and carries it out with -y
+/// Move all replicas off a broker and unregister it. Shows the plan; -y runs it
 #[derive(clap::Args, Debug)]
 #[command(
-    after_help = "Its partitions go to the brokers that have the fewest, other racks first. When nothing is left there, stop the broker and run the same again: the cluster forgets a broker only when it is down. Interrupted, it goes on where it was.\n\nExamples:\n  kq broker decommission 3\n  kq broker decommission 3 -y\n  kq broker decommission 3 --status\n  kq broker decommission 3 --cancel -y"
+    after_help = "Replicas move to the brokers with the fewest replicas, preferring other racks. When the broker is \
+         empty, stop it and run the command again: a broker is only unregistered while it is down. After an \
+         interruption, run the command again to continue.\n\nExamples:\n  kq broker decommission 3\n  kq broker \
+         decommission 3 -y\n  kq broker decommission 3 --status\n  kq broker decommission 3 --cancel -y"
 )]
 pub struct Args {
-    /// Its id
+    /// Broker id
     #[arg(value_name = "ID")]
     id: i32,
-    /// Show how far it is
+    /// Show the progress of the decommission
     #[arg(long, conflicts_with_all = ["cancel", "yes", "dry_run"])]
     status: bool,
-    /// Call it off: what moves goes back to it. What has moved stays where it is
+    /// Cancel reassignments in progress; completed ones are kept
     #[arg(long)]
     cancel: bool,
-    /// Do it
+    /// Run the plan
     #[arg(short = 'y', long)]
     yes: bool,
-    /// Only show what would be done, as without -y
+    /// Show the plan without changing anything (the default without -y)
     #[arg(long, conflicts_with = "yes")]
     dry_run: bool,
     #[command(flatten)]
     pub common: CommonArgs,
 }
 
-/// How things stand.
+/// Current state of the broker's decommission.
 struct Standing {
-    /// It is up.
     up: bool,
-    /// All partitions of the cluster, and where they are going to be.
+    /// Target replicas of every partition in the cluster.
     goes: Assignments,
-    /// Replicas of all that it has, now.
+    /// Current replicas of every partition hosted on this broker.
     here: Assignments,
-    /// Those of them that nobody leads: nobody can copy from anywhere.
+    /// Hosted partitions without a leader. A new replica would have no source to copy from.
     stranded: Vec<TopicPartition>,
     moves: Moves,
 }
@@ -77,27 +79,29 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         return show(ui, &standing, &leaves, &Results::new(), "moving");
     }
     if !standing.stranded.is_empty() {
-        let what = format!("broker {} has replicas of {}, which nobody leads", args.id, named(&standing.stranded));
+        let what = format!("broker {} has replicas of partitions without a leader: {}", args.id, named(&standing.stranded));
         return Err(Failure::new("LEADER_NOT_AVAILABLE", what)
-            .hint("start the brokers that have the others, or delete these topics: there is nobody to copy from"));
+            .hint("start the brokers with the other replicas, or delete these topics; a reassignment needs a leader \
+                 to copy from"));
     }
     if !args.yes {
         let plan = rest(&kafka, &standing, args.id)?;
         let mut all = leaves;
         all.extend(plan);
         show(ui, &standing, &all, &Results::new(), "planned")?;
-        let last = if standing.up { "it is to be stopped then" } else { "it is forgotten then" };
-        ui.note(format!("dry run: nothing was changed; -y does it, and {last}"));
+        let last = if standing.up { "then you can stop the broker" } else { "the broker is then unregistered" };
+        ui.note(format!("dry run: nothing was changed; add -y to run the plan, and {last}"));
         return Ok(());
     }
     carry_out(ui, &mut kafka, args, standing)
 }
 
-/// Where what does not leave it yet is to go.
+/// Plans new replicas for the partitions that are not yet being moved off the broker.
 fn rest(kafka: &Kafka, standing: &Standing, id: i32) -> Result<Assignments, Failure> {
     drain(&standing.goes, id, &moving::sites(kafka)).map_err(|stuck| {
-        Failure::new("INVALID_REPLICATION_FACTOR", format!("there is no other broker for {}", named(&stuck)))
-            .hint("start another broker first, or give these partitions fewer replicas: kq topic move NAME -p 0:1,2")
+        Failure::new("INVALID_REPLICATION_FACTOR", format!("no other broker is available for {}", named(&stuck)))
+            .hint("start another broker first, or reduce the replication factor of these partitions: kq topic move \
+                 NAME -p 0:1,2")
     })
 }
 
@@ -109,7 +113,7 @@ fn named(places: &[TopicPartition]) -> String {
 }
 
 fn look(kafka: &mut Kafka, id: i32) -> Result<Standing, Failure> {
-    // In this order: a move that ends in between is not taken for more replicas.
+    // List reassignments first, so that one that completes between the two calls is not mistaken for extra replicas.
     let moves = kafka.moves()?;
     let brokers = brokers::rows(kafka)?;
     let names: Vec<String> = kafka.cluster.topics.keys().cloned().collect();
@@ -117,7 +121,7 @@ fn look(kafka: &mut Kafka, id: i32) -> Result<Standing, Failure> {
     let mut here = all.clone();
     here.retain(|_, replicas| replicas.contains(&id));
     let known = brokers.iter().find(|row| row.broker.id == id);
-    // Where the cluster does not tell of brokers that are down, it may know this one all the same.
+    // If the cluster does not report fenced brokers, this broker may be registered even though it is not listed.
     if known.is_none() && here.is_empty() && brokers::tells_of_fenced(kafka)? {
         return Err(unknown_broker(id));
     }
@@ -132,7 +136,7 @@ fn look(kafka: &mut Kafka, id: i32) -> Result<Standing, Failure> {
     Ok(Standing { up, goes, here, stranded, moves })
 }
 
-/// What it has still, and is on its way elsewhere.
+/// The partitions still on the broker that are being moved off it, with their target replicas.
 fn leaving(standing: &Standing, id: i32) -> Assignments {
     let leaves = standing.here.keys().filter_map(|place| {
         let target = standing.goes.get(place)?;
@@ -162,7 +166,7 @@ fn cancel(ui: &mut Ui, kafka: &mut Kafka, args: &Args, standing: &Standing) -> R
     let origins: Assignments = leaves.keys().map(|place| (place.clone(), standing.moves[place].origin())).collect();
     if !args.yes {
         show(ui, standing, &origins, &Results::new(), "planned")?;
-        ui.note("dry run: nothing was changed; -y does it");
+        ui.note("dry run: nothing was changed; add -y to apply");
         return Ok(());
     }
     let said = match origins.is_empty() {
@@ -174,7 +178,7 @@ fn cancel(ui: &mut Ui, kafka: &mut Kafka, args: &Args, standing: &Standing) -> R
     Failure::of_many(said.into_values().filter_map(Result::err).collect(), total)
 }
 
-/// Moves everything, again where something new came meanwhile, and forgets the broker if it is down.
+/// Moves all replicas off the broker, including any created meanwhile, then unregisters the broker if it is down.
 fn carry_out(ui: &mut Ui, kafka: &mut Kafka, args: &Args, mut standing: Standing) -> Result<(), Failure> {
     let deadline = args.common.timeout.get().map(|timeout| Instant::now() + timeout);
     let mut rows: BTreeMap<TopicPartition, Row> = BTreeMap::new();
@@ -185,7 +189,7 @@ fn carry_out(ui: &mut Ui, kafka: &mut Kafka, args: &Args, mut standing: Standing
             true => Results::new(),
             false => {
                 let orders = plan.iter().map(|(place, to)| (place.clone(), Some(to.clone())));
-                // Where a change of their number is under way, that is what the plan was made by.
+                // A reassignment in progress may change the replication factor, and the plan is based on its target.
                 let replans = plan.keys().any(|place| standing.moves.contains_key(place));
                 kafka.reassign(&orders.collect(), if replans { Factor::MayChange } else { Factor::Stays })?
             }
@@ -212,7 +216,7 @@ fn carry_out(ui: &mut Ui, kafka: &mut Kafka, args: &Args, mut standing: Standing
         }
         if failures.is_empty() {
             standing = look(kafka, args.id)?;
-            // Whoever called it off is not to be overruled.
+            // Do not resubmit a reassignment that another client cancelled.
             let is_off = |row: &&Row| row.result == "called-off" && standing.here.contains_key(&row.place);
             let off = rows.values().filter(is_off).filter(|row| !standing.moves.contains_key(&row.place));
             let text = |row: &Row| format!("topic {}, partition {} did not move", row.place.0, row.place.1);
@@ -227,13 +231,13 @@ fn carry_out(ui: &mut Ui, kafka: &mut Kafka, args: &Args, mut standing: Standing
     }
     let id = args.id;
     if standing.up {
-        ui.note(format!("nothing is left on broker {id}: stop it, and run `kq broker decommission {id} -y` again"));
+        ui.note(format!("broker {id} has no replicas left: stop it, and run `kq broker decommission {id} -y` again"));
         return Ok(());
     }
     kafka.unregister(id)?;
-    ui.note(format!("broker {id} is not part of the cluster any more"));
+    ui.note(format!("broker {id} was unregistered from the cluster"));
     if quorum::is_voter(kafka, id) {
-        ui.warn(format!("node {id} is still a voter of the metadata quorum: it counts for the majority, and is down"));
+        ui.warn(format!("node {id} is down but still a voter in the metadata quorum, so it counts toward the quorum size"));
     }
     Ok(())
 }

@@ -9,11 +9,11 @@ use crate::kafka::{brokers, unknown_broker};
 use crate::ui::{Column, Ui, section};
 use serde_json::json;
 
-/// Describe one broker: address, load, directories, settings
+/// Show a broker's address, load, log directories and settings
 #[derive(clap::Args, Debug)]
 #[command(after_help = "Example:\n  kq broker describe 1")]
 pub struct Args {
-    /// Its id
+    /// Broker id
     #[arg(value_name = "ID")]
     id: i32,
     #[command(flatten)]
@@ -21,9 +21,9 @@ pub struct Args {
 }
 
 const SETTINGS: &[Column<Setting>] = &[
-    Column::new("name", "string: Kafka's name of the setting", |s| json!(s.name)),
-    Column::new("value", "string or null: its value; null when secret or unset", |s| json!(s.value)),
-    Column::new("source", "string: where the value comes from", |s| json!(s.source.name())),
+    Column::new("name", "string: Kafka setting name", |s| json!(s.name)),
+    Column::new("value", "string or null: value; null if sensitive or unset", |s| json!(s.value)),
+    Column::new("source", "string: source of the value", |s| json!(s.source.name())),
 ];
 
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
@@ -36,7 +36,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
             return Err(unknown_broker(args.id));
         };
         if broker.fenced {
-            ui.note(format!("broker {} is down: its directories and settings cannot be asked for", args.id));
+            ui.note(format!("broker {} is down: its log directories and settings are unavailable", args.id));
         } else {
             dirs = logdirs::dirs(&mut kafka, args.id)?;
             settings = kafka.describe_configs(&[Entity::Broker(args.id)], Documented::No)?.remove(0)?;

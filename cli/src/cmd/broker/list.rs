@@ -15,21 +15,21 @@ pub struct Args {
     pub common: CommonArgs,
 }
 
-/// What a broker's line says.
+/// Columns of the broker table.
 pub const COLUMNS: &[Column<Row>] = &[
-    Column::new("id", "integer: its id", |r| json!(r.broker.id)),
-    Column::new("host", "string: the host that it advertises", |r| json!(r.broker.host)),
-    Column::new("port", "integer: the port that it advertises", |r| json!(r.broker.port)),
-    Column::new("rack", "string or null: its rack", |r| json!(r.broker.rack)),
-    Column::new("leaders", "integer: partitions that it leads", |r| json!(r.leaders)),
-    Column::new("replicas", "integer: replicas that it keeps", |r| json!(r.replicas)),
-    Column::new("out_of_sync", "integer: of these, out of sync", |r| json!(r.out_of_sync)),
-    Column::new("state", "string: up, or fenced (registered, and not heard of: it leads nothing)", |r| {
+    Column::new("id", "integer: broker id", |r| json!(r.broker.id)),
+    Column::new("host", "string: advertised host", |r| json!(r.broker.host)),
+    Column::new("port", "integer: advertised port", |r| json!(r.broker.port)),
+    Column::new("rack", "string or null: rack", |r| json!(r.broker.rack)),
+    Column::new("leaders", "integer: number of partitions led", |r| json!(r.leaders)),
+    Column::new("replicas", "integer: number of replicas hosted", |r| json!(r.replicas)),
+    Column::new("out_of_sync", "integer: number of hosted replicas outside the ISR", |r| json!(r.out_of_sync)),
+    Column::new("state", "string: up, or fenced (registered but not heartbeating; leads no partitions)", |r| {
         json!(if r.fenced { "fenced" } else { "up" })
     }),
     Column::wide(
         "controller",
-        "boolean: takes changes to the cluster (in KRaft clusters, any broker may say so)",
+        "boolean: reported as the controller (KRaft clusters may report any broker)",
         |r| json!(r.controller),
     ),
 ];

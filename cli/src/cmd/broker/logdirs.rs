@@ -10,19 +10,19 @@ use kq::api::describe_log_dirs::{DescribeLogDirs, DescribeLogDirsRequest};
 use kq::error::ErrorCode;
 use serde_json::json;
 
-/// What a line stands for.
+/// How rows are grouped.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, ValueEnum)]
 enum By {
-    /// A directory
+    /// One row per log directory
     #[default]
     Dir,
-    /// A replica
+    /// One row per replica
     Partition,
-    /// A topic, all brokers together
+    /// One row per topic, summed over all brokers
     Topic,
 }
 
-/// The lines' order.
+/// Row order.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, ValueEnum)]
 enum Sort {
     /// By broker, directory, topic
@@ -32,24 +32,24 @@ enum Sort {
     Size,
 }
 
-/// Show the log directories and what is in them
+/// Show log directories and their disk usage
 #[derive(clap::Args, Debug)]
 #[command(after_help = "Examples:\n  kq broker logdirs\n  kq broker logdirs 1 --by topic --sort size")]
 pub struct Args {
-    /// Only these brokers
+    /// Show only these brokers
     #[arg(value_name = "ID")]
     ids: Vec<i32>,
-    /// One line a dir, partition, or topic
+    /// Group rows by dir, partition or topic
     #[arg(long, value_enum, default_value_t, hide_possible_values = true)]
     by: By,
-    /// In the order of name or size
+    /// Sort by name or size
     #[arg(long, value_enum, default_value_t, hide_possible_values = true)]
     sort: Sort,
     #[command(flatten)]
     pub common: CommonArgs,
 }
 
-/// One directory of one broker.
+/// A log directory of a broker.
 pub struct Dir {
     broker: i32,
     path: String,
@@ -58,7 +58,7 @@ pub struct Dir {
     bytes: i64,
     total_bytes: Option<i64>,
     usable_bytes: Option<i64>,
-    /// Its replicas: topic, partition, bytes.
+    /// Topic, partition and size in bytes of each replica.
     pub parts: Vec<(String, i32, i64)>,
 }
 
@@ -76,35 +76,35 @@ struct Topic {
     bytes: i64,
 }
 
-/// What a directory's line says.
+/// Columns of the log directory table.
 pub const DIRS: &[Column<Dir>] = &[
-    Column::new("broker", "integer: whose", |d| json!(d.broker)),
-    Column::new("log_dir", "string: where", |d| json!(d.path)),
-    Column::new("state", "string: online, or Kafka's name of the error", |d| json!(d.state)),
-    Column::new("replicas", "integer: how many it keeps", |d| json!(d.replicas)),
-    Column::new("bytes", "integer: of records", |d| json!(d.bytes)),
-    Column::wide("usable_bytes", "integer or null: free on the volume", |d| json!(d.usable_bytes)),
-    Column::wide("total_bytes", "integer or null: the volume's size", |d| json!(d.total_bytes)),
+    Column::new("broker", "integer: broker id", |d| json!(d.broker)),
+    Column::new("log_dir", "string: path of the log directory", |d| json!(d.path)),
+    Column::new("state", "string: online, or the Kafka error name", |d| json!(d.state)),
+    Column::new("replicas", "integer: number of replicas", |d| json!(d.replicas)),
+    Column::new("bytes", "integer: total log size", |d| json!(d.bytes)),
+    Column::wide("usable_bytes", "integer or null: free space on the volume", |d| json!(d.usable_bytes)),
+    Column::wide("total_bytes", "integer or null: size of the volume", |d| json!(d.total_bytes)),
 ];
 
 const PARTS: &[Column<Part>] = &[
-    Column::new("broker", "integer: whose", |p| json!(p.broker)),
-    Column::new("topic", "string: its name", |p| json!(p.topic)),
-    Column::new("partition", "integer: its index", |p| json!(p.partition)),
-    Column::new("bytes", "integer: of records", |p| json!(p.bytes)),
-    Column::new("log_dir", "string: where", |p| json!(p.path)),
+    Column::new("broker", "integer: broker id", |p| json!(p.broker)),
+    Column::new("topic", "string: topic name", |p| json!(p.topic)),
+    Column::new("partition", "integer: partition index", |p| json!(p.partition)),
+    Column::new("bytes", "integer: log size", |p| json!(p.bytes)),
+    Column::new("log_dir", "string: path of the log directory", |p| json!(p.path)),
 ];
 
 const TOPICS: &[Column<Topic>] = &[
-    Column::new("topic", "string: its name", |t| json!(t.topic)),
-    Column::new("replicas", "integer: all brokers together", |t| json!(t.replicas)),
-    Column::new("bytes", "integer: all replicas together", |t| json!(t.bytes)),
+    Column::new("topic", "string: topic name", |t| json!(t.topic)),
+    Column::new("replicas", "integer: number of replicas on all brokers", |t| json!(t.replicas)),
+    Column::new("bytes", "integer: total log size of all replicas", |t| json!(t.bytes)),
 ];
 
-/// A broker's directories.
+/// Describes a broker's log directories.
 ///
 /// # Errors
-/// When it cannot be asked.
+/// If the request fails.
 pub fn dirs(kafka: &mut Kafka, id: i32) -> Result<Vec<Dir>, Failure> {
     let answer = kafka.call::<DescribeLogDirs>(To::Broker(id), &DescribeLogDirsRequest { topics: None })?;
     let response = answer.read()?;

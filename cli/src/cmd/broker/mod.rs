@@ -1,4 +1,4 @@
-//! `kq broker`: who serves the cluster.
+//! `kq broker`: inspects and decommissions brokers.
 
 mod api_versions;
 mod decommission;
@@ -9,7 +9,7 @@ pub mod logdirs;
 use super::{Ctx, perform};
 use clap::Subcommand;
 
-/// What to know about brokers, and to do with them.
+/// Subcommands of `kq broker`.
 #[derive(Subcommand, Debug)]
 pub enum Verb {
     #[command(alias = "ls")]
@@ -22,7 +22,7 @@ pub enum Verb {
 }
 
 impl Verb {
-    /// Runs it and returns the exit code.
+    /// Runs the subcommand and returns the exit code.
     pub fn run(self, ctx: &Ctx) -> u8 {
         match self {
             Verb::List(args) => perform("broker.list", args.common.settings(), |ui| list::run(ui, ctx, &args)),

@@ -8,16 +8,18 @@ use crate::plan::Plan;
 use crate::step::{Hooks, IsRelease, Prepare, PushConfig, Restart, Service, When};
 use crate::ui::Ui;
 
-/// Bring the hosts in line with cluster.toml: write what differs, and restart only those whom it concerns
+/// Apply cluster.toml to the hosts: write the files that changed and restart only the affected nodes
 #[derive(clap::Args, Debug)]
 #[command(
-    after_help = "Brokers are restarted one at a time, as by `kq cluster restart --rolling`; those that do not run stay down.\n\nExit codes: as of restart.\n\nExamples:\n  kq cluster apply --dry-run\n  kq cluster apply"
+    after_help = "Brokers are restarted one at a time, as with `kq cluster restart --rolling`. Stopped brokers stay \
+         stopped.\n\nExit codes: the same as for restart.\n\nExamples:\n  kq cluster apply --dry-run\n  kq cluster \
+         apply"
 )]
 pub struct Args {
-    /// Only write the files: they hold from the next start on
+    /// Only write the files; they take effect at the next start
     #[arg(long)]
     no_restart: bool,
-    /// Restart brokers without asking them first: for a cluster that is ill already. Partitions may be away meanwhile
+    /// Skip the pre-restart safety check. Partitions may go offline
     #[arg(long)]
     skip_probe: bool,
     #[command(flatten)]
@@ -34,7 +36,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     if !args.no_restart {
         in_turn(&mut nodes, args.fleet.picture(&topology).as_ref());
     }
-    let title = format!("bring cluster {} in line with {}", topology.name, topology.path.display());
+    let title = format!("update cluster {} to match {}", topology.name, topology.path.display());
     let mut plan = Plan::new(title, &topology, &nodes);
     if let Some(version) = &topology.version {
         plan = plan.all(IsRelease(version.clone()));
@@ -44,7 +46,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         plan = plan.all(PushConfig);
     }
     for (number, node) in (1..).zip(&nodes).filter(|_| !args.no_restart) {
-        // A file that one kqd does not take must not be what the others find at their next start.
+        // Push to one node at a time, so that a config that kqd rejects does not reach the other nodes.
         plan = plan.one(node.id, PushConfig);
         let place = Some(format!("{number}/{}", nodes.len()));
         let (within, when) = (args.wait.within, When::Outdated);

@@ -7,15 +7,15 @@ use crate::plan::Plan;
 use crate::step::Boot;
 use crate::ui::Ui;
 
-/// Let kqd start with its host
+/// Start kqd automatically when the host boots
 #[derive(clap::Args, Debug)]
-#[command(after_help = "By systemd, or by cron where there is none.\n\nExample:\n  kq cluster enable")]
+#[command(after_help = "Uses systemd, or cron on hosts without systemd.\n\nExample:\n  kq cluster enable")]
 pub struct EnableArgs {
     #[command(flatten)]
     pub fleet: FleetArgs,
 }
 
-/// Let kqd start with its host no more
+/// Do not start kqd automatically when the host boots
 #[derive(clap::Args, Debug)]
 #[command(after_help = "Example:\n  kq cluster disable -N kq3")]
 pub struct DisableArgs {

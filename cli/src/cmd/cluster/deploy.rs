@@ -9,15 +9,18 @@ use crate::release::Release;
 use crate::step::{Check, Prepare, PushConfig, PushRelease, Service, Switch};
 use crate::ui::Ui;
 
-/// Put release, configuration and service on the hosts, so that the cluster can be started
+/// Install the release, configuration and service on the hosts
 #[derive(clap::Args, Debug)]
 #[command(
-    after_help = "Exit codes: 0 done, 3 a host is not fit for it, 4 a host cannot be reached, 1 something else failed.\n\nExamples:\n  kq cluster deploy --start\n  kq cluster deploy 0.3.1 -N kq3\n  kq cluster deploy --dry-run"
+    after_help = "Exit codes: 0 success, 3 a host failed the preflight checks, 4 a host is unreachable, 1 any other \
+         error.\n\nExamples:\n  kq cluster deploy --start\n  kq cluster deploy 0.3.1 -N kq3\n  kq cluster deploy \
+         --dry-run"
 )]
 pub struct Args {
-    /// The release [default: the topology's, else the one in use here, else the programs that kq came with]
+    /// Release to deploy [default: the topology's version, else the active local release, else the binaries shipped
+    /// with kq]
     version: Option<String>,
-    /// Start the cluster, too, and wait until it is healthy
+    /// Also start the cluster and wait until it is healthy
     #[arg(long)]
     start: bool,
     #[command(flatten)]
@@ -30,7 +33,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let topology = args.fleet.hosts.topology()?;
     let nodes = args.fleet.hosts.nodes(&topology)?;
     let named = args.version.as_deref().or(topology.version.as_deref());
-    // Who joins the others comes with what they run.
+    // A node that joins a running cluster gets the release that the other nodes run.
     let of_others = if named.is_none() { args.fleet.release_of_others(&topology, &nodes) } else { None };
     let release = Release::find(named.or(of_others.as_deref()))?;
     let version = release.version.clone();
@@ -53,6 +56,6 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     if args.start {
         return start::tell_next(ui, &args.fleet, &topology);
     }
-    ui.note(format!("cluster {} is in place; next: kq cluster start", topology.name));
+    ui.note(format!("cluster {} is deployed; next: kq cluster start", topology.name));
     Ok(())
 }

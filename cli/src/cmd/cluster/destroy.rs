@@ -9,22 +9,24 @@ use crate::step::{Remove, Stop};
 use crate::topology::Topology;
 use crate::ui::Ui;
 
-/// Stop the cluster and remove it from its hosts, with all records
+/// Stop the cluster and remove it from its hosts, including all data
 #[derive(clap::Args, Debug)]
 #[command(
-    after_help = "Removed are releases, configuration, service, records and logs; not the user, nor files of others.\n\nExamples:\n  kq cluster destroy --dry-run\n  kq cluster destroy --yes-name prod"
+    after_help = "Removes the releases, configuration, service, data and server logs. The user account and \
+         unrelated files are kept.\n\nExamples:\n  kq cluster destroy --dry-run\n  kq cluster destroy --yes-name \
+         prod"
 )]
 pub struct Args {
-    /// Leave the records where they are
+    /// Keep the data directories
     #[arg(long)]
     keep_data: bool,
-    /// Leave server.log where it is
+    /// Keep server.log
     #[arg(long)]
     keep_logs: bool,
-    /// The cluster's name, instead of typing it when asked
+    /// Confirm with this cluster name instead of prompting
     #[arg(long, value_name = "NAME")]
     yes_name: Option<String>,
-    /// Kill what still runs after --wait
+    /// Kill processes that are still running after --wait
     #[arg(long)]
     force: bool,
     #[command(flatten)]
@@ -59,16 +61,16 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
 
 fn confirm(ui: &mut Ui, args: &Args, topology: &Topology, hosts: &str) -> Result<(), Failure> {
     let name = &topology.name;
-    let what = if args.keep_data { "is removed" } else { "and all of its records are removed" };
+    let what = if args.keep_data { "will be removed" } else { "and all of its data will be removed" };
     let typed = match &args.yes_name {
         Some(typed) => typed.clone(),
         None => ui.ask(
-            &format!("Cluster {name} {what} from {hosts}. Type its name to go on:"),
-            &format!("add --yes-name {name} to go ahead without being asked"),
+            &format!("Cluster {name} {what} from {hosts}. Type the cluster name to continue:"),
+            &format!("add --yes-name {name} to skip the prompt"),
         )?,
     };
     match typed == *name {
         true => Ok(()),
-        false => Err(Failure::usage(format!("not done: the cluster's name is {name}, not `{typed}`"))),
+        false => Err(Failure::usage(format!("aborted: the cluster name is {name}, not `{typed}`"))),
     }
 }

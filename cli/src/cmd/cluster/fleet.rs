@@ -1,4 +1,4 @@
-//! What all verbs that change hosts have in common.
+//! Arguments and helpers shared by the subcommands that change hosts.
 
 use crate::agent::health::{Health, Picture};
 use crate::agent::service::State;
@@ -13,10 +13,10 @@ use crate::topology::{HostArgs, Node, Role, Topology};
 use crate::ui::{Settings, Ui};
 use std::time::Duration;
 
-/// Which hosts, and whether in earnest.
+/// Host selection, dry-run and output flags.
 #[derive(clap::Args, Debug)]
 pub struct FleetArgs {
-    /// Tell the plan and what of it is to be done; change nothing
+    /// Show the plan and its pending steps without changing anything
     #[arg(long)]
     pub dry_run: bool,
     #[command(flatten)]
@@ -25,37 +25,37 @@ pub struct FleetArgs {
     pub output: OutputArgs,
 }
 
-/// For verbs that wait for kqd.
+/// Flags for subcommands that wait for kqd.
 #[derive(clap::Args, Clone, Copy, Debug)]
 pub struct WaitArgs {
-    /// How long each thing that is waited for may take
+    /// Timeout for each step that waits for kqd or the cluster
     #[arg(long = "wait", value_name = "TIME", value_parser = parse_duration, default_value = "120s")]
     pub within: Duration,
 }
 
 impl FleetArgs {
-    /// All that the ui needs.
+    /// Returns the output settings.
     pub fn settings(&self) -> Settings {
         self.output.settings()
     }
 
-    /// Carries a plan out, or tells of it.
+    /// Runs a plan, or only prints it in a dry run.
     ///
     /// # Errors
-    /// That of the first step that failed.
+    /// The error of the first step that failed.
     pub fn carry_out(&self, ui: &mut Ui, ctx: &Ctx, plan: &Plan) -> Result<(), Failure> {
         run(ui, plan, &Order { hosts: &self.hosts, dry_run: self.dry_run, resumes: ctx.resumes.as_deref() })
     }
 
-    /// Names controllers that do not vote: who comes to a cluster that is there already only listens.
+    /// Reports controllers that are not voters. A controller that joins an existing cluster starts as an observer.
     pub fn tell_votes(&self, ui: &Ui, topology: &Topology) {
         let observers = self.picture(topology).map(|picture| picture.health.observers).unwrap_or_default();
         for node in topology.nodes.iter().filter(|node| node.is(Role::Controller) && observers.contains(&node.id)) {
-            ui.note(format!("controller {0} has no vote yet; next: kq quorum add {0}", node.id));
+            ui.note(format!("controller {0} is not a voter yet; next: kq quorum add {0}", node.id));
         }
     }
 
-    /// The release that the cluster's other hosts run, as the first of them that answers says.
+    /// Returns the release running on the first unselected node that responds.
     pub fn release_of_others(&self, topology: &Topology, chosen: &[&Node]) -> Option<String> {
         let mut others = topology.nodes.iter().filter(|node| !chosen.iter().any(|chosen| chosen.id == node.id));
         others.find_map(|node| {
@@ -64,7 +64,7 @@ impl FleetArgs {
         })
     }
 
-    /// The cluster as the first of its hosts that answers sees it; `None` when it is down.
+    /// Returns the cluster state from the first host that responds, or `None` if the cluster is down.
     pub fn picture(&self, topology: &Topology) -> Option<Picture> {
         let question = Health { bootstrap: topology.bootstrap(), brokers: Vec::new(), within: Duration::ZERO };
         topology.nodes.iter().find_map(|node| {
@@ -74,10 +74,10 @@ impl FleetArgs {
     }
 }
 
-/// Writes a profile with the cluster's name, so that `-C NAME` finds it.
+/// Saves a profile named after the cluster, so that `-C NAME` works.
 ///
 /// # Errors
-/// When the file of profiles cannot be used.
+/// If the profiles file cannot be read or written.
 pub fn remember(topology: &Topology) -> Result<(), Failure> {
     let mut profiles = Profiles::load()?;
     let profile: &mut Profile = profiles.profiles.entry(topology.name.clone()).or_default();

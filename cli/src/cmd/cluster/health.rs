@@ -12,22 +12,24 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-/// A single look takes no longer than this.
+/// Timeout of one health check when polling.
 const LOOK_WITHIN: Duration = Duration::from_secs(10);
 
-/// Say whether every broker is up and every partition has all its replicas; exit with 10 when not
+/// Check that all brokers are up and all replicas are in sync; exit with 10 if not
 #[derive(clap::Args, Debug)]
 #[command(
-    after_help = "Exit codes: 0 healthy, 10 unhealthy, 1 nobody can be asked, 124 not healthy within --timeout (with --exit-when-healthy).\n\nExamples:\n  kq cluster health\n  kq cluster health --exit-when-healthy --timeout 2m\n  kq cluster health --watch"
+    after_help = "Exit codes: 0 healthy, 10 unhealthy, 1 no broker is reachable, 124 not healthy within --timeout \
+         (with --exit-when-healthy).\n\nExamples:\n  kq cluster health\n  kq cluster health --exit-when-healthy \
+         --timeout 2m\n  kq cluster health --watch"
 )]
 pub struct Args {
-    /// Wait until it is healthy: for --timeout where it is given
+    /// Wait until the cluster is healthy, up to --timeout if given
     #[arg(long)]
     exit_when_healthy: bool,
-    /// Show it again whenever something is different, until interrupted
+    /// Print the status again whenever it changes, until interrupted
     #[arg(long)]
     watch: bool,
-    /// How often to look
+    /// Time between checks
     #[arg(long, value_name = "TIME", value_parser = parse_duration, default_value = "500ms")]
     interval: Duration,
     #[command(flatten)]
@@ -35,35 +37,35 @@ pub struct Args {
 }
 
 const SUMMARY: &[Column<Health>] = &[
-    Column::new("health", "string: healthy, or unhealthy", |h| {
+    Column::new("health", "string: healthy or unhealthy", |h| {
         json!(if h.reasons().is_empty() { "healthy" } else { "unhealthy" })
     }),
-    Column::new("controller", "integer or null: the node that leads the metadata quorum", |h| json!(h.controller)),
-    Column::new("brokers", "integer: those that are registered", |h| json!(h.brokers)),
-    Column::new("fenced", "list of integers: of these, those that are down", |h| json!(h.fenced)),
-    Column::new("topics", "integer: Kafka's own among them", |h| json!(h.topics)),
-    Column::new("partitions", "integer: of all topics", |h| json!(h.partitions)),
-    Column::new("leaderless", "integer: of these, those that nobody leads", |h| json!(h.leaderless)),
-    Column::new("under_min_isr", "integer: those that refuse acks=all", |h| json!(h.under_min_isr)),
-    Column::new("under_replicated", "integer: those with replicas out of sync", |h| json!(h.under_replicated)),
-    Column::wide("moving", "integer: those on their way to other brokers", |h| json!(h.moving)),
+    Column::new("controller", "integer or null: id of the metadata quorum leader", |h| json!(h.controller)),
+    Column::new("brokers", "integer: number of registered brokers", |h| json!(h.brokers)),
+    Column::new("fenced", "list of integers: ids of registered brokers that are down", |h| json!(h.fenced)),
+    Column::new("topics", "integer: number of topics, including internal ones", |h| json!(h.topics)),
+    Column::new("partitions", "integer: total number of partitions", |h| json!(h.partitions)),
+    Column::new("leaderless", "integer: partitions without a leader", |h| json!(h.leaderless)),
+    Column::new("under_min_isr", "integer: partitions below min.insync.replicas, which reject acks=all", |h| json!(h.under_min_isr)),
+    Column::new("under_replicated", "integer: partitions with out-of-sync replicas", |h| json!(h.under_replicated)),
+    Column::wide("moving", "integer: partitions being reassigned", |h| json!(h.moving)),
 ];
 
 struct Reason(String);
 
-const REASONS: &[Column<Reason>] = &[Column::new("reason", "string: what is not as it should be", |r| json!(r.0))];
+const REASONS: &[Column<Reason>] = &[Column::new("reason", "string: why the cluster is unhealthy", |r| json!(r.0))];
 
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     if ui.wants_schema() {
         return show(ui, &[]);
     }
     if args.watch && matches!(ui.format(), Format::Json | Format::Yaml) {
-        return Err(Failure::usage("--watch: one document has no end").hint("use -o tsv, or ask again and again"));
+        return Err(Failure::usage("--watch does not support JSON or YAML output").hint("use -o tsv, or run the command repeatedly"));
     }
     let begin = Instant::now();
     let deadline = args.common.timeout.get().map(|timeout| begin + timeout);
     let again = args.watch || args.exit_when_healthy;
-    // Ctrl-C ends a single look at once.
+    // A single check installs no handler, so Ctrl-C ends it immediately.
     let stop = if again { stop_flag_on(&[SIGINT])? } else { Arc::default() };
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let mut shown = None;
@@ -74,9 +76,9 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         }
         let health = match look(&mut kafka) {
             Ok(health) => health,
-            // Brokers that start, or an election that is under way.
+            // Brokers may be starting, or an election may be in progress.
             Err(failure) if args.exit_when_healthy && failure.kind != Kind::Usage => {
-                ui.detail(format!("cannot look: {failure}"));
+                ui.detail(format!("health check failed: {failure}"));
                 rest(args, deadline, &stop, std::slice::from_ref(&failure.message))?;
                 continue;
             }
@@ -114,13 +116,13 @@ fn verdict(health: &Health) -> Result<(), Failure> {
     }
     let message = format!("the cluster is unhealthy: {}", reasons.join("; "));
     let hint = match health.controller {
-        Some(_) => "`kq broker list` and `kq topic describe --under-replicated --unavailable` show where",
-        None => "start the nodes that vote: without most of them the rest is what was known before",
+        Some(_) => "for details, run `kq broker list` and `kq topic describe --under-replicated --unavailable`",
+        None => "start the quorum voters; without a majority, the rest of this report may be stale",
     };
     Err(Failure { kind: Kind::OverLimit, ..Failure::new("UNHEALTHY", message) }.hint(hint))
 }
 
-/// Sleeps until the next look.
+/// Sleeps until the next check.
 fn rest(args: &Args, deadline: Option<Instant>, stop: &AtomicBool, reasons: &[String]) -> Result<(), Failure> {
     let next = Instant::now() + args.interval;
     if let Some(deadline) = deadline.filter(|deadline| args.exit_when_healthy && *deadline <= next) {
@@ -143,15 +145,15 @@ mod tests {
     #[test]
     fn what_is_wrong_is_said_in_words() {
         let well = Health { controller: Some(1), brokers: 3, topics: 1, partitions: 6, moving: 2, ..Health::default() };
-        assert_eq!(well.reasons(), [""; 0], "partitions that move are well");
+        assert_eq!(well.reasons(), [""; 0], "reassignments do not make a cluster unhealthy");
         let ill = Health { controller: None, fenced: vec![2, 3], leaderless: 1, under_min_isr: 4, ..well };
         assert_eq!(
             ill.reasons(),
             [
-                "nobody leads the metadata quorum",
+                "the metadata quorum has no leader",
                 "down: broker 2, broker 3",
                 "1 partition without a leader",
-                "4 partitions with fewer in sync than min.insync.replicas"
+                "4 partitions below min.insync.replicas"
             ]
         );
     }

@@ -9,37 +9,37 @@ use std::fs::File;
 use std::io::{ErrorKind, Write as _};
 use std::path::PathBuf;
 
-/// Write a cluster.toml to begin with; nothing happens on any host
+/// Write a starter cluster.toml without changing any host
 #[derive(clap::Args, Debug)]
-#[command(after_help = "What the file may say:
-  [cluster]  name, version (the release that hosts should run), id = \"auto\"
-  [global]   user (whose process kqd is), deploy_dir, data_dirs, log_dir, service (auto, systemd, process),
+#[command(after_help = "Keys in the file:
+  [cluster]  name, version (the release to run), id = \"auto\"
+  [global]   user (the account kqd runs as), deploy_dir, data_dirs, log_dir, service (auto, systemd, process),
              port, controller_port
-  [server]   settings of every kqd, by Kafka's names in quotes: \"num.partitions\" = 12
-  [[nodes]]  id, host (as ssh calls it), address (as other nodes call it), advertised (NAME:PORT for clients),
-             listeners, port, controller_port, roles, rack, data_dirs, server = { … } (goes over [server])
+  [server]   Kafka settings for every kqd, with quoted names: \"num.partitions\" = 12
+  [[nodes]]  id, host (ssh host name), address (used by other nodes), advertised (NAME:PORT for clients),
+             listeners, port, controller_port, roles, rack, data_dirs, server = { … } (overrides [server])
 
 Examples:
   kq cluster init --hosts kq1,kq2,kq3
   kq cluster init --template 1node --hosts local")]
 pub struct Args {
-    /// The cluster's name
+    /// Cluster name
     #[arg(long, value_name = "NAME", default_value = "prod")]
     name: String,
-    /// What ssh calls the machines; `local` is this one [default: as many as the template has, kq1, kq2 and so on]
+    /// The ssh host names; `local` is this machine [default: kq1, kq2 and so on, one per node of the template]
     #[arg(long, value_delimiter = ',', value_name = "HOSTS")]
     hosts: Vec<String>,
-    /// Which shape: 1node, 3node, multi-rack
+    /// Cluster layout: 1node, 3node, multi-rack
     #[arg(long, value_enum, default_value_t = Template::ThreeNode, hide_possible_values = true)]
     template: Template,
-    /// Where to write it
+    /// File to write
     #[arg(long, value_name = "FILE", default_value = FILE)]
     file: PathBuf,
     #[command(flatten)]
     pub story: InitStory,
 }
 
-/// There is nothing for stdout.
+/// Output flags. The command writes nothing to stdout.
 #[derive(clap::Args, Debug)]
 pub struct InitStory {
     #[command(flatten)]
@@ -47,7 +47,7 @@ pub struct InitStory {
 }
 
 impl InitStory {
-    /// All that the ui needs.
+    /// Returns the output settings.
     pub fn settings(&self) -> Settings {
         self.story.settings(Format::Table)
     }
@@ -63,7 +63,7 @@ enum Template {
     MultiRack,
 }
 
-/// Copies of what nobody said otherwise, at most; and racks.
+/// Maximum default replication factor, and the number of racks.
 const THREE: usize = 3;
 
 pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
@@ -81,23 +81,23 @@ pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
     written.map_err(|error| {
         let failure = Failure::new("TOPOLOGY", format!("cannot write {}", args.file.display()));
         match error.kind() {
-            ErrorKind::AlreadyExists => failure.because("it exists").hint("remove it, or name another with --file"),
+            ErrorKind::AlreadyExists => failure.because("the file already exists").hint("remove it, or choose another path with --file"),
             _ => failure.because(error),
         }
     })?;
-    ui.note(format!("{} names {}; next: kq cluster deploy --start", args.file.display(), hosts.join(", ")));
+    ui.note(format!("wrote {} with hosts {}; next: kq cluster deploy --start", args.file.display(), hosts.join(", ")));
     Ok(())
 }
 
 fn text(name: &str, hosts: &[String], template: Template) -> String {
     let replicas = hosts.len().min(THREE);
     let mut text = format!(
-        "# What `kq cluster` works from. `kq cluster validate` checks it, `kq cluster apply` brings the hosts in line.\n\n\
+        "# Topology for `kq cluster`. Check it with `kq cluster validate` and roll it out with `kq cluster apply`.\n\n\
          [cluster]\nname = \"{name}\"\n\n\
-         [global]\n# user = \"kq\"                     # whose process kqd is; who logs in, when not given\n\
+         [global]\n# user = \"kq\"                     # the account kqd runs as; defaults to the login user\n\
          deploy_dir = \"/opt/kq\"\ndata_dirs = [\"/var/lib/kq\"]\nlog_dir = \"/var/log/kq\"\n\
-         service = \"auto\"                  # systemd where it runs the machine, else process\n\n\
-         # For every kqd, by Kafka's names; a node's own `server = {{ … }}` goes over these.\n\
+         service = \"auto\"                  # systemd if the host runs it, otherwise process\n\n\
+         # Kafka settings for every kqd. A node's own `server = {{ … }}` overrides them.\n\
          [server]\n\"default.replication.factor\" = {replicas}\n\"min.insync.replicas\" = {}\n",
         replicas.max(2) - 1
     );

@@ -1,4 +1,4 @@
-//! `kq cluster`: the cluster as a whole, from bare hosts to its end.
+//! `kq cluster`: manages a cluster's lifecycle, from deployment to removal.
 
 mod apply;
 mod boot;
@@ -18,7 +18,7 @@ mod upgrade;
 use super::{Ctx, perform};
 use clap::Subcommand;
 
-/// What to do with the cluster.
+/// Subcommands of `kq cluster`.
 #[derive(Subcommand, Debug)]
 pub enum Verb {
     Init(init::Args),
@@ -40,7 +40,7 @@ pub enum Verb {
 }
 
 impl Verb {
-    /// Runs it and returns the exit code.
+    /// Runs the subcommand and returns the exit code.
     pub fn run(self, ctx: &Ctx) -> u8 {
         match self {
             Verb::Init(args) => perform("cluster.init", args.story.settings(), |ui| init::run(ui, &args)),

@@ -9,16 +9,19 @@ use crate::step::{Healthy, Hooks, Restart, When};
 use crate::topology::Node;
 use crate::ui::Ui;
 
-/// Restart kqd: all at once, or with --rolling one host after the other without anybody noticing
+/// Restart kqd on all hosts at once, or one host at a time without downtime (--rolling)
 #[derive(clap::Args, Debug)]
 #[command(
-    after_help = "With --rolling a broker is stopped only when no partition becomes unavailable or refuses acks=all, and the next one follows only when it has caught up; whoever leads the metadata quorum is the last.\n\nExit codes: 0 done, 4 a host cannot be reached, 5 kqd ended, 124 something took longer than --wait.\n\nExamples:\n  kq cluster restart --rolling\n  kq cluster restart -N kq2"
+    after_help = "With --rolling, a broker is stopped only if no partition would go offline or reject acks=all, and \
+         the next restart waits until that broker has caught up. The metadata quorum leader is restarted \
+         last.\n\nExit codes: 0 success, 4 a host is unreachable, 5 kqd exited, 124 a step took longer than \
+         --wait.\n\nExamples:\n  kq cluster restart --rolling\n  kq cluster restart -N kq2"
 )]
 pub struct Args {
-    /// One host at a time, behind the broker's own probes
+    /// Restart one host at a time, with a safety check before and after each
     #[arg(long)]
     rolling: bool,
-    /// Kill what does not stop within --wait
+    /// Kill processes that do not stop within --wait
     #[arg(long)]
     force: bool,
     #[command(flatten)]
@@ -59,8 +62,8 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     args.fleet.carry_out(ui, ctx, &plan)
 }
 
-/// First those that are down: the others may not stop before they are back. Whoever leads the quorum is the last: its restart
-/// means an election, and one is enough.
+/// Sorts nodes for a rolling restart. Nodes that are down go first, because the others may not stop until they are
+/// back. The quorum leader goes last, so that there is only one election.
 pub fn in_turn(nodes: &mut [&Node], picture: Option<&Picture>) {
     let Some(health) = picture.map(|picture| &picture.health) else { return };
     nodes.sort_by_key(|node| (!health.fenced.contains(&node.id), Some(node.id) == health.controller));

@@ -1,4 +1,4 @@
-//! `kq cluster show` and `validate`: the topology, without asking a host.
+//! `kq cluster show` and `validate`: read the topology without contacting any host.
 
 use crate::args::OutputArgs;
 use crate::failure::Failure;
@@ -7,25 +7,25 @@ use crate::ui::{Column, Ui};
 use serde_json::json;
 use std::path::PathBuf;
 
-/// Show the nodes of cluster.toml, or the configuration that one of them gets
+/// Show the nodes in cluster.toml, or the configuration generated for one node
 #[derive(clap::Args, Debug)]
 #[command(after_help = "Examples:\n  kq cluster show\n  kq cluster show --rendered kq2")]
 pub struct Args {
-    /// Print the server.properties of this node (its host, or id=2)
+    /// Print this node's server.properties (a host name, or id=2)
     #[arg(long, value_name = "NODE")]
     rendered: Option<String>,
-    /// The file that names the hosts [env: KQ_TOPOLOGY] [default: ./cluster.toml]
+    /// Topology file [env: KQ_TOPOLOGY] [default: ./cluster.toml]
     #[arg(long, value_name = "FILE")]
     topology: Option<PathBuf>,
     #[command(flatten)]
     pub output: OutputArgs,
 }
 
-/// Say whether cluster.toml is right, or what is wrong in which line
+/// Validate cluster.toml and report errors with their line numbers
 #[derive(clap::Args, Debug)]
-#[command(after_help = "Exit codes: 0 right, 2 wrong.\n\nExample:\n  kq cluster validate --topology prod.toml")]
+#[command(after_help = "Exit codes: 0 valid, 2 invalid.\n\nExample:\n  kq cluster validate --topology prod.toml")]
 pub struct ValidateArgs {
-    /// The file that names the hosts [env: KQ_TOPOLOGY] [default: ./cluster.toml]
+    /// Topology file [env: KQ_TOPOLOGY] [default: ./cluster.toml]
     #[arg(long, value_name = "FILE")]
     topology: Option<PathBuf>,
     #[command(flatten)]
@@ -34,14 +34,14 @@ pub struct ValidateArgs {
 
 const COLUMNS: &[Column<Node>] = &[
     Column::new("id", "integer: node.id", |n| json!(n.id)),
-    Column::new("host", "string: its name for ssh", |n| json!(n.host)),
+    Column::new("host", "string: ssh host name", |n| json!(n.host)),
     Column::new("roles", "list of strings: broker, controller", |n| {
         json!(n.roles.iter().map(|role| format!("{role:?}").to_lowercase()).collect::<Vec<_>>())
     }),
     Column::new("rack", "string or null", |n| json!(n.rack)),
-    Column::new("address", "string: where clients and other nodes reach it", |n| json!(n.address)),
-    Column::new("port", "integer: of clients", |n| json!(n.port)),
-    Column::new("controller_port", "integer: of the metadata quorum", |n| json!(n.controller_port)),
+    Column::new("address", "string: address used by clients and other nodes", |n| json!(n.address)),
+    Column::new("port", "integer: client port", |n| json!(n.port)),
+    Column::new("controller_port", "integer: metadata quorum port", |n| json!(n.controller_port)),
     Column::new("data_dirs", "list of strings: log.dirs", |n| json!(n.data_dirs)),
 ];
 
@@ -68,5 +68,5 @@ pub fn validate(ui: &mut Ui, args: &ValidateArgs) -> Result<(), Failure> {
         return ui.rows(COLUMNS, &topology.nodes);
     }
     let hosts: Vec<&str> = topology.nodes.iter().map(|node| node.host.as_str()).collect();
-    ui.text(&format!("{} is right: cluster {} on {}\n", topology.path.display(), topology.name, hosts.join(", ")))
+    ui.text(&format!("{} is valid: cluster {} on {}\n", topology.path.display(), topology.name, hosts.join(", ")))
 }

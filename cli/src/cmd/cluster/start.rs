@@ -9,10 +9,11 @@ use crate::topology::{Node, Topology};
 use crate::ui::Ui;
 use std::time::Duration;
 
-/// Start kqd on the hosts, and wait until every broker serves and the cluster is healthy
+/// Start kqd on the hosts and wait until the cluster is healthy
 #[derive(clap::Args, Debug)]
 #[command(
-    after_help = "Exit codes: 0 healthy, 3 a port is taken, 4 a host cannot be reached, 5 kqd ended, 124 not healthy within --wait.\n\nExamples:\n  kq cluster start\n  kq cluster start -N kq2"
+    after_help = "Exit codes: 0 healthy, 3 a port is in use, 4 a host is unreachable, 5 kqd exited, 124 not healthy \
+         within --wait.\n\nExamples:\n  kq cluster start\n  kq cluster start -N kq2"
 )]
 pub struct Args {
     #[command(flatten)]
@@ -30,18 +31,18 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     if args.fleet.dry_run { Ok(()) } else { tell_next(ui, &args.fleet, &topology) }
 }
 
-/// Starts them all; the whole is only waited for where all of it was asked for.
+/// Adds the start steps. The plan waits for cluster health only if every node is selected.
 pub fn steps(plan: Plan, topology: &Topology, nodes: &[&Node], within: Duration) -> Plan {
     let plan = plan.all(Start { within });
     if nodes.len() == topology.nodes.len() { plan.one(nodes[0].id, Healthy { within }) } else { plan }
 }
 
-/// What one would do now.
+/// Saves the cluster's profile and prints the suggested next steps.
 pub fn tell_next(ui: &Ui, fleet: &FleetArgs, topology: &Topology) -> Result<(), Failure> {
     remember(topology)?;
     fleet.tell_votes(ui, topology);
     let name = &topology.name;
-    ui.note(format!("cluster {name} serves at {}", topology.bootstrap()));
+    ui.note(format!("cluster {name} is running at {}", topology.bootstrap()));
     ui.note(format!("next: kq topic create -C {name} orders"));
     Ok(())
 }

@@ -11,10 +11,11 @@ use crate::ui::{Column, Ui, section};
 use serde_json::json;
 use std::time::Duration;
 
-/// Show every node: does it run, since when, which release, what does it carry
+/// Show each node's state, uptime, release and load
 #[derive(clap::Args, Debug)]
 #[command(
-    after_help = "Exit codes: 0 all is well, 10 a node is down or the cluster unhealthy, 4 a host cannot be reached.\n\nExample:\n  kq cluster status -o json"
+    after_help = "Exit codes: 0 healthy, 10 a node is down or the cluster is unhealthy, 4 a host is \
+         unreachable.\n\nExample:\n  kq cluster status -o json"
 )]
 pub struct Args {
     #[command(flatten)]
@@ -25,7 +26,7 @@ pub struct Args {
 
 struct Row {
     node: Node,
-    /// `None` when the host cannot be asked.
+    /// `None` if the host is unreachable.
     standing: Option<Standing>,
     load: Option<(usize, usize)>,
 }
@@ -49,53 +50,53 @@ impl Row {
 }
 
 const WHOLE: &[Column<Whole>] = &[
-    Column::new("name", "string: the cluster's name", |w| json!(w.name)),
-    Column::new("health", "string: healthy, unhealthy, or down: no broker answers", |w| {
+    Column::new("name", "string: cluster name", |w| json!(w.name)),
+    Column::new("health", "string: healthy, unhealthy, or down (no broker responds)", |w| {
         json!(match &w.picture {
             None => "down",
             Some(picture) if picture.reasons.is_empty() => "healthy",
             Some(_) => "unhealthy",
         })
     }),
-    Column::new("controller", "integer or null: the node that leads the metadata quorum", |w| {
+    Column::new("controller", "integer or null: id of the metadata quorum leader", |w| {
         json!(w.picture.as_ref().map(|p| p.health.controller))
     }),
     Column::new("topics", "integer or null", |w| json!(w.picture.as_ref().map(|p| p.health.topics))),
     Column::new("partitions", "integer or null", |w| json!(w.picture.as_ref().map(|p| p.health.partitions))),
-    Column::new("urp", "integer or null: partitions with replicas out of sync", |w| {
+    Column::new("urp", "integer or null: under-replicated partitions", |w| {
         json!(w.picture.as_ref().map(|p| p.health.under_replicated))
     }),
-    Column::new("id", "string or null: the cluster's id", |w| json!(w.picture.as_ref().map(|p| &p.id))),
-    Column::wide("reasons", "list of strings: what is not as it should be", |w| {
+    Column::new("id", "string or null: cluster id", |w| json!(w.picture.as_ref().map(|p| &p.id))),
+    Column::wide("reasons", "list of strings: why the cluster is unhealthy", |w| {
         json!(w.picture.as_ref().map(|p| &p.reasons))
     }),
 ];
 
 const NODES: &[Column<Row>] = &[
     Column::new("id", "integer: node.id", |r| json!(r.node.id)),
-    Column::new("host", "string: its name for ssh", |r| json!(r.node.host)),
+    Column::new("host", "string: ssh host name", |r| json!(r.node.host)),
     Column::new("roles", "list of strings: broker, controller", |r| {
         json!(r.node.roles.iter().map(|role| format!("{role:?}").to_lowercase()).collect::<Vec<_>>())
     }),
     Column::new("rack", "string or null", |r| json!(r.node.rack)),
-    Column::new("ports", "list of integers: of clients, of the quorum", |r| {
+    Column::new("ports", "list of integers: client port and metadata quorum port", |r| {
         json!([r.node.port, r.node.controller_port])
     }),
     Column::new(
         "state",
-        "string: up, outdated (up, and older than what is in place), down, crashing, absent (not deployed), unreachable",
+        "string: up, outdated (up, but needs a restart), down, crashing, absent (not deployed), unreachable",
         |r| json!(r.state()),
     ),
-    Column::new("uptime_s", "integer or null: seconds since it started", |r| {
+    Column::new("uptime_s", "integer or null: seconds since kqd started", |r| {
         json!(r.standing.as_ref().and_then(|s| Some(s.running.as_ref()?.uptime_ms / 1000)))
     }),
-    Column::new("version", "string or null: the release that runs, else the one in place", |r| {
+    Column::new("version", "string or null: the running release, or the installed one if kqd is down", |r| {
         let standing = r.standing.as_ref();
         json!(standing.and_then(|s| s.running.as_ref().map_or(s.release.clone(), |running| running.release.clone())))
     }),
-    Column::new("leaders", "integer or null: partitions that it leads", |r| json!(r.load.map(|load| load.0))),
-    Column::new("urp", "integer or null: its replicas that are out of sync", |r| json!(r.load.map(|load| load.1))),
-    Column::new("disk_percent", "integer or null: how full the first data directory's disk is", |r| {
+    Column::new("leaders", "integer or null: number of partitions led", |r| json!(r.load.map(|load| load.0))),
+    Column::new("urp", "integer or null: number of hosted replicas outside the ISR", |r| json!(r.load.map(|load| load.1))),
+    Column::new("disk_percent", "integer or null: disk usage of the first data directory", |r| {
         let disk = r.standing.as_ref().and_then(|s| s.disk).filter(|(size, _)| *size > 0);
         json!(disk.map(|(size, free)| (size - free) * 100 / size))
     }),
@@ -151,12 +152,12 @@ fn verdict(whole: &Whole, rows: &[Row]) -> Result<(), Failure> {
     );
     let asked = rows.iter().any(|row| row.standing.as_ref().is_some_and(|standing| standing.running.is_some()));
     if whole.picture.is_none() && asked {
-        reasons.push("no broker answers".to_owned());
+        reasons.push("no broker responds".to_owned());
     }
     if reasons.is_empty() {
         return Ok(());
     }
-    let message = format!("cluster {} is not well: {}", whole.name, reasons.join("; "));
+    let message = format!("cluster {} is unhealthy: {}", whole.name, reasons.join("; "));
     Err(Failure { kind: Kind::OverLimit, ..Failure::new("UNHEALTHY", message) }
-        .hint("`kq cluster start` starts what is down; `kq logs` says why it is"))
+        .hint("run `kq cluster start` to start stopped nodes, and `kq logs` to see why they stopped"))
 }

@@ -7,13 +7,14 @@ use crate::plan::Plan;
 use crate::step::Stop;
 use crate::ui::Ui;
 
-/// Stop kqd on the hosts cleanly, and wait until it is down
+/// Shut down kqd cleanly on the hosts and wait until it exits
 #[derive(clap::Args, Debug)]
 #[command(
-    after_help = "Exit codes: 0 down, 4 a host cannot be reached, 124 kqd still runs after --wait.\n\nExamples:\n  kq cluster stop\n  kq cluster stop -N kq2 --wait 30s --force"
+    after_help = "Exit codes: 0 stopped, 4 a host is unreachable, 124 kqd is still running after \
+         --wait.\n\nExamples:\n  kq cluster stop\n  kq cluster stop -N kq2 --wait 30s --force"
 )]
 pub struct Args {
-    /// Kill what still runs after --wait
+    /// Kill processes that are still running after --wait
     #[arg(long)]
     force: bool,
     #[command(flatten)]

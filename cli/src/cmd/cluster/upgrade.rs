@@ -1,4 +1,4 @@
-//! `kq cluster upgrade` and `kq cluster rollback`: another release, one host after the other.
+//! `kq cluster upgrade` and `kq cluster rollback`: switch the release, one host at a time.
 
 use super::fleet::{FleetArgs, WaitArgs};
 use crate::agent::service::{Probe, Releases, Standing, State};
@@ -13,55 +13,56 @@ use crate::ui::Ui;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-/// Bring the cluster to another release, one host at a time, without anybody noticing
+/// Upgrade the cluster to another release, one host at a time and without downtime
 #[derive(clap::Args, Debug)]
 #[command(
-    after_help = "The release must be installed here (`kq install`). It is put on all hosts first. Then a broker is stopped only when no \
-partition becomes unavailable or refuses acks=all, and the next one follows only when it has caught up; whoever leads \
-the metadata quorum is the last. The first host that does not come back ends it, and the others stay as they are.
+    after_help = "The release must be installed on this machine (`kq install`). It is copied to all hosts first. A broker is then stopped only \
+if no partition would go offline or reject acks=all, and the next restart waits until that broker has caught up. The \
+metadata quorum leader goes last. If a host fails to come back, the upgrade stops and the remaining hosts keep their release.
 
-Exit codes: 0 done, 3 the release is not whole, 4 a host cannot be reached, 5 kqd ended, 124 it took longer than --wait.
+Exit codes: 0 success, 3 the release is incomplete, 4 a host is unreachable, 5 kqd exited, 124 a step took longer than --wait.
 
 Examples:
   kq cluster upgrade 0.4.0
   kq cluster upgrade 0.4.0 --canary 3 --dry-run"
 )]
 pub struct UpgradeArgs {
-    /// The release
+    /// Release to upgrade to
     #[arg(value_name = "VERSION")]
     version: Version,
     #[command(flatten)]
     pub roll: RollArgs,
 }
 
-/// Bring the cluster back to a release that its hosts still have, one host at a time
+/// Roll the cluster back to a release that is still on its hosts, one host at a time
 #[derive(clap::Args, Debug)]
 #[command(
-    after_help = "Nothing is copied. Otherwise as `kq cluster upgrade`, also after one that did not get to its end.\n\nExamples:\n  kq cluster rollback\n  kq cluster rollback 0.3.1"
+    after_help = "Works like `kq cluster upgrade`, but copies nothing. It can also undo an unfinished \
+         upgrade.\n\nExamples:\n  kq cluster rollback\n  kq cluster rollback 0.3.1"
 )]
 pub struct RollbackArgs {
-    /// The release [default: the newest that is older than what runs, and that all hosts have]
+    /// Release to roll back to [default: the newest release on all hosts that is older than the running one]
     #[arg(value_name = "VERSION")]
     version: Option<Version>,
     #[command(flatten)]
     pub roll: RollArgs,
 }
 
-/// How to go from host to host.
+/// Flags shared by upgrade and rollback.
 #[derive(clap::Args, Debug)]
 pub struct RollArgs {
-    /// Begin with this node
+    /// Restart this node first
     #[arg(long, value_name = "ID")]
     canary: Option<i32>,
-    /// Restart brokers without asking them first: for a cluster that is ill already. Partitions may be away meanwhile
+    /// Skip the pre-restart safety check. Partitions may go offline
     #[arg(long)]
     skip_probe: bool,
-    /// Stop all hosts, and start them with the release: quicker, and nobody is served meanwhile
+    /// Stop all hosts, then start them with the new release. Faster, but the cluster is unavailable meanwhile
     #[arg(long, conflicts_with_all = ["canary", "skip_probe", "pre_hook", "post_hook"])]
     offline: bool,
     #[command(flatten)]
     hooks: Hooks,
-    /// Go ahead without asking
+    /// Do not ask for confirmation
     #[arg(short = 'y', long)]
     yes: bool,
     #[command(flatten)]
@@ -70,17 +71,17 @@ pub struct RollArgs {
     pub fleet: FleetArgs,
 }
 
-/// A host before anything happens.
+/// State of a host before the upgrade or rollback.
 struct Seen<'a> {
     node: &'a Node,
     standing: Standing,
     releases: Vec<Version>,
-    /// Partitions that nobody else has.
+    /// Partitions whose only replica is on this host.
     alone: Vec<String>,
 }
 
 impl Seen<'_> {
-    /// The release that runs, else the one that would.
+    /// Returns the running release, or the installed one if kqd is down.
     fn version(&self) -> Option<Version> {
         let running = self.standing.running.as_ref().and_then(|running| running.release.as_ref());
         running.or(self.standing.release.as_ref())?.parse().ok()
@@ -102,12 +103,12 @@ pub fn rollback(ui: &mut Ui, ctx: &Ctx, args: &RollbackArgs) -> Result<(), Failu
     let topology = roll.fleet.hosts.topology()?;
     let mut seen = roll.look(ui, &topology)?;
     let version = args.version.clone().or_else(|| before(&seen)).ok_or_else(|| {
-        Failure::new("NO_RELEASE", "there is no older release that all hosts have")
-            .hint("`kq cluster upgrade VERSION` brings any release that is installed here")
+        Failure::new("NO_RELEASE", "no older release is installed on all hosts")
+            .hint("use `kq cluster upgrade VERSION` to switch to any release installed on this machine")
     })?;
     let mut plan = roll.begin(ui, ctx, &topology, &mut seen, "roll back", &version)?.all(Whole(version.clone()));
     if args.version.is_none() {
-        // Half way back, the release before what runs is another one.
+        // Record the chosen version, because the default could differ when a partial rollback is resumed.
         plan = plan.settled(version.as_str());
     }
     roll.carry_out(ui, ctx, &topology, &seen, plan, &version)
@@ -122,7 +123,7 @@ fn before(seen: &[Seen<'_>]) -> Option<Version> {
 }
 
 impl RollArgs {
-    /// How things stand on the hosts.
+    /// Fetches the state of the selected hosts.
     fn look<'a>(&self, ui: &Ui, topology: &'a Topology) -> Result<Vec<Seen<'a>>, Failure> {
         let nodes = self.fleet.hosts.nodes(topology)?;
         let seen = each(&nodes, self.fleet.hosts.concurrency(), |node| {
@@ -130,7 +131,7 @@ impl RollArgs {
             let standing = agent.ask(&State(place.clone()))?;
             let releases = agent.ask(&Releases(place.clone()))?;
             let asked = standing.running.is_some() && node.is(Role::Broker);
-            // One that may not stop now is asked again when it is its turn.
+            // A failed probe is ignored here. It is repeated before the node restarts.
             let told = if asked { agent.ask(&Probe::before(&place, Duration::ZERO)).ok() } else { None };
             let alone = told.and_then(|told| serde_json::from_value(told["single_replica"]["partitions"].clone()).ok());
             Ok(Seen { node, standing, releases, alone: alone.unwrap_or_default() })
@@ -146,10 +147,10 @@ impl RollArgs {
         Ok(found)
     }
 
-    /// One host after the other: first those that are down, then the canary; whoever leads the quorum is the last.
+    /// Sorts the hosts: stopped nodes first, then the canary, and the quorum leader last.
     fn order(&self, seen: &mut [Seen<'_>], leader: Option<i32>) -> Result<(), Failure> {
         if let Some(canary) = self.canary.filter(|canary| !seen.iter().any(|seen| seen.node.id == *canary)) {
-            return Err(Failure::usage(format!("--canary {canary}: no such node among those that were chosen")));
+            return Err(Failure::usage(format!("--canary {canary}: this node is not among the selected nodes")));
         }
         seen.sort_by_key(|seen| {
             let id = Some(seen.node.id);
@@ -158,7 +159,7 @@ impl RollArgs {
         Ok(())
     }
 
-    /// Puts the hosts in order, says what is going to happen, and asks.
+    /// Orders the hosts, describes the operation and asks for confirmation.
     fn begin(
         &self,
         ui: &mut Ui,
@@ -174,7 +175,7 @@ impl RollArgs {
         let from: Vec<&str> = from.iter().map(Version::as_str).collect();
         let told: Vec<String> = seen.iter().enumerate().map(|(at, seen)| told(seen, at, leader)).collect();
         let told = told.join(", ");
-        let told = if self.offline { "all at once, with nobody served meanwhile".to_owned() } else { told };
+        let told = if self.offline { "all hosts at once, with downtime".to_owned() } else { told };
         let title = match from.is_empty() {
             true => format!("{verb} cluster {} to {version}: {told}", topology.name),
             false => format!("{verb} cluster {} from {} to {version}: {told}", topology.name, from.join(" and ")),
@@ -184,7 +185,8 @@ impl RollArgs {
         let ask = !(self.yes || self.fleet.dry_run || ctx.resumes.is_some() || from.is_empty() || ui.wants_schema());
         for seen in seen.iter().filter(|seen| !seen.alone.is_empty()) {
             let (host, count, first) = (&seen.node.host, seen.alone.len(), &seen.alone[0]);
-            ui.warn(format!("{count} partitions ({first}) are on {host} only, and away while it restarts"));
+            ui.warn(format!("{count} partitions (including {first}) have their only replica on {host} and will be \
+                 offline while it restarts"));
         }
         if ask {
             ui.confirm(&format!("{title}?"))?;
@@ -192,7 +194,7 @@ impl RollArgs {
         Ok(plan)
     }
 
-    /// Restarts one host after the other with the release.
+    /// Restarts the hosts with the release, one at a time unless `--offline` is set.
     fn carry_out(
         &self,
         ui: &mut Ui,
@@ -220,17 +222,17 @@ impl RollArgs {
         self.fleet.carry_out(ui, ctx, &plan)?;
         let named = topology.version.as_deref().filter(|named| *named != version.as_str() && !self.fleet.dry_run);
         if let Some(named) = named {
-            ui.warn(format!("{} still names release {named}: write version = \"{version}\"", topology.path.display()));
+            ui.warn(format!("{} still specifies release {named}: set version = \"{version}\"", topology.path.display()));
         }
         Ok(())
     }
 }
 
-/// A host in the order, with what is special about it.
+/// Formats a host for the plan title, with its role in the restart order.
 fn told(seen: &Seen<'_>, at: usize, leader: Option<i32>) -> String {
     let what = match seen {
         _ if seen.standing.running.is_none() => " (down)",
-        _ if Some(seen.node.id) == leader => " (leads the quorum)",
+        _ if Some(seen.node.id) == leader => " (quorum leader)",
         _ if at == 0 => " (canary)",
         _ => "",
     };

@@ -8,7 +8,7 @@ use crate::kafka::configs::{Change, Documented, Entity, Setting, ValidateOnly};
 use crate::ui::{Column, Ui};
 use serde_json::json;
 
-/// Change settings; they take effect at once
+/// Change settings without a restart
 #[derive(clap::Args, Debug)]
 #[command(
     after_help = "Examples:\n  kq config set topic orders retention.ms=86400000 cleanup.policy=compact\n  kq config set broker 1 num.io.threads=16\n  kq config set cluster log.retention.ms=3600000 --dry-run"
@@ -16,20 +16,20 @@ use serde_json::json;
 pub struct SetArgs {
     #[command(flatten)]
     entity: EntityArgs,
-    /// Let the broker check it; change nothing
+    /// Validate the change on the broker without applying it
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
     pub common: CommonArgs,
 }
 
-/// Take settings back to their defaults
+/// Reset settings to their defaults
 #[derive(clap::Args, Debug)]
 #[command(after_help = "Example:\n  kq config unset topic orders retention.ms")]
 pub struct UnsetArgs {
     #[command(flatten)]
     entity: EntityArgs,
-    /// Let the broker check it; change nothing
+    /// Validate the change on the broker without applying it
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
@@ -44,9 +44,9 @@ struct Row {
 }
 
 const COLUMNS: &[Column<Row>] = &[
-    Column::new("name", "string: the setting", |r| json!(r.name)),
-    Column::new("before", "string or null: its value before", |r| json!(r.before)),
-    Column::new("after", "string or null: its value now", |r| json!(r.after)),
+    Column::new("name", "string: setting name", |r| json!(r.name)),
+    Column::new("before", "string or null: old value", |r| json!(r.before)),
+    Column::new("after", "string or null: new value", |r| json!(r.after)),
     Column::new("result", "string: set, unset, or valid (--dry-run)", |r| json!(r.result)),
 ];
 
@@ -87,14 +87,14 @@ fn change(
     validate: ValidateOnly,
 ) -> Result<(), Failure> {
     if changes.is_empty() {
-        return Err(Failure::usage(format!("{entity}: which settings?")));
+        return Err(Failure::usage(format!("{entity}: no settings given")));
     }
     let mut kafka = ctx.kafka(ui, &common.connect, common.timeout.get())?;
     let before = kafka.describe_configs(std::slice::from_ref(entity), Documented::No)?.remove(0)?;
     let find = |name: &str| before.iter().find(|setting: &&Setting| setting.name == name);
     if let Some((_, name, _)) = changes.iter().find(|(_, name, _)| find(name).is_some_and(|s| s.read_only)) {
-        return Err(Failure::new("READ_ONLY", format!("{entity}: {name} cannot be changed while the broker runs"))
-            .hint(format!("put {name} into the broker's configuration file, then restart it")));
+        return Err(Failure::new("READ_ONLY", format!("{entity}: {name} cannot be changed while the broker is running"))
+            .hint(format!("set {name} in the broker's configuration file, then restart the broker")));
     }
     let set = changes.iter().filter(|change| change.2.is_some()).map(|change| &*change.1);
     kafka.check_names(entity, set.clone())?;

@@ -9,10 +9,11 @@ use crate::ui::{Column, Ui};
 use serde_json::json;
 use std::collections::BTreeMap;
 
-/// Compare settings: of two topics or brokers, or of one with its defaults
+/// Compare the settings of two topics or brokers, or of one against the defaults
 #[derive(clap::Args, Debug)]
 #[command(
-    after_help = "Examples:\n  kq config diff topic orders payments\n  kq config diff broker 1 2\n  kq config diff topic orders        # with the defaults"
+    after_help = "Examples:\n  kq config diff topic orders payments\n  kq config diff broker 1 2\n  kq config diff \
+         topic orders        # against the defaults"
 )]
 pub struct Args {
     #[command(flatten)]
@@ -28,9 +29,9 @@ struct Row {
 }
 
 const COLUMNS: &[Column<Row>] = &[
-    Column::new("name", "string: the setting", |r| json!(r.name)),
-    Column::new("left", "string or null: the first one's value", |r| json!(r.left)),
-    Column::new("right", "string or null: the second one's value, or the default", |r| json!(r.right)),
+    Column::new("name", "string: setting name", |r| json!(r.name)),
+    Column::new("left", "string or null: value of the first entity", |r| json!(r.left)),
+    Column::new("right", "string or null: value of the second entity, or the default", |r| json!(r.right)),
 ];
 
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
@@ -53,7 +54,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let left: BTreeMap<_, _> = sides[0].iter().map(|s| (s.name.clone(), s.value.clone())).collect();
     let right: BTreeMap<_, _> = match sides.get(1) {
         Some(right) => right.iter().map(|s| (s.name.clone(), s.value.clone())).collect(),
-        // A setting that nothing set is at its default, whether or not the broker spells it out.
+        // An unset setting is at its default, even if the broker does not report the default separately.
         None => sides[0]
             .iter()
             .map(|s| {

@@ -8,7 +8,7 @@ use crate::kafka::configs::{Documented, Setting, Source};
 use crate::ui::{Column, Format, Ui};
 use serde_json::json;
 
-/// Show settings in force: those that differ from the default, or the ones named, or all
+/// Show current settings: the named ones, or those that override a default
 #[derive(clap::Args, Debug)]
 #[command(
     after_help = "Examples:\n  kq config get topic orders\n  kq config get topic orders retention.ms cleanup.policy\n  kq config get broker 1 --all -o wide\n  kq config get cluster"
@@ -16,7 +16,7 @@ use serde_json::json;
 pub struct Args {
     #[command(flatten)]
     entity: EntityArgs,
-    /// Those at their defaults, too
+    /// Also show settings that are at their defaults
     #[arg(short = 'a', long)]
     all: bool,
     #[command(flatten)]
@@ -24,14 +24,14 @@ pub struct Args {
 }
 
 const COLUMNS: &[Column<Setting>] = &[
-    Column::new("name", "string: Kafka's name of the setting", |s| json!(s.name)),
-    Column::new("value", "string or null: its value; null when secret or unset", |s| json!(s.value)),
-    Column::new("source", "string: where the value comes from", |s| json!(s.source.name())),
-    Column::wide("default", "string or null: the default, where the broker tells", |s| json!(s.default)),
-    Column::wide("read_only", "boolean: only the broker's file can change it (restart required)", |s| {
+    Column::new("name", "string: Kafka setting name", |s| json!(s.name)),
+    Column::new("value", "string or null: value; null if sensitive or unset", |s| json!(s.value)),
+    Column::new("source", "string: source of the value", |s| json!(s.source.name())),
+    Column::wide("default", "string or null: default value, if the broker reports it", |s| json!(s.default)),
+    Column::wide("read_only", "boolean: can only be changed in the broker's configuration file (restart required)", |s| {
         json!(s.read_only)
     }),
-    Column::wide("about", "string or null: what it does", |s| json!(s.about)),
+    Column::wide("about", "string or null: description of the setting", |s| json!(s.about)),
 ];
 
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {

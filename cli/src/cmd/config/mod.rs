@@ -1,4 +1,4 @@
-//! `kq config`: settings of topics, brokers and groups, while they run.
+//! `kq config`: dynamic settings of topics, brokers and groups.
 
 mod change;
 mod diff;
@@ -9,7 +9,7 @@ use crate::failure::Failure;
 use crate::kafka::configs::Entity;
 use clap::{Subcommand, ValueEnum};
 
-/// What to do with settings.
+/// Subcommands of `kq config`.
 #[derive(Subcommand, Debug)]
 pub enum Verb {
     Get(get::Args),
@@ -19,7 +19,7 @@ pub enum Verb {
 }
 
 impl Verb {
-    /// Runs it and returns the exit code.
+    /// Runs the subcommand and returns the exit code.
     pub fn run(self, ctx: &Ctx) -> u8 {
         match self {
             Verb::Get(args) => perform("config.get", args.common.settings(), |ui| get::run(ui, ctx, &args)),
@@ -30,7 +30,7 @@ impl Verb {
     }
 }
 
-/// A kind of thing that has settings.
+/// Type of a config entity.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
 pub enum Kind {
     /// A topic
@@ -39,36 +39,36 @@ pub enum Kind {
     Broker,
     /// All brokers
     Cluster,
-    /// A group of consumers
+    /// A consumer group
     Group,
 }
 
-/// Which thing.
+/// Arguments that select a config entity.
 #[derive(clap::Args, Clone, Debug)]
 pub struct EntityArgs {
-    /// What has the settings: topic, broker, cluster or group; may stand first among the words instead
+    /// Entity type: topic, broker, cluster or group. Can also be given as the first argument
     #[arg(long, value_name = "KIND", value_enum, hide_possible_values = true)]
     entity: Option<Kind>,
-    /// [topic|broker|cluster|group] NAME, then what the verb takes; cluster has no name
+    /// [topic|broker|cluster|group] NAME, followed by the command's arguments. cluster takes no name
     #[arg(value_name = "WORDS", required = true)]
     words: Vec<String>,
 }
 
 impl EntityArgs {
-    /// The kind, and the words after it.
+    /// Returns the entity type and the arguments after it.
     fn kind(&self) -> Result<(Kind, &[String]), Failure> {
         if let Some(kind) = self.entity {
             return Ok((kind, &self.words));
         }
-        let (first, rest) = self.words.split_first().ok_or_else(|| Failure::usage("which topic or broker?"))?;
+        let (first, rest) = self.words.split_first().ok_or_else(|| Failure::usage("missing entity type: expected topic, broker, cluster or group"))?;
         let kind = Kind::from_str(first, true).map_err(|_| {
-            Failure::usage(format!("`{first}` has no settings: expected topic, broker, cluster or group"))
-                .hint(format!("for a topic of that name: kq config get topic {first}"))
+            Failure::usage(format!("unknown entity type `{first}`: expected topic, broker, cluster or group"))
+                .hint(format!("if this is a topic name, use: kq config get topic {first}"))
         })?;
         Ok((kind, rest))
     }
 
-    /// The thing, and the words after its name.
+    /// Returns the entity and the arguments after its name.
     fn entity(&self) -> Result<(Entity, &[String]), Failure> {
         let (kind, words) = self.kind()?;
         if kind == Kind::Cluster {
@@ -76,7 +76,7 @@ impl EntityArgs {
         }
         let missing = || {
             Failure::usage(format!(
-                "which {}?",
+                "no {} given",
                 kind.to_possible_value().map_or_else(String::new, |v| v.get_name().into())
             ))
         };
@@ -90,7 +90,7 @@ fn named(kind: Kind, name: &str) -> Result<Entity, Failure> {
         Kind::Topic => Ok(Entity::Topic(name.to_string())),
         Kind::Broker => match name.parse() {
             Ok(id) => Ok(Entity::Broker(id)),
-            Err(_) => Err(Failure::usage(format!("`{name}` is no broker id")).hint("see `kq broker list`")),
+            Err(_) => Err(Failure::usage(format!("`{name}` is not a broker id")).hint("see `kq broker list`")),
         },
         Kind::Cluster => Ok(Entity::Cluster),
         Kind::Group => Ok(Entity::Group(name.to_string())),

@@ -11,10 +11,12 @@ use crate::ui::{Column, Ui};
 use serde_json::json;
 use std::collections::BTreeMap;
 
-/// Give a group the offsets of another one
+/// Copy committed offsets from one group to another
 #[derive(clap::Args, Debug)]
 #[command(
-    after_help = "What is committed beside the offsets (metadata, leader epochs) comes along. The second group must have no members; where it has offsets already, it asks first, or needs -y.\n\nExamples:\n  kq group copy billing billing-test\n  kq group copy billing billing-v2 --topic orders -y"
+    after_help = "Offset metadata and leader epochs are copied too. The target group must have no members. \
+         Overwriting its existing offsets requires confirmation or -y.\n\nExamples:\n  kq group copy billing \
+         billing-test\n  kq group copy billing billing-v2 --topic orders -y"
 )]
 pub struct Args {
     /// The group to copy from
@@ -23,7 +25,7 @@ pub struct Args {
     /// The group to copy to
     #[arg(value_name = "TO")]
     to: String,
-    /// Only this topic, or these partitions of it
+    /// Copy only this topic, or these partitions of it
     #[arg(long = "topic", value_name = "T[:0,1]")]
     topics: Vec<Selected>,
     #[command(flatten)]
@@ -40,11 +42,11 @@ struct Row {
 }
 
 const COLUMNS: &[Column<Row>] = &[
-    Column::new("topic", "string: the topic", |r| json!(r.place.0)),
-    Column::new("partition", "integer: its index", |r| json!(r.place.1)),
-    Column::new("current_offset", "integer or null: what the second group had committed", |r| json!(r.before)),
-    Column::new("new_offset", "integer: the first group's", |r| json!(r.after)),
-    Column::new("result", "string: copied, planned (--dry-run), or Kafka's name of the error", |r| json!(r.result)),
+    Column::new("topic", "string: topic name", |r| json!(r.place.0)),
+    Column::new("partition", "integer: partition index", |r| json!(r.place.1)),
+    Column::new("current_offset", "integer or null: the target group's previous offset", |r| json!(r.before)),
+    Column::new("new_offset", "integer: the source group's offset", |r| json!(r.after)),
+    Column::new("result", "string: copied, planned (--dry-run), or the Kafka error name", |r| json!(r.result)),
 ];
 
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
@@ -61,8 +63,8 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let wanted = chosen(&args.topics, theirs.keys().cloned());
     let offsets: Offsets = theirs.into_iter().filter(|(place, _)| wanted.contains(place)).collect();
     if offsets.is_empty() {
-        return Err(Failure::new("NO_OFFSET", format!("group {} has nothing committed to copy", args.from))
-            .hint(format!("`kq group describe {}` shows what it has", args.from)));
+        return Err(Failure::new("NO_OFFSET", format!("group {} has no committed offsets to copy", args.from))
+            .hint(format!("run `kq group describe {}` to see its offsets", args.from)));
     }
     let current = at_rest(&mut kafka, &args.to)?;
     let replaced = offsets.keys().filter(|place| current.contains_key(*place)).count();

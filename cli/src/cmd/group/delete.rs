@@ -8,19 +8,20 @@ use crate::ui::{Column, Ui};
 use kq::error::ErrorCode;
 use serde_json::json;
 
-/// Delete groups and all that they have committed
+/// Delete groups and their committed offsets
 #[derive(clap::Args, Debug)]
 #[command(
-    after_help = "A group with members is not deleted. Asks first when it can; without a terminal, -y is needed.\n\nExamples:\n  kq group delete billing\n  kq group delete -y test-1 test-2"
+    after_help = "A group with members is not deleted. Asks for confirmation; without a terminal, -y is \
+         required.\n\nExamples:\n  kq group delete billing\n  kq group delete -y test-1 test-2"
 )]
 pub struct Args {
-    /// Their ids
+    /// Group ids
     #[arg(required_unless_present = "more", value_name = "GROUP")]
     groups: Vec<String>,
-    /// Old way of naming a group, as in Kafka's tool
+    /// Group id, for compatibility with kafka-consumer-groups.sh
     #[arg(long = "group", value_name = "GROUP", hide = true)]
     more: Vec<String>,
-    /// A group that does not exist is fine
+    /// Do not fail if a group does not exist
     #[arg(long)]
     if_exists: bool,
     #[command(flatten)]
@@ -35,10 +36,10 @@ struct Row {
 }
 
 const COLUMNS: &[Column<Row>] = &[
-    Column::new("group", "string: its id", |r| json!(r.group)),
+    Column::new("group", "string: group id", |r| json!(r.group)),
     Column::new(
         "result",
-        "string: deleted, absent (--if-exists), empty or active (--dry-run), or Kafka's name of the error",
+        "string: deleted, absent (--if-exists), empty or active (--dry-run), or the Kafka error name",
         |r| json!(r.result),
     ),
 ];

@@ -12,19 +12,21 @@ use kq::error::ErrorCode;
 use serde_json::json;
 use std::collections::BTreeSet;
 
-/// Forget what a group has committed for some partitions
+/// Delete a group's committed offsets for some topics or partitions
 #[derive(clap::Args, Debug)]
 #[command(
-    after_help = "The group may have members, as long as none of them reads the topic. Asks first when it can; without a terminal, -y is needed.\n\nExamples:\n  kq group delete-offsets billing --topic orders\n  kq group delete-offsets billing --topic orders:0,1 -y"
+    after_help = "The group may have members, as long as none of them consumes the topic. Asks for confirmation; \
+         without a terminal, -y is required.\n\nExamples:\n  kq group delete-offsets billing --topic orders\n  kq \
+         group delete-offsets billing --topic orders:0,1 -y"
 )]
 pub struct Args {
-    /// The group
+    /// Group id
     #[arg(value_name = "GROUP", required_unless_present = "named")]
     group: Option<String>,
-    /// Old way of naming the group, as in Kafka's tool
+    /// Group id, for compatibility with kafka-consumer-groups.sh
     #[arg(long = "group", value_name = "GROUP", hide = true, conflicts_with = "group")]
     named: Option<String>,
-    /// The topic, or these partitions of it; several times for several topics
+    /// Topic, or some of its partitions. Repeat for more topics
     #[arg(long = "topic", value_name = "T[:0,1]", required = true)]
     topics: Vec<Selected>,
     #[command(flatten)]
@@ -40,28 +42,29 @@ struct Row {
 }
 
 const COLUMNS: &[Column<Row>] = &[
-    Column::new("topic", "string: the topic", |r| json!(r.place.0)),
-    Column::new("partition", "integer: its index", |r| json!(r.place.1)),
-    Column::new("offset", "integer or null: what was committed", |r| json!(r.offset)),
-    Column::new("result", "string: deleted, planned (--dry-run), or Kafka's name of the error", |r| json!(r.result)),
+    Column::new("topic", "string: topic name", |r| json!(r.place.0)),
+    Column::new("partition", "integer: partition index", |r| json!(r.place.1)),
+    Column::new("offset", "integer or null: committed offset", |r| json!(r.offset)),
+    Column::new("result", "string: deleted, planned (--dry-run), or the Kafka error name", |r| json!(r.result)),
 ];
 
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     if ui.wants_schema() {
         return ui.rows(COLUMNS, &[]);
     }
-    let group = args.group.as_ref().or(args.named.as_ref()).ok_or_else(|| Failure::usage("which group?"))?;
+    let group = args.group.as_ref().or(args.named.as_ref()).ok_or_else(|| Failure::usage("no group given"))?;
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let names = std::slice::from_ref(group);
     let described = kafka.describe_groups(names)?.remove(group).transpose()?;
     let current = kafka.committed(names)?.remove(group).unwrap_or_else(|| Ok(Offsets::new()))?;
-    // What was named counts even where nothing is committed; a whole topic means what is.
+    // Explicitly listed partitions are always included. A whole topic selects only its partitions with a committed
+    // offset.
     let mut places: BTreeSet<TopicPartition> = chosen(&args.topics, current.keys().cloned()).into_iter().collect();
     for selected in &args.topics {
         places.extend(selected.partitions.iter().map(|partition| (selected.topic.clone(), *partition)));
         if !places.iter().any(|place| place.0 == selected.topic) {
-            let what = format!("group {group} has committed nothing for topic {}", selected.topic);
-            return Err(Failure::new("NO_OFFSET", what).hint("`kq group describe` shows what it has committed"));
+            let what = format!("group {group} has no committed offsets for topic {}", selected.topic);
+            return Err(Failure::new("NO_OFFSET", what).hint("run `kq group describe` to see the committed offsets"));
         }
     }
     let places: Vec<TopicPartition> = places.into_iter().collect();

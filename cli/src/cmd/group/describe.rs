@@ -8,28 +8,30 @@ use crate::kafka::groups::{Described, Member};
 use crate::ui::{Column, Section, Ui, section};
 use serde_json::json;
 
-/// Describe groups: offsets and lag, members, state
+/// Show the offsets, lag, members or state of groups
 #[derive(clap::Args, Debug)]
 #[command(
-    after_help = "Without --offsets, --members or --state: the offsets. -o wide adds what the coordinator knows beside.\n\nExamples:\n  kq group describe billing\n  kq group describe billing --members -o wide\n  kq group describe --only-lag\n  kq group describe --state"
+    after_help = "Shows offsets unless --members or --state is given. -o wide adds more details from the \
+         coordinator.\n\nExamples:\n  kq group describe billing\n  kq group describe billing --members -o wide\n  \
+         kq group describe --only-lag\n  kq group describe --state"
 )]
 pub struct Args {
-    /// Their ids [default: all groups]
+    /// Group ids [default: all groups]
     #[arg(value_name = "GROUP")]
     groups: Vec<String>,
-    /// Old way of naming a group, as in Kafka's tool
+    /// Group id, for compatibility with kafka-consumer-groups.sh
     #[arg(long = "group", value_name = "GROUP", hide = true)]
     more: Vec<String>,
-    /// Committed offsets, ends of the logs, lag, and who reads
+    /// Show the committed offset, log end offset, lag and consumer of each partition
     #[arg(long)]
     offsets: bool,
-    /// One line a member
+    /// Show one row per member
     #[arg(long)]
     members: bool,
-    /// One line a group
+    /// Show the state of each group
     #[arg(long)]
     state: bool,
-    /// Only partitions with records left to read
+    /// Show only partitions with lag
     #[arg(long, conflicts_with_all = ["members", "state"])]
     only_lag: bool,
     #[command(flatten)]
@@ -37,56 +39,56 @@ pub struct Args {
 }
 
 const OFFSETS: &[Column<Line>] = &[
-    Column::new("group", "string: the group", |l| json!(l.group)),
-    Column::new("topic", "string or null: null for a member without partitions", |l| {
+    Column::new("group", "string: group id", |l| json!(l.group)),
+    Column::new("topic", "string or null: topic name; null for a member without partitions", |l| {
         json!(l.place.as_ref().map(|place| &place.0))
     }),
-    Column::new("partition", "integer or null: its index", |l| json!(l.place.as_ref().map(|place| place.1))),
-    Column::new("current_offset", "integer or null: what the group committed", |l| {
+    Column::new("partition", "integer or null: partition index", |l| json!(l.place.as_ref().map(|place| place.1))),
+    Column::new("current_offset", "integer or null: committed offset", |l| {
         json!(l.committed.as_ref().map(|committed| committed.offset))
     }),
     Column::new("log_end_offset", "integer or null: the offset after the last record", |l| json!(l.end)),
     Column::new("lag", "integer or null: records left to read", |l| json!(l.lag())),
-    Column::new("consumer_id", "string or null: the member that reads it", |l| json!(l.member.as_ref().map(|m| &m.id))),
-    Column::new("host", "string or null: where that member is", |l| json!(l.member.as_ref().map(|m| &m.host))),
-    Column::new("client_id", "string or null: what it calls itself", |l| {
+    Column::new("consumer_id", "string or null: member that the partition is assigned to", |l| json!(l.member.as_ref().map(|m| &m.id))),
+    Column::new("host", "string or null: host of that member", |l| json!(l.member.as_ref().map(|m| &m.host))),
+    Column::new("client_id", "string or null: client.id of that member", |l| {
         json!(l.member.as_ref().map(|m| &m.client_id))
     }),
     Column::wide("leader_epoch", "integer or null: the leader epoch committed with the offset", |l| {
         json!(l.committed.as_ref().map(|committed| committed.leader_epoch).filter(|epoch| *epoch >= 0))
     }),
-    Column::wide("metadata", "string or null: what was committed beside the offset", |l| {
+    Column::wide("metadata", "string or null: metadata committed with the offset", |l| {
         json!(l.committed.as_ref().map(|committed| &committed.metadata))
     }),
 ];
 
-/// A member with the group that it is in.
+/// A group id and one of the group's members.
 type InGroup = (String, Member);
 
 const MEMBERS: &[Column<InGroup>] = &[
-    Column::new("group", "string: the group", |(group, _)| json!(group)),
-    Column::new("consumer_id", "string: the member's id", |(_, m)| json!(m.id)),
-    Column::new("group_instance_id", "string or null: of a static member", |(_, m)| json!(m.instance)),
-    Column::new("host", "string: where it is", |(_, m)| json!(m.host)),
-    Column::new("client_id", "string: what it calls itself", |(_, m)| json!(m.client_id)),
-    Column::new("partitions", "integer: how many it reads", |(_, m)| json!(m.partitions())),
-    Column::wide("epoch", "integer or null: its epoch, of the consumer protocol", |(_, m)| json!(m.epoch)),
+    Column::new("group", "string: group id", |(group, _)| json!(group)),
+    Column::new("consumer_id", "string: member id", |(_, m)| json!(m.id)),
+    Column::new("group_instance_id", "string or null: group.instance.id of a static member", |(_, m)| json!(m.instance)),
+    Column::new("host", "string: host of the member", |(_, m)| json!(m.host)),
+    Column::new("client_id", "string: client.id of the member", |(_, m)| json!(m.client_id)),
+    Column::new("partitions", "integer: number of assigned partitions", |(_, m)| json!(m.partitions())),
+    Column::wide("epoch", "integer or null: member epoch (consumer protocol only)", |(_, m)| json!(m.epoch)),
     Column::wide("assignment", "object: partitions by topic", |(_, m)| json!(m.assigned)),
-    Column::wide("target", "object or null: what it will read, where that differs", |(_, m)| json!(m.target)),
-    Column::wide("subscribed", "array: the topics that it asks for, or its regular expression", |(_, m)| {
+    Column::wide("target", "object or null: target assignment, if it differs from the current one", |(_, m)| json!(m.target)),
+    Column::wide("subscribed", "array: subscribed topics, or the subscription regex", |(_, m)| {
         json!(m.subscribed)
     }),
 ];
 
 const STATE: &[Column<Described>] = &[
-    Column::new("group", "string: the group", |g| json!(g.group)),
-    Column::new("coordinator", "integer: the broker that coordinates it", |g| json!(g.coordinator)),
+    Column::new("group", "string: group id", |g| json!(g.group)),
+    Column::new("coordinator", "integer: broker id of the coordinator", |g| json!(g.coordinator)),
     Column::new("type", "string: Classic or Consumer", |g| json!(g.kind)),
     Column::new("assignment_strategy", "string: the assignor in use", |g| json!(g.assignor)),
     Column::new("state", "string: Stable, Empty, …", |g| json!(g.state)),
-    Column::new("members", "integer: how many", |g| json!(g.members.len())),
-    Column::wide("epoch", "integer or null: the group's epoch, of the consumer protocol", |g| json!(g.epoch)),
-    Column::wide("assignment_epoch", "integer or null: the epoch of its assignment", |g| json!(g.assignment_epoch)),
+    Column::new("members", "integer: number of members", |g| json!(g.members.len())),
+    Column::wide("epoch", "integer or null: group epoch (consumer protocol only)", |g| json!(g.epoch)),
+    Column::wide("assignment_epoch", "integer or null: epoch of the target assignment", |g| json!(g.assignment_epoch)),
 ];
 
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {

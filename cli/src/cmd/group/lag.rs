@@ -15,43 +15,45 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-/// What a line is about.
+/// How rows are grouped.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
 enum By {
-    /// A group
+    /// One row per group
     Group,
-    /// A topic that a group reads
+    /// One row per group and topic
     Topic,
-    /// A partition that a group reads
+    /// One row per group and partition
     Partition,
 }
 
-/// Show how far groups are behind; exit with 10 when one is too far
+/// Show consumer group lag; exit with 10 if it exceeds --max-lag
 #[derive(clap::Args, Debug)]
 #[command(
-    after_help = "A partition without a commit has no lag; `kq group describe` shows it.\n\nExamples:\n  kq group lag\n  kq group lag billing --by partition\n  kq group lag billing --max-lag 1000 || page-someone\n  kq group lag --watch"
+    after_help = "Partitions without a committed offset have no lag; `kq group describe` lists \
+         them.\n\nExamples:\n  kq group lag\n  kq group lag billing --by partition\n  kq group lag billing \
+         --max-lag 1000 || page-someone\n  kq group lag --watch"
 )]
 pub struct Args {
-    /// Their ids [default: all groups]
+    /// Group ids [default: all groups]
     #[arg(value_name = "GROUP")]
     groups: Vec<String>,
-    /// One line a group, topic or partition
+    /// Show one row per group, topic or partition
     #[arg(long, value_name = "WHAT", value_enum, default_value = "group", hide_possible_values = true)]
     by: By,
-    /// Exit with 10 when a line shows more than this
+    /// Exit with 10 if the lag in any row exceeds N
     #[arg(long, value_name = "N")]
     max_lag: Option<i64>,
-    /// Show it again and again, until interrupted or --max-lag is exceeded
+    /// Repeat until interrupted or until --max-lag is exceeded
     #[arg(long)]
     watch: bool,
-    /// How often --watch looks
+    /// Refresh interval for --watch
     #[arg(long, value_name = "TIME", value_parser = parse_duration, default_value = "2s", requires = "watch")]
     interval: Duration,
     #[command(flatten)]
     pub common: CommonArgs,
 }
 
-/// Some partitions of a group together.
+/// Lag totals over some of a group's partitions.
 #[derive(Debug, PartialEq, Eq)]
 struct Sum {
     group: String,
@@ -65,41 +67,41 @@ struct Sum {
 }
 
 const GROUPS: &[Column<Sum>] = &[
-    Column::new("group", "string: the group", |s| json!(s.group)),
+    Column::new("group", "string: group id", |s| json!(s.group)),
     Column::new("state", "string: Stable, Empty, …", |s| json!(s.state)),
-    Column::new("members", "integer: how many", |s| json!(s.members)),
-    Column::new("partitions", "integer: those that it reads or has read", |s| json!(s.partitions)),
-    Column::new("lag", "integer: records left to read, of all partitions", |s| json!(s.lag)),
-    Column::new("max_lag", "integer: the largest lag of one partition", |s| json!(s.most)),
-    Column::wide("uncommitted", "integer: partitions without a commit, or whose log is not there", |s| {
+    Column::new("members", "integer: number of members", |s| json!(s.members)),
+    Column::new("partitions", "integer: partitions that are assigned or have a committed offset", |s| json!(s.partitions)),
+    Column::new("lag", "integer: total lag of all partitions", |s| json!(s.lag)),
+    Column::new("max_lag", "integer: largest lag of a single partition", |s| json!(s.most)),
+    Column::wide("uncommitted", "integer: partitions without a committed offset or a known log end offset", |s| {
         json!(s.uncommitted)
     }),
 ];
 
 const TOPICS: &[Column<Sum>] = &[
-    Column::new("group", "string: the group", |s| json!(s.group)),
-    Column::new("topic", "string: the topic", |s| json!(s.topic)),
-    Column::new("members", "integer: how many read it", |s| json!(s.members)),
-    Column::new("partitions", "integer: those that it reads or has read", |s| json!(s.partitions)),
-    Column::new("lag", "integer: records left to read, of all partitions", |s| json!(s.lag)),
-    Column::new("max_lag", "integer: the largest lag of one partition", |s| json!(s.most)),
-    Column::wide("uncommitted", "integer: partitions without a commit, or whose log is not there", |s| {
+    Column::new("group", "string: group id", |s| json!(s.group)),
+    Column::new("topic", "string: topic name", |s| json!(s.topic)),
+    Column::new("members", "integer: number of members that consume the topic", |s| json!(s.members)),
+    Column::new("partitions", "integer: partitions that are assigned or have a committed offset", |s| json!(s.partitions)),
+    Column::new("lag", "integer: total lag of all partitions", |s| json!(s.lag)),
+    Column::new("max_lag", "integer: largest lag of a single partition", |s| json!(s.most)),
+    Column::wide("uncommitted", "integer: partitions without a committed offset or a known log end offset", |s| {
         json!(s.uncommitted)
     }),
 ];
 
 const PARTITIONS: &[Column<Line>] = &[
-    Column::new("group", "string: the group", |l| json!(l.group)),
-    Column::new("topic", "string: the topic", |l| json!(l.place.as_ref().map(|place| &place.0))),
-    Column::new("partition", "integer: its index", |l| json!(l.place.as_ref().map(|place| place.1))),
-    Column::new("current_offset", "integer or null: what the group committed", |l| {
+    Column::new("group", "string: group id", |l| json!(l.group)),
+    Column::new("topic", "string: topic name", |l| json!(l.place.as_ref().map(|place| &place.0))),
+    Column::new("partition", "integer: partition index", |l| json!(l.place.as_ref().map(|place| place.1))),
+    Column::new("current_offset", "integer or null: committed offset", |l| {
         json!(l.committed.as_ref().map(|committed| committed.offset))
     }),
     Column::new("log_end_offset", "integer or null: the offset after the last record", |l| json!(l.end)),
     Column::new("lag", "integer or null: records left to read", |l| json!(l.lag())),
 ];
 
-/// Adds up the lines of one group, or of one of its topics.
+/// Sums the lag of a group, or of one of its topics.
 fn sum(standing: &Standing, topic: Option<&str>) -> Sum {
     let mine = |line: &&Line| line.place.as_ref().is_some_and(|place| topic.is_none_or(|topic| topic == place.0));
     let lines: Vec<&Line> = standing.lines.iter().filter(mine).collect();
@@ -133,7 +135,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         return once(ui, &mut kafka, args);
     }
     if matches!(ui.format(), Format::Json | Format::Yaml) {
-        return Err(Failure::usage("--watch: one document has no end").hint("use -o tsv, or ask again and again"));
+        return Err(Failure::usage("--watch does not support JSON or YAML output").hint("use -o tsv, or run the command repeatedly"));
     }
     let interrupted = stop_flag_on(&[SIGINT])?;
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
@@ -154,12 +156,12 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     }
 }
 
-/// Looks once. A lag over the limit is told after everything was shown.
+/// Fetches and prints the lag once. Exceeding the limit is reported after all rows are printed.
 fn once(ui: &mut Ui, kafka: &mut Kafka, args: &Args) -> Result<(), Failure> {
     let groups = named_or_all(kafka, &args.groups)?;
     let mut failures = Vec::new();
     let standings = standings(kafka, &groups, &mut failures)?;
-    // Nobody knows how far behind these are: that is no good news.
+    // A partition with unknown lag must not pass the --max-lag check.
     let is_dark = |line: &&Line| {
         let place = line.place.as_ref().filter(|_| line.committed.is_some() && line.end.is_none());
         place.is_some_and(|(topic, partition)| {
@@ -175,26 +177,27 @@ fn once(ui: &mut Ui, kafka: &mut Kafka, args: &Args) -> Result<(), Failure> {
         None => match dark {
             Some((topic, partition)) => {
                 let message =
-                    format!("where topic {topic}, partition {partition} ends is not known: its leader is away");
+                    format!("the log end offset of topic {topic}, partition {partition} is unknown: its leader is \
+                         unavailable");
                 if args.watch {
                     ui.warn(message);
                     return Ok(());
                 }
-                Err(Failure::new("LEADER_NOT_AVAILABLE", message).hint("`kq cluster health` shows who is down"))
+                Err(Failure::new("LEADER_NOT_AVAILABLE", message).hint("run `kq cluster health` to see which brokers are down"))
             }
             None => Ok(()),
         },
         Some((what, lag)) => {
             let more = if over.len() > 1 { format!(", and {} more", over.len() - 1) } else { String::new() };
             let limit = args.max_lag.unwrap_or(0);
-            let message = format!("{what} is {lag} records behind, more than {limit}{more}");
+            let message = format!("{what} is {lag} records behind (limit {limit}){more}");
             Err(Failure { kind: Kind::OverLimit, ..Failure::new("MAX_LAG_EXCEEDED", message) }
-                .hint("`kq group describe --only-lag` shows where"))
+                .hint("run `kq group describe --only-lag` to see which partitions lag"))
         }
     }
 }
 
-/// Shows the lines; answers which are over the limit.
+/// Prints the rows and returns those that exceed the limit.
 fn show(ui: &mut Ui, args: &Args, standings: Vec<Standing>) -> Result<Vec<(String, i64)>, Failure> {
     let mut over: BTreeMap<String, i64> = BTreeMap::new();
     let mut check = |what: String, lag: i64| {

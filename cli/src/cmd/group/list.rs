@@ -7,10 +7,10 @@ use crate::kafka::groups::Listed;
 use crate::ui::{Column, Ui};
 use serde_json::json;
 
-/// The states that Kafka knows, for words in any case.
+/// Kafka's group states. User input is matched case-insensitively.
 const STATES: [&str; 8] =
     ["PreparingRebalance", "CompletingRebalance", "Stable", "Dead", "Empty", "Assigning", "Reconciling", "NotReady"];
-/// The types that Kafka knows.
+/// Kafka's group types.
 const KINDS: [&str; 4] = ["Classic", "Consumer", "Share", "Streams"];
 
 /// List groups
@@ -30,16 +30,16 @@ pub struct Args {
 }
 
 const COLUMNS: &[Column<Listed>] = &[
-    Column::new("group", "string: its id", |g| json!(g.group)),
-    Column::new("type", "string: Classic, Consumer, Share or Streams; empty where the broker does not tell", |g| {
+    Column::new("group", "string: group id", |g| json!(g.group)),
+    Column::new("type", "string: Classic, Consumer, Share or Streams; empty if the broker does not report it", |g| {
         json!(g.kind)
     }),
-    Column::new("protocol", "string: consumer, connect, …; empty for groups that only commit", |g| json!(g.protocol)),
-    Column::new("state", "string: Stable, Empty, …; empty where the broker does not tell", |g| json!(g.state)),
-    Column::wide("coordinator", "integer: the broker that coordinates it", |g| json!(g.coordinator)),
+    Column::new("protocol", "string: consumer, connect, …; empty for groups that only commit offsets", |g| json!(g.protocol)),
+    Column::new("state", "string: Stable, Empty, …; empty if the broker does not report it", |g| json!(g.state)),
+    Column::wide("coordinator", "integer: broker id of the coordinator", |g| json!(g.coordinator)),
 ];
 
-/// Kafka's spelling of a word in any case, with or without dashes.
+/// Converts flag values to Kafka's spelling, ignoring case, dashes and underscores.
 fn spelled(flag: &str, words: &[String], known: &[&str]) -> Result<Vec<String>, Failure> {
     let plain = |word: &str| word.replace(['-', '_'], "").to_lowercase();
     let one = |word: &String| {

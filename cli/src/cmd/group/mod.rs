@@ -1,4 +1,4 @@
-//! `kq group`: groups of consumers, and how far they have come.
+//! `kq group`: consumer groups and their offsets.
 
 mod copy;
 mod delete;
@@ -15,7 +15,7 @@ pub mod standing;
 use super::{Ctx, perform};
 use clap::Subcommand;
 
-/// What to do with groups.
+/// Subcommands of `kq group`.
 #[derive(Subcommand, Debug)]
 pub enum Verb {
     #[command(alias = "ls")]
@@ -31,7 +31,7 @@ pub enum Verb {
 }
 
 impl Verb {
-    /// Runs it and returns the exit code.
+    /// Runs the subcommand and returns the exit code.
     pub fn run(self, ctx: &Ctx) -> u8 {
         match self {
             Verb::List(args) => perform("group.list", args.common.settings(), |ui| list::run(ui, ctx, &args)),

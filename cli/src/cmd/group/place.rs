@@ -1,40 +1,40 @@
-//! `--to`: where a group is to stand.
+//! Parses the `--to` target of `kq group seek`.
 
 use crate::time::parse_time;
 use std::path::PathBuf;
 
-/// Where to.
+/// The position to reset offsets to.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Target {
-    /// The first record there is.
+    /// The log start offset.
     Earliest,
-    /// After the last record there is.
+    /// The log end offset.
     Latest,
-    /// Where it stands: for an export, or for what has no commit yet.
+    /// The committed offset, or the log end if there is none. Useful for exports and for initializing offsets.
     Current,
-    /// An offset.
+    /// An absolute offset.
     At(i64),
-    /// So many records further, or back.
+    /// A number of records forward or back from the committed offset.
     Shift(i64),
-    /// The first record of this time, in milliseconds since 1970, or later.
+    /// The first record at or after this time, in milliseconds since the Unix epoch.
     Time(i64),
-    /// Where another group stands.
+    /// Another group's committed offsets.
     Group(String),
-    /// What a CSV file says.
+    /// The offsets in a CSV file.
     File(PathBuf),
 }
 
 impl Target {
-    /// Reads `earliest`, `latest`, `current`, `42`, `+10`, `-10`, `@TIME`, `-PT1H` (so long before now), `group:G` or
-    /// `file:PATH`.
+    /// Parses `earliest`, `latest`, `current`, `42`, `+10`, `-10`, `@TIME`, `-PT1H` (a duration before now), `group:G`
+    /// or `file:PATH`.
     ///
     /// # Errors
-    /// Says what would be right.
+    /// A message that lists the accepted forms.
     pub fn parse(text: &str, now_ms: i64) -> Result<Target, String> {
         let wrong = || {
             format!(
-                "`{text}` is no place: write earliest, latest, current, an OFFSET, +N, -N, @TIME, -PT1H, group:GROUP or \
-                 file:CSV"
+                "`{text}` is not a valid position: expected earliest, latest, current, an OFFSET, +N, -N, @TIME, \
+                 -PT1H, group:GROUP or file:CSV"
             )
         };
         match text {
@@ -69,7 +69,7 @@ impl Target {
     }
 }
 
-/// `nDTnHnMnS` in milliseconds, the part of an ISO 8601 duration after its `P`.
+/// Converts `nDTnHnMnS`, the part of an ISO 8601 duration after the `P`, to milliseconds.
 fn iso_duration_ms(text: &str) -> Option<i64> {
     let (days, clock) = text.split_once('T').map_or((text, None), |(days, clock)| (days, Some(clock)));
     let mut ms = 0.0;
@@ -88,7 +88,7 @@ fn iso_duration_ms(text: &str) -> Option<i64> {
             parts += 1;
         }
     }
-    // A `T` with nothing after it, or nothing at all, is no duration.
+    // An empty string or a trailing `T` is not a valid duration.
     let whole = parts > 0 && clock.is_none_or(|clock| !clock.is_empty());
     (whole && ms <= 9e15).then_some(ms as i64)
 }

@@ -1,4 +1,4 @@
-//! Where `kq group seek` will take each partition, and Kafka's CSV form of that.
+//! Computes the new offsets for `kq group seek`, and reads and writes them in Kafka's CSV format.
 
 use super::place::Target;
 use super::select::{Selected, chosen, existing};
@@ -11,16 +11,16 @@ use kq::config::excerpt;
 use kq::error::ErrorCode;
 use std::collections::BTreeMap;
 
-/// The longest line of an offsets file, in bytes: a group id has at most 32,767.
+/// Maximum line length in an offsets file. A group id can take up to 32,767 bytes.
 const CSV_LINE_BYTES_MAX: usize = 64 << 10;
 
 /// New offsets by partition.
 pub type Plan = BTreeMap<TopicPartition, i64>;
 
-/// The new offset of each partition, inside of its log.
+/// Computes each partition's new offset, clamped to the range of its log.
 ///
 /// # Errors
-/// When a partition does not exist, has no commit to start from, or its leader cannot be asked.
+/// If a partition does not exist, has no committed offset to shift, or its leader is unreachable.
 pub fn plan(
     ui: &Ui,
     kafka: &mut Kafka,
@@ -32,7 +32,7 @@ pub fn plan(
     let wished: Plan = match target {
         Target::File(path) => {
             let text = crate::args::read_plan(path).map_err(|error| {
-                Failure::usage(format!("--to file:{}: cannot be read", path.display())).because(error)
+                Failure::usage(format!("--to file:{}: cannot read the file", path.display())).because(error)
             })?;
             let rows = read_csv(&text, group).map_err(|why| Failure::usage(format!("{}: {why}", path.display())))?;
             let wanted = chosen(selected, rows.keys().cloned());
@@ -73,9 +73,9 @@ pub fn plan(
                 let from = committed.ok_or_else(|| {
                     Failure::new(
                         "NO_OFFSET",
-                        format!("group {group} has no commit to shift for {}-{}", place.0, place.1),
+                        format!("group {group} has no committed offset to shift for {}-{}", place.0, place.1),
                     )
-                    .hint("name the partitions that have one with --topic T:0,1; `kq group describe` shows them")
+                    .hint("select partitions that have one with --topic T:0,1; `kq group describe` lists them")
                 })?;
                 from.saturating_add(*by)
             }
@@ -85,7 +85,7 @@ pub fn plan(
         let inside = if *target == Target::Current { offset } else { offset.clamp(start, end.max(start)) };
         if inside != offset {
             ui.warn(format!(
-                "{}-{}: offset {offset} is outside the log, which has {start} to {end}; {inside} is taken",
+                "{}-{}: offset {offset} is outside the log's range of {start} to {end}; using {inside}",
                 place.0, place.1
             ));
         }
@@ -102,8 +102,8 @@ fn found(found: BTreeMap<TopicPartition, Result<Found, ErrorCode>>) -> Result<BT
     found.into_iter().map(one).collect()
 }
 
-/// Reads Kafka's CSV: `topic,partition,offset`, or `group,topic,partition,offset`, of which only this group's rows count.
-/// A heading with these names is allowed, and so are the semicolons or tabs that spreadsheets write.
+/// Parses Kafka's CSV format: `topic,partition,offset` or `group,topic,partition,offset`. Rows of other groups are
+/// ignored. Also accepts a header row, and the semicolons or tabs that spreadsheets write.
 fn read_csv(text: &str, group: &str) -> Result<Plan, String> {
     let first = text.lines().find(|line| !line.trim().is_empty()).unwrap_or_default();
     // Read from the right: only the group id, on the left, can contain a delimiter.
@@ -135,13 +135,13 @@ fn read_csv(text: &str, group: &str) -> Result<Plan, String> {
                 }
             }
             _ if partition.eq_ignore_ascii_case("partition") && offset.eq_ignore_ascii_case("offset") => {}
-            _ => return Err(wrong("is no TOPIC,PARTITION,OFFSET")),
+            _ => return Err(wrong("is not in the form TOPIC,PARTITION,OFFSET")),
         }
     }
     Ok(plan)
 }
 
-/// Kafka's CSV of a plan, without the group.
+/// Formats a plan as Kafka's CSV, without the group column.
 pub fn to_csv(plan: &Plan) -> String {
     plan.iter().map(|((topic, partition), offset)| format!("{topic},{partition},{offset}\n")).collect()
 }

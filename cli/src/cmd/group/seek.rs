@@ -1,4 +1,4 @@
-//! `kq group seek`: what Kafka's tool calls reset-offsets.
+//! `kq group seek`: the equivalent of `kafka-consumer-groups.sh --reset-offsets`.
 
 use super::place::Target;
 use super::plan::{plan, to_csv};
@@ -15,31 +15,36 @@ use serde_json::json;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-/// Move a group's offsets; shows what would change, and changes it with -y
+/// Reset a group's offsets. Shows the changes; -y applies them
 #[derive(clap::Args, Debug)]
 #[command(
-    after_help = "The group must have no members. An offset outside of the log is taken to its nearest end. CSV is Kafka's:\nTOPIC,PARTITION,OFFSET a line, with or without the group before it.\n\nExamples:\n  kq group seek billing --to earliest\n  kq group seek billing --to @2026-11-23T08:00:00Z --topic orders -y\n  kq group seek billing --to -100 --topic orders:0,1 -y\n  kq group seek billing --to current --export before.csv\n  kq group seek billing --to file:before.csv -y"
+    after_help = "The group must have no members. An offset outside the log is clamped to the log's start or end. \
+         CSV files use Kafka's format:\none TOPIC,PARTITION,OFFSET per line, optionally preceded by the \
+         group.\n\nExamples:\n  kq group seek billing --to earliest\n  kq group seek billing --to \
+         @2026-11-23T08:00:00Z --topic orders -y\n  kq group seek billing --to -100 --topic orders:0,1 -y\n  kq \
+         group seek billing --to current --export before.csv\n  kq group seek billing --to file:before.csv -y"
 )]
 pub struct Args {
-    /// The group
+    /// Group id
     #[arg(value_name = "GROUP", required_unless_present = "named")]
     group: Option<String>,
-    /// Old way of naming the group, as in Kafka's tool
+    /// Group id, for compatibility with kafka-consumer-groups.sh
     #[arg(long = "group", value_name = "GROUP", hide = true, conflicts_with = "group")]
     named: Option<String>,
-    /// earliest, latest, current, an OFFSET, +N, -N (so many records further or back), @TIME, -PT1H, group:GROUP, file:CSV
+    /// New position: earliest, latest, current, an OFFSET, +N or -N (shift by N records), @TIME, -PT1H, group:GROUP,
+    /// file:CSV
     #[arg(long, value_name = "PLACE", allow_hyphen_values = true)]
     to: String,
-    /// Only this topic, or these partitions of it [default: all that the group has committed]
+    /// Reset only this topic, or these partitions of it [default: all partitions with a committed offset]
     #[arg(long = "topic", value_name = "T[:0,1]")]
     topics: Vec<Selected>,
-    /// Write the new offsets into this file as CSV; - is standard output
+    /// Write the new offsets to this file as CSV; - is standard output
     #[arg(long, value_name = "FILE")]
     export: Option<PathBuf>,
-    /// Do it
+    /// Apply the changes
     #[arg(short = 'y', long, visible_alias = "execute")]
     yes: bool,
-    /// Only show what would change, as without -y
+    /// Show the changes without applying them (the default without -y)
     #[arg(long, conflicts_with = "yes")]
     dry_run: bool,
     #[command(flatten)]
@@ -55,20 +60,20 @@ struct Row {
 }
 
 const COLUMNS: &[Column<Row>] = &[
-    Column::new("group", "string: the group", |r| json!(r.group)),
-    Column::new("topic", "string: the topic", |r| json!(r.place.0)),
-    Column::new("partition", "integer: its index", |r| json!(r.place.1)),
-    Column::new("current_offset", "integer or null: what was committed", |r| json!(r.before)),
-    Column::new("new_offset", "integer: what is committed with -y", |r| json!(r.after)),
-    Column::new("result", "string: moved, same, planned (without -y), or Kafka's name of the error", |r| {
+    Column::new("group", "string: group id", |r| json!(r.group)),
+    Column::new("topic", "string: topic name", |r| json!(r.place.0)),
+    Column::new("partition", "integer: partition index", |r| json!(r.place.1)),
+    Column::new("current_offset", "integer or null: previously committed offset", |r| json!(r.before)),
+    Column::new("new_offset", "integer: offset that -y commits", |r| json!(r.after)),
+    Column::new("result", "string: moved, same, planned (without -y), or the Kafka error name", |r| {
         json!(r.result)
     }),
 ];
 
-/// A group's commits, when nobody is in it; a group that is not there yet has none.
+/// Returns the committed offsets of a group that has no members. A group that does not exist has none.
 ///
 /// # Errors
-/// When the group has members, or cannot be asked about.
+/// If the group has members or cannot be described.
 pub fn at_rest(kafka: &mut Kafka, group: &str) -> Result<Offsets, Failure> {
     let names = [group.to_string()];
     match kafka.describe_groups(&names)?.remove(group) {
@@ -77,7 +82,7 @@ pub fn at_rest(kafka: &mut Kafka, group: &str) -> Result<Offsets, Failure> {
                 "NON_EMPTY_GROUP",
                 format!("group {group} has members: its state is {}", described.state),
             )
-            .hint(format!("stop them first; `kq group describe {group} --members` shows them")));
+            .hint(format!("stop the consumers first; `kq group describe {group} --members` lists them")));
         }
         Some(Err(failure)) if failure.code != "GROUP_ID_NOT_FOUND" => return Err(failure),
         _ => {}
@@ -85,10 +90,10 @@ pub fn at_rest(kafka: &mut Kafka, group: &str) -> Result<Offsets, Failure> {
     kafka.committed(&names)?.remove(group).unwrap_or_else(|| Ok(Offsets::new()))
 }
 
-/// Commits, and says what came of each partition: `done`, or Kafka's name of the error.
+/// Commits the offsets and returns each partition's result: `done`, or the Kafka error name.
 ///
 /// # Errors
-/// When the coordinator cannot be asked.
+/// If the coordinator is unreachable.
 pub fn commit_all(
     kafka: &mut Kafka,
     group: &str,
@@ -119,13 +124,13 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         return ui.rows(COLUMNS, &[]);
     }
     let target = Target::parse(&args.to, now_ms()).map_err(|why| Failure::usage(format!("--to: {why}")))?;
-    let group = args.group.as_ref().or(args.named.as_ref()).ok_or_else(|| Failure::usage("which group?"))?;
+    let group = args.group.as_ref().or(args.named.as_ref()).ok_or_else(|| Failure::usage("no group given"))?;
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let current = at_rest(&mut kafka, group)?;
     let plan = plan(ui, &mut kafka, group, &current, &target, &args.topics)?;
     if plan.is_empty() {
-        return Err(Failure::new("NO_OFFSET", format!("group {group}: there are no partitions to move"))
-            .hint("--topic T names some; `kq group describe` shows what the group has committed"));
+        return Err(Failure::new("NO_OFFSET", format!("group {group}: there are no partitions to reset"))
+            .hint("select partitions with --topic T; `kq group describe` shows the group's committed offsets"));
     }
     if let Some(path) = args.export.as_ref().filter(|path| path.as_os_str() != "-") {
         std::fs::write(path, to_csv(&plan))
@@ -158,7 +163,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         ui.rows(COLUMNS, &rows)?;
     }
     if !args.yes {
-        ui.note("dry run: nothing was changed; -y (or --execute) does it");
+        ui.note("dry run: nothing was changed; add -y (or --execute) to apply");
     }
     Failure::of_many(failures, rows.len())
 }

@@ -1,4 +1,4 @@
-//! `--topic T:0,1`: which partitions of a group are meant.
+//! Partition selection with `--topic T:0,1`.
 
 use crate::failure::Failure;
 use crate::kafka::Kafka;
@@ -8,9 +8,8 @@ use std::str::FromStr;
 /// A topic, or some of its partitions.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Selected {
-    /// The topic.
     pub topic: String,
-    /// The partitions; empty for all.
+    /// Empty means all partitions.
     pub partitions: Vec<i32>,
 }
 
@@ -19,7 +18,7 @@ impl FromStr for Selected {
 
     fn from_str(text: &str) -> Result<Selected, String> {
         let (topic, list) = text.split_once(':').map_or((text, None), |(topic, list)| (topic, Some(list)));
-        let wrong = || format!("`{text}` names no partitions: write TOPIC, or TOPIC:0,1");
+        let wrong = || format!("`{text}` is not a valid selection: expected TOPIC or TOPIC:0,1");
         if topic.is_empty() {
             return Err(wrong());
         }
@@ -32,21 +31,21 @@ impl FromStr for Selected {
 }
 
 impl Selected {
-    /// Whether this partition is meant.
+    /// Whether the selection includes this partition.
     pub fn has(&self, place: &TopicPartition) -> bool {
         self.topic == place.0 && (self.partitions.is_empty() || self.partitions.contains(&place.1))
     }
 }
 
-/// Those of `places` that are meant; all of them where nothing was selected.
+/// Filters `places` by the selection. An empty selection matches every partition.
 pub fn chosen(selected: &[Selected], places: impl Iterator<Item = TopicPartition>) -> Vec<TopicPartition> {
     places.filter(|place| selected.is_empty() || selected.iter().any(|selected| selected.has(place))).collect()
 }
 
-/// The selected partitions as the cluster has them now.
+/// Expands the selection using the current cluster metadata.
 ///
 /// # Errors
-/// When a topic or a partition does not exist.
+/// If a topic or partition does not exist.
 pub fn existing(kafka: &mut Kafka, selected: &[Selected]) -> Result<Vec<TopicPartition>, Failure> {
     let topics: Vec<&str> = selected.iter().map(|selected| selected.topic.as_str()).collect();
     kafka.require_topics(&topics)?;

@@ -1,4 +1,4 @@
-//! Where groups stand: what each has committed, where the logs end, who reads what.
+//! Joins a group's committed offsets with the log end offsets and the member assignments.
 
 use crate::failure::Failure;
 use crate::kafka::Kafka;
@@ -6,39 +6,36 @@ use crate::kafka::groups::{Committed, Described, Member, Offsets};
 use crate::kafka::offsets::{LATEST, TopicPartition};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// One partition that a group reads or has read.
+/// A partition that is assigned in a group or has a committed offset.
 pub struct Line {
-    /// The group.
     pub group: String,
-    /// The partition; `None` for a member that has none.
+    /// `None` for a member without partitions.
     pub place: Option<TopicPartition>,
-    /// What was committed.
     pub committed: Option<Committed>,
-    /// The offset after the last record.
+    /// The log end offset.
     pub end: Option<i64>,
-    /// Who reads it now.
+    /// The member that the partition is assigned to.
     pub member: Option<Member>,
 }
 
 impl Line {
-    /// Records not read yet; `None` where nothing was committed, or the log is not there.
+    /// Returns `None` if there is no committed offset or the log end offset is unknown.
     pub fn lag(&self) -> Option<i64> {
         Some(self.end?.saturating_sub(self.committed.as_ref()?.offset).max(0))
     }
 }
 
-/// A group with its lines, by topic and partition.
+/// A group with its per-partition offsets.
 pub struct Standing {
-    /// The group.
     pub described: Described,
-    /// Its partitions, and after them its members without any.
+    /// Sorted by topic and partition, followed by the members without partitions.
     pub lines: Vec<Line>,
 }
 
-/// Where each of these groups stands. Failures of single groups go into `failures`.
+/// Fetches the offsets of these groups. Per-group errors are appended to `failures`.
 ///
 /// # Errors
-/// When a coordinator or a leader cannot be asked.
+/// If a coordinator or leader is unreachable.
 pub fn standings(kafka: &mut Kafka, groups: &[String], failures: &mut Vec<Failure>) -> Result<Vec<Standing>, Failure> {
     let mut described: Vec<Described> = Vec::new();
     let mut told = kafka.describe_groups(groups)?;
@@ -68,14 +65,14 @@ pub fn standings(kafka: &mut Kafka, groups: &[String], failures: &mut Vec<Failur
     Ok(described.into_iter().map(standing).collect())
 }
 
-/// Where the logs of these partitions end; without those that cannot be asked.
+/// Returns the log end offsets of these partitions, omitting those that are unavailable.
 ///
 /// # Errors
-/// When a leader does not answer.
+/// If a leader does not respond.
 pub fn ends(kafka: &mut Kafka, places: &BTreeSet<TopicPartition>) -> Result<BTreeMap<TopicPartition, i64>, Failure> {
     let topics: BTreeSet<String> = places.iter().map(|place| place.0.clone()).collect();
     kafka.refresh(&topics.into_iter().collect::<Vec<_>>())?;
-    // A topic that was deleted keeps its commits: nothing is asked about it.
+    // Committed offsets can outlive their topic, so skip partitions without a leader.
     let there: Vec<TopicPartition> =
         places.iter().filter(|place| kafka.cluster.leader(&place.0, place.1).is_ok()).cloned().collect();
     let found = kafka.list_offsets(&there, LATEST)?;
@@ -112,10 +109,10 @@ fn lines(described: &Described, offsets: &Offsets, ends: &BTreeMap<TopicPartitio
     places.into_iter().map(line).chain(idle).collect()
 }
 
-/// The groups that were named, or all of the cluster's that can be described.
+/// Returns the named groups or, if none are named, all classic and consumer groups.
 ///
 /// # Errors
-/// When a broker cannot be asked.
+/// If a broker is unreachable.
 pub fn named_or_all(kafka: &mut Kafka, named: &[String]) -> Result<Vec<String>, Failure> {
     if !named.is_empty() {
         return Ok(named.to_vec());

@@ -1,5 +1,5 @@
-//! Lines of several hosts as one stream. What is there already is merged exactly; new lines are held for a moment, so that
-//! those of other hosts can go before them.
+//! Merges the log lines of several hosts into one stream. Existing lines are merged in exact timestamp order. New lines
+//! are buffered briefly, so that earlier lines from other hosts can be printed first.
 
 use super::source::Event;
 use crate::agent::tail::STAMP;
@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::mpsc::{Receiver, TryRecvError};
 use std::time::{Duration, Instant};
 
-/// How long a new line is held: twice what an agent sleeps between two looks, and a way through a slow network.
+/// How long a new line is buffered: twice the agent's poll interval, plus time for a slow network.
 const HOLD: Duration = Duration::from_millis(300);
 const TICK: Duration = Duration::from_millis(20);
 
@@ -18,7 +18,7 @@ type Show<'a> = &'a mut dyn FnMut(&mut Ui, usize, &[u8]) -> Result<(), Failure>;
 struct Source {
     events: Receiver<Event>,
     lines: VecDeque<Vec<u8>>,
-    /// The stamp of the line before: for lines that have none.
+    /// Timestamp of the previous line, used for lines without one.
     stamp: Vec<u8>,
     live: bool,
     ended: bool,
@@ -34,7 +34,7 @@ impl Source {
         }
     }
 
-    /// The stamp of its next line.
+    /// Returns the timestamp of the next line.
     fn next(&mut self) -> Option<&[u8]> {
         let line = self.lines.front()?;
         if line.len() > STAMP && line[STAMP - 1] == b'Z' && line[10] == b'T' {
@@ -50,11 +50,11 @@ fn sources(events: Vec<Receiver<Event>>) -> Vec<Source> {
     events.into_iter().map(source).collect()
 }
 
-/// In the order of time. Ends with the last source.
+/// Prints lines in timestamp order until all sources have ended.
 pub fn by_time(ui: &mut Ui, events: Vec<Receiver<Event>>, show: Show<'_>) -> Result<Vec<Failure>, Failure> {
     let (mut sources, mut failures) = (sources(events), Vec::new());
     loop {
-        // Whoever has more to tell of the past must say what comes next before anybody's line is shown.
+        // Wait for the next line from every source that still has history before choosing the earliest.
         for source in &mut sources {
             while source.lines.is_empty() && !source.live && !source.ended {
                 match source.events.recv() {
@@ -72,7 +72,7 @@ pub fn by_time(ui: &mut Ui, events: Vec<Receiver<Event>>, show: Show<'_>) -> Res
     follow(ui, sources, HOLD, show, failures)
 }
 
-/// New lines, each held so long.
+/// Prints new lines, buffering each for `hold`.
 fn follow(
     ui: &mut Ui,
     mut sources: Vec<Source>,
@@ -80,7 +80,7 @@ fn follow(
     show: Show<'_>,
     mut failures: Vec<Failure>,
 ) -> Result<Vec<Failure>, Failure> {
-    // By stamp, source and count: since when, and the line.
+    // Maps (timestamp, source, sequence number) to (arrival time, line).
     let mut held = BTreeMap::<(Vec<u8>, usize, u64), _>::new();
     let mut count = 0;
     loop {
@@ -115,7 +115,7 @@ fn follow(
     }
 }
 
-/// One host after the other; those that are followed, as lines come.
+/// Prints existing lines host by host and then, if following, new lines in arrival order.
 pub fn as_they_come(
     ui: &mut Ui,
     events: Vec<Receiver<Event>>,

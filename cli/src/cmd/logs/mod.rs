@@ -1,4 +1,4 @@
-//! `kq logs`: what the brokers of all hosts note, as one story.
+//! `kq logs`: the server logs of all hosts as one stream.
 
 mod merge;
 mod source;
@@ -12,34 +12,35 @@ use crate::ui::{Paint, Ui};
 use std::io::stdout;
 use std::path::PathBuf;
 
-/// Lines of each host when neither a number nor a time is given.
+/// Lines per host if neither a count nor a time is given.
 const LINES: usize = 100;
 
-/// Show server.log of all hosts in one stream, in the order of time
+/// Show server.log from all hosts, merged by timestamp
 #[derive(clap::Args, Debug)]
 #[command(
-    after_help = "Exit codes: 0 all hosts were read, 1 one has no log, 4 one cannot be reached.\n\nExamples:\n  kq logs -f\n  kq logs --since 10m --level warn\n  kq logs -N kq2 -n 1000 --grep 'leader|ISR'"
+    after_help = "Exit codes: 0 all hosts were read, 1 a host has no log, 4 a host is unreachable.\n\nExamples:\n  \
+         kq logs -f\n  kq logs --since 10m --level warn\n  kq logs -N kq2 -n 1000 --grep 'leader|ISR'"
 )]
 pub struct Args {
-    /// Go on with what comes, also when a host goes away for a while
+    /// Keep printing new lines, and reconnect to hosts that become unreachable
     #[arg(short = 'f', long)]
     follow: bool,
-    /// The last lines of each host, so many [default: 100, or all of --since]
+    /// Show the last N lines of each host [default: 100, or all lines with --since]
     #[arg(short = 'n', long, value_name = "N")]
     lines: Option<usize>,
-    /// From then on: `10m` ago, or 2026-11-23T01:02:03Z
+    /// Start at this time: `10m` (ago), or 2026-11-23T01:02:03Z
     #[arg(long, value_name = "TIME", value_parser = moment)]
     since: Option<i64>,
-    /// Up to then
+    /// Stop at this time
     #[arg(long, value_name = "TIME", value_parser = moment, conflicts_with = "follow")]
     until: Option<i64>,
     /// Only lines that match this regular expression
     #[arg(long, value_name = "RE")]
     grep: Option<String>,
-    /// Only notes of this level, or graver ones
+    /// Only messages of this level or more severe
     #[arg(long, value_enum, default_value_t, hide_default_value = true)]
     level: Level,
-    /// Lines of all hosts in the order of time, or (none) host by host, and with -f as they come
+    /// Merge by timestamp (time), or print host by host and new lines as they arrive (none)
     #[arg(long, value_enum, default_value_t, value_name = "HOW")]
     merge: Merge,
     #[command(flatten)]
@@ -55,7 +56,7 @@ enum Merge {
     None,
 }
 
-/// A duration before now, or a point in time.
+/// Parses a duration before now, or an absolute time.
 fn moment(text: &str) -> Result<i64, String> {
     let now = now_ms();
     match parse_duration(text) {

@@ -1,5 +1,5 @@
-//! One host's lines: they wait in a short queue until they are shown. A host that is followed and goes away is tried again,
-//! and goes on where it broke off.
+//! Reads one host's log lines into a bounded queue. When following, it reconnects to an unreachable host and resumes at
+//! the last position.
 
 use crate::agent::tail::{Batch, Place, Tail};
 use crate::failure::{Failure, Kind};
@@ -8,24 +8,24 @@ use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::thread::Builder;
 use std::time::Duration;
 
-/// Parcels of lines that wait to be shown, for each host.
+/// Maximum number of queued batches of lines per host.
 const WAITING_MAX: usize = 4;
-/// Before a lost host is tried again.
+/// Delay before reconnecting to a host.
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// What comes from a host.
+/// An event from a host's reader thread.
 pub enum Event {
-    /// Whole lines, in their order.
+    /// Complete lines, in order.
     Lines(Vec<u8>),
-    /// From here on lines are new.
+    /// All existing lines have been sent. Later lines are new.
     Live,
-    /// What the user should know meanwhile.
+    /// A status message for the user.
     Note(String),
-    /// It cannot be read.
+    /// The log cannot be read.
     Failed(Failure),
 }
 
-/// Begins to read a host. The queue ends with its lines.
+/// Starts reading a host's log. The channel closes after the last line.
 pub fn begin(host: String, reach: Reach, question: Tail) -> Result<Receiver<Event>, Failure> {
     let (sender, receiver) = sync_channel(WAITING_MAX);
     let spawned = Builder::new().spawn(move || follow(&host, reach, question, &sender));
@@ -33,20 +33,20 @@ pub fn begin(host: String, reach: Reach, question: Tail) -> Result<Receiver<Even
     Ok(receiver)
 }
 
-/// Nobody listens any more.
+/// The receiver was dropped.
 struct Deaf;
 
 fn follow(host: &str, reach: Reach, mut question: Tail, events: &SyncSender<Event>) {
     let say = |event| events.send(event).map_err(|_| Deaf);
     let mut lost = false;
     loop {
-        let mut found = || if std::mem::take(&mut lost) { say(Event::Note(format!("{host} is back"))) } else { Ok(()) };
+        let mut found = || if std::mem::take(&mut lost) { say(Event::Note(format!("reconnected to {host}"))) } else { Ok(()) };
         match read(host, reach, &mut question, events, &mut found) {
             Err(Deaf) | Ok(Ok(())) => return,
             Ok(Err(failure)) if question.follow && failure.kind == Kind::Unreachable => {
                 let why = failure.causes.last().unwrap_or(&failure.message);
-                // Its history is as complete as it will get for now: others are not kept waiting.
-                let told = lost || say(Event::Note(format!("{host} is lost: {why}; trying again"))).is_ok();
+                // Mark the history as complete, so that the merge does not wait for this host.
+                let told = lost || say(Event::Note(format!("lost connection to {host}: {why}; retrying"))).is_ok();
                 if !told || say(Event::Live).is_err() {
                     return;
                 }
@@ -93,7 +93,7 @@ fn read(
     }
 }
 
-/// An agent that has talked and ends in the middle: whoever ended it, it can be started again.
+/// Treats an agent that exits mid-stream as unreachable, so that it is started again.
 fn lost(failure: Failure) -> Failure {
     Failure { kind: Kind::Unreachable, ..failure }
 }

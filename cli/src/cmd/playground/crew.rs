@@ -1,4 +1,4 @@
-//! The brokers of a playground, one or several: their ports, settings and processes.
+//! Manages the ports, settings and processes of a playground's brokers.
 
 use super::daemon::Daemon;
 use super::state::{Known, Post};
@@ -10,15 +10,15 @@ use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-/// Attempts at finding ports that are free, and stay so until the brokers have them.
+/// Maximum attempts to find ports that stay free until the brokers bind them.
 const PORT_ATTEMPTS: u16 = 20;
-/// Where to look when Kafka's port is taken: below the range from which the system gives ports out.
+/// Start of the fallback range if port 9092 is in use. The range lies below the ephemeral ports.
 const PORTS_FROM: u16 = 10_000;
 const PORTS: u16 = 20_000;
-/// Copies of what nobody said otherwise, at most.
+/// Maximum default replication factor.
 const REPLICAS_MAX: usize = 3;
 
-/// All brokers.
+/// The brokers of a playground.
 pub struct Crew<'a> {
     args: &'a Args,
     data: &'a Data,
@@ -29,7 +29,7 @@ struct Member {
     id: usize,
     port: u16,
     controller_port: u16,
-    /// Where it serves, once it does.
+    /// Client address. Empty until the broker is ready.
     address: String,
     daemon: Option<Daemon>,
     restarts: u32,
@@ -38,7 +38,7 @@ struct Member {
 }
 
 impl<'a> Crew<'a> {
-    /// Starts all brokers, and waits until they serve.
+    /// Starts all brokers and waits until they are ready.
     pub fn start(args: &'a Args, data: &'a Data, stop: &AtomicBool) -> Result<Crew<'a>, Failure> {
         let mut attempt = 0;
         loop {
@@ -59,7 +59,7 @@ impl<'a> Crew<'a> {
             if args.port.is_some() || attempt == PORT_ATTEMPTS || !is_port_taken(&failure, &ports) {
                 return Err(failure);
             }
-            // Someone else was quicker.
+            // Another process took a port first.
             attempt += 1;
         }
     }
@@ -80,8 +80,8 @@ impl<'a> Crew<'a> {
         self.members.iter().map(|member| member.address.as_str()).collect::<Vec<_>>().join(",")
     }
 
-    /// Waits for Ctrl-C, for orders of `kq playground restart`, and for a broker's end: where it is the only one, that
-    /// is a failure.
+    /// Runs until Ctrl-C, handling `kq playground restart` requests and broker exits. If the playground's only broker
+    /// exits, that is an error.
     pub fn watch(&mut self, ui: &Ui, post: Option<&Post>, stop: &AtomicBool) -> Result<(), Failure> {
         self.tell(post);
         while !stop.load(Ordering::Relaxed) {
@@ -103,11 +103,11 @@ impl<'a> Crew<'a> {
         let Some(daemon) = &mut member.daemon else { return Ok(()) };
         let Some(status) = daemon.exited()? else { return Ok(()) };
         if alone {
-            return Err(daemon.died("the broker ended", status));
+            return Err(daemon.died("the broker exited", status));
         }
         let id = member.id;
         member.daemon = None;
-        ui.note(format!("broker {id} ended: {status}; `kq playground restart {id}` starts it again"));
+        ui.note(format!("broker {id} exited: {status}; start it again with `kq playground restart {id}`"));
         self.tell(post);
         Ok(())
     }
@@ -120,12 +120,12 @@ impl<'a> Crew<'a> {
         member.trouble = outcome.as_ref().err().map(ToString::to_string);
         match outcome {
             Ok(true) => ui.note(format!("broker {} is ready on {}", member.id, member.address)),
-            Ok(false) => ui.note(format!("broker {} runs, and waits for others", member.id)),
+            Ok(false) => ui.note(format!("broker {} is running and waiting for a quorum", member.id)),
             Err(failure) => ui.warn(format!("broker {}: {failure}", member.id)),
         }
     }
 
-    /// True when it serves again; false when it runs and cannot serve yet, because most of the brokers are down.
+    /// Returns true if the broker is ready, or false if it is running but has no quorum yet.
     fn try_restart(&mut self, index: usize, stop: &AtomicBool) -> Result<bool, Failure> {
         if let Some(mut daemon) = self.members[index].daemon.take() {
             daemon.ask_to_stop()?;
@@ -141,7 +141,7 @@ impl<'a> Crew<'a> {
         match daemon.wait_ready(stop) {
             Ok(address) => member.address = address,
             Err(failure) => {
-                // One that is only slow goes on.
+                // Keep a broker that is only slow to start.
                 if daemon.exited()?.is_some() {
                     member.daemon = None;
                 }
@@ -151,7 +151,7 @@ impl<'a> Crew<'a> {
         Ok(true)
     }
 
-    /// Stops all brokers cleanly, at the same time.
+    /// Stops all brokers cleanly, in parallel.
     pub fn stop(&mut self) -> Result<(), Failure> {
         let mut outcome = Ok(());
         for daemon in self.members.iter_mut().filter_map(|member| member.daemon.as_mut()) {
@@ -183,7 +183,7 @@ impl<'a> Crew<'a> {
         Daemon::start(&self.records(member), &settings)
     }
 
-    /// Where a broker's records go: it writes its own log beside them.
+    /// Returns a broker's data directory. Its server log is written next to it.
     fn records(&self, member: &Member) -> PathBuf {
         match self.members.len() {
             1 => self.data.records(),
@@ -218,8 +218,8 @@ fn is_taken(port: u16) -> bool {
     TcpListener::bind(("127.0.0.1", port)).is_err()
 }
 
-/// For each broker the port of its clients, and that of its controller: in a row, from the port asked for, or from
-/// Kafka's if all are free. A broker alone takes any port when Kafka's is taken.
+/// Returns each broker's client and controller port. The ports are consecutive, starting at `--port`, or at 9092 if
+/// that range is free. A single broker falls back to an ephemeral port.
 fn ports(args: &Args, attempt: u16) -> Result<Vec<(u16, u16)>, Failure> {
     let brokers = args.brokers;
     let count = if brokers == 1 { 1 } else { brokers * 2 };
@@ -231,7 +231,7 @@ fn ports(args: &Args, attempt: u16) -> Result<Vec<(u16, u16)>, Failure> {
             if let Err(error) = TcpListener::bind(("127.0.0.1", port)) {
                 return Err(Failure::new("PORT", format!("cannot listen on 127.0.0.1:{port}"))
                     .because(error)
-                    .hint("leave --port away to take a free one"));
+                    .hint("omit --port to use a free port"));
             }
         }
         return Ok(row(first));
@@ -243,11 +243,11 @@ fn ports(args: &Args, attempt: u16) -> Result<Vec<(u16, u16)>, Failure> {
     if brokers == 1 {
         return Ok(vec![(0, 0)]);
     }
-    // Another row for every process and attempt.
+    // Start at a different port for each process and attempt.
     let start = std::process::id().wrapping_mul(31).wrapping_add(u32::from(attempt) * 997);
     let candidates = (0..u32::from(PORTS / count)).map(|step| (start + step * u32::from(count)) % u32::from(PORTS));
     let mut candidates = candidates.filter_map(|offset| u16::try_from(offset).ok()).map(|offset| PORTS_FROM + offset);
     candidates.find(|first| all_free(*first)).map(row).ok_or_else(|| {
-        Failure::new("PORT", format!("there are no {count} free ports in a row")).hint("choose some with --port")
+        Failure::new("PORT", format!("cannot find {count} consecutive free ports")).hint("choose the first port with --port")
     })
 }

@@ -1,5 +1,5 @@
-//! One broker of a playground: this very executable in daemon mode, in a process group of its own, so that Ctrl-C
-//! reaches it once, from here, and it stops cleanly.
+//! One playground broker, which is this executable in daemon mode. It runs in its own process group, so that it is
+//! signalled only once on Ctrl-C, by the playground, and stops cleanly.
 
 use super::PATIENCE;
 use crate::failure::Failure;
@@ -14,10 +14,10 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-/// Lines of the daemon's stderr that are kept to say why it died.
+/// Number of stderr lines kept for the error message if the daemon dies.
 const LAST_LINES_MAX: usize = 20;
 
-/// The daemon while it runs.
+/// A running broker process.
 pub struct Daemon {
     child: Child,
     lines: Receiver<String>,
@@ -25,7 +25,7 @@ pub struct Daemon {
 }
 
 impl Daemon {
-    /// Starts it, with settings as `name=value`, later ones over earlier ones.
+    /// Starts the broker. Settings are `name=value`, and later ones override earlier ones.
     pub fn start(data: &Path, settings: &[String]) -> Result<Daemon, Failure> {
         let failed = |error: std::io::Error| Failure::new("DAEMON", "cannot start the broker").because(error);
         let program = std::env::current_exe().map_err(failed)?;
@@ -58,12 +58,11 @@ impl Daemon {
         Ok(Daemon { child, lines, last })
     }
 
-    /// Its process.
     pub fn pid(&self) -> u32 {
         self.child.id()
     }
 
-    /// Waits for the line that says clients may come, and where: `READY PLAINTEXT://127.0.0.1:9092 …`.
+    /// Waits for the `READY PLAINTEXT://127.0.0.1:9092 …` line and returns the address.
     pub fn wait_ready(&mut self, stop: &AtomicBool) -> Result<String, Failure> {
         let deadline = Instant::now() + PATIENCE;
         loop {
@@ -88,7 +87,7 @@ impl Daemon {
         }
     }
 
-    /// Tells it to stop cleanly.
+    /// Requests a clean shutdown with SIGTERM.
     pub fn ask_to_stop(&mut self) -> Result<(), Failure> {
         if self.exited()?.is_none() {
             let _ = kill_process(Pid::from_child(&self.child), Signal::TERM);
@@ -96,7 +95,7 @@ impl Daemon {
         Ok(())
     }
 
-    /// Waits for its end, after [`Daemon::ask_to_stop`].
+    /// Waits for the process to exit after [`Daemon::request_stop`].
     pub fn wait_stopped(&mut self) -> Result<(), Failure> {
         let deadline = Instant::now() + PATIENCE;
         loop {
@@ -116,27 +115,27 @@ impl Daemon {
         }
     }
 
-    /// How it ended, if it has.
+    /// Returns the exit status if the process has exited.
     pub fn exited(&mut self) -> Result<Option<ExitStatus>, Failure> {
-        self.child.try_wait().map_err(|error| Failure::new("DAEMON", "cannot watch the broker").because(error))
+        self.child.try_wait().map_err(|error| Failure::new("DAEMON", "cannot get the status of the broker process").because(error))
     }
 
-    /// A failure with its last words.
+    /// Builds a failure that includes the last lines of stderr.
     pub fn died(&self, what: &str, status: ExitStatus) -> Failure {
-        // They may still be on their way.
+        // Give the reader thread time to drain the pipe.
         std::thread::sleep(Duration::from_millis(50));
         let mut failure = Failure::new("DAEMON", format!("{what}: {status}"));
         let last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
         failure.causes.extend(last.iter().cloned());
         if failure.causes.is_empty() {
-            failure.hint = Some("server.log beside the data says more; --data-dir keeps it".into());
+            failure.hint = Some("see server.log next to the data directory; use --data-dir to keep it after exit".into());
         }
         failure
     }
 }
 
 impl Drop for Daemon {
-    /// A playground that fails half way leaves nobody behind.
+    /// Kills the process, so that a failed playground leaves no broker running.
     fn drop(&mut self) {
         if matches!(self.child.try_wait(), Ok(None)) {
             let _ = self.child.kill();

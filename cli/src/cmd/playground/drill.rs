@@ -1,4 +1,4 @@
-//! `kq playground kill` and `restart`: what a cluster does when a broker goes, and when it comes back.
+//! `kq playground kill` and `restart`: simulate a broker failure and its recovery.
 
 use super::{PATIENCE, state};
 use crate::args::StoryArgs;
@@ -8,10 +8,10 @@ use rustix::io::Errno;
 use rustix::process::{Pid, Signal, kill_process};
 use std::time::{Duration, Instant};
 
-/// Which broker.
+/// Selects a playground broker.
 #[derive(clap::Args, Debug)]
 pub struct DrillArgs {
-    /// Its id
+    /// Broker id
     #[arg(value_name = "ID")]
     id: usize,
     #[command(flatten)]
@@ -21,12 +21,12 @@ pub struct DrillArgs {
 pub fn kill(ui: &mut Ui, args: &DrillArgs) -> Result<(), Failure> {
     let id = args.id;
     let Some(pid) = state::broker(id)?.pid else {
-        return Err(Failure::new("PLAYGROUND", format!("broker {id} does not run"))
-            .hint(format!("kq playground restart {id} starts it")));
+        return Err(Failure::new("PLAYGROUND", format!("broker {id} is not running"))
+            .hint(format!("start it with `kq playground restart {id}`")));
     };
     let alone = state::read()?.len() == 1;
     let process = i32::try_from(pid).ok().and_then(Pid::from_raw);
-    let process = process.ok_or_else(|| Failure::new("PLAYGROUND", format!("{pid} is no process")))?;
+    let process = process.ok_or_else(|| Failure::new("PLAYGROUND", format!("{pid} is not a valid process id")))?;
     match kill_process(process, Signal::KILL) {
         Ok(()) | Err(Errno::SRCH) => {}
         Err(error) => {
@@ -35,10 +35,10 @@ pub fn kill(ui: &mut Ui, args: &DrillArgs) -> Result<(), Failure> {
     }
     if alone {
         return ui
-            .text(&format!("broker {id} is killed (process {pid}), and the playground ends: it was the only one\n"));
+            .text(&format!("killed broker {id} (process {pid}); it was the only broker, so the playground exits\n"));
     }
-    wait(&format!("broker {id} did not end"), || Ok(state::broker(id)?.pid != Some(pid)))?;
-    ui.text(&format!("broker {id} is killed (process {pid}); kq playground restart {id} starts it again\n"))
+    wait(&format!("broker {id} did not exit"), || Ok(state::broker(id)?.pid != Some(pid)))?;
+    ui.text(&format!("killed broker {id} (process {pid}); start it again with `kq playground restart {id}`\n"))
 }
 
 pub fn restart(ui: &mut Ui, args: &DrillArgs) -> Result<(), Failure> {
@@ -48,16 +48,16 @@ pub fn restart(ui: &mut Ui, args: &DrillArgs) -> Result<(), Failure> {
     wait(&format!("broker {id} was not ready"), || Ok(state::broker(id)?.restarts > before))?;
     let broker = state::broker(id)?;
     match broker.trouble {
-        Some(why) => Err(Failure::new("PLAYGROUND", format!("broker {id} did not start again")).because(why)),
+        Some(why) => Err(Failure::new("PLAYGROUND", format!("broker {id} failed to restart")).because(why)),
         None if broker.waits => ui.text(&format!(
-            "broker {id} runs, and serves once most of the brokers run: kq playground restart starts another\n"
+            "broker {id} is running and waiting for a quorum; start another broker with `kq playground restart`\n"
         )),
         None => ui.text(&format!("broker {id} is ready on {}\n", broker.address)),
     }
 }
 
 fn wait(what: &str, mut done: impl FnMut() -> Result<bool, Failure>) -> Result<(), Failure> {
-    // A clean stop and a start, each with its own patience.
+    // Allow one timeout for the clean stop and one for the start.
     let patience = PATIENCE * 2;
     let deadline = Instant::now() + patience;
     while !done()? {

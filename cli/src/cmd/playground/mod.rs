@@ -1,4 +1,4 @@
-//! `kq playground`: brokers to try things on, gone when it ends.
+//! `kq playground`: temporary local brokers for experiments.
 
 mod crew;
 mod daemon;
@@ -19,16 +19,16 @@ use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-/// How long a broker may take to be ready, and to stop.
+/// Timeout for a broker to become ready, and to stop.
 const PATIENCE: Duration = Duration::from_secs(30);
-/// The port to prefer.
+/// The preferred port.
 const PORT: u16 = 9092;
-/// Brokers of one playground at most.
+/// Maximum number of brokers in a playground.
 const BROKERS_MAX: i64 = 9;
 /// The profile that points to the running playground.
 const PROFILE: &str = "playground";
 
-/// Start brokers on loopback to try things on; Ctrl-C stops them
+/// Start local test brokers on 127.0.0.1; Ctrl-C stops them
 #[derive(clap::Args, Debug)]
 #[command(
     args_conflicts_with_subcommands = true,
@@ -38,38 +38,38 @@ const PROFILE: &str = "playground";
 pub struct Args {
     #[command(subcommand)]
     verb: Option<Verb>,
-    /// How many brokers: several are a cluster
+    /// Number of brokers in the cluster
     #[arg(short = 'n', long = "brokers", value_name = "N", default_value = "1", value_parser = clap::value_parser!(u16).range(1..=BROKERS_MAX))]
     brokers: u16,
-    /// Keep the data here, and find it again next time [default: a directory that is removed at the end]
+    /// Keep the data in this directory across runs [default: a temporary directory, removed on exit]
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
-    /// Listen on this port of 127.0.0.1, and the ones after it for more brokers [default: 9092 if it is free, else any]
+    /// First port to listen on; more brokers use the following ports [default: 9092 if it is free, else any free port]
     #[arg(long, value_name = "PORT")]
     port: Option<u16>,
-    /// The topic to make
+    /// Topic to create
     #[arg(long, value_name = "NAME", default_value = "demo")]
     topic: String,
-    /// A broker setting by its Kafka name; repeat for more
+    /// Set a broker setting by its Kafka name; can be repeated
     #[arg(long = "override", value_name = "K=V")]
     overrides: Vec<String>,
     #[command(flatten)]
     pub story: StoryArgs,
 }
 
-/// What to do with a playground that runs.
+/// Subcommands that act on a running playground.
 #[derive(clap::Subcommand, Debug)]
 enum Verb {
-    /// End one of its brokers as a crash would, with SIGKILL
+    /// Kill a playground broker with SIGKILL to simulate a crash
     #[command(after_help = "Example:\n  kq playground kill 2")]
     Kill(DrillArgs),
-    /// Start one of its brokers again; one that runs is stopped cleanly before
+    /// Restart a playground broker, stopping it cleanly first if it is running
     #[command(after_help = "Example:\n  kq playground restart 2")]
     Restart(DrillArgs),
 }
 
 impl Args {
-    /// Runs it and returns the exit code.
+    /// Runs the command and returns the exit code.
     pub fn run(self) -> u8 {
         match &self.verb {
             Some(Verb::Kill(args)) => {
@@ -83,14 +83,14 @@ impl Args {
     }
 }
 
-/// Removes the data when it goes, unless it is the user's.
+/// The playground's directory. A temporary one is removed on drop.
 struct Data {
     dir: PathBuf,
     temporary: bool,
 }
 
 impl Data {
-    /// Where the records go: the broker writes its own log beside them.
+    /// Returns the data directory. The broker writes its server log next to it.
     fn records(&self) -> PathBuf {
         if self.temporary { self.dir.join("data") } else { self.dir.clone() }
     }
@@ -104,7 +104,7 @@ impl Drop for Data {
     }
 }
 
-/// Points the profile to the playground, and takes it back when it goes.
+/// Removes the playground's profile on drop.
 struct Pointer {
     made_current: bool,
 }
@@ -133,7 +133,7 @@ fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
         result.and(stopped)
     });
     match result {
-        // Interrupted before it was ready: what the user wanted.
+        // An interrupt during startup is not an error.
         Err(failure) if failure.code == "INTERRUPTED" => {
             ui.note("stopping");
             Ok(())
@@ -148,11 +148,11 @@ fn serve(ui: &mut Ui, args: &Args, data: &Data, crew: &mut Crew<'_>, stop: &Atom
     let post = match Post::open() {
         Ok(Some(post)) => Some(post),
         Ok(None) => {
-            ui.warn("another playground runs: `kq playground kill` and `restart` go to that one");
+            ui.warn("another playground is running: `kq playground kill` and `restart` will act on that one");
             None
         }
         Err(failure) => {
-            ui.warn(format!("`kq playground kill` and `restart` will not find this one: {failure}"));
+            ui.warn(format!("`kq playground kill` and `restart` will not work for this playground: {failure}"));
             None
         }
     };
@@ -169,7 +169,7 @@ fn data(args: &Args) -> Result<Data, Failure> {
         }
     };
     std::fs::create_dir_all(&data.dir)
-        .map_err(|error| Failure::new("DATA_DIR", format!("cannot make {}", data.dir.display())).because(error))?;
+        .map_err(|error| Failure::new("DATA_DIR", format!("cannot create {}", data.dir.display())).because(error))?;
     Ok(data)
 }
 
@@ -179,7 +179,7 @@ fn make_topic(ui: &Ui, address: &str, topic: &str) -> Result<(), Failure> {
     kafka.ensure_topic(topic, 3, None)
 }
 
-/// The profile is a convenience: without a place to write it, the playground is still one.
+/// Writes the playground's profile. It is only a convenience, so a failure is a warning.
 fn point(ui: &Ui, address: &str) -> Option<Pointer> {
     let write = || -> Result<Pointer, Failure> {
         let mut profiles = Profiles::load()?;
@@ -196,8 +196,8 @@ fn point(ui: &Ui, address: &str) -> Option<Pointer> {
 }
 
 fn welcome(ui: &mut Ui, args: &Args, data: &Data, addresses: &str) -> Result<(), Failure> {
-    let fate = if data.temporary { "removed at the end" } else { "kept" };
-    // The name under which the user started this will work again.
+    let fate = if data.temporary { "removed on exit" } else { "kept" };
+    // Show the examples with the path that the user ran, so that they work as printed.
     let kq = std::env::args().next().filter(|word| word.contains('/')).unwrap_or_else(|| "kq".into());
     let topic = &args.topic;
     let (who, them, drills) = match args.brokers {

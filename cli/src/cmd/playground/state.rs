@@ -1,5 +1,5 @@
-//! How `kq playground kill` and `restart` find the running playground: a small file beside the profiles, and orders as
-//! files next to it. A lock says whether the playground that wrote it still runs.
+//! Lets `kq playground kill` and `restart` find the running playground. A directory next to the profiles holds a state
+//! file, one file per restart request, and a lock that is held while the playground runs.
 
 use crate::failure::Failure;
 use crate::profile::config_home;
@@ -8,20 +8,19 @@ use serde::{Deserialize, Serialize};
 use std::fs::File;
 use std::path::{Path, PathBuf};
 
-/// One broker, as the file says it.
+/// A broker's entry in the state file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Known {
-    /// Its id.
     pub id: usize,
-    /// Where it serves.
+    /// Client address.
     pub address: String,
-    /// Its process, while it runs.
+    /// `None` if the broker is not running.
     pub pid: Option<u32>,
-    /// Orders to restart it that were carried out, or tried.
+    /// Number of restart requests handled, including failed ones.
     pub restarts: u32,
-    /// After the last one it ran, and could not serve: most of the brokers were down.
+    /// After the last restart, the broker was running but had no quorum.
     pub waits: bool,
-    /// Why the last one failed.
+    /// The error of the last restart, if it failed.
     pub trouble: Option<String>,
 }
 
@@ -30,7 +29,7 @@ struct State {
     brokers: Vec<Known>,
 }
 
-/// The playground's own end. What it wrote goes with it.
+/// The running playground's handle on the state directory. The directory is removed on drop.
 #[derive(Debug)]
 pub struct Post {
     dir: PathBuf,
@@ -46,10 +45,10 @@ fn lock_file(dir: &Path) -> std::io::Result<File> {
 }
 
 impl Post {
-    /// Opens it; `None` when another playground has it.
+    /// Locks the directory. Returns `None` if another playground holds the lock.
     ///
     /// # Errors
-    /// When the directory cannot be written.
+    /// If the directory cannot be written.
     pub fn open() -> Result<Option<Post>, Failure> {
         let dir = dir();
         let failed = |error: std::io::Error| {
@@ -60,14 +59,14 @@ impl Post {
         if flock(&lock, FlockOperation::NonBlockingLockExclusive).is_err() {
             return Ok(None);
         }
-        // Orders to one that was killed are nobody's any more.
+        // Discard files left by a playground that was killed.
         for entry in std::fs::read_dir(&dir).map_err(failed)?.flatten().filter(|entry| entry.file_name() != "lock") {
             let _ = std::fs::remove_file(entry.path());
         }
         Ok(Some(Post { dir, _lock: lock }))
     }
 
-    /// Says how things are. A file that cannot be written costs the drills, not the playground.
+    /// Writes the state file. Errors are ignored, because they only affect `kill` and `restart`.
     pub fn tell(&self, brokers: Vec<Known>) {
         let Ok(text) = serde_json::to_string(&State { brokers }) else { return };
         let partial = self.dir.join("state.partial");
@@ -76,7 +75,7 @@ impl Post {
         }
     }
 
-    /// Whether a broker is to be restarted; the order is taken with that.
+    /// Consumes a pending restart request for this broker. Returns whether there was one.
     pub fn take_order(&self, id: usize) -> bool {
         std::fs::remove_file(order(&self.dir, id)).is_ok()
     }
@@ -92,15 +91,15 @@ fn order(dir: &Path, id: usize) -> PathBuf {
     dir.join(format!("restart-{id}"))
 }
 
-/// The brokers of the running playground.
+/// Returns the brokers of the running playground.
 ///
 /// # Errors
-/// When none runs.
+/// If no playground is running.
 pub fn read() -> Result<Vec<Known>, Failure> {
     let none =
-        || Failure::new("PLAYGROUND", "no playground runs").hint("start one in another terminal: kq playground -n 3");
+        || Failure::new("PLAYGROUND", "no playground is running").hint("start one in another terminal: kq playground -n 3");
     let dir = dir();
-    // Whoever gets the lock without waiting has found it left behind.
+    // If the lock is free, the files are stale.
     let lock = File::open(dir.join("lock")).map_err(|_| none())?;
     if flock(&lock, FlockOperation::NonBlockingLockShared).is_ok() {
         return Err(none());
@@ -111,22 +110,22 @@ pub fn read() -> Result<Vec<Known>, Failure> {
     Ok(state.brokers)
 }
 
-/// One broker of the running playground.
+/// Returns one broker of the running playground.
 ///
 /// # Errors
-/// When none runs, or it has no such broker.
+/// If no playground is running, or it has no such broker.
 pub fn broker(id: usize) -> Result<Known, Failure> {
     let brokers = read()?;
     let ids: Vec<String> = brokers.iter().map(|broker| broker.id.to_string()).collect();
     brokers.into_iter().find(|broker| broker.id == id).ok_or_else(|| {
-        Failure::usage(format!("the playground has no broker {id}")).hint(format!("it has {}", ids.join(", ")))
+        Failure::usage(format!("the playground has no broker {id}")).hint(format!("its brokers are {}", ids.join(", ")))
     })
 }
 
-/// Orders a broker's restart.
+/// Requests a restart of a broker.
 ///
 /// # Errors
-/// When the order cannot be written.
+/// If the request file cannot be written.
 pub fn order_restart(id: usize) -> Result<(), Failure> {
     let path = order(&dir(), id);
     std::fs::write(&path, "")

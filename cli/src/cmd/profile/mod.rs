@@ -1,4 +1,4 @@
-//! `kq profile`: named clusters, so that `-b` need not be typed.
+//! `kq profile`: named clusters, so that `-b` can be omitted.
 
 use super::{Ctx, perform};
 use crate::args::{ConnectArgs, OutputArgs, key_value};
@@ -9,26 +9,26 @@ use crate::ui::{Column, Ui};
 use clap::Subcommand;
 use serde_json::json;
 
-/// What to do with profiles.
+/// Subcommands of `kq profile`.
 #[derive(Subcommand, Debug)]
 pub enum Verb {
-    /// Make a profile, or replace one; the first one is used from then on
+    /// Create or replace a profile. It becomes the current one if there is none
     #[command(after_help = "Example:\n  kq profile create prod -b kq1:9092,kq2:9092 -X client.id=ops")]
     Create {
-        /// Its name
+        /// Profile name
         name: String,
-        /// Brokers to start from; several with commas
+        /// Comma-separated bootstrap brokers
         #[arg(short = 'b', long = "bootstrap-server", value_name = "HOST:PORT")]
         bootstrap_server: Option<String>,
-        /// A client setting by its Kafka name; repeat for more
+        /// Set a client setting by its Kafka name; can be repeated
         #[arg(short = 'X', value_name = "K=V")]
         settings: Vec<String>,
         #[command(flatten)]
         output: OutputArgs,
     },
-    /// Use a profile from now on
+    /// Make a profile the current one
     Use {
-        /// Its name
+        /// Profile name
         name: String,
         #[command(flatten)]
         output: OutputArgs,
@@ -39,17 +39,17 @@ pub enum Verb {
         #[command(flatten)]
         output: OutputArgs,
     },
-    /// Print the settings of a profile, or all that are in force and where they come from
+    /// Print a profile's settings, or all effective settings and their sources
     Print {
-        /// Its name [default: the one in use]
+        /// Profile name [default: the current profile]
         name: Option<String>,
-        /// Every setting in force with its origin
+        /// Print every effective setting and its source
         #[arg(long)]
         resolved: bool,
         #[command(flatten)]
         output: OutputArgs,
     },
-    /// Open the profiles in $EDITOR
+    /// Open the profiles file in $EDITOR
     Edit {
         #[command(flatten)]
         output: OutputArgs,
@@ -57,7 +57,7 @@ pub enum Verb {
     /// Delete a profile
     #[command(alias = "rm")]
     Delete {
-        /// Its name
+        /// Profile name
         name: String,
         #[command(flatten)]
         output: OutputArgs,
@@ -65,7 +65,7 @@ pub enum Verb {
 }
 
 impl Verb {
-    /// Runs it and returns the exit code.
+    /// Runs the subcommand and returns the exit code.
     pub fn run(self, _ctx: &Ctx) -> u8 {
         match self {
             Verb::Create { name, bootstrap_server, settings, output } => {
@@ -85,10 +85,10 @@ impl Verb {
 type Listed = (String, Profile, bool);
 
 const COLUMNS: &[Column<Listed>] = &[
-    Column::new("name", "string: its name", |r| json!(r.0)),
-    Column::new("current", "boolean: in use", |r| json!(r.2)),
-    Column::new("bootstrap_server", "string or null: where to start", |r| json!(r.1.bootstrap_server)),
-    Column::wide("settings", "object: client settings by Kafka's names", |r| json!(r.1.settings)),
+    Column::new("name", "string: profile name", |r| json!(r.0)),
+    Column::new("current", "boolean: whether this is the current profile", |r| json!(r.2)),
+    Column::new("bootstrap_server", "string or null: bootstrap brokers", |r| json!(r.1.bootstrap_server)),
+    Column::wide("settings", "object: client settings by Kafka name", |r| json!(r.1.settings)),
 ];
 
 struct Resolved {
@@ -98,8 +98,8 @@ struct Resolved {
 }
 
 const RESOLVED: &[Column<Resolved>] = &[
-    Column::new("name", "string: the client setting", |r| json!(r.name)),
-    Column::new("value", "string: its value", |r| json!(r.value)),
+    Column::new("name", "string: client setting name", |r| json!(r.name)),
+    Column::new("value", "string: effective value", |r| json!(r.value)),
     Column::new("origin", "string: flag, -X, env, profile, file, or default", |r| json!(r.from)),
 ];
 
@@ -118,7 +118,7 @@ fn create(ui: &mut Ui, name: &str, servers: Option<String>, settings: &[String])
     profiles.profiles.insert(name.to_string(), profile);
     let current = profiles.current.get_or_insert_with(|| name.to_string()).clone();
     profiles.save()?;
-    let next = if current == name { "it is in use now".into() } else { format!("`kq profile use {name}` uses it") };
+    let next = if current == name { "it is now the current profile".into() } else { format!("switch to it with `kq profile use {name}`") };
     ui.note(format!("profile {name} written to {}; {next}", path().display()));
     Ok(())
 }
@@ -130,7 +130,7 @@ fn choose(ui: &mut Ui, name: &str) -> Result<(), Failure> {
     }
     profiles.current = Some(name.to_string());
     profiles.save()?;
-    ui.note(format!("profile {name} is in use now"));
+    ui.note(format!("switched to profile {name}"));
     Ok(())
 }
 
@@ -151,7 +151,7 @@ fn print(ui: &mut Ui, name: Option<String>) -> Result<(), Failure> {
     let profiles = Profiles::load()?;
     let Some(name) = name.or_else(|| profiles.current.clone()) else {
         return Err(
-            Failure::new("UNKNOWN_PROFILE", "no profile is in use").hint("`kq profile list` shows what there is")
+            Failure::new("UNKNOWN_PROFILE", "there is no current profile").hint("run `kq profile list` to see the profiles")
         );
     };
     let profile = profiles.profiles.get(&name).ok_or_else(|| profiles.unknown(&name))?;
@@ -189,7 +189,7 @@ fn edit(ui: &mut Ui) -> Result<(), Failure> {
         return Err(failed().because(status));
     }
     Profiles::load()?;
-    ui.note(format!("{} is well-formed", path.display()));
+    ui.note(format!("{} is valid", path.display()));
     Ok(())
 }
 

@@ -13,58 +13,59 @@ use kq::error::ErrorCode;
 use serde_json::json;
 use std::time::{Duration, Instant};
 
-/// The broker may wait so long for the quorum, in milliseconds, before it answers.
+/// How long the broker may wait for the quorum before it responds.
 const PATIENCE_MS: i32 = 5_000;
-/// A node that has just been started, or has just lost its vote, listens to the quorum within this.
+/// How long to wait for a node that just started, or was just removed as a voter, to appear as an observer.
 const LISTENS_WITHIN: Duration = Duration::from_secs(3);
 
-/// Make a voter of a controller that runs and listens to the quorum
+/// Promote a running observer controller to a voter
 #[derive(clap::Args, Debug)]
 #[command(
-    after_help = "The new controller runs with controller.quorum.bootstrap.servers, and `kq quorum status` shows it as an observer.\n\nExample:\n  kq quorum add 4"
+    after_help = "Start the new controller with controller.quorum.bootstrap.servers first, so that `kq quorum \
+         status` lists it as an observer.\n\nExample:\n  kq quorum add 4"
 )]
 pub struct AddArgs {
-    /// Its node.id
+    /// The controller's node.id
     id: i32,
-    /// Say what would be done; change nothing
+    /// Show what would be done without changing anything
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
     pub common: CommonArgs,
 }
 
-/// End a node's vote: it goes on as an observer, or may be stopped for good
+/// Remove a voter. The node becomes an observer and can be shut down permanently
 #[derive(clap::Args, Debug)]
 #[command(after_help = "Example:\n  kq quorum remove 3")]
 pub struct RemoveArgs {
-    /// Its node.id
+    /// The voter's node.id
     id: i32,
-    /// Say what would be done; change nothing
+    /// Show what would be done without changing anything
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
     pub common: CommonArgs,
 }
 
-/// Let another voter lead the quorum, and so be the controller
+/// Transfer quorum leadership to another voter, making it the active controller
 #[derive(clap::Args, Debug)]
-#[command(after_help = "Apache Kafka has no request for this.\n\nExample:\n  kq quorum transfer 2")]
+#[command(after_help = "Apache Kafka does not support this operation.\n\nExample:\n  kq quorum transfer 2")]
 pub struct TransferArgs {
-    /// Its node.id
+    /// The new leader's node.id
     id: i32,
     #[command(flatten)]
     pub common: CommonArgs,
 }
 
-/// What became of a node.
+/// The result for a node.
 struct Row {
     id: i32,
     result: &'static str,
 }
 
 const COLUMNS: &[Column<Row>] = &[
-    Column::new("id", "integer: the node's id", |r| json!(r.id)),
-    Column::new("result", "string: added, removed, leads, same (it was so before), or planned (--dry-run)", |r| {
+    Column::new("id", "integer: node id", |r| json!(r.id)),
+    Column::new("result", "string: added, removed, leads, same (no change needed), or planned (--dry-run)", |r| {
         json!(r.result)
     }),
 ];
@@ -85,9 +86,9 @@ pub fn add(ui: &mut Ui, ctx: &Ctx, args: &AddArgs) -> Result<(), Failure> {
             break found;
         }
         if began.elapsed() >= LISTENS_WITHIN || !kafka.pause(&mut retry) {
-            let hint = "start it with controller.quorum.bootstrap.servers and a controller listener; `kq quorum status` \
-                        shows it then";
-            let message = format!("no controller with node.id {} listens to the quorum", args.id);
+            let hint = "start it with controller.quorum.bootstrap.servers and a controller listener, then check \
+                 that `kq quorum status` lists it";
+            let message = format!("no controller with node.id {} is an observer of the quorum", args.id);
             return Err(Failure::new("VOTER_NOT_FOUND", message).hint(hint));
         }
     };
@@ -152,8 +153,8 @@ pub fn transfer(ui: &mut Ui, ctx: &Ctx, args: &TransferArgs) -> Result<(), Failu
     ui.rows(COLUMNS, &[Row { id: args.id, result: "leads" }])
 }
 
-/// Asks until it is done, refused, or the command's time is up: a change may have to wait for another one, or for a new
-/// voter that is still behind.
+/// Retries until the change succeeds, is rejected, or the command times out. A change may have to wait for another
+/// change, or for a new voter to catch up.
 fn persist(
     kafka: &mut Kafka,
     id: i32,
@@ -164,7 +165,7 @@ fn persist(
     loop {
         let (code, words) = call(kafka)?;
         let code = ErrorCode::from_code(code);
-        // An earlier attempt was not lost after all.
+        // On a retry, these errors mean that an earlier attempt succeeded.
         let was_done = asked_before && matches!(code, ErrorCode::DuplicateVoter | ErrorCode::VoterNotFound);
         if code.is_none() || was_done {
             return Ok(());

@@ -1,4 +1,4 @@
-//! `kq quorum`: the nodes that agree on the cluster's metadata.
+//! `kq quorum`: inspects and changes the metadata quorum.
 
 mod change;
 
@@ -11,7 +11,7 @@ use crate::ui::{Column, Ui, section};
 use clap::Subcommand;
 use serde_json::json;
 
-/// What to know about the quorum, and to do with it.
+/// Subcommands of `kq quorum`.
 #[derive(Subcommand, Debug)]
 pub enum Verb {
     Status(StatusArgs),
@@ -20,7 +20,7 @@ pub enum Verb {
     Transfer(change::TransferArgs),
 }
 
-/// Show who leads the metadata quorum, and how far its members have come
+/// Show the metadata quorum's leader and the replication progress of its members
 #[derive(clap::Args, Debug)]
 #[command(after_help = "Example:\n  kq quorum status")]
 pub struct StatusArgs {
@@ -29,7 +29,7 @@ pub struct StatusArgs {
 }
 
 impl Verb {
-    /// Runs it and returns the exit code.
+    /// Runs the subcommand and returns the exit code.
     pub fn run(self, ctx: &Ctx) -> u8 {
         match self {
             Verb::Status(args) => perform("quorum.status", args.common.settings(), |ui| status(ui, ctx, &args)),
@@ -43,26 +43,26 @@ impl Verb {
 }
 
 const SUMMARY: &[Column<Summary>] = &[
-    Column::new("backend", "string: where the metadata are: quorum (with these nodes), or zookeeper", |s| {
+    Column::new("backend", "string: metadata backend: quorum (these nodes) or zookeeper", |s| {
         json!(if s.elsewhere.is_some() { "zookeeper" } else { "quorum" })
     }),
-    Column::new("leader", "integer: the node that leads; -1 while there is none", |s| json!(s.leader)),
-    Column::new("epoch", "integer: how often there was an election, at least", |s| json!(s.epoch)),
-    Column::new("high_watermark", "integer: everything below is agreed upon", |s| json!(s.high_watermark)),
-    Column::new("voters", "integer: nodes that vote", |s| json!(s.voters)),
+    Column::new("leader", "integer: id of the leader; -1 if there is none", |s| json!(s.leader)),
+    Column::new("epoch", "integer: leader epoch", |s| json!(s.epoch)),
+    Column::new("high_watermark", "integer: offset below which all records are committed", |s| json!(s.high_watermark)),
+    Column::new("voters", "integer: number of voters", |s| json!(s.voters)),
 ];
 
 const MEMBERS: &[Column<Member>] = &[
-    Column::new("id", "integer: the node's id", |m| json!(m.id)),
+    Column::new("id", "integer: node id", |m| json!(m.id)),
     Column::new("role", "string: leader, follower, or observer (does not vote)", |m| json!(m.role)),
-    Column::new("log_end", "integer or null: the end of its log; null where the leader does not know it", |m| {
+    Column::new("log_end", "integer or null: log end offset; null if the leader does not know it", |m| {
         json!(m.end)
     }),
-    Column::new("lag", "integer or null: how far that is behind the leader's", |m| json!(m.lag)),
-    Column::new("address", "string or null: where its controller listens", |m| {
+    Column::new("lag", "integer or null: number of records behind the leader", |m| json!(m.lag)),
+    Column::new("address", "string or null: address of the controller listener", |m| {
         json!(m.listener.as_ref().map(|(_, host, port)| format!("{host}:{port}")))
     }),
-    Column::wide("directory", "string or null: the id of the directory that has its metadata log", |m| {
+    Column::wide("directory", "string or null: id of the metadata log directory", |m| {
         json!((!m.directory.is_zero()).then(|| m.directory.to_text()))
     }),
 ];
@@ -79,11 +79,11 @@ fn status(ui: &mut Ui, ctx: &Ctx, args: &StatusArgs) -> Result<(), Failure> {
     ui.sections(&[section("summary", SUMMARY, &summary), section("members", MEMBERS, &members)])
 }
 
-/// As [`quorum::is_led`], and warns where nobody does: brokers tell what they heard last.
+/// Like [`quorum::has_leader`], but warns if there is no leader, because brokers then serve stale metadata.
 pub fn is_led(ui: &Ui, kafka: &mut Kafka) -> bool {
     let led = quorum::is_led(kafka);
     if !led {
-        ui.warn("nobody leads the metadata quorum: this is what was known before; `kq quorum status` says more");
+        ui.warn("the metadata quorum has no leader, so this information may be stale; see `kq quorum status`");
     }
     led
 }

@@ -5,7 +5,7 @@ use crate::failure::Failure;
 use crate::release::Keys;
 use crate::ui::Ui;
 
-/// Print the public half of the key that signs releases here; make one when there is none
+/// Print this machine's public signing key, generating a key pair if there is none
 #[derive(clap::Args, Debug)]
 #[command(after_help = "Examples:\n  kq release key\n  kq release trust $(ssh build kq release key)")]
 pub struct Args {
@@ -17,7 +17,7 @@ pub fn run(ui: &mut Ui) -> Result<(), Failure> {
     let keys = Keys::own();
     let (key, made) = keys.make()?;
     if made {
-        ui.note(format!("made {}: whoever has this file can sign as you", keys.secret_path().display()));
+        ui.note(format!("created {}: keep it secret, because anyone with this file can sign releases as you", keys.secret_path().display()));
     }
     ui.text(&format!("{key}\n"))
 }

@@ -1,4 +1,4 @@
-//! `kq release`: for those who make releases, and for those who decide whose they install.
+//! `kq release`: builds releases and manages trusted signing keys.
 
 mod key;
 mod pack;
@@ -8,7 +8,7 @@ use super::perform;
 use crate::ui::Format;
 use clap::{Command, Subcommand};
 
-/// What to do about releases.
+/// Subcommands of `kq release`.
 #[derive(Subcommand, Debug)]
 pub enum Verb {
     Pack(pack::Args),
@@ -17,7 +17,7 @@ pub enum Verb {
 }
 
 impl Verb {
-    /// Runs it and returns the exit code. The command tree is what completions and man pages are made from.
+    /// Runs the subcommand and returns the exit code. Completions and man pages are generated from `tree`.
     pub fn run(self, tree: &Command) -> u8 {
         match self {
             Verb::Pack(args) => perform("release.pack", args.output.settings(), |ui| pack::run(ui, tree, &args)),

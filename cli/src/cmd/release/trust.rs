@@ -6,16 +6,18 @@ use crate::release::{Key, Keys};
 use crate::ui::{Column, Ui};
 use serde_json::json;
 
-/// Install what this key signs, from now on; without a key, show who is trusted
+/// Trust releases signed by a key; without a key, list the trusted keys
 #[derive(clap::Args, Debug)]
 #[command(
-    after_help = "`kq release key` prints a key where releases are packed. Let it come to you on a way that you trust.\n\nExamples:\n  kq release trust KEY\n  kq release trust key.txt\n  kq release trust KEY --remove"
+    after_help = "Run `kq release key` on the machine that packs the releases, and transfer the key over a channel \
+         that you trust.\n\nExamples:\n  kq release trust KEY\n  kq release trust key.txt\n  kq release trust KEY \
+         --remove"
 )]
 pub struct Args {
-    /// The key, or a file that has it
+    /// Public key, or a file that contains it
     #[arg(value_name = "KEY|FILE")]
     key: Option<String>,
-    /// Do not trust it any more; what is installed stays
+    /// Stop trusting the key; installed releases are kept
     #[arg(long, requires = "key")]
     remove: bool,
     #[command(flatten)]
@@ -24,7 +26,7 @@ pub struct Args {
 
 const COLUMNS: &[Column<(Key, String)>] = &[
     Column::new("key", "string: 64 hexadecimal digits", |(key, _)| json!(key.to_string())),
-    Column::new("remark", "string: where it came from", |(_, remark)| json!(remark)),
+    Column::new("remark", "string: origin of the key", |(_, remark)| json!(remark)),
 ];
 
 pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
@@ -42,8 +44,8 @@ pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
         }
     };
     let (changed, words) = match args.remove {
-        true => (keys.distrust(key)?, ["is not trusted any more", "was not trusted"]),
-        false => (keys.trust(key, &remark)?, ["is trusted from now on", "was trusted already"]),
+        true => (keys.distrust(key)?, ["is no longer trusted", "was not trusted"]),
+        false => (keys.trust(key, &remark)?, ["is now trusted", "was already trusted"]),
     };
     ui.note(format!("{key} {}", words[usize::from(!changed)]));
     Ok(())

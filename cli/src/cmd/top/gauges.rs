@@ -1,4 +1,4 @@
-//! Figures of the brokers' own, one thread a host: a host that cannot be reached keeps nobody waiting.
+//! Polls the brokers' own metrics. Each host has its own thread, so that an unreachable host does not block the others.
 
 use crate::agent::figures::{Counts, Figures};
 use crate::failure::Failure;
@@ -9,29 +9,29 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-/// Before a host is tried again.
+/// Delay before reconnecting to a host.
 const PAUSE: Duration = Duration::from_secs(5);
 
-/// What a host has told.
+/// The latest result from a host.
 #[derive(Clone, Copy)]
 enum Told {
     Nothing,
-    /// In, out, requests: a second; and connections.
+    /// Bytes in, bytes out and requests per second, then the connection count.
     Rates([f64; 4]),
     Silent,
 }
 
-/// By the node's id.
+/// The latest metrics by node id.
 #[derive(Clone)]
 pub struct Gauges(Arc<Mutex<BTreeMap<i32, Told>>>);
 
 impl Gauges {
-    /// No host is known.
+    /// Creates an empty set, for use without a topology.
     pub fn none() -> Gauges {
         Gauges(Arc::default())
     }
 
-    /// Begins to ask all brokers' hosts.
+    /// Starts polling the host of every broker.
     pub fn begin(topology: &Topology, interval: Duration) -> Gauges {
         let gauges = Gauges::none();
         for node in topology.nodes.iter().filter(|node| node.is(Role::Broker)) {
@@ -57,7 +57,7 @@ impl Gauges {
             let (at, now) = (Instant::now(), agent.ask(&question)?);
             let (earlier, then) = before;
             let seconds = (at - earlier).as_secs_f64();
-            // A broker that was started again counts from 0.
+            // Counters reset to 0 when a broker restarts.
             let rate = |now: f64, then: f64| (now - then).max(0.0) / seconds;
             let rates = [
                 rate(now.bytes_in, then.bytes_in),
@@ -70,7 +70,7 @@ impl Gauges {
         }
     }
 
-    /// What a broker's host has told last.
+    /// Returns the latest metrics of a broker.
     pub fn of(&self, id: i32) -> Option<[f64; 4]> {
         match self.told().get(&id) {
             Some(Told::Rates(rates)) => Some(*rates),
@@ -78,7 +78,7 @@ impl Gauges {
         }
     }
 
-    /// Waits until every host has told something, or cannot.
+    /// Waits until every host has reported or failed.
     pub fn settle(&self) {
         let began = Instant::now();
         let waits = || self.told().values().any(|told| matches!(told, Told::Nothing));

@@ -1,4 +1,4 @@
-//! Looks at a cluster again and again.
+//! Samples a cluster repeatedly and computes rates.
 
 use super::gauges::Gauges;
 use super::picture::{Broker, Group, Picture, Topic};
@@ -11,25 +11,25 @@ use crate::kafka::offsets::TopicPartition;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
 
-/// A look takes no longer.
+/// Timeout for one sample.
 const WITHIN: Duration = Duration::from_secs(5);
 
-/// Groups commit every few seconds: their rate is that of this time.
+/// Window for group commit rates, because groups commit only every few seconds.
 const COMMITS: Duration = Duration::from_secs(15);
 
-/// Who looks, and what was counted the last time.
+/// Samples the cluster and keeps the recent counters.
 pub struct Looker {
     kafka: Kafka,
     pub gauges: Gauges,
-    /// Newest last, not older than [`COMMITS`] but for the first.
+    /// Oldest first. Only the first entry may be older than [`COMMIT_RATE_WINDOW`].
     before: VecDeque<Counted>,
 }
 
-/// What only grows, or nearly.
+/// The mostly monotonic counters of one sample.
 struct Counted {
     at: Instant,
     ends: BTreeMap<TopicPartition, i64>,
-    /// The largest replica of each partition, in bytes.
+    /// Size of each partition's largest replica, in bytes.
     sizes: BTreeMap<TopicPartition, i64>,
     committed: BTreeMap<(String, TopicPartition), i64>,
 }
@@ -39,10 +39,10 @@ impl Looker {
         Looker { kafka, gauges, before: VecDeque::new() }
     }
 
-    /// Asks the cluster. Rates are there from the second time on.
+    /// Takes a sample. Rates are available from the second sample on.
     ///
     /// # Errors
-    /// When it cannot be asked.
+    /// If the cluster is unreachable.
     pub fn look(&mut self) -> Result<Picture, Failure> {
         let kafka = &mut self.kafka;
         kafka.set_deadline(Instant::now() + WITHIN);
@@ -51,7 +51,7 @@ impl Looker {
         let mut replicas: BTreeMap<String, i64> = BTreeMap::new();
         let mut sizes: BTreeMap<TopicPartition, i64> = BTreeMap::new();
         for id in brokers.iter().filter(|row| !row.fenced).map(|row| row.broker.id) {
-            // One that has just died: its figures are missing, and the others' are there.
+            // Skip a broker that just failed and keep the data from the others.
             let Ok(dirs) = logdirs::dirs(kafka, id) else { continue };
             bytes.insert(id, 0);
             for (topic, partition, size) in dirs.into_iter().flat_map(|dir| dir.parts) {
@@ -117,7 +117,7 @@ impl Looker {
         Ok(picture)
     }
 
-    /// How much what is chosen has grown each second; what was not there before does not count.
+    /// Returns the growth per second of the selected counters, ignoring those missing from the earlier sample.
     fn rate<K: Ord>(
         before: Option<&Counted>,
         now: &Counted,

@@ -1,5 +1,5 @@
-//! `kq top`: brokers, topics and groups, and what happens there each second. Kafka's protocol tells most of it, of any
-//! cluster; where kq reaches the brokers' hosts, their own figures join.
+//! `kq top`: live per-second activity of brokers, topics and groups. Most of the data comes from the Kafka protocol and
+//! works with any cluster. Broker metrics are added if kq can reach the hosts.
 
 mod gauges;
 mod look;
@@ -19,25 +19,27 @@ use std::io::{IsTerminal, stdout};
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// Between the two looks of --once, unless --interval says otherwise: rates need two.
+/// Default interval between the two samples that `--once` needs to compute rates.
 const ONCE: Duration = Duration::from_secs(1);
 
-/// Watch brokers, topics and groups: what comes in, what goes out, who is behind
+/// Show live throughput and lag of brokers, topics and groups
 #[derive(clap::Args, Debug)]
 #[command(
-    after_help = "Keys: q ends it, s sorts by the next thing, arrows scroll. Bytes in and out, requests and connections of a broker need a topology (./cluster.toml, --topology) whose hosts ssh reaches; all the rest comes from any Kafka cluster.\n\nExamples:\n  kq top\n  kq top --sort lag\n  kq top --once -o json"
+    after_help = "Keys: q quits, s changes the sort order, the arrows scroll. Broker traffic, requests and \
+         connections require a topology (./cluster.toml or --topology) and ssh access to its hosts. Everything \
+         else works with any Kafka cluster.\n\nExamples:\n  kq top\n  kq top --sort lag\n  kq top --once -o json"
 )]
 pub struct Args {
-    /// Most first: bytes-in, lag, size; or name
+    /// Sort by bytes-in, lag or size (largest first), or by name
     #[arg(long, value_enum, default_value_t, value_name = "WHAT", hide_possible_values = true)]
     sort: Sort,
-    /// How often to look [default: 2s]
+    /// Refresh interval [default: 2s]
     #[arg(long, value_name = "TIME", value_parser = parse_duration)]
     interval: Option<Duration>,
-    /// Show it once, as rows: for scripts
+    /// Print one sample and exit, for use in scripts
     #[arg(long)]
     once: bool,
-    /// The file that names the brokers' hosts [env: KQ_TOPOLOGY] [default: ./cluster.toml]
+    /// Topology file with the brokers' hosts [env: KQ_TOPOLOGY] [default: ./cluster.toml]
     #[arg(long, value_name = "FILE")]
     topology: Option<PathBuf>,
     #[command(flatten)]
@@ -46,7 +48,7 @@ pub struct Args {
     pub output: OutputArgs,
 }
 
-/// What comes first.
+/// Sort order.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
 pub enum Sort {
     #[default]
@@ -82,7 +84,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     }
     let live = stdout().is_terminal() && ui.is_for_people();
     if !args.once && !live {
-        return Err(Failure::usage("kq top wants a terminal").hint("--once shows it once, also with -o json"));
+        return Err(Failure::usage("kq top requires a terminal").hint("use --once to print a single sample; it also supports -o json"));
     }
     let topology = match Topology::load(args.topology.as_deref(), args.connect.cluster.as_deref()) {
         Ok(topology) => Some(topology),

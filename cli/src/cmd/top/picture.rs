@@ -1,10 +1,9 @@
-//! One look at a cluster, with rates against the look before.
+//! One sample of a cluster, with rates computed from earlier samples.
 
 use super::Sort;
 use crate::ui::Column;
 use serde_json::{Value, json};
 
-/// All of it.
 #[derive(Clone, Debug, Default)]
 pub struct Picture {
     pub brokers: Vec<Broker>,
@@ -20,7 +19,7 @@ pub struct Broker {
     pub leaders: usize,
     pub out_of_sync: usize,
     pub bytes: Option<i64>,
-    /// In, out, requests: a second; and connections.
+    /// Bytes in, bytes out and requests per second, then the connection count.
     pub gauges: Option<[f64; 4]>,
 }
 
@@ -44,46 +43,46 @@ pub struct Group {
     pub records_s: Option<f64>,
 }
 
-/// One digit after the point is as exact as it gets.
+/// Rounds a rate to one decimal place.
 fn rate(value: Option<f64>) -> Value {
     json!(value.map(|value| (value * 10.0).round() / 10.0))
 }
 
 pub const BROKERS: &[Column<Broker>] = &[
-    Column::new("broker", "integer: its id", |b| json!(b.id)),
-    Column::new("host", "string: the host that it advertises", |b| json!(b.host)),
-    Column::new("state", "string: up, or fenced", |b| json!(b.state)),
-    Column::new("leaders", "integer: partitions that it leads", |b| json!(b.leaders)),
-    Column::new("out_of_sync", "integer: replicas of its that are out of sync", |b| json!(b.out_of_sync)),
-    Column::new("size_bytes", "integer or null: all that it keeps", |b| json!(b.bytes)),
-    Column::new("in_bytes_s", "number or null: received each second", |b| rate(b.gauges.map(|g| g[0]))),
-    Column::new("out_bytes_s", "number or null: sent each second", |b| rate(b.gauges.map(|g| g[1]))),
-    Column::new("requests_s", "number or null: answered each second", |b| rate(b.gauges.map(|g| g[2]))),
-    Column::new("connections", "integer or null: of clients", |b| json!(b.gauges.map(|g| g[3] as i64))),
+    Column::new("broker", "integer: broker id", |b| json!(b.id)),
+    Column::new("host", "string: advertised host", |b| json!(b.host)),
+    Column::new("state", "string: up or fenced", |b| json!(b.state)),
+    Column::new("leaders", "integer: number of partitions led", |b| json!(b.leaders)),
+    Column::new("out_of_sync", "integer: number of hosted replicas outside the ISR", |b| json!(b.out_of_sync)),
+    Column::new("size_bytes", "integer or null: total size of the hosted replicas", |b| json!(b.bytes)),
+    Column::new("in_bytes_s", "number or null: bytes received per second", |b| rate(b.gauges.map(|g| g[0]))),
+    Column::new("out_bytes_s", "number or null: bytes sent per second", |b| rate(b.gauges.map(|g| g[1]))),
+    Column::new("requests_s", "number or null: requests handled per second", |b| rate(b.gauges.map(|g| g[2]))),
+    Column::new("connections", "integer or null: number of client connections", |b| json!(b.gauges.map(|g| g[3] as i64))),
 ];
 
 pub const TOPICS: &[Column<Topic>] = &[
-    Column::new("topic", "string: its name", |t| json!(t.name)),
-    Column::new("partitions", "integer: how many", |t| json!(t.partitions)),
-    Column::new("out_of_sync", "integer: of these, with replicas out of sync", |t| json!(t.out_of_sync)),
-    Column::new("records_s", "number or null: written each second", |t| rate(t.records_s)),
-    Column::new("in_bytes_s", "number or null: by which its logs grow each second, one replica of each", |t| {
+    Column::new("topic", "string: topic name", |t| json!(t.name)),
+    Column::new("partitions", "integer: number of partitions", |t| json!(t.partitions)),
+    Column::new("out_of_sync", "integer: partitions with out-of-sync replicas", |t| json!(t.out_of_sync)),
+    Column::new("records_s", "number or null: records written per second", |t| rate(t.records_s)),
+    Column::new("in_bytes_s", "number or null: log growth per second, counting one replica per partition", |t| {
         rate(t.bytes_s)
     }),
-    Column::new("size_bytes", "integer or null: all replicas together", |t| json!(t.bytes)),
-    Column::new("lag", "integer: records that groups have left to read", |t| json!(t.lag)),
+    Column::new("size_bytes", "integer or null: total size of all replicas", |t| json!(t.bytes)),
+    Column::new("lag", "integer: total lag of all groups", |t| json!(t.lag)),
 ];
 
 pub const GROUPS: &[Column<Group>] = &[
-    Column::new("group", "string: its id", |g| json!(g.name)),
+    Column::new("group", "string: group id", |g| json!(g.name)),
     Column::new("state", "string: Stable, Empty, …", |g| json!(g.state)),
-    Column::new("members", "integer: how many", |g| json!(g.members)),
+    Column::new("members", "integer: number of members", |g| json!(g.members)),
     Column::new("lag", "integer: records left to read", |g| json!(g.lag)),
-    Column::new("records_s", "number or null: committed each second", |g| rate(g.records_s)),
+    Column::new("records_s", "number or null: records committed per second", |g| rate(g.records_s)),
 ];
 
 impl Picture {
-    /// Most first, by what each kind has of it; equals by name.
+    /// Sorts each table by its closest equivalent of `sort`, largest first. Ties are broken by name or id.
     pub fn sort(&mut self, sort: Sort) {
         let most = |value: Option<f64>| -> i64 { -(value.unwrap_or(0.0) * 1_000.0) as i64 };
         self.brokers.sort_by_key(|broker| {

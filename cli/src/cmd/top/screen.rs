@@ -1,4 +1,4 @@
-//! The live screen. Somebody else looks at the cluster meanwhile, so that keys are heard at once.
+//! The live terminal view. A background thread samples the cluster, so that key presses are handled immediately.
 
 use super::Sort;
 use super::look::Looker;
@@ -15,20 +15,20 @@ use serde_json::Value;
 use std::sync::mpsc::{Receiver, TryRecvError, sync_channel};
 use std::time::Duration;
 
-/// How long a key may wait to be heard, at most.
+/// Poll interval for input and new samples.
 const TICK: Duration = Duration::from_millis(50);
 
-/// What is on the screen.
+/// State of the terminal view.
 struct Screen {
     picture: Picture,
     sort: Sort,
-    /// Topics and groups that are scrolled away.
+    /// Scroll offset of the topic and group tables.
     above: usize,
     trouble: Option<String>,
 }
 
 pub fn run(mut looker: Looker, interval: Duration, sort: Sort) -> Result<(), Failure> {
-    // Whoever cannot be asked at all is told so without a screen.
+    // Take the first sample before entering full-screen mode, so that a connection error is printed normally.
     let picture = looker.look()?;
     let (sender, pictures) = sync_channel(1);
     std::thread::spawn(move || {
@@ -41,7 +41,7 @@ pub fn run(mut looker: Looker, interval: Duration, sort: Sort) -> Result<(), Fai
             }
         }
     });
-    let broken = |error: std::io::Error| Failure::new("TERMINAL", "the terminal cannot be used").because(error);
+    let broken = |error: std::io::Error| Failure::new("TERMINAL", "cannot use the terminal").because(error);
     let mut terminal = ratatui::try_init().map_err(broken)?;
     let mut screen = Screen { picture, sort, above: 0, trouble: None };
     screen.picture.sort(sort);
@@ -132,7 +132,7 @@ impl Screen {
     }
 }
 
-/// Rows as they stand in every other form, in units that are read at a glance.
+/// Draws a section as a table, with human-readable units.
 fn table(frame: &mut Frame<'_>, area: Rect, rows: &Section, above: usize) {
     let shown = area.height.saturating_sub(1) as usize;
     let text = |name: &str, value: &Value| match value {
@@ -147,7 +147,7 @@ fn table(frame: &mut Frame<'_>, area: Rect, rows: &Section, above: usize) {
         value => value.to_string(),
     };
     let names: Vec<String> = rows.columns.iter().map(|column| column.0.replace('_', "-").to_uppercase()).collect();
-    // What is scrolled away is not so far that nothing is left.
+    // Clamp the scroll offset so that some rows stay visible.
     let above = above.min(rows.rows.len().saturating_sub(shown.saturating_sub(1).max(1)));
     let cells: Vec<Vec<String>> = rows.rows[above..]
         .iter()
@@ -170,7 +170,7 @@ fn table(frame: &mut Frame<'_>, area: Rect, rows: &Section, above: usize) {
     frame.render_widget(Table::new(body, widths).header(head).column_spacing(2), area);
 }
 
-/// `12`, `3.4k`, `56M`: a number in three digits.
+/// Formats a number with at most three digits: `12`, `3.4k`, `56M`.
 fn short(value: f64, step: f64) -> String {
     let (mut value, mut unit) = (value, 0);
     while value >= step * 0.9995 && unit < 5 {

@@ -10,35 +10,35 @@ use kq::api::create_partitions::{CreatePartitions, CreatePartitionsRequest, Crea
 use kq::error::ErrorCode;
 use serde_json::json;
 
-/// Change topics: settings, and the number of partitions
+/// Change the settings or partition count of topics
 #[derive(clap::Args, Debug)]
 #[command(
     after_help = "Examples:\n  kq topic alter orders --set retention.ms=86400000 --unset segment.bytes\n  kq topic alter orders --append cleanup.policy=compact\n  kq topic alter orders --partitions 24"
 )]
 #[group(id = "what", required = true, multiple = true, args = ["set", "unset", "append", "subtract", "partitions", "add_partitions"])]
 pub struct Args {
-    /// Their names
+    /// Topic names
     #[arg(required = true, value_name = "NAME")]
     names: Vec<String>,
-    /// Set a setting
+    /// Set a topic setting
     #[arg(long, value_name = "K=V")]
     set: Vec<String>,
-    /// Take a setting back to its default
+    /// Reset a setting to its default
     #[arg(long, value_name = "K")]
     unset: Vec<String>,
-    /// Add to a setting that is a list
+    /// Add values to a list setting
     #[arg(long, value_name = "K=V")]
     append: Vec<String>,
-    /// Take from a setting that is a list
+    /// Remove values from a list setting
     #[arg(long, value_name = "K=V")]
     subtract: Vec<String>,
-    /// Grow to this many partitions
+    /// Increase the partition count to this total
     #[arg(long, value_name = "TOTAL", conflicts_with = "add_partitions", value_parser = clap::value_parser!(i32).range(1..))]
     partitions: Option<i32>,
-    /// Grow by this many partitions
+    /// Add this many partitions
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(i32).range(1..))]
     add_partitions: Option<i32>,
-    /// Say what would be done, and let the broker check it; change nothing
+    /// Validate the change on the broker without applying it
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
@@ -51,14 +51,14 @@ struct Row {
 }
 
 const COLUMNS: &[Column<Row>] = &[
-    Column::new("topic", "string: its name", |r| json!(r.topic)),
-    Column::new("result", "string: altered, valid (--dry-run), or Kafka's name of the error", |r| json!(r.result)),
+    Column::new("topic", "string: topic name", |r| json!(r.topic)),
+    Column::new("result", "string: altered, valid (--dry-run), or the Kafka error name", |r| json!(r.result)),
 ];
 
-/// The changes of `--set`, `--unset`, `--append`, `--subtract`.
+/// Parses `--set`, `--unset`, `--append` and `--subtract`.
 ///
 /// # Errors
-/// A usage failure for a pair without `=`.
+/// A usage error if a pair has no `=`.
 pub fn changes(
     set: &[String],
     unset: &[String],
@@ -84,7 +84,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     }
     let changes = changes(&args.set, &args.unset, &args.append, &args.subtract)?;
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
-    // A partition without a leader does not keep the others' settings from being changed.
+    // Do not wait for leaders: a leaderless partition must not block a config change.
     kafka.refresh(&args.names)?;
     args.names.iter().try_for_each(|name| kafka.topic(name).map(drop))?;
     let (mut rows, mut failures) = (Vec::new(), Vec::new());
@@ -129,7 +129,7 @@ fn alter(
             return Err(Failure::answered(code, format!("topic {name}"), result.error_message.as_deref()));
         }
     }
-    // Done when who asks sees it, too.
+    // Wait until the new partitions appear in the metadata.
     let mut retry = kafka.retry();
     let wanted = usize::try_from(count).unwrap_or(0);
     while !args.dry_run && kafka.cluster.topics.get(name).is_none_or(|topic| topic.partitions.len() < wanted) {

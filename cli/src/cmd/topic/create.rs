@@ -19,28 +19,28 @@ use serde_json::json;
     after_help = "Examples:\n  kq topic create orders -p 12 -c retention.ms=86400000\n  kq topic create a b c --if-not-exists\n  kq topic create pinned --replica-assignment 1:2,2:3"
 )]
 pub struct Args {
-    /// Their names
+    /// Topic names
     #[arg(required = true, value_name = "NAME")]
     names: Vec<String>,
-    /// Partitions of each [default: the broker's num.partitions]
+    /// Number of partitions [default: the broker's num.partitions]
     #[arg(short = 'p', long, value_name = "N", value_parser = clap::value_parser!(i32).range(1..))]
     partitions: Option<i32>,
-    /// Replicas of each partition [default: the broker's default.replication.factor]
+    /// Number of replicas per partition [default: the broker's default.replication.factor]
     #[arg(short = 'r', long, value_name = "N", value_parser = clap::value_parser!(i16).range(1..))]
     replication_factor: Option<i16>,
-    /// A topic setting; repeat for more
+    /// Set a topic setting; can be repeated
     #[arg(short = 'c', long = "config", value_name = "K=V")]
     configs: Vec<String>,
-    /// Brokers of each partition: 1:2,2:3 puts partition 0 on brokers 1 and 2, partition 1 on 2 and 3
+    /// Replicas of each partition: 1:2,2:3 puts partition 0 on brokers 1 and 2, and partition 1 on 2 and 3
     #[arg(long, value_name = "LIST", conflicts_with_all = ["partitions", "replication_factor"])]
     replica_assignment: Option<String>,
-    /// A topic that exists already is fine
+    /// Do not fail if a topic already exists
     #[arg(long)]
     if_not_exists: bool,
     /// Wait until every partition has a leader
     #[arg(long)]
     wait: bool,
-    /// Say what would be done, and let the broker check it; change nothing
+    /// Validate the request on the broker without creating anything
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
@@ -56,13 +56,13 @@ struct Row {
 }
 
 const COLUMNS: &[Column<Row>] = &[
-    Column::new("topic", "string: its name", |r| json!(r.topic)),
-    Column::new("partitions", "integer or null: how many", |r| json!(r.partitions)),
-    Column::new("replication_factor", "integer or null: replicas of each", |r| json!(r.replication_factor)),
-    Column::new("result", "string: created, exists, valid (--dry-run), or Kafka's name of the error", |r| {
+    Column::new("topic", "string: topic name", |r| json!(r.topic)),
+    Column::new("partitions", "integer or null: number of partitions", |r| json!(r.partitions)),
+    Column::new("replication_factor", "integer or null: number of replicas per partition", |r| json!(r.replication_factor)),
+    Column::new("result", "string: created, exists, valid (--dry-run), or the Kafka error name", |r| {
         json!(r.result)
     }),
-    Column::wide("id", "string or null: the topic's id", |r| json!(r.id)),
+    Column::wide("id", "string or null: topic id", |r| json!(r.id)),
 ];
 
 fn assignment(text: &str) -> Result<Vec<CreatableReplicaAssignment>, Failure> {
@@ -121,7 +121,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
                 let mut failure =
                     Failure::answered(code, format!("topic {}", topic.name), topic.error_message.as_deref());
                 if code == ErrorCode::TopicAlreadyExists {
-                    failure = failure.hint("--if-not-exists makes this no error");
+                    failure = failure.hint("add --if-not-exists to ignore existing topics");
                 }
                 failures.push(failure);
             }

@@ -16,16 +16,18 @@ use serde_json::json;
 /// Delete topics and all their records
 #[derive(clap::Args, Debug)]
 #[command(
-    after_help = "Names are literal. Asks first when it can; without a terminal, -y is needed.\n\nExamples:\n  kq topic delete orders\n  kq topic delete -y -r 'test-.*'\n  kq topic delete -y orders --if-exists"
+    after_help = "Names are not treated as patterns. Asks for confirmation; without a terminal, -y is \
+         required.\n\nExamples:\n  kq topic delete orders\n  kq topic delete -y -r 'test-.*'\n  kq topic delete -y \
+         orders --if-exists"
 )]
 pub struct Args {
-    /// Their names
+    /// Topic names
     #[arg(required_unless_present = "regex", value_name = "NAME")]
     names: Vec<String>,
-    /// Topics whose whole name matches (never Kafka's own)
+    /// Delete the topics whose full name matches this regex, except internal topics
     #[arg(short = 'r', long, value_name = "RE", conflicts_with = "names")]
     regex: Option<String>,
-    /// A topic that does not exist is fine
+    /// Do not fail if a topic does not exist
     #[arg(long)]
     if_exists: bool,
     #[command(flatten)]
@@ -40,10 +42,10 @@ struct Row {
 }
 
 const COLUMNS: &[Column<Row>] = &[
-    Column::new("topic", "string: its name", |r| json!(r.topic)),
+    Column::new("topic", "string: topic name", |r| json!(r.topic)),
     Column::new(
         "result",
-        "string: deleted, absent (--if-exists), exists (--dry-run), or Kafka's name of the error",
+        "string: deleted, absent (--if-exists), exists (--dry-run), or the Kafka error name",
         |r| json!(r.result),
     ),
 ];
@@ -97,7 +99,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         for result in &response.responses {
             let name = result.name.as_deref().unwrap_or_default().to_string();
             let code = match ErrorCode::from_code(result.error_code) {
-                // When the controller changes before it has answered, the next one is asked too, and finds it done.
+                // If the controller fails over before responding, the retry finds the topic already deleted.
                 ErrorCode::UnknownTopicOrPartition if existed.contains(&&name) => ErrorCode::None,
                 code => code,
             };
@@ -129,10 +131,10 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
 
 fn refused(code: ErrorCode, topic: &str) -> Failure {
     let failure = Failure::answered(code, format!("topic {topic}"), None);
-    if code == ErrorCode::UnknownTopicOrPartition { failure.hint("--if-exists makes this no error") } else { failure }
+    if code == ErrorCode::UnknownTopicOrPartition { failure.hint("add --if-exists to ignore missing topics") } else { failure }
 }
 
-/// Whether a broker has `delete.topic.enable=false`, as far as its settings can be read.
+/// Whether the first broker has `delete.topic.enable=false`. Returns false if its settings cannot be read.
 fn is_deletion_disabled(kafka: &mut Kafka) -> bool {
     let brokers: Vec<Entity> = kafka.cluster.brokers.keys().take(1).map(|id| Entity::Broker(*id)).collect();
     let mut settings = kafka.describe_configs(&brokers, Documented::No).into_iter().flatten().flatten().flatten();

@@ -18,49 +18,51 @@ use kq::client::{Partition, Topic};
 use serde_json::json;
 use std::collections::BTreeMap;
 
-/// What a description consists of.
+/// A section of the output.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
 enum Part {
-    /// One line a topic, with its durability promise
+    /// One row per topic, with its durability guarantee
     Summary,
-    /// One line a partition
+    /// One row per partition
     Partitions,
     /// Settings that differ from the default
     Configs,
-    /// First and next offset of each partition
+    /// Start and end offset of each partition
     Offsets,
-    /// Bytes of each replica
+    /// Size of each replica
     Size,
 }
 
-/// Describe topics: partitions, settings, and what an acknowledgement promises
+/// Show the partitions, settings and durability guarantee of topics
 #[derive(clap::Args, Debug)]
 #[command(
-    after_help = "With -o tsv the lines are those of Kafka's own topic tool. Names are literal; -r takes a pattern.\n\nExamples:\n  kq topic describe orders\n  kq topic describe --under-replicated\n  kq topic describe orders --section offsets,size\n  kq topic describe -r 'orders-.*' -o json"
+    after_help = "-o tsv prints the same format as kafka-topics.sh. Names are not treated as patterns; use -r for a \
+         regex.\n\nExamples:\n  kq topic describe orders\n  kq topic describe --under-replicated\n  kq topic \
+         describe orders --section offsets,size\n  kq topic describe -r 'orders-.*' -o json"
 )]
 pub struct Args {
-    /// Their names [default: all topics but Kafka's own]
+    /// Topic names [default: all topics except internal ones]
     #[arg(value_name = "NAME")]
     names: Vec<String>,
-    /// Topics whose whole name matches
+    /// Describe the topics whose full name matches this regex
     #[arg(short = 'r', long, value_name = "RE", conflicts_with = "names")]
     regex: Option<String>,
-    /// Only these parts: summary, partitions, configs, offsets, size
+    /// Only these sections: summary, partitions, configs, offsets, size
     #[arg(long = "section", value_name = "PART", value_enum, value_delimiter = ',', hide_possible_values = true)]
     sections: Vec<Part>,
-    /// Only partitions with replicas out of sync
+    /// Only partitions with out-of-sync replicas
     #[arg(long)]
     under_replicated: bool,
     /// Only partitions without a leader
     #[arg(long)]
     unavailable: bool,
-    /// Only partitions with fewer in sync than min.insync.replicas
+    /// Only partitions with fewer in-sync replicas than min.insync.replicas
     #[arg(long)]
     under_min_isr: bool,
-    /// Only partitions with exactly min.insync.replicas in sync
+    /// Only partitions with exactly min.insync.replicas in-sync replicas
     #[arg(long)]
     at_min_isr: bool,
-    /// Only topics with settings of their own
+    /// Only topics with config overrides
     #[arg(long)]
     with_overrides: bool,
     #[command(flatten)]
@@ -73,7 +75,7 @@ impl Args {
     }
 }
 
-/// A topic with all that its lines need.
+/// A topic's metadata and settings.
 struct Described {
     topic: Topic,
     settings: Option<Vec<Setting>>,
@@ -88,7 +90,8 @@ impl Described {
         self.settings.iter().flatten().filter(|setting| setting.source != Source::DEFAULT)
     }
 
-    /// What acks=all means for this topic. A broker whose default is to flush every message commits in groups.
+    /// Describes what acks=all guarantees for this topic. A broker whose default is `flush.messages=1` uses group
+    /// commit.
     fn durability(&self) -> Option<String> {
         let flush = self.setting("flush.messages")?;
         Some(match (flush.value.as_deref(), flush.default.as_deref()) {
@@ -99,11 +102,11 @@ impl Described {
     }
 }
 
-/// A partition with all that its line needs.
+/// The data for one row of the partition table.
 struct Line {
     topic: String,
     partition: Partition,
-    /// `min.insync.replicas`, where it is known.
+    /// `min.insync.replicas`, if known.
     min_isr: Option<usize>,
     eligible: Eligible,
     moving: Option<Moving>,
@@ -118,7 +121,7 @@ impl Line {
         self.min_isr.is_some_and(|min| is_under_min_isr(&self.partition, min))
     }
 
-    /// The worst that is to be said of it.
+    /// Returns the most severe condition that applies.
     fn health(&self) -> &'static str {
         match self.partition.leader {
             None => "unavailable",
@@ -131,47 +134,47 @@ impl Line {
 }
 
 const SUMMARY: &[Column<Described>] = &[
-    Column::new("topic", "string: its name", |d| json!(d.topic.name)),
-    Column::new("id", "string: the topic's id, for life", |d| json!(d.topic.id.to_text())),
-    Column::new("partitions", "integer: how many", |d| json!(d.topic.partitions.len())),
-    Column::new("replication_factor", "integer: replicas of partition 0", |d| json!(replication_factor(&d.topic))),
-    Column::wide("internal", "boolean: Kafka's own", |d| json!(d.topic.internal)),
-    Column::new("durability", "string: what acks=all promises: on disk, or in the page cache", |d| {
+    Column::new("topic", "string: topic name", |d| json!(d.topic.name)),
+    Column::new("id", "string: topic id, which never changes", |d| json!(d.topic.id.to_text())),
+    Column::new("partitions", "integer: number of partitions", |d| json!(d.topic.partitions.len())),
+    Column::new("replication_factor", "integer: number of replicas of partition 0", |d| json!(replication_factor(&d.topic))),
+    Column::wide("internal", "boolean: whether this is an internal topic", |d| json!(d.topic.internal)),
+    Column::new("durability", "string: what acks=all guarantees: on disk, or in the page cache", |d| {
         json!(d.durability())
     }),
 ];
 
 const SETTINGS: &[Column<(String, Setting)>] = &[
-    Column::new("topic", "string: its name", |r| json!(r.0)),
-    Column::new("name", "string: the setting", |r| json!(r.1.name)),
-    Column::new("value", "string or null: its value", |r| json!(r.1.value)),
-    Column::new("source", "string: where the value comes from", |r| json!(r.1.source.name())),
-    Column::wide("default", "string or null: the default", |r| json!(r.1.default)),
+    Column::new("topic", "string: topic name", |r| json!(r.0)),
+    Column::new("name", "string: setting name", |r| json!(r.1.name)),
+    Column::new("value", "string or null: value", |r| json!(r.1.value)),
+    Column::new("source", "string: source of the value", |r| json!(r.1.source.name())),
+    Column::wide("default", "string or null: default value", |r| json!(r.1.default)),
 ];
 
 const PARTITIONS: &[Column<Line>] = &[
-    Column::new("topic", "string: its name", |r| json!(r.topic)),
-    Column::new("partition", "integer: its index", |r| json!(r.partition.index)),
-    Column::new("leader", "integer or null: the leading broker", |r| json!(r.partition.leader)),
-    Column::new("epoch", "integer: the leader epoch, which grows with every election", |r| {
+    Column::new("topic", "string: topic name", |r| json!(r.topic)),
+    Column::new("partition", "integer: partition index", |r| json!(r.partition.index)),
+    Column::new("leader", "integer or null: broker id of the leader", |r| json!(r.partition.leader)),
+    Column::new("epoch", "integer: leader epoch, which increases with every election", |r| {
         json!(r.partition.leader_epoch)
     }),
-    Column::new("replicas", "list of integers: brokers, the preferred leader first", |r| json!(r.partition.replicas)),
-    Column::new("isr", "list of integers: brokers in sync", |r| json!(r.partition.isr)),
-    Column::new("elr", "list of integers: brokers out of sync that have every acknowledged record (KIP-966)", |r| {
+    Column::new("replicas", "list of integers: replicas, preferred leader first", |r| json!(r.partition.replicas)),
+    Column::new("isr", "list of integers: in-sync replicas", |r| json!(r.partition.isr)),
+    Column::new("elr", "list of integers: replicas outside the ISR that have every acknowledged record (KIP-966)", |r| {
         json!(r.eligible.elr)
     }),
-    Column::wide("last_known_elr", "list of integers: who led last, when nobody was left", |r| {
+    Column::wide("last_known_elr", "list of integers: last known leader, if no eligible replica is left", |r| {
         json!(r.eligible.last_known)
     }),
-    Column::new("offline", "list of integers: brokers or directories that are down", |r| json!(r.partition.offline)),
-    Column::wide("adding", "list of integers: brokers that it moves to", |r| {
+    Column::new("offline", "list of integers: replicas whose broker or log directory is offline", |r| json!(r.partition.offline)),
+    Column::wide("adding", "list of integers: replicas being added by a reassignment", |r| {
         json!(r.moving.as_ref().map_or(&[][..], |moving| &moving.adding))
     }),
-    Column::wide("removing", "list of integers: brokers that it moves away from", |r| {
+    Column::wide("removing", "list of integers: replicas being removed by a reassignment", |r| {
         json!(r.moving.as_ref().map_or(&[][..], |moving| &moving.removing))
     }),
-    Column::new("health", "string: ok, moving, under-replicated, under-min-isr, unavailable: the worst of it", |r| {
+    Column::new("health", "string: the most severe of ok, moving, under-replicated, under-min-isr, unavailable", |r| {
         json!(r.health())
     }),
 ];
@@ -183,10 +186,10 @@ struct Offsets {
 }
 
 const OFFSETS: &[Column<Offsets>] = &[
-    Column::new("topic", "string: its name", |r| json!(r.key.0)),
-    Column::new("partition", "integer: its index", |r| json!(r.key.1)),
-    Column::new("start", "integer or null: the first offset that can be read", |r| json!(r.start)),
-    Column::new("end", "integer or null: the offset after the last one", |r| json!(r.end)),
+    Column::new("topic", "string: topic name", |r| json!(r.key.0)),
+    Column::new("partition", "integer: partition index", |r| json!(r.key.1)),
+    Column::new("start", "integer or null: log start offset", |r| json!(r.start)),
+    Column::new("end", "integer or null: the offset after the last record", |r| json!(r.end)),
 ];
 
 struct Size {
@@ -197,11 +200,11 @@ struct Size {
 }
 
 const SIZES: &[Column<Size>] = &[
-    Column::new("topic", "string: its name", |r| json!(r.key.0)),
-    Column::new("partition", "integer: its index", |r| json!(r.key.1)),
-    Column::new("broker", "integer: whose replica", |r| json!(r.broker)),
-    Column::new("bytes", "integer: on disk", |r| json!(r.bytes)),
-    Column::wide("log_dir", "string: where", |r| json!(r.dir)),
+    Column::new("topic", "string: topic name", |r| json!(r.key.0)),
+    Column::new("partition", "integer: partition index", |r| json!(r.key.1)),
+    Column::new("broker", "integer: id of the broker that hosts the replica", |r| json!(r.broker)),
+    Column::new("bytes", "integer: size on disk", |r| json!(r.bytes)),
+    Column::wide("log_dir", "string: path of the log directory", |r| json!(r.dir)),
 ];
 
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
@@ -321,7 +324,7 @@ fn keeps(args: &Args, line: &Line) -> bool {
         || (args.at_min_isr && line.min_isr == Some(line.partition.isr.len()))
 }
 
-/// The ends of the logs; unknown where nobody leads (`led` is where somebody does).
+/// Returns the start and end offsets of `keys`. They are known only for `led`, the partitions with a leader.
 fn offsets(
     kafka: &mut Kafka,
     keys: &[TopicPartition],
@@ -368,7 +371,7 @@ fn sizes(kafka: &mut Kafka, keys: &[TopicPartition]) -> Result<Vec<Size>, Failur
     Ok(rows)
 }
 
-/// The lines of Kafka's own tool, tabs and all.
+/// Prints the tab-separated format of `kafka-topics.sh --describe`.
 fn kafkas_lines(ui: &mut Ui, args: &Args, described: &[Described], lines: &[Line]) -> Result<(), Failure> {
     let list = |ids: &[i32]| ids.iter().map(i32::to_string).collect::<Vec<_>>().join(",");
     for d in described {
@@ -376,7 +379,7 @@ fn kafkas_lines(ui: &mut Ui, args: &Args, described: &[Described], lines: &[Line
         if !args.filters() {
             let configs: Vec<String> =
                 d.changed().map(|s| format!("{}={}", s.name, s.value.as_deref().unwrap_or(""))).collect();
-            // What is on its way to a partition does not count.
+            // Replicas being added do not count toward the replication factor.
             let first = lines.iter().find(|line| line.topic == topic.name && line.partition.index == 0);
             let moving = first.and_then(|line| line.moving.as_ref()).map(|moving| moving.origin().len());
             ui.text(&format!(

@@ -14,32 +14,34 @@ use kq::error::ErrorCode;
 use serde_json::json;
 use std::time::{Duration, Instant};
 
-/// All brokers know who leads so long after an election.
+/// Time allowed for a new leader to appear in broker metadata.
 const TOLD_WITHIN: Duration = Duration::from_secs(2);
 
-/// Who is to lead.
+/// Election type.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, ValueEnum)]
 enum Kind {
-    /// The first replica, where it is in sync
+    /// Elect the first replica, if it is in sync
     #[default]
     Preferred,
-    /// Where nobody leads: any replica that lives. Records may be lost
+    /// For partitions without a leader, elect any live replica. Records may be lost
     Unclean,
 }
 
-/// Give partitions back to their preferred leaders, or, at a cost, a leader to those that have none
+/// Run a preferred leader election, or an unclean election for partitions without a leader
 #[derive(clap::Args, Debug)]
 #[command(
-    after_help = "An unclean leader may lack records that were acknowledged: they are lost. It asks first when it can; without a terminal, -y is needed.\n\nExamples:\n  kq topic elect-leaders\n  kq topic elect-leaders orders -p 0,3\n  kq topic elect-leaders orders --type unclean -y"
+    after_help = "An unclean election can lose acknowledged records, so it asks for confirmation; without a \
+         terminal, -y is required.\n\nExamples:\n  kq topic elect-leaders\n  kq topic elect-leaders orders -p \
+         0,3\n  kq topic elect-leaders orders --type unclean -y"
 )]
 pub struct Args {
-    /// Their names [default: all topics]
+    /// Topic names [default: all topics]
     #[arg(value_name = "NAME")]
     names: Vec<String>,
-    /// Only these partitions of the one topic that is named
+    /// Only these partitions; requires exactly one topic
     #[arg(short = 'p', long = "partition", value_name = "P", value_delimiter = ',', requires = "names")]
     partitions: Vec<i32>,
-    /// preferred, or unclean
+    /// Election type: preferred or unclean
     #[arg(long = "type", value_name = "TYPE", value_enum, default_value_t, hide_possible_values = true)]
     kind: Kind,
     #[command(flatten)]
@@ -57,12 +59,12 @@ struct Row {
 }
 
 const COLUMNS: &[Column<Row>] = &[
-    Column::new("topic", "string: its name", |r| json!(r.place.0)),
-    Column::new("partition", "integer: its index", |r| json!(r.place.1)),
-    Column::new("was", "integer or null: who led", |r| json!(r.before)),
-    Column::new("leader", "integer or null: who leads", |r| json!(r.after)),
-    Column::new("preferred", "integer or null: the first replica", |r| json!(r.preferred)),
-    Column::new("result", "string: elected, unneeded, planned (--dry-run), or Kafka's name of the error", |r| {
+    Column::new("topic", "string: topic name", |r| json!(r.place.0)),
+    Column::new("partition", "integer: partition index", |r| json!(r.place.1)),
+    Column::new("was", "integer or null: previous leader", |r| json!(r.before)),
+    Column::new("leader", "integer or null: current leader", |r| json!(r.after)),
+    Column::new("preferred", "integer or null: preferred leader (the first replica)", |r| json!(r.preferred)),
+    Column::new("result", "string: elected, unneeded, planned (--dry-run), or the Kafka error name", |r| {
         json!(r.result)
     }),
 ];
@@ -72,7 +74,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         return ui.rows(COLUMNS, &[]);
     }
     if !args.partitions.is_empty() && args.names.len() != 1 {
-        return Err(Failure::usage("-p names partitions of one topic: name one topic"));
+        return Err(Failure::usage("-p requires exactly one topic"));
     }
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let scope = scope(&mut kafka, args)?;
@@ -85,7 +87,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let mut said = Results::new();
     if !args.change.dry_run && !wanted.is_empty() {
         if args.kind == Kind::Unclean {
-            let what = format!("elect leaders of {} that may lack acknowledged records, which are lost then?", {
+            let what = format!("run an unclean election for {}, which may lose acknowledged records?", {
                 match &wanted[..] {
                     [(topic, partition)] => format!("topic {topic}, partition {partition}"),
                     many => format!("{} partitions", many.len()),
@@ -99,7 +101,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         see(&mut kafka, &said)?;
     }
     for (place, partition) in scope.iter().filter(|(_, partition)| args.change.dry_run && needed(partition)) {
-        // ElectLeaders cannot validate only, so the controller's check is made here.
+        // ElectLeaders has no validate-only mode, so a dry run repeats the controller's check here.
         let is_up = |id: &i32| kafka.cluster.brokers.contains_key(id) && !partition.offline.contains(id);
         let code = match args.kind {
             Kind::Preferred
@@ -118,7 +120,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let mut failures = Vec::new();
     let mut rows = Vec::new();
     for (place, before) in &scope {
-        // Without names only what changes is of interest.
+        // If no topic is named, show only the partitions that need an election.
         if args.names.is_empty() && !wanted.contains(place) {
             continue;
         }
@@ -147,7 +149,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     Failure::of_many(failures, rows.len())
 }
 
-/// The partitions that are asked for.
+/// Returns the selected partitions.
 fn scope(kafka: &mut Kafka, args: &Args) -> Result<Vec<(TopicPartition, Partition)>, Failure> {
     if args.names.is_empty() {
         kafka.refresh_all()?;
@@ -173,7 +175,7 @@ fn leader_of(kafka: &Kafka, place: &TopicPartition) -> Option<i32> {
     topic.partitions.iter().find(|partition| partition.index == place.1)?.leader
 }
 
-/// Waits a moment until the broker that is asked knows the new leaders, too.
+/// Waits briefly for the new leaders to appear in the metadata.
 fn see(kafka: &mut Kafka, said: &Results) -> Result<(), Failure> {
     let mut names: Vec<&String> = said.keys().map(|place| &place.0).collect();
     names.dedup();

@@ -15,13 +15,13 @@ use serde_json::json;
     after_help = "Examples:\n  kq topic list\n  kq topic list -d -r 'orders-.*'\n  kq topic list -o tsv | cut -f1"
 )]
 pub struct Args {
-    /// Show replicas, leaders and ids, too
+    /// Also show replica health and topic ids
     #[arg(short = 'd', long)]
     detailed: bool,
-    /// Show Kafka's own topics, too
+    /// Include internal topics
     #[arg(short = 'i', long)]
     internal: bool,
-    /// Only topics whose whole name matches
+    /// Only topics whose full name matches this regex
     #[arg(short = 'r', long, value_name = "RE")]
     regex: Option<String>,
     #[command(flatten)]
@@ -34,18 +34,18 @@ struct Row {
 }
 
 const COLUMNS: &[Column<Row>] = &[
-    Column::new("topic", "string: its name", |r| json!(r.topic.name)),
-    Column::new("partitions", "integer: how many", |r| json!(r.topic.partitions.len())),
-    Column::new("replication_factor", "integer: replicas of partition 0", |r| json!(replication_factor(&r.topic))),
-    Column::wide("under_replicated", "integer: partitions with replicas out of sync", |r| json!(r.under_replicated)),
+    Column::new("topic", "string: topic name", |r| json!(r.topic.name)),
+    Column::new("partitions", "integer: number of partitions", |r| json!(r.topic.partitions.len())),
+    Column::new("replication_factor", "integer: number of replicas of partition 0", |r| json!(replication_factor(&r.topic))),
+    Column::wide("under_replicated", "integer: partitions with out-of-sync replicas", |r| json!(r.under_replicated)),
     Column::wide("leaderless", "integer: partitions without a leader", |r| {
         json!(r.topic.partitions.iter().filter(|p| p.leader.is_none()).count())
     }),
-    Column::wide("internal", "boolean: Kafka's own", |r| json!(r.topic.internal)),
-    Column::wide("id", "string: the topic's id, for life", |r| json!(r.topic.id.to_text())),
+    Column::wide("internal", "boolean: whether this is an internal topic", |r| json!(r.topic.internal)),
+    Column::wide("id", "string: topic id, which never changes", |r| json!(r.topic.id.to_text())),
 ];
 
-/// How many replicas the first partition has.
+/// Returns the replica count of the first partition.
 pub fn replication_factor(topic: &Topic) -> usize {
     topic.partitions.first().map_or(0, |partition| partition.replicas.len())
 }
@@ -63,13 +63,13 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let shown = |topic: &&Topic| {
         (args.internal || !topic.internal) && regex.as_ref().is_none_or(|regex| regex.is_match(&topic.name))
     };
-    // A plain table does not show what they are for.
+    // Reassignments only affect the `under_replicated` column, which the default table omits.
     let moves = if ui.format() == Format::Table { Moves::new() } else { kafka.moves_if_behind() };
     let row = |topic: &Topic| Row { topic: topic.clone(), under_replicated: under_replicated(topic, &moves) };
     let rows: Vec<Row> = kafka.cluster.topics.values().filter(shown).map(row).collect();
     ui.rows(COLUMNS, &rows)?;
     if rows.is_empty() && ui.is_for_people() {
-        let none = if regex.is_some() { "no topic matches" } else { "no topics; `kq topic create NAME` makes one" };
+        let none = if regex.is_some() { "no topic matches" } else { "no topics; create one with `kq topic create NAME`" };
         ui.note(none);
     }
     Ok(())

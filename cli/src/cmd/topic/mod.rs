@@ -20,7 +20,7 @@ use crate::kafka::Kafka;
 use clap::Subcommand;
 use regex_lite::Regex;
 
-/// What to do with topics.
+/// Subcommands of `kq topic`.
 #[derive(Subcommand, Debug)]
 pub enum Verb {
     Create(create::Args),
@@ -38,7 +38,7 @@ pub enum Verb {
 }
 
 impl Verb {
-    /// Runs it and returns the exit code.
+    /// Runs the subcommand and returns the exit code.
     pub fn run(self, ctx: &Ctx) -> u8 {
         match self {
             Verb::Create(args) => perform("topic.create", args.common.settings(), |ui| create::run(ui, ctx, &args)),
@@ -58,14 +58,13 @@ impl Verb {
     }
 }
 
-/// A regular expression that must match a whole name.
+/// Compiles a regex that must match the entire name.
 fn whole(pattern: &str) -> Result<Regex, Failure> {
     Regex::new(&format!("^(?:{pattern})$"))
-        .map_err(|error| Failure::usage(format!("-r {pattern}: not a regular expression")).because(error))
+        .map_err(|error| Failure::usage(format!("-r {pattern}: invalid regular expression")).because(error))
 }
 
-/// The topics that match `pattern`, of those that the cluster has now; Kafka's own ones only when the pattern is
-/// longer than a dot and a star, so that `-r '.*'` is harmless.
+/// Returns the existing topics that match `pattern`. Internal topics never match, so `-r '.*'` does not affect them.
 fn matching(kafka: &mut Kafka, pattern: &str) -> Result<Vec<String>, Failure> {
     let regex = whole(pattern)?;
     kafka.refresh_all()?;

@@ -16,44 +16,49 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Instant;
 
-/// Move partitions to other brokers; shows the plan, and carries it out with -y
+/// Reassign partitions to other brokers. Shows the plan; -y runs it
 #[derive(clap::Args, Debug)]
 #[command(
-    after_help = "A plan file is the JSON of Kafka's kafka-reassign-partitions. --export writes one to go back with.\n\nExamples:\n  kq topic move orders --brokers 1,2,3\n  kq topic move orders --brokers 1,2,3 --export before.json -y --wait\n  kq topic move orders -p 0:1,2,3 -p 1:2,3,1 -y\n  kq topic move --plan before.json -y\n  kq topic move orders --brokers 2,3,4 --throttle 20000000 -y --wait\n  kq topic move --status\n  kq topic move orders --cancel -y"
+    after_help = "Plan files use the JSON format of kafka-reassign-partitions. --export writes a plan that restores \
+         the current assignment.\n\nExamples:\n  kq topic move orders --brokers 1,2,3\n  kq topic move orders \
+         --brokers 1,2,3 --export before.json -y --wait\n  kq topic move orders -p 0:1,2,3 -p 1:2,3,1 -y\n  kq \
+         topic move --plan before.json -y\n  kq topic move orders --brokers 2,3,4 --throttle 20000000 -y --wait\n  \
+         kq topic move --status\n  kq topic move orders --cancel -y"
 )]
 #[group(id = "where", required = true, multiple = false, args = ["parts", "brokers", "plan", "status", "cancel"])]
 pub struct Args {
-    /// The topics [default with --status and --cancel: all that move]
+    /// Topic names [default with --status and --cancel: all topics being reassigned]
     #[arg(value_name = "NAME", required_unless_present_any = ["plan", "status", "cancel"], conflicts_with = "plan")]
     names: Vec<String>,
-    /// These replicas for this partition, the preferred leader first; repeat for more
+    /// Set a partition's replicas, preferred leader first; can be repeated
     #[arg(short = 'p', long = "partition", value_name = "P:ID,ID…", value_parser = one_part)]
     parts: Vec<Part>,
-    /// Spread the partitions over these brokers, and move as little as that takes
+    /// Spread the partitions over these brokers, moving as few replicas as possible
     #[arg(long, value_name = "ID,ID…", value_delimiter = ',')]
     brokers: Vec<i32>,
-    /// What this file says
+    /// Read the reassignments from this plan file
     #[arg(long, value_name = "FILE")]
     plan: Option<PathBuf>,
-    /// Show what moves now
+    /// Show the reassignments in progress
     #[arg(long)]
     status: bool,
-    /// Call moves off: partitions go back to where they were
+    /// Cancel reassignments in progress; the partitions keep their original replicas
     #[arg(long)]
     cancel: bool,
-    /// Write where the partitions are now into this file, as --plan takes it
+    /// Save the current assignment to this file, in the format of --plan
     #[arg(long, value_name = "FILE", conflicts_with_all = ["status", "cancel"])]
     export: Option<PathBuf>,
-    /// Wait until all is where it should be, however long that takes, or for --timeout
+    /// Wait until the reassignments complete, up to --timeout if given
     #[arg(long, conflicts_with = "status")]
     wait: bool,
-    /// Copy at most so many bytes a second, from each broker and to each; lifted when all is where it should be. After an interrupt the same command goes on
+    /// Limit replication to this many bytes per second into and out of each broker, until the reassignments complete.
+    /// After an interruption, run the same command again
     #[arg(long, value_name = "BYTES", requires = "wait", conflicts_with = "cancel", value_parser = clap::value_parser!(u64).range(1..))]
     throttle: Option<u64>,
-    /// Do it
+    /// Run the plan
     #[arg(short = 'y', long, visible_alias = "execute", conflicts_with = "status")]
     yes: bool,
-    /// Only show what would be done, as without -y
+    /// Show the plan without changing anything (the default without -y)
     #[arg(long, conflicts_with = "yes")]
     dry_run: bool,
     #[command(flatten)]
@@ -73,7 +78,7 @@ fn one_part(text: &str) -> Result<Part, String> {
     let replicas: Vec<i32> =
         replicas.split(',').map(|id| id.trim().parse().map_err(|_| wrong())).collect::<Result<_, _>>()?;
     if (1..replicas.len()).any(|at| replicas[..at].contains(&replicas[at])) {
-        return Err(format!("`{text}` names a broker twice"));
+        return Err(format!("`{text}` lists a broker twice"));
     }
     Ok(Part { index: index.trim().parse().map_err(|_| wrong())?, replicas })
 }
@@ -89,13 +94,13 @@ struct Ongoing {
 }
 
 const ONGOING: &[Column<Ongoing>] = &[
-    Column::new("topic", "string: its name", |r| json!(r.topic)),
-    Column::new("partition", "integer: its index", |r| json!(r.partition)),
-    Column::wide("replicas", "list of integers: all brokers that have a replica for now", |r| json!(r.replicas)),
-    Column::new("target", "list of integers: brokers when the move is over", |r| json!(r.target)),
-    Column::new("adding", "list of integers: brokers that come", |r| json!(r.adding)),
-    Column::new("removing", "list of integers: brokers that go", |r| json!(r.removing)),
-    Column::new("behind", "list of integers: of the target, those that are not in sync yet", |r| json!(r.behind)),
+    Column::new("topic", "string: topic name", |r| json!(r.topic)),
+    Column::new("partition", "integer: partition index", |r| json!(r.partition)),
+    Column::wide("replicas", "list of integers: current replicas, old and new", |r| json!(r.replicas)),
+    Column::new("target", "list of integers: replicas after the reassignment", |r| json!(r.target)),
+    Column::new("adding", "list of integers: replicas being added", |r| json!(r.adding)),
+    Column::new("removing", "list of integers: replicas being removed", |r| json!(r.removing)),
+    Column::new("behind", "list of integers: target replicas that are not in sync yet", |r| json!(r.behind)),
 ];
 
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
@@ -110,13 +115,13 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let (before, wanted) = if args.cancel { from_origins(args, &moves) } else { targets(&mut kafka, args, &moves)? };
     if wanted.is_empty() {
         if args.cancel && args.yes {
-            // What was called off, or interrupted, may have left it.
+            // A cancelled or interrupted command may have left a throttle.
             lift_what_is_left(ui, &mut kafka, args.names.iter().cloned());
         }
-        ui.note("nothing moves");
+        ui.note("no partitions are being reassigned");
         return ui.rows(COLUMNS, &[]);
     }
-    // What moves has old and new replicas: where it came from are the old ones.
+    // A partition being reassigned has both old and new replicas. Only the old ones count as its origin.
     let mut origins = before.clone();
     origins.extend(moves.iter().filter(|(place, _)| before.contains_key(*place)).map(|(p, m)| (p.clone(), m.origin())));
     if let Some(path) = &args.export {
@@ -132,13 +137,13 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         .map(|(place, target)| (place.clone(), target.clone()))
         .collect();
     let mut said: Results = BTreeMap::new();
-    // Before the first byte is copied; what moves already gets the new rate.
+    // Set the throttle before any data is copied. Reassignments already in progress get the new rate.
     let mut moving = wanted.clone();
     moving.retain(|place, target| !same(place, target));
     let rate = args.throttle.filter(|_| args.yes && !moving.is_empty());
     let throttle = rate.map(|rate| Throttle::set(&mut kafka, rate, &origins, &moving)).transpose()?;
     if args.yes && args.throttle.is_some() && throttle.is_none() {
-        // An interrupted command may have moved everything, and left it.
+        // An interrupted command may have left its throttle after all reassignments completed.
         lift_what_is_left(ui, &mut kafka, wanted.keys().map(|place| place.0.clone()));
     }
     if args.yes && !changed.is_empty() {
@@ -148,7 +153,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         said = match kafka.reassign(&orders.collect(), factor) {
             Ok(said) => said,
             Err(failure) => {
-                // Nothing moves that would need it.
+                // No reassignment started, so remove the throttle.
                 let _ = throttle.map(|throttle| throttle.lift(&mut kafka));
                 return Err(failure);
             }
@@ -173,7 +178,8 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         (Some(throttle), None) => throttle.lift(&mut kafka)?,
         (Some(_), Some(failure)) => {
             failure.hint = Some(
-                "they go on, and so does the throttle: `kq config get` shows it, `kq config unset` lifts it".into(),
+                "the reassignments continue and stay throttled: see the throttle with `kq config get`, and remove \
+                 it with `kq config unset`".into(),
             );
         }
         (None, _) => {}
@@ -198,32 +204,33 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         .collect();
     ui.rows(COLUMNS, &rows)?;
     if !args.yes {
-        ui.note("dry run: nothing was changed; -y (or --execute) does it");
+        ui.note("dry run: nothing was changed; add -y (or --execute) to run the plan");
     } else if rows.iter().any(|row| row.result == "moving") && late.is_none() {
-        ui.note("`kq topic move --status` shows how far it is");
+        ui.note("follow the progress with `kq topic move --status`");
     }
-    // Somebody called it off, or deleted the topic: whoever waits must not take it for done.
+    // Another client cancelled the reassignment or deleted the topic. `--wait` must not report success.
     let off = arrived.iter().filter(|(_, word)| !args.cancel && **word == "called-off");
     let off = off.map(|(p, _)| Failure::new("CALLED_OFF", format!("topic {}, partition {} did not move", p.0, p.1)));
     let failures: Vec<Failure> = said.into_values().filter_map(Result::err).chain(late).chain(off).collect();
     Failure::of_many(failures, rows.len())
 }
 
-/// Lifts a throttle that may be there from an earlier command; that it cannot changes nothing about what this one did.
+/// Removes any throttle left by an earlier command. A failure is only a warning.
 fn lift_what_is_left(ui: &Ui, kafka: &mut Kafka, topics: impl Iterator<Item = String>) {
     if let Err(failure) = Throttle::left(kafka, topics).and_then(|left| left.lift(kafka)) {
-        ui.warn(format!("a throttle may be left: {}", failure.message));
+        ui.warn(format!("a throttle may still be set: {}", failure.message));
     }
 }
 
-/// The moves of the topics that are named, and where they came from.
+/// Returns the current and the original replicas of the selected reassignments.
 fn from_origins(args: &Args, moves: &Moves) -> (Assignments, Assignments) {
     let mine = || moves.iter().filter(|((topic, _), _)| args.names.is_empty() || args.names.contains(topic));
     let before = mine().map(|(place, moving)| (place.clone(), moving.replicas.clone())).collect();
     (before, mine().map(|(place, moving)| (place.clone(), moving.origin())).collect())
 }
 
-/// Where the partitions are, and where they are to be. A partition that moves already counts as where it goes.
+/// Returns the current and the target replicas. A partition that is already being reassigned is planned from its
+/// target.
 fn targets(kafka: &mut Kafka, args: &Args, moves: &Moves) -> Result<(Assignments, Assignments), Failure> {
     let planned = args.plan.as_deref().map(plan_file::read).transpose()?;
     let mut names: Vec<String> = match &planned {
@@ -241,7 +248,7 @@ fn targets(kafka: &mut Kafka, args: &Args, moves: &Moves) -> Result<(Assignments
         plan
     } else if args.brokers.is_empty() {
         let [name] = &names[..] else {
-            return Err(Failure::usage("-p says where one topic's partitions go: name one topic"));
+            return Err(Failure::usage("-p requires exactly one topic"));
         };
         args.parts.iter().map(|part| ((name.clone(), part.index), part.replicas.clone())).collect()
     } else {
@@ -263,7 +270,7 @@ fn targets(kafka: &mut Kafka, args: &Args, moves: &Moves) -> Result<(Assignments
 }
 
 fn not_up(id: i32) -> Failure {
-    Failure::usage(format!("there is no broker {id} that is up")).hint("see `kq broker list`")
+    Failure::usage(format!("broker {id} does not exist or is down")).hint("see `kq broker list`")
 }
 
 fn spread_all(kafka: &Kafka, args: &Args, names: &[String], goes: &Assignments) -> Result<Assignments, Failure> {
@@ -277,7 +284,7 @@ fn spread_all(kafka: &Kafka, args: &Args, names: &[String], goes: &Assignments) 
         let mine = goes.iter().filter(|(place, _)| place.0 == *name).map(|(place, to)| (place.clone(), to.clone()));
         let spread = spread(&mine.collect(), &chosen, &mut load).map_err(|most| {
             let (has, many) = (chosen.len(), if chosen.len() == 1 { "broker" } else { "brokers" });
-            Failure::usage(format!("topic {name} has {most} replicas of a partition: {has} {many} cannot hold them"))
+            Failure::usage(format!("topic {name} has a partition with {most} replicas, which do not fit on {has} {many}"))
         })?;
         wanted.extend(spread);
     }
@@ -309,7 +316,7 @@ fn status(ui: &mut Ui, kafka: &mut Kafka, args: &Args) -> Result<(), Failure> {
     let rows: Vec<Ongoing> = moves.iter().map(row).collect();
     ui.rows(ONGOING, &rows)?;
     if rows.is_empty() && ui.is_for_people() {
-        ui.note("nothing moves");
+        ui.note("no partitions are being reassigned");
     }
     Ok(())
 }

@@ -10,16 +10,17 @@ use kq::error::ErrorCode;
 use serde_json::json;
 use std::collections::BTreeMap;
 
-/// Show a topic's offsets: first and next of each partition, or the offset at a point in time
+/// Show the start and end offset of each partition, or the offset at a given time
 #[derive(clap::Args, Debug)]
 #[command(
     after_help = "Examples:\n  kq topic offsets orders\n  kq topic offsets orders --time @2026-11-23T08:00:00Z\n  kq topic offsets orders --time @-1h -p 0"
 )]
 pub struct Args {
-    /// The topic
+    /// Topic name
     #[arg(value_name = "NAME")]
     name: String,
-    /// earliest, latest, max (the record with the largest timestamp), or @TIME: the first record at or after it
+    /// Offset to look up: earliest, latest, max (the record with the largest timestamp), or @TIME (the first record at
+    /// or after it)
     #[arg(long, value_name = "WHEN", allow_hyphen_values = true)]
     time: Option<String>,
     /// Only these partitions
@@ -41,18 +42,18 @@ struct At {
 }
 
 const ENDS: &[Column<Ends>] = &[
-    Column::new("partition", "integer: its index", |r| json!(r.partition)),
-    Column::new("start", "integer or null: the first offset that can be read", |r| json!(r.start)),
-    Column::new("end", "integer or null: the offset after the last one", |r| json!(r.end)),
-    Column::new("offsets", "integer or null: end minus start; compaction leaves fewer records", |r| {
+    Column::new("partition", "integer: partition index", |r| json!(r.partition)),
+    Column::new("start", "integer or null: log start offset", |r| json!(r.start)),
+    Column::new("end", "integer or null: the offset after the last record", |r| json!(r.end)),
+    Column::new("offsets", "integer or null: end minus start; a compacted log has fewer records", |r| {
         json!(r.start.zip(r.end).map(|(start, end)| end - start))
     }),
 ];
 
 const AT: &[Column<At>] = &[
-    Column::new("partition", "integer: its index", |r| json!(r.partition)),
+    Column::new("partition", "integer: partition index", |r| json!(r.partition)),
     Column::new("offset", "integer or null: the offset found", |r| json!(known(r).map(|f| f.0))),
-    Column::new("timestamp", "string or null: that record's time", |r| {
+    Column::new("timestamp", "string or null: timestamp of that record", |r| {
         json!(known(r).filter(|f| f.1 >= 0).map(|f| format_time(f.1)))
     }),
 ];
@@ -61,17 +62,17 @@ fn known(row: &At) -> Option<Found> {
     row.found.filter(|found| found.0 >= 0)
 }
 
-/// The partitions of `topic`, or the chosen ones of them.
+/// Returns the partitions listed in `chosen`, or all partitions of `topic` if the list is empty.
 ///
 /// # Errors
-/// When one does not exist.
+/// If a listed partition does not exist.
 pub fn chosen(kafka: &crate::kafka::Kafka, topic: &str, chosen: &[i32]) -> Result<Vec<TopicPartition>, Failure> {
     let all: Vec<i32> =
         kafka.cluster.topics.get(topic).map_or(Vec::new(), |t| t.partitions.iter().map(|p| p.index).collect());
     if let Some(missing) = chosen.iter().find(|p| !all.contains(p)) {
         let what = format!("topic {topic} has no partition {missing}");
         return Err(Failure::new(ErrorCode::UnknownTopicOrPartition.name(), what).hint(format!(
-            "it has {}: 0 to {}",
+            "the topic has {} partition(s), numbered 0 to {}",
             all.len(),
             all.len().saturating_sub(1)
         )));
@@ -80,7 +81,7 @@ pub fn chosen(kafka: &crate::kafka::Kafka, topic: &str, chosen: &[i32]) -> Resul
     Ok(wanted.map(|&partition| (topic.to_string(), partition)).collect())
 }
 
-/// Takes the errors out of what was found.
+/// Returns the successful lookups and appends the errors to `failures`.
 pub fn split(
     found: BTreeMap<TopicPartition, Result<Found, ErrorCode>>,
     failures: &mut Vec<Failure>,
@@ -103,7 +104,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         Some("max" | "max-timestamp") => Some(MAX_TIMESTAMP),
         Some(text) => {
             let ms = parse_time(text, now_ms());
-            Some(ms.map_err(|why| Failure::usage(format!("--time: {why}; or earliest, latest, max")))?)
+            Some(ms.map_err(|why| Failure::usage(format!("--time: {why}; earliest, latest and max are also accepted")))?)
         }
     };
     if ui.wants_schema() {

@@ -1,4 +1,4 @@
-//! Where partitions are to be, as Kafka's reassignment tool reads and writes it:
+//! Reassignment plans in the JSON format of `kafka-reassign-partitions`:
 //! `{"version":1,"partitions":[{"topic":"t","partition":0,"replicas":[1,2],"log_dirs":["any","any"]}]}`.
 
 use crate::failure::{Failure, json_error};
@@ -32,24 +32,24 @@ fn one() -> i32 {
     1
 }
 
-/// Reads a plan.
+/// Reads a plan file.
 ///
 /// # Errors
-/// Says what is wrong with it.
+/// If the file is unreadable or invalid.
 pub fn read(path: &Path) -> Result<Assignments, Failure> {
     let name = path.display();
     let text = crate::args::read_plan(path)
         .map_err(|error| Failure::new("FILE", format!("cannot read {name}")).because(error))?;
     parse(&text).map_err(|why| {
         Failure::new("FILE", format!("{name}: {why}"))
-            .hint(r#"write {"version":1,"partitions":[{"topic":"t","partition":0,"replicas":[1,2]}]}"#)
+            .hint(r#"expected format: {"version":1,"partitions":[{"topic":"t","partition":0,"replicas":[1,2]}]}"#)
     })
 }
 
 fn parse(text: &str) -> Result<Assignments, String> {
-    let plan: Plan = serde_json::from_str(text).map_err(|error| format!("not a plan: {}", json_error(&error)))?;
+    let plan: Plan = serde_json::from_str(text).map_err(|error| format!("invalid plan: {}", json_error(&error)))?;
     if plan.version != 1 {
-        return Err(format!("version {} is not known, only 1", plan.version));
+        return Err(format!("unsupported version {}, expected 1", plan.version));
     }
     let mut wanted = Assignments::new();
     for part in plan.partitions {
@@ -59,22 +59,22 @@ fn parse(text: &str) -> Result<Assignments, String> {
             return Err(format!("{what} has no replicas"));
         }
         if part.replicas.iter().collect::<BTreeSet<_>>().len() < part.replicas.len() {
-            return Err(format!("{what} names a broker twice"));
+            return Err(format!("{what} lists a broker twice"));
         }
         if part.log_dirs.iter().any(|dir| dir != "any") {
-            return Err(format!("{what}: log_dirs other than \"any\" cannot be chosen"));
+            return Err(format!("{what}: log_dirs other than \"any\" are not supported"));
         }
         if wanted.insert(place, part.replicas).is_some() {
-            return Err(format!("{what} is named twice"));
+            return Err(format!("{what} is listed twice"));
         }
     }
-    if wanted.is_empty() { Err("there is no partition in it".into()) } else { Ok(wanted) }
+    if wanted.is_empty() { Err("the plan has no partitions".into()) } else { Ok(wanted) }
 }
 
-/// Writes where partitions are, to go back to: into a new file.
+/// Writes the current assignment to a new file, for use as a rollback plan.
 ///
 /// # Errors
-/// When the file cannot be written.
+/// If the file cannot be written.
 pub fn write(path: &Path, now: &Assignments) -> Result<(), Failure> {
     let part = |(place, replicas): (&(String, i32), &Vec<i32>)| Part {
         topic: place.0.clone(),
@@ -89,11 +89,11 @@ pub fn write(path: &Path, now: &Assignments) -> Result<(), Failure> {
     let text = text + "\n";
     match File::create_new(path) {
         Ok(mut file) => file.write_all(text.as_bytes()).map_err(|error| failed(&error)),
-        // The command was broken off, and is given again.
+        // An identical file means that an interrupted command is being repeated.
         Err(_) if std::fs::read_to_string(path).is_ok_and(|there| there == text) => Ok(()),
         Err(error) if error.kind() == ErrorKind::AlreadyExists => {
-            Err(failed(&"it is there already, and may be the only way back")
-                .hint("give another name; a move that was broken off goes on without --export"))
+            Err(failed(&"the file already exists and may be the only copy of the original assignment")
+                .hint("choose another file name, or omit --export to continue an interrupted reassignment"))
         }
         Err(error) => Err(failed(&error)),
     }
@@ -124,18 +124,18 @@ mod tests {
     #[test]
     fn what_is_no_plan_is_refused() {
         for (text, why) in [
-            ("{", "not a plan: EOF while parsing an object at line 1 column 1"),
-            (r#"{"version":2,"partitions":[]}"#, "version 2 is not known, only 1"),
-            (r#"{"partitions":[]}"#, "there is no partition in it"),
+            ("{", "invalid plan: EOF while parsing an object at line 1 column 1"),
+            (r#"{"version":2,"partitions":[]}"#, "unsupported version 2, expected 1"),
+            (r#"{"partitions":[]}"#, "the plan has no partitions"),
             (r#"{"partitions":[{"topic":"t","partition":0,"replicas":[]}]}"#, "t-0 has no replicas"),
-            (r#"{"partitions":[{"topic":"t","partition":0,"replicas":[1,1]}]}"#, "t-0 names a broker twice"),
+            (r#"{"partitions":[{"topic":"t","partition":0,"replicas":[1,1]}]}"#, "t-0 lists a broker twice"),
             (
                 r#"{"partitions":[{"topic":"t","partition":0,"replicas":[1],"log_dirs":["/d"]}]}"#,
-                "t-0: log_dirs other than \"any\" cannot be chosen",
+                "t-0: log_dirs other than \"any\" are not supported",
             ),
             (
                 r#"{"partitions":[{"topic":"t","partition":0,"replicas":[1]},{"topic":"t","partition":0,"replicas":[2]}]}"#,
-                "t-0 is named twice",
+                "t-0 is listed twice",
             ),
         ] {
             assert_eq!(parse(text).unwrap_err(), why);

@@ -1,5 +1,5 @@
-//! Moves that are held to a rate, as `kafka-reassign-partitions` does it (KIP-73): the brokers that take part get the rate,
-//! and the topics the lists of replicas that it is for.
+//! Reassignment throttles (KIP-73), set as `kafka-reassign-partitions` does: a rate on each participating broker, and
+//! lists of throttled replicas on each topic.
 
 use crate::failure::Failure;
 use crate::kafka::Kafka;
@@ -12,13 +12,13 @@ const FOLLOWER_RATE: &str = "follower.replication.throttled.rate";
 const LEADER_REPLICAS: &str = "leader.replication.throttled.replicas";
 const FOLLOWER_REPLICAS: &str = "follower.replication.throttled.replicas";
 
-/// A throttle that is in force.
+/// The brokers and topics that have a throttle set.
 pub struct Throttle {
     brokers: BTreeSet<i32>,
     topics: BTreeSet<String>,
 }
 
-/// Who sends and who copies, by topic: `partition:broker` pairs.
+/// Returns each topic's leader-side and follower-side throttled replicas, as `partition:broker` pairs.
 fn replicas(before: &Assignments, after: &Assignments) -> BTreeMap<String, [Vec<String>; 2]> {
     let mut topics: BTreeMap<String, [Vec<String>; 2]> = BTreeMap::new();
     for (place, target) in after {
@@ -32,10 +32,10 @@ fn replicas(before: &Assignments, after: &Assignments) -> BTreeMap<String, [Vec<
 }
 
 impl Throttle {
-    /// Holds the copies of these moves to `rate` bytes a second, for each broker that sends or copies.
+    /// Throttles these reassignments to `rate` bytes per second on each source and destination broker.
     ///
     /// # Errors
-    /// When a broker does not take it.
+    /// If a broker rejects the config change.
     pub fn set(kafka: &mut Kafka, rate: u64, before: &Assignments, after: &Assignments) -> Result<Throttle, Failure> {
         let ids = |places: &Assignments| places.values().flatten().copied().collect::<BTreeSet<i32>>();
         let touched: Assignments = before
@@ -57,10 +57,10 @@ impl Throttle {
         }
     }
 
-    /// One that an earlier command has left, on all brokers and these topics.
+    /// Returns a throttle that covers all brokers and these topics, to clean up after an earlier command.
     ///
     /// # Errors
-    /// When the brokers cannot be learned.
+    /// If the metadata cannot be fetched.
     pub fn left(kafka: &mut Kafka, topics: impl Iterator<Item = String>) -> Result<Throttle, Failure> {
         kafka.refresh::<&str>(&[])?;
         Ok(Throttle { brokers: kafka.cluster.brokers.keys().copied().collect(), topics: topics.collect() })
@@ -79,10 +79,10 @@ impl Throttle {
         Ok(())
     }
 
-    /// Lifts it, but where something still moves.
+    /// Removes the throttle, except from brokers and topics with a reassignment in progress.
     ///
     /// # Errors
-    /// The first of what was not taken; all the rest is lifted.
+    /// The first failed config change. The remaining changes are still attempted.
     pub fn lift(self, kafka: &mut Kafka) -> Result<(), Failure> {
         let moves = kafka.moves()?;
         let moves_still = |topic: &String| moves.keys().any(|place| place.0 == *topic);

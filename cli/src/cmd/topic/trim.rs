@@ -19,13 +19,14 @@ use std::collections::BTreeMap;
 /// Delete a topic's oldest records
 #[derive(clap::Args, Debug)]
 #[command(
-    after_help = "Everything below the offset is deleted; the offset itself stays.\n\nExamples:\n  kq topic trim orders --to @-7d\n  kq topic trim orders --to 1000 -p 0\n  kq topic trim orders --to end"
+    after_help = "Deletes all records below the offset. The record at the offset is kept.\n\nExamples:\n  kq topic \
+         trim orders --to @-7d\n  kq topic trim orders --to 1000 -p 0\n  kq topic trim orders --to end"
 )]
 pub struct Args {
-    /// The topic
+    /// Topic name
     #[arg(value_name = "NAME")]
     name: String,
-    /// The new first offset: a number, end, or @TIME (the first record at or after it)
+    /// New log start offset: a number, end, or @TIME (the first record at or after it)
     #[arg(long, value_name = "OFFSET|@TIME|end")]
     to: String,
     /// Only these partitions
@@ -44,9 +45,9 @@ struct Row {
 }
 
 const COLUMNS: &[Column<Row>] = &[
-    Column::new("partition", "integer: its index", |r| json!(r.partition)),
-    Column::new("start", "integer or null: the first offset that is left", |r| json!(r.start)),
-    Column::new("result", "string: trimmed, valid (--dry-run), or Kafka's name of the error", |r| json!(r.result)),
+    Column::new("partition", "integer: partition index", |r| json!(r.partition)),
+    Column::new("start", "integer or null: new log start offset", |r| json!(r.start)),
+    Column::new("result", "string: trimmed, valid (--dry-run), or the Kafka error name", |r| json!(r.result)),
 ];
 
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
@@ -71,10 +72,10 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let mut targets: BTreeMap<TopicPartition, i64> = BTreeMap::new();
     match time {
         Some(time) => {
-            // The end first: what comes meanwhile is not looked up, and stays.
+            // Fetch the end offsets first, so that records appended after the time lookup are kept.
             let ends = split(kafka.list_offsets(&wanted, LATEST)?, &mut Vec::new());
             let found = split(kafka.list_offsets(&wanted, time)?, &mut failures);
-            // No record is that young: everything goes.
+            // If no record is at or after the time, delete up to the end.
             for (key, (offset, _)) in found {
                 let end = ends.get(&key).map_or(0, |end| end.0);
                 targets.insert(key, if offset < 0 { end } else { offset });
@@ -127,12 +128,12 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
 
 fn refused(code: ErrorCode, topic: &str, partition: i32) -> Failure {
     Failure::answered(code, format!("topic {topic}, partition {partition}"), None).hint(match code {
-        ErrorCode::PolicyViolation => "only topics whose cleanup.policy has delete can be trimmed",
-        _ => "`kq topic offsets` shows what there is",
+        ErrorCode::PolicyViolation => "only topics whose cleanup.policy includes delete can be trimmed",
+        _ => "run `kq topic offsets` to see the valid offsets",
     })
 }
 
-/// The rows that the real run would give. DeleteRecords cannot validate only, so the broker's checks are made here.
+/// Computes the rows of a dry run. DeleteRecords has no validate-only mode, so this repeats the broker's checks.
 fn rehearse(
     kafka: &mut Kafka,
     topic: &str,

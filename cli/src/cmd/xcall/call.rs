@@ -1,5 +1,5 @@
-//! A command on one host, without an agent there: a shell runs it beside a line to kq. When the line breaks, however that
-//! comes about, the command's whole process group ends.
+//! Runs a command on one host, without an agent. A wrapper shell watches a control pipe from kq. If the pipe closes for
+//! any reason, the wrapper kills the command's whole process group.
 
 use crate::failure::{Failure, Kind};
 use crate::host::{Ended, Process, Reach, connect, quoted};
@@ -9,8 +9,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::{Receiver, SyncSender, channel};
 use std::thread::{Builder, JoinHandle};
 
-/// `$1` is the command's text. Its standard input is empty; that of this shell is the line. What the command leaves in
-/// the background lives on when the command ends by itself.
+/// The wrapper script. `$1` is the command, which gets an empty stdin. The wrapper's own stdin is the control pipe.
+/// Background processes survive if the command exits on its own.
 const RUN: &str = r#"
 exec 3<&0 </dev/null
 { read -r _ <&3; trap '' TERM; kill -s TERM 0; sleep 2; kill -s KILL 0; } >/dev/null 2>&1 &
@@ -19,35 +19,36 @@ sh -c "$1" 3<&-
 code=$?
 kill "$line" 2>/dev/null
 exit "$code""#;
-/// Largest piece of output that is held back for its line to end, in bytes.
+/// Maximum bytes buffered while waiting for the end of a line.
 const LINE_MAX: usize = 64 << 10;
-/// What a thread here needs: it reads a pipe.
+/// A small stack is enough, because these threads only read a pipe.
 const STACK_BYTES: usize = 256 << 10;
-/// Hosts that are connected to at a time, unless the user says otherwise: that costs both ends some reckoning.
+/// Default limit on concurrent connection attempts, because ssh handshakes cost CPU at both ends.
 const CONNECTING_MAX: usize = 16;
 
-/// Which stream.
+/// Stdout or stderr.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Stream {
     Out,
     Err,
 }
 
-/// What happens on a host.
+/// An event from the command on one host.
 pub enum Event {
-    /// It runs, for as long as the line is held.
+    /// The command started. Dropping this control pipe kills it.
     Began(PipeWriter),
-    /// Whole lines.
+    /// Complete lines of output.
     Lines(Stream, Vec<u8>),
-    /// It ended with this code; more output may come.
+    /// The command exited with this code. More output may follow.
     Exited(i32),
-    /// Nothing more will come.
+    /// The last event for this host.
     Closed,
-    /// It was never reached, or the connection broke.
+    /// The host was unreachable, or the connection was lost.
     Lost(Failure),
 }
 
-/// The text for a POSIX shell: one word is such a text already, several are a program and its arguments.
+/// Builds the command for a POSIX shell. A single word is used as shell code. Several words are quoted as a program and
+/// its arguments.
 pub fn shell_text(words: &[String]) -> String {
     match words {
         [text] => text.clone(),
@@ -55,7 +56,7 @@ pub fn shell_text(words: &[String]) -> String {
     }
 }
 
-/// The same with its line, as root where that is wanted.
+/// Wraps the command in [`RUN`], as root if `sudo` is set.
 fn with_line(text: &str, sudo: bool) -> String {
     let run = format!("set -- {}{RUN}", quoted(text));
     match sudo {
@@ -67,19 +68,19 @@ fn with_line(text: &str, sudo: bool) -> String {
     }
 }
 
-/// What to run, and how.
+/// The command and the hosts to run it on.
 pub struct Plan {
     pub hosts: Vec<String>,
     pub text: String,
     pub sudo: bool,
     pub reach: Reach,
-    /// So many commands at a time; all of them when not given.
+    /// Maximum number of concurrent commands. `None` means no limit.
     pub at_a_time: Option<usize>,
 }
 
 type Sender = SyncSender<(usize, Event)>;
 
-/// Runs it on all hosts. Events come with the host's place in the plan, `Closed` last.
+/// Starts the command on all hosts. Each event carries the host's index in the plan, and `Closed` comes last.
 pub fn spread(plan: Plan, events: &Sender) -> Result<(), Failure> {
     let workers = plan.at_a_time.unwrap_or(CONNECTING_MAX).min(plan.hosts.len());
     let shell = with_line(&plan.text, plan.sudo);
@@ -98,7 +99,7 @@ pub fn spread(plan: Plan, events: &Sender) -> Result<(), Failure> {
                         let _ = events.send((at, Event::Lost(failure)));
                         let _ = events.send((at, Event::Closed));
                     }
-                    // It ends, or the thread does that would tell.
+                    // Wait until the command exits or its monitor thread ends.
                     Ok(end) if plan.at_a_time.is_some() => drop(end.recv()),
                     Ok(_) => {}
                 }
@@ -113,8 +114,8 @@ fn thread(work: impl FnOnce() + Send + 'static) -> Result<JoinHandle<()>, Failur
     spawned.map_err(|error| Failure::new("THREAD", "cannot start a thread").because(error))
 }
 
-/// Passes on what a process says, and its end, which is also told to who asks here: what the process has left in the
-/// background may hold its output for much longer.
+/// Forwards a process's output and exit as events. The returned channel signals the exit, because background processes
+/// can hold the output open for much longer.
 fn attend(process: Process, host: &str, at: usize, events: &Sender) -> Result<Receiver<()>, Failure> {
     let (line, stdout, stderr, ended) = process.into_parts();
     let _ = events.send((at, Event::Began(line)));
@@ -137,11 +138,12 @@ fn attend(process: Process, host: &str, at: usize, events: &Sender) -> Result<Re
     Ok(told)
 }
 
-/// The shell over there tells how the command ended, also by a signal; only its own end is not told.
+/// The remote shell reports the command's status even after a signal, so a missing status means the connection was
+/// lost.
 fn broke(host: &str) -> Failure {
-    Failure { kind: Kind::Unreachable, ..Failure::new("UNREACHABLE", format!("the connection to {host} broke")) }
-        .because("the connection broke while the command ran")
-        .hint(format!("the command was ended with it; is {host} up? `ssh {host} true`"))
+    Failure { kind: Kind::Unreachable, ..Failure::new("UNREACHABLE", format!("lost the connection to {host}")) }
+        .because("the connection was lost while the command was running")
+        .hint(format!("the command was terminated; check that {host} is up with `ssh {host} true`"))
         .on(host)
 }
 

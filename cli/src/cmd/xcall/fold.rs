@@ -1,9 +1,9 @@
-//! Output of many hosts, told once where it is the same.
+//! Groups hosts with identical output, and diffs the groups.
 
 use super::tally::Said;
 use std::collections::BTreeMap;
 
-/// Who says the same, most first; hosts and equals in their order.
+/// Groups hosts by output, largest group first. Hosts, and groups of equal size, keep their order.
 pub fn folded<'a>(calls: impl Iterator<Item = (&'a str, &'a Said)>) -> Vec<(Vec<&'a str>, &'a Said)> {
     let mut places: BTreeMap<&Said, usize> = BTreeMap::new();
     let mut groups: Vec<(Vec<&str>, &Said)> = Vec::new();
@@ -18,9 +18,10 @@ pub fn folded<'a>(calls: impl Iterator<Item = (&'a str, &'a Said)>) -> Vec<(Vec<
     groups
 }
 
-/// Lines that only the first (`-`) or only the second (`+`) has.
+/// Returns the lines that are only in the first (`-`) or only in the second (`+`) text.
 pub fn differences(first: &[u8], second: &[u8]) -> Vec<u8> {
-    /// Lines compared with each other: beyond it, all between the first and the last difference counts as different.
+    /// Maximum line pairs to compare. Above it, everything between the first and last difference is reported as
+    /// changed.
     const PAIRS_MAX: usize = 4 << 20;
     let lines = |text| <[u8]>::split(text, |byte| *byte == b'\n').collect::<Vec<_>>();
     let (mut a, mut b) = (&lines(first)[..], &lines(second)[..]);
@@ -34,7 +35,7 @@ pub fn differences(first: &[u8], second: &[u8]) -> Vec<u8> {
     {
         (a, b) = (a_rest, b_rest);
     }
-    // common[i][j]: lines that a from i on and b from j on have in common, in order.
+    // common[i][j] is the length of the longest common subsequence of a[i..] and b[j..].
     let width = b.len() + 1;
     let exact = a.len().saturating_mul(b.len()) <= PAIRS_MAX;
     let mut common = vec![0u32; if exact { (a.len() + 1) * width } else { 0 }];

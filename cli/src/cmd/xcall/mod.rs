@@ -1,4 +1,4 @@
-//! `kq xcall`: one command on all hosts at once.
+//! `kq xcall`: runs one command on all hosts in parallel.
 
 mod call;
 mod fold;
@@ -21,52 +21,54 @@ use std::sync::mpsc::{RecvTimeoutError, sync_channel};
 use std::time::{Duration, Instant};
 use tally::{Call, End, tally};
 
-/// Run a command on all hosts at once
+/// Run a command on all hosts in parallel
 ///
-/// One word is text for a shell; several are a program and its arguments, which arrive as they are, with blanks, quotes
-/// and all. The command's standard input is empty. When kq ends, the command ends, too.
+/// A single argument is run as shell code. Several arguments are a program and its arguments, passed unchanged,
+/// including spaces and quotes. The command's standard input is empty. If kq exits, the command is terminated.
 #[derive(clap::Args, Debug)]
 #[command(
-    after_help = "Exit codes: 0 every command ended with 0, 4 a host cannot be reached, else 5 a command ended with another code, 124 one took longer than --timeout, 130 interrupted.\n\nExamples:\n  kq xcall jps\n  kq xcall 'df -h | grep data'\n  kq xcall -N kq[1-3] --gather uname -r\n  kq xcall --sudo -- systemctl restart chrony"
+    after_help = "Exit codes: 0 every command exited with 0, 4 a host is unreachable, otherwise 5 a command failed, \
+         124 a command exceeded --timeout, 130 interrupted.\n\nExamples:\n  kq xcall jps\n  kq xcall 'df -h | grep \
+         data'\n  kq xcall -N kq[1-3] --gather uname -r\n  kq xcall --sudo -- systemctl restart chrony"
 )]
 pub struct Args {
-    /// As root: by `sudo -n`, unless the user who logs in is root
+    /// Run as root, using `sudo -n` unless the login user is root
     #[arg(long)]
     sudo: bool,
-    /// End a command that takes longer
+    /// Terminate a command that runs longer than this
     #[arg(long, value_name = "TIME", value_parser = parse_duration)]
     timeout: Option<Duration>,
-    /// Show output when all have ended; what is the same on several hosts is shown once
+    /// Print the output after all commands finish, showing identical output once
     #[arg(long)]
     gather: bool,
-    /// As --gather, and of what others say differently only the difference
+    /// Like --gather, but show other outputs as a diff against the most common one
     #[arg(long)]
     diff: bool,
-    /// Lines without the host's name in front
+    /// Do not prefix lines with the host name
     #[arg(long)]
     no_prefix: bool,
-    /// Write output to files here instead: HOST.out and HOST.err
+    /// Write the output to HOST.out and HOST.err in this directory instead
     #[arg(long, value_name = "DIR")]
     outdir: Option<PathBuf>,
-    /// Run it on this machine first; where it fails here, no host is touched
+    /// Run on this machine first, and skip the hosts if it fails
     #[arg(long)]
     local_first: bool,
     #[command(flatten)]
     hosts: HostArgs,
     #[command(flatten)]
     pub output: OutputArgs,
-    /// The command
+    /// Command to run
     #[arg(value_name = "CMD", required = true, trailing_var_arg = true, allow_hyphen_values = true)]
     command: Vec<String>,
 }
 
-/// How long a command that was told to end may take for it. The host's own shell makes short work of it after 2 s.
+/// How long to wait for a terminated command. The remote shell sends SIGKILL after 2 s.
 const ENDING: Duration = Duration::from_secs(3);
-/// What a command left in the background may hold its output open; it is not waited for when it says nothing.
+/// How long to wait for more output after a command exits, because background processes may hold its output open.
 const LEFT_BEHIND: Duration = Duration::from_secs(2);
-/// Interruptions and time limits are looked at so often.
+/// Poll interval for interrupts and timeouts.
 const TICK: Duration = Duration::from_millis(50);
-/// Pieces of output on their way to the screen.
+/// Capacity of the event channel.
 const EVENTS_MAX: usize = 64;
 
 pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
@@ -74,7 +76,7 @@ pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
         return ui.rows(tally::COLUMNS, &[]);
     }
     let hosts: Vec<String> = args.hosts.targets()?.into_iter().map(|target| target.host).collect();
-    // When a second Ctrl-C ends kq at once, the hosts notice that, too.
+    // If a second Ctrl-C exits kq immediately, the control pipes close and the commands still end.
     let stop = stop_flag_on(&[SIGINT, SIGTERM, SIGHUP])?;
     if args.local_first {
         on(ui, args, vec!["local".to_owned()], &stop)?;
@@ -82,7 +84,7 @@ pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
     on(ui, args, hosts, &stop)
 }
 
-/// Runs the command on these hosts, to the end of all.
+/// Runs the command on these hosts and waits until all have finished.
 fn on(ui: &mut Ui, args: &Args, hosts: Vec<String>, stop: &AtomicBool) -> Result<(), Failure> {
     let began = Instant::now();
     let (sender, events) = sync_channel(EVENTS_MAX);
@@ -105,7 +107,7 @@ fn on(ui: &mut Ui, args: &Args, hosts: Vec<String>, stop: &AtomicBool) -> Result
                 events.recv_timeout(TICK)
             }
         };
-        // Only then: who is heard again after a while may just have waited for this terminal.
+        // Check idle timeouts only when the queue is empty, because a host may just be blocked on a slow terminal.
         let quiet = event.is_err();
         match event {
             Ok((at, event)) => take(ui, &mut screen, &mut calls, at, event)?,
@@ -114,7 +116,7 @@ fn on(ui: &mut Ui, args: &Args, hosts: Vec<String>, stop: &AtomicBool) -> Result
         }
         let interrupted = stop.load(Ordering::Relaxed);
         calls.iter_mut().for_each(|call| attend(call, args.timeout, interrupted, quiet));
-        // Whoever is not reached yet need not be waited for.
+        // Do not wait for hosts that are not connected yet.
         if interrupted && calls.iter().all(|call| call.closed || call.began.is_none()) {
             break;
         }
@@ -147,7 +149,7 @@ fn take(ui: &mut Ui, screen: &mut Screen, calls: &mut [Call], at: usize, event: 
     Ok(())
 }
 
-/// Ends what takes too long, and stops waiting for what does not come.
+/// Terminates a command on timeout or interrupt, and stops waiting for output that does not arrive.
 fn attend(call: &mut Call, limit: Option<Duration>, interrupted: bool, quiet: bool) {
     let (Some(began), false) = (call.began, call.closed) else { return };
     if call.end.is_none() && (interrupted || limit.is_some_and(|limit| began.elapsed() > limit)) {
@@ -165,7 +167,7 @@ fn attend(call: &mut Call, limit: Option<Duration>, interrupted: bool, quiet: bo
     }
 }
 
-/// The command line that goes on with these hosts.
+/// Returns the command line that retries on these hosts.
 fn again(args: &Args, names: &str) -> String {
     let mut line = format!("kq xcall -N {}", quoted(names));
     if args.sudo {

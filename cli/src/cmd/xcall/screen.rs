@@ -1,4 +1,4 @@
-//! What hosts say, on the screen as it comes, in files, or gathered at the end.
+//! Prints the hosts' output as it arrives, writes it to files, or gathers it until the end.
 
 use super::Args;
 use super::call::Stream;
@@ -10,24 +10,24 @@ use std::fs::File;
 use std::io::{Write, stderr, stdout};
 use std::path::PathBuf;
 
-/// Output that is kept of one host's stream, in bytes.
+/// Maximum bytes buffered per host and stream.
 const KEPT_MAX: usize = 8 << 20;
 
 enum Way {
-    /// Each line as it comes.
+    /// Print each line as it arrives.
     Stream,
-    /// Into these files, two a host.
+    /// Write to a stdout file and a stderr file per host.
     Files(Vec<(File, File)>),
-    /// Once for all who say the same; with what is different in others.
+    /// Print identical output once, optionally as a diff against the most common output.
     Gather { diff: bool },
-    /// A row a host.
+    /// Print one row per host.
     Rows,
 }
 
-/// Where output goes.
+/// The destination of the output.
 pub struct Screen {
     way: Way,
-    /// In front of lines: of stdout, of stderr.
+    /// Line prefixes for each host's stdout and stderr.
     prefixes: Vec<(String, String)>,
 }
 
@@ -67,7 +67,7 @@ impl Screen {
                 let room = KEPT_MAX - kept.len();
                 kept.extend_from_slice(&lines[..lines.len().min(room)]);
                 if lines.len() > room && room > 0 {
-                    ui.warn(format!("{} says more than {} MiB: the rest is left out", call.host, KEPT_MAX >> 20));
+                    ui.warn(format!("the output of {} exceeds {} MiB and was truncated", call.host, KEPT_MAX >> 20));
                 }
                 Ok(())
             }
@@ -87,13 +87,13 @@ impl Screen {
         if stream == Stream::Out {
             return ui.bytes(&text);
         }
-        // In order, where both are the same terminal.
+        // Flush stdout first to keep the order if both streams go to the same terminal.
         ui.flush()?;
         let _ = stderr().write_all(&text);
         Ok(())
     }
 
-    /// Says at once that a host is lost, and what to do.
+    /// Reports an unreachable host immediately, with its hint.
     pub fn lost(&self, ui: &mut Ui, at: usize, failure: &Failure) {
         let _ = ui.flush();
         let prefix = &self.prefixes[at].1;
@@ -103,7 +103,7 @@ impl Screen {
         }
     }
 
-    /// Shows what was kept.
+    /// Prints the buffered output.
     pub fn end(&mut self, ui: &mut Ui, calls: &[Call]) -> Result<(), Failure> {
         let Way::Gather { diff } = self.way else {
             return if matches!(self.way, Way::Rows) { ui.rows(COLUMNS, calls) } else { Ok(()) };
@@ -133,7 +133,7 @@ impl Screen {
 
 fn files(dir: &PathBuf, hosts: &[String]) -> Result<Vec<(File, File)>, Failure> {
     let create = |host: &String| {
-        // An ssh destination may have slashes.
+        // An ssh destination may contain slashes.
         let name = host.replace('/', "_");
         let out = File::create(dir.join(format!("{name}.out")))?;
         Ok((out, File::create(dir.join(format!("{name}.err")))?))
@@ -144,5 +144,5 @@ fn files(dir: &PathBuf, hosts: &[String]) -> Result<Vec<(File, File)>, Failure> 
 }
 
 fn unwritten(host: &str, error: std::io::Error) -> Failure {
-    Failure::new("OUTDIR", format!("cannot write what {host} says")).because(error)
+    Failure::new("OUTDIR", format!("cannot write the output of {host}")).because(error)
 }

@@ -1,4 +1,4 @@
-//! How it went on each host, and in all.
+//! Per-host results and the final summary.
 
 use crate::failure::{Failure, Kind};
 use crate::ui::{Column, Ui};
@@ -6,31 +6,31 @@ use serde_json::json;
 use std::io::PipeWriter;
 use std::time::{Duration, Instant};
 
-/// The command on one host.
+/// State of the command on one host.
 pub struct Call {
     pub host: String,
-    /// Since when it runs.
+    /// When the command started.
     pub began: Option<Instant>,
-    /// Dropping it ends the command.
+    /// The control pipe. Dropping it terminates the command.
     pub line: Option<PipeWriter>,
-    /// When anything was heard of it last.
+    /// Time of the last output or state change.
     pub heard: Instant,
     pub end: Option<End>,
-    /// Nothing more will come, or is waited for.
+    /// No more events are expected or awaited.
     pub closed: bool,
     pub took: Duration,
-    /// What it said, where it is kept.
+    /// The output, in the modes that buffer it.
     pub said: Said,
 }
 
-/// Output that is kept until the end.
+/// Output buffered until the end.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Said {
     pub out: Vec<u8>,
     pub err: Vec<u8>,
 }
 
-/// How it ended.
+/// How the command ended.
 pub enum End {
     Code(i32),
     TimedOut,
@@ -70,18 +70,18 @@ impl Call {
 }
 
 pub const COLUMNS: &[Column<Call>] = &[
-    Column::new("host", "string: its name for ssh", |c| json!(c.host)),
+    Column::new("host", "string: ssh host name", |c| json!(c.host)),
     Column::new("result", "string: ok, exit N, timed out, unreachable, interrupted", |c| json!(c.word())),
-    Column::new("exit_code", "integer or null: the command's own", |c| match c.end {
+    Column::new("exit_code", "integer or null: exit code of the command", |c| match c.end {
         Some(End::Code(code)) => json!(code),
         _ => json!(null),
     }),
-    Column::new("seconds", "number: from its start to its end", |c| json!((c.took.as_secs_f64() * 1e3).round() / 1e3)),
+    Column::new("seconds", "number: run time of the command", |c| json!((c.took.as_secs_f64() * 1e3).round() / 1e3)),
     Column::new("stdout", "string", |c| json!(String::from_utf8_lossy(&c.said.out))),
     Column::new("stderr", "string", |c| json!(String::from_utf8_lossy(&c.said.err))),
 ];
 
-/// Tells the sum, and how to go on with those that failed. The gravest failure decides the exit code.
+/// Prints the summary and a retry command for the failed hosts. The most severe failure determines the exit code.
 pub fn tally(ui: &Ui, calls: &[Call], took: Duration, again: &dyn Fn(&str) -> String) -> Result<(), Failure> {
     let hosts = |chosen: &dyn Fn(&Call) -> bool| calls.iter().filter(|call| chosen(call)).collect::<Vec<_>>();
     let ok = hosts(&|call| matches!(call.end, Some(End::Code(0))));

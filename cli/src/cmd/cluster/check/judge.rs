@@ -1,21 +1,21 @@
-//! What is well, what is not, and what helps. Only what is true for kqd: it maps no index into memory, so that
-//! `vm.max_map_count` does not matter, and it listens with a backlog of its own.
+//! Evaluates the collected host facts and suggests fixes. Only checks that apply to kqd are included: it does not
+//! memory-map indexes, so `vm.max_map_count` is irrelevant, and it sets its own listen backlog.
 
 use super::look::Seen;
 use super::{Category, Fix, Row};
 use crate::topology::{Node, Topology};
 
-/// Files that kqd wants to have open: segments and connections.
+/// Recommended open file limit, for segments and connections.
 const OPEN_FILES: u64 = 100_000;
-/// Longest queue of connections that nobody has accepted yet, as kqd asks for it.
+/// The listen backlog that kqd requests.
 const BACKLOG: u64 = 1024;
 const FILES_MAX: u64 = 1_000_000;
 const MEMORY_MIN: u64 = 512 << 20;
-/// Clocks that are further apart tell stories in the wrong order, and times in records with them.
+/// Maximum clock skew between hosts. More skew misorders log messages and record timestamps.
 const SKEW_MAX_MS: i64 = 500;
 const SLOW_MS: u128 = 1_000;
 
-/// How a check went.
+/// Result of a check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
     Pass,
@@ -37,7 +37,7 @@ impl Verdict {
     }
 }
 
-/// The checks of one host so far.
+/// The check results collected for one host.
 struct Sheet<'a> {
     host: &'a str,
     rows: Vec<Row>,
@@ -59,7 +59,7 @@ impl Sheet<'_> {
     }
 }
 
-/// Judges all hosts, each by itself and against the others.
+/// Evaluates each host, on its own and against the other hosts.
 pub fn judge(topology: &Topology, all: &[Seen]) -> Vec<Row> {
     let ahead = middle(all.iter().map(|seen| seen.clock.us));
     let clusters: Vec<&str> =
@@ -83,12 +83,12 @@ fn machine(sheet: &mut Sheet<'_>, seen: &Seen) {
     let by_hand = |what: &str| Fix::ByHand(what.to_owned());
     let found = &seen.found;
     let slow = seen.took.as_millis();
-    let fix = by_hand("look at DNS and UseDNS in sshd_config");
-    sheet.add(Ssh, "time to connect", Warn.unless(slow <= SLOW_MS), format!("{slow} ms"), "1 s at most", fix);
+    let fix = by_hand("check DNS and UseDNS in sshd_config");
+    sheet.add(Ssh, "connection time", Warn.unless(slow <= SLOW_MS), format!("{slow} ms"), "at most 1 s", fix);
     if !seen.systemd {
         let value = if found.open_files > i64::MAX as u64 { "any".into() } else { found.open_files.to_string() };
-        let fix = by_hand("raise nofile in /etc/security/limits.conf, then log in anew");
-        sheet.add(Os, "open files", Warn.unless(found.open_files >= OPEN_FILES), value, "100000 or more", fix);
+        let fix = by_hand("raise nofile in /etc/security/limits.conf, then log in again");
+        sheet.add(Os, "open file limit", Warn.unless(found.open_files >= OPEN_FILES), value, "100000 or more", fix);
     }
     let settings: [(Category, &str, u64, bool); 3] = [
         (Os, "vm.swappiness", 1, false),
@@ -105,7 +105,7 @@ fn machine(sheet: &mut Sheet<'_>, seen: &Seen) {
     sheet.add(Os, "memory", Warn.unless(found.memory_bytes >= MEMORY_MIN), memory, "512 MiB or more", Fix::None);
     if let Some(governor) = &found.governor {
         let fix = by_hand("cpupower frequency-set -g performance");
-        sheet.add(Os, "processor governor", Warn.unless(governor != "powersave"), governor, "not powersave", fix);
+        sheet.add(Os, "CPU governor", Warn.unless(governor != "powersave"), governor, "not powersave", fix);
     }
 }
 
@@ -116,12 +116,12 @@ fn disks(sheet: &mut Sheet<'_>, seen: &Seen, node: &Node, cluster: Option<&str>)
         Ok(missing) => {
             let value =
                 if missing.is_empty() { "there".to_owned() } else { format!("missing: {}", missing.join(", ")) };
-            sheet.add(Disk, "user and folders", Warn.unless(missing.is_empty()), value, "there", Fix::Prepare);
+            sheet.add(Disk, "user and directories", Warn.unless(missing.is_empty()), value, "there", Fix::Prepare);
         }
         Err(failure) => {
             let value = [&failure.message].into_iter().chain(&failure.causes).map(String::as_str).collect::<Vec<_>>();
             let fix = failure.hint.clone().map_or(Fix::None, Fix::ByHand);
-            sheet.add(Disk, "user and folders", Fail, value.join(": "), "can be written", fix);
+            sheet.add(Disk, "user and directories", Fail, value.join(": "), "writable", fix);
         }
     }
     for disk in &seen.found.disks {
@@ -129,8 +129,8 @@ fn disks(sheet: &mut Sheet<'_>, seen: &Seen, node: &Node, cluster: Option<&str>)
         let free = disk.free_bytes * 100 / disk.total_bytes.max(1);
         let verdict = if free < 5 { Fail } else { Warn.unless(free >= 15) };
         let value = format!("{free} % of {} GiB", disk.total_bytes >> 30);
-        let fix = Fix::ByHand("make room there, or shorten log.retention".to_owned());
-        sheet.add(Disk, &format!("free at {path}"), verdict, value, "15 % or more", fix);
+        let fix = Fix::ByHand("free up space, or reduce log.retention".to_owned());
+        sheet.add(Disk, &format!("free space in {path}"), verdict, value, "15 % or more", fix);
         if !node.data_dirs.contains(&disk.path) {
             continue;
         }
@@ -142,12 +142,12 @@ fn disks(sheet: &mut Sheet<'_>, seen: &Seen, node: &Node, cluster: Option<&str>)
         let fix = Fix::ByHand("put data_dirs on a local disk".to_owned());
         sheet.add(Disk, &format!("file system of {path}"), verdict, &disk.kind, "ext4 or xfs", fix);
         let own = disk.mount.as_os_str() != "/";
-        let fix = Fix::ByHand("a disk for data leaves the system room when it is full".to_owned());
+        let fix = Fix::ByHand("use a dedicated data disk, so that logs cannot fill the root file system".to_owned());
         let value = disk.mount.display().to_string();
-        sheet.add(Disk, &format!("disk of {path}"), Warn.unless(own), value, "not that of /", fix);
+        sheet.add(Disk, &format!("mount point of {path}"), Warn.unless(own), value, "not /", fix);
         if let (Some(id), Some(other)) = (disk.node, &disk.cluster) {
             let well = id == node.id && cluster.is_none_or(|cluster| cluster == other);
-            let fix = Fix::ByHand(format!("{path} is another's: name another directory, or correct the node's id"));
+            let fix = Fix::ByHand(format!("{path} belongs to another node or cluster: use another directory, or correct the node id"));
             let want = format!("node {} of {}", node.id, cluster.unwrap_or(other));
             sheet.add(
                 Disk,
@@ -163,16 +163,16 @@ fn disks(sheet: &mut Sheet<'_>, seen: &Seen, node: &Node, cluster: Option<&str>)
 
 fn clock(sheet: &mut Sheet<'_>, seen: &Seen, ahead_us: i64, of: usize) {
     use Category::Time;
-    let fix = Fix::ByHand("install chrony, or `timedatectl set-ntp true`".to_owned());
-    let kept = seen.found.clock_kept.map_or("nobody can be asked", |kept| if kept { "yes" } else { "no" });
-    sheet.add(Time, "clock is kept right", Verdict::Warn.unless(kept != "no"), kept, "yes", fix.clone());
+    let fix = Fix::ByHand("install chrony, or run `timedatectl set-ntp true`".to_owned());
+    let kept = seen.found.clock_kept.map_or("unknown", |kept| if kept { "yes" } else { "no" });
+    sheet.add(Time, "clock synchronization", Verdict::Warn.unless(kept != "no"), kept, "yes", fix.clone());
     if of > 1 {
         let off = seen.clock.us - ahead_us;
-        // What the way there may have added is in the clock's favour.
+        // Subtract the measurement error, so that network delay alone cannot fail the check.
         let sure_ms = (off.abs() - seen.clock.error_us).max(0) / 1_000;
         let value = format!("{:+.1} ms ± {:.1}", off as f64 / 1e3, seen.clock.error_us as f64 / 1e3);
         let verdict = Verdict::Fail.unless(sure_ms <= SKEW_MAX_MS);
-        sheet.add(Time, "clock against the others", verdict, value, "500 ms at most", fix);
+        sheet.add(Time, "clock skew", verdict, value, "at most 500 ms", fix);
     }
 }
 
@@ -180,14 +180,14 @@ fn network(sheet: &mut Sheet<'_>, seen: &Seen, node: &Node, all: &[Seen]) {
     use Category::{Net, Os, Port};
     use Verdict::{Fail, Warn};
     let unknown = &seen.found.unknown_names;
-    let value = if unknown.is_empty() { "all".to_owned() } else { format!("not {}", unknown.join(", ")) };
-    let fix = Fix::ByHand("write them into DNS or /etc/hosts, or give `address` in the topology".to_owned());
-    sheet.add(Net, "names of nodes mean something", Fail.unless(unknown.is_empty()), value, "all", fix);
+    let value = if unknown.is_empty() { "all".to_owned() } else { format!("cannot resolve {}", unknown.join(", ")) };
+    let fix = Fix::ByHand("add the names to DNS or /etc/hosts, or set `address` in the topology".to_owned());
+    sheet.add(Net, "hostname resolution", Fail.unless(unknown.is_empty()), value, "all", fix);
     for port in super::look::ports(node) {
         let by = seen.found.taken.iter().find(|(taken, _)| *taken == port).map(|(_, by)| by.as_str());
-        let fix = Fix::ByHand("end what has it, or choose another port in the topology".to_owned());
+        let fix = Fix::ByHand("stop the process that uses the port, or choose another port in the topology".to_owned());
         let check = format!("port {port} is free");
-        sheet.add(Port, &check, Fail.unless(by.is_none()), by.unwrap_or("yes"), "yes, or kqd's", fix);
+        sheet.add(Port, &check, Fail.unless(by.is_none()), by.unwrap_or("yes"), "yes, or used by kqd", fix);
         if all.len() < 2 {
             continue;
         }
@@ -197,20 +197,20 @@ fn network(sheet: &mut Sheet<'_>, seen: &Seen, node: &Node, all: &[Seen]) {
             .filter(|(_, host, closed, _)| **host == seen.host && **closed == port)
             .map(|(from, _, _, why)| format!("not from {from} ({why})"))
             .collect();
-        let value = if closed.is_empty() { "from all".to_owned() } else { closed.join(", ") };
-        let fix = Fix::ByHand(format!("open it: firewall-cmd --permanent --add-port={port}/tcp, or the like"));
-        let check = format!("port {port} is reached");
+        let value = if closed.is_empty() { "from all nodes".to_owned() } else { closed.join(", ") };
+        let fix = Fix::ByHand(format!("open the port, for example: firewall-cmd --permanent --add-port={port}/tcp"));
+        let check = format!("port {port} is reachable");
         sheet.add(Port, &check, Fail.unless(closed.is_empty()), value, "from all nodes", fix);
     }
     let versions: Vec<&String> = all.iter().flat_map(|seen| &seen.found.versions).collect();
     if let [own, ..] = seen.found.versions.as_slice() {
         let same = versions.iter().all(|version| *version == own);
-        let fix = Fix::ByHand("`kq cluster upgrade` brings all to one".to_owned());
-        sheet.add(Os, "version of kqd", Warn.unless(same), own, "the same on all", fix);
+        let fix = Fix::ByHand("run `kq cluster upgrade` to put all nodes on one version".to_owned());
+        sheet.add(Os, "kqd version", Warn.unless(same), own, "same on all nodes", fix);
     }
 }
 
-/// The one in the middle: a single clock that is wrong does not make the others look so.
+/// Returns the median, so that one wrong clock does not make the others look wrong.
 fn middle(values: impl Iterator<Item = i64>) -> i64 {
     let mut values: Vec<i64> = values.collect();
     values.sort_unstable();

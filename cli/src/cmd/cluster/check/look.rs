@@ -1,4 +1,4 @@
-//! What is seen of the hosts, and what is done there.
+//! Collects facts from the hosts and applies fixes.
 
 use super::Fix;
 use crate::agent::inspect::{Clock, Doors, Found, Inspect, Tune};
@@ -11,21 +11,21 @@ use crate::topology::{Node, Topology};
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
-/// The clock is asked so often; the quickest answer is the most exact one.
+/// Number of clock samples. The one with the shortest round trip is the most accurate.
 const ASKED: usize = 8;
 
-/// One host, seen from here and from the others.
+/// The facts collected about one host.
 pub struct Seen {
     pub host: String,
-    /// From the first byte to kq's own program's first word.
+    /// Time from the start of the connection to the agent's first response.
     pub took: Duration,
     pub found: Found,
-    /// Folders and users that are missing, or why there cannot be any.
+    /// Missing directories and users, or the reason they cannot be created.
     pub folders: Result<Vec<String>, Failure>,
-    /// Whether systemd will keep kqd running: then its unit has the limits.
+    /// Whether systemd will run kqd. If so, the unit file sets the limits.
     pub systemd: bool,
     pub clock: Offset,
-    /// Which ports of others are closed from here, and why.
+    /// Host, port and error for each port of another node that this host cannot reach.
     pub closed: Vec<(String, u16, String)>,
 }
 
@@ -33,7 +33,7 @@ pub struct Seen {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Offset {
     pub us: i64,
-    /// It may be so much more or less.
+    /// Maximum measurement error in either direction.
     pub error_us: i64,
 }
 
@@ -42,19 +42,20 @@ pub fn ports(node: &Node) -> Vec<u16> {
     node.ports().map(|(_, port)| port).collect()
 }
 
-/// As whom things are put there when the cluster is deployed.
+/// Starts the agent as the user that deploys the cluster.
 fn enter(topology: &Topology, host: &str, reach: Reach) -> Result<(Agent, Place), Failure> {
     plan::enter(topology, topology.member(host)?, &connect(host, reach)?)
 }
 
-/// Looks at all hosts at once. All agents live until the last has tried the others' doors, which they hold open.
+/// Inspects all hosts in parallel. The agents hold their ports open, so all stay alive until every host has probed the
+/// others.
 pub fn look(topology: &Topology, hosts: &[String], reach: Reach, concurrency: usize) -> Vec<Result<Seen, Failure>> {
     let names: Vec<String> = topology.nodes.iter().map(|node| node.address.clone()).collect();
     let begun = each(hosts, concurrency, |host| -> Result<(Agent, Seen), Failure> {
         let began = Instant::now();
         let (mut agent, place) = enter(topology, host, reach)?;
         let took = began.elapsed();
-        let node = topology.node(host).expect("a node: it was entered");
+        let node = topology.node(host).expect("the agent started, so the host is a node");
         let clock = clock(&mut agent)?;
         let dirs = place.data_dirs.iter().chain([&place.log_dir]).cloned().collect();
         let found = agent.ask(&Inspect { dirs, ports: ports(node), names: names.clone() })?;
@@ -63,11 +64,11 @@ pub fn look(topology: &Topology, hosts: &[String], reach: Reach, concurrency: us
         Ok((agent, Seen { host: host.clone(), took, found, folders, systemd, clock, closed: Vec::new() }))
     });
     let open: Vec<&Node> = begun.iter().flatten().filter_map(|(_, seen)| topology.node(&seen.host)).collect();
-    // A host's agent goes on where it was, in whichever thread.
+    // The second phase reuses each host's agent, possibly on another thread.
     let begun: Vec<Mutex<Option<_>>> = begun.into_iter().map(|one| Mutex::new(Some(one))).collect();
     let tried = each(&begun, concurrency, |one| {
         let taken = one.lock().ok().and_then(|mut one| one.take());
-        let (mut agent, mut seen) = taken.expect("each is taken once")?;
+        let (mut agent, mut seen) = taken.expect("each agent is taken once")?;
         let doors: Vec<(&str, (String, u16))> = open
             .iter()
             .filter(|node| node.host != seen.host)
@@ -82,7 +83,8 @@ pub fn look(topology: &Topology, hosts: &[String], reach: Reach, concurrency: us
     tried.into_iter().map(|one| one.map(|(_, seen)| seen)).collect()
 }
 
-/// The host's clock stands between the question and the answer: half of the way is the best guess, and the error.
+/// Measures the clock offset. The host reads its clock between request and response, so half the round trip is both the
+/// estimated delay and the error bound.
 fn clock(agent: &mut Agent) -> Result<Offset, Failure> {
     let mut best = Offset { us: 0, error_us: i64::MAX };
     for _ in 0..ASKED {
@@ -96,7 +98,7 @@ fn clock(agent: &mut Agent) -> Result<Offset, Failure> {
     Ok(best)
 }
 
-/// Does what the checks want of this host.
+/// Applies the given fixes to one host.
 pub fn repair(topology: &Topology, host: &str, reach: Reach, record: &Record, fixes: &[&Fix]) -> Result<(), Failure> {
     let (mut agent, place) = enter(topology, host, reach)?;
     let _lock = record.lock(agent.host(), topology)?;

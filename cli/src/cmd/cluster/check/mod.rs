@@ -1,5 +1,5 @@
-//! `kq cluster check`: what on the hosts would make kqd fail, lose or limp. Each host is looked at by itself, then from the
-//! others: clocks against each other, doors from outside.
+//! `kq cluster check`: finds host problems that would make kqd fail, lose data or run slowly. Each host is checked on
+//! its own, then against the others for clock skew and port reachability.
 
 mod judge;
 mod look;
@@ -16,16 +16,18 @@ use look::{Seen, look, repair};
 use serde_json::json;
 use std::time::Instant;
 
-/// Look at the hosts: limits, disks, clocks, ports, names
+/// Check the hosts' limits, disks, clocks, ports and hostname resolution
 #[derive(clap::Args, Debug)]
 #[command(
-    after_help = "Exit codes: 0 nothing failed, 3 a check failed, 4 a host cannot be reached. Warnings fail nothing.\n\nExamples:\n  kq cluster check\n  kq cluster check --fix\n  kq cluster check --category disk,time -o wide"
+    after_help = "Exit codes: 0 no check failed, 3 a check failed, 4 a host is unreachable. Warnings do not affect \
+         the exit code.\n\nExamples:\n  kq cluster check\n  kq cluster check --fix\n  kq cluster check --category \
+         disk,time -o wide"
 )]
 pub struct Args {
-    /// Repair what can be repaired without harm (folders, the user, settings of the kernel), and look again
+    /// Apply the safe fixes (directories, user, kernel settings), then check again
     #[arg(long)]
     fix: bool,
-    /// Only these: os, disk, net, time, port, ssh
+    /// Show only these categories: os, disk, net, time, port, ssh
     #[arg(long, value_enum, value_delimiter = ',', value_name = "LIST", hide_possible_values = true)]
     category: Vec<Category>,
     #[command(flatten)]
@@ -34,7 +36,7 @@ pub struct Args {
     pub output: OutputArgs,
 }
 
-/// What a check is about.
+/// Category of a check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum Category {
     Os,
@@ -57,32 +59,32 @@ pub struct Row {
     pub fix: Fix,
 }
 
-/// What would help.
+/// How to fix a check that did not pass.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Fix {
-    /// Nothing is wrong, or nothing that can be said here.
+    /// The check passed, or no fix is known.
     None,
-    /// The user does this.
+    /// Instructions for the user.
     ByHand(String),
-    /// `--fix` makes the user and the folders.
+    /// `--fix` creates the user and the directories.
     Prepare,
-    /// `--fix` sets this setting of the kernel.
+    /// `--fix` sets this kernel parameter.
     Tune(&'static str, u64),
 }
 
 const COLUMNS: &[Column<Row>] = &[
-    Column::new("node", "string: its host", |r| json!(r.node)),
+    Column::new("node", "string: host name", |r| json!(r.node)),
     Column::wide("category", "string: os, disk, net, time, port, ssh", |r| {
         json!(format!("{:?}", r.category).to_lowercase())
     }),
-    Column::new("check", "string: what was looked at", |r| json!(r.check)),
+    Column::new("check", "string: name of the check", |r| json!(r.check)),
     Column::new("result", "string: pass, warn, fail", |r| json!(r.verdict.word())),
-    Column::new("value", "string: how it is", |r| json!(r.value)),
-    Column::new("want", "string: how it should be", |r| json!(r.want)),
-    Column::new("fix", "string or null: what helps", |r| match &r.fix {
+    Column::new("value", "string: observed value", |r| json!(r.value)),
+    Column::new("want", "string: expected value", |r| json!(r.want)),
+    Column::new("fix", "string or null: suggested fix", |r| match &r.fix {
         Fix::None => json!(null),
         Fix::ByHand(what) => json!(what),
-        Fix::Prepare => json!("--fix makes it"),
+        Fix::Prepare => json!("--fix creates them"),
         Fix::Tune(name, value) => json!(format!("--fix, or sysctl -w {name}={value}")),
     }),
 ];
@@ -107,7 +109,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
             let now = now.map_or("gone", |now| now.verdict.word());
             ui.note(format!("{}: {} was {}, now {now}", row.node, row.check, row.verdict.word()));
         }
-        // Who cannot be reached now has said so.
+        // Do not report a host twice if it is still unreachable.
         stuck.retain(|stuck| !failures.iter().any(|failure| failure.host == stuck.host));
         failures.extend(stuck);
     }
@@ -122,7 +124,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     Err(Failure { kind: Kind::Preflight, ..Failure::new("CHECK", message) })
 }
 
-/// Repairs what can be; returns the failures of hosts where that did not work.
+/// Applies the automatic fixes. Returns the failures of the hosts that could not be repaired.
 fn mend(ctx: &Ctx, args: &Args, topology: &Topology, wrong: &[Row]) -> Result<Vec<Failure>, Failure> {
     const STEP: &str = "Repair";
     let mut hosts: Vec<&str> = wrong.iter().map(|row| row.node.as_str()).collect();
@@ -142,12 +144,12 @@ fn mend(ctx: &Ctx, args: &Args, topology: &Topology, wrong: &[Row]) -> Result<Ve
         result
     });
     let failures: Vec<Failure> = repaired.into_iter().filter_map(Result::err).collect();
-    // The checks say what is still wrong; there is nothing to go on with.
+    // The checks report the remaining problems, so there is nothing to resume.
     record.end(Ok(()))?;
     Ok(failures)
 }
 
-/// Looks at all hosts, and judges what was seen in the categories that are wanted.
+/// Inspects all hosts and returns the results in the selected categories.
 fn all(args: &Args, topology: &Topology, hosts: &[String]) -> (Vec<Row>, Vec<Failure>) {
     let (mut seen, mut failures) = (Vec::<Seen>::new(), Vec::new());
     for looked in look(topology, hosts, args.hosts.reach(), args.hosts.concurrency()) {
@@ -161,7 +163,7 @@ fn all(args: &Args, topology: &Topology, hosts: &[String]) -> (Vec<Row>, Vec<Fai
     (rows, failures)
 }
 
-/// A table for people leaves out what is well.
+/// Prints the results. The default table omits checks that passed.
 fn show(ui: &mut Ui, rows: &[Row]) -> Result<(), Failure> {
     if ui.format() != crate::ui::Format::Table {
         return ui.rows(COLUMNS, rows);
@@ -171,6 +173,6 @@ fn show(ui: &mut Ui, rows: &[Row]) -> Result<(), Failure> {
         ui.rows(COLUMNS, &wrong)?;
         ui.flush()?;
     }
-    ui.note(format!("{} of {} checks pass; -o wide shows them all", rows.len() - wrong.len(), rows.len()));
+    ui.note(format!("{} of {} checks passed; use -o wide to show all", rows.len() - wrong.len(), rows.len()));
     Ok(())
 }
