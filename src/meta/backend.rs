@@ -1,8 +1,8 @@
-//! Where the metadata log is: agreed by an embedded quorum, or kept by a ZooKeeper ensemble. The controller, the image and
-//! replication are the same over either.
+//! The metadata log backend: an embedded Raft quorum or a ZooKeeper ensemble. The controller, the metadata image and
+//! replication work the same way with both.
 //!
-//! Both hand out committed entries in order, know who decides, and take proposals from who does. After every call that
-//! tells one something, [`MetaLog::ready`] is asked until it has nothing more, and then [`MetaLog::take_asks`].
+//! Both backends deliver committed entries in order, track the leader, and accept proposals from it. After every input,
+//! call [`MetaLog::ready`] until it returns `None`, then call [`MetaLog::take_zk_requests`].
 
 use super::ensemble::Ensemble;
 use super::quorum::{Index, NotLeader, Quorum, QuorumStatus, Ready, Term, Write};
@@ -12,14 +12,14 @@ use crate::types::{Millis, NodeId};
 /// The metadata log.
 #[derive(Debug)]
 pub enum MetaLog {
-    /// Every node keeps it; a majority agrees (Raft).
+    /// Replicated among the nodes with Raft.
     Quorum(Box<Quorum>),
-    /// A ZooKeeper ensemble keeps it.
+    /// Stored in ZooKeeper.
     Ensemble(Box<Ensemble>),
 }
 
 impl MetaLog {
-    /// Whether no other node can ever decide.
+    /// Whether no other node can ever become the leader.
     pub fn is_alone(&self) -> bool {
         match self {
             MetaLog::Quorum(quorum) => quorum.is_alone(),
@@ -27,7 +27,7 @@ impl MetaLog {
         }
     }
 
-    /// Who decides, as far as this node knows.
+    /// The current leader, if known.
     pub fn leader(&self) -> Option<NodeId> {
         match self {
             MetaLog::Quorum(quorum) => quorum.leader(),
@@ -35,7 +35,7 @@ impl MetaLog {
         }
     }
 
-    /// The term in which this node may decide: everything decided before was handed out.
+    /// The term in which this node is the active controller. Set once all earlier entries have been delivered.
     pub fn active(&self) -> Option<Term> {
         match self {
             MetaLog::Quorum(quorum) => quorum.active(),
@@ -43,7 +43,7 @@ impl MetaLog {
         }
     }
 
-    /// The last entry that was handed out.
+    /// Index of the last entry delivered.
     pub fn applied(&self) -> Index {
         match self {
             MetaLog::Quorum(quorum) => quorum.applied(),
@@ -51,7 +51,7 @@ impl MetaLog {
         }
     }
 
-    /// Who is where.
+    /// The leader, the members and their replication progress.
     pub fn status(&self) -> QuorumStatus {
         match self {
             MetaLog::Quorum(quorum) => quorum.status(),
@@ -59,7 +59,7 @@ impl MetaLog {
         }
     }
 
-    /// When [`MetaLog::tick`] has something to do.
+    /// When [`MetaLog::tick`] is next due.
     pub fn deadline(&self) -> Option<Millis> {
         match self {
             MetaLog::Quorum(quorum) => quorum.deadline(),
@@ -67,7 +67,7 @@ impl MetaLog {
         }
     }
 
-    /// Time has passed.
+    /// Fires the timers that are due.
     pub fn tick(&mut self, now: Millis) {
         match self {
             MetaLog::Quorum(quorum) => quorum.tick(now),
@@ -75,7 +75,7 @@ impl MetaLog {
         }
     }
 
-    /// Lets another node decide, if there is one: this one is about to stop.
+    /// Transfers leadership to another node, if there is one, before this node stops.
     pub fn hand_over(&mut self) {
         match self {
             MetaLog::Quorum(quorum) => quorum.hand_over(),
@@ -83,8 +83,8 @@ impl MetaLog {
         }
     }
 
-    /// Proposes `data`, which is not empty; returns the place and term that it has if it is ever committed. One proposal is
-    /// under way at a time.
+    /// Proposes non-empty `data` and returns the index and term it will have if it commits. Only one proposal may be in
+    /// flight.
     ///
     /// # Errors
     /// [`NotLeader`].
@@ -95,8 +95,8 @@ impl MetaLog {
         }
     }
 
-    /// Asks whether this node, which decides, still does: [`Ready::confirmed`] has `question` when nobody else did at the time of
-    /// this call. Questions count up.
+    /// Starts a leadership check. [`Ready::confirmed`] reports `question` once it is certain that no other node was the
+    /// leader at the time of this call. Check ids must increase.
     pub fn confirm(&mut self, question: u64) {
         match self {
             MetaLog::Quorum(quorum) => quorum.confirm(question),
@@ -104,8 +104,8 @@ impl MetaLog {
         }
     }
 
-    /// Replaces all entries up to `index`, the last that was handed out, by what they make: with what is to be written to
-    /// the journal, where there is one.
+    /// Replaces all entries up to `index`, the last one delivered, with a snapshot. Returns the journal write, if the
+    /// backend has a journal.
     pub fn compact(&mut self, now: Millis, index: Index, data: impl FnOnce() -> Vec<u8>) -> Option<Write> {
         match self {
             MetaLog::Quorum(quorum) => quorum.compact(now, index, data),
@@ -116,7 +116,7 @@ impl MetaLog {
         }
     }
 
-    /// What there is to do; `None` when there is nothing.
+    /// Returns pending work, or `None` if there is none.
     pub fn ready(&mut self, now: Millis) -> Option<Ready> {
         match self {
             MetaLog::Quorum(quorum) => quorum.ready(now),
@@ -124,12 +124,12 @@ impl MetaLog {
         }
     }
 
-    /// What a ZooKeeper ensemble is to be asked.
+    /// Takes the requests to send to ZooKeeper.
     pub fn take_asks(&mut self) -> Vec<Ask> {
         self.ensemble().map(Ensemble::take_asks).unwrap_or_default()
     }
 
-    /// What the operator should read, since the last call.
+    /// Takes the log messages produced since the last call.
     pub fn take_notes(&mut self) -> Vec<(Level, String)> {
         match self {
             MetaLog::Quorum(quorum) => quorum.take_notes(),
@@ -137,7 +137,7 @@ impl MetaLog {
         }
     }
 
-    /// The embedded quorum, if it is that.
+    /// The Raft backend, if in use.
     pub fn quorum(&mut self) -> Option<&mut Quorum> {
         match self {
             MetaLog::Quorum(quorum) => Some(quorum),
@@ -145,7 +145,7 @@ impl MetaLog {
         }
     }
 
-    /// The ensemble, if it is that.
+    /// The ZooKeeper backend, if in use.
     pub fn ensemble(&mut self) -> Option<&mut Ensemble> {
         match self {
             MetaLog::Quorum(_) => None,

@@ -1,17 +1,15 @@
-//! Where on its broker a replica lies (KIP-858): the id of a log directory, or one of Kafka's three words for a place that
-//! has no id.
+//! Log directory ids of replicas (KIP-858), including Kafka's three reserved values.
 
 use crate::types::Uuid;
 
-/// In some directory that was chosen before anybody wrote down which.
+/// The replica's directory was chosen before assignments were recorded.
 pub const MIGRATING: Uuid = Uuid::ZERO;
-/// Not in any directory yet, as far as the controller knows.
+/// The replica has no directory yet, as far as the controller knows.
 pub const UNASSIGNED: Uuid = word(1);
-/// In a directory that is out of service, whichever it is.
+/// The replica is in an unspecified offline directory.
 pub const LOST: Uuid = word(2);
 
-/// Whether a replica that lies in `dir` can serve, where its broker has the directories `online`; a broker that does not
-/// name any is taken to have all.
+/// Whether `dir` is online, given the broker's `online` directories. If the broker lists none, all count as online.
 pub fn is_online(dir: Uuid, online: &[Uuid]) -> bool {
     match dir {
         MIGRATING | UNASSIGNED => true,
@@ -20,7 +18,7 @@ pub fn is_online(dir: Uuid, online: &[Uuid]) -> bool {
     }
 }
 
-/// Whether `dir` is the id of a directory.
+/// Whether `dir` is a real directory id and not a reserved value.
 pub fn is_known(dir: Uuid) -> bool {
     ![MIGRATING, UNASSIGNED, LOST].contains(&dir)
 }

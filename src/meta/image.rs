@@ -1,4 +1,4 @@
-//! The cluster's state as its records make it. Only [`Image::replay`] changes it.
+//! The metadata image: cluster state built by replaying records. Only [`Image::replay`] changes it.
 
 use super::NO_LEADER;
 use super::directory;
@@ -6,21 +6,20 @@ use super::record::{BrokerFeature, PartitionChangeRecord, PartitionRecord, Recor
 use crate::types::{Epoch, NodeId, Partition, ProducerId, TopicId, Uuid};
 use std::collections::BTreeMap;
 
-/// What a configuration belongs to, with Kafka's numbers.
+/// The type of a config resource, with Kafka's codes.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum ResourceType {
-    /// A topic.
     Topic,
-    /// A broker, or all of them under the empty name.
+    /// A broker. The empty name is the cluster-wide default.
     Broker,
-    /// A group of consumers, whether it is there or not.
+    /// A consumer group, which does not have to exist.
     Group,
     /// A client metrics subscription.
     ClientMetrics,
 }
 
 impl ResourceType {
-    /// The type of a number from the wire.
+    /// Converts a wire value.
     pub fn from_code(code: i8) -> Option<ResourceType> {
         match code {
             2 => Some(ResourceType::Topic),
@@ -31,7 +30,7 @@ impl ResourceType {
         }
     }
 
-    /// The number on the wire.
+    /// The wire value.
     pub fn code(self) -> i8 {
         match self {
             ResourceType::Topic => 2,
@@ -42,57 +41,58 @@ impl ResourceType {
     }
 }
 
-/// A partition as the controller knows it.
+/// The metadata of a partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PartitionImage {
-    /// Who leads it; -1 is nobody.
+    /// -1 if there is no leader.
     pub leader: NodeId,
-    /// Grows with every change of leader.
+    /// Incremented on every leader change.
     pub leader_epoch: Epoch,
-    /// Grows with every change at all.
+    /// Incremented on every change.
     pub partition_epoch: Epoch,
-    /// Who holds a copy, the preferred leader first.
+    /// Assigned replicas, preferred leader first.
     pub replicas: Vec<NodeId>,
-    /// The log directory of each copy, in the order of the replicas; see [`directory`].
+    /// The log directory of each replica, in the order of `replicas`. See [`directory`].
     pub directories: Vec<Uuid>,
-    /// Who of them is in sync. Empty only after the last member came back without its data.
+    /// In-sync replicas. Empty only after the last member restarted without its data.
     pub isr: Vec<NodeId>,
-    /// Who left the in-sync replicas while these were too few, and still has every acknowledged record (KIP-966).
+    /// Eligible leader replicas: they left the ISR while it was below the minimum and have every acknowledged record
+    /// (KIP-966).
     pub elr: Vec<NodeId>,
-    /// Who led when nobody in sync or eligible was left.
+    /// The last leader before the ISR became empty.
     pub last_known_elr: Vec<NodeId>,
     /// Replicas that a reassignment adds.
     pub adding: Vec<NodeId>,
     /// Replicas that a reassignment removes.
     pub removing: Vec<NodeId>,
-    /// The leader was elected though it may lack records, and has not caught up with that yet (KIP-704).
+    /// The leader was elected uncleanly and has not finished recovery (KIP-704).
     pub recovering: bool,
 }
 
 impl PartitionImage {
-    /// How many replicas there are, without those that a reassignment is only adding.
+    /// The number of replicas, excluding those that a reassignment is adding.
     pub fn copies(&self) -> usize {
         self.replicas.len() - self.adding.len()
     }
 
-    /// How many must be in sync where `min_isr` are asked for.
+    /// `min_isr` capped at the replication factor.
     pub fn enough_in_sync(&self, min_isr: usize) -> usize {
         min_isr.min(self.copies())
     }
 
-    /// Whether a reassignment is under way.
+    /// Whether a reassignment is in progress.
     pub fn is_moving(&self) -> bool {
         !self.adding.is_empty() || !self.removing.is_empty()
     }
 
-    /// Where a broker's copy lies; see [`directory`].
+    /// The log directory of a broker's replica. See [`directory`].
     pub fn directory(&self, broker: NodeId) -> Uuid {
         let at = self.replicas.iter().position(|id| *id == broker);
         at.and_then(|at| self.directories.get(at)).copied().unwrap_or(directory::MIGRATING)
     }
 
-    /// Applies one change, as Kafka's `PartitionRegistration.merge`: a leader that is named is a new leader epoch, though
-    /// it be the same.
+    /// Applies one change, like Kafka's `PartitionRegistration.merge`. A record that names a leader bumps the leader
+    /// epoch, even if the leader is the same.
     pub(super) fn replay(&mut self, r: &PartitionChangeRecord) {
         let set = |known: &mut Vec<NodeId>, new: &Option<Vec<NodeId>>| {
             if let Some(new) = new {
@@ -121,31 +121,30 @@ impl PartitionImage {
     }
 }
 
-/// A broker that belongs to the cluster.
+/// A registered broker.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BrokerImage {
-    /// Its id.
     pub id: NodeId,
-    /// The epoch of its registration: it grows over the cluster's life.
+    /// The broker epoch of this registration. Epochs increase over the lifetime of the cluster.
     pub epoch: i64,
-    /// Its process.
+    /// Identifies the broker process.
     pub incarnation: Uuid,
     /// Name, host and port of its listeners.
     pub endpoints: Vec<(String, String, u16)>,
     /// `broker.rack`.
     pub rack: Option<String>,
-    /// It leads nothing and is in no in-sync replicas but where it is the last.
+    /// A fenced broker leads no partition and is in no ISR, except as the last member.
     pub fenced: bool,
-    /// It is about to stop: it leads nothing that another one could lead.
+    /// In controlled shutdown: it leads no partition that another broker could lead.
     pub shutting_down: bool,
-    /// The ids of its log directories in service; empty where they are not known.
+    /// Ids of its online log directories. Empty if unknown.
     pub log_dirs: Vec<Uuid>,
-    /// The features that it knows, with their lowest and highest levels.
+    /// Supported features with their minimum and maximum levels.
     pub features: Vec<(String, i16, i16)>,
 }
 
 impl BrokerImage {
-    /// Whether it may lead partitions and join their in-sync replicas (KIP-841).
+    /// Whether it may lead partitions and join ISRs (KIP-841).
     pub fn is_active(&self) -> bool {
         !self.fenced && !self.shutting_down
     }
@@ -156,21 +155,18 @@ impl BrokerImage {
     }
 }
 
-/// A topic.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TopicImage {
-    /// Its name.
     pub name: String,
-    /// Its identity.
     pub id: TopicId,
     /// Its partitions, by index.
     pub partitions: Vec<PartitionImage>,
 }
 
-/// Overrides of one resource, by name.
+/// Config overrides of one resource, by config name.
 pub type Overrides = BTreeMap<String, String>;
 
-/// Everything the metadata log says.
+/// The state that results from replaying the metadata log.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Image {
     topics: BTreeMap<TopicId, TopicImage>,
@@ -183,27 +179,27 @@ pub struct Image {
 }
 
 impl Image {
-    /// The topic of a name.
+    /// Looks up a topic by name.
     pub fn topic(&self, name: &str) -> Option<&TopicImage> {
         self.topics.get(self.names.get(name)?)
     }
 
-    /// The topic of an id.
+    /// Looks up a topic by id.
     pub fn topic_by_id(&self, id: TopicId) -> Option<&TopicImage> {
         self.topics.get(&id)
     }
 
-    /// All topics, by name.
+    /// All topics, in name order.
     pub fn topics(&self) -> impl Iterator<Item = &TopicImage> {
         self.names.values().filter_map(|id| self.topics.get(id))
     }
 
-    /// All topics whose name is not below `from`, by name.
+    /// Topics in name order, starting at `from` inclusive.
     pub fn topics_from(&self, from: &str) -> impl Iterator<Item = &TopicImage> {
         self.names.range(from.to_owned()..).filter_map(|(_, id)| self.topics.get(id))
     }
 
-    /// Overrides of a resource; empty where there are none.
+    /// The config overrides of a resource, which may be empty.
     pub fn overrides(&self, resource: ResourceType, name: &str) -> &Overrides {
         const NONE: &Overrides = &Overrides::new();
         self.configs.get(&(resource, name.to_owned())).unwrap_or(NONE)
@@ -214,58 +210,57 @@ impl Image {
         self.configs.iter().map(|((resource, name), overrides)| (*resource, name.as_str(), overrides))
     }
 
-    /// The names of a type's resources that have overrides, in order.
+    /// Sorted names of the resources of one type that have overrides.
     pub fn configured(&self, resource: ResourceType) -> impl Iterator<Item = &str> {
         let from = self.configs.range((resource, String::new())..);
         from.take_while(move |((kind, _), _)| *kind == resource).map(|((_, name), _)| name.as_str())
     }
 
-    /// The first producer id that no block holds.
+    /// The first unallocated producer id.
     pub fn next_producer_id(&self) -> ProducerId {
         self.next_producer_id
     }
 
-    /// A broker that is registered, fenced or not.
+    /// Looks up a registered broker, whether fenced or not.
     pub fn broker(&self, id: NodeId) -> Option<&BrokerImage> {
         self.brokers.get(&id)
     }
 
-    /// All brokers that are registered, by id.
+    /// All registered brokers, in id order.
     pub fn brokers(&self) -> impl Iterator<Item = &BrokerImage> {
         self.brokers.values()
     }
 
-    /// The highest broker epoch that was ever given out; 0 before the first.
+    /// The highest broker epoch assigned so far, or 0.
     pub fn last_broker_epoch(&self) -> i64 {
         self.last_broker_epoch
     }
 
-    /// The level that was chosen for a feature, if one was.
+    /// The explicitly set level of a feature, if any.
     pub fn feature_level(&self, name: &str) -> Option<i16> {
         self.features.get(name).copied()
     }
 
-    /// All levels that were chosen.
+    /// All explicitly set feature levels.
     pub fn feature_levels(&self) -> impl Iterator<Item = (&str, i16)> {
         self.features.iter().map(|(name, level)| (name.as_str(), *level))
     }
 
-    /// A partition.
     pub fn partition(&self, topic: TopicId, partition: Partition) -> Option<&PartitionImage> {
         self.topics.get(&topic)?.partitions.get(usize::try_from(partition).ok()?)
     }
 
-    /// How many partitions there are in all.
+    /// The total number of partitions.
     pub fn partition_count(&self) -> usize {
         self.topics.values().map(|topic| topic.partitions.len()).sum()
     }
 
-    /// Applies one record. A record that speaks of a topic that is gone changes nothing.
+    /// Applies one record. Records for deleted topics are ignored.
     pub fn replay(&mut self, record: &Record) {
         match record {
             Record::Topic(r) => {
                 let topic = TopicImage { name: r.name.to_string(), id: r.topic_id, partitions: Vec::new() };
-                // What was set for an earlier topic of that name, after it was gone, is not meant for this one.
+                // Drop any configs that were set for an earlier topic of this name after its deletion.
                 self.configs.remove(&(ResourceType::Topic, topic.name.clone()));
                 self.names.insert(topic.name.clone(), topic.id);
                 self.topics.insert(topic.id, topic);
@@ -343,7 +338,8 @@ impl Image {
             Record::ClearElr(r) => {
                 let named = |topic: &&mut TopicImage| r.topic_name.is_empty() || topic.name == r.topic_name;
                 for topic in self.topics.values_mut().filter(named) {
-                    // Where nobody leads nothing was acknowledged since: they still have everything, and may be the only ones.
+                    // Leaderless partitions keep their ELR: nothing was acknowledged since, so its members may hold the
+                    // only full copies.
                     for partition in topic.partitions.iter_mut().filter(|partition| partition.leader != NO_LEADER) {
                         partition.elr.clear();
                         partition.last_known_elr.clear();
@@ -368,7 +364,7 @@ impl Image {
             removing: r.removing_replicas.clone(),
             recovering: r.leader_recovery_state > 0,
         };
-        // Partitions are written in the order of their indexes.
+        // Partition records are written in index order.
         if r.partition_id as usize == topic.partitions.len() {
             topic.partitions.push(partition);
         } else if let Some(known) = topic.partitions.get_mut(r.partition_id as usize) {

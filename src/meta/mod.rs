@@ -1,4 +1,5 @@
-//! The cluster's metadata as a log of records: who decides them ([`Controller`]) and what they make ([`Image`]).
+//! Cluster metadata as a log of records. The [`Controller`] produces the records, and replaying them builds an
+//! [`Image`].
 
 mod backend;
 pub(crate) mod controller;
@@ -19,13 +20,13 @@ pub use controller::{
 };
 pub use image::{BrokerImage, Image, Overrides, PartitionImage, ResourceType, TopicImage};
 
-/// The name that the metadata log's directory carries, as in Kafka.
+/// The topic name used for the metadata log's directory, as in Kafka.
 pub const METADATA_TOPIC: &str = "__cluster_metadata";
 
-/// "The leader stays" in a change record.
+/// The leader value in a partition change record that keeps the current leader.
 pub const LEADER_UNCHANGED: i32 = -2;
 
-/// Nobody leads.
+/// The leader value of a partition without a leader.
 pub const NO_LEADER: i32 = -1;
 
 #[cfg(test)]

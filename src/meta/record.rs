@@ -1,7 +1,7 @@
-//! The records of the metadata log, in the form that Apache Kafka gives them (KIP-631).
+//! Metadata log records in Apache Kafka's format (KIP-631).
 //!
-//! A record's `key` is its type on disk. Before its body stand a frame version, the type and the version, each an
-//! unsigned varint.
+//! A record's `key` is its type on disk. The body is preceded by the frame version, the type and the record version,
+//! each an unsigned varint.
 
 use super::controller::Registration;
 use super::image::ResourceType;
@@ -16,13 +16,13 @@ use crate::types::{Millis, NodeId, Partition, ProducerId, TopicId, Uuid};
 use crate::wire::{Message, Reader, Str, Writer};
 use std::fmt;
 
-/// A batch of the metadata log holds no more than so many bytes once decoded.
+/// Maximum decoded size of a metadata batch.
 const BATCH_BYTES_MAX: usize = 256 << 20;
-/// The frame version before every record's type.
+/// The frame version that precedes every record type.
 const FRAME_VERSION: u32 = 1;
-/// The highest version that any record is declared in.
+/// The highest version of any record type.
 const RECORD_VERSION_MAX: u32 = 4;
-/// Kafka's number of the security protocol of every listener.
+/// Kafka's id of the security protocol that every listener uses.
 const PLAINTEXT: i16 = 0;
 
 message! {
@@ -161,43 +161,43 @@ message! {
 /// One record of the metadata log.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Record {
-    /// A topic is made.
+    /// A topic is created.
     Topic(TopicRecord<'static>),
-    /// A partition is made.
+    /// A partition is created.
     Partition(PartitionRecord),
-    /// A setting is set or removed.
+    /// A config is set or deleted.
     Config(ConfigRecord<'static>),
-    /// A partition's leader or replicas change.
+    /// A partition's leader, ISR or replicas change.
     PartitionChange(PartitionChangeRecord),
     /// A topic is deleted.
     RemoveTopic(RemoveTopicRecord),
-    /// A feature has another level.
+    /// A feature level changes.
     FeatureLevel(FeatureLevelRecord<'static>),
-    /// A block of producer ids is given out.
+    /// A block of producer ids is allocated.
     ProducerIds(ProducerIdsRecord),
-    /// A broker's process belongs to the cluster.
+    /// A broker registers.
     RegisterBroker(RegisterBrokerRecord<'static>),
-    /// A broker does not belong to it any more.
+    /// A broker is unregistered.
     UnregisterBroker(UnregisterBrokerRecord),
-    /// A broker is fenced, unfenced, or stops.
+    /// A broker is fenced or unfenced, starts a controlled shutdown, or loses a log directory.
     BrokerChange(BrokerRegistrationChangeRecord),
-    /// A topic's eligible leader replicas are forgotten; those of all topics under the empty name.
+    /// A topic's eligible leader replicas are cleared. The empty name means all topics.
     ClearElr(ClearElrRecord<'static>),
 }
 
 impl Record {
-    /// A topic.
+    /// Creates a topic.
     pub fn topic(name: &str, id: TopicId) -> Record {
         Record::Topic(TopicRecord { name: name.to_owned().into(), topic_id: id })
     }
 
-    /// A partition whose first replica leads it, all of them in sync.
+    /// Creates a partition with all replicas in sync and the first one as the leader.
     pub fn partition(id: TopicId, partition: Partition, replicas: Vec<NodeId>) -> Record {
         let (isr, directories) = (replicas.clone(), vec![directory::UNASSIGNED; replicas.len()]);
         Record::new_partition(id, partition, replicas, isr, directories)
     }
 
-    /// A partition that the first of its in-sync replicas leads, and the log directories of its replicas.
+    /// Creates a partition with the first ISR member as the leader.
     pub fn new_partition(
         id: TopicId,
         partition: Partition,
@@ -218,9 +218,9 @@ impl Record {
         })
     }
 
-    /// A new leader epoch under `leader`.
+    /// Sets the leader and bumps the leader epoch.
     pub fn new_leader(id: TopicId, partition: Partition, leader: NodeId) -> Record {
-        assert!(leader != LEADER_UNCHANGED, "a new leader is somebody");
+        assert!(leader != LEADER_UNCHANGED, "a new leader cannot be LEADER_UNCHANGED");
         Record::PartitionChange(PartitionChangeRecord {
             partition_id: partition,
             topic_id: id,
@@ -229,12 +229,12 @@ impl Record {
         })
     }
 
-    /// A deleted topic.
+    /// Deletes a topic.
     pub fn remove_topic(id: TopicId) -> Record {
         Record::RemoveTopic(RemoveTopicRecord { topic_id: id })
     }
 
-    /// A setting; `None` removes it.
+    /// Sets a config, or deletes it if `value` is `None`.
     pub fn config(resource: ResourceType, resource_name: &str, name: String, value: Option<String>) -> Record {
         Record::Config(ConfigRecord {
             resource_type: resource.code(),
@@ -244,17 +244,17 @@ impl Record {
         })
     }
 
-    /// A feature's level.
+    /// Sets a feature level.
     pub fn feature(name: &str, level: i16) -> Record {
         Record::FeatureLevel(FeatureLevelRecord { name: name.to_owned().into(), feature_level: level })
     }
 
-    /// Producer ids below `next` are given out.
+    /// Marks the producer ids below `next` as allocated.
     pub fn producer_ids(broker: NodeId, next: ProducerId) -> Record {
         Record::ProducerIds(ProducerIdsRecord { broker_id: broker, broker_epoch: -1, next_producer_id: next })
     }
 
-    /// A broker's process under the epoch that it is given, fenced.
+    /// Registers a broker with the given epoch. It starts fenced.
     pub fn register(registration: &Registration, epoch: i64) -> Record {
         let endpoint = |(name, host, port): &(String, String, u16)| BrokerEndpoint {
             name: name.clone().into(),
@@ -280,12 +280,12 @@ impl Record {
         })
     }
 
-    /// A broker's registration is over. An epoch of no broker only says that it was given out.
+    /// Unregisters a broker. If no broker has this epoch, the record only marks the epoch as used.
     pub fn unregister(broker: NodeId, epoch: i64) -> Record {
         Record::UnregisterBroker(UnregisterBrokerRecord { broker_id: broker, broker_epoch: epoch })
     }
 
-    /// A broker is fenced (1), unfenced (-1), or neither (0); and stops, if `stops` is 1.
+    /// `fenced` is 1 to fence, -1 to unfence and 0 for no change. `stops` is 1 to start a controlled shutdown.
     fn broker_change(broker: NodeId, epoch: i64, fenced: i8, stops: i8) -> Record {
         Record::BrokerChange(BrokerRegistrationChangeRecord {
             broker_id: broker,
@@ -296,22 +296,22 @@ impl Record {
         })
     }
 
-    /// A broker is fenced.
+    /// Fences a broker.
     pub fn fence(broker: NodeId, epoch: i64) -> Record {
         Record::broker_change(broker, epoch, 1, 0)
     }
 
-    /// A broker may lead and be in sync.
+    /// Unfences a broker.
     pub fn unfence(broker: NodeId, epoch: i64) -> Record {
         Record::broker_change(broker, epoch, -1, 0)
     }
 
-    /// A broker is about to stop.
+    /// Starts a broker's controlled shutdown.
     pub fn shutting_down(broker: NodeId, epoch: i64) -> Record {
         Record::broker_change(broker, epoch, 0, 1)
     }
 
-    /// These of a broker's log directories are in service, and no others.
+    /// Sets a broker's online log directories.
     pub fn log_dirs(broker: NodeId, epoch: i64, log_dirs: Vec<Uuid>) -> Record {
         Record::BrokerChange(BrokerRegistrationChangeRecord {
             broker_id: broker,
@@ -321,12 +321,12 @@ impl Record {
         })
     }
 
-    /// A topic's eligible leader replicas are forgotten; those of all topics under the empty name.
+    /// Clears a topic's eligible leader replicas. The empty name means all topics.
     pub fn clear_elr(topic: &str) -> Record {
         Record::ClearElr(ClearElrRecord { topic_name: topic.to_owned().into() })
     }
 
-    /// Frame version, type, version and body.
+    /// Encodes the frame version, type, version and body.
     fn encode(&self) -> Vec<u8> {
         fn put<'m, M: Message<'m>>(message: &M, version: i16) -> Vec<u8> {
             let mut w = Writer::new();
@@ -364,7 +364,8 @@ impl Record {
         let key = r.uvarint().map_err(bad)?;
         let version = r.uvarint().map_err(bad)?;
         if frame != FRAME_VERSION || version > RECORD_VERSION_MAX {
-            return Err(BadRecord(format!("frame version {frame}, record version {version}: written by a newer kqd?")));
+            return Err(BadRecord(format!("unsupported frame version {frame} or record version {version} (it may \
+                 have been written by a newer kqd)")));
         }
         let (body, version) = (&bytes[r.position()..], version as i16);
         Ok(match key {
@@ -397,7 +398,7 @@ impl Record {
                 let ClearElrRecord { topic_name } = ClearElrRecord::read(body, version).map_err(bad)?;
                 Record::ClearElr(ClearElrRecord { topic_name: topic_name.into_owned().into() })
             }
-            other => return Err(BadRecord(format!("record type {other} is not known: written by a newer kqd?"))),
+            other => return Err(BadRecord(format!("unknown record type {other} (it may have been written by a newer kqd)"))),
         })
     }
 }
@@ -451,7 +452,7 @@ impl From<RecordError> for BadRecord {
     }
 }
 
-/// Records as one batch, whose base offset and leader epoch the log stamps.
+/// Encodes records as one batch. The log assigns its base offset and leader epoch.
 pub fn encode_batch(now: Millis, records: &[Record]) -> Vec<u8> {
     let mut builder = Builder::new(Codec::None, None);
     for record in records {
@@ -460,10 +461,10 @@ pub fn encode_batch(now: Millis, records: &[Record]) -> Vec<u8> {
     builder.finish()
 }
 
-/// All records of a metadata log, given its batches one after the other.
+/// Decodes all records from concatenated metadata batches.
 ///
 /// # Errors
-/// [`BadRecord`] says what this version cannot read.
+/// [`BadRecord`] if a batch is corrupt or this version does not support a record.
 pub fn decode_log(content: &[u8]) -> Result<Vec<Record>, BadRecord> {
     let mut all = Vec::new();
     for batch in batch::batches(content) {

@@ -1,14 +1,14 @@
-//! An image as the fewest records that make it again: what a snapshot holds.
+//! Converts an image to the minimal records that rebuild it. These are the contents of a snapshot.
 
 use super::image::{Image, PartitionImage};
 use super::record::{BrokerEndpoint, BrokerFeature, PartitionRecord, Record, RegisterBrokerRecord};
 use crate::types::{Partition, TopicId};
 
 impl Image {
-    /// Records that make this image when they are replayed into an empty one.
+    /// Records that rebuild this image when replayed into an empty one.
     pub fn records(&self) -> Vec<Record> {
         let mut records = Vec::new();
-        // The highest broker epoch may be that of a broker which is gone: it must not be given out again.
+        // The highest broker epoch may belong to an unregistered broker, and must not be reused.
         if self.last_broker_epoch() > 0 {
             records.push(Record::unregister(-1, self.last_broker_epoch()));
         }
@@ -56,7 +56,7 @@ impl Image {
     }
 }
 
-/// A partition with everything that is known of it.
+/// A record with the full state of a partition.
 fn whole(topic: TopicId, index: Partition, partition: &PartitionImage) -> Record {
     let some = |list: &Vec<i32>| (!list.is_empty()).then(|| list.clone());
     Record::Partition(PartitionRecord {

@@ -1,4 +1,4 @@
-//! The controller: what it decides, and that replay alone makes the state.
+//! Tests of controller decisions and of rebuilding the state by replay.
 
 use super::record::Record;
 use super::*;
@@ -15,7 +15,7 @@ fn topic(name: &str, partitions: i32) -> NewTopic {
     NewTopic { name: name.to_owned(), partitions, replication_factor: 1, ..Default::default() }
 }
 
-/// Submits a command and commits it; returns what the log got and the reply.
+/// Submits and commits a command. Returns its records and reply.
 fn run(controller: &mut Controller, command: Command) -> (Vec<Record>, Reply) {
     controller.submit(0, 1, command);
     controller.take_batch().expect("a batch");

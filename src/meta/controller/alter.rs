@@ -1,7 +1,7 @@
-//! AlterPartition: a leader proposes in-sync replicas, and the controller takes the proposal if nothing has changed since
-//! (KIP-497), if every member may be in sync (KIP-841), and if it is still the process that the leader knows (KIP-903).
+//! AlterPartition: a leader proposes a new ISR. The controller accepts it if the partition has not changed since
+//! (KIP-497), every member is eligible (KIP-841), and every member's broker epoch is current (KIP-903).
 //!
-//! Other than in Kafka any member may propose the set as it is without itself: it resigns, as the leader too.
+//! Unlike in Kafka, any ISR member, including the leader, may propose the current ISR minus itself.
 
 use super::Controller;
 use super::command::{IsrChange, PartitionState, Reply};
@@ -21,7 +21,7 @@ impl Controller {
         let mut results = Vec::new();
         let mut seen: BTreeSet<(TopicId, Partition)> = BTreeSet::new();
         for part in parts {
-            // A second proposal for the same partition builds on an epoch that the first has made old.
+            // A second proposal for the same partition is based on an epoch that the first one made stale.
             let first = seen.insert((part.topic, part.partition));
             let result =
                 if first { self.alter_one(broker, part, &mut records) } else { Err(ErrorCode::InvalidUpdateVersion) };
@@ -40,7 +40,7 @@ impl Controller {
         let partition = self.state.partition(part.topic, part.partition).ok_or(ErrorCode::UnknownTopicOrPartition)?;
         check(broker, &part, partition)?;
         if !part.isr.iter().all(|(id, epoch)| self.may_be_in_sync(*id, *epoch, partition)) {
-            // Another copy of this proposal may be on its way still: it is refused, too, as one for an earlier state.
+            // A duplicate of this proposal may still be in flight. Bump the partition epoch so that it is rejected too.
             let (partition_id, topic_id) = (part.partition, part.topic);
             let newer = PartitionChangeRecord { partition_id, topic_id, ..PartitionChangeRecord::default() };
             records.push(Record::PartitionChange(newer));
@@ -61,7 +61,7 @@ impl Controller {
             records.push(Record::PartitionChange(record));
         }
         if state.leader != leader {
-            // The leader has resigned, or the proposal completed a reassignment.
+            // The leader removed itself from the ISR, or the proposal completed a reassignment.
             return Err(ErrorCode::NewLeaderElected);
         }
         Ok(PartitionState {
@@ -79,10 +79,10 @@ impl Controller {
     }
 }
 
-/// Whether a proposal fits the partition as it is: the checks of Kafka's `ReplicationControlManager`, in their order.
+/// Validates a proposal with the checks of Kafka's `ReplicationControlManager`, in the same order.
 fn check(broker: NodeId, part: &IsrChange, partition: &PartitionImage) -> Result<(), ErrorCode> {
     if part.leader_epoch > partition.leader_epoch || part.partition_epoch > partition.partition_epoch {
-        // The leader knows more than we do: another controller is active.
+        // The leader has newer metadata than this node, so another controller must be active.
         return Err(ErrorCode::NotController);
     }
     if part.leader_epoch < partition.leader_epoch {

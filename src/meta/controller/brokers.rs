@@ -1,15 +1,14 @@
-//! Brokers: they register, say that they live, are fenced when they do not, stop in good order, and go for good.
+//! Broker lifecycle: registration, heartbeats, fencing, controlled shutdown and unregistration.
 //!
-//! A broker is fenced from its registration to the first heartbeat after it has replayed that registration, and again
-//! when it is silent for a session timeout, until it has replayed that. A fenced broker leads nothing and is in sync
-//! nowhere (KIP-841), but that the last replica in sync stays so.
+//! A broker is fenced from its registration until its first heartbeat after replaying that registration. It is fenced
+//! again when its session times out, until it has replayed the fencing record. A fenced broker leads no partition and
+//! is in no ISR (KIP-841), except as the last ISR member.
 //!
-//! A process that comes back gets a new leader epoch for everything that it led before it serves. Only a partition that
-//! nobody else holds and that was closed cleanly goes on as it was: nobody else can have led it.
+//! Before a restarted broker serves requests, every partition that it led gets a new leader epoch. The exception is a
+//! single-replica partition after a clean shutdown, because no other broker can have led it.
 //!
-//! A process that comes back after a stop that was not clean may have lost what was not on disk: its partitions do not
-//! count it as in sync or eligible any more (KIP-966). Where acknowledged means on disk and its directories are all
-//! there, it has lost nothing that counts, and stays eligible.
+//! After an unclean shutdown a broker may have lost unflushed data, so it is removed from the ISR and ELR (KIP-966). It
+//! stays eligible if records were flushed before acknowledgement and its log directories are all present.
 
 use super::Controller;
 use super::command::{Heartbeat, Refusal, Registration, Reply};
@@ -24,42 +23,42 @@ use crate::meta::{NO_LEADER, directory};
 use crate::types::{Millis, NodeId, Offset, Partition, Uuid};
 use std::sync::Arc;
 
-/// A broker whose connection broke and who makes no other one is gone after so long, in milliseconds.
+/// How long a broker has to reconnect after losing its connection before it is fenced.
 const GONE_MS: i64 = 500;
-/// Who looks at a session that much after its end, in milliseconds, was not there to hear of it.
+/// If a session expiry is handled this late, the controller itself was paused and may have unread heartbeats.
 const LATE_MS: i64 = 1_000;
-/// How often partitions without leader are looked at, where an unclean one will do, in milliseconds (Kafka's
+/// Interval between unclean election attempts for leaderless partitions that allow them (Kafka's
 /// `unclean.leader.election.interval.ms`).
 const UNCLEAN_INTERVAL_MS: i64 = 300_000;
 
-/// What is known of a broker's life, and is no record.
+/// In-memory heartbeat state of a broker. It is not written to the metadata log.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Session {
     epoch: i64,
     heard: Millis,
-    /// Heard by this controller, not only taken over from the one before.
+    /// Whether this controller has heard from the broker, as opposed to inheriting the session on activation.
     confirmed: bool,
-    /// When it counts as gone, if it is not heard before.
+    /// Reconnect deadline after a lost connection. A heartbeat clears it.
     gone_at: Option<Millis>,
-    /// Everything below is replayed where the broker knows that it is fenced, by its registration or for its silence,
-    /// and who leads instead of it; `None` while that is not committed.
+    /// The metadata offset that the broker must reach to see that it is fenced (on registration or session expiry) and
+    /// which brokers took over its leaderships. `None` until those records are committed.
     fenced_below: Option<Offset>,
-    /// The same for its wish to stop.
+    /// Like `fenced_below`, for a controlled shutdown.
     stopping_below: Option<Offset>,
-    /// It has replayed everything below.
+    /// The broker has replayed all metadata below this offset.
     caught_up: Offset,
 }
 
-/// Why a broker does not count any more where it did.
+/// Why a broker is removed from leaderships and ISRs.
 #[derive(Clone, Copy, Debug)]
 enum Leave<'a> {
-    /// It is silent.
+    /// Its session expired, or it is fenced or unregistered without a shutdown.
     Silent,
-    /// It stops in good order.
+    /// It is in controlled shutdown.
     Stops,
-    /// A new process of it registers after a stop in good order.
+    /// It registers again after a clean shutdown.
     Returns(&'a Registration),
-    /// A new process of it registers after any other stop. What it was before, if it was registered, tells what it kept.
+    /// It registers again after an unclean shutdown. The previous registration, if any, determines which data survived.
     Crashed(Option<&'a BrokerImage>, &'a Registration),
 }
 
@@ -82,14 +81,14 @@ impl Controller {
         session.gone_at.map_or(silent, |gone| gone.min(silent))
     }
 
-    /// Those of brokers that are not fenced yet.
+    /// Sessions of unfenced brokers.
     fn live_sessions(&self) -> impl Iterator<Item = (NodeId, &Session)> {
         let live = |id: &NodeId| self.state.broker(*id).is_some_and(|broker| !broker.fenced);
         self.sessions.iter().filter(move |(id, _)| live(id)).map(|(id, session)| (*id, session))
     }
 
-    /// Those that end by silence. The controller's own broker lives as long as the controller does, once it has spoken; a
-    /// node that is alone has nobody to take over from it.
+    /// Sessions that can time out. The session of the controller's own broker does not, once that broker has made
+    /// contact or if the node is standalone and no other node could take over.
     fn mortal_sessions(&self) -> impl Iterator<Item = (NodeId, &Session)> {
         let alone = !self.settings.cluster.is_cluster();
         self.live_sessions().filter(move |(id, session)| *id != self.node || (!session.confirmed && !alone))
@@ -103,10 +102,10 @@ impl Controller {
         UNCLEAN_INTERVAL_MS
     }
 
-    /// Fences who is silent.
+    /// Fences brokers whose sessions have expired.
     pub(super) fn end_sessions(&mut self, now: Millis) {
         if self.session_deadline().is_some_and(|at| now.saturating_sub(at) > LATE_MS) {
-            // This process stood still, and perhaps the others with it: what they said is still to be read.
+            // This process was paused, possibly along with the others, so their heartbeats may still be unread.
             for session in self.sessions.values_mut() {
                 let gone_at = session.gone_at.map(|_| now.saturating_add(GONE_MS));
                 (session.heard, session.gone_at) = (now, gone_at);
@@ -118,8 +117,8 @@ impl Controller {
             self.mortal_sessions().filter(|(_, session)| silent(session)).map(|(id, session)| (id, *session)).collect();
         for (id, session) in ended {
             let why = match session.gone_at {
-                Some(gone) if gone <= now => "its connection broke and it made no other one".to_owned(),
-                _ => format!("it was silent for {} ms", now.saturating_sub(session.heard)),
+                Some(gone) if gone <= now => "it disconnected and did not reconnect".to_owned(),
+                _ => format!("no heartbeat for {} ms", now.saturating_sub(session.heard)),
             };
             self.note(Level::Warn, format!("broker {id} is fenced: {why}"));
             let records = self.fence(id, Leave::Silent);
@@ -127,17 +126,17 @@ impl Controller {
         }
     }
 
-    /// The broker's connection broke, or nobody listens where it was.
+    /// Records that the broker's connection was lost, or that connecting to it was refused.
     pub fn broker_gone(&mut self, now: Millis, id: NodeId, loss: Loss) {
         let Some(session) = self.sessions.get_mut(&id) else { return };
-        // Told again and again, it is gone all the same.
+        // Repeated reports do not extend the deadline.
         let gone_at = session.gone_at.get_or_insert(now.saturating_add(GONE_MS));
         if loss == Loss::Refused {
             *gone_at = now.min(*gone_at);
         }
     }
 
-    /// A batch is committed below `end`: from there on a broker can know of it.
+    /// Records the end offset of a committed batch: a broker that reaches `end` has seen `record`.
     pub(super) fn note_committed(&mut self, record: &Record, end: Offset) {
         let (id, epoch) = match record {
             Record::RegisterBroker(r) => (r.broker_id, r.broker_epoch),
@@ -204,7 +203,7 @@ impl Controller {
         let knows_itself = session.fenced_below.is_some_and(|below| session.caught_up >= below);
         let moved = self.directories_failed(id, &offline_dirs);
         if !moved.is_empty() {
-            // Whatever else it wants is decided on what comes of this: it asks again.
+            // Any other state change depends on these records, so it waits for the next heartbeat.
             return (
                 moved,
                 Reply::Heartbeat { caught_up: knows_itself, fenced: broker.fenced, should_shutdown: false },
@@ -268,20 +267,20 @@ impl Controller {
         records
     }
 
-    /// Whether every broker that serves has replayed everything below: it knows the new leaders.
+    /// Whether every active broker has replayed the metadata up to `below` and so knows the new leaders.
     fn all_know_below(&self, below: Option<Offset>) -> bool {
         let Some(below) = below else { return false };
         let serves = |id: NodeId| self.state.broker(id).is_some_and(BrokerImage::is_active);
         self.live_sessions().all(|(id, session)| !serves(id) || session.caught_up >= below)
     }
 
-    /// Whether a broker has said to this controller, lately, that it lives.
+    /// Whether the broker has recently sent a heartbeat to this controller.
     fn has_spoken(&self, id: NodeId) -> bool {
         let lives = |s: &Session| s.confirmed && s.gone_at.is_none() && self.expires(s) > self.now;
         self.sessions.get(&id).is_some_and(lives)
     }
 
-    /// Takes a broker out of what it leads and is in sync for.
+    /// Removes a broker from its leaderships and ISRs.
     fn leave(&mut self, id: NodeId, leave: Leave<'_>) -> Vec<Record> {
         let mut records = self.alone(id, leave);
         let crashed = matches!(leave, Leave::Crashed(..));
@@ -297,7 +296,8 @@ impl Controller {
                 Leave::Silent | Leave::Stops | Leave::Returns(_) => false,
             };
             change.lost = lost.then_some(id);
-            // All may have gone down at once: who has everything and is here first stays, should the others not come.
+            // All replicas may have crashed together. The first to return with all its data stays in the ISR, in case
+            // the others never return.
             let stays = crashed && !lost && !change.isr.iter().any(|other| here.contains(other));
             if lost || (change.isr != [id] && !stays) {
                 change.isr.retain(|member| *member != id);
@@ -307,8 +307,8 @@ impl Controller {
         records
     }
 
-    /// Partitions that nobody else holds. They stay where they are through a stop in good order; after any other one their
-    /// leader needs a new epoch. Nobody leads them while their log directory is not there.
+    /// Handles single-replica partitions. They keep their leader across a clean shutdown and need a new leader epoch
+    /// after an unclean one. They have no leader while their log directory is missing.
     fn alone(&self, id: NodeId, leave: Leave<'_>) -> Vec<Record> {
         let (crashed, registration) = match leave {
             Leave::Crashed(_, registration) => (true, registration),
@@ -329,8 +329,8 @@ impl Controller {
     }
 }
 
-/// Whether a broker that crashed still has everything that it acknowledged of a partition: it was on disk, and the disk is
-/// the same.
+/// Whether a crashed broker still has every record it acknowledged for a partition: the records were flushed, and the
+/// log directory is the same.
 fn kept(before: Option<&BrokerImage>, registration: &Registration, rules: &Rules, dir: Uuid) -> bool {
     let Some(before) = before else { return false };
     let is_there = |dir: &Uuid| registration.log_dirs.contains(dir);

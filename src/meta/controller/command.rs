@@ -1,4 +1,4 @@
-//! What the controller is asked, and what it answers.
+//! Controller commands and replies.
 
 use crate::error::ErrorCode;
 use crate::event::Loss;
@@ -7,332 +7,293 @@ use crate::meta::record::Record;
 use crate::types::{Epoch, NodeId, Offset, Partition, ProducerId, TopicId, Uuid};
 use std::collections::BTreeMap;
 
-/// A topic to make.
+/// A topic to create.
 #[derive(Clone, Debug, Default)]
 pub struct NewTopic {
-    /// Its name.
     pub name: String,
-    /// How many partitions; -1 for the broker's default.
+    /// Partition count, or -1 for the broker default.
     pub partitions: i32,
-    /// How many copies; -1 for the broker's default.
+    /// -1 for the broker default.
     pub replication_factor: i16,
-    /// Which brokers hold which partition, where the caller says so.
+    /// Manual replica assignment. Empty for automatic placement.
     pub assignments: Vec<(Partition, Vec<NodeId>)>,
-    /// Overrides.
+    /// Topic config overrides.
     pub configs: Vec<(String, Option<String>)>,
 }
 
 /// Partitions to add to a topic.
 #[derive(Clone, Debug, Default)]
 pub struct MorePartitions {
-    /// The topic.
     pub topic: String,
-    /// How many it shall have in all.
+    /// Total partition count after the change.
     pub total: i32,
-    /// Which brokers hold the new ones, where the caller says so.
+    /// Manual replica assignment for the new partitions.
     pub assignments: Option<Vec<Vec<NodeId>>>,
 }
 
-/// Overrides of one resource to set (`Some`) and to remove (`None`).
+/// Config overrides to set (`Some`) or delete (`None`) on one resource.
 #[derive(Clone, Debug)]
 pub struct ConfigChange {
-    /// What it is.
     pub resource: ResourceType,
-    /// Its name.
     pub name: String,
-    /// Names and values.
+    /// Config names and values.
     pub values: Vec<(String, Option<String>)>,
 }
 
-/// A broker's process that wants to belong to the cluster.
+/// A broker registration request.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Registration {
-    /// The broker.
     pub id: NodeId,
-    /// The process: another one at every start.
+    /// Identifies the broker process. It changes on every start.
     pub incarnation: Uuid,
     /// Name, host and port of each listener that clients and brokers may use.
     pub endpoints: Vec<(String, String, u16)>,
     /// `broker.rack`.
     pub rack: Option<String>,
-    /// The broker epoch under which this broker was stopped cleanly, everything on disk; -1 after any other stop, and
-    /// at the first start (KIP-966).
+    /// The broker epoch at the last clean shutdown, or -1 after an unclean shutdown and on the first start (KIP-966).
     pub previous_epoch: i64,
-    /// The ids of its log directories (KIP-858): a directory that is not among them any more is lost. Empty where they
-    /// are not known.
+    /// Log directory ids (KIP-858). A directory that is no longer listed counts as lost. Empty if unknown.
     pub log_dirs: Vec<Uuid>,
-    /// The features that it knows, with their lowest and highest levels (KIP-584).
+    /// Supported features with their minimum and maximum levels (KIP-584).
     pub features: Vec<(String, i16, i16)>,
 }
 
-/// A broker's sign of life.
+/// A broker heartbeat.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Heartbeat {
-    /// The broker.
     pub id: NodeId,
-    /// The epoch that it got when it registered.
+    /// The broker epoch assigned at registration.
     pub epoch: i64,
-    /// It has replayed all metadata below this, in the measure of
+    /// The broker has replayed all metadata below this offset, as counted by
     /// [`Controller::committed`](super::Controller::committed).
     pub caught_up: Offset,
-    /// It cannot serve yet, or not any more.
+    /// The broker is not ready to serve and asks to be fenced.
     pub want_fence: bool,
-    /// It wants to stop: its leaderships shall go elsewhere.
+    /// The broker requests a controlled shutdown, which moves its leaderships away.
     pub want_shutdown: bool,
-    /// Its log directories that went out of service since it registered (KIP-858).
+    /// Log directories that have gone offline since registration (KIP-858).
     pub offline_dirs: Vec<Uuid>,
-    /// Of its replicas that an unclean election may have to choose among.
+    /// Log ends of the broker's replicas that may be candidates in an unclean election.
     pub log_ends: LogEnds,
 }
 
-/// How far logs reach, by partition: the leader epoch of the last record, and the offset after it.
+/// Leader epoch of the last record and log end offset, by partition.
 pub type LogEnds = BTreeMap<(TopicId, Partition), (Epoch, Offset)>;
 
-/// Where on its broker a replica lies.
+/// Assignment of a replica to a log directory on its broker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Placing {
-    /// The topic.
     pub topic: TopicId,
-    /// The partition.
     pub partition: Partition,
     /// The log directory; see [`directory`](crate::meta::directory).
     pub directory: Uuid,
 }
 
-/// Another level of a feature (KIP-584).
+/// A change of a feature level (KIP-584).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FeatureUpdate {
-    /// Its name.
     pub name: String,
-    /// The new level; 0 is off.
+    /// The new level. 0 disables the feature.
     pub level: i16,
-    /// Which way the caller allows.
+    /// The upgrade type of the request.
     pub change: LevelChange,
 }
 
-/// Which way a level may go.
+/// Upgrade type of a feature update: upgrade (`Up`) or downgrade (`Down`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LevelChange {
-    /// Up.
     Up,
-    /// Down.
     Down,
-    /// A way that nobody knows.
+    /// An unrecognized upgrade type.
     Unknown,
 }
 
-/// What a leader proposes as the in-sync replicas of a partition (KIP-497).
+/// A proposed ISR for a partition (KIP-497).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct IsrChange {
-    /// The topic.
     pub topic: TopicId,
-    /// The partition.
     pub partition: Partition,
-    /// The leader epoch of who proposes.
+    /// The proposer's leader epoch.
     pub leader_epoch: Epoch,
-    /// The partition epoch that the proposal builds on.
+    /// The partition epoch that the proposal is based on.
     pub partition_epoch: Epoch,
-    /// The members and their broker epochs (KIP-903); -1 where the leader does not know it, which is not checked.
+    /// Members and their broker epochs (KIP-903). An epoch of -1 means unknown and is not checked.
     pub isr: Vec<(NodeId, i64)>,
-    /// Whether the leader still recovers from an unclean election (KIP-704).
+    /// Whether the leader is still recovering from an unclean election (KIP-704).
     pub recovering: bool,
 }
 
-/// A partition as the controller leaves it.
+/// Partition state after an AlterPartition request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PartitionState {
-    /// Who leads; -1 is nobody.
+    /// -1 if there is no leader.
     pub leader: NodeId,
-    /// The leader epoch.
     pub leader_epoch: Epoch,
-    /// The partition epoch.
     pub partition_epoch: Epoch,
-    /// The in-sync replicas.
     pub isr: Vec<NodeId>,
-    /// Whether the leader recovers from an unclean election.
+    /// Whether the leader is recovering from an unclean election.
     pub recovering: bool,
 }
 
-/// Which leader an election looks for.
+/// Leader election type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Election {
-    /// The first replica, where it is in sync (KIP-460).
+    /// Elect the first replica if it is in sync (KIP-460).
     Preferred,
-    /// Any living replica, where there is no leader: records may be lost (KIP-106).
+    /// Elect any live replica if there is no leader. Records may be lost (KIP-106).
     Unclean,
 }
 
-/// Where a partition shall live.
+/// A requested partition reassignment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Reassignment {
-    /// The topic.
     pub topic: String,
-    /// The partition.
     pub partition: Partition,
-    /// The brokers, the preferred leader first; `None` goes back to where it was (KIP-455).
+    /// Target replicas, preferred leader first. `None` cancels the reassignment in progress (KIP-455).
     pub replicas: Option<Vec<NodeId>>,
 }
 
-/// Whether a reassignment may change how many copies there are.
+/// Whether a reassignment may change the replication factor.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FactorChange {
-    /// It may.
     Allowed,
-    /// It may not.
     Forbidden,
 }
 
-/// A reassignment that is under way.
+/// A reassignment in progress.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Ongoing {
-    /// The topic.
     pub topic: String,
-    /// The partition.
     pub partition: Partition,
-    /// All replicas, those that come and those that go among them.
+    /// All replicas, including those being added and removed.
     pub replicas: Vec<NodeId>,
-    /// Those that come.
+    /// Replicas being added.
     pub adding: Vec<NodeId>,
-    /// Those that go.
+    /// Replicas being removed.
     pub removing: Vec<NodeId>,
 }
 
-/// Partitions by topic name; `None` stands for all.
+/// A selection of partitions by topic name and index. `None` selects all partitions.
 pub type Chosen = Option<Vec<(String, Partition)>>;
 
-/// What is decided for good: records to publish, and replies by their commands' tokens.
+/// A committed batch: records to publish, and replies keyed by command token.
 pub type Committed = (Vec<Record>, Vec<(u64, Reply)>);
 
-/// Something the controller is asked to do.
+/// A request to the controller.
 #[derive(Clone, Debug)]
 pub enum Command {
-    /// Make topics.
+    /// Create topics.
     CreateTopics {
-        /// Which.
         topics: Vec<NewTopic>,
-        /// Decide and answer, but change nothing.
+        /// Validate only.
         dry_run: DryRun,
     },
     /// Delete topics by id.
     DeleteTopics(Vec<TopicId>),
     /// Add partitions.
     CreatePartitions {
-        /// Which.
         topics: Vec<MorePartitions>,
-        /// Decide and answer, but change nothing.
+        /// Validate only.
         dry_run: DryRun,
     },
-    /// Set (`Some`) and remove (`None`) overrides; checked by the caller.
+    /// Set (`Some`) and delete (`None`) config overrides. The caller validates them.
     SetConfigs(Vec<ConfigChange>),
-    /// A block of producer ids.
+    /// Allocate a block of producer ids.
     AllocateProducerIds {
-        /// Who wants it.
+        /// The requesting broker.
         broker: NodeId,
-        /// Its broker epoch; -1 is not checked: the node's own, before it is registered.
+        /// Its broker epoch. -1 skips the check and is used by the local broker before it has registered.
         epoch: i64,
     },
-    /// New leader epochs for these partitions under the leaders that they have: after a stop that was not clean.
+    /// Bump the leader epoch of these partitions without changing their leaders. Used after an unclean shutdown.
     BumpLeaderEpochs(Vec<(TopicId, Partition)>),
-    /// A broker comes.
+    /// Register a broker.
     RegisterBroker(Registration),
-    /// A broker lives.
+    /// A broker heartbeat.
     Heartbeat(Heartbeat),
-    /// In-sync replicas change.
+    /// Change ISRs.
     AlterPartition {
-        /// The leader that proposes it.
+        /// The proposing broker.
         broker: NodeId,
-        /// Its broker epoch.
         epoch: i64,
-        /// The partitions.
         parts: Vec<IsrChange>,
     },
-    /// Replicas lie in these log directories of their broker (KIP-858).
+    /// Assign replicas to log directories of their broker (KIP-858).
     AssignDirectories {
-        /// The broker.
         broker: NodeId,
-        /// Its broker epoch.
         epoch: i64,
-        /// The replicas.
         replicas: Vec<Placing>,
     },
     /// Elect leaders.
     ElectLeaders {
-        /// Of which kind.
         election: Election,
-        /// For which partitions. With all, those that need no election are not named in the reply.
+        /// If all partitions are selected, the reply omits those that need no election.
         partitions: Chosen,
     },
-    /// Move partitions, or stop moving them.
+    /// Start or cancel reassignments.
     Reassign {
-        /// Which, and where to.
         partitions: Vec<Reassignment>,
-        /// Whether the number of copies may change.
+        /// Whether the replication factor may change.
         factor_change: FactorChange,
     },
-    /// Give features other levels: all of them, or none.
+    /// Update feature levels atomically.
     UpdateFeatures {
-        /// Which.
         updates: Vec<FeatureUpdate>,
-        /// Decide and answer, but change nothing.
+        /// Validate only.
         dry_run: DryRun,
     },
-    /// Which partitions move.
+    /// List reassignments in progress.
     ListReassignments(Chosen),
-    /// A broker will not come back.
+    /// Permanently remove a broker's registration.
     UnregisterBroker(NodeId),
-    /// A broker's connection to the controller broke: if it makes no other one soon, it counts as gone. Where nobody listens
-    /// any more, it does at once.
+    /// A broker's connection to the controller was lost. The broker is fenced unless it reconnects soon, or immediately
+    /// if its port refuses connections.
     BrokerGone(NodeId, Loss),
 }
 
-/// Whether a command only says what it would do.
+/// Whether a command only validates and changes nothing (`validate_only`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DryRun {
-    /// It only says.
     Yes,
-    /// It does.
     No,
 }
 
-/// Why the controller refuses one item of a command.
+/// The error for one item of a command.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Refusal {
-    /// The code for the client.
+    /// The error code returned to the client.
     pub code: ErrorCode,
-    /// What is wrong, in a sentence.
+    /// The error message returned to the client.
     pub message: String,
 }
 
 impl Refusal {
-    /// A refusal.
     pub fn new(code: ErrorCode, message: impl Into<String>) -> Self {
         Refusal { code, message: message.into() }
     }
 
-    /// Why a command has no reply of its kind: it was refused as a whole, or the metadata log is out of service.
+    /// The error for a command without its usual reply: the whole command was rejected, or the metadata log is offline.
     pub fn of(reply: Option<Reply>) -> Refusal {
         match reply {
             Some(Reply::Refused(refusal)) => refusal,
-            _ => Refusal::new(ErrorCode::KafkaStorageError, "the metadata log is out of service"),
+            _ => Refusal::new(ErrorCode::KafkaStorageError, "the metadata log is offline"),
         }
     }
 }
 
-/// What became of a created topic.
+/// A newly created topic.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Created {
-    /// Its identity.
     pub id: TopicId,
-    /// Its partitions.
+    /// Partition count.
     pub partitions: i32,
-    /// Its copies.
     pub replication_factor: i16,
 }
 
-/// Topic, partition, and what became of it.
+/// Topic, partition and result.
 pub type PartitionResult = (String, Partition, Result<(), Refusal>);
 
-/// The controller's answer, item by item.
+/// The controller's reply, with a result for each item.
 #[derive(Clone, Debug)]
 pub enum Reply {
     /// For `CreateTopics`: name and result.
@@ -341,20 +302,20 @@ pub enum Reply {
     Deleted(Vec<(TopicId, Result<String, Refusal>)>),
     /// For `CreatePartitions`: name and result.
     Partitions(Vec<(String, Result<(), Refusal>)>),
-    /// For `AllocateProducerIds`: the block's first id; it has [`PRODUCER_ID_BLOCK`](super::PRODUCER_ID_BLOCK).
+    /// For `AllocateProducerIds`: the first id of a block of [`PRODUCER_ID_BLOCK`](super::PRODUCER_ID_BLOCK) ids.
     ProducerIds(ProducerId),
     /// For `RegisterBroker`.
     Registered {
-        /// The broker epoch; it grows over the cluster's life.
+        /// The broker epoch. It increases over the lifetime of the cluster.
         epoch: i64,
     },
     /// For `Heartbeat`.
     Heartbeat {
         /// Whether the broker has replayed its own registration.
         caught_up: bool,
-        /// Whether it is fenced: it leads nothing and joins no in-sync replicas.
+        /// Whether the broker is fenced: it cannot lead or join an ISR.
         fenced: bool,
-        /// It leads nothing that another one could lead: it may stop.
+        /// The broker may shut down: it leads no partition that another broker could lead.
         should_shutdown: bool,
     },
     /// For `AlterPartition`: a result for each proposal, in order.
@@ -365,12 +326,12 @@ pub enum Reply {
     Elected(Vec<PartitionResult>),
     /// For `Reassign`.
     Reassigned(Vec<PartitionResult>),
-    /// For `UpdateFeatures`: name and result. Where one is refused, nothing is changed.
+    /// For `UpdateFeatures`: name and result. If any update is rejected, nothing is changed.
     Features(Vec<(String, Result<(), Refusal>)>),
     /// For `ListReassignments`.
     Reassignments(Vec<Ongoing>),
-    /// For any: nothing of the command is done.
+    /// For any command: the whole command was rejected.
     Refused(Refusal),
-    /// For the others.
+    /// For all other commands.
     Done,
 }

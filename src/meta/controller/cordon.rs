@@ -9,7 +9,7 @@ use crate::meta::image::{BrokerImage, Image, ResourceType};
 
 const PREFIX: &str = "kq.log.dir:";
 
-/// The features by which a broker registers its log directories.
+/// The features that a broker uses to register its log directories.
 pub(crate) fn log_dir_features(file: &BrokerSettings) -> impl Iterator<Item = (String, i16, i16)> {
     file.log_dirs.iter().map(|dir| {
         let level = i16::from(file.is_cordoned(dir));

@@ -1,8 +1,8 @@
-//! Log directories of brokers (KIP-858): which replica lies in which, and what becomes of those in one that fails.
+//! Broker log directories (KIP-858): replica-to-directory assignment and directory failures.
 //!
-//! A replica whose directory is out of service leads nothing and is in sync nowhere, but that the last one in sync stays
-//! so: its records may come back with the directory. One that is found in another directory than the one that was lost
-//! has begun anew: it is not taken for what it was.
+//! A replica in an offline directory cannot lead and leaves the ISR, unless it is the last ISR member, because its
+//! records may come back with the directory. A replica that reappears in a different directory than the lost one is
+//! treated as new and empty.
 
 use super::Controller;
 use super::command::{Placing, Reply};
@@ -17,7 +17,7 @@ use crate::meta::record::Record;
 use crate::types::{NodeId, Uuid};
 
 impl Controller {
-    /// Whether a broker's directory is in service, as far as is known.
+    /// Whether a broker's log directory is online, as far as the controller knows.
     pub(super) fn is_in_service(&self, id: NodeId, directory: Uuid) -> bool {
         self.state.broker(id).is_none_or(|broker| is_online(directory, &broker.log_dirs))
     }
@@ -27,7 +27,7 @@ impl Controller {
         self.is_active_broker(id) && self.is_in_service(id, directory)
     }
 
-    /// Where a new replica on a broker will lie, where there is no choice.
+    /// The directory of a new replica if the broker has only one, and `UNASSIGNED` otherwise.
     pub(super) fn only_directory(&self, id: NodeId) -> Uuid {
         match self.state.broker(id).map(|broker| broker.log_dirs.as_slice()) {
             Some([only]) => *only,
@@ -35,8 +35,8 @@ impl Controller {
         }
     }
 
-    /// A broker says which of its directories are out of service. Nothing comes of those that are known for it, nor where
-    /// none is left: such a broker stops.
+    /// Handles the offline directories reported by a broker. Ignores directories already known to be offline. Does
+    /// nothing if no directory is left, because such a broker shuts down.
     pub(super) fn directories_failed(&mut self, id: NodeId, offline: &[Uuid]) -> Vec<Record> {
         let Some(BrokerImage { epoch, log_dirs, .. }) = self.state.broker(id) else { return Vec::new() };
         let (gone, left): (Vec<Uuid>, Vec<Uuid>) = log_dirs.iter().partition(|dir| offline.contains(dir));
@@ -51,7 +51,7 @@ impl Controller {
         let (count, moved) = (gone.len(), records.len() - 1);
         self.note(
             Level::Warn,
-            format!("broker {id} lost log directories: {count}; replicas that are out of service there: {moved}"),
+            format!("broker {id} reported log directory failures (directories: {count}, offline replicas: {moved})"),
         );
         records
     }
@@ -86,7 +86,8 @@ impl Controller {
             && known.leader == NO_LEADER
             && known.replicas.iter().any(|other| *other != id && may_have_more(*other))
         {
-            // It is empty: nobody may take it for a leader, and the others' records away, before one of them leads.
+            // The replica is empty. If it were elected before another replica leads, the others would truncate their
+            // logs.
             return Err(ErrorCode::LeaderNotAvailable);
         }
         let rules = self.rules(&name);
@@ -96,7 +97,7 @@ impl Controller {
         }
         change.places = vec![(id, placing.directory)];
         match (self.is_in_service(id, before), self.is_in_service(id, placing.directory)) {
-            // A damaged copy that was chosen to lead as it is.
+            // A damaged replica that an unclean election made the leader.
             (false, true) if known.leader == id => {}
             (false, true) => {
                 change.lost = Some(id);
@@ -110,7 +111,7 @@ impl Controller {
     }
 }
 
-/// The last one in sync stays so.
+/// Removes `id` from the ISR unless it is the last member.
 fn leave_isr(change: &mut Change<'_>, id: NodeId) {
     if change.isr != [id] {
         change.isr.retain(|member| *member != id);

@@ -1,12 +1,12 @@
-//! One change of one partition, as Kafka's `PartitionChangeBuilder` makes it: a reassignment that is complete ends, who
-//! left too few in sync stays eligible (KIP-966), a leader is elected, and a record says what is different.
+//! Builds a change to one partition, like Kafka's `PartitionChangeBuilder`: completes a finished reassignment, updates
+//! the eligible leader replicas (ELR, KIP-966), elects a leader, and records the differences.
 //!
-//! Who may lead: an in-sync replica that lives; if none does, an eligible one that lives; if there is none of either
-//! kind at all, who led last; and where the topic allows it, the living replica that has most. The last two may lack
-//! acknowledged records: the partition is then marked as recovering, and the operator is told.
+//! Leader candidates, in order: a live ISR member; a live ELR member; the last known leader, if the ISR and ELR are
+//! both empty; and, if the topic allows unclean election, the live replica with the longest log. The last two may lack
+//! acknowledged records, so the partition is marked as recovering and an error is logged.
 //!
-//! Other than in Kafka the last in-sync replica stays in the set when its broker is fenced. It means the same: it and the
-//! eligible ones have every acknowledged record, and whichever lives first may lead.
+//! Unlike in Kafka, the last ISR member stays in the ISR when its broker is fenced. The effect is the same: it and the
+//! ELR members have every acknowledged record, and the first of them to return may lead.
 
 use super::Controller;
 use super::command::{Chosen, Election, PartitionResult, Refusal, Reply};
@@ -19,30 +19,30 @@ use crate::meta::{LEADER_UNCHANGED, NO_LEADER, directory};
 use crate::types::{NodeId, Partition, TopicId, Uuid};
 use std::collections::BTreeSet;
 
-/// Which replica a change would like to lead.
+/// How a change chooses the leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum How {
-    /// Who leads, or else the first that may.
+    /// The current leader, or else the first eligible replica.
     Stay,
-    /// The first replica, or else as `Stay`.
+    /// The preferred replica, or else like `KeepLeader`.
     Preferred,
-    /// As `Stay`; if nobody may, any that lives, but none that is only about to get a copy.
+    /// Like `KeepLeader`, falling back to any live replica that is not being added by a reassignment.
     Unclean,
-    /// As `Unclean`; if there is none either, any at all.
+    /// Like `Unclean`, falling back to replicas that are being added.
     Whoever,
 }
 
-/// How a leader was found.
+/// The outcome of an election.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Found {
     InSync(NodeId),
     Eligible(NodeId),
-    /// It may lack acknowledged records.
+    /// The replica may lack acknowledged records.
     Unclean(NodeId),
     Nobody,
 }
 
-/// What a partition shall become.
+/// The target state of a partition.
 #[derive(Debug)]
 pub(super) struct Change<'a> {
     topic: TopicId,
@@ -55,16 +55,16 @@ pub(super) struct Change<'a> {
     pub adding: Vec<NodeId>,
     pub removing: Vec<NodeId>,
     pub recovering: bool,
-    /// Whose data cannot be relied on: it came back after a stop that was not clean.
+    /// A broker whose data cannot be trusted because it restarted after an unclean shutdown.
     pub lost: Option<NodeId>,
-    /// Log directories that the image does not know yet.
+    /// Log directory assignments that are not in the image yet.
     pub places: Vec<(NodeId, Uuid)>,
     elr: Vec<NodeId>,
     last_known: Vec<NodeId>,
 }
 
 impl<'a> Change<'a> {
-    /// No change yet.
+    /// Starts from the current state of the partition.
     pub fn of(topic: TopicId, index: Partition, was: &'a PartitionImage, rules: &'a Rules) -> Change<'a> {
         Change {
             topic,
@@ -93,8 +93,8 @@ impl<'a> Change<'a> {
         })
     }
 
-    /// The record, where something changes; and whether its leader may lack acknowledged records. `may_lead` is asked of a
-    /// broker and the log directory of its replica.
+    /// Returns the record and whether the election was unclean, or `None` if nothing changes. `may_lead` takes a broker
+    /// and the log directory of its replica.
     pub fn build(mut self, may_lead: &dyn Fn(NodeId, Uuid) -> bool) -> Option<(PartitionChangeRecord, Cleanness)> {
         self.complete_reassignment();
         self.keep_eligible();
@@ -109,7 +109,7 @@ impl<'a> Change<'a> {
             leader = elected;
             match found {
                 Found::Eligible(id) => {
-                    // What the others have beyond the acknowledged is not known to the new leader.
+                    // The new leader may lack unacknowledged records that the other replicas have.
                     let others = self.isr.iter().filter(|other| !self.elr.contains(other)).copied().collect::<Vec<_>>();
                     self.elr.extend(others);
                     self.elr.retain(|other| *other != id);
@@ -121,7 +121,7 @@ impl<'a> Change<'a> {
                     self.last_known.clear();
                     self.recovering = true;
                     cleanness = Cleanness::Unclean;
-                    // What a reassignment waited for may never come.
+                    // The replicas that a reassignment was waiting for may never catch up.
                     self.complete_reassignment();
                 }
                 Found::InSync(_) | Found::Nobody => {}
@@ -131,7 +131,7 @@ impl<'a> Change<'a> {
             }
         }
         if leader == LEADER_UNCHANGED && self.was.leader != NO_LEADER && self.drops_a_replica() {
-            // Whoever is not a replica any more must not go on as one of this epoch.
+            // Bump the leader epoch so that a removed replica cannot keep acting in the current one.
             leader = self.was.leader;
         }
         let was = self.was;
@@ -160,8 +160,8 @@ impl<'a> Change<'a> {
         (record != nothing).then_some((record, cleanness))
     }
 
-    /// A reassignment ends when everybody who comes is in sync and somebody stays (KIP-455); and not while those who stay
-    /// are fewer than have to have what is acknowledged.
+    /// Completes a reassignment once all adding replicas are in sync and at least one ISR member remains (KIP-455),
+    /// unless acknowledged records would be left on too few replicas.
     fn complete_reassignment(&mut self) {
         if self.adding.is_empty() && self.removing.is_empty() {
             return;
@@ -180,8 +180,8 @@ impl<'a> Change<'a> {
         self.removing.clear();
     }
 
-    /// Whether acknowledged records would be on fewer brokers than they were promised, if only these replicas stayed. Who
-    /// is in sync has them all, and so has who is eligible, down or not.
+    /// Whether keeping only `replicas` would leave acknowledged records on fewer brokers than were guaranteed. ISR and
+    /// ELR members have all acknowledged records, even while they are down.
     pub fn leaves_too_few(&self, replicas: &[NodeId]) -> bool {
         let mut whole: Vec<NodeId> = self.was.isr.iter().chain(&self.was.elr).chain(&self.isr).copied().collect();
         whole.retain(|id| Some(*id) != self.lost);
@@ -191,8 +191,8 @@ impl<'a> Change<'a> {
         stay < whole.len().min(self.rules.enough_under(self.was.leader)).min(replicas.len())
     }
 
-    /// Who leaves the in-sync replicas while they are too few has every acknowledged record: nothing more is acknowledged
-    /// until they are enough again (KIP-966).
+    /// Updates the ELR. A replica that leaves the ISR while the ISR is below the minimum has every acknowledged record,
+    /// because nothing more is acknowledged until the ISR recovers (KIP-966).
     fn keep_eligible(&mut self) {
         let gone = |id: &NodeId| self.isr.contains(id) || Some(*id) == self.lost || !self.replicas.contains(id);
         let mut elr: Vec<NodeId> = Vec::new();
@@ -206,14 +206,14 @@ impl<'a> Change<'a> {
             let last = if self.was.leader != NO_LEADER { Some(self.was.leader) } else { self.was.isr.first().copied() };
             self.last_known = last.into_iter().collect();
         }
-        // Where nobody leads nothing is acknowledged.
+        // Without a leader nothing is acknowledged, so the ELR stays valid.
         if self.was.leader != NO_LEADER {
             self.forget_eligible_if_enough(self.was.leader);
         }
     }
 
     fn forget_eligible_if_enough(&mut self, leader: NodeId) {
-        // As the leader counts: `PartitionImage::enough_in_sync`.
+        // Must match the leader's calculation in `PartitionImage::effective_min_isr`.
         if self.isr.len() >= self.rules.enough_under(leader).min(self.replicas.len() - self.adding.len()) {
             self.elr.clear();
             self.last_known.clear();
@@ -223,7 +223,7 @@ impl<'a> Change<'a> {
     fn elect(&self, may_lead: &dyn Fn(NodeId, Uuid) -> bool) -> Found {
         let may_lead = |id: NodeId| may_lead(id, self.directory(id));
         let in_sync = |id: NodeId| self.isr.contains(&id) && self.replicas.contains(&id) && may_lead(id);
-        // A replica that goes leads only where nobody else can.
+        // A replica that is being removed leads only if no other replica can.
         let first = |wanted: &dyn Fn(NodeId) -> bool| {
             let stays = self.replicas.iter().copied().find(|id| !self.removing.contains(id) && wanted(*id));
             stays.or_else(|| self.replicas.iter().copied().find(|id| wanted(*id)))
@@ -266,14 +266,12 @@ impl<'a> Change<'a> {
 /// Whether a leader has every acknowledged record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Cleanness {
-    /// It has.
     Clean,
-    /// It may lack some.
     Unclean,
 }
 
 impl Controller {
-    /// The record of a change; loud where acknowledged records may be lost by it.
+    /// Returns the record of a change, and logs an error if the election was unclean.
     pub(super) fn build(
         &mut self,
         topic: &str,
@@ -282,8 +280,8 @@ impl Controller {
         let (record, cleanness) = change?;
         if cleanness == Cleanness::Unclean {
             let message = format!(
-                "unclean election: broker {} leads {topic}-{} though it may lack acknowledged records; those that it lacks \
-                 are lost",
+                "unclean election: broker {} is the new leader of {topic}-{}; any acknowledged records that it does \
+                 not have are lost",
                 record.leader, record.partition_id
             );
             self.note(Level::Error, message);
@@ -333,7 +331,8 @@ impl Controller {
         };
         let mut built = change.build(&|id, directory| self.may_serve(id, directory));
         if built.is_none() && election == Election::Unclean {
-            // A damaged copy counts as lost while another one may have what it lacks. Now somebody says that none has.
+            // A damaged replica counts as lost while another replica may have the missing records. An explicit unclean
+            // election overrides this.
             let is_damaged = |id: NodeId| partition.directory(id) == directory::LOST && !partition.adding.contains(&id);
             let is_there = |id: &NodeId| self.is_active_broker(*id) && is_damaged(*id);
             built = partition.replicas.iter().copied().find(is_there).and_then(|damaged| {
@@ -361,19 +360,19 @@ impl Controller {
         }
     }
 
-    /// Leadership back to the first replicas (`auto.leader.rebalance.enable`).
+    /// Moves leadership back to the preferred replicas (`auto.leader.rebalance.enable`).
     pub(super) fn elect_preferred_everywhere(&mut self) -> Vec<Record> {
         let away = |_: &TopicImage, p: &PartitionImage| p.leader != NO_LEADER && p.replicas.first() != Some(&p.leader);
         self.change_where(&away, |change, _| change.how = How::Preferred, None)
     }
 
-    /// Leaders for partitions without one, where the topic takes an unclean one.
+    /// Elects leaders for leaderless partitions whose topics allow unclean election.
     pub(super) fn elect_where_unclean_is_allowed(&mut self) -> Vec<Record> {
         self.change_where(&|_, p| p.leader == NO_LEADER, |_, _| {}, None)
     }
 
-    /// The records of the same change to all partitions that `wanted` picks. `also` counts as living, and where the topic
-    /// allows it, an unclean leader will do.
+    /// Applies `alter` to all partitions selected by `wanted` and returns the records. Broker `also` is treated as
+    /// active. Elections may be unclean if the topic allows it.
     pub(super) fn change_where(
         &mut self,
         wanted: &dyn Fn(&TopicImage, &PartitionImage) -> bool,
@@ -383,7 +382,7 @@ impl Controller {
         self.change_without(wanted, alter, also, None)
     }
 
-    /// The same; `without` counts as gone.
+    /// Like `change_where`, but broker `without` cannot be elected.
     pub(super) fn change_without(
         &mut self,
         wanted: &dyn Fn(&TopicImage, &PartitionImage) -> bool,

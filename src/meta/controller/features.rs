@@ -1,4 +1,4 @@
-//! Levels of features (KIP-584): all of a request's change, or none.
+//! Feature level updates (KIP-584). A request is applied atomically.
 
 use super::Controller;
 use super::command::{DryRun, FeatureUpdate, LevelChange, Refusal, Reply};

@@ -1,11 +1,11 @@
-//! The controller: takes commands, decides records, and publishes them once they are committed.
+//! The controller: turns commands into metadata records and publishes them once they are committed.
 //!
-//! `decide` is pure but for seeds and sessions, which no record rests on; only [`Image::replay`] changes the state that it
-//! decides on. The state runs ahead of what is committed by the batch in flight: nothing of it is seen outside before
-//! [`Controller::committed`] hands it out, and a reply waits for its records.
+//! `decide` is pure except for seeds and sessions, which replay does not depend on. Only [`Image::replay`] changes the
+//! state that decisions are based on. That state includes uncommitted records, so nothing in it is exposed before
+//! [`Controller::committed`] returns it, and each reply waits for its records.
 //!
-//! Only the active controller decides: the leader of the quorum, from [`Controller::activate`] on. What it knows beside
-//! the records (who was heard when) begins anew with every activation.
+//! Only the active controller makes decisions. This is the quorum leader, after [`Controller::activate`]. In-memory
+//! state, such as heartbeat times, is reset on every activation.
 
 mod alter;
 mod brokers;
@@ -42,38 +42,38 @@ use brokers::Session;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Producer ids are handed to a broker in blocks of so many.
+/// Number of producer ids in a block allocated to a broker.
 pub const PRODUCER_ID_BLOCK: i64 = 1000;
-/// More than were given out by records that are lost.
+/// Number of producer ids to skip after metadata loss. It exceeds what the lost records can have allocated.
 const LOST_PRODUCER_IDS: i64 = 1 << 32;
 
-/// The controller.
+/// The controller state machine.
 #[derive(Debug)]
 pub struct Controller {
     node: NodeId,
     settings: Arc<BrokerSettings>,
     state: Image,
-    /// Records and replies decided, not yet handed to the log.
+    /// Records and replies that have not been proposed to the log yet.
     open: Vec<Record>,
     open_replies: Vec<(u64, Reply)>,
     /// The batch in flight.
     flight: Option<Flight>,
-    /// Makes topic ids.
+    /// Seed for topic ids.
     seed: [u64; 2],
-    /// Breaks ties between brokers where a partition is placed.
+    /// Seed for breaking ties in replica placement.
     place_seed: u64,
     active: bool,
     /// The time of the last command or tick.
     now: Millis,
-    /// What is known of brokers' lives, and is no record.
+    /// In-memory heartbeat state of each broker.
     sessions: BTreeMap<NodeId, Session>,
-    /// What each broker's last heartbeat said of its logs.
+    /// The log ends from each broker's last heartbeat.
     log_ends: Arc<BTreeMap<NodeId, LogEnds>>,
-    /// Leaders elected here that may lack acknowledged records.
+    /// Number of unclean elections performed by this controller.
     pub unclean_elections: u64,
-    /// When preferred leaders are looked after.
+    /// Time of the next preferred leader election.
     balance_at: Option<Millis>,
-    /// When partitions without leader are looked after, where an unclean leader will do.
+    /// Time of the next unclean election attempt for leaderless partitions that allow it.
     unclean_at: Option<Millis>,
     notes: Vec<(Level, String)>,
 }
@@ -85,7 +85,7 @@ struct Flight {
 }
 
 impl Controller {
-    /// A controller that knows nothing yet; `seed` makes its topic ids.
+    /// Creates an inactive controller with empty state. `seed` is used to generate topic ids.
     pub fn new(node: NodeId, settings: Arc<BrokerSettings>, seed: [u64; 2]) -> Self {
         Controller {
             node,
@@ -107,19 +107,19 @@ impl Controller {
         }
     }
 
-    /// New broker settings: defaults of topics to come.
+    /// Updates the broker settings, which supply the topic defaults.
     pub fn set_settings(&mut self, settings: Arc<BrokerSettings>) {
         if settings.topic.unclean_leader_election_enable && !self.settings.topic.unclean_leader_election_enable {
-            // Whoever allows it waits for it.
+            // Unclean election was just enabled, so run it immediately.
             self.unclean_at = self.unclean_at.map(|_| 0);
         }
         self.settings = settings;
     }
 
-    /// This node decides from here on, from what is committed below `end`. Every broker gets a whole session timeout to
-    /// find its new controller.
+    /// Makes this node the active controller, starting from the state committed below `end`. Every broker gets a full
+    /// session timeout to find the new controller.
     pub fn activate(&mut self, now: Millis, state: Image, end: Offset) {
-        assert!(self.flight.is_none() && self.open.is_empty(), "commands are abandoned first");
+        assert!(self.flight.is_none() && self.open.is_empty(), "pending commands must be abandoned before activation");
         self.state = state;
         self.active = true;
         self.begin_sessions(now, end);
@@ -129,14 +129,14 @@ impl Controller {
         self.unclean_at = Some(now);
     }
 
-    /// The records of ids that producers have may be lost: the next ones are far beyond them. A producer that gets an
-    /// id which a topic remembers is taken for another one that repeats itself.
+    /// Skips far ahead in the producer id space because allocation records may have been lost. If an id were reused,
+    /// partitions would treat the new producer's batches as duplicates.
     pub fn skip_producer_ids(&mut self, node: NodeId) {
         let next = self.state.next_producer_id().saturating_add(LOST_PRODUCER_IDS);
         self.apply(vec![Record::producer_ids(node, next)]);
     }
 
-    /// Another node decides from here on, or nobody. Returns the tokens of the commands that get no reply.
+    /// Stops being the active controller. Returns the tokens of the commands that will get no reply.
     pub fn deactivate(&mut self) -> Vec<u64> {
         self.active = false;
         self.sessions.clear();
@@ -145,17 +145,17 @@ impl Controller {
         self.abandon()
     }
 
-    /// Everything that is decided here, also what is not committed yet: nothing of it may be told before it is.
+    /// The current state, including uncommitted records. It must not be exposed before it is committed.
     pub fn state(&self) -> &Image {
         &self.state
     }
 
-    /// Whether this node decides.
+    /// Whether this node is the active controller.
     pub fn is_active(&self) -> bool {
         self.active
     }
 
-    /// Decides a command; its reply comes out of [`Controller::committed`] under `token` when its records are durable.
+    /// Processes a command. [`Controller::committed`] returns its reply under `token` once its records are durable.
     pub fn submit(&mut self, now: Millis, token: u64, command: Command) {
         self.now = now;
         let (records, reply) = self.decide(now, command);
@@ -163,7 +163,7 @@ impl Controller {
         self.open_replies.push((token, reply));
     }
 
-    /// What time alone brings: sessions that end, leaders that can be put right.
+    /// Expires sessions and runs periodic leader elections.
     pub fn tick(&mut self, now: Millis) {
         if !self.active {
             return;
@@ -191,8 +191,8 @@ impl Controller {
         [self.session_deadline(), self.balance_at, self.unclean_at].into_iter().flatten().min()
     }
 
-    /// The next batch to propose, when none is in flight. Replies without records come with the batch before them, or at
-    /// once through [`Controller::committed`].
+    /// Returns the next batch to propose, unless one is in flight. A batch may hold only replies, in which case
+    /// [`Controller::committed`] can be called immediately.
     pub fn take_batch(&mut self) -> Option<&[Record]> {
         if self.flight.is_some() || (self.open.is_empty() && self.open_replies.is_empty()) {
             return None;
@@ -202,7 +202,7 @@ impl Controller {
         Some(&self.flight.insert(flight).records)
     }
 
-    /// The batch in flight is decided for good. Whoever has replayed everything below `end` knows it.
+    /// Marks the batch in flight as committed. A broker that has replayed the log up to `end` has seen it.
     pub fn committed(&mut self, end: Offset) -> Option<Committed> {
         let flight = self.flight.take()?;
         for record in &flight.records {
@@ -211,14 +211,14 @@ impl Controller {
         Some((flight.records, flight.replies))
     }
 
-    /// Forgets what is not committed; returns the tokens of the commands that get no reply.
+    /// Discards uncommitted records. Returns the tokens of the commands that will get no reply.
     pub fn abandon(&mut self) -> Vec<u64> {
         self.open.clear();
         let flight = self.flight.take().map(|flight| flight.replies).unwrap_or_default();
         flight.into_iter().chain(self.open_replies.drain(..)).map(|(token, _)| token).collect()
     }
 
-    /// What the operator should read, since the last call.
+    /// Takes the log messages produced since the last call.
     pub fn take_notes(&mut self) -> Vec<(Level, String)> {
         std::mem::take(&mut self.notes)
     }
@@ -281,7 +281,8 @@ impl Controller {
         for ConfigChange { resource, name, values } in changes {
             for (key, value) in values {
                 match key.as_str() {
-                    // Who is eligible was decided under the old number (KIP-966): with a lower one, fewer may go on without them.
+                    // The ELR was computed under the old value (KIP-966). With a lower one, a smaller ISR can
+                    // acknowledge records that ELR members lack.
                     "min.insync.replicas" => {
                         let topic = if resource == ResourceType::Topic { name.as_str() } else { "" };
                         let wanted = value.as_deref().and_then(|value| value.trim().parse::<usize>().ok());
@@ -297,7 +298,7 @@ impl Controller {
         (records, Reply::Done)
     }
 
-    /// Whether a topic (or any, under the empty name) has partitions with eligible leader replicas.
+    /// Whether a topic (any topic, if the name is empty) has partitions with eligible leader replicas.
     fn has_elr(&self, topic: &str) -> bool {
         let mut topics = self.state.topics().filter(|known| topic.is_empty() || known.name == topic);
         topics.any(|topic| topic.partitions.iter().any(|p| !p.elr.is_empty() || !p.last_known_elr.is_empty()))
@@ -311,8 +312,8 @@ impl Controller {
         self.state.topics().flat_map(of).collect()
     }
 
-    /// Whether a broker may lead and be in sync. A node without any registered broker is its own only one: so it is until
-    /// the node registers itself like every other.
+    /// Whether a broker may lead and be in sync. While no broker is registered, the local node counts as the only
+    /// broker.
     fn is_active_broker(&self, id: NodeId) -> bool {
         match self.state.broker(id) {
             Some(broker) => broker.is_active(),

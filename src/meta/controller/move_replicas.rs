@@ -1,5 +1,5 @@
-//! Reassignment (KIP-455): replicas that come are added, and catch up; once all of them are in sync, those that go are
-//! dropped. Until then it can be called off, which brings back what was there before.
+//! Reassignment (KIP-455): new replicas are added and catch up, and the old ones are removed once all new ones are in
+//! sync. Until then a reassignment can be cancelled, which restores the original replicas.
 
 use super::Controller;
 use super::command::{Chosen, FactorChange, Ongoing, PartitionResult, Reassignment, Refusal, Reply};
@@ -26,7 +26,7 @@ impl Controller {
             let result = if seen.insert((topic.clone(), partition)) {
                 self.reassign_one(wanted, factor_change, &mut room).map(|record| records.extend(record))
             } else {
-                let message = format!("Partition {topic}-{partition} is named twice in this request.");
+                let message = format!("Partition {topic}-{partition} appears more than once in this request.");
                 Err(Refusal::new(ErrorCode::InvalidRequest, message))
             };
             results.push((topic, partition, result));
@@ -70,7 +70,8 @@ impl Controller {
                 target
             }
         };
-        // What was to come and is not wanted any more goes at once: it never counted.
+        // Replicas that were being added and are not in the new target are dropped immediately, since they never
+        // counted.
         change.adding = target.iter().copied().filter(|id| !original.contains(id)).collect();
         change.removing = original.iter().copied().filter(|id| !target.contains(id)).collect();
         change.replicas = target;
@@ -88,12 +89,12 @@ impl Controller {
                 );
                 return Err(Refusal::new(ErrorCode::InvalidReplicaAssignment, message));
             }
-            // Whoever is eligible leads, or else anybody who lives.
+            // An ELR member is elected, or else any live replica.
         } else if !rules.settings.unclean_leader_election_enable && change.leaves_too_few(&stays) {
             let message = format!(
-                "Unable to revert partition assignment for {name}:{index} because too few of the replicas that stay have \
-                 every acknowledged record; min.insync.replicas asks for {}. Bring back the others first, or name other \
-                 replicas.",
+                "Unable to revert partition assignment for {name}:{index} because too few of the remaining replicas \
+                 have every acknowledged record; min.insync.replicas requires {}. Bring the other replicas back in \
+                 sync first, or choose different replicas.",
                 rules.enough_under(partition.leader)
             );
             return Err(Refusal::new(ErrorCode::InvalidReplicaAssignment, message));

@@ -1,8 +1,8 @@
-//! Where new partitions go.
+//! Replica placement for new partitions.
 //!
-//! No broker leads twice before all have led, and a partition has its replicas in as many racks as possible. Within those
-//! rules each replica goes to the broker that holds the fewest of the new ones. A fenced broker never leads, and is used
-//! only where its rack has no other broker left. A cluster without racks is one rack.
+//! Every broker leads one partition before any leads two, and each partition spans as many racks as possible. Within
+//! those rules, each replica goes to the broker with the fewest new replicas. A fenced broker never leads, and is used
+//! only if its rack has no other broker left. A cluster without racks is treated as one rack.
 
 use super::splitmix;
 use crate::types::NodeId;
@@ -21,14 +21,14 @@ struct Candidate {
     id: NodeId,
     rack: usize,
     active: bool,
-    /// How many of the new partitions it holds, those that it will lead included.
+    /// Number of new replicas on this broker, including those it will lead.
     replicas: usize,
 }
 
-/// Replicas of `partitions` new partitions, `factor` each, the leader first.
+/// Assigns `factor` replicas to each of `partitions` new partitions, leader first.
 ///
 /// # Errors
-/// Kafka's sentence, where there are too few brokers.
+/// Kafka's error message if there are too few brokers.
 pub(super) fn place(
     brokers: Vec<Usable>,
     partitions: usize,
@@ -53,7 +53,8 @@ pub(super) fn place(
     while placed.len() < partitions {
         let leaders = &active[..active.len().min(partitions - placed.len())];
         leaders.iter().for_each(|leader| ring[*leader].replicas += 1);
-        // Another step in each round gives a broker's partitions different followers, which share its load when it fails.
+        // A different step in each round gives a broker's partitions different followers, which spreads its load if it
+        // fails.
         let step = 1 + below(total - 1, seed);
         placed.extend(leaders.iter().map(|leader| with_followers(&mut ring, *leader, factor, step)));
     }
@@ -77,7 +78,7 @@ fn alternate_racks(brokers: Vec<Usable>, seed: &mut u64) -> Vec<Candidate> {
     ring.into_iter().map(|(_, candidate)| candidate).collect()
 }
 
-/// One partition's replicas. Among equal candidates, the first from `step` places after the leader is taken.
+/// Picks one partition's replicas. Ties go to the first candidate at least `step` positions after the leader.
 fn with_followers(ring: &mut [Candidate], leader: usize, factor: usize, step: usize) -> Vec<NodeId> {
     let mut replicas = vec![ring[leader].id];
     let mut in_rack = vec![0; ring.len()];
@@ -96,7 +97,7 @@ fn with_followers(ring: &mut [Candidate], leader: usize, factor: usize, step: us
     replicas
 }
 
-/// A number below `count`; 0 where there is none.
+/// A random number below `count`, or 0 if `count` is 0.
 fn below(count: usize, seed: &mut u64) -> usize {
     if count < 2 { 0 } else { (splitmix(seed) % count as u64) as usize }
 }
@@ -124,7 +125,7 @@ mod tests {
     #[test]
     fn every_broker_leads_and_follows_as_much_as_any_other() {
         for seed in 0..50 {
-            let placed = place(brokers(&[None; 4], &[]), 400, 3, &mut { seed }).expect("there are enough");
+            let placed = place(brokers(&[None; 4], &[]), 400, 3, &mut { seed }).expect("enough brokers");
             for id in 0..4 {
                 let leads = placed.iter().filter(|replicas| replicas[0] == id).count();
                 let holds = placed.iter().filter(|replicas| replicas.contains(&id)).count();
@@ -137,13 +138,13 @@ mod tests {
     fn replicas_differ_and_lie_in_different_racks() {
         let racks = [Some("a"), Some("a"), Some("b"), Some("b"), Some("c"), Some("c")];
         for seed in 0..50 {
-            for replicas in place(brokers(&racks, &[]), 60, 3, &mut { seed }).expect("there are enough") {
+            for replicas in place(brokers(&racks, &[]), 60, 3, &mut { seed }).expect("enough brokers") {
                 let mut of: Vec<_> = replicas.iter().map(|id| racks[*id as usize]).collect();
                 of.sort_unstable();
                 of.dedup();
                 assert_eq!(of.len(), 3, "{replicas:?}");
             }
-            for mut replicas in place(brokers(&racks, &[1, 2]), 60, 6, &mut { seed }).expect("there are enough") {
+            for mut replicas in place(brokers(&racks, &[1, 2]), 60, 6, &mut { seed }).expect("enough brokers") {
                 assert!(![1, 2].contains(&replicas[0]), "a fenced broker leads");
                 replicas.sort_unstable();
                 assert_eq!(replicas, [0, 1, 2, 3, 4, 5]);
@@ -154,10 +155,10 @@ mod tests {
     #[test]
     fn a_fenced_broker_comes_last() {
         for seed in 0..50 {
-            let placed = place(brokers(&[None; 4], &[2]), 40, 3, &mut { seed }).expect("there are enough");
-            assert!(placed.iter().all(|replicas| !replicas.contains(&2)), "three others are there");
-            let placed = place(brokers(&[None; 3], &[2]), 40, 3, &mut { seed }).expect("there are enough");
-            assert!(placed.iter().all(|replicas| replicas[2] == 2), "it is needed");
+            let placed = place(brokers(&[None; 4], &[2]), 40, 3, &mut { seed }).expect("enough brokers");
+            assert!(placed.iter().all(|replicas| !replicas.contains(&2)), "three unfenced brokers are available");
+            let placed = place(brokers(&[None; 3], &[2]), 40, 3, &mut { seed }).expect("enough brokers");
+            assert!(placed.iter().all(|replicas| replicas[2] == 2), "the fenced broker is needed");
         }
     }
 

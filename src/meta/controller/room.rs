@@ -1,5 +1,5 @@
-//! How much there may be: replicas, `max.partitions.per.log.dir` for each of a broker's log directories; and settings, which
-//! every node keeps in memory and reads again at each start.
+//! Limits on the number of replicas (`max.partitions.per.log.dir` per log directory of a broker) and on the size of
+//! dynamic configs, which every node keeps in memory and reloads at startup.
 
 use super::Controller;
 use super::command::{ConfigChange, Refusal};
@@ -9,27 +9,27 @@ use crate::meta::image::Overrides;
 use crate::types::NodeId;
 use std::collections::BTreeMap;
 
-/// What the settings that one request changes may take, in bytes: they are one entry of the metadata log.
+/// Maximum size of the config changes in one request, which form a single metadata log entry.
 const CHANGE_BYTES_MAX: usize = 8 << 20;
-/// What all settings that were made may take, in bytes.
+/// Maximum total size of all dynamic configs.
 const CONFIG_BYTES_MAX: usize = 64 << 20;
 
-/// The room that one command takes, as it is decided.
+/// The replica capacity reserved so far by one command.
 #[derive(Default)]
 pub(super) struct Room {
     /// New partitions so far.
     partitions: usize,
     /// New replicas so far, by broker.
     taken: BTreeMap<NodeId, usize>,
-    /// How many replicas each broker had before: counted once, when it first matters.
+    /// Existing replicas per broker, counted on first use.
     held: Option<BTreeMap<NodeId, usize>>,
 }
 
 impl Room {
-    /// Takes the room that these new partitions need, beside what there is.
+    /// Reserves capacity for these new partitions.
     ///
     /// # Errors
-    /// POLICY_VIOLATION where a broker has no more; nothing is taken then.
+    /// POLICY_VIOLATION if a broker would exceed its limit. Nothing is reserved in that case.
     pub fn take(&mut self, controller: &Controller, new: &[Placed]) -> Result<(), Refusal> {
         let (each, state) = (controller.settings.max_partitions_per_log_dir, &controller.state);
         let each = usize::try_from(each).unwrap_or(usize::MAX);
@@ -37,7 +37,7 @@ impl Room {
         for id in new.iter().flat_map(|(replicas, _)| replicas) {
             *wanted.entry(*id).or_default() += 1;
         }
-        // No broker has two replicas of a partition: this answers for all but very large clusters.
+        // A broker has at most one replica per partition, so only very large clusters need the per-broker count.
         if state.partition_count() + self.partitions + new.len() > each {
             let held = self.held.get_or_insert_with(|| {
                 let mut held = BTreeMap::new();
@@ -65,7 +65,8 @@ impl Room {
 }
 
 impl Controller {
-    /// Why settings are too many. Each is kept with the name of what it belongs to, and groups may have any.
+    /// Rejects config changes that exceed the size limits. The resource name counts toward every entry, because it is
+    /// stored with each one and group names are arbitrary.
     pub(super) fn refuse_volume(&self, changes: &[ConfigChange]) -> Option<Refusal> {
         let size = |of: &str, name: &str, value: &str| of.len() + name.len() + value.len();
         let (mut all, mut new) = (0, 0);
@@ -79,8 +80,8 @@ impl Controller {
         let refuse = |message: String| Some(Refusal::new(ErrorCode::PolicyViolation, message));
         if all > CHANGE_BYTES_MAX {
             return refuse(format!(
-                "The settings of this request take {all} bytes with the names of what they belong to; {CHANGE_BYTES_MAX} are \
-                 allowed at once."
+                "The config changes in this request total {all} bytes, including resource names; the limit per \
+                 request is {CHANGE_BYTES_MAX}."
             ));
         }
         let of = |(_, of, overrides): (_, &str, &Overrides)| -> usize {
@@ -89,7 +90,7 @@ impl Controller {
         let held: usize = if new > 0 { self.state.configs().map(of).sum() } else { 0 };
         if held + new > CONFIG_BYTES_MAX {
             return refuse(format!(
-                "All settings of topics, groups and brokers would take {} bytes; {CONFIG_BYTES_MAX} are allowed.",
+                "Topic, group and broker configs would total {} bytes; the limit is {CONFIG_BYTES_MAX}.",
                 held + new
             ));
         }

@@ -1,9 +1,9 @@
-//! What a topic's replicas go by: its settings, as far as the brokers' own files do not say otherwise.
+//! The effective replication policy of a topic: its settings, combined with each broker's static config.
 //!
-//! Where neither the topic nor the cluster says it, each broker's file does, and those may differ: at least while they are
-//! changed one after the other. Who stays eligible to lead (KIP-966) rests on what was acknowledged, and on how. So each
-//! broker tells two things about its file when it registers, as features: its `min.insync.replicas`, and whether what it
-//! acknowledges is on its disk.
+//! Without a topic or cluster-wide override, each broker uses its own config file, and the files can differ, for
+//! example during a rolling change. The ELR (KIP-966) depends on how records were acknowledged. Each broker therefore
+//! registers two static settings as features: its `min.insync.replicas`, and whether it flushes records before
+//! acknowledging them.
 
 use super::Controller;
 use super::command::{ConfigChange, LogEnds, Refusal};
@@ -18,14 +18,14 @@ use std::sync::Arc;
 const MIN_ISR: &str = "min.insync.replicas";
 const TOLD_MIN_ISR: &str = "kq.min.insync.replicas";
 const TOLD_ON_DISK: &str = "kq.acknowledged.on.disk";
-/// A topic's `flush.messages` that means: acknowledged is on disk.
+/// The `flush.messages` value at which records are flushed before they are acknowledged.
 const ON_DISK: i64 = 1;
-/// The names of that setting: a topic's, and a broker's.
+/// The topic-level and broker-level names of that setting.
 const FLUSH: [&str; 2] = ["flush.messages", "log.flush.interval.messages"];
 
 type Features = [(String, i16, i16)];
 
-/// The features by which a broker tells what its file says.
+/// The features that a broker uses to register its static replication settings.
 pub fn told_by_file(file: &BrokerSettings) -> [(String, i16, i16); 2] {
     let min_isr = i16::try_from(file.topic.min_insync_replicas).unwrap_or(i16::MAX);
     let on_disk = i16::from(file.topic.flush_messages == ON_DISK);
@@ -37,26 +37,27 @@ fn told(features: &Features, what: &str) -> Option<usize> {
     usize::try_from(*level).ok()
 }
 
-/// See the module.
+/// The replication policy of one topic.
 #[derive(Clone, Debug)]
 pub(super) struct Rules {
     pub settings: TopicSettings,
-    /// How far each broker said that its logs reach.
+    /// The log ends reported by each broker.
     pub log_ends: Arc<BTreeMap<NodeId, LogEnds>>,
-    /// How many in sync each broker's file asks for, where it is the files that say it.
+    /// Each broker's static `min.insync.replicas`. Empty if a dynamic override applies.
     by_file: Vec<(NodeId, usize)>,
-    /// Whether it is the files that say when something is acknowledged.
+    /// Whether the flush setting comes from the brokers' static configs.
     flush_by_file: bool,
 }
 
 impl Rules {
-    /// How many must be in sync for this leader to acknowledge anything; under nobody, as many as any leader asked for.
+    /// The minimum ISR size that this leader needs to acknowledge writes. For `NO_LEADER`, the maximum over all
+    /// brokers.
     pub fn enough_under(&self, leader: NodeId) -> usize {
         let told = self.by_file.iter().filter(|(id, _)| *id == leader || leader == NO_LEADER).map(|(_, told)| *told);
         told.max().unwrap_or_else(|| usize::try_from(self.settings.min_insync_replicas).unwrap_or(1)).max(1)
     }
 
-    /// Whether what a broker acknowledged in its last life was on its disk.
+    /// Whether the broker's previous incarnation flushed records before acknowledging them.
     pub fn was_on_disk(&self, before: &BrokerImage) -> bool {
         match told(&before.features, TOLD_ON_DISK).filter(|_| self.flush_by_file) {
             Some(told) => told == 1,
@@ -66,7 +67,7 @@ impl Rules {
 }
 
 impl Controller {
-    /// What a topic's replicas go by.
+    /// The replication policy of a topic.
     pub(super) fn rules(&self, topic: &str) -> Rules {
         let settings = self.topic_settings(topic);
         let (own, all) =
@@ -77,8 +78,8 @@ impl Controller {
         Rules { settings, log_ends: self.log_ends.clone(), by_file: told, flush_by_file: by_file(&FLUSH) }
     }
 
-    /// Why acknowledged cannot mean "on disk" from now on: a broker that is down, and acknowledged before that, would be taken
-    /// for one that had everything there, and might lead without it.
+    /// Rejects enabling flush-before-acknowledge while an ISR or ELR member that acknowledged without flushing is down.
+    /// That broker would be assumed to have all its records on disk, and could be elected without them.
     pub(super) fn refuse_flush(&self, changes: &[ConfigChange]) -> Option<Refusal> {
         let by_file = || {
             let told = |broker: &BrokerImage| told(&broker.features, TOLD_ON_DISK) == Some(1);
@@ -106,8 +107,8 @@ impl Controller {
         let names: Vec<String> = down.iter().map(NodeId::to_string).collect();
         (!names.is_empty()).then(|| {
             let message = format!(
-                "flush.messages = 1 has to wait until these brokers are back, which acknowledged before they had it on disk: \
-                 {} (hint: kq broker decommission takes one away for good)",
+                "cannot set flush.messages = 1 while these brokers are down, because they may have lost unflushed \
+                 records: {} (hint: start them, or remove them permanently with kq broker decommission)",
                 names.join(", ")
             );
             Refusal::new(ErrorCode::InvalidConfig, message)

@@ -1,4 +1,4 @@
-//! Topics: made, given more partitions, deleted.
+//! Topic creation, partition creation and topic deletion.
 
 use super::command::{Created, DryRun, MorePartitions, NewTopic, Refusal, Reply};
 use super::cordon::is_fully_cordoned;
@@ -12,14 +12,15 @@ use crate::meta::record::Record;
 use crate::types::{NodeId, Partition, TopicId, Uuid};
 use std::collections::BTreeSet;
 
-/// A topic has at most so many partitions: what one directory of a file system bears, and then some.
+/// Maximum number of partitions in a topic. It is above what one file system directory can practically hold.
 pub const TOPIC_PARTITIONS_MAX: i32 = 100_000;
-/// Topics that one request makes: each is compared with all there are, and everybody waits meanwhile.
+/// Maximum number of topics created by one request. Each is compared with all existing topics, which blocks the
+/// controller.
 const TOPICS_PER_REQUEST_MAX: usize = 10_000;
-/// Kafka's limit for a topic name, in bytes: a file name holds it with its partition.
+/// Kafka's limit on topic name length, chosen so that the name and partition number fit in a file name.
 pub const TOPIC_NAME_BYTES_MAX: usize = 249;
 
-/// A new partition's replicas, and who of them is in sync from the start.
+/// The replicas and initial ISR of a new partition.
 pub(super) type Placed = (Vec<NodeId>, Vec<NodeId>);
 
 impl Controller {
@@ -31,7 +32,7 @@ impl Controller {
         for topic in topics {
             let name = topic.name.clone();
             let result = if !names.insert(name.clone()) {
-                Err(Refusal::new(ErrorCode::InvalidRequest, format!("Topic '{name}' is named twice in this request.")))
+                Err(Refusal::new(ErrorCode::InvalidRequest, format!("Topic '{name}' appears more than once in this request.")))
             } else if names.len() > TOPICS_PER_REQUEST_MAX {
                 let message = "Excessively large number of topics per request.".to_owned();
                 Err(Refusal::new(ErrorCode::PolicyViolation, message))
@@ -150,7 +151,7 @@ impl Controller {
         Ok(placed)
     }
 
-    /// A partition where the caller wants it; at least one of its brokers must be there to lead it.
+    /// A manually assigned partition. At least one of its brokers must be active to lead it.
     fn manual(&self, index: Partition, replicas: Vec<NodeId>) -> Result<Placed, Refusal> {
         let isr = self.active_of(&replicas);
         if isr.is_empty() {
@@ -184,7 +185,7 @@ impl Controller {
         Err(Refusal::new(ErrorCode::InvalidReplicaAssignment, message))
     }
 
-    /// Replicas for new partitions, as even as can be.
+    /// Places the replicas of new partitions as evenly as possible.
     fn place(&mut self, partitions: usize, factor: usize) -> Result<Vec<Placed>, String> {
         let usable = |broker: &crate::meta::BrokerImage| Usable {
             id: broker.id,
@@ -193,7 +194,7 @@ impl Controller {
         };
         let mut brokers: Vec<Usable> = self.state.brokers().map(usable).collect();
         if brokers.is_empty() {
-            // So it is until the node registers itself like every other: see `is_active_broker`.
+            // The local node is the only broker until it registers. See `is_active_broker`.
             brokers.push(Usable { id: self.node, rack: None, active: true });
         }
         let total = brokers.len();
@@ -209,7 +210,8 @@ impl Controller {
         Ok(placed.into_iter().map(with_isr).collect())
     }
 
-    /// Kafka's rules for a list of brokers that somebody wrote down; `factor` is what the partitions before it have.
+    /// Validates a manual replica list with Kafka's rules. `factor` is the replication factor of the preceding
+    /// partitions.
     pub(super) fn check_replicas(&self, replicas: &[NodeId], factor: Option<usize>) -> Result<(), Refusal> {
         let refuse = |message: String| Err(Refusal::new(ErrorCode::InvalidReplicaAssignment, message));
         if replicas.is_empty() {
@@ -265,7 +267,7 @@ impl Controller {
             let result = match names.insert(name.clone()) {
                 true => self.decide_more_partitions(more, &mut room, &mut records),
                 false => {
-                    let message = format!("Topic '{name}' is named twice in this request.");
+                    let message = format!("Topic '{name}' appears more than once in this request.");
                     Err(Refusal::new(ErrorCode::InvalidRequest, message))
                 }
             };
@@ -351,10 +353,10 @@ impl Controller {
     }
 }
 
-/// Kafka's rules for topic names.
+/// Validates a topic name with Kafka's rules.
 ///
 /// # Errors
-/// INVALID_TOPIC_EXCEPTION with Kafka's sentence.
+/// INVALID_TOPIC_EXCEPTION with Kafka's message.
 pub fn check_topic_name(name: &str) -> Result<(), Refusal> {
     let refuse =
         |what: String| Err(Refusal::new(ErrorCode::InvalidTopicException, format!("Topic name is invalid: {what}")));
@@ -373,12 +375,12 @@ pub fn check_topic_name(name: &str) -> Result<(), Refusal> {
         ));
     }
     if name == crate::meta::METADATA_TOPIC {
-        return refuse(format!("'{name}' is the metadata log's own name"));
+        return refuse(format!("'{name}' is reserved for the metadata log"));
     }
     Ok(())
 }
 
-/// Whether two names would share a metric's name: Kafka keeps `a.b` and `a_b` apart.
+/// Whether two topic names would collide in metric names, as `a.b` and `a_b` do. Kafka does not allow both.
 fn collide(a: &str, b: &str) -> bool {
     a.len() == b.len() && a.bytes().zip(b.bytes()).all(|(a, b)| a == b || matches!((a, b), (b'.', b'_') | (b'_', b'.')))
 }

@@ -1,28 +1,28 @@
-//! Who is the controller: taking `/controller` when it is free, holding it, noticing that it is lost.
+//! Controller election: acquiring `/controller`, holding it, and detecting its loss.
 
 use super::text;
 use super::{Claim, Ensemble, Found, Level, NodeId, Purpose, Standing, Term, term_of};
 use crate::event::{Change, Life};
 
 impl Ensemble {
-    /// Who decides, as far as this node knows.
+    /// The current controller, if known.
     pub fn leader(&self) -> Option<NodeId> {
         match self.claim {
             Some(claim) if claim.sure => self.session.map(|_| self.config.node),
-            // It may be this node or nobody.
+            // The claim is unverified: the controller is either this node or none.
             Some(_) => None,
             None => self.controller,
         }
     }
 
-    /// The term in which this node may decide: it is the controller, and everything decided before was handed out.
+    /// The term in which this node is the active controller. Set once all earlier entries have been delivered.
     pub fn active(&self) -> Option<Term> {
         self.session?;
         let claim = self.claim.filter(|claim| claim.sure && self.standing != Standing::Leaving)?;
         claim.caught_up.filter(|end| self.handed >= *end).map(|_| term_of(claim.term))
     }
 
-    /// This node wants to be the controller, whenever nobody is.
+    /// Makes this node a candidate whenever there is no controller.
     pub fn stand(&mut self) {
         if self.standing == Standing::NotYet {
             self.standing = Standing::Yes;
@@ -32,7 +32,7 @@ impl Ensemble {
         }
     }
 
-    /// Another one may be the controller: this node is about to stop.
+    /// Resigns as controller and stops being a candidate, before this node stops.
     pub fn hand_over(&mut self) {
         self.standing = Standing::Leaving;
         if let Some(claim) = self.claim.filter(|claim| claim.sure) {
@@ -43,7 +43,7 @@ impl Ensemble {
         }
     }
 
-    /// These brokers serve, as the controller here knows: it wants to hear when one of their nodes goes.
+    /// On the active controller, watches the znodes of these active brokers for deletion.
     pub fn watch_brokers(&mut self, ids: impl Iterator<Item = NodeId>) {
         if self.active().is_none() {
             return;
@@ -55,14 +55,14 @@ impl Ensemble {
         }
     }
 
-    /// Brokers whose node was not there, since the last call.
+    /// Takes the brokers whose znodes were found missing since the last call.
     pub fn take_gone(&mut self) -> Vec<NodeId> {
         std::mem::take(&mut self.gone)
     }
 
-    /// Another node has become the controller.
+    /// Steps down because another node has become the controller.
     pub(super) fn fenced(&mut self) {
-        self.note(Level::Warn, "another node has raised /controller_epoch: this node is the controller no more");
+        self.note(Level::Warn, "resigned as controller: another node has incremented /controller_epoch");
         self.step_down();
         self.look_at_controller();
     }
@@ -105,7 +105,7 @@ impl Ensemble {
             }
             Some(claim) if claim.sure => {}
             Some(_) => self.read(Purpose::EpochOfClaim, text::EPOCH.to_owned()),
-            // It was taken for a claim that does not hold: nobody else can have it before it is given up.
+            // This session owns `/controller` without a valid claim. Delete it so that a new election can happen.
             None => {
                 self.controller = None;
                 self.write(Purpose::Resign, vec![Change::Remove { path: text::CONTROLLER.to_owned() }]);
@@ -117,7 +117,7 @@ impl Ensemble {
         let Some(session) = self.session else { return };
         let before = std::str::from_utf8(epoch).ok().and_then(|text| text.trim().parse::<i32>().ok());
         let Some(term) = before.and_then(|before| before.checked_add(1)) else {
-            self.note(Level::Error, &format!("{} in ZooKeeper holds no number: nobody can be controller", text::EPOCH));
+            self.note(Level::Error, &format!("cannot elect a controller: {} in ZooKeeper does not contain a valid number", text::EPOCH));
             return self.look_again_later();
         };
         let version_after = version.wrapping_add(1);
@@ -128,8 +128,8 @@ impl Ensemble {
         self.write(Purpose::Stand, vec![take, raise]);
     }
 
-    /// `/controller` belongs to this session. That somebody else raised the epoch since is possible only where an operator
-    /// removed `/controller`.
+    /// Verifies the epoch version once `/controller` is known to belong to this session. It can differ only if an
+    /// operator deleted `/controller`.
     pub(super) fn verify_claim(&mut self, version: i32) {
         match self.claim {
             Some(claim) if claim.version == version => self.elected(),
@@ -145,9 +145,9 @@ impl Ensemble {
         (claim.sure, claim.caught_up) = (true, None);
         let term = claim.term;
         self.controller = Some(self.config.node);
-        self.note(Level::Info, &format!("this node is the controller, epoch {term} in ZooKeeper"));
+        self.note(Level::Info, &format!("elected controller in ZooKeeper with epoch {term}"));
         self.look_at_controller();
-        // What others appended before is all there from here on, and nothing more comes of them.
+        // Earlier controllers are fenced, so the log contains everything that they will ever append.
         self.look_at_log();
         if self.standing == Standing::Leaving {
             self.hand_over();

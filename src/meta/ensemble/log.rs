@@ -1,32 +1,31 @@
-//! The log's pieces: reading those of others, appending those of the controller.
+//! Reading and appending chunks of the metadata log.
 //!
-//! Reading goes one piece at a time at the log's end, where the next one is watched for; where there is more to read, in
-//! runs that double as long as every piece of them is there. A node that comes too late finds the next piece trimmed away,
-//! and a snapshot that has it.
+//! At the end of the log, a node watches for the next chunk. When it is behind, it reads in batches that double in size
+//! as long as every chunk exists. A node that is too far behind finds the next chunk deleted and loads the snapshot.
 
 use super::text::{self, Piece};
 use super::{Ensemble, Entry, Found, Index, Level, NotLeader, Purpose, Term, term_of};
 use crate::event::{Change, Life};
 use std::collections::BTreeMap;
 
-/// A node of an ensemble holds 1 MiB with everything around it.
+/// A znode holds at most 1 MiB, including overhead.
 const PIECE_BYTES_MAX: usize = 512 << 10;
-/// Pieces that are read at a time.
+/// Maximum number of chunks read at a time.
 const RUN_MAX: u64 = 64;
 
-/// How far reading has come.
+/// Read progress.
 #[derive(Debug, Default)]
 pub(super) struct Reading {
-    /// So many pieces are asked for at a time; one is watched for.
+    /// Number of chunks requested at a time. At 1, the read sets a watch.
     pub run: u64,
-    /// Answers that wait for one before them.
+    /// Responses waiting for an earlier index.
     found: BTreeMap<Index, Found>,
-    /// The pieces of the snapshot that is being read.
+    /// Chunks of the snapshot being read.
     pub pieces: Option<BTreeMap<u32, Vec<u8>>>,
 }
 
 impl Ensemble {
-    /// Reads on from what is known, whatever was asked before.
+    /// Abandons pending reads and resumes after the last known chunk.
     pub(super) fn look_at_log(&mut self) {
         self.stop_reading();
         self.watch(Purpose::Pointer, text::SNAPSHOT.to_owned());
@@ -37,7 +36,7 @@ impl Ensemble {
         self.reading = Reading { run: 1, ..Reading::default() };
     }
 
-    /// Asks for what comes next, if that is not done already.
+    /// Requests the next chunks unless a read is already pending.
     pub(super) fn read_on(&mut self) {
         let appends = self.claim.is_some_and(|claim| claim.caught_up.is_some());
         let asked = self.pending.values().any(|purpose| matches!(purpose, Purpose::Entry(_) | Purpose::Pointer));
@@ -66,7 +65,7 @@ impl Ensemble {
         }
     }
 
-    /// The next piece is not there: it is trimmed away, or nobody has appended it yet.
+    /// Handles a missing next chunk: it was deleted after a snapshot, or has not been appended yet.
     fn nothing_there(&mut self) {
         if self.pointer.index > self.known {
             return self.read_snapshot();
@@ -85,19 +84,19 @@ impl Ensemble {
         }
     }
 
-    /// The piece after those that are known.
+    /// Adds the chunk that follows the last known one.
     fn take_piece(&mut self, bytes: &[u8]) {
         let index = self.known + 1;
         let Some(piece) = Piece::decode(bytes) else {
-            return self.breaks(&format!("{} cannot be read: written by a newer kqd?", text::log_path(index)));
+            return self.breaks(&format!("{} cannot be read (it may have been written by a newer kqd)", text::log_path(index)));
         };
         let before = self.begun.take();
         let mut data = match before {
             Some((term, data)) if piece.began_before && term == piece.term => data,
             _ if piece.began_before => {
-                return self.breaks(&format!("{} has no beginning", text::log_path(index)));
+                return self.breaks(&format!("{} continues an entry whose first chunk is missing", text::log_path(index)));
             }
-            // What was begun before is never ended: its controller is gone.
+            // Any partial entry is dropped: the controller that started it is gone.
             _ => Vec::new(),
         };
         data.extend_from_slice(piece.data);
@@ -111,18 +110,18 @@ impl Ensemble {
     }
 
     pub(super) fn breaks(&mut self, why: &str) {
-        self.note(Level::Error, &format!("the metadata in ZooKeeper cannot be followed: {why}"));
+        self.note(Level::Error, &format!("cannot read the metadata log in ZooKeeper: {why}"));
         self.broken = Some(why.to_owned());
         self.stop_reading();
     }
 
-    /// Proposes `data`, which is not empty; returns the place and term that it has once it is appended.
+    /// Proposes non-empty `data` and returns the index and term it will have once appended.
     ///
     /// # Errors
     /// [`NotLeader`].
     pub fn propose(&mut self, data: &[u8]) -> Result<(Index, Term), NotLeader> {
-        assert!(!data.is_empty(), "an entry without data is no entry");
-        assert!(self.flight.is_empty(), "one entry at a time");
+        assert!(!data.is_empty(), "an entry must not be empty");
+        assert!(self.flight.is_empty(), "only one entry may be in flight");
         self.active().ok_or(NotLeader)?;
         let Some(claim) = self.claim else { return Err(NotLeader) };
         let count = data.len().div_ceil(PIECE_BYTES_MAX);
@@ -136,7 +135,8 @@ impl Ensemble {
 
     fn append(&mut self) {
         let Some(data) = self.flight.front().cloned() else { return };
-        // After a hole nobody would read on: an ensemble that was restored from a backup has lost what is known here.
+        // Check that the previous chunk exists, because readers stop at a gap. It can be missing if ZooKeeper was
+        // restored from a backup.
         let before = Change::Check { path: text::log_path(self.known), version: 0 };
         let make = Change::Make { path: text::log_path(self.known + 1), data, life: Life::Lasting };
         let changes = if self.known > self.pointer.index { vec![before, make] } else { vec![make] };

@@ -1,17 +1,18 @@
-//! The metadata log in a ZooKeeper ensemble, instead of in an embedded quorum.
+//! The metadata log stored in ZooKeeper instead of an embedded Raft quorum.
 //!
-//! A machine that asks the ensemble ([`Ask`]) and hears of it ([`Heard`]). Its promises:
+//! A state machine that emits [`ZkRequest`]s and consumes [`ZkEvent`]s. It guarantees:
 //!
-//! - What is handed out as committed is in the ensemble's log, and no other entry will ever have its index.
-//! - Who decides holds `/controller` in a living session and raised `/controller_epoch` when it took it. Every one of its
-//!   changes checks that nobody raised it since, in one multi-operation: a controller of the past changes nothing.
-//! - The pieces of the log are numbered by who appends them, not by ZooKeeper: an index is taken once, and followers need
-//!   no list of names, which would not fit into an answer: they watch for the next number.
-//! - A controller that hears nothing of the ensemble decides nothing, from that moment on. When the session turns out to
-//!   have gone on, it reads what it may have appended meanwhile, and decides again.
+//! - An entry delivered as committed is in the log in ZooKeeper, and no other entry will ever have its index.
+//! - The controller holds `/controller` in a live session and incremented `/controller_epoch` when it was elected. Each
+//!   of its writes checks the epoch in the same multi-operation, so a former controller cannot change anything.
+//! - The writer numbers the log chunks, not ZooKeeper. Each index is used once, and followers watch for the next index
+//!   instead of listing children, which would not fit in a response.
+//! - A controller stops making decisions as soon as it loses contact with ZooKeeper. If its session turns out to have
+//!   survived, it reads what it may have appended in the meantime and resumes.
 //!
-//! Brokers' lives are the controller's affair, as with the embedded quorum: they send heartbeats. The nodes under
-//! `/brokers/ids` say to others who is there; for the controller, one that goes is a reason to ask.
+//! As with the embedded quorum, the controller tracks broker liveness through heartbeats. The znodes under
+//! `/brokers/ids` are for external tools. When one disappears, the controller only treats it as a reason to check on
+//! that broker.
 
 mod election;
 mod log;
@@ -31,53 +32,53 @@ use snapshot::Job;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use text::Pointer;
 
-/// After a fault that nothing else follows, everything is looked at again, in milliseconds.
+/// Delay before all state is read again after an error that is not followed by a disconnect.
 const AGAIN_MS: i64 = 500;
 
-/// What a node among others is born with.
+/// Startup parameters of the ZooKeeper backend.
 #[derive(Clone, Debug)]
 pub struct EnsembleConfig {
-    /// This node.
+    /// This node's id.
     pub node: NodeId,
-    /// Where it is reached.
+    /// This node's advertised listeners.
     pub endpoints: Vec<Endpoint>,
     /// `broker.rack`.
     pub rack: Option<String>,
 }
 
-/// See the module.
+/// The ZooKeeper backend of the metadata log. See the module documentation.
 pub struct Ensemble {
     config: EnsembleConfig,
     now: Millis,
     asks: Vec<Ask>,
     asked: u64,
-    /// What answers are for. An answer to anything else comes too late.
+    /// The purpose of each pending request, by id. Responses to other ids are stale.
     pending: BTreeMap<u64, Purpose>,
-    /// The session, while servers of the ensemble answer.
+    /// The session id, while connected.
     session: Option<i64>,
-    /// Since when none of them does.
+    /// When the connection to ZooKeeper was lost.
     silent_since: Option<Millis>,
     standing: Standing,
-    /// Who holds `/controller`, as last seen.
+    /// The last seen holder of `/controller`.
     controller: Option<NodeId>,
     claim: Option<Claim>,
-    /// When everything is looked at again.
+    /// When to read all state again.
     again_at: Option<Millis>,
-    /// The last piece of the log that is known here.
+    /// Index of the last known log chunk.
     known: Index,
-    /// The last one that was handed out.
+    /// Index of the last chunk delivered.
     handed: Index,
-    /// An entry of which some pieces are still to come, and its term.
+    /// The term and data of an entry whose remaining chunks have not been read yet.
     begun: Option<(i32, Vec<u8>)>,
     reading: Reading,
-    /// The log was read to its end once.
+    /// Whether the log has been read to its end at least once.
     loaded: bool,
-    /// Pieces that are to be appended; the first is on its way.
+    /// Chunks waiting to be appended. The first is in flight.
     flight: VecDeque<Vec<u8>>,
-    /// The last snapshot in the ensemble.
+    /// The latest snapshot in ZooKeeper.
     pointer: Pointer,
     job: Job,
-    /// Brokers whose nodes the controller watches, and those whose node is not there.
+    /// Brokers whose znodes the controller watches. `gone` lists those whose znode is missing.
     watched: BTreeSet<NodeId>,
     gone: Vec<NodeId>,
     bytes_since: i64,
@@ -87,11 +88,11 @@ pub struct Ensemble {
     confirmed: u64,
     notes: Vec<(Level, String)>,
     broken: Option<String>,
-    /// It was said that another session has this node's place.
+    /// Whether the duplicate broker id warning has been logged.
     told_of_other: bool,
 }
 
-/// Whether this node wants to be the controller.
+/// Whether this node is a candidate for controller.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Standing {
     NotYet,
@@ -99,20 +100,20 @@ enum Standing {
     Leaving,
 }
 
-/// `/controller` is this node's, or may be.
+/// This node's possibly unverified hold on `/controller`.
 #[derive(Clone, Copy, Debug)]
 struct Claim {
     session: i64,
     term: i32,
-    /// Which version `/controller_epoch` has while it holds.
+    /// The znode version of `/controller_epoch` while the claim is valid.
     version: i32,
-    /// It holds, as far as this session's answers go.
+    /// Whether a response in this session has confirmed the claim.
     sure: bool,
-    /// Everything below was appended before: this node decides once it has handed that out.
+    /// The log end when the claim was confirmed. This node becomes active once it has delivered that index.
     caught_up: Option<Index>,
 }
 
-/// What an answer is for.
+/// The purpose of a pending request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Purpose {
     Path,
@@ -136,7 +137,7 @@ enum Purpose {
 }
 
 impl Ensemble {
-    /// A node that has not asked anything yet.
+    /// Creates a backend that has not connected yet.
     pub fn new(config: EnsembleConfig, now: Millis) -> Ensemble {
         Ensemble {
             config,
@@ -171,17 +172,17 @@ impl Ensemble {
         }
     }
 
-    /// Whether the log was read to its end once: the node can begin.
+    /// Whether the log has been read to its end at least once, so that the node can start.
     pub fn is_loaded(&self) -> bool {
         self.loaded
     }
 
-    /// The last entry that was handed out.
+    /// Index of the last entry delivered.
     pub fn applied(&self) -> Index {
         self.handed
     }
 
-    /// Who decides, and how far that node has come, if it is this one. There are no others that vote.
+    /// The controller, reported as the only voter. Its log end is included if it is this node.
     pub fn status(&self) -> QuorumStatus {
         let leader = self.leader();
         let own = leader.filter(|leader| *leader == self.config.node);
@@ -191,12 +192,12 @@ impl Ensemble {
         QuorumStatus { leader, term, committed: self.known, voters, observers: Vec::new() }
     }
 
-    /// When [`Ensemble::tick`] has something to do.
+    /// When [`ZkMetadataLog::tick`] is next due.
     pub fn deadline(&self) -> Option<Millis> {
         self.again_at
     }
 
-    /// Time has passed.
+    /// Fires the retry timer if it is due.
     pub fn tick(&mut self, now: Millis) {
         self.now = now;
         if self.again_at.is_some_and(|at| at <= now) {
@@ -207,12 +208,12 @@ impl Ensemble {
         }
     }
 
-    /// For how long nothing was heard of the ensemble, in milliseconds.
+    /// How long ZooKeeper has been unreachable.
     pub fn silent_ms(&self, now: Millis) -> Millis {
         self.silent_since.map_or(0, |since| now.saturating_sub(since))
     }
 
-    /// Something is heard of the ensemble.
+    /// Handles an event from the ZooKeeper client.
     pub fn hear(&mut self, now: Millis, heard: Heard) {
         self.now = now;
         match heard {
@@ -225,7 +226,7 @@ impl Ensemble {
             }
             Heard::Expired => {
                 if self.claim.is_some_and(|claim| claim.sure) {
-                    self.note(Level::Warn, "the ZooKeeper session is over: this node is the controller no more");
+                    self.note(Level::Warn, "resigned as controller: the ZooKeeper session has expired");
                 }
                 self.forget_questions();
                 (self.session, self.controller, self.claim) = (None, None, None);
@@ -239,7 +240,7 @@ impl Ensemble {
         }
     }
 
-    /// What there is to do; `None` when there is nothing. Questions are taken with [`Ensemble::take_asks`].
+    /// Returns pending work, or `None` if there is none. Requests are returned by [`ZkMetadataLog::take_requests`].
     pub fn ready(&mut self) -> Option<Ready> {
         let (snapshot, committed) = (self.installed.take(), std::mem::take(&mut self.committed));
         let confirmed = std::mem::take(&mut self.confirmed);
@@ -250,7 +251,8 @@ impl Ensemble {
         Some(Ready { snapshot, committed, confirmed, ..Ready::default() })
     }
 
-    /// Asks whether somebody else has taken `/controller` since: [`Ready::confirmed`] has `question` if not. Questions count up.
+    /// Starts a leadership check. [`Ready::confirmed`] reports `question` if no other node has taken `/controller`.
+    /// Check ids must increase.
     pub fn confirm(&mut self, question: u64) {
         if let Some(claim) = self.claim {
             let check = Change::Check { path: text::EPOCH.to_owned(), version: claim.version };
@@ -258,22 +260,22 @@ impl Ensemble {
         }
     }
 
-    /// What the ensemble is to be asked, in this order.
+    /// Takes the requests to send to ZooKeeper, in order.
     pub fn take_asks(&mut self) -> Vec<Ask> {
         std::mem::take(&mut self.asks)
     }
 
-    /// What the operator should read, since the last call.
+    /// Takes the log messages produced since the last call.
     pub fn take_notes(&mut self) -> Vec<(Level, String)> {
         std::mem::take(&mut self.notes)
     }
 
-    /// Why the log cannot be followed any more, if it cannot.
+    /// The fatal error that stopped reading of the log, if any.
     pub fn broken(&self) -> Option<&str> {
         self.broken.as_deref()
     }
 
-    /// The session can be used, again or for the first time: nothing that was seen before counts.
+    /// Reads all state again after connecting or reconnecting, because earlier observations may be stale.
     fn begin_again(&mut self, session: i64) {
         self.forget_questions();
         (self.session, self.silent_since) = (Some(session), None);
@@ -298,7 +300,7 @@ impl Ensemble {
         self.again_at = None;
     }
 
-    /// Whether this node is the controller has to be found out anew.
+    /// Marks the controller claim as unverified.
     fn doubt(&mut self) {
         if let Some(claim) = &mut self.claim {
             (claim.sure, claim.caught_up) = (false, None);
@@ -316,7 +318,7 @@ impl Ensemble {
         match (purpose, result) {
             (Purpose::Path, Ok(_) | Err(Exists)) => {}
             (Purpose::Publish, Ok(_)) => {}
-            // Of an earlier process or session of this node, mostly: it goes when that is over.
+            // The znode usually belongs to an earlier session of this node and disappears when that session expires.
             (Purpose::Publish, Err(Exists)) => self.watch(Purpose::Published, text::broker_path(self.config.node)),
             (Purpose::Published, Ok(Found::Nothing)) => self.publish(),
             (Purpose::Published, Ok(Found::Node { owner, .. })) => {
@@ -326,15 +328,15 @@ impl Ensemble {
                     self.note(
                         Level::Warn,
                         &format!(
-                            "ZooKeeper has a broker {id} already: an earlier life of this one, or another one (hint: every \
-                             broker needs a node.id of its own)"
+                            "node.id {id} is already registered in ZooKeeper, by another broker or by a session \
+                             that has not expired (hint: every broker needs a unique node.id)"
                         ),
                     );
                 }
             }
             (Purpose::Published, Ok(_)) => {}
             (Purpose::Broker(id), Ok(found)) => {
-                // Its watch goes on: it may come back.
+                // The watch stays set, because the broker may return.
                 self.gone.extend((found == Found::Nothing && self.watched.contains(&id)).then_some(id));
             }
             (Purpose::Controller, Ok(found)) => self.controller_seen(found),
@@ -362,10 +364,10 @@ impl Ensemble {
             ) => self.fenced(),
             (Purpose::Append | Purpose::PutPiece, Err(Exists)) => self.fenced(),
             (Purpose::Append, Err(Missing)) => {
-                // Another controller may have trimmed it just now: then the next look finds its snapshot.
+                // Another controller may have just deleted the chunk, in which case the next read finds its snapshot.
                 let message = format!(
-                    "the metadata log in ZooKeeper has no piece {} (hint: if the ensemble was restored from a backup, restart \
-                     all brokers)",
+                    "chunk {} of the metadata log is missing in ZooKeeper (hint: if ZooKeeper was restored from a \
+                     backup, restart all brokers)",
                     self.known
                 );
                 self.note(Level::Warn, &message);
@@ -373,24 +375,24 @@ impl Ensemble {
             }
             (_, Err(EnsembleFault::Lost)) => self.lost(),
             (purpose, Err(fault)) => {
-                self.note(Level::Error, &format!("ZooKeeper refused what was asked of it ({purpose:?}): {fault:?}"));
+                self.note(Level::Error, &format!("ZooKeeper request {purpose:?} failed: {fault:?}"));
                 self.lost();
             }
             (purpose, Ok(found)) => {
-                self.note(Level::Error, &format!("ZooKeeper has no answer for {purpose:?}: {found:?}"));
+                self.note(Level::Error, &format!("unexpected ZooKeeper response to request {purpose:?}: {found:?}"));
                 self.lost();
             }
         }
     }
 
-    /// Nobody knows what became of something. Mostly a silence is heard next; if not, everything is looked at again.
+    /// Handles a request with an unknown outcome. A disconnect event usually follows. If not, all state is read again.
     fn lost(&mut self) {
         self.stop_writing();
         self.doubt();
         self.look_again_later();
     }
 
-    /// What is on its way as a controller's is done, or not: the log will say.
+    /// Abandons the controller's in-flight writes. Reading the log shows whether they were applied.
     fn stop_writing(&mut self) {
         use Purpose::{Append, ListOld, PutPiece, PutPointer, Trim};
         self.flight.clear();
@@ -407,7 +409,7 @@ impl Ensemble {
         } else if path == text::SNAPSHOT {
             self.snapshot_changed();
         } else if path == text::log_path(self.known + 1) {
-            // It is there: only what is not is watched.
+            // The chunk was created, since only missing chunks are watched.
             self.reading.run = self.reading.run.max(2);
             self.read_on();
         } else if path == text::broker_path(self.config.node) {
@@ -447,7 +449,7 @@ impl Ensemble {
         self.ask(purpose, |id| Ask::Write { id, changes });
     }
 
-    /// Changes that only the controller of this claim may make.
+    /// Writes `changes` on condition that the claimed controller epoch is still current.
     fn write_fenced(&mut self, purpose: Purpose, changes: Vec<Change>) {
         let Some(claim) = self.claim else { return };
         let mut all = vec![Change::Check { path: text::EPOCH.to_owned(), version: claim.version }];
@@ -467,6 +469,6 @@ fn term_of(epoch: i32) -> Term {
 impl std::fmt::Debug for Ensemble {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let Ensemble { session, controller, claim, known, handed, .. } = self;
-        write!(f, "Ensemble({session:?}, controller {controller:?}, {claim:?}, knows {known}, handed {handed})")
+        write!(f, "ZkMetadataLog({session:?}, controller {controller:?}, {claim:?}, known {known}, delivered {handed})")
     }
 }

@@ -1,48 +1,48 @@
-//! Snapshots in the ensemble: the controller puts one there when the log has grown, and removes what it makes superfluous.
+//! Snapshots in ZooKeeper. The controller writes one when the log has grown, and deletes the znodes that it replaces.
 //!
-//! Its pieces come first, then the node that says which snapshot is the last one, then what is old goes: a controller that
-//! dies in between leaves nothing that anybody takes for a snapshot, and the next one clears away after it.
+//! The chunks are written first, then the pointer to the latest snapshot, and then old znodes are deleted. A crash in
+//! between never exposes a partial snapshot, and the next snapshot cleans up the leftovers.
 
 use super::text::{self, Pointer};
 use super::{Ensemble, Found, Index, Purpose, SnapshotData};
 use crate::event::{Ask, Change, Life};
 use std::collections::{BTreeMap, VecDeque};
 
-/// A node of an ensemble holds 1 MiB with everything around it.
+/// A znode holds at most 1 MiB, including overhead.
 const PIECE_BYTES_MAX: usize = 512 << 10;
-/// A snapshot has no more pieces: 4 GiB.
+/// Maximum number of chunks in a snapshot (4 GiB).
 const PIECES_MAX: u32 = 8_192;
-/// Pieces of the log since the last snapshot that make another one due: the ensemble keeps them in memory.
+/// Number of log chunks that triggers a snapshot. ZooKeeper keeps all of them in memory.
 const LOG_PIECES_MAX: u64 = 10_000;
-/// Old nodes that are being removed at a time.
+/// Maximum number of concurrent znode deletions.
 const TRIMS_AT_A_TIME: usize = 64;
 
-/// What is being done about a snapshot.
+/// Progress of writing a snapshot.
 #[derive(Debug)]
 pub(super) enum Job {
     Idle,
-    /// So many of its pieces are on their way.
+    /// Writing the chunks. Holds the number in flight.
     Putting(Pointer, u32),
-    /// It is being declared the last one.
+    /// Updating the pointer to the latest snapshot.
     Pointing(Pointer),
-    /// What others left is being looked for.
+    /// Listing the chunks of older snapshots.
     Listing,
-    /// Old nodes are being removed: so many are under way.
+    /// Deleting old znodes. Holds the remaining paths and the number of deletions in flight.
     Trimming(VecDeque<String>, usize),
 }
 
 impl Ensemble {
-    /// Whether the log has grown so much that a snapshot is due.
+    /// Whether the log has grown enough that a snapshot is due.
     pub fn wants_snapshot(&self, bytes_max: i64) -> bool {
         let due = self.bytes_since >= bytes_max || self.pieces_since >= LOG_PIECES_MAX;
         due && self.active().is_some() && matches!(self.job, Job::Idle) && self.flight.is_empty()
     }
 
-    /// Puts into the ensemble what all entries up to `index`, the last that was handed out, make. Nothing happens where that
-    /// is not the last one of all.
+    /// Writes a snapshot of the state at `index`, the last entry delivered. Does nothing unless that is also the end of
+    /// the log.
     pub fn compact(&mut self, index: Index, data: impl FnOnce() -> Vec<u8>) {
         let Some(claim) = self.claim else { return };
-        // A piece that is not ended belongs to a controller that is gone.
+        // A partial entry was left by a former controller.
         if index != self.known || index != self.handed || self.begun.is_some() || self.active().is_none() {
             return;
         }
@@ -63,7 +63,7 @@ impl Ensemble {
 
     fn put_pointer(&mut self) {
         let Job::Putting(pointer, _) = std::mem::replace(&mut self.job, Job::Idle) else { return };
-        // Its version is not known here; the epoch says that nobody else writes it.
+        // The pointer's version is unknown, but the epoch check excludes other writers.
         let set = Change::Set { path: text::SNAPSHOT.to_owned(), data: pointer.encode(), version: -1 };
         self.job = Job::Pointing(pointer);
         self.write_fenced(Purpose::PutPointer, vec![set]);
@@ -105,7 +105,7 @@ impl Ensemble {
             self.write_fenced(Purpose::Trim, vec![Change::Remove { path }]);
         }
         if let Job::Trimming(_, 0) = self.job {
-            // The next snapshot need not try these again.
+            // The next snapshot does not need to delete these again.
             self.pointer.first = self.pointer.index + 1;
             self.job = Job::Idle;
         }
@@ -118,11 +118,11 @@ impl Ensemble {
         }
     }
 
-    /// Somebody has put another snapshot there.
+    /// Handles a change of the snapshot pointer.
     pub(super) fn snapshot_changed(&mut self) {
         let appends = self.claim.is_some_and(|claim| claim.caught_up.is_some());
         if !appends && !self.is_asked(&[Purpose::Pointer]) && self.broken.is_none() {
-            // What is being read may be gone.
+            // The znodes being read may have been deleted.
             self.look_at_log();
         }
     }
@@ -131,7 +131,7 @@ impl Ensemble {
         let Found::Node { data, .. } = found else { return self.look_again_later() };
         match Pointer::decode(&data).filter(|pointer| pointer.pieces <= PIECES_MAX) {
             Some(pointer) => self.pointer = pointer,
-            None => return self.breaks(&format!("{} cannot be read: written by a newer kqd?", text::SNAPSHOT)),
+            None => return self.breaks(&format!("{} cannot be read (it may have been written by a newer kqd)", text::SNAPSHOT)),
         }
         if self.known == 0 && self.pointer.index > 0 {
             return self.read_snapshot();
@@ -150,7 +150,7 @@ impl Ensemble {
 
     pub(super) fn piece_seen(&mut self, number: u32, found: Found) {
         let Found::Node { data, .. } = found else {
-            // Another snapshot has taken its place, and that is about to be heard.
+            // A newer snapshot replaced this one, and its watch event is on the way.
             self.stop_reading();
             return self.look_again_later();
         };
@@ -165,7 +165,7 @@ impl Ensemble {
         let Some(pieces) = whole else { return };
         let data: Vec<u8> = pieces.into_values().collect::<Vec<_>>().concat();
         if data.len() as u64 != self.pointer.bytes {
-            return self.breaks(&format!("the snapshot {} is not whole", self.pointer.prefix()));
+            return self.breaks(&format!("snapshot {} is incomplete", self.pointer.prefix()));
         }
         self.known = self.pointer.index;
         self.begun = None;

@@ -1,4 +1,4 @@
-//! Nodes around an ensemble in memory: stories, and many short lives with everything lost that can be lost.
+//! Scenario tests and randomized fault tests against an in-memory ZooKeeper.
 
 use super::{Ensemble, EnsembleConfig, text};
 use crate::event::{Ask, Change, EnsembleFault, Found, Heard, Life};
@@ -10,17 +10,17 @@ use tree::Tree;
 #[path = "../../../tests/sim/ensemble/tree.rs"]
 mod tree;
 
-/// A node, and what is on its way between it and the ensemble.
+/// A node and the messages in flight between it and ZooKeeper.
 struct Seat {
     ensemble: Ensemble,
     session: Option<i64>,
-    /// The connection is broken: nothing goes either way.
+    /// No messages are delivered in either direction.
     deaf: bool,
     forth: VecDeque<Ask>,
     back: VecDeque<Heard>,
     state: Vec<u8>,
     applied: u64,
-    /// The last question whether it is still the controller that was answered.
+    /// The last confirmed leadership check.
     confirmed: u64,
 }
 
@@ -28,9 +28,9 @@ struct World {
     tree: Tree,
     seats: Vec<Seat>,
     now: i64,
-    /// What stands under each index, as the first node that saw it says.
+    /// The entry at each index, as first delivered by any node.
     decided: BTreeMap<u64, (u64, Vec<u8>)>,
-    /// The state that all entries up to an index make.
+    /// The state after applying all entries up to each index.
     states: BTreeMap<u64, Vec<u8>>,
 }
 
@@ -55,22 +55,22 @@ impl World {
         }
     }
 
-    /// Lets a node do what it has to do.
+    /// Processes a node's pending work.
     fn drive(&mut self, at: usize) {
         let seat = &mut self.seats[at];
         while let Some(ready) = seat.ensemble.ready() {
             seat.confirmed = seat.confirmed.max(ready.confirmed);
             if let Some(snapshot) = ready.snapshot {
                 assert!(snapshot.index > seat.applied);
-                assert_eq!(self.states.get(&snapshot.index), Some(&snapshot.data), "of {}", snapshot.index);
+                assert_eq!(self.states.get(&snapshot.index), Some(&snapshot.data), "snapshot at index {}", snapshot.index);
                 (seat.applied, seat.state) = (snapshot.index, snapshot.data);
             }
             for entry in ready.committed {
-                assert_eq!(entry.index, seat.applied + 1, "no entry is left out");
+                assert_eq!(entry.index, seat.applied + 1, "an entry was skipped");
                 seat.applied = entry.index;
                 seat.state.extend(&entry.data);
                 let decided = self.decided.entry(entry.index).or_insert((entry.term, entry.data.clone()));
-                assert_eq!(*decided, (entry.term, entry.data), "one entry under index {}", entry.index);
+                assert_eq!(*decided, (entry.term, entry.data), "conflicting entries at index {}", entry.index);
                 let state = self.states.entry(entry.index).or_insert_with(|| seat.state.clone());
                 assert_eq!(*state, seat.state);
             }
@@ -89,7 +89,7 @@ impl World {
         }
     }
 
-    /// One question of a node reaches the ensemble.
+    /// Delivers one of the node's requests to ZooKeeper.
     fn forth(&mut self, at: usize) -> bool {
         let seat = &mut self.seats[at];
         let (Some(session), Some(ask)) = (seat.session, seat.forth.pop_front()) else { return false };
@@ -97,7 +97,7 @@ impl World {
             return true;
         }
         let heard = self.tree.ask(session, &ask);
-        // Whoever watches hears of a change no later than of what follows it.
+        // Watch events are delivered before any later response.
         for (session, path) in self.tree.take_fired() {
             if let Some(seat) = self.seats.iter_mut().find(|seat| seat.session == Some(session)) {
                 seat.back.push_back(Heard::Changed { path });
@@ -115,7 +115,7 @@ impl World {
         true
     }
 
-    /// The connection to the ensemble is made, in the session of before where that lives.
+    /// Connects to ZooKeeper, resuming the previous session if it is still alive.
     fn connect(&mut self, at: usize) {
         let session = match self.seats[at].session.filter(|session| self.tree.lives(*session)) {
             Some(session) => session,
@@ -134,7 +134,7 @@ impl World {
         self.drive(at);
     }
 
-    /// The connection breaks: `done` of the questions on their way still reach the ensemble, no answer comes back.
+    /// Breaks the connection. `done` of the in-flight requests still reach ZooKeeper, but no response comes back.
     fn cut(&mut self, at: usize, done: usize) {
         for _ in 0..done {
             self.forth(at);
@@ -148,7 +148,7 @@ impl World {
         self.drive(at);
     }
 
-    /// The ensemble gives a session up; its node does not know.
+    /// Expires a session without notifying its node.
     fn expire(&mut self, at: usize) {
         if let Some(session) = self.seats[at].session {
             self.tree.expire(session);
@@ -178,7 +178,7 @@ impl World {
                 return;
             }
         }
-        panic!("it does not settle: {:?}", self.seats.iter().map(|seat| &seat.ensemble).collect::<Vec<_>>());
+        panic!("the nodes did not settle: {:?}", self.seats.iter().map(|seat| &seat.ensemble).collect::<Vec<_>>());
     }
 
     fn data(&self, path: &str) -> Option<&[u8]> {
@@ -192,7 +192,7 @@ impl World {
     fn controller(&self) -> Option<usize> {
         let active: Vec<usize> =
             (0..self.seats.len()).filter(|at| self.seats[*at].ensemble.active().is_some()).collect();
-        assert!(active.len() < 2, "two controllers in a world at rest");
+        assert!(active.len() < 2, "two active controllers after settling");
         active.first().copied()
     }
 
@@ -233,14 +233,14 @@ fn a_controller_of_the_past_changes_nothing() {
     world.seats[0].ensemble.confirm(4);
     world.settle();
     assert_eq!(world.seats[0].confirmed, 4);
-    // It sleeps, and its session ends.
+    // The controller is paused and its session expires.
     world.seats[0].deaf = true;
     world.expire(0);
     world.settle();
     assert_eq!(world.seats[1].ensemble.leader(), Some(2));
     world.propose(1, b"b");
     world.settle();
-    // It wakes and believes to be the controller until it hears something.
+    // It resumes and acts as the controller until it learns otherwise.
     world.seats[0].deaf = false;
     assert!(world.propose(0, b"x"));
     world.seats[0].ensemble.confirm(5);
@@ -248,7 +248,7 @@ fn a_controller_of_the_past_changes_nothing() {
     world.connect(0);
     world.settle();
     assert!(world.seats.iter().all(|seat| seat.state == b"ab"), "{:?}", world.seats[0].state);
-    assert_eq!(world.seats[0].confirmed, 4, "it was the controller no more");
+    assert_eq!(world.seats[0].confirmed, 4, "a former controller's leadership check must not be confirmed");
     assert_eq!((world.controller(), world.data("/controller_epoch")), (Some(1), Some(&b"2"[..])));
 }
 
@@ -261,7 +261,7 @@ fn a_change_checks_the_epoch_even_in_a_session_that_lives() {
     world.propose(0, b"x");
     world.tree.ask(session, &Ask::Write { id: 1, changes: vec![gone, raise] });
     world.settle();
-    assert_eq!(world.decided.len(), 0, "what was proposed under epoch 1 is refused");
+    assert_eq!(world.decided.len(), 0, "the proposal from epoch 1 must be rejected");
     assert!(world.controller().is_some());
     assert_eq!(world.data("/controller_epoch"), Some(&b"10"[..]));
 }
@@ -278,7 +278,7 @@ fn an_answer_that_is_lost_is_found_in_the_log() {
         assert_eq!(world.controller(), Some(0));
         assert_eq!(world.seats[0].state.len(), done);
     }
-    // So is an election's.
+    // The same applies to a lost election response.
     let mut world = World::new(1);
     world.connect(0);
     while !world.seats[0].forth.iter().any(|ask| matches!(ask, Ask::Write { changes, .. } if changes.len() == 2)) {
@@ -307,7 +307,7 @@ fn the_controller_hears_of_brokers_that_go() {
     world.seats[1].ensemble.watch_brokers([1, 3].into_iter());
     world.expire(2);
     world.settle();
-    assert_eq!(world.seats[1].ensemble.take_gone(), [], "it is no controller");
+    assert_eq!(world.seats[1].ensemble.take_gone(), [], "only the controller watches brokers");
 }
 
 #[test]
@@ -326,7 +326,7 @@ fn a_snapshot_takes_the_place_of_the_log() {
         world.settle();
     }
     let left = world.paths().filter(|path| path.starts_with("/kq/log/")).count();
-    assert!(left < 50, "{left} pieces are left");
+    assert!(left < 50, "{left} chunks remain");
     let snapshots = world.paths().filter(|path| path.starts_with("/kq/snapshot/")).count();
     assert_eq!(snapshots, 1);
     let mut late = World::new(3).seats.pop().unwrap();
@@ -345,7 +345,7 @@ fn a_large_entry_goes_in_pieces() {
     world.propose(0, &large);
     world.settle();
     assert!(world.seats.iter().all(|seat| seat.applied == 3 && seat.state == large));
-    // Its controller dies between two pieces: it was never there.
+    // The controller dies between two chunks, so the entry is discarded.
     world.propose(0, &large);
     world.cut(0, 1);
     world.expire(0);
@@ -376,12 +376,11 @@ fn what_cannot_be_read_stops_the_node() {
         }
         broken = late.ensemble.broken().map(str::to_owned);
     }
-    assert!(broken.expect("it says so").contains("/kq/log/00000000000000000001 cannot be read"));
+    assert!(broken.expect("a fatal error").contains("/kq/log/00000000000000000001 cannot be read"));
 }
 
-/// Many short lives: connections break with some of the questions done and some not, sessions end unnoticed, everything is
-/// delivered in any interleaving. Whatever happens, all nodes hand out the same entries; at the end there is a controller
-/// who can append.
+/// Randomized runs: connections break with requests partly applied, sessions expire unnoticed, and messages interleave
+/// arbitrarily. All nodes must deliver the same entries, and at the end there must be a controller that can append.
 #[test]
 fn many_lives() {
     for seed in 0..3_000u64 {

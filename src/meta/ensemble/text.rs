@@ -1,29 +1,29 @@
-//! The nodes in the ensemble's tree: their names, and what they hold. Those that Kafka has, too, hold what Kafka writes.
+//! Znode paths and contents. Znodes that also exist in Kafka use Kafka's format.
 //!
 //! ```text
-//! /brokers/ids/<id>         a broker that lives (ephemeral): Kafka's JSON, version 5
-//! /controller               who is the controller (ephemeral): Kafka's JSON, version 1
-//! /controller_epoch         how many controllers there were: a number as text; its version fences those of the past
-//! /cluster/id               the cluster's id: Kafka's JSON
-//! /kq/log/<index>           one node for each piece of the log, 20 digits from 1 on (see below)
-//! /kq/snapshot              which snapshot is the last one: JSON
-//! /kq/snapshot/<name>-<n>   its pieces: batches of metadata records
+//! /brokers/ids/<id>         a live broker (ephemeral): Kafka's JSON, version 5
+//! /controller               the controller (ephemeral): Kafka's JSON, version 1
+//! /controller_epoch         the controller epoch as text; its znode version fences former controllers
+//! /cluster/id               the cluster id: Kafka's JSON
+//! /kq/log/<index>           one znode per log chunk; the index has 20 digits and starts at 1 (see below)
+//! /kq/snapshot              pointer to the latest snapshot: JSON
+//! /kq/snapshot/<name>-<n>   snapshot chunks: batches of metadata records
 //! ```
 //!
-//! A piece of the log is (big-endian): form u8 = 1, flags u8 (1: it goes on in the next piece; 2: it began in the one
-//! before), the controller's epoch i32, and batches of metadata records or a part of them.
+//! A log chunk is big-endian: format u8 = 1, flags u8 (1: continues in the next chunk; 2: continues the previous
+//! chunk), controller epoch i32, and then whole or partial batches of metadata records.
 
 use super::Index;
 use crate::types::{Millis, NodeId, Uuid};
 
-/// Where the cluster's id is.
+/// Path of the cluster id znode.
 pub const CLUSTER_ID: &str = "/cluster/id";
 pub(super) const BROKERS: &str = "/brokers/ids";
 pub(super) const CONTROLLER: &str = "/controller";
 pub(super) const EPOCH: &str = "/controller_epoch";
 pub(super) const LOG: &str = "/kq/log";
 pub(super) const SNAPSHOT: &str = "/kq/snapshot";
-/// What has to be there before anything else; what stands after them is what they hold at first.
+/// Znodes that must exist before anything else, with their initial contents.
 pub(super) const PATHS: [(&str, &str); 6] =
     [("/brokers", ""), (BROKERS, ""), (EPOCH, "0"), ("/kq", ""), (LOG, ""), (SNAPSHOT, "")];
 
@@ -32,20 +32,16 @@ const GOES_ON: u8 = 1;
 const BEGAN_BEFORE: u8 = 2;
 const HEADER_BYTES: usize = 6;
 
-/// Where a listener is published.
+/// An advertised listener.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Endpoint {
-    /// The listener's name.
     pub name: String,
-    /// Its security protocol.
     pub protocol: String,
-    /// Host.
     pub host: String,
-    /// Port.
     pub port: u16,
 }
 
-/// A piece of the log.
+/// A chunk of the log.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Piece<'a> {
     pub goes_on: bool,
@@ -77,18 +73,18 @@ impl<'a> Piece<'a> {
     }
 }
 
-/// Which snapshot is the last one.
+/// Identifies the latest snapshot.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Pointer {
-    /// The last entry in it; 0 where there is none.
+    /// Index of the last entry included, or 0 if there is no snapshot.
     pub index: Index,
     /// The epoch of the controller that wrote it.
     pub term: i32,
-    /// Its pieces.
+    /// Number of chunks.
     pub pieces: u32,
-    /// Their bytes.
+    /// Total size of the chunks.
     pub bytes: u64,
-    /// The first piece of the log that may be left of those that it makes superfluous.
+    /// The first log chunk covered by the snapshot that may not have been deleted yet.
     pub first: Index,
 }
 
@@ -115,7 +111,7 @@ impl Pointer {
         })
     }
 
-    /// What the names of its pieces begin with: no other snapshot's do, not even one that was not finished.
+    /// The name prefix of this snapshot's chunks. No other snapshot, even an unfinished one, has the same prefix.
     pub fn prefix(&self) -> String {
         format!("{:020}-{}-", self.index, self.term)
     }
@@ -138,12 +134,12 @@ pub(super) fn controller(node: NodeId, now: Millis) -> Vec<u8> {
     format!("{{\"version\":1,\"brokerid\":{node},\"timestamp\":\"{now}\"}}").into_bytes()
 }
 
-/// What `/cluster/id` holds, as Kafka writes it.
+/// The contents of `/cluster/id`, as Kafka writes them.
 pub fn cluster_id_node(id: Uuid) -> Vec<u8> {
     format!("{{\"version\":\"1\",\"id\":\"{}\"}}", id.to_text()).into_bytes()
 }
 
-/// The cluster's id from what `/cluster/id` holds; `None` where there is none in it.
+/// Parses the cluster id from the contents of `/cluster/id`.
 pub fn cluster_id_of(json: &[u8]) -> Option<Uuid> {
     let text = behind(json, "id")?.strip_prefix('"')?;
     Uuid::from_text(text.split_once('"')?.0)
@@ -181,7 +177,7 @@ fn quoted(text: &str) -> String {
     out
 }
 
-/// The number that stands behind a key, bare or in quotes.
+/// The numeric value of a JSON key, quoted or not.
 pub(super) fn number(json: &[u8], key: &str) -> Option<i64> {
     let rest = behind(json, key)?;
     let rest = rest.strip_prefix('"').unwrap_or(rest);
@@ -189,7 +185,7 @@ pub(super) fn number(json: &[u8], key: &str) -> Option<i64> {
     rest[..end].parse().ok()
 }
 
-/// What stands behind a key.
+/// The text that follows a JSON key and its colon.
 fn behind<'a>(json: &'a [u8], key: &str) -> Option<&'a str> {
     let (_, rest) = std::str::from_utf8(json).ok()?.split_once(&format!("\"{key}\""))?;
     Some(rest.trim_start().strip_prefix(':')?.trim_start())

@@ -1,7 +1,8 @@
-//! What the leader does for the others: it knows who listens, gives a voter whose disk was replaced its place back, keeps
-//! what the log says of voters true, and adds and removes voters. One change is under way at a time.
+//! Quorum membership, managed by the leader: tracks observers, restores the vote of a node whose disk was replaced,
+//! keeps voter information in the log current, and adds and removes voters. Only one change is in progress at a time.
 //!
-//! Who listens without a vote is known to the leader alone, and comes again to the next one: none of it is in the log.
+//! Observers are not recorded in the log. Only the leader knows them, and they announce themselves again to a new
+//! leader.
 
 use super::message::Hello;
 use super::voters::{Voter, joins, leaves};
@@ -11,39 +12,39 @@ use crate::types::{Millis, NodeId, Uuid};
 use raft::eraftpb::{ConfChange, ConfChangeType};
 use raft::{Progress, ProgressState, StateRole};
 
-/// Who only listens, at most.
+/// Maximum number of observers.
 const OBSERVERS_MAX: usize = 1000;
-/// Who only listens, and is silent for so many election timeouts, is forgotten.
+/// An observer is dropped after this many election timeouts without contact.
 const FORGET_ELECTIONS: i64 = 10;
-/// Entries that a new voter may lack: they are on their way.
+/// Maximum number of entries that a new voter may lag behind, to allow for entries in flight.
 const LACKS_MAX: u64 = 100;
 
-/// What a leader knows of another node.
+/// The leader's view of another node.
 #[derive(Debug, Default)]
 pub(super) struct Contact {
-    /// What it last said of itself.
+    /// The last `Hello` received from the node.
     pub hello: Option<Hello>,
     pub heard: Option<Millis>,
     pub caught_up: Option<Millis>,
 }
 
-/// Why the voters are not changed.
+/// Why a voter change was rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NotChanged {
-    /// This node does not lead, or not for long enough yet.
+    /// This node is not the leader, or has not yet applied an entry of its own term.
     NotLeader,
-    /// A voter has this node id already.
+    /// A voter with this node id already exists.
     Duplicate,
-    /// Nobody votes, or listens, under that node id and directory.
+    /// No voter or observer has this node id and directory id.
     NotFound,
-    /// It is the only voter, or there would be too many.
+    /// The change would remove the only voter or exceed the maximum number of voters.
     Impossible,
-    /// Another change is under way, or the new voter lacks too much: it may be tried again soon.
+    /// Another change is in progress, or the new voter is too far behind. The request can be retried.
     NotYet,
 }
 
 impl Quorum {
-    /// Somebody says who it is.
+    /// Handles a `Hello`, in which a node identifies itself.
     pub(super) fn hear_hello(&mut self, hello: Hello) {
         self.note_term();
         let peer = hello.peer;
@@ -58,7 +59,7 @@ impl Quorum {
         }
     }
 
-    /// Another node has said something.
+    /// Records that a message was received from another node.
     pub(super) fn note_contact(&mut self, peer: Peer) {
         self.note_term();
         if !self.leads() {
@@ -73,17 +74,17 @@ impl Quorum {
         }
     }
 
-    /// Whether somebody waits for a snapshot, and none was ever made: only that says who the voters are.
+    /// Whether an observer is waiting for the first snapshot, which is the only way for it to learn the voter set.
     pub fn wants_snapshot(&self) -> bool {
         let mut observers = self.contacts.iter().filter(|(_, contact)| contact.hello.is_some());
         let waits = |(peer, _): (&Peer, &Contact)| self.node.raft.prs().get(*peer).is_none();
         self.leads() && self.node.store().base().index == 0 && observers.any(waits)
     }
 
-    /// Gives a voter's place to the observer of this node id and directory, or makes it one more.
+    /// Promotes the observer with this node id and directory id to a voter.
     ///
     /// # Errors
-    /// Why not, or not yet.
+    /// The reason why the change was rejected.
     pub fn add_voter(&mut self, id: NodeId, directory: Uuid, address: Option<(String, u16)>) -> Result<(), NotChanged> {
         self.may_change()?;
         if self.voters.iter().any(|voter| voter.node() == id) {
@@ -102,10 +103,10 @@ impl Quorum {
         self.change_voters(&joins(&Voter { peer: hello.peer, directory, address: address.or(hello.address), was: 0 }))
     }
 
-    /// Ends the vote of this node id and directory; a zero directory stands for any.
+    /// Removes the voter with this node id and directory id. A zero directory id matches any.
     ///
     /// # Errors
-    /// Why not, or not yet.
+    /// The reason why the change was rejected.
     pub fn remove_voter(&mut self, id: NodeId, directory: Uuid) -> Result<(), NotChanged> {
         self.may_change()?;
         let wanted = |voter: &&Voter| voter.node() == id && (directory.is_zero() || voter.directory == directory);
@@ -115,22 +116,22 @@ impl Quorum {
         }
         let rest: Vec<Peer> = self.voters.iter().map(|voter| voter.peer).filter(|other| *other != peer).collect();
         let there = rest.iter().filter(|other| self.is_here(**other)).count();
-        // The others must be able to go on, and to take somebody in.
+        // A majority of the remaining voters must be reachable, so that the quorum can still commit and add voters.
         if there <= rest.len() / 2 {
             return Err(NotChanged::NotYet);
         }
         self.change_voters(&leaves(peer))
     }
 
-    /// Whether, as far as the leader knows, a change of the voters is under way.
+    /// Whether the leader has a voter change in progress.
     pub fn is_changing(&self) -> bool {
         self.node.raft.has_pending_conf()
     }
 
-    /// Lets this voter lead.
+    /// Transfers leadership to this voter.
     ///
     /// # Errors
-    /// Why not.
+    /// The reason why the transfer was rejected.
     pub fn transfer_to(&mut self, id: NodeId) -> Result<(), NotChanged> {
         if !self.leads() {
             return Err(NotChanged::NotLeader);
@@ -145,7 +146,7 @@ impl Quorum {
         Ok(())
     }
 
-    /// What is to be done for the others, as far as it is this node's to do.
+    /// On the leader, updates the observers and proposes the next voter change, if one is needed.
     pub(super) fn tend(&mut self) {
         self.note_term();
         if !self.leads() {
@@ -159,7 +160,7 @@ impl Quorum {
         }
     }
 
-    /// What was known of others is of the term in which this node led.
+    /// Clears the contacts when leadership changes, because they are valid for one term only.
     fn note_term(&mut self) {
         let term = self.leads().then_some(self.node.raft.term);
         if self.led != term {
@@ -168,7 +169,7 @@ impl Quorum {
         }
     }
 
-    /// Entries go to who asked for them, and no more to who is gone.
+    /// Starts replication to new observers and stops it for those that have timed out.
     fn mind_observers(&mut self) {
         let patience = self.config.election_ms.saturating_mul(FORGET_ELECTIONS);
         let mut changes = Vec::new();
@@ -191,7 +192,7 @@ impl Quorum {
 
     fn wanted_change(&self) -> Option<ConfChange> {
         let replaced = |voter: &Voter| self.voters.iter().any(|other| other.node() == voter.node() && other != voter);
-        // Two votes of one node: that of the journal which is gone goes.
+        // If a node has two voters, remove the one whose journal no longer responds.
         if let Some(gone) = self.voters.iter().find(|voter| replaced(voter) && self.is_gone(voter.peer)) {
             return Some(leaves(gone.peer));
         }
@@ -232,7 +233,7 @@ impl Quorum {
         self.node.propose_conf_change(Vec::new(), change.clone()).map_err(|_| NotChanged::NotYet)
     }
 
-    /// It has what makes the state, and nearly all that came since.
+    /// Whether the peer has the snapshot and nearly all later entries.
     fn has_caught_up(&self, peer: Peer) -> bool {
         let raft = &self.node.raft;
         let last = raft.raft_log.last_index();
@@ -240,12 +241,12 @@ impl Quorum {
         raft.prs().get(peer).is_some_and(has)
     }
 
-    /// Nothing was heard of it for as long as makes an election.
+    /// Whether the peer has been silent for an election timeout.
     fn is_gone(&self, peer: Peer) -> bool {
         peer != self.peer && self.silent_ms(peer) >= self.config.election_ms
     }
 
-    /// It was heard a moment ago by this node as the leader, and no other journal of its node has spoken since.
+    /// Whether this leader heard from the peer recently, and not more recently from another journal of the same node.
     pub(super) fn is_here(&self, peer: Peer) -> bool {
         let heard = self.contacts.get(&peer).and_then(|contact| contact.heard);
         let mut others = self.contacts.iter().filter(|(other, _)| **other != peer && node_of(**other) == node_of(peer));
@@ -263,7 +264,7 @@ impl Quorum {
         self.node.raft.state == StateRole::Leader
     }
 
-    /// How far a voter or an observer has come.
+    /// The replication progress of a voter or observer.
     pub(super) fn standing(&self, voter: &Voter) -> Standing {
         let raft = &self.node.raft;
         let (contact, own) = (self.contacts.get(&voter.peer), voter.peer == self.peer);
@@ -283,7 +284,7 @@ impl Quorum {
         }
     }
 
-    /// Who only listens.
+    /// The replication progress of all observers.
     pub(super) fn observers(&self) -> Vec<Standing> {
         let hellos = self.contacts.values().filter_map(|contact| contact.hello.as_ref());
         let others = hellos.filter(|hello| self.voters.iter().all(|voter| voter.peer != hello.peer));

@@ -1,15 +1,15 @@
-//! How a node comes to the quorum: it founds the cluster together with others, or finds that there is one.
+//! Quorum bootstrap: a node either forms a new cluster with the other initial voters or discovers an existing one.
 //!
-//! A journal that is new says nothing: the cluster may be new as well, or the disk was replaced, and what the node once
-//! promised is forgotten. So it does not vote. It asks the others.
+//! An empty journal is ambiguous. The cluster may be new, or the disk may have been replaced and the node's earlier
+//! votes forgotten. So the node does not vote, and first queries the others:
 //!
-//! - One of them has entries: there is a cluster. The node listens, under a number that nobody ever voted under, and its
-//!   leader gives it the place of the voter that its node once was ([`super::care`]).
-//! - None of them has: they found the cluster. Who founds tells the others, and in whose company it did; who was there, and
-//!   has not done anything since, founds as well.
-//! - Some cannot be asked: a majority goes on without them after a while. Where a voter was never there, and another one's
-//!   disk is replaced while the third is away, that is one node too few to know better; whoever wants to be sure starts all
-//!   voters of a new cluster once.
+//! - If any of them has entries, the cluster exists. The node joins as an observer under a fresh peer id, and the
+//!   leader later replaces the node's old voter with it ([`super::reconfiguration`]).
+//! - If none has entries, they form the cluster. A node that does so tells the others which journals took part. Any of
+//!   those that is still unchanged forms the cluster too.
+//! - If some are unreachable, a majority proceeds without them after a delay. This is unsafe if one voter never
+//!   started, a second has its disk replaced and the third is down, because the first two cannot tell that a cluster
+//!   exists. Starting all voters of a new cluster once rules this out.
 
 use super::message::{Hello, Known};
 use super::store::{Base, Store, conf};
@@ -21,16 +21,16 @@ use crate::types::{Millis, NodeId};
 use raft::eraftpb::HardState;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A majority founds a cluster without the others after so many election timeouts.
+/// Number of election timeouts after which a majority forms a cluster without the other initial voters.
 const FOUNDING_ELECTIONS: i64 = 4;
 
-/// A node that does not know whether there is a cluster.
+/// State of a node that does not know yet whether a cluster exists.
 #[derive(Debug)]
 pub(super) struct Founding {
     since: Millis,
-    /// Founders that know of no cluster either.
+    /// Initial voters that do not know of a cluster either.
     others: BTreeMap<NodeId, Known>,
-    /// Those that are there, and close the connection: they may belong to a cluster that this node does not know.
+    /// Nodes that accept and then close the connection. They may belong to a cluster that this node does not know.
     closed: BTreeSet<NodeId>,
     is_told: bool,
 }
@@ -42,10 +42,10 @@ impl Founding {
 }
 
 impl Quorum {
-    /// When the others are to be asked, or told, again; `None` when this node is known as it is.
+    /// When the next `Hello` is due, or `None` if none is needed.
     pub(super) fn greet_deadline(&self) -> Option<Millis> {
         let alone = self.config.alone || (self.votes() && self.voters.len() == 1);
-        // Who hears of no leader may have lost its vote without knowing it: nobody speaks to it by himself then.
+        // A node without a leader may have been removed as a voter, in which case no node contacts it unprompted.
         let wants = match self.leader() {
             Some(id) => id != self.config.node && self.votes() && !self.is_known(),
             None => true,
@@ -76,7 +76,7 @@ impl Quorum {
         self.found_if_ready(now);
     }
 
-    /// A connection on which this node asked is gone.
+    /// Records the loss of a connection on which this node sent a `Hello`.
     pub fn turned_away(&mut self, node: NodeId, loss: Loss) {
         let Some(founding) = &mut self.founding else { return };
         match loss {
@@ -85,7 +85,7 @@ impl Quorum {
         };
     }
 
-    /// What this node tells somebody of the quorum.
+    /// Builds this node's response to a `Hello`.
     pub(super) fn known(&self, to: Peer) -> Known {
         Known {
             to,
@@ -97,7 +97,7 @@ impl Quorum {
         }
     }
 
-    /// Another node says what it knows.
+    /// Handles another node's description of the quorum.
     pub(super) fn hear_known(&mut self, known: Known) {
         let Some(node) = node_of(known.peer).filter(|_| known.to == self.peer) else { return };
         self.note_where(&known);
@@ -119,7 +119,7 @@ impl Quorum {
         if (known.empty || was_there) && self.config.founders.contains(&node) {
             founding.others.insert(node, known);
         } else if !known.empty {
-            let message = "there is a cluster already: this node's metadata are new, and come from the others";
+            let message = "joining an existing cluster: this node has no metadata and will fetch it from the other nodes";
             self.notes.push((Level::Info, message.to_owned()));
             self.founding = None;
             self.voters = known.voters;
@@ -131,7 +131,7 @@ impl Quorum {
         }
     }
 
-    /// A voter tells where it is, which the log may say only later.
+    /// Remembers the address that a voter reports, which may not be in the log yet.
     fn note_where(&mut self, known: &Known) {
         let is_voter = known.voters.iter().any(|voter| voter.peer == known.peer);
         let mut all = self.voters.iter().chain(&self.heard_of);
@@ -142,7 +142,8 @@ impl Quorum {
         }
     }
 
-    /// What others told of voters gives way to the log; who leads must be reached until that is here.
+    /// Drops voters learned from other nodes in favor of the log. The leader is kept, because it must stay reachable
+    /// until the log catches up.
     pub(super) fn forget_hearsay(&mut self) {
         let leader = self.leader();
         self.heard_of.retain(|voter| Some(voter.node()) == leader);
@@ -159,8 +160,9 @@ impl Quorum {
             let is_absent = |id: &&NodeId| **id != self.config.node && !founding.others.contains_key(id);
             if let Some(id) = self.config.founders.iter().filter(is_absent).find(|id| founding.closed.contains(id)) {
                 let message = format!(
-                    "no cluster is founded: node {id} is there, and closes the connection; it may belong to another cluster (hint: \
-                     if this node is to join that one, stop it, empty its log directories, and start it again)"
+                    "cannot form a cluster: node {id} is running but closes the connection, so it may belong to \
+                     another cluster (hint: to join that cluster, stop this node, empty its log directories and \
+                     start it again)"
                 );
                 if !std::mem::replace(&mut founding.is_told, true) {
                     self.notes.push((Level::Error, message));
@@ -169,7 +171,8 @@ impl Quorum {
             }
             let absent: Vec<String> = self.config.founders.iter().filter(is_absent).map(NodeId::to_string).collect();
             let message = format!(
-                "founding the cluster without node {}, which is not there (hint: this is right for a new cluster only)",
+                "forming the cluster without node {}, which is unreachable (hint: this is only safe for a new \
+                 cluster)",
                 absent.join(" and ")
             );
             self.notes.push((Level::Warn, message));
@@ -177,23 +180,23 @@ impl Quorum {
         }
     }
 
-    /// The cluster is new, and this node is one of its first voters.
+    /// Forms a new cluster with this node as one of the initial voters.
     fn found(&mut self) {
         let Some(Founding { others, .. }) = self.founding.take() else { return };
         let me = self.known(0);
         let voter = |id: &NodeId| {
             let Some(known) = (if *id == self.config.node { Some(&me) } else { others.get(id) }) else {
-                // Another one may have met it.
+                // Another node may have been in contact with it.
                 let mut told = others.values().flat_map(|known| &known.voters);
                 let told = told.find(|voter| voter.peer == founder(*id)).cloned();
                 return told.unwrap_or(Voter { peer: founder(*id), ..Voter::default() });
             };
-            // One that has founded already goes by its new number; what it was before, it knows.
+            // A node that has already formed the cluster reports its new peer id, and knows its earlier one itself.
             let was = if known.peer == founder(*id) { 0 } else { known.peer };
             Voter { peer: founder(*id), directory: known.directory, address: known.address.clone(), was }
         };
         let voters: Vec<Voter> = self.config.founders.iter().map(voter).collect();
-        // What is on disk may be from another attempt, under another number.
+        // The journal may hold an earlier attempt under a different peer id.
         (self.peer, self.unmarked) = (founder(self.config.node), true);
         let base = Base { voters: voters.clone(), ..Base::default() };
         let store = Store::new(HardState::default(), conf(&voters, None), base, Vec::new());
@@ -204,13 +207,13 @@ impl Quorum {
         for (id, other) in &others {
             self.messages.push((*id, self.codec.known(&self.known(other.peer))));
         }
-        // One of them begins, so that nobody waits for an election's time.
+        // The lowest node id campaigns immediately, to avoid waiting for an election timeout.
         if others.keys().all(|id| *id > self.config.node) {
             self.campaign();
         }
     }
 
-    /// Whether the log says of this voter what it would say itself.
+    /// Whether the log has this voter's current directory id and address.
     pub(super) fn is_known(&self) -> bool {
         let own = self.voters.iter().find(|voter| voter.peer == self.peer);
         own.is_none_or(|own| own.directory == self.config.directory && own.address == self.config.address)

@@ -1,25 +1,25 @@
-//! The quorum's journal: the content of the metadata log. Nothing in it is ever overwritten.
+//! The quorum's journal: the append-only on-disk format of the metadata log.
 //!
-//! A write is one record batch, so that a crash leaves all of it or nothing. A record's key is one byte:
+//! Each write is one record batch, so it is atomic across a crash. A record's key is one byte:
 //!
 //! ```text
-//! key         value (big-endian)
-//! 1 entry     index i64, term i64, data: batches of metadata records, or nothing where a leader begins its term
-//! 2 promises  term i64, vote i64 (0 is nobody), commit i64, a count i32 and so many ids i32: none, see below
-//! 3 snapshot  index i64, term i64, data: batches of metadata records, which make the state up to index
-//! 4 elsewhere nothing: the metadata are in a ZooKeeper ensemble, and nothing else is ever in this log
-//! 5 change    index i64, term i64, data: an entry that changes the voters (protobuf, raft-rs' ConfChange)
-//! 6 base      the number i64 under which this journal votes, index i64, term i64, the voters (see `voters`), data: as a
-//!             snapshot's. At index 0 it has the voters that the cluster began with, and no data
+//! key           value (big-endian)
+//! 1 entry       index i64, term i64, data: batches of metadata records; empty for a leader's first entry in its term
+//! 2 hard state  term i64, vote i64 (0 for none), commit i64, count i32 and that many ids i32 (none, see below)
+//! 3 snapshot    index i64, term i64, data: batches of metadata records that rebuild the state at index
+//! 4 zookeeper   empty: the metadata is in ZooKeeper, and this journal never holds anything else
+//! 5 change      index i64, term i64, data: an entry that changes the voters (protobuf, raft-rs' ConfChange)
+//! 6 base        this journal's peer id i64, index i64, term i64, the voters (see `voters`), data as in a snapshot.
+//!               At index 0 it has the cluster's initial voters and no data
 //! ```
 //!
-//! Reading goes from the start to the end: an entry replaces what stood under its index and all that followed it, the
-//! last promises hold, a base replaces everything before it. The batch of a base also has every entry that comes after
-//! it: all batches before it may be trimmed once it is on disk.
+//! The journal is read from start to end. An entry replaces the entry at its index and all later ones, the last hard
+//! state wins, and a base replaces everything before it. The batch of a base also contains all entries after the base,
+//! so earlier batches can be deleted once it is on disk.
 //!
-//! Older versions named the voters, which could not change, with the promises, and had snapshots without them. Still
-//! older ones have metadata records without keys. All of these were committed: they read as a base at index 1 of term 1,
-//! by a quorum of one.
+//! Journals of older versions store a fixed voter set in the hard state and have snapshots without voters. The oldest
+//! journals have metadata records without keys. Those are all committed, and are read as a base at index 1 and term 1
+//! with a single voter.
 
 use super::store::Base;
 use super::voters::{self, Peer, Voter, founder};
@@ -32,7 +32,7 @@ use crate::types::{Millis, NodeId};
 use crate::wire::{Reader, WireError, Writer};
 use raft::eraftpb::{Entry, EntryType, HardState};
 
-/// A batch of the journal holds no more than so many bytes: none is compressed.
+/// Maximum size of a journal batch. Batches are not compressed.
 const BATCH_BYTES_MAX: usize = 1 << 30;
 
 const ENTRY: u8 = 1;
@@ -41,50 +41,50 @@ const SNAPSHOT: u8 = 3;
 const ELSEWHERE: u8 = 4;
 const CHANGE: u8 = 5;
 const BASE: u8 = 6;
-/// Index and term, before an entry's or a snapshot's data.
+/// Size of the index and term that precede the data of an entry or snapshot.
 const NUMBERS_BYTES: usize = 16;
 
-/// What a journal says.
+/// The decoded contents of a journal.
 #[derive(Debug, Default)]
 pub(super) struct Content {
-    /// The last entry that has nothing before it, where no snapshot has come since.
+    /// The last entry whose predecessor is missing, unless a later snapshot covers it.
     pub headless: Option<Index>,
     pub hard: HardState,
     pub base: Base,
     pub entries: Vec<Entry>,
-    /// The number under which it votes; 0 where it is new, or older than such numbers.
+    /// This journal's peer id. 0 if the journal is new or predates peer ids.
     pub me: Peer,
-    /// The voters that an older version has named.
+    /// The voter set from the hard state of an older version.
     named: Vec<NodeId>,
-    /// Written by a still older version, and not since.
+    /// Whether the journal has only the oldest, keyless format.
     pub old: bool,
-    /// The metadata are in a ZooKeeper ensemble.
+    /// Whether the metadata is in ZooKeeper.
     pub elsewhere: bool,
 }
 
-/// The only write to the journal of a node whose metadata are in a ZooKeeper ensemble.
+/// The only batch in the journal of a node whose metadata is in ZooKeeper.
 pub fn elsewhere(now: Millis) -> Vec<u8> {
     let mut builder = Builder::new(Codec::None, None);
     builder.push(now, Some(&[ELSEWHERE]), Some(&[]), &[]);
     builder.finish()
 }
 
-/// Whether a journal says that the metadata are in a ZooKeeper ensemble; false for one that says nothing at all.
+/// Whether a journal contains the ZooKeeper marker. False for an empty journal.
 ///
 /// # Errors
-/// A journal that cannot be read, or that holds metadata itself.
+/// The journal cannot be read, or contains metadata.
 pub fn is_elsewhere(content: &[u8]) -> Result<bool, BadRecord> {
     let content = decode(content)?;
     if content.old || !content.base.voters.is_empty() {
         return Err(BadRecord::new(
-            "it holds the metadata of an embedded quorum, and zookeeper.connect is set: a cluster cannot move to \
-             ZooKeeper (hint: remove zookeeper.connect, or begin with empty directories)",
+            "it contains the metadata of an embedded quorum, but zookeeper.connect is set; a cluster cannot be \
+             migrated to ZooKeeper (hint: remove zookeeper.connect, or start with empty directories)",
         ));
     }
     Ok(content.elsewhere)
 }
 
-/// One write.
+/// Encodes one write as a record batch.
 pub(super) fn encode(now: Millis, base: Option<(Peer, &Base)>, entries: &[Entry], hard: &HardState) -> Vec<u8> {
     let mut builder = Builder::new(Codec::None, None);
     let mut put = |kind: u8, w: Writer| builder.push(now, Some(&[kind]), Some(&w.into_bytes()), &[]);
@@ -118,15 +118,15 @@ fn entry(index: u64, term: u64, data: &[u8]) -> Writer {
     w
 }
 
-/// How many records, and so offsets of the log, a write has.
+/// The number of records, and therefore log offsets, in a write.
 pub(super) fn count(write: &[u8]) -> i64 {
     batch::BatchHeader::peek(write).map_or(0, |header| i64::from(header.last_offset_delta) + 1)
 }
 
-/// Reads a whole journal.
+/// Decodes a whole journal.
 ///
 /// # Errors
-/// [`BadRecord`] says what cannot be read.
+/// [`BadRecord`] if the journal is corrupt or has an unknown format.
 pub(super) fn decode(content: &[u8]) -> Result<Content, BadRecord> {
     let mut all = Content::default();
     let mut old = Vec::new();
@@ -143,12 +143,12 @@ pub(super) fn decode(content: &[u8]) -> Result<Content, BadRecord> {
                         all.base = Base { index: 1, term: 1, ..Base::default() };
                     }
                 }
-                _ => return Err(BadRecord::new("the metadata log mixes forms: written by a newer kqd?")),
+                _ => return Err(BadRecord::new("the metadata log mixes record formats (it may have been written by a newer kqd)")),
             }
         }
     }
     if let Some(index) = all.headless {
-        return Err(BadRecord::new(format!("nothing leads to entry {index}: what was before it is missing")));
+        return Err(BadRecord::new(format!("the entries before entry {index} are missing")));
     }
     if all.base.index == 1 && !old.is_empty() && all.base.data.is_empty() {
         all.base.data = old;
@@ -159,66 +159,63 @@ pub(super) fn decode(content: &[u8]) -> Result<Content, BadRecord> {
         all.base.voters = named.collect();
     }
     all.hard.term = all.hard.term.max(all.base.term);
-    // A batch may promise a commit beyond its entries: those on their way to the disk in the next one.
+    // The commit index may be beyond the last entry, if the remaining entries were to be written in the next batch.
     let last = all.base.index + all.entries.len() as u64;
     all.hard.commit = all.hard.commit.clamp(all.base.index, last);
     Ok(all)
 }
 
-/// One record of the journal, as it stands there.
+/// A decoded journal record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum JournalRecord<'a> {
-    /// An entry: in the place of what stood under its index, and of all that followed it.
+    /// A log entry. It replaces the entry at its index and all later ones.
     Entry {
-        /// Its place.
         index: Index,
-        /// The term of the leader who proposed it.
+        /// The term of the leader that proposed it.
         term: Term,
-        /// Batches of metadata records, or nothing where a leader began its term.
+        /// Batches of metadata records. Empty for a leader's first entry in its term.
         data: &'a [u8],
     },
     /// An entry that changes the voters.
     Change {
-        /// Its place.
         index: Index,
-        /// The term of the leader who proposed it.
+        /// The term of the leader that proposed it.
         term: Term,
-        /// A change, as raft has it.
+        /// A raft-rs `ConfChange`, encoded as protobuf.
         data: &'a [u8],
     },
-    /// What the node may not forget.
+    /// The Raft hard state, which must survive a restart.
     Promises {
-        /// The latest term that it knows.
         term: Term,
-        /// Who has its vote in that term; 0 is nobody.
+        /// The peer voted for in this term, or 0.
         vote: Peer,
-        /// The last entry that it knew to be committed.
+        /// The last entry known to be committed.
         commit: Index,
-        /// All voters, in a journal of an older version.
+        /// The voter set. Only older versions write it.
         voters: Vec<NodeId>,
     },
-    /// The state that all entries up to `index` make; nothing before it counts.
+    /// The state at `index`. It replaces everything before it.
     Snapshot {
-        /// The number under which this journal votes; 0 in one of an older version.
+        /// This journal's peer id. 0 in journals of older versions.
         me: Peer,
-        /// The last entry in it.
+        /// The last entry included.
         index: Index,
         /// That entry's term.
         term: Term,
-        /// Who votes; none in a journal of an older version.
+        /// The voter set. Empty in journals of older versions.
         voters: Vec<Voter>,
         /// Batches of metadata records.
         data: &'a [u8],
     },
-    /// The metadata are in a ZooKeeper ensemble.
+    /// Marks that the metadata is in ZooKeeper.
     Elsewhere,
 }
 
 impl<'a> JournalRecord<'a> {
-    /// Reads the record of a key and a value.
+    /// Decodes a record from its key and value.
     ///
     /// # Errors
-    /// [`BadRecord`] says what cannot be read.
+    /// [`BadRecord`] if the value is malformed or the key is unknown.
     pub fn read(key: u8, value: &'a [u8]) -> Result<Self, BadRecord> {
         let bad = |e: WireError| BadRecord::new(format!("journal record {key}: {e}"));
         let mut r = Reader::new(value);
@@ -243,7 +240,7 @@ impl<'a> JournalRecord<'a> {
                 Ok(JournalRecord::Promises { term, vote, commit, voters })
             }
             ELSEWHERE => Ok(JournalRecord::Elsewhere),
-            other => Err(BadRecord::new(format!("journal record {other} is not known: written by a newer kqd?"))),
+            other => Err(BadRecord::new(format!("unknown journal record type {other} (it may have been written by a newer kqd)"))),
         }
     }
 }
@@ -268,18 +265,18 @@ impl Content {
         Ok(())
     }
 
-    /// Puts an entry in its place; what was there, and all that followed, goes.
+    /// Adds an entry, replacing the entry at its index and all later ones.
     fn put(&mut self, index: Index, term: Term, data: &[u8], entry_type: EntryType) -> Result<(), BadRecord> {
         let have = self.entries.len() as u64;
         let place = index.checked_sub(self.base.index + 1).filter(|place| *place <= have);
         let Some(place) = place else {
             if self.base.index == 0 && self.entries.is_empty() {
-                // The log may begin before the snapshot that has what came earlier, where its start was forgotten.
+                // If the log start offset was lost, the log may begin with entries that a later snapshot covers.
                 self.headless = Some(index);
                 return Ok(());
             }
             let last = self.base.index + have;
-            return Err(BadRecord::new(format!("entry {index} follows entry {last}: some are missing")));
+            return Err(BadRecord::new(format!("entries are missing: entry {index} follows entry {last}")));
         };
         self.entries.truncate(place as usize);
         self.entries.push(Entry { index, term, entry_type, data: data.to_vec().into(), ..Entry::default() });

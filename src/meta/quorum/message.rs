@@ -1,14 +1,13 @@
-//! What the nodes of a quorum tell each other. It is checked before raft sees it, because raft ends the process over what
-//! cannot be.
+//! Messages between quorum nodes. They are validated before they reach raft-rs, which panics on impossible input.
 //!
 //! ```text
-//! kind i8, the first eight bytes of the cluster's id, then
-//! 0 raft    a raft message (protobuf, raft-rs' eraftpb.proto)
-//! 1 offer   size i64, then a raft message whose snapshot has only the first piece of its data
-//! 2 want    from i64, index i64, position i64: the next piece of that snapshot, please
-//! 3 piece   from i64, index i64, position i64, data
-//! 4 hello   who would like to hear of the quorum, or has more to tell of itself: see [`Hello`]
-//! 5 known   the answer, and what a founder tells the others: see [`Known`]
+//! kind i8, the first eight bytes of the cluster id, then
+//! 0 raft            a raft message (protobuf, raft-rs' eraftpb.proto)
+//! 1 offer           size i64, then a raft message whose snapshot has only the first chunk of its data
+//! 2 fetch chunk     from i64, index i64, position i64: requests the next chunk of that snapshot
+//! 3 chunk           from i64, index i64, position i64, data
+//! 4 hello           a node asks about the quorum or updates its own details: see [`Hello`]
+//! 5 hello response  the response, also sent by a node that has formed the cluster: see [`HelloResponse`]
 //! ```
 
 use super::voters::{self, Peer, VOTERS_MAX, Voter, put_address, take_address, take_uuid};
@@ -26,7 +25,7 @@ const PIECE: i8 = 3;
 const HELLO: i8 = 4;
 const KNOWN: i8 = 5;
 
-/// Why a message is not taken.
+/// Why a message was rejected.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BadMessage(String);
 
@@ -42,7 +41,7 @@ impl fmt::Display for BadMessage {
     }
 }
 
-/// A message that can be read.
+/// A decoded message.
 pub(super) enum Told {
     Raft(Box<Message>),
     Offer { size: usize, message: Box<Message> },
@@ -53,7 +52,6 @@ pub(super) enum Told {
 }
 
 impl Told {
-    /// Who says it.
     pub fn from(&self) -> Peer {
         match self {
             Told::Raft(message) | Told::Offer { message, .. } => message.from,
@@ -64,43 +62,42 @@ impl Told {
     }
 }
 
-/// A place in the data of a snapshot.
+/// A position in the data of a snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Place {
-    /// Who sends this.
     pub from: Peer,
     /// The snapshot's last entry.
     pub index: Index,
-    /// Bytes before it.
+    /// Byte offset in the data.
     pub position: usize,
 }
 
-/// What a node says of itself.
+/// A node's description of itself.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Hello {
     pub peer: Peer,
     pub directory: Uuid,
-    /// Its controller listener; `None` for a broker without one.
+    /// Its controller listener, or `None` for a broker without one.
     pub address: Option<(String, u16)>,
-    /// It wants to be a voter without being added (`controller.quorum.auto.join.enable`).
+    /// Whether it asks to become a voter automatically (`controller.quorum.auto.join.enable`).
     pub joins: bool,
 }
 
-/// What a node knows of the quorum.
+/// A node's view of the quorum.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Known {
-    /// Whom it is for: what was said to a journal that is gone is not for the next one.
+    /// The recipient's peer id, so that a response meant for a replaced journal is ignored.
     pub to: Peer,
     pub peer: Peer,
     pub directory: Uuid,
     pub address: Option<(String, u16)>,
-    /// It has no entries: as far as it knows, the cluster is yet to be founded.
+    /// Whether the sender has no entries, and so knows of no existing cluster.
     pub empty: bool,
-    /// The voters as it knows them; none for a node that knows of no cluster.
+    /// The voters known to the sender. Empty if it knows of no cluster.
     pub voters: Vec<Voter>,
 }
 
-/// Encodes and decodes for one cluster.
+/// Encodes and decodes the messages of one cluster.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Codec {
     cluster: i64,
@@ -121,7 +118,7 @@ impl Codec {
     }
 
     fn with_message(mut w: Writer, message: &Message) -> Vec<u8> {
-        w.put(&message.write_to_bytes().expect("a message of our own has all its fields"));
+        w.put(&message.write_to_bytes().expect("a locally built message has all required fields"));
         w.into_bytes()
     }
 
@@ -174,19 +171,19 @@ impl Codec {
         let (kind, cluster) = (r.i8().map_err(bad)?, r.i64().map_err(bad)?);
         if cluster != self.cluster {
             return Err(BadMessage::new(
-                "it is of another cluster (hint: controller.quorum.voters or controller.quorum.bootstrap.servers names \
-                 a node with another cluster.id)",
+                "the message is from another cluster (hint: controller.quorum.voters or \
+                 controller.quorum.bootstrap.servers lists a node with a different cluster.id)",
             ));
         }
         let raft = |bytes: &[u8]| match Message::parse_from_bytes(bytes) {
             Ok(message) if node_of(message.to).is_some() => Ok(Box::new(message)),
-            Ok(_) => Err(BadMessage::new("it is for nobody")),
+            Ok(_) => Err(BadMessage::new("invalid recipient id")),
             Err(e) => Err(BadMessage::new(e.to_string())),
         };
         match kind {
             RAFT => Ok(Told::Raft(raft(&bytes[r.position()..])?)),
             OFFER => {
-                let size = usize::try_from(r.i64().map_err(bad)?).map_err(|_| BadMessage::new("a size below 0"))?;
+                let size = usize::try_from(r.i64().map_err(bad)?).map_err(|_| BadMessage::new("negative snapshot size"))?;
                 Ok(Told::Offer { size, message: raft(&bytes[r.position()..])? })
             }
             WANT | PIECE => {
@@ -196,7 +193,7 @@ impl Codec {
             }
             HELLO => take_hello(&mut r).map(Told::Hello).map_err(bad),
             KNOWN => take_known(&mut r).map(Told::Known).map_err(bad),
-            _ => Err(BadMessage::new(format!("kind {kind} is not known: sent by a newer kqd?"))),
+            _ => Err(BadMessage::new(format!("unknown message type {kind} (it may have been sent by a newer kqd)"))),
         }
     }
 }
@@ -227,7 +224,7 @@ fn take_known(r: &mut Reader<'_>) -> Result<Known, WireError> {
     Ok(Known { to, peer, directory, address, empty, voters })
 }
 
-/// Whether a message may reach the node `me`, whose log ends at `last`, and which has sent entries up to `sent`.
+/// Validates a message for peer `me`, whose log ends at `last` and which has sent entries up to `sent`.
 pub(super) fn check(message: &Message, me: Peer, last: Index, sent: Index) -> Result<(), BadMessage> {
     use MessageType::{
         MsgAppend, MsgAppendResponse, MsgHeartbeat, MsgHeartbeatResponse, MsgRequestPreVote, MsgRequestPreVoteResponse,
@@ -236,23 +233,23 @@ pub(super) fn check(message: &Message, me: Peer, last: Index, sent: Index) -> Re
     let from = node_of(message.from);
     let refuse = |what: &str| Err(BadMessage::new(format!("{:?} from {from:?}: {what}", message.msg_type)));
     if from.is_none() || message.from == me {
-        return refuse("no other node has this number");
+        return refuse("invalid sender id");
     }
-    // Terms count up by one: raft-rs panics where the next one is 0.
+    // Terms increase by one, and raft-rs panics if a term wraps to 0.
     if message.term == 0 || message.term > Term::MAX / 2 {
-        return refuse("its term cannot be");
+        return refuse("invalid term");
     }
     match message.msg_type {
         MsgAppend => {
             if (message.index == 0) != (message.log_term == 0) || message.log_term > message.term {
-                return refuse("its place in the log cannot be");
+                return refuse("invalid previous log index or term");
             }
             let mut before = (message.index, message.log_term);
             for entry in message.entries.iter() {
                 let follows = before.0.checked_add(1) == Some(entry.index);
                 let grows = before.1.max(1) <= entry.term && entry.term <= message.term;
                 if !follows || !grows {
-                    return refuse("its entries do not follow each other");
+                    return refuse("entries are not consecutive");
                 }
                 voters::change_in(entry)?;
                 before = (entry.index, entry.term);
@@ -260,15 +257,15 @@ pub(super) fn check(message: &Message, me: Peer, last: Index, sent: Index) -> Re
         }
         MsgHeartbeat if message.commit > last => {
             return refuse(
-                "it speaks of entries that this node has confirmed and does not have: its disk has lost what was synced \
-                 (hint: empty its log directories, and it comes back as a new node)",
+                "this node is missing entries that it has acknowledged, so its disk has lost synced data (hint: \
+                 empty its log directories so that it rejoins as a new node)",
             );
         }
         MsgAppendResponse if !message.reject && message.index > sent => {
-            return refuse("it confirms what was never sent");
+            return refuse("it acknowledges entries that were never sent");
         }
         MsgAppendResponse if message.reject && message.reject_hint > message.index || message.request_snapshot != 0 => {
-            return refuse("it cannot be an answer");
+            return refuse("invalid append response");
         }
         MsgSnapshot => {
             let metadata = message.get_snapshot().get_metadata();
@@ -282,10 +279,10 @@ pub(super) fn check(message: &Message, me: Peer, last: Index, sent: Index) -> Re
             let sound =
                 count == named.len() && count <= VOTERS_MAX + 1 && named.iter().all(|id| node_of(*id).is_some());
             if metadata.index == 0 || metadata.term == 0 || metadata.term > message.term {
-                return refuse("its snapshot's place in the log cannot be");
+                return refuse("invalid snapshot index or term");
             }
             if !simple || !sound || state.voters.is_empty() || !named.contains(&me) {
-                return refuse("its snapshot is of another quorum");
+                return refuse("the snapshot has an invalid quorum configuration");
             }
         }
         MsgAppendResponse
@@ -296,7 +293,7 @@ pub(super) fn check(message: &Message, me: Peer, last: Index, sent: Index) -> Re
         | MsgRequestVote
         | MsgRequestVoteResponse
         | MsgTimeoutNow => {}
-        _ => return refuse("no node sends this to another"),
+        _ => return refuse("unexpected message type"),
     }
     Ok(())
 }

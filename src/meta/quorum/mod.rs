@@ -1,18 +1,18 @@
-//! The metadata quorum: which metadata records are decided, and who may decide more (Raft).
+//! The Raft quorum that replicates the metadata log and elects the controller.
 //!
-//! A machine around raft-rs. It is told the time, what other nodes say and what is on disk; it tells what to write, what
-//! to send and what is committed, through [`Quorum::ready`]. Its promises:
+//! A state machine around raft-rs. Its inputs are the time, messages from other nodes and completed writes.
+//! [`Quorum::ready`] returns what to write, what to send and what is committed. It guarantees:
 //!
-//! - What is handed out as committed is on disk here and on a majority, and no other entry will ever have its index.
-//! - A message that promises something (a vote, an acknowledgement) is handed out only after the write that keeps the
-//!   promise was reported as being on disk ([`Quorum::persisted`]).
-//! - A quorum of one does nothing by itself: it leads from [`Quorum::campaign`] on, and never waits for a time.
-//! - Timeouts come from the seed and the term, so that a run can be repeated.
+//! - An entry delivered as committed is on disk locally and on a majority, and no other entry will ever have its index.
+//! - A vote or acknowledgement is sent only after the write that records it is on disk ([`Quorum::persisted`]).
+//! - A standalone node uses no timers and becomes the leader when [`Quorum::campaign`] is called.
+//! - Timeouts are derived from the seed and the term, so runs are reproducible.
 //!
-//! After every call that tells it something, [`Quorum::ready`] is asked until it has nothing more.
+//! After every input, call [`Quorum::ready`] until it returns `None`.
 //!
-//! A voter is a node with one journal ([`voters`]): what a lost disk has promised, nobody promises again. A node with a new
-//! journal listens first ([`greet`]), and its leader makes a voter of it ([`care`]).
+//! A voter is identified by its node and its journal ([`voters`]), so a node that lost its disk cannot vote again under
+//! the same identity. A node with a new journal starts as an observer ([`bootstrap`]) until the leader promotes it
+//! ([`reconfiguration`]).
 
 mod care;
 mod greet;
@@ -44,115 +44,116 @@ use raft::{RawNode, ReadState};
 use std::collections::{BTreeMap, VecDeque};
 use store::{Base, Store};
 
-/// An entry's place in the quorum's log, from 1.
+/// The index of an entry in the quorum's log, starting at 1.
 pub type Index = u64;
-/// A leader's term of office; it only grows.
+/// A Raft term.
 pub type Term = u64;
 
-/// A node of the quorum.
+/// One node's state in the quorum.
 pub struct Quorum {
     config: QuorumConfig,
     codec: Codec,
-    /// Its number.
+    /// This node's peer id.
     peer: Peer,
-    /// Who votes, as of what was handed out; none while the node knows of no cluster.
+    /// The voters as of the last entry delivered. Empty while the node knows of no cluster.
     voters: Vec<Voter>,
-    /// Voters that others have told of, and that this node's log does not have yet: one of them may lead.
+    /// Voters reported by other nodes that are not in the local log yet. One of them may be the leader.
     heard_of: Vec<Voter>,
     node: RawNode<Store>,
     tick_ms: i64,
     ticked: Millis,
-    /// The last time that it was told.
+    /// The latest time passed in.
     clock: Millis,
     snapshot_retry_ms: i64,
     marks: u64,
     writing: VecDeque<Writing>,
-    /// The journal does not say yet who votes, and under which number this node does.
+    /// Whether the voter set and this node's peer id still have to be written to the journal.
     unmarked: bool,
-    /// There is something in the journal.
+    /// Whether the journal is non-empty.
     written: bool,
     released: Vec<Message>,
     messages: Vec<(NodeId, Vec<u8>)>,
     asks: Vec<(NodeId, Vec<u8>)>,
     answers: Vec<(Peer, Vec<u8>)>,
     installed: Option<SnapshotData>,
-    /// Questions that were answered, and what was committed when they were asked: others may have applied that before.
+    /// Confirmed leadership checks, each with the commit index at its start. A check is reported once that index is
+    /// applied locally, because other nodes may have applied it already.
     certain: VecDeque<(Index, u64)>,
-    /// Elections that this process has begun before it ever knew a leader; `None` from then on.
+    /// Number of elections started before this process first saw a leader. `None` afterwards.
     young: Option<u32>,
-    /// Since when a follower is known to be waiting for a snapshot, or for its next piece.
+    /// When each follower started waiting for a snapshot or its next chunk.
     installing: BTreeMap<Peer, Millis>,
-    /// The snapshot that others are given piece by piece.
+    /// The snapshot being sent to other nodes in chunks.
     lent: Option<Snapshot>,
     incoming: Option<Incoming>,
     founding: Option<Founding>,
     greet_at: Millis,
-    /// Who the leader hears of.
+    /// The leader's view of the other nodes.
     contacts: BTreeMap<Peer, Contact>,
-    /// The term in which this node was last seen leading, and since when.
+    /// The term in which this node was last seen as the leader. `led_since` is when that began.
     led: Option<Term>,
     led_since: Millis,
     notes: Vec<(Level, String)>,
 }
 
-/// A write that is not known to be on disk, and what waits for it.
+/// A write that is not known to be on disk yet, and the work that waits for it.
 struct Writing {
     mark: u64,
-    /// The last of raft's own numbers that it keeps.
+    /// The last raft-rs `Ready` number that this write covers.
     number: u64,
     messages: Vec<Message>,
     snapshot: Option<SnapshotData>,
 }
 
 impl Quorum {
-    /// Whether no other node can ever be there.
+    /// Whether this node is standalone and can never have peers.
     pub fn is_alone(&self) -> bool {
         self.config.alone
     }
 
-    /// Whether this node votes, as far as it knows.
+    /// Whether this node is a voter, as far as it knows.
     pub fn votes(&self) -> bool {
         self.voters.iter().any(|voter| voter.peer == self.peer)
     }
 
-    /// Who votes, as far as this node knows.
+    /// The voters known to this node.
     pub fn voters(&self) -> &[Voter] {
         &self.voters
     }
 
-    /// Voters that this node's log does not have yet.
+    /// Voters reported by other nodes that are not in the local log yet.
     pub fn heard_of(&self) -> &[Voter] {
         &self.heard_of
     }
 
-    /// Under which number this node listens, or votes.
+    /// This node's peer id.
     pub fn peer(&self) -> Peer {
         self.peer
     }
 
-    /// Who leads, as far as this node knows.
+    /// The current leader, if known.
     pub fn leader(&self) -> Option<NodeId> {
         node_of(self.node.raft.leader_id)
     }
 
-    /// The term in which this node may decide: it leads, and everything decided before was handed out.
+    /// The term in which this node is the active controller: it is the leader and has delivered all earlier entries.
     pub fn active(&self) -> Option<Term> {
         let raft = &self.node.raft;
         let leads = self.leads() && (self.config.alone || raft.apply_to_current_term());
         leads.then_some(raft.term)
     }
 
-    /// Whether this node leads, and takes no proposal because another one is to lead.
+    /// Whether this leader is transferring leadership and therefore rejects proposals.
     pub fn is_handing_over(&self) -> bool {
         self.node.raft.lead_transferee.is_some()
     }
 
-    /// The last entry that was handed out.
+    /// Index of the last entry delivered.
     pub fn applied(&self) -> Index {
         self.node.raft.raft_log.applied
     }
 
-    /// Who is where.
+    /// The leader, the members and their replication progress.
     pub fn status(&self) -> QuorumStatus {
         let raft = &self.node.raft;
         QuorumStatus {
@@ -164,7 +165,7 @@ impl Quorum {
         }
     }
 
-    /// When [`Quorum::tick`] has something to do; never for a node that is alone.
+    /// When [`Quorum::tick`] is next due. Always `None` for a standalone node.
     pub fn deadline(&self) -> Option<Millis> {
         if self.config.alone {
             return None;
@@ -174,7 +175,7 @@ impl Quorum {
         [self.greet_deadline(), piece].into_iter().flatten().chain([raft]).min()
     }
 
-    /// Time has passed.
+    /// Fires the timers that are due.
     pub fn tick(&mut self, now: Millis) {
         if self.config.alone {
             return;
@@ -189,11 +190,11 @@ impl Quorum {
         if passed == 0 {
             return;
         }
-        // A process that stood still has yet to read what it was sent meanwhile: for it, only what was due has passed.
+        // A paused process may have unread messages, so advance only as far as the next timer.
         let ticks = passed.min(self.ticks_to_event() + 1);
         self.ticked = if ticks < passed { now } else { self.ticked + passed * self.tick_ms };
         for _ in 0..ticks {
-            // The only voter leads at once when it stands.
+            // A sole voter wins its election immediately, so its entries must be on disk first.
             if self.voters.len() > 1 || !self.votes() || !self.is_writing() {
                 self.node.tick();
             }
@@ -205,10 +206,10 @@ impl Quorum {
         self.tend();
     }
 
-    /// Another node says something; returns which one.
+    /// Handles a message from another node and returns the sender.
     ///
     /// # Errors
-    /// What no node of this cluster would say; nothing has changed then.
+    /// The message is invalid. The state is unchanged in that case.
     pub fn receive(&mut self, now: Millis, bytes: &[u8]) -> Result<Option<NodeId>, BadMessage> {
         let told = self.codec.decode(bytes)?;
         self.count_time(now);
@@ -217,8 +218,8 @@ impl Quorum {
         Ok(from)
     }
 
-    /// What a follower hears counts from now on: the time before it must not be counted after it, or it would stand for election
-    /// beside a leader that speaks. Nothing falls due here.
+    /// Accounts for elapsed time before a follower handles a message, without firing timers. If that time were counted
+    /// after the message, the follower could start an election despite a live leader.
     fn count_time(&mut self, now: Millis) {
         let passed = (now - self.ticked) / self.tick_ms;
         if self.config.alone || self.leads() || passed <= 0 {
@@ -232,12 +233,12 @@ impl Quorum {
 
     fn hear(&mut self, told: Told) -> Result<(), BadMessage> {
         match told {
-            // Who sent it is connected to another host than it believes.
+            // The sender is connected to a different node than it expects.
             Told::Raft(message) | Told::Offer { message, .. } if node_of(message.to) != Some(self.config.node) => {
                 let whose = node_of(message.to).unwrap_or(-1);
-                Err(BadMessage::new(format!("a message for node {whose} came to node {}", self.config.node)))
+                Err(BadMessage::new(format!("a message for node {whose} was delivered to node {}", self.config.node)))
             }
-            // It is for another journal of this node, or for one that has not founded yet.
+            // The message is for another journal of this node, or this node is still bootstrapping.
             Told::Raft(message) | Told::Offer { message, .. } if message.to != self.peer || self.founding.is_some() => {
                 Ok(())
             }
@@ -261,18 +262,18 @@ impl Quorum {
 
     fn hear_raft(&mut self, message: Message) -> Result<(), BadMessage> {
         let last = self.node.raft.raft_log.last_index();
-        // Who leads has all that others confirm to it; what it sent before a crash, it may have forgotten.
+        // The current leader has every entry that others acknowledge. Entries sent before a crash may have been lost.
         let sent = if self.leads() && self.node.raft.term == message.term { last } else { Index::MAX };
         message::check(&message, self.peer, last, sent)?;
         if !message.get_snapshot().is_empty() && Base::from_snapshot(message.get_snapshot()).is_none() {
-            return Err(BadMessage::new("a snapshot does not say who votes"));
+            return Err(BadMessage::new("the snapshot has no valid voter set"));
         }
         let from = message.from;
         if message.get_msg_type() == MessageType::MsgTimeoutNow && self.is_writing() {
-            // It stands a moment later, in its own time.
+            // The node starts an election later, after its own timeout.
             return Ok(());
         }
-        // What raft refuses here, it ignores: a message of the past, or one without effect.
+        // Errors here are for stale or irrelevant messages, which raft-rs ignores.
         let _ = self.node.step(message);
         self.retime();
         self.hurry_while_young();
@@ -280,13 +281,13 @@ impl Quorum {
         Ok(())
     }
 
-    /// Wants to lead, without waiting for a time. The only voter leads when this returns.
+    /// Starts an election immediately. A sole voter is the leader when this returns.
     pub fn campaign(&mut self) {
         let _ = self.node.campaign();
         self.retime();
     }
 
-    /// Lets the follower lead that has the most, if there is one: this node is about to stop.
+    /// Transfers leadership to the most up-to-date follower, if there is one, before this node stops.
     pub fn hand_over(&mut self) {
         if !self.leads() {
             return;
@@ -297,8 +298,8 @@ impl Quorum {
         }
     }
 
-    /// The same for one that cannot do a leader's work yet, once it has led for an election's time: where nobody can, it
-    /// does not go round and round.
+    /// Like [`Quorum::hand_over`], for a leader that cannot act as the controller yet. It waits one election timeout,
+    /// so that leadership does not rotate rapidly when no node is ready.
     pub fn hand_over_in_time(&mut self) {
         let is_due = self.led.is_some() && self.clock.saturating_sub(self.led_since) >= self.config.election_ms;
         if is_due && !self.is_handing_over() {
@@ -306,18 +307,18 @@ impl Quorum {
         }
     }
 
-    /// Whether entries are not on disk yet: whoever begins to lead must have all of its own there.
+    /// Whether a non-leader has entries that are not on disk yet. They must be persisted before it becomes the leader.
     fn is_writing(&self) -> bool {
         let log = &self.node.raft.raft_log;
         !self.leads() && log.persisted < log.last_index()
     }
 
-    /// Proposes `data`, which is not empty; returns the place and term that it has if it is ever committed.
+    /// Proposes non-empty `data` and returns the index and term it will have if it commits.
     ///
     /// # Errors
-    /// [`NotLeader`], or a leader that hands over.
+    /// [`NotLeader`], also during a leadership transfer.
     pub fn propose(&mut self, data: Vec<u8>) -> Result<(Index, Term), NotLeader> {
-        assert!(!data.is_empty(), "an entry without data is a leader's first");
+        assert!(!data.is_empty(), "empty entries are reserved for the start of a term");
         if !self.leads() {
             return Err(NotLeader);
         }
@@ -325,15 +326,16 @@ impl Quorum {
         Ok((self.node.raft.raft_log.last_index(), self.node.raft.term))
     }
 
-    /// Asks the others whether this node, which leads, still does: [`Ready::confirmed`] has `question` when a majority followed it
-    /// after this call, and all that was committed by then is handed out. Questions count up.
+    /// Starts a leadership check (read index). [`Ready::confirmed`] reports `question` once a majority has acknowledged
+    /// this leader after this call and all entries committed by then are delivered. Check ids must increase.
     pub fn confirm(&mut self, question: u64) {
         self.node.read_index(question.to_be_bytes().to_vec());
     }
 
-    /// Replaces all entries up to `index`, the last that was handed out, by what they make. `None` when there is no use.
+    /// Replaces all entries up to `index`, the last one delivered, with a snapshot. Returns `None` if there are no such
+    /// entries or a snapshot is being installed.
     pub fn compact(&mut self, now: Millis, index: Index, data: impl FnOnce() -> Vec<u8>) -> Option<Write> {
-        assert!(index <= self.applied(), "only what was handed out makes a snapshot");
+        assert!(index <= self.applied(), "a snapshot may only cover delivered entries");
         let busy = self.writing.iter().any(|writing| writing.snapshot.is_some());
         if busy || index <= self.node.store().base().index {
             return None;
@@ -342,7 +344,7 @@ impl Quorum {
         Some(self.write(now, 0, Vec::new(), None, Wrote::Everything))
     }
 
-    /// The write of this mark, and all before it, are on disk.
+    /// Reports that the write with this mark and all earlier writes are on disk.
     pub fn persisted(&mut self, mark: u64) {
         while let Some(done) = self.writing.pop_front_if(|writing| writing.mark <= mark) {
             self.released.extend(done.messages);
@@ -355,12 +357,12 @@ impl Quorum {
         }
     }
 
-    /// What the operator should read, since the last call.
+    /// Takes the log messages produced since the last call.
     pub fn take_notes(&mut self) -> Vec<(Level, String)> {
         std::mem::take(&mut self.notes)
     }
 
-    /// What there is to do; `None` when there is nothing.
+    /// Returns pending work, or `None` if there is none.
     pub fn ready(&mut self, now: Millis) -> Option<Ready> {
         self.clock = now;
         let mut ready = Ready { snapshot: self.installed.take(), ..Ready::default() };
@@ -377,7 +379,7 @@ impl Quorum {
             let is_leaders =
                 matches!(kind, MessageType::MsgAppend | MessageType::MsgHeartbeat | MessageType::MsgSnapshot);
             if is_leaders && !self.leads() && self.voters.iter().all(|voter| voter.peer != message.to) {
-                // Said to a listener before this leader heard of the next one, who speaks to it now.
+                // Queued for an observer before this node lost leadership. The new leader replicates to it.
                 continue;
             }
             let bytes = self.encode(&message);
@@ -393,7 +395,7 @@ impl Quorum {
         let mut raft = self.node.ready();
         let number = raft.number();
         let snapshot = (!raft.snapshot().is_empty())
-            .then(|| Base::from_snapshot(raft.snapshot()).expect("it was read before raft saw it"));
+            .then(|| Base::from_snapshot(raft.snapshot()).expect("the snapshot was validated on receipt"));
         let entries = raft.take_entries();
         messages.append(&mut raft.take_messages());
         let question = |state: &ReadState| Some((state.index, u64::from_be_bytes(*state.request_ctx.first_chunk()?)));
@@ -401,8 +403,8 @@ impl Quorum {
         let promises = raft.take_persisted_messages();
         let committed = raft.take_committed_entries();
         ready.committed = committed.iter().map(entry).collect();
-        // A commit that moved by itself is no promise: it goes with the next write. But a decided change of the voters must be
-        // known after a restart: who does not vote any more may be gone, and nobody else can confirm it again.
+        // A commit index change alone can wait for the next write. A committed voter change must survive a restart,
+        // because the removed voter may be gone and the change could not be confirmed again.
         let decides_voters = committed.iter().any(|entry| entry.entry_type != EntryType::EntryNormal);
         let must_write = raft.must_sync() || decides_voters;
         let installs = snapshot.as_ref().map(|base| SnapshotData { index: base.index, data: base.data.clone() });
@@ -414,7 +416,7 @@ impl Quorum {
         self.node.mut_store().append(&entries);
         self.node.advance_append_async(raft);
         if let Some(snapshot) = &installs {
-            // What the snapshot holds is not handed out as entries; an election may look at what comes after it.
+            // Entries covered by the snapshot are not delivered. An election may inspect the entries after it.
             self.node.raft.raft_log.applied = snapshot.index;
         }
         for change in committed.iter().filter_map(|entry| voters::change_in(entry).ok().flatten()) {
@@ -456,7 +458,7 @@ impl Quorum {
         Write { count: journal::count(&batch), batch, mark: self.marks, replaces_all }
     }
 
-    /// A decided change of the voters takes effect.
+    /// Applies a committed voter change.
     fn voters_changed(&mut self, change: &ConfChange) {
         let led = self.leads();
         if self.node.apply_conf_change(change).is_err() {
@@ -468,7 +470,7 @@ impl Quorum {
         let after: Vec<NodeId> = self.voters.iter().map(Voter::node).collect();
         if before != after {
             let names: Vec<String> = after.iter().map(NodeId::to_string).collect();
-            self.notes.push((Level::Info, format!("the voters of the quorum are now {}", names.join(", "))));
+            self.notes.push((Level::Info, format!("quorum voters changed to {}", names.join(", "))));
         }
         if change.node_id == self.peer && !self.votes() {
             if led {
@@ -485,8 +487,8 @@ impl Quorum {
         }
     }
 
-    /// The other voter that has the most, of those that were heard lately; of several the next one in a circle, so that
-    /// leadership comes to each where one after the other hands it over.
+    /// The most up-to-date of the other responsive voters. Ties go round-robin, so that repeated transfers reach every
+    /// voter.
     fn best_other(&self) -> Option<Peer> {
         let of = |peer: Peer| self.node.raft.prs().get(peer).filter(|_| self.is_here(peer)).map(|p| p.matched);
         let others = self.voters.iter().map(|voter| voter.peer).filter(|peer| *peer != self.peer);
@@ -496,14 +498,15 @@ impl Quorum {
             .map(|b| b.1)
     }
 
-    /// Takes something to whom it is for: voters reach each other, all others ask and are answered.
+    /// Routes a message. Voters send to each other directly, while observers send requests and receive responses.
     fn send(&mut self, to: Peer, bytes: Vec<u8>) {
-        // What this node was with a journal that is gone hears nothing any more.
+        // Drop messages for an earlier journal of this node.
         let Some(node) = node_of(to).filter(|node| *node != self.config.node) else { return };
         if !self.votes() {
             self.asks.push((node, bytes));
         } else if !self.leads() || self.voters.iter().any(|voter| voter.peer == to) {
-            // Who leads or wants to lead is a voter, even where this node's log does not have that yet.
+            // The recipient is a leader or candidate and therefore a voter, even if the local log does not show that
+            // yet.
             self.messages.push((node, bytes));
         } else {
             self.answers.push((to, bytes));
@@ -517,7 +520,7 @@ impl std::fmt::Debug for Quorum {
         let voters: Vec<Peer> = self.voters.iter().map(|voter| voter.peer).collect();
         write!(
             f,
-            "Quorum({} {:?} of {voters:?} in term {} of {:?}, ",
+            "Quorum({} {:?} of {voters:?} in term {}, leader {:?}, ",
             self.peer,
             raft.state,
             raft.term,
@@ -527,7 +530,7 @@ impl std::fmt::Debug for Quorum {
     }
 }
 
-/// What goes into a write.
+/// The contents of a journal write.
 #[derive(Clone, Copy)]
 enum Wrote<'a> {
     /// New entries.
@@ -540,7 +543,7 @@ fn raft_index_of(message: &Message) -> Index {
     message.get_snapshot().get_metadata().index
 }
 
-/// As it is handed out: a change of the voters is nobody else's business.
+/// Converts an entry for delivery. Voter changes are internal, so their data is dropped.
 fn entry(e: &raft::eraftpb::Entry) -> Entry {
     let data = if e.entry_type == EntryType::EntryNormal { e.data.to_vec() } else { Vec::new() };
     Entry { index: e.index, term: e.term, data }

@@ -1,4 +1,4 @@
-//! A quorum's node from its journal.
+//! Restores a quorum node from its journal.
 
 use super::greet::Founding;
 use super::message::Codec;
@@ -11,26 +11,26 @@ use crate::types::Millis;
 use raft::{Config, RawNode};
 use std::collections::{BTreeMap, VecDeque};
 
-/// So many ticks make an election timeout: elections of several nodes rarely fall on the same tick.
+/// Ticks per election timeout. Enough that several nodes rarely start elections on the same tick.
 const ELECTION_TICKS: i64 = 50;
-/// Entries in one message, in bytes; a single entry may be larger.
+/// Maximum size of the entries in one message. A single entry may be larger.
 const MESSAGE_BYTES_MAX: u64 = 1 << 20;
-/// Messages with entries on their way to one follower.
+/// Maximum number of append messages in flight to one follower.
 const MESSAGES_IN_FLIGHT_MAX: usize = 64;
-/// A snapshot that nobody confirms is sent again after so many election timeouts.
+/// An unacknowledged snapshot is sent again after this many election timeouts.
 const SNAPSHOT_RETRY_ELECTIONS: i64 = 4;
 
 impl Quorum {
-    /// A node that knows what its journal says.
+    /// Restores a node from its journal.
     ///
     /// # Errors
-    /// A journal that cannot be read, that lacks what nobody else may have, or that belongs to another node, or to a cluster
-    /// where there is to be none.
+    /// The journal is unreadable, has lost records that no other node may have, belongs to another node, or belongs to
+    /// a cluster although this node is standalone.
     pub fn open(config: QuorumConfig, now: Millis, journal: &[u8]) -> Result<(Quorum, Restored), BadRecord> {
         let mut content = journal::decode(journal)?;
         if content.elsewhere {
             return Err(BadRecord::new(
-                "the metadata of this node's cluster are in ZooKeeper (hint: zookeeper.connect is missing)",
+                "this cluster's metadata is stored in ZooKeeper (hint: set zookeeper.connect)",
             ));
         }
         let own = founder(config.node);
@@ -47,17 +47,19 @@ impl Quorum {
         };
         if node_of(peer) != Some(config.node) {
             let whose = node_of(peer).unwrap_or(-1);
-            return Err(BadRecord::new(format!("node {whose} wrote it, and node.id is {}", config.node)));
+            return Err(BadRecord::new(format!("it was written by node {whose}, but node.id is {}", config.node)));
         }
         let (mut peer, (mut commit, mut voters)) = (peer, decided(&content, peer));
         if config.accepted {
             peer = voters.iter().find(|voter| voter.node() == config.node).map_or(peer, |voter| voter.peer);
             (commit, voters) = decided(&content, peer);
         } else if config.damaged && is_sole(&voters, peer) {
-            // Others may vote since, of whom it lacks the records; and topics that it does not know would give way to new ones.
+            // The lost records may have added voters, and unknown topics could be displaced by new ones of the same
+            // name.
             return Err(BadRecord::new(
-                "it lacks records that had been on disk, and knows of nobody else who has them (hint: put back a copy of its \
-                 folder; or go on with what is left, once, with kqd --accept-damaged-metadata)",
+                "it has lost records that were on disk, and no other voter is known to have them (hint: restore its \
+                 directory from a backup, or start once with kqd --accept-damaged-metadata to continue with the \
+                 remaining records)",
             ));
         } else if config.damaged && content.me != 0 {
             peer = newcomer(config.node, splitmix(&mut state));
@@ -65,7 +67,7 @@ impl Quorum {
         if config.alone && !is_sole(&voters, peer) {
             let nodes: Vec<String> = voters.iter().map(|voter| voter.node().to_string()).collect();
             return Err(BadRecord::new(format!(
-                "it belongs to a cluster with the voters {} (hint: controller.quorum.voters is missing)",
+                "it belongs to a cluster with voters {} (hint: set controller.quorum.voters)",
                 nodes.join(", ")
             )));
         }
@@ -115,8 +117,8 @@ impl Quorum {
             config,
         };
         if begins_alone && !quorum.config.alone && quorum.voters.len() > 1 {
-            let message = "this node's settings name no other controller: with a new disk it would begin a cluster of its own (hint: \
-                           name the others in controller.quorum.bootstrap.servers)";
+            let message = "no other controller is configured, so this node would form a separate cluster if its \
+                 disk were replaced (hint: list the other controllers in controller.quorum.bootstrap.servers)";
             quorum.notes.push((Level::Warn, message.to_owned()));
         }
         quorum.retime();
@@ -124,7 +126,7 @@ impl Quorum {
             return Ok((quorum, restored));
         }
         quorum.hurry_election(0);
-        // What an operator has accepted is written to, so that it counts at the next start, too.
+        // Campaigning writes to an accepted damaged journal, so that the acceptance persists across restarts.
         if (!quorum.config.alone || quorum.config.accepted) && is_sole(&quorum.voters, quorum.peer) {
             quorum.campaign();
         }
@@ -132,7 +134,7 @@ impl Quorum {
     }
 }
 
-/// The last entry that is decided, and who votes then. What the only voter has on disk is decided.
+/// The last committed index and the voters at that index. Everything on a sole voter's disk is committed.
 fn decided(content: &journal::Content, me: Peer) -> (Index, Vec<Voter>) {
     let (base, entries) = (&content.base, &content.entries);
     let mut known = (content.hard.commit - base.index) as usize;
@@ -149,7 +151,7 @@ fn is_sole(voters: &[Voter], me: Peer) -> bool {
     voters.len() == 1 && voters[0].peer == me
 }
 
-/// How many ticks make an election timeout, and how long one is.
+/// The number of ticks per election timeout, and the tick length in milliseconds.
 fn ticks(config: &QuorumConfig) -> (usize, i64) {
     let tick_ms = (config.election_ms / ELECTION_TICKS).max(1);
     ((config.election_ms / tick_ms).max(2) as usize, tick_ms)
@@ -169,5 +171,5 @@ pub(super) fn raft_node(config: &QuorumConfig, peer: Peer, applied: Index, store
         ..Config::default()
     };
     let logger = slog::Logger::root(slog::Discard, slog::o!());
-    RawNode::new(&raft, store, &logger).expect("a sound configuration and a sound store")
+    RawNode::new(&raft, store, &logger).expect("a valid configuration and store")
 }

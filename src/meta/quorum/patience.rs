@@ -1,5 +1,5 @@
-//! How long a node waits for a leader: one to two election timeouts of silence, drawn from seed and term, and hardly at all
-//! where there is nobody to wait for.
+//! Election timing. A node waits one to two election timeouts, derived from the seed and the term, and much less when
+//! it knows that there is no leader.
 
 use super::voters::founder;
 use super::{Peer, Quorum, node_of};
@@ -9,12 +9,12 @@ use crate::types::NodeId;
 use raft::StateRole;
 use raft::eraftpb::{Message, MessageType};
 
-/// Where the leader is known to be gone, the next election begins within so many ticks.
+/// Approximate number of ticks until the next election when the leader is known to be gone.
 const HURRY_TICKS: u64 = 4;
 
 impl Quorum {
-    /// What was sent to `node` last may be lost. Where that says nothing of the node itself, it is tried again at once; a
-    /// leader whose process is gone is replaced without waiting for the end of its term's silence.
+    /// Reports that recent messages to `node` may be lost. After a broken or timed-out connection they are sent again
+    /// immediately. If the leader refuses connections, an election starts without waiting for the timeout.
     pub fn unreachable(&mut self, node: NodeId, loss: Loss) {
         match loss {
             Loss::Broken | Loss::Unreached if self.leads() => self.node.ping(),
@@ -29,7 +29,7 @@ impl Quorum {
         }
     }
 
-    /// What a follower says when it has nothing to say.
+    /// Sends an unsolicited heartbeat response to the leader.
     fn give_sign_of_life(&mut self) {
         let raft = &self.node.raft;
         let mut message = Message::default();
@@ -40,8 +40,8 @@ impl Quorum {
         self.send(message.to, bytes);
     }
 
-    /// Where nobody leads yet, nobody is missed: the first elections need not wait for a silence. Each waits twice as long as
-    /// the one before, so that votes have the time to come.
+    /// Shortens elections at startup, before any leader is known. The wait doubles each time so that votes have time to
+    /// arrive.
     pub(super) fn hurry_while_young(&mut self) {
         let Some(begun) = self.young.filter(|_| self.votes()) else { return };
         if self.leader().is_some() {
@@ -52,7 +52,7 @@ impl Quorum {
         }
     }
 
-    /// The next election begins within a few ticks, not the same for all; and votes are given from now on.
+    /// Starts the next election within a few ticks, with jitter, and allows votes to be granted immediately.
     pub(super) fn hurry_election(&mut self, doublings: u32) {
         let seed = self.seed();
         let raft = &mut self.node.raft;
@@ -61,13 +61,13 @@ impl Quorum {
         let wait = (most / 2 + splitmix(&mut state) % most) as usize;
         let mut elapsed = raft.randomized_election_timeout().saturating_sub(1 + wait);
         if raft.leader_id > 0 {
-            // Whoever has heard a leader within the timeout gives no vote.
+            // A node that has heard from a leader within the election timeout does not grant votes.
             elapsed = elapsed.max(raft.election_timeout());
         }
         raft.election_elapsed = raft.election_elapsed.max(elapsed);
     }
 
-    /// Raft lets a node that does not vote believe for ever in the leader that it heard last.
+    /// Clears a silent leader on an observer. In raft-rs, a non-voter never times out its leader.
     pub(super) fn miss_leader(&mut self) {
         let raft = &mut self.node.raft;
         if !raft.promotable() && raft.election_elapsed >= raft.randomized_election_timeout() {
@@ -88,7 +88,8 @@ impl Quorum {
         ticks.max(1) as i64
     }
 
-    /// Raft draws a new election timeout from the system's randomness now and then; ours depends on seed and term.
+    /// Replaces the election timeout that raft-rs draws from system randomness with one derived from the seed and the
+    /// term.
     pub(super) fn retime(&mut self) {
         let seed = self.seed();
         let raft = &mut self.node.raft;

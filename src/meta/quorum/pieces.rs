@@ -1,5 +1,5 @@
-//! Snapshots on their way, in pieces: one message has no more than [`PIECE_BYTES`] of them. Whoever gets one asks for the
-//! next piece, and again when it does not come; so no more than a piece is under way to each.
+//! Snapshot transfer in chunks of at most [`CHUNK_BYTES`]. The receiver requests each chunk and retries on timeout, so
+//! at most one chunk is in flight per receiver.
 
 use super::message::{BadMessage, Place, check};
 use super::{Index, Peer, Quorum, raft_index_of};
@@ -7,18 +7,18 @@ use crate::types::Millis;
 use raft::eraftpb::{Message, Snapshot};
 use raft::{ProgressState, SnapshotStatus, StateRole};
 
-/// So much of a snapshot goes into one message, in bytes.
+/// Maximum amount of snapshot data in one message.
 pub(super) const PIECE_BYTES: usize = 1 << 20;
-/// No snapshot has more, in bytes.
+/// Maximum size of a snapshot.
 const SNAPSHOT_BYTES_MAX: usize = 1 << 30;
 
-/// A snapshot of which not all is here yet.
+/// A partially received snapshot.
 pub(super) struct Incoming {
-    /// The message that brings it, without its data.
+    /// The raft message that carries the snapshot, without the data.
     message: Message,
     size: usize,
     have: Vec<u8>,
-    /// When the next piece is asked for again.
+    /// When to request the next chunk again.
     pub ask_at: Millis,
 }
 
@@ -29,7 +29,8 @@ impl Incoming {
 }
 
 impl Quorum {
-    /// A message of raft's as the bytes that leave: a large snapshot stays here, but for its first piece.
+    /// Encodes a raft message. For a large snapshot, only the first chunk is included and the rest is kept for later
+    /// requests.
     pub(super) fn encode(&mut self, message: &Message) -> Vec<u8> {
         let size = message.get_snapshot().data.len();
         if size <= PIECE_BYTES {
@@ -43,11 +44,11 @@ impl Quorum {
         self.codec.offer(size, &offer)
     }
 
-    /// A snapshot begins to arrive.
+    /// Handles the first chunk of a snapshot.
     pub(super) fn hear_offer(&mut self, size: usize, mut message: Message) -> Result<(), BadMessage> {
         let first = std::mem::take(&mut message.mut_snapshot().data).to_vec();
         if size > SNAPSHOT_BYTES_MAX || first.len() >= size {
-            return Err(BadMessage::new(format!("a snapshot of {size} bytes begins with {}", first.len())));
+            return Err(BadMessage::new(format!("invalid snapshot size: {size} bytes with a first chunk of {} bytes", first.len())));
         }
         let last = self.node.raft.raft_log.last_index();
         check(&message, self.peer, last, Index::MAX)?;
@@ -67,14 +68,14 @@ impl Quorum {
         Ok(())
     }
 
-    /// The next piece of a snapshot has come, or one that is not wanted any more.
+    /// Handles a snapshot chunk, ignoring it unless it is the expected one.
     pub(super) fn hear_piece(&mut self, at: Place, data: &[u8]) -> Result<(), BadMessage> {
         let Some(mut incoming) = self.incoming.take() else { return Ok(()) };
-        // One that was asked for twice comes twice.
+        // A chunk that was requested twice arrives twice.
         let fits = at == incoming.place(incoming.message.from);
         if fits {
             if data.is_empty() || incoming.have.len() + data.len() > incoming.size {
-                return Err(BadMessage::new("a piece does not fit into its snapshot"));
+                return Err(BadMessage::new("a snapshot chunk is empty or exceeds the snapshot size"));
             }
             incoming.have.extend_from_slice(data);
         }
@@ -89,9 +90,9 @@ impl Quorum {
         self.hear_raft(incoming.message)
     }
 
-    /// Asks again for a piece that did not come.
+    /// Requests an overdue chunk again.
     pub(super) fn ask_if_late(&mut self, now: Millis) {
-        // Whoever leads since offers its own, or none is needed.
+        // Drop a snapshot from an earlier term. The new leader offers its own if one is needed.
         self.incoming.take_if(|incoming| incoming.message.term < self.node.raft.term);
         if self.incoming.as_ref().is_some_and(|incoming| incoming.ask_at <= now) {
             self.want_more();
@@ -105,11 +106,11 @@ impl Quorum {
         self.send(to, self.codec.want(place));
     }
 
-    /// Somebody wants the next piece of the snapshot that it was offered.
+    /// Handles a request for the next chunk of an offered snapshot.
     pub(super) fn hear_want(&mut self, want: Place) {
         let is_lent = |lent: &&Snapshot| lent.get_metadata().index == want.index;
         let Some(lent) = self.lent.as_ref().filter(is_lent) else {
-            // It has been replaced by a newer one, which is offered next.
+            // A newer snapshot has replaced it and is offered next.
             return self.snapshot_lost(want.from);
         };
         let end = want.position.saturating_add(PIECE_BYTES).min(lent.data.len());
@@ -125,14 +126,14 @@ impl Quorum {
         raft.state == StateRole::Leader && raft.prs().get(peer).is_some_and(|p| p.state == ProgressState::Snapshot)
     }
 
-    /// A snapshot, or what came of it, is lost: raft is to begin again.
+    /// Reports a failed snapshot transfer so that raft-rs starts again.
     pub(super) fn snapshot_lost(&mut self, peer: Peer) {
         if self.installing.remove(&peer).is_some() || self.is_installing(peer) {
             self.node.report_snapshot(peer, SnapshotStatus::Failure);
         }
     }
 
-    /// Raft waits for ever for a snapshot's confirmation, which may be lost as well as the snapshot.
+    /// Times out snapshot transfers. raft-rs would wait forever if the snapshot or its acknowledgement were lost.
     pub(super) fn retry_snapshots(&mut self, now: Millis) {
         let all: Vec<Peer> = self.node.raft.prs().iter().map(|(peer, _)| *peer).collect();
         self.installing.retain(|peer, _| all.contains(peer));

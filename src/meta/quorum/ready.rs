@@ -1,134 +1,130 @@
-//! What the quorum is told at its birth, and what it tells.
+//! The quorum's configuration and output types.
 
 use super::{Index, Peer, Term};
 use crate::types::{Millis, NodeId, Uuid};
 
-/// What a node of the quorum is born with.
+/// Startup parameters of a quorum node.
 #[derive(Clone, Debug, Default)]
 pub struct QuorumConfig {
-    /// This node.
+    /// This node's id.
     pub node: NodeId,
-    /// The cluster's id: what other clusters say is not taken.
+    /// The cluster id. Messages from other clusters are rejected.
     pub cluster: Uuid,
-    /// The id of the directory that has the journal.
+    /// The id of the directory that holds the journal.
     pub directory: Uuid,
-    /// The journal lacks what had been on disk, votes perhaps: it goes on as that of a new voter, where others vote.
+    /// The journal has lost synced data, possibly votes. If there are other voters, the node rejoins under a new peer
+    /// id.
     pub damaged: bool,
-    /// It was open in this process already, until a write failed: the next may fail, too, and there is no hurry.
+    /// The journal is being reopened after a failed write. The next write may fail too, so elections are not sped up.
     pub again: bool,
-    /// It goes on with what is left of it, and with the vote that this node had: the operator says that nobody has more.
+    /// The operator has accepted the damaged journal: continue with the remaining records and keep this node's vote.
     pub accepted: bool,
-    /// Where this node's controller listener is reached; `None` for a broker without one.
+    /// This node's controller listener, or `None` for a broker without one.
     pub address: Option<(String, u16)>,
-    /// The voters with which a new cluster begins (`controller.quorum.voters`).
+    /// The initial voters of a new cluster (`controller.quorum.voters`).
     pub founders: Vec<NodeId>,
-    /// Others who may know of the quorum, under numbers that no node has.
+    /// Bootstrap servers to ask about the quorum, under placeholder ids that no node has.
     pub servers: Vec<NodeId>,
-    /// No other node can ever be there: nothing is done for the sake of time.
+    /// The node is standalone and can never have peers, so no timers run.
     pub alone: bool,
-    /// It becomes a voter without being added (`controller.quorum.auto.join.enable`).
+    /// Become a voter automatically (`controller.quorum.auto.join.enable`).
     pub joins: bool,
-    /// A leader that is silent for so long is replaced after one to two times this, in ms.
+    /// Election timeout. A silent leader is replaced after one to two times this value.
     pub election_ms: Millis,
-    /// How often a leader speaks, in ms.
+    /// The leader's heartbeat interval.
     pub heartbeat_ms: Millis,
-    /// Randomness for timeouts, and for the number of a new journal.
+    /// Seed for timeouts and for the peer id of a new journal.
     pub seed: u64,
 }
 
-/// What a journal held: all of it is committed.
+/// The committed contents of a journal.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Restored {
-    /// The state before the entries, if it is not empty.
+    /// The state before the entries, if any.
     pub snapshot: Option<SnapshotData>,
-    /// The entries.
     pub entries: Vec<Entry>,
 }
 
-/// The state that all entries up to `index` make, as batches of metadata records.
+/// The state at `index`, as batches of metadata records.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SnapshotData {
-    /// The last entry in it.
+    /// The last entry included.
     pub index: Index,
-    /// What was given to [`super::Quorum::compact`].
+    /// The data passed to [`super::Quorum::compact`].
     pub data: Vec<u8>,
 }
 
 /// A committed entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Entry {
-    /// Its place.
     pub index: Index,
-    /// The term of the leader who proposed it.
+    /// The term of the leader that proposed it.
     pub term: Term,
-    /// What was proposed; empty where a leader began its term, or the voters changed.
+    /// The proposed data. Empty for a leader's first entry in its term and for voter changes.
     pub data: Vec<u8>,
 }
 
-/// A batch for the journal's end.
+/// A batch to append to the journal.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Write {
-    /// One record batch, base offset and leader epoch still to be stamped.
+    /// One record batch. The log assigns its base offset and leader epoch.
     pub batch: Vec<u8>,
-    /// Its records, and so offsets.
+    /// Number of records, and therefore offsets.
     pub count: i64,
-    /// What [`super::Quorum::persisted`] is told when the batch is on disk.
+    /// The value to pass to [`super::Quorum::persisted`] once the batch is on disk.
     pub mark: u64,
-    /// Once it is on disk, nothing before this batch is needed any more.
+    /// Whether all earlier batches can be deleted once this one is on disk.
     pub replaces_all: bool,
 }
 
-/// What there is to do, in this order.
+/// Pending work, to be done in field order.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Ready {
-    /// Write this. Everything else here does not wait for it.
+    /// A batch to write. The other fields do not have to wait for it.
     pub journal: Option<Write>,
-    /// Send these to other voters, from one to the other.
+    /// One-way messages to other voters.
     pub messages: Vec<(NodeId, Vec<u8>)>,
-    /// Ask these: the node does not vote, and what it is told comes as answers.
+    /// Requests from this node while it is not a voter. Messages for it arrive as responses.
     pub asks: Vec<(NodeId, Vec<u8>)>,
-    /// Answer these to who asks under that number.
+    /// Responses to non-voters, by peer id.
     pub answers: Vec<(Peer, Vec<u8>)>,
-    /// Replace the state by this: the entries up to it are not handed out.
+    /// A snapshot that replaces the state. The entries that it covers are not delivered.
     pub snapshot: Option<SnapshotData>,
-    /// Apply these.
+    /// Entries to apply.
     pub committed: Vec<Entry>,
-    /// The last question of [`super::Quorum::confirm`] that the others have answered; 0 where they have not.
+    /// The id of the last confirmed [`super::Quorum::confirm`] check, or 0.
     pub confirmed: u64,
 }
 
-/// Who is where, for those who ask.
+/// The state of the quorum, as reported by DescribeQuorum.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct QuorumStatus {
-    /// Who leads, as far as this node knows.
+    /// The current leader, if known.
     pub leader: Option<NodeId>,
-    /// The term.
     pub term: Term,
     /// The last entry known to be committed.
     pub committed: Index,
-    /// Each voter.
     pub voters: Vec<Standing>,
-    /// Who listens without a vote; known to the leader only.
+    /// Only the leader knows the observers.
     pub observers: Vec<Standing>,
 }
 
-/// How far a node has come.
+/// The replication progress of a voter or observer.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Standing {
-    /// The node.
     pub node: NodeId,
-    /// The id of the directory that has its journal; zero where it is not known.
+    /// The id of the directory that holds its journal, or zero if unknown.
     pub directory: Uuid,
-    /// Where its controller listener is, if it has one and told.
+    /// Its controller listener, if it has reported one.
     pub address: Option<(String, u16)>,
-    /// The last entry that it has; `None` where this node does not know, because it does not lead.
+    /// Its last entry. `None` for other nodes unless this node is the leader.
     pub end: Option<Index>,
-    /// When the leader heard of it last, and when it last had everything, by the leader's clock.
+    /// When the leader last heard from it, by the leader's clock.
     pub heard: Option<Millis>,
-    /// See `heard`.
+    /// When it was last fully caught up, by the leader's clock.
     pub caught_up: Option<Millis>,
 }
 
-/// This node does not lead.
+/// This node is not the leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct NotLeader;

@@ -1,5 +1,4 @@
-//! What raft reads back: its promises, the last snapshot, and every entry after it. All of it is in memory; the journal
-//! is what makes it last.
+//! In-memory raft-rs storage: the hard state, the last snapshot and all later entries. The journal makes it durable.
 
 use super::voters::{self, Peer, Voter};
 use super::{Index, Term};
@@ -7,7 +6,7 @@ use crate::wire::{Reader, Writer};
 use raft::eraftpb::{ConfState, Entry, HardState, Snapshot, SnapshotMetadata};
 use raft::{Error, GetEntriesContext, RaftState, Storage, StorageError};
 
-/// What a snapshot stands for: the state that all entries up to `index` make.
+/// A snapshot: the state and the voters at `index`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Base {
     pub index: Index,
@@ -17,7 +16,7 @@ pub(super) struct Base {
 }
 
 impl Base {
-    /// What another node is given: the voters, then the data.
+    /// Encodes the snapshot for another node: the voters, then the data.
     fn to_snapshot(&self, learner: Option<Peer>) -> Snapshot {
         let mut w = Writer::with_capacity(64 + self.data.len());
         voters::put(&mut w, &self.voters);
@@ -29,7 +28,7 @@ impl Base {
         snapshot
     }
 
-    /// Reads what another node gave; `None` when nobody could have given it.
+    /// Decodes a snapshot from another node. Returns `None` if it is invalid.
     pub fn from_snapshot(snapshot: &Snapshot) -> Option<Base> {
         let mut r = Reader::new(&snapshot.data);
         let voters = voters::take(&mut r).ok()?;
@@ -43,7 +42,7 @@ impl Base {
     }
 }
 
-/// The voters as raft has them, and somebody who only listens.
+/// Builds a raft-rs configuration from the voters and an optional learner.
 pub(super) fn conf(voters: &[Voter], learner: Option<Peer>) -> ConfState {
     let learner = learner.filter(|peer| voters.iter().all(|voter| voter.peer != *peer));
     ConfState {
@@ -53,7 +52,7 @@ pub(super) fn conf(voters: &[Voter], learner: Option<Peer>) -> ConfState {
     }
 }
 
-/// The memory of one node.
+/// The raft-rs storage of one node.
 pub(super) struct Store {
     hard: HardState,
     conf: ConfState,
@@ -62,7 +61,7 @@ pub(super) struct Store {
 }
 
 impl Store {
-    /// `conf` is who votes when all that is committed is applied.
+    /// `conf` is the configuration after all committed entries are applied.
     pub fn new(hard: HardState, conf: ConfState, base: Base, entries: Vec<Entry>) -> Self {
         Store { hard, conf, base, entries }
     }
@@ -79,23 +78,23 @@ impl Store {
         self.base.index + self.entries.len() as u64
     }
 
-    /// Adds entries; those that are already there under the same or a higher index go.
+    /// Appends entries, replacing existing entries at the same or higher indexes.
     pub fn append(&mut self, new: &[Entry]) {
         let Some(first) = new.first() else { return };
-        assert!(self.base.index < first.index && first.index <= self.last() + 1, "entries leave no gap");
+        assert!(self.base.index < first.index && first.index <= self.last() + 1, "appended entries must be contiguous");
         self.entries.truncate((first.index - self.base.index - 1) as usize);
         self.entries.extend_from_slice(new);
     }
 
-    /// Begins again at a snapshot.
+    /// Replaces the log with a snapshot.
     pub fn restart(&mut self, base: Base) {
         self.entries.clear();
         self.base = base;
     }
 
-    /// Replaces everything up to `index` by what it makes.
+    /// Replaces the entries up to `index` with a snapshot.
     pub fn compact(&mut self, index: Index, data: Vec<u8>) {
-        assert!(self.base.index < index && index <= self.last(), "only what is there makes a snapshot");
+        assert!(self.base.index < index && index <= self.last(), "the snapshot index must be within the log");
         let count = (index - self.base.index) as usize;
         let term = self.entries[count - 1].term;
         let mut voters = std::mem::take(&mut self.base.voters);

@@ -1,4 +1,4 @@
-//! The quorum: its journal, and the promises that hold whatever happens. `tests/sim` has the seeds.
+//! Tests of the quorum's journal and safety guarantees. The randomized tests are in `tests/sim`.
 
 use super::*;
 use crate::meta::record::{Record, encode_batch};
@@ -21,14 +21,14 @@ fn config(node: NodeId, founders: &[NodeId]) -> QuorumConfig {
 }
 
 fn open(node: NodeId, voters: &[NodeId], journal: &[u8]) -> (Quorum, Restored) {
-    Quorum::open(config(node, voters), 0, journal).expect("a journal of its own")
+    Quorum::open(config(node, voters), 0, journal).expect("a valid journal")
 }
 
 fn data(entries: &[Entry]) -> Vec<&[u8]> {
     entries.iter().map(|entry| entry.data.as_slice()).filter(|data| !data.is_empty()).collect()
 }
 
-/// Runs a quorum of one until it has nothing more to do; returns what it committed.
+/// Runs a standalone node until it is idle and returns the committed entries.
 fn settle(quorum: &mut Quorum, journal: &mut Vec<u8>) -> Vec<Entry> {
     let mut committed = Vec::new();
     while let Some(ready) = quorum.ready(0) {
@@ -53,10 +53,10 @@ fn a_quorum_of_one_leads_at_once_and_waits_for_nothing() {
     q.campaign();
     assert_eq!((q.active(), q.leader()), (Some(1), Some(3)));
     assert_eq!(q.propose(b"one".to_vec()), Ok((2, 1)));
-    // Its first entry, the proposal and its vote are one write; nothing is committed before that is on disk.
+    // The first entry, the proposal and the vote are one write. Nothing is committed until it is on disk.
     let ready = q.ready(0).expect("a write");
     let write = ready.journal.expect("a write");
-    assert_eq!((write.count, write.replaces_all, ready.committed.len()), (4, false, 0), "with who votes");
+    assert_eq!((write.count, write.replaces_all, ready.committed.len()), (4, false, 0), "the write includes the voter set");
     assert_eq!(q.ready(0), None);
     journal.extend(write.batch);
     q.persisted(write.mark);
@@ -66,7 +66,7 @@ fn a_quorum_of_one_leads_at_once_and_waits_for_nothing() {
 
     let (mut q, restored) = open(3, &[3], &journal);
     assert_eq!(restored.entries, committed);
-    assert_eq!(q.ready(0), None, "what is restored is not handed out again");
+    assert_eq!(q.ready(0), None, "restored entries are not delivered again");
     q.campaign();
     assert_eq!((q.active(), q.propose(b"two".to_vec())), (Some(2), Ok((4, 2))));
     assert_eq!(data(&settle(&mut q, &mut journal)), [b"two"]);
@@ -78,15 +78,15 @@ fn a_snapshot_takes_the_place_of_its_entries() {
     let (mut q, _) = open(1, &[1], &journal);
     q.campaign();
     for text in ["one", "two"] {
-        q.propose(text.into()).expect("it leads");
+        q.propose(text.into()).expect("the node is the leader");
     }
     settle(&mut q, &mut journal);
     let before = journal.len();
-    let write = q.compact(0, 2, || b"one so far".to_vec()).expect("there is something to leave out");
+    let write = q.compact(0, 2, || b"one so far".to_vec()).expect("entries to compact");
     assert!(write.replaces_all && q.compact(0, 2, Vec::new).is_none());
     journal = write.batch;
     q.persisted(write.mark);
-    q.propose(b"three".to_vec()).expect("it leads");
+    q.propose(b"three".to_vec()).expect("the node is the leader");
     settle(&mut q, &mut journal);
     assert!(before > 0);
     let (_, restored) = open(1, &[1], &journal);
@@ -104,7 +104,7 @@ fn a_log_of_an_older_version_is_committed() {
     assert_eq!(restored.snapshot, Some(SnapshotData { index: 1, data: old.clone() }));
     assert_eq!(crate::meta::record::decode_log(&old), Ok(records.to_vec()));
     q.campaign();
-    q.propose(b"new".to_vec()).expect("it leads");
+    q.propose(b"new".to_vec()).expect("the node is the leader");
     settle(&mut q, &mut journal);
     let (_, restored) = open(1, &[1], &journal);
     assert_eq!(restored.snapshot, Some(SnapshotData { index: 1, data: old.clone() }));
@@ -122,7 +122,7 @@ fn a_journal_cut_anywhere_between_batches_reads() {
     q.campaign();
     let mut ends = vec![0];
     for text in ["one", "two", "three"] {
-        q.propose(text.into()).expect("it leads");
+        q.propose(text.into()).expect("the node is the leader");
         settle(&mut q, &mut journal);
         ends.push(journal.len());
     }
@@ -130,21 +130,21 @@ fn a_journal_cut_anywhere_between_batches_reads() {
         let (_, restored) = open(1, &[1], &journal[..*end]);
         assert_eq!(data(&restored.entries).len(), count);
     }
-    // An entry that is missing in the middle is not made up; what a later snapshot has is not missing.
+    // A gap is an error unless a later snapshot covers it.
     assert!(Quorum::open(config(1, &[1]), 0, &journal[ends[1]..]).is_err());
-    let write = q.compact(0, 4, || b"all so far".to_vec()).expect("there is something to leave out");
+    let write = q.compact(0, 4, || b"all so far".to_vec()).expect("entries to compact");
     let (_, restored) = open(1, &[1], &[&journal[ends[1]..], &write.batch].concat());
     assert_eq!(restored.snapshot.map(|snapshot| snapshot.data), Some(b"all so far".to_vec()));
 }
 
-/// Nodes whose messages and writes arrive at once.
+/// A group of nodes whose messages and writes complete immediately.
 struct Group {
     now: Millis,
     nodes: BTreeMap<NodeId, (Quorum, Vec<u8>)>,
-    /// Who is not heard, nor hears.
+    /// Nodes that are cut off from the network.
     away: Vec<NodeId>,
     applied: BTreeMap<NodeId, Vec<Vec<u8>>>,
-    /// Questions whether a node still leads, answered.
+    /// Confirmed leadership checks.
     confirmed: Vec<(NodeId, u64)>,
     notes: Vec<String>,
     largest: usize,
@@ -156,13 +156,13 @@ impl Group {
         Group { now: 0, nodes, away: Vec::new(), applied, confirmed: Vec::new(), notes: Vec::new(), largest: 0 }
     }
 
-    /// Starts a node on its journal; a new one has none.
+    /// Starts a node on its existing journal, or on an empty one.
     fn start(&mut self, id: NodeId, founders: &[NodeId]) {
         let journal = self.nodes.remove(&id).map(|(_, journal)| journal).unwrap_or_default();
         let seed = 100 * self.now as u64 + id as u64;
         let servers = if founders.is_empty() { THREE.to_vec() } else { Vec::new() };
         let config = QuorumConfig { seed, servers, alone: false, ..config(id, founders) };
-        let (quorum, restored) = Quorum::open(config, self.now, &journal).expect("a journal of its own");
+        let (quorum, restored) = Quorum::open(config, self.now, &journal).expect("a valid journal");
         self.applied.insert(id, restored.entries.into_iter().map(|entry| entry.data).collect());
         self.nodes.insert(id, (quorum, journal));
     }
@@ -184,7 +184,7 @@ impl Group {
         self.quorum(id).voters().iter().map(Voter::node).collect()
     }
 
-    /// Lets time pass until `done`; whether it came to that within so many milliseconds.
+    /// Advances time until `done` returns true. Returns false if that takes longer than `ms`.
     fn run(&mut self, ms: Millis, done: impl Fn(&mut Group) -> bool) -> bool {
         let until = self.now + ms;
         while self.now < until {
@@ -199,7 +199,7 @@ impl Group {
             }
             while let Some((to, bytes)) = mail.pop() {
                 if let Some((quorum, _)) = self.nodes.get_mut(&to).filter(|_| !self.away.contains(&to)) {
-                    quorum.receive(self.now, &bytes).expect("what a node says");
+                    quorum.receive(self.now, &bytes).expect("a valid message");
                     self.drive(to, &mut mail);
                 }
             }
@@ -238,7 +238,7 @@ impl Group {
             let sent: Vec<_> = ready.messages.into_iter().chain(ready.asks).chain(answers).collect();
             self.largest = sent.iter().map(|(_, bytes)| bytes.len()).max().unwrap_or(0).max(self.largest);
             if !self.away.contains(&id) {
-                // The last one is taken first.
+                // Messages are popped from the end.
                 mail.splice(0..0, sent.into_iter().rev());
             }
         }
@@ -248,11 +248,11 @@ impl Group {
 
 const THREE: [NodeId; 3] = [1, 2, 3];
 
-/// Three nodes that have founded a cluster, and know each other.
+/// A newly formed cluster of three nodes.
 fn three() -> Group {
     let mut group = Group::new();
     THREE.iter().for_each(|id| group.start(*id, &THREE));
-    assert!(group.run(50, |group| group.leader() == Some(1)), "the first of them leads at once: {:?}", group.notes);
+    assert!(group.run(50, |group| group.leader() == Some(1)), "node 1 must be elected immediately: {:?}", group.notes);
     group
 }
 
@@ -269,9 +269,9 @@ fn new_nodes_found_a_cluster_without_waiting_for_an_election() {
     let mut group = three();
     let directories: Vec<Uuid> = group.quorum(1).status().voters.iter().map(|voter| voter.directory).collect();
     assert_eq!(directories, [1, 2, 3].map(|id| Uuid([id; 16])));
-    group.quorum(1).propose(b"one".to_vec()).expect("it leads");
+    group.quorum(1).propose(b"one".to_vec()).expect("the node is the leader");
     assert!(group.run(50, |group| THREE.iter().all(|id| group.applied[id].contains(&b"one".to_vec()))));
-    // They come back as who they were.
+    // They keep their identities across a restart.
     THREE.iter().for_each(|id| group.start(*id, &THREE));
     assert!(group.run(500, |group| group.leader().is_some()));
     assert_eq!(group.notes, Vec::<String>::new());
@@ -281,34 +281,34 @@ fn new_nodes_found_a_cluster_without_waiting_for_an_election() {
 fn a_majority_founds_a_cluster_after_a_while_and_the_third_comes_later() {
     let mut group = Group::new();
     [2, 3].iter().for_each(|id| group.start(*id, &THREE));
-    assert!(!group.run(350, |group| group.leader().is_some()), "node 1 may still come");
+    assert!(!group.run(350, |group| group.leader().is_some()), "node 1 may still start");
     assert!(group.run(300, |group| group.leader().is_some()));
     assert!(group.notes[0].contains("without node 1"), "{:?}", group.notes);
     group.start(1, &THREE);
     assert!(group.run(1_000, |group| group.quorum(1).votes()), "{:?}", group.quorum(2).status());
-    assert!(group.run(1_000, |group| group.voters(2) == THREE), "its unused vote goes");
+    assert!(group.run(1_000, |group| group.voters(2) == THREE), "node 1's unused initial voter is removed");
     assert!(group.largest < 2 * pieces::PIECE_BYTES, "a message of {} bytes", group.largest);
-    assert_eq!(group.applied[&1].iter().map(Vec::len).max(), Some(5 * pieces::PIECE_BYTES / 2), "all of the snapshot");
+    assert_eq!(group.applied[&1].iter().map(Vec::len).max(), Some(5 * pieces::PIECE_BYTES / 2), "the whole snapshot arrives");
 }
 
-/// Node 3 has confirmed an entry that node 2 does not have. Its disk is replaced, and node 1 is away: 2 and 3 would be a
-/// majority that knows nothing of the entry.
+/// Node 3 has acknowledged an entry that node 2 lacks. Then its disk is replaced while node 1 is down, so 2 and 3 would
+/// form a majority without the entry.
 #[test]
 fn a_wiped_disk_does_not_vote_again() {
     let mut group = three();
     group.away = vec![2];
-    group.quorum(1).propose(b"one".to_vec()).expect("it leads");
+    group.quorum(1).propose(b"one".to_vec()).expect("the node is the leader");
     assert!(group.run(20, |group| group.applied[&1].contains(&b"one".to_vec())));
     group.away = vec![1];
     group.wipe(3);
     group.start(3, &THREE);
-    assert!(!group.run(3_000, |group| group.leader().is_some()), "nobody may lead without node 1");
+    assert!(!group.run(3_000, |group| group.leader().is_some()), "no leader may be elected without node 1");
     group.away = Vec::new();
     assert!(group.run(2_000, |group| group.quorum(3).votes() && group.voters(1) == THREE), "{:?}", group.notes);
     assert!(group.applied[&2].contains(&b"one".to_vec()));
 }
 
-/// Who votes is what the journal says in the end, not what it began with.
+/// The voter set at the end of the journal counts, not the initial one.
 #[test]
 fn a_damaged_journal_votes_as_a_new_one_where_others_can_let_it() {
     let reopened = |group: &mut Group, id: NodeId, accepted: bool| {
@@ -320,24 +320,24 @@ fn a_damaged_journal_votes_as_a_new_one_where_others_can_let_it() {
     let renewed = reopened(&mut group, 3, false).unwrap();
     assert!(renewed.peer() != known && node_of(renewed.peer()) == Some(3) && !renewed.votes());
     let accepted = reopened(&mut group, 3, true).unwrap();
-    assert!(accepted.peer() == known && accepted.votes(), "somebody says that it counts as it is");
+    assert!(accepted.peer() == known && accepted.votes(), "an accepted journal keeps its vote");
     for (id, left) in [(3, vec![1, 2]), (2, vec![1])] {
         assert_eq!(group.quorum(1).remove_voter(id, Uuid::ZERO), Ok(()));
         assert!(group.run(100, |group| group.voters(1) == left), "{:?}", group.notes);
     }
     let known = group.quorum(1).peer();
     let why = reopened(&mut group, 1, false).unwrap_err();
-    assert!(why.to_string().contains("knows of nobody else"), "{why}");
+    assert!(why.to_string().contains("no other voter is known to have them"), "{why}");
     let alone = reopened(&mut group, 1, true).unwrap();
-    assert!(alone.peer() == known && alone.votes(), "nobody else could give it a new vote");
+    assert!(alone.peer() == known && alone.votes(), "a sole voter must keep its vote");
 }
 
 #[test]
 fn a_leader_is_certain_of_it_only_while_a_majority_hears_it() {
     let mut group = three();
     group.quorum(1).confirm(7);
-    assert!(group.run(1, |group| group.confirmed == [(1, 7)]), "a round is enough: {:?}", group.confirmed);
-    // Cut off and replaced, it still believes to lead for a moment, and is never certain of it.
+    assert!(group.run(1, |group| group.confirmed == [(1, 7)]), "one round trip is enough: {:?}", group.confirmed);
+    // A partitioned leader briefly considers itself the leader, but its check is never confirmed.
     group.away = vec![1];
     group.quorum(1).confirm(8);
     assert_eq!(group.quorum(1).active(), Some(1));
@@ -353,32 +353,32 @@ fn voters_come_and_go() {
     group.start(4, &[]);
     let observer = |group: &mut Group| group.quorum(1).status().observers.first().cloned();
     assert!(group.run(200, |group| observer(group).is_some_and(|node| node.caught_up.is_some())));
-    let told = observer(&mut group).expect("it listens");
+    let told = observer(&mut group).expect("an observer");
     assert_eq!((told.node, told.directory, told.address), (4, Uuid([4; 16]), Some(("n4".into(), 9093))));
-    assert!(!group.quorum(4).votes(), "nobody made it a voter");
+    assert!(!group.quorum(4).votes(), "node 4 has not been added as a voter");
     assert_eq!(group.quorum(1).add_voter(3, Uuid([3; 16]), None), Err(NotChanged::Duplicate));
     assert_eq!(group.quorum(1).add_voter(4, Uuid([9; 16]), None), Err(NotChanged::NotFound));
     assert_eq!(group.quorum(2).add_voter(4, Uuid([4; 16]), None), Err(NotChanged::NotLeader));
     assert_eq!(group.quorum(1).add_voter(4, Uuid([4; 16]), None), Ok(()));
     assert!(group.run(100, |group| group.quorum(4).votes() && group.voters(2) == [1, 2, 3, 4]));
-    // Who leads goes as well: another one takes over at once.
+    // When the leader is removed, another voter takes over immediately.
     assert_eq!(group.quorum(1).remove_voter(1, Uuid::ZERO), Ok(()));
     assert!(group.run(60, |group| group.leader().is_some_and(|id| id != 1)), "{:?}", group.nodes[&2].0);
-    let leader = group.leader().expect("it was there");
+    let leader = group.leader().expect("a new leader");
     assert_eq!(group.voters(leader), [2, 3, 4]);
-    group.quorum(leader).propose(b"more".to_vec()).expect("it leads");
-    assert!(group.run(200, |group| group.applied[&1].contains(&b"more".to_vec())), "it listens on");
+    group.quorum(leader).propose(b"more".to_vec()).expect("the node is the leader");
+    assert!(group.run(200, |group| group.applied[&1].contains(&b"more".to_vec())), "the removed voter continues as an observer");
     let next = if leader == 4 { 3 } else { 4 };
     assert_eq!(group.quorum(leader).transfer_to(next), Ok(()));
     assert!(group.run(60, |group| group.leader() == Some(next)));
     assert_eq!(group.quorum(next).transfer_to(1), Err(NotChanged::NotFound));
-    // What the journals say is who votes now.
+    // After a restart, the journals determine the voters.
     [1, 2, 3, 4].iter().for_each(|id| group.start(*id, &THREE));
     assert_eq!(group.voters(4), [2, 3, 4]);
     assert!(group.run(500, |group| group.leader().is_some() && !group.quorum(1).votes()));
 }
 
-/// Who has just been elected knows nothing of who is there.
+/// A new leader does not know yet which nodes are reachable.
 #[test]
 fn no_vote_ends_before_enough_others_were_heard() {
     let mut group = three();
@@ -386,12 +386,12 @@ fn no_vote_ends_before_enough_others_were_heard() {
     assert_eq!(group.quorum(1).transfer_to(2), Ok(()));
     assert!(group.run(60, |group| group.leader() == Some(2)));
     let ended = |group: &mut Group| group.quorum(2).remove_voter(1, Uuid::ZERO).is_ok();
-    assert!(!group.run(200, ended), "2 and 3 would be left, and 3 is away: nobody could ever take another one in");
+    assert!(!group.run(200, ended), "only 2 and 3 would remain and 3 is down, so the quorum could never add a voter");
     group.away = Vec::new();
     assert!(group.run(200, ended));
 }
 
-/// The one that is left had nothing else to write since.
+/// The remaining voter has written nothing since the removal.
 #[test]
 fn who_does_not_vote_any_more_is_not_waited_for_after_a_restart() {
     let mut group = three();
@@ -405,7 +405,7 @@ fn who_does_not_vote_any_more_is_not_waited_for_after_a_restart() {
     assert!(group.run(500, |group| group.leader() == Some(1)));
 }
 
-/// Of the voters that node 5 knows none leads any more, and the one that does has never heard of it.
+/// The leader is not among the voters that node 5 knows, and has never heard from node 5.
 #[test]
 fn who_slept_finds_a_leader_that_it_did_not_know() {
     let mut group = three();
@@ -419,7 +419,7 @@ fn who_slept_finds_a_leader_that_it_did_not_know() {
     assert!(group.run(100, |group| group.quorum(4).votes()));
     assert_eq!(group.quorum(1).transfer_to(4), Ok(()));
     assert!(group.run(60, |group| group.leader() == Some(4)));
-    group.quorum(4).propose(b"late".to_vec()).expect("it leads");
+    group.quorum(4).propose(b"late".to_vec()).expect("the node is the leader");
     group.away = Vec::new();
     assert!(group.run(500, |group| group.applied[&5].contains(&b"late".to_vec())), "{:?}", group.nodes[&5].0);
 }
@@ -432,24 +432,24 @@ fn a_vote_leaves_only_when_it_is_on_disk() {
     let (mut voter, _) = open(2, &THREE, &journals[1]);
     let at = 250;
     candidate.tick(at);
-    let asked = candidate.ready(at).expect("it asks whether it would be elected");
-    assert!(asked.journal.is_none() && asked.messages.len() == 2, "a question promises nothing");
+    let asked = candidate.ready(at).expect("a pre-vote request");
+    assert!(asked.journal.is_none() && asked.messages.len() == 2, "a pre-vote needs no write");
     let to_voter = |ready: &Ready| ready.messages.iter().find(|(to, _)| *to == 2).expect("for the voter").1.clone();
     voter.receive(at, &to_voter(&asked)).expect("a message");
-    let answer = voter.ready(at).expect("an answer");
+    let answer = voter.ready(at).expect("a response");
     assert!(answer.journal.is_none());
     candidate.receive(at, &answer.messages[0].1).expect("a message");
     let ready = candidate.ready(at).expect("its own vote");
     let write = ready.journal.expect("its own vote is written");
-    assert!(ready.messages.is_empty(), "nobody hears of its vote yet");
+    assert!(ready.messages.is_empty(), "no message is sent before the vote is on disk");
     candidate.persisted(write.mark);
-    let asked = candidate.ready(at).expect("it asks for votes");
+    let asked = candidate.ready(at).expect("a vote request");
     voter.receive(at, &to_voter(&asked)).expect("a message");
     let ready = voter.ready(at).expect("its vote");
     let write = ready.journal.expect("its vote is written");
-    assert!(ready.messages.is_empty(), "nobody hears of the vote yet");
+    assert!(ready.messages.is_empty(), "no message is sent before the vote is on disk");
     voter.persisted(write.mark);
-    let vote = voter.ready(at).expect("the vote leaves");
+    let vote = voter.ready(at).expect("the vote is sent");
     candidate.receive(at, &vote.messages[0].1).expect("a message");
     assert_eq!((candidate.leader(), candidate.active()), (Some(1), None), "its first entry is not committed");
     assert!(candidate.propose(b"x".to_vec()).is_ok());
@@ -461,7 +461,7 @@ fn nonsense_is_refused_and_changes_nothing() {
     let (mut q, mut other) = (open(1, &THREE, &group.nodes[&1].1).0, open(2, &THREE, &group.nodes[&2].1).0);
     let codec = Codec::new(Uuid::ZERO);
     other.tick(250);
-    let ready = other.ready(200).expect("it asks");
+    let ready = other.ready(200).expect("a pre-vote request");
     let good = &ready.messages.iter().find(|(to, _)| *to == 1).expect("for node 1").1;
     let cluster = [0; 8];
     let raft = |bytes: &[u8]| [&[0], cluster.as_slice(), bytes].concat();
@@ -469,7 +469,7 @@ fn nonsense_is_refused_and_changes_nothing() {
     bad.extend((0..7).map(|kind| [&[kind], cluster.as_slice(), &[0, 0, 1]].concat()));
     bad.push(Codec::new(Uuid([9; 16])).hello(&message::Hello::default()));
     let message = |change: &dyn Fn(&mut Message)| {
-        let Ok(Told::Raft(mut m)) = codec.decode(good) else { panic!("it is good") };
+        let Ok(Told::Raft(mut m)) = codec.decode(good) else { panic!("a valid raft message") };
         change(&mut m);
         codec.raft(&m)
     };
@@ -504,7 +504,7 @@ fn nonsense_is_refused_and_changes_nothing() {
     assert_eq!(
         q.receive(200, &message(&|m| m.to = voters::newcomer(1, 9))),
         Ok(Some(2)),
-        "what is for another journal is nobody's fault"
+        "a message for another journal is ignored without an error"
     );
     assert_eq!(q.ready(0), None);
     assert_eq!(q.receive(200, good), Ok(Some(2)));

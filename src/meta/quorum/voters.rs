@@ -1,8 +1,8 @@
-//! Who votes, by node *and* journal: raft knows a node whose disk was replaced as somebody else, so that nobody votes, or
-//! confirms an entry, in the name of a journal that is gone (KIP-853 has directory ids for that).
+//! Voter identity: a node *and* its journal. A node whose disk was replaced gets a new Raft id, so it cannot vote or
+//! acknowledge entries on behalf of the lost journal. KIP-853 uses directory ids for the same purpose.
 //!
-//! The voters of a new cluster are named before anybody knows their journals: theirs is the number 0. Changes of the
-//! voters are entries of the quorum's log, one voter at a time.
+//! The initial voters are configured before their journals exist, so they use journal number 0. Voter changes are
+//! entries in the quorum's log, one voter at a time.
 
 use super::message::BadMessage;
 use crate::types::{NodeId, Uuid};
@@ -10,45 +10,43 @@ use crate::wire::{Reader, WireError, Writer};
 use protobuf::Message as _;
 use raft::eraftpb::{ConfChange, ConfChangeType, Entry, EntryType};
 
-/// Raft's number of a node with one journal; 0 is nobody.
+/// The Raft id of a node with one particular journal. 0 means none.
 pub type Peer = u64;
 
-/// Voters at most, while one takes another's place.
+/// Maximum number of voters, including during a replacement.
 pub(super) const VOTERS_MAX: usize = 64;
-/// Who stands for the voters of a cluster that a node knows nothing of yet.
+/// Placeholder voter for a node that does not know its cluster's voters yet.
 pub(super) const SOMEBODY: Peer = u64::MAX;
 
-/// One voter, as the log has it.
+/// A voter, as recorded in the log.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Voter {
-    /// Its number.
     pub peer: Peer,
-    /// The id of the directory that has its journal; zero while it has not told.
+    /// The id of the directory that holds its journal. Zero until the voter reports it.
     pub directory: Uuid,
-    /// Where its controller listener is reached; `None` while it has not told: where the settings say.
+    /// Its controller listener. Until the voter reports it, this is `None` and the configured address applies.
     pub address: Option<(String, u16)>,
-    /// What it called itself before it founded the cluster together with others; 0 where nobody heard of it then.
+    /// Its peer id before it formed the cluster, or 0 if no other node saw it then.
     pub was: Peer,
 }
 
 impl Voter {
-    /// Its node.
     pub fn node(&self) -> NodeId {
         node_of(self.peer).unwrap_or(-1)
     }
 }
 
-/// A voter that a cluster begins with.
+/// The peer id of an initial voter.
 pub(super) fn founder(node: NodeId) -> Peer {
     (i64::from(node) + 1) as u64
 }
 
-/// A node whose journal began when the cluster was there, or may have been.
+/// The peer id of a node whose journal was created when the cluster may already have existed.
 pub(super) fn newcomer(node: NodeId, journal: u64) -> Peer {
     founder(node) << 32 | (journal >> 32).max(1)
 }
 
-/// Whose number it is.
+/// The node id within a peer id.
 pub fn node_of(peer: Peer) -> Option<NodeId> {
     let number = if peer >> 32 == 0 { peer } else { peer >> 32 };
     NodeId::try_from(number.checked_sub(1)?).ok()
@@ -80,7 +78,7 @@ pub(super) fn take_uuid(r: &mut Reader<'_>) -> Result<Uuid, WireError> {
     Ok(id)
 }
 
-/// Port and host; port 0 is no address.
+/// Writes the port and host. Port 0 means no address.
 pub(super) fn put_address(w: &mut Writer, address: Option<&(String, u16)>) {
     let (host, port) = address.map_or(("", 0), |(host, port)| (host.as_str(), *port));
     w.u16(port);
@@ -95,7 +93,7 @@ pub(super) fn take_address(r: &mut Reader<'_>) -> Result<Option<(String, u16)>, 
     Ok((port > 0 && !host.is_empty()).then_some((host, port)))
 }
 
-/// The change that makes a voter of somebody, or tells more of one.
+/// The change that adds a voter or updates its details.
 pub(super) fn joins(voter: &Voter) -> ConfChange {
     let mut context = Writer::new();
     put(&mut context, std::slice::from_ref(voter));
@@ -103,27 +101,27 @@ pub(super) fn joins(voter: &Voter) -> ConfChange {
     ConfChange { change_type: ConfChangeType::AddNode, node_id: voter.peer, context, ..ConfChange::default() }
 }
 
-/// The change that ends somebody's vote.
+/// The change that removes a voter.
 pub(super) fn leaves(peer: Peer) -> ConfChange {
     ConfChange { change_type: ConfChangeType::RemoveNode, node_id: peer, ..ConfChange::default() }
 }
 
-/// The change that an entry makes, if it is one.
+/// Decodes the voter change in an entry, if it has one.
 ///
 /// # Errors
-/// One that no node of this quorum would propose.
+/// The change is malformed or unsupported.
 pub(super) fn change_in(entry: &Entry) -> Result<Option<ConfChange>, BadMessage> {
     let bad = |what: String| BadMessage::new(format!("entry {}: {what}", entry.index));
     match entry.entry_type {
         EntryType::EntryNormal => return Ok(None),
         EntryType::EntryConfChange => {}
-        EntryType::EntryConfChangeV2 => return Err(bad("it changes several voters at once".into())),
+        EntryType::EntryConfChangeV2 => return Err(bad("changing several voters at once is not supported".into())),
     }
     let change = ConfChange::parse_from_bytes(&entry.data).map_err(|e| bad(e.to_string()))?;
     match change.change_type {
         ConfChangeType::RemoveNode if node_of(change.node_id).is_some() => Ok(Some(change)),
         ConfChangeType::AddNode if added(&change).is_some() => Ok(Some(change)),
-        _ => Err(bad("it does not say which voter comes or goes".into())),
+        _ => Err(bad("invalid voter change".into())),
     }
 }
 
@@ -133,7 +131,7 @@ fn added(change: &ConfChange) -> Option<Voter> {
     (voter.peer == change.node_id && node_of(voter.peer).is_some()).then_some(voter)
 }
 
-/// Makes a change that is decided. The last voter stays, as raft has it.
+/// Applies a committed change. As in raft-rs, the last voter cannot be removed.
 pub(super) fn apply(voters: &mut Vec<Voter>, change: &ConfChange) {
     let others = voters.iter().filter(|voter| voter.peer != change.node_id).cloned();
     let mut after: Vec<Voter> = others.chain(added(change)).collect();
@@ -143,7 +141,7 @@ pub(super) fn apply(voters: &mut Vec<Voter>, change: &ConfChange) {
     }
 }
 
-/// Makes all changes among some entries.
+/// Applies all voter changes in `entries`.
 pub(super) fn apply_all(voters: &mut Vec<Voter>, entries: &[Entry]) {
     let changes = entries.iter().filter_map(|entry| change_in(entry).ok().flatten());
     changes.for_each(|change| apply(voters, &change));
@@ -167,17 +165,17 @@ mod tests {
         let voter = Voter { peer: 9, directory: Uuid([4; 16]), address: Some(("h".into(), 9093)), was: 3 };
         let entry = |change: &ConfChange| Entry {
             entry_type: EntryType::EntryConfChange,
-            data: change.write_to_bytes().expect("it has all its fields").into(),
+            data: change.write_to_bytes().expect("all required fields are set").into(),
             ..Entry::default()
         };
         let mut voters = vec![Voter { peer: 2, ..Voter::default() }, Voter { peer: 9, ..Voter::default() }];
-        let told = change_in(&entry(&joins(&voter))).expect("it reads").expect("a change");
+        let told = change_in(&entry(&joins(&voter))).expect("a valid entry").expect("a change");
         apply(&mut voters, &told);
         assert_eq!(voters[1], voter);
         apply_all(&mut voters, &[entry(&leaves(2)), entry(&leaves(9))]);
-        assert_eq!(voters, [voter], "the last one stays");
+        assert_eq!(voters, [voter], "the last voter stays");
         let mut bad = joins(&voters[0]);
         bad.node_id = 4;
-        assert!(change_in(&entry(&bad)).is_err(), "it names one and tells of another");
+        assert!(change_in(&entry(&bad)).is_err(), "the peer id must match the voter in the context");
     }
 }

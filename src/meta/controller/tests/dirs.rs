@@ -1,4 +1,4 @@
-//! Log directories fail, come back, and are replaced (KIP-858).
+//! Log directory failure, recovery and replacement (KIP-858).
 
 use super::check;
 use expect_test::expect;

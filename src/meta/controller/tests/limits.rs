@@ -1,4 +1,4 @@
-//! What the whole cluster can do, and how much a broker takes.
+//! Feature levels, partition limits and config size limits.
 
 use super::check;
 use crate::config::BrokerSettings;
@@ -95,13 +95,13 @@ fn a_broker_takes_so_many_partitions_for_each_directory() {
 fn settings_take_no_more_than_every_node_can_keep() {
     let mut controller = Controller::new(0, Arc::new(BrokerSettings::default()), [3, 4]);
     controller.activate(0, Image::default(), 0);
-    // Each of a group's settings repeats its name.
+    // The group name counts toward the size of each setting.
     let mut set = |group: usize, settings: usize, value: Option<&str>| {
         let name = group.to_string().repeat(1 << 20);
         let values = (0..settings).map(|number| (number.to_string(), value.map(str::to_owned))).collect();
         let change = ConfigChange { resource: ResourceType::Group, name, values };
         controller.submit(0, 0, Command::SetConfigs(vec![change]));
-        controller.take_batch().expect("a reply at least");
+        controller.take_batch().expect("a batch with a reply");
         let (_, mut replies) = controller.committed(0).expect("the batch");
         match replies.remove(0).1 {
             Reply::Refused(refusal) => Some((refusal.code, refusal.message)),
@@ -110,13 +110,13 @@ fn settings_take_no_more_than_every_node_can_keep() {
     };
     let (code, message) = set(0, 17, Some("1")).expect("too large");
     assert_eq!(code, ErrorCode::PolicyViolation);
-    assert!(message.contains("8388608 are allowed at once"), "{message}");
+    assert!(message.contains("the limit per request is 8388608"), "{message}");
     for group in 0..9 {
         assert_eq!(set(group, 7, Some("1")), None);
     }
-    let (code, message) = set(9, 7, Some("1")).expect("there are too many");
+    let (code, message) = set(9, 7, Some("1")).expect("over the total limit");
     assert_eq!(code, ErrorCode::PolicyViolation);
-    assert!(message.contains("67108864 are allowed"), "{message}");
-    assert_eq!(set(0, 7, None), None, "what goes makes room");
+    assert!(message.contains("the limit is 67108864"), "{message}");
+    assert_eq!(set(0, 7, None), None, "deleting configs frees capacity");
     assert_eq!(set(9, 7, Some("1")), None);
 }

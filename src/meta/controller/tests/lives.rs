@@ -1,4 +1,4 @@
-//! Brokers come, are silent, stop, and come back.
+//! Broker registration, fencing, shutdown and restart.
 
 use super::check;
 use expect_test::expect;
@@ -549,7 +549,7 @@ fn broker_epochs_only_grow() {
 
 #[test]
 fn who_is_here_first_after_a_crash_of_all_may_lead_without_the_rest() {
-    // Broker 1 never comes back. The others have everything, and must not wait for it.
+    // Broker 1 never returns. The others have all records and must not wait for it.
     check(
         "register 1 dir=1; beat 1; register 2 dir=2; beat 2; register 3 dir=3; beat 3; \
          create t 1,2,3 min.insync.replicas=1 flush.messages=1; new-controller; register 2 dir=2; beat 2; register 3 dir=3; \

@@ -1,4 +1,4 @@
-//! The controller's stories, by the rules of replication that they show.
+//! Scripted controller tests, grouped by the replication rules that they cover.
 
 mod dirs;
 mod limits;

@@ -1,4 +1,4 @@
-//! Partitions that move, and topics that are placed by hand.
+//! Reassignments and manual replica assignments.
 
 use super::check;
 use expect_test::expect;
@@ -307,7 +307,8 @@ fn a_topic_by_hand_needs_brokers_that_live() {
 
 #[test]
 fn an_unclean_election_prefers_who_had_a_copy() {
-    // The one that is only coming has nothing yet; with nobody else there, the operator may choose it, and the move is over.
+    // A replica being added has no data yet. If no other replica is alive, the operator may elect it, which completes
+    // the reassignment.
     check(
         "brokers 1 2 3; create t 1,2 min.insync.replicas=1; propose t-0 1; move t-0 3,2; gone 1; wait 500; elect unclean t-0",
         expect![[r#"

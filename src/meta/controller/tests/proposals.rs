@@ -1,4 +1,4 @@
-//! In-sync replicas as leaders propose them.
+//! ISR changes through AlterPartition.
 
 use super::check;
 use expect_test::expect;
@@ -91,7 +91,7 @@ fn nothing_is_recorded_where_nothing_changes() {
 
 #[test]
 fn who_stays_eligible_goes_by_what_the_leaders_file_says() {
-    // Files are changed one after the other: broker 1 acknowledges alone already, and broker 2 does not yet.
+    // A rolling config change: broker 1 already has `min.insync.replicas=1` and broker 2 does not.
     check(
         "file min.insync.replicas:2; register 1 file=min.insync.replicas:1; beat 1; \
          register 2 file=min.insync.replicas:2; beat 2; create t 1,2 2,1; propose t-0 1; propose t-1 2 by=2; \

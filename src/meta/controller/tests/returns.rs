@@ -1,4 +1,4 @@
-//! Brokers that stop in good order, or are silent, and come back.
+//! Brokers that return after a controlled shutdown or a session timeout.
 
 use super::check;
 use expect_test::expect;
@@ -39,7 +39,7 @@ fn rule_16_leaderships_move_before_a_stop_and_everybody_knows() {
     );
 }
 
-/// It would go on with what it led before, and tell consumers what is not true any more.
+/// Otherwise the broker would keep acting as a leader and give consumers stale information.
 #[test]
 fn who_was_silent_is_let_in_when_it_knows_what_it_has_missed() {
     check(

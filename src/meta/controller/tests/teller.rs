@@ -1,4 +1,4 @@
-//! Tells a story to a controller: commands line by line, what it decides and answers comes out.
+//! Runs a script of commands against a controller and prints the resulting records and replies.
 
 use crate::config::{BrokerSettings, parse_properties};
 use crate::error::ErrorCode;
@@ -10,12 +10,12 @@ use crate::types::{Millis, NodeId, Uuid};
 use std::fmt::Write as _;
 use std::sync::Arc;
 
-/// A controller, and everything that it has had committed.
+/// A controller and the image of its committed records.
 pub struct Teller {
     now: Millis,
     controller: Controller,
     image: Image,
-    /// Metadata below this is committed.
+    /// The committed metadata end offset.
     end: i64,
     processes: u8,
     out: String,
@@ -33,7 +33,7 @@ fn number<T: std::str::FromStr>(text: &str) -> T {
     text.parse().ok().expect("a number")
 }
 
-/// The settings of a file that says `key:value,key:value`.
+/// Parses broker settings from `key:value,key:value`.
 fn file(text: &str) -> BrokerSettings {
     let entries = parse_properties(&text.replace(':', "=").replace(',', "\n")).expect("properties");
     BrokerSettings::load(&entries).expect("settings").0
@@ -54,7 +54,7 @@ impl Default for Teller {
 }
 
 impl Teller {
-    /// The story so far, and what comes of these lines (divided by `;`).
+    /// Runs the commands, separated by `;`, and returns the transcript.
     pub fn tell(mut self, story: &str) -> String {
         for line in story.split(';').map(str::trim).filter(|line| !line.is_empty()) {
             writeln!(self.out, "> {line}").expect("memory");
@@ -117,7 +117,7 @@ impl Teller {
                 let replicas = vec![Placing { topic, partition, directory }];
                 self.run(Command::AssignDirectories { broker, epoch, replicas });
             }
-            // One broker after the other comes to life.
+            // Registers and unfences each broker in turn.
             "brokers" => {
                 for word in words {
                     self.line("register", &[word]);
@@ -178,11 +178,11 @@ impl Teller {
                 self.run(Command::Reassign { partitions, factor_change });
             }
             "moving" => self.run(Command::ListReassignments(None)),
-            other => panic!("{other} is no verb"),
+            other => panic!("unknown command {other}"),
         }
     }
 
-    /// The leader proposes, under what it knows: the epochs as they are, or those before.
+    /// Submits an ISR proposal with the current epochs, or with the previous partition epoch if `stale`.
     fn propose(&mut self, at: &str, isr: Vec<NodeId>, by: Option<&str>, epoch: Option<&str>, stale: bool) {
         let (topic, partition) = index_of(at);
         let topic = self.image.topic(&topic).expect("the topic");
@@ -210,7 +210,7 @@ impl Teller {
     fn commit(&mut self) {
         while let Some(records) = self.controller.take_batch() {
             self.end += i64::from(!records.is_empty());
-            let (records, replies) = self.controller.committed(self.end).expect("it was just taken");
+            let (records, replies) = self.controller.committed(self.end).expect("a batch is in flight");
             for record in &records {
                 let text = self.record(record);
                 writeln!(self.out, "{text}").expect("memory");
