@@ -1,35 +1,35 @@
-//! Which leader epoch began at which offset (KIP-101, KIP-279).
+//! The leader epoch cache: the start offset of each leader epoch (KIP-101, KIP-279).
 
 use crate::types::{Epoch, Offset};
 
-/// Leader epochs of one log, oldest first; both epochs and offsets only grow.
+/// The leader epochs of one log, oldest first. Both epochs and offsets increase.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Epochs {
     entries: Vec<(Epoch, Offset)>,
 }
 
 impl Epochs {
-    /// Takes what the log's checkpoint says.
+    /// Creates the cache from the entries of the log's checkpoint.
     pub fn new(entries: Vec<(Epoch, Offset)>) -> Self {
         Epochs { entries }
     }
 
-    /// All of them.
+    /// Each epoch with its start offset.
     pub fn entries(&self) -> &[(Epoch, Offset)] {
         &self.entries
     }
 
-    /// The newest epoch that has records; -1 before the first.
+    /// The latest epoch that has records, or -1.
     pub fn latest(&self) -> Epoch {
         self.entries.last().map_or(-1, |(epoch, _)| *epoch)
     }
 
-    /// Notes that `epoch` begins at `offset`; true when that is news.
+    /// Records that `epoch` starts at `offset`, unless it is not newer than the latest epoch.
     pub fn assign(&mut self, epoch: Epoch, offset: Offset) -> Assigned {
         if epoch <= self.latest() {
             return Assigned::Known;
         }
-        // An epoch that wrote nothing leaves no trace.
+        // Drop epochs that have no records.
         while self.entries.last().is_some_and(|(_, start)| *start >= offset) {
             self.entries.pop();
         }
@@ -37,7 +37,7 @@ impl Epochs {
         Assigned::New
     }
 
-    /// Forgets what lies below the log's start, but for the epoch that the first record belongs to.
+    /// Drops epochs below the log start offset, except the epoch of the first record.
     pub fn trim_to(&mut self, start: Offset) {
         let below = self.entries.iter().take_while(|(_, offset)| *offset <= start).count();
         if below > 1 {
@@ -48,14 +48,14 @@ impl Epochs {
         }
     }
 
-    /// The largest epoch that is not above `requested`, and where it ends (KIP-279). `end` is the log's end.
+    /// The largest epoch that is at most `requested`, and its end offset (KIP-279). `end` is the log end offset.
     pub fn end_of(&self, requested: Epoch, end: Offset) -> Option<(Epoch, Offset)> {
         let index = self.entries.iter().rposition(|(epoch, _)| *epoch <= requested)?;
         let stop = self.entries.get(index + 1).map_or(end, |(_, offset)| *offset);
         Some((self.entries[index].0, stop))
     }
 
-    /// The epoch of the record at `offset`; -1 when nobody knows.
+    /// The epoch of the record at `offset`, or -1 if unknown.
     pub fn of(&self, offset: Offset) -> Epoch {
         self.entries.iter().rev().find(|(_, start)| *start <= offset).map_or(-1, |(epoch, _)| *epoch)
     }
@@ -64,7 +64,7 @@ impl Epochs {
 /// Whether an epoch was new.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Assigned {
-    /// It is to be saved.
+    /// The epoch was added and the checkpoint must be saved.
     New,
     /// Nothing changed.
     Known,

@@ -1,10 +1,11 @@
-//! A follower of a partition: asks its leader for what comes after its own safe end, cuts off what the leader does not
-//! have, and learns the high watermark.
+//! The follower side of a partition: fetches from its log end, truncates records that the leader does not have, and
+//! tracks the high watermark.
 //!
-//! - It asks only when all that it holds is as safe as its promise says, so that what the leader sees of it counts.
-//! - Both are in the same leader epoch, or nothing happens (KIP-320). Logs are cut by epoch, never to a high watermark
-//!   (KIP-101), again and again until they agree (KIP-279).
-//! - A reply counts only for the question that is open.
+//! - It fetches only when its whole log meets the durability setting, so the leader can treat the fetch offset as an
+//!   acknowledgement.
+//! - Leader and follower must be in the same leader epoch (KIP-320). The log is truncated by epoch, never to the high
+//!   watermark (KIP-101), repeatedly until the logs agree (KIP-279).
+//! - A response is used only if it matches the current fetch position.
 
 use super::epochs::{Assigned, Epochs};
 use super::leader::{Durability, Leader, Moved};
@@ -18,97 +19,92 @@ use crate::record::producer::Producers;
 use crate::types::{Epoch, LogId, Millis, NodeId, Offset, ProducerId};
 use std::borrow::Cow;
 
-/// After an answer that time will mend (the leader has yet to hear of the topic, or of its epoch), the follower waits so long,
-/// in milliseconds.
+/// Fetch backoff after a transient error, such as a leader that does not know the topic or its epoch yet.
 pub const FOLLOW_RETRY_MS: i64 = 50;
-/// After any other refusal.
+/// Fetch backoff after any other error.
 pub const FOLLOW_BACKOFF_MS: i64 = 1_000;
 
-/// Where a follower wants to read on, and what it says of itself.
+/// The follower's state as sent in a Fetch request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Position {
-    /// It holds everything below.
+    /// The fetch offset. The follower has everything below it.
     pub offset: Offset,
-    /// The leader epoch of its last record; -1 without one.
+    /// The leader epoch of the last record, or -1 if there is none.
     pub last_epoch: Epoch,
-    /// The leader epoch it is in.
+    /// The current leader epoch.
     pub epoch: Epoch,
-    /// Its log's start.
+    /// The log start offset.
     pub start: Offset,
-    /// The leader's high watermark, as it knows it.
+    /// The last high watermark received from the leader.
     pub high_watermark: Offset,
 }
 
-/// A leader's answer for one partition.
+/// The leader's Fetch response for one partition.
 #[derive(Clone, Copy, Debug)]
 pub struct Heard<'a> {
-    /// The leader's code.
     pub error: ErrorCode,
-    /// The leader's high watermark; negative when it told none.
+    /// The leader's high watermark. Negative if not included.
     pub high_watermark: Offset,
-    /// The leader's log start; negative when it told none.
+    /// The leader's log start offset. Negative if not included.
     pub start: Offset,
-    /// The logs part here: the leader's largest epoch that is not above the follower's last one, and where it ends.
+    /// Set if the logs diverge: the leader's largest epoch that is at most the follower's last epoch, and its end
+    /// offset.
     pub diverging: Option<(Epoch, Offset)>,
-    /// Whole batches, one after the other; perhaps a part of one at the end.
+    /// Record batches. The last one may be incomplete.
     pub batches: &'a [u8],
 }
 
-/// One batch to append as it is.
+/// A batch to append unchanged.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Copied<'a> {
-    /// Offset of its first record: the log's end.
+    /// The base offset, which equals the log end offset.
     pub base: Offset,
-    /// Its leader epoch.
     pub epoch: Epoch,
-    /// Its bytes.
     pub bytes: Cow<'a, [u8]>,
 }
 
-/// What an answer comes to.
+/// The action to take for a Fetch response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step<'a> {
-    /// Append these.
+    /// Append batches to the log.
     Append {
-        /// In order, without a gap.
+        /// In order and contiguous.
         batches: Vec<Copied<'a>>,
-        /// An epoch began with one of them: save the epochs first.
+        /// Whether a batch starts a new leader epoch. If so, save the epoch checkpoint first.
         new_epoch: bool,
     },
-    /// Cut the log off here; this follower is to be made anew from what is left.
+    /// Truncate the log to this offset, then recreate the follower from the remaining log.
     Truncate(Offset),
-    /// Throw everything away, and begin at this offset; this follower is to be made anew. The batches come first then.
+    /// Truncate the log fully and start at this offset, then recreate the follower and pass it these batches.
     Restart(Offset, &'a [u8]),
-    /// Nothing is to be done.
+    /// No action.
     Nothing,
-    /// Ask again, but not before so many milliseconds have passed.
+    /// Fetch again after this many milliseconds.
     Backoff(i64),
 }
 
-/// A follower of one partition.
+/// The follower replica of one partition.
 #[derive(Debug)]
 pub struct Follower {
-    /// The log.
     pub log: LogId,
-    /// Completions with another generation are about a log that is no longer there.
+    /// Completions with a different generation refer to a log that no longer exists.
     pub generation: u32,
-    /// The leader epoch.
     pub epoch: Epoch,
-    /// Who leads; -1 is nobody, and this node itself while it may not lead in this epoch.
+    /// The leader, or -1 if there is none. It is this node while this node may not lead in this epoch.
     pub leader: NodeId,
     pub(super) local: Local,
-    /// The leader's high watermark: what is here of it is committed.
+    /// The leader's high watermark. Local records below it are committed.
     told_high_watermark: Offset,
-    /// The leader's log start.
+    /// The leader's log start offset.
     told_start: Offset,
     trim_asked: Offset,
     not_before: Millis,
-    /// Compaction had taken something from the leader's log before it came here.
+    /// Whether fetched data had gaps because the leader compacted its log first.
     missed: bool,
 }
 
 impl Follower {
-    /// A follower with a log that was just opened. `high_watermark` is what was last known of it.
+    /// Creates a follower for a newly opened log. `high_watermark` is the last known value.
     pub fn new(
         log: LogId,
         generation: u32,
@@ -122,7 +118,7 @@ impl Follower {
         Follower::with(log, generation, epoch, leader, local)
     }
 
-    /// A leader follows from here on.
+    /// Turns a leader into a follower.
     pub fn step_down(leader: Leader, epoch: Epoch, follows: NodeId) -> Self {
         Follower::with(leader.log, leader.generation, epoch, follows, leader.local)
     }
@@ -143,20 +139,20 @@ impl Follower {
         }
     }
 
-    /// Whether it has all that its leader had committed by the last answer: the leader may be waiting for it.
+    /// Whether the follower has reached the high watermark of the last response, so the leader may be waiting for it.
     pub fn keeps_up(&self) -> bool {
         self.local.end > self.local.start && self.local.end >= self.told_high_watermark
     }
 
-    /// Whether batches were missing in what came since the last call.
+    /// Whether fetched data had gaps since the last call.
     pub fn take_missed(&mut self) -> bool {
         std::mem::take(&mut self.missed)
     }
 
-    /// Another leader, or the same one in a new leader epoch.
+    /// Switches to a new leader or leader epoch.
     pub fn follow(&mut self, epoch: Epoch, leader: NodeId) {
         if epoch > self.epoch {
-            // What an earlier leader said of its log need not be true of this one's.
+            // Offsets reported by the previous leader may not hold for the new one.
             (self.told_high_watermark, self.told_start) = (self.local.high_watermark, self.local.start);
         }
         if epoch >= self.epoch && (epoch, leader) != (self.epoch, self.leader) {
@@ -164,53 +160,52 @@ impl Follower {
         }
     }
 
-    /// First offset that may be read.
+    /// The log start offset.
     pub fn start(&self) -> Offset {
         self.local.start
     }
 
-    /// Everything below is committed, as far as is known here.
+    /// The local high watermark.
     pub fn high_watermark(&self) -> Offset {
         self.local.high_watermark
     }
 
-    /// Offset of the next record.
+    /// The log end offset.
     pub fn end(&self) -> Offset {
         self.local.end
     }
 
-    /// First offset that is not in the page cache yet.
+    /// The first offset that has not been written to the page cache.
     pub fn appended(&self) -> Offset {
         self.local.appended
     }
 
-    /// Leader epochs.
     pub fn epochs(&self) -> &Epochs {
         &self.local.epochs
     }
 
-    /// Idempotent producers.
+    /// Idempotent producer state.
     pub fn producers(&self) -> &Producers {
         &self.local.producers
     }
 
-    /// Another promise from here on.
+    /// Changes the durability setting.
     pub fn set_durability(&mut self, durability: Durability) -> Moved {
         self.local.durability = durability;
         self.advance()
     }
 
-    /// Where to read on. `None` while something that it holds is not safe yet, and for a while after a refusal.
+    /// The next fetch position. `None` while the log does not meet the durability setting, and during a backoff.
     pub fn position(&self, now: Millis) -> Option<Position> {
         if now < self.not_before { None } else { self.place() }
     }
 
-    /// It does not ask before this, unless another leader comes.
+    /// Pauses fetching until `until` or a leader change.
     pub fn rest(&mut self, until: Millis) {
         self.not_before = self.not_before.max(until);
     }
 
-    /// After a refusal it does not ask before this.
+    /// When the current backoff ends.
     pub fn retry_at(&self) -> Millis {
         self.not_before
     }
@@ -227,7 +222,7 @@ impl Follower {
         })
     }
 
-    /// Takes in the leader's answer to what was `asked`. An answer to anything else is too late, and does nothing.
+    /// Handles the leader's response to the fetch at `asked`. A response for an outdated position is ignored.
     pub fn heard<'a>(&mut self, now: Millis, asked: &Position, heard: &Heard<'a>) -> Step<'a> {
         let open = self.place().map(|place| (place.offset, place.last_epoch, place.epoch));
         let is_open = open == Some((asked.offset, asked.last_epoch, asked.epoch));
@@ -236,7 +231,7 @@ impl Follower {
         }
         match heard.error {
             ErrorCode::None => {}
-            // The leader's oldest record is younger than what we have, or our log is empty beyond its end.
+            // The leader's log starts after our log end, or our log is empty and starts beyond the leader's end.
             ErrorCode::OffsetOutOfRange
                 if heard.start > self.local.end || (heard.start >= 0 && self.local.start == self.local.end) =>
             {
@@ -263,13 +258,13 @@ impl Follower {
         step
     }
 
-    /// Takes in batches that came before the log was begun anew for them.
+    /// Handles the batches of a [`Step::Restart`] after the log has been recreated.
     pub fn resume<'a>(&mut self, now: Millis, batches: &'a [u8]) -> Step<'a> {
         self.copy(now, batches)
     }
 
-    /// The start to trim the log to, where the leader's has moved: what goes there goes here, once it is committed. Told
-    /// once.
+    /// The new log start offset, if the leader's has advanced. It is capped at the high watermark, and each value is
+    /// returned once.
     pub fn trim_due(&mut self) -> Option<Offset> {
         let start = self.told_start.min(self.local.high_watermark);
         let due = start > self.trim_asked.max(self.local.start);
@@ -279,44 +274,44 @@ impl Follower {
         })
     }
 
-    /// The log could not be trimmed: it is tried again when the leader says its start next.
+    /// Reports that the log start could not be advanced. It is retried after the next response.
     pub fn trim_failed(&mut self) {
         self.trim_asked = self.local.start;
     }
 
-    /// The next append begins a new segment of the log: what was closed is to be synced.
+    /// Reports that the next append starts a new segment, so the closed one must be synced.
     pub fn rolled(&mut self) {
         self.local.rolled();
     }
 
-    /// The page cache holds everything below `end`.
+    /// Reports that everything below `end` is in the page cache.
     pub fn appended_to(&mut self, now: Millis, end: Offset) -> Moved {
         self.local.appended_to(now, end);
         self.advance()
     }
 
-    /// The disk holds everything below `end`.
+    /// Reports that everything below `end` is on disk.
     pub fn synced_to(&mut self, now: Millis, end: Offset) -> Moved {
         self.local.synced_to(now, end);
         self.advance()
     }
 
-    /// When `flush.ms` wants a sync, if nothing else asks for one before.
+    /// When `flush.ms` requires a sync, unless one happens earlier.
     pub fn flush_deadline(&self) -> Option<Millis> {
         self.local.flush_deadline()
     }
 
-    /// Whether time alone asks for a sync now.
+    /// Whether `flush.ms` requires a sync now.
     pub fn flush_due(&mut self, now: Millis) -> bool {
         self.local.flush_due(now)
     }
 
-    /// The log's start moved.
+    /// Reports that the log start offset has advanced.
     pub fn trimmed_to(&mut self, start: Offset) {
         self.local.trimmed_to(start);
     }
 
-    /// Forgets producers that were silent for `expire_ms`; returns the highest id among them.
+    /// Expires producers that have been idle for `expire_ms`, and returns the highest expired id.
     pub fn expire_producers(&mut self, now: Millis, expire_ms: i64) -> Option<ProducerId> {
         self.local.producers.expire(now, expire_ms)
     }
@@ -331,13 +326,13 @@ impl Follower {
         Step::Backoff(ms)
     }
 
-    /// The leader's `epoch` ends at `end`, and our last epoch does not agree with that. What is above the end of that
-    /// epoch on either side goes; if our own largest epoch below is an earlier one, the next answer tells more.
+    /// Handles a diverging epoch: the leader's `epoch` ends at `end`. Truncates to the lower of the two end offsets of
+    /// that epoch. If this log has only an earlier epoch, the next response continues the search.
     fn part<'a>(&mut self, now: Millis, epoch: Epoch, end: Offset, leader_start: Offset) -> Step<'a> {
         let to = match self.local.epochs.end_of(epoch, self.local.end) {
             Some((own, own_end)) if own == epoch => own_end.min(end),
             Some((_, own_end)) => own_end,
-            // All that we have is of later epochs, which the leader does not know: all of it goes, however far it reaches.
+            // Every local record is from a later epoch that the leader does not have, so all are removed.
             None => self.local.epochs.entries().first().map_or(end, |(_, first)| end.min(*first)),
         };
         let to = to.min(self.local.end);
@@ -346,18 +341,18 @@ impl Follower {
             return Step::Restart(to.max(leader_start), &[]);
         }
         if self.local.start == self.local.end || (to == self.local.end && to == leader_start) {
-            // Nothing is left here but an epoch that the leader does not know, and records that it has deleted.
+            // Only an epoch unknown to the leader and records that the leader has deleted remain.
             return Step::Restart(leader_start.max(0), &[]);
         }
         if to == self.local.end {
-            // Nothing to cut, and yet we do not agree: the leader speaks of another log than ours.
+            // The logs diverge but there is nothing to truncate, so the leader must be describing a different log.
             return self.back_off(now, FOLLOW_BACKOFF_MS);
         }
         Step::Truncate(to)
     }
 
-    /// The leader's log may begin within a batch (DeleteRecords); an empty follower then has to begin where the batch
-    /// does.
+    /// After DeleteRecords the leader's log may start inside a batch. An empty follower must then start at the batch's
+    /// base offset.
     fn begins_within_a_batch(&self, bytes: &[u8]) -> Option<Offset> {
         let (header, _) = batch::batches(bytes).next()?.ok()?;
         let empty = self.local.start == self.local.end;
@@ -365,8 +360,8 @@ impl Follower {
             .then_some(header.base_offset.max(0))
     }
 
-    /// Checks batches and gives them their place. Where compaction has left the leader a gap, an empty batch stands for
-    /// it: a log without gaps can be told from a torn one after a crash.
+    /// Validates fetched batches and advances the log end. Gaps left by compaction are filled with empty batches, so
+    /// that crash recovery can tell them from a torn write.
     fn copy<'a>(&mut self, now: Millis, bytes: &'a [u8]) -> Step<'a> {
         let (mut copied, mut new_epoch) = (Vec::new(), false);
         for found in batch::batches(bytes) {
@@ -376,7 +371,7 @@ impl Follower {
             let gap = header.base_offset.saturating_sub(end);
             let in_order = epoch >= self.local.epochs.latest() && epoch <= self.epoch;
             if in_order && header.count == 0 && header.base_offset < end && end < header.next_offset() {
-                // The leader was a follower, too, and stood before a longer gap: what is left of that stands for ours.
+                // The leader filled a longer gap when it was a follower. Use the remainder of its filler batch.
                 new_epoch |= self.local.epochs.assign(epoch, end) == Assigned::New;
                 self.missed = true;
                 self.local.end = header.next_offset();
@@ -387,7 +382,8 @@ impl Follower {
                 break;
             }
             if gap > 0 {
-                // Where in the gap its epoch began nobody knows: a replica that has other records there must cut them.
+                // The epoch may start anywhere in the gap. Assume the beginning, so that replicas with other records
+                // there truncate them.
                 new_epoch |= self.local.epochs.assign(epoch, end) == Assigned::New;
                 self.missed = true;
                 copied.push(Copied { base: end, epoch, bytes: Cow::Owned(filler(end, header.base_offset - 1, epoch)) });
@@ -400,7 +396,7 @@ impl Follower {
         match (copied.is_empty(), bytes.is_empty()) {
             (false, _) => Step::Append { batches: copied, new_epoch },
             (true, true) => Step::Nothing,
-            // Not one good batch: it may be a torn reply, or a leader whose disk is bad.
+            // No valid batch: the response was torn, or the leader's disk is corrupt.
             (true, false) => self.back_off(now, FOLLOW_BACKOFF_MS),
         }
     }

@@ -1,66 +1,66 @@
-//! Who is in sync, as the leader of a partition sees it: what followers have fetched in this leader epoch, which change
-//! of the in-sync set (ISR) is under way at the controller, and how far all of the set are.
+//! The leader's view of the in-sync replica set (ISR): follower progress in this leader epoch, the ISR change in flight
+//! to the controller, and the offset that all members have reached.
 //!
-//! - A replica counts by what it fetched *in this leader epoch*, never by what an earlier leader knew of it.
-//! - One change is under way at a time (KIP-497). Who is to join counts at once: from the proposal until the controller
-//!   has refused it, the high watermark waits for the larger, *maximal* set. Who is to leave counts until it has left.
-//! - An answer counts for the proposal that is open, and for no other.
+//! - A replica's progress counts only fetches *in this leader epoch*, never what an earlier leader knew.
+//! - At most one change is in flight (KIP-497). A joining replica counts immediately: from the proposal until the
+//!   controller rejects it, the high watermark waits for the larger, *maximal* ISR. A leaving replica counts until the
+//!   change is committed.
+//! - A response applies only to the pending proposal.
 
 use crate::error::ErrorCode;
 use crate::flaw::Flaw;
 use crate::types::{Epoch, Millis, NodeId, Offset};
 
-/// Who asks less often than this does not keep up, in milliseconds.
+/// A follower that fetches less often than this is not considered nearly caught up.
 const NEAR_MS: Millis = 1_000;
 
-/// What the controller says of a partition, for the node that leads it.
+/// The partition state from the controller, as needed by the leader.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Assignment {
     /// The leader.
     pub node: NodeId,
-    /// Grows with every change of leader.
+    /// Incremented on every leader change.
     pub leader_epoch: Epoch,
-    /// Grows with every change at all.
+    /// Incremented on every change.
     pub partition_epoch: Epoch,
-    /// Who holds a copy.
     pub replicas: Vec<NodeId>,
-    /// Who of them is in sync.
     pub isr: Vec<NodeId>,
-    /// `min.insync.replicas`; more than there are replicas asks for all of them.
+    /// `min.insync.replicas`. A value above the number of replicas requires all of them.
     pub min_isr: usize,
-    /// What this node had proposed, and nobody had answered, when its log was to be opened anew.
+    /// An ISR change that was still unanswered when this node's log was reopened.
     pub proposed: Option<IsrChange>,
 }
 
-/// A change of the in-sync set that the leader proposes (AlterPartition, KIP-497).
+/// An ISR change proposed by the leader (AlterPartition, KIP-497).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct IsrChange {
-    /// The leader epoch it holds in.
+    /// The leader epoch in which it was proposed.
     pub leader_epoch: Epoch,
-    /// The partition epoch that it replaces: the controller takes no change of another one.
+    /// The partition epoch that it is based on. The controller rejects the change if the epoch is stale.
     pub partition_epoch: Epoch,
-    /// The set, with the broker epoch that each one's latest fetch carried (KIP-903). -1 where none is known, and for
-    /// the leader itself, whose own epoch the sender of the request knows.
+    /// The new ISR, with the broker epoch from each member's latest fetch (KIP-903). The epoch is -1 if unknown, and
+    /// for the leader, whose epoch the sender of the request fills in.
     pub isr: Vec<(NodeId, i64)>,
 }
 
-/// What a follower has fetched in this leader epoch.
+/// A follower's progress in this leader epoch.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Progress {
     pub node: NodeId,
     broker_epoch: i64,
-    /// It holds everything below, safely; -1 before its first fetch.
+    /// Its latest fetch offset, below which its log meets the durability setting. -1 before its first fetch.
     pub fetched: Offset,
-    /// Where its log begins; -1 before its first fetch.
+    /// Its log start offset. -1 before its first fetch.
     start: Offset,
-    /// When it had last all that there was.
+    /// When it was last caught up to the leader's log end.
     caught_up_at: Millis,
-    /// Where the leader's log ended at its latest fetch, and when that came.
+    /// The leader's log end offset and the time at its latest fetch.
     seen: (Offset, Millis),
-    /// It keeps up: it has what there was when it last asked, a moment ago.
+    /// Whether it has reached the leader's log end as of a recent previous fetch.
     near: bool,
-    /// It is about to join: another change is to be answered first, or it has yet to ask for what comes at the high watermark,
-    /// which would always be ahead of it otherwise. It counts as if it had been proposed.
+    /// Whether it is about to join the ISR and already holds back the high watermark as if it had been proposed. Either
+    /// another change is in flight, or it has yet to reach the high watermark, which would otherwise always stay ahead
+    /// of it.
     waits: bool,
 }
 
@@ -78,9 +78,9 @@ impl Progress {
         }
     }
 
-    /// Takes in a fetch from `offset`, where the leader's log ends at `end`.
+    /// Records a fetch at `offset`. `end` is the leader's log end offset.
     fn fetched(&mut self, now: Millis, broker_epoch: i64, offset: Offset, end: Offset) {
-        // It has what there was when it last asked.
+        // It has reached the leader's log end as of its previous fetch.
         let had = offset >= self.seen.0 && self.seen.0 >= 0;
         if offset >= end || had {
             let since = if offset >= end { now } else { self.seen.1 };
@@ -99,24 +99,24 @@ impl Progress {
 #[derive(Debug)]
 struct Pending {
     change: IsrChange,
-    /// It is to be sent (again).
+    /// Whether the change needs to be sent again.
     send: bool,
 }
 
-/// The in-sync set.
+/// The ISR of one partition.
 #[derive(Debug)]
 pub(super) struct Isr {
     partition_epoch: Epoch,
-    /// As the controller has it.
+    /// The ISR as committed by the controller.
     members: Vec<NodeId>,
-    /// All replicas but this node.
+    /// All replicas except this node.
     followers: Vec<Progress>,
     min: usize,
     pending: Option<Pending>,
 }
 
 impl Isr {
-    /// Nothing is known of the followers; those in the set get the time to fetch.
+    /// Starts with no follower progress. ISR members count as caught up at `now`, which gives them time to fetch.
     pub(super) fn new(now: Millis, assignment: &Assignment) -> Isr {
         let others = assignment.replicas.iter().filter(|node| **node != assignment.node);
         let since = |node: &NodeId| if assignment.isr.contains(node) { now } else { Millis::MIN };
@@ -131,7 +131,7 @@ impl Isr {
         }
     }
 
-    /// No other node has a copy.
+    /// Whether this node is the only replica.
     pub(super) fn is_alone(&self) -> bool {
         self.followers.is_empty()
     }
@@ -140,14 +140,14 @@ impl Isr {
         self.followers.iter().any(|follower| follower.node == node)
     }
 
-    /// From where and up to where a member has the log, as it said in this leader epoch.
+    /// The log start offset and fetch offset that an ISR member reported in this leader epoch.
     pub(super) fn member_has(&self, node: NodeId) -> Option<(Offset, Offset)> {
         let said = |follower: &&Progress| follower.node == node && follower.fetched >= 0 && follower.start >= 0;
         let follower = self.followers.iter().find(said)?;
         self.members.contains(&node).then_some((follower.start, follower.fetched))
     }
 
-    /// The proposal that is open.
+    /// The pending proposal.
     pub(super) fn proposed(&self) -> Option<&IsrChange> {
         self.pending.as_ref().map(|pending| &pending.change)
     }
@@ -160,7 +160,7 @@ impl Isr {
         &self.members
     }
 
-    /// Fewer are in sync than `min.insync.replicas` asks for.
+    /// Whether the ISR is smaller than `min.insync.replicas`.
     pub(super) fn is_under_min(&self) -> bool {
         self.members.len() < self.min
     }
@@ -169,8 +169,8 @@ impl Isr {
         self.min = min_isr.min(self.followers.len() + 1);
     }
 
-    /// Up to where everybody in the maximal set is, this node being safe below `own`; `None` while the set is too small
-    /// for anything to be committed (KIP-966).
+    /// The lowest offset reached by the maximal ISR, where this node has reached `own`. `None` while the ISR is below
+    /// the minimum, because nothing can be committed then (KIP-966).
     pub(super) fn committed(&self, own: Offset) -> Option<Offset> {
         if self.is_under_min() && !Flaw::TooFewCommit.is_planted() {
             return None;
@@ -188,7 +188,7 @@ impl Isr {
 
     pub(super) fn lowest_start(&self, own: Offset) -> Offset {
         if self.is_under_min() {
-            // Who left the set may lead yet (KIP-966).
+            // A replica that left the ISR may still be elected (KIP-966).
             return -1;
         }
         let in_sync = self.followers.iter().filter(|follower| self.is_maximal_member(follower.node));
@@ -209,7 +209,7 @@ impl Isr {
             || self.pending.as_ref().is_some_and(|p| p.change.isr.iter().any(|(joining, _)| *joining == node))
     }
 
-    /// A follower asks for what comes at `offset`.
+    /// Records a follower's fetch at `offset`.
     pub(super) fn fetched(
         &mut self,
         now: Millis,
@@ -220,7 +220,7 @@ impl Isr {
     ) -> Result<(), ErrorCode> {
         let follower = self.followers.iter_mut().find(|follower| follower.node == node);
         match follower {
-            // An earlier life of that node, or one that was not told of its assignment yet.
+            // The fetch is from an earlier incarnation of the broker, or from a broker with outdated assignments.
             Some(follower) if broker_epoch < follower.broker_epoch => Err(ErrorCode::NotLeaderOrFollower),
             None => Err(ErrorCode::NotLeaderOrFollower),
             Some(follower) => {
@@ -230,22 +230,22 @@ impl Isr {
         }
     }
 
-    /// More comes after `end`: who has everything below has had all that there was until now, though it may not have said
-    /// so for long.
+    /// Called before an append at `end`. Followers at `end` were caught up until now, even if they have not fetched
+    /// recently.
     pub(super) fn grows(&mut self, now: Millis, end: Offset) {
         for follower in self.followers.iter_mut().filter(|follower| follower.fetched == end) {
             follower.caught_up_at = follower.caught_up_at.max(now);
         }
     }
 
-    /// Whether a follower's latest fetch may change the set.
+    /// Whether a follower's latest fetch may qualify it for the ISR.
     pub(super) fn may_grow_by(&self, node: NodeId, high_watermark: Offset, epoch_start: Offset) -> bool {
         let follower = self.followers.iter().find(|follower| follower.node == node);
         let is_there = |f: &Progress| f.fetched >= high_watermark.max(epoch_start) || (f.near && !f.waits);
         follower.is_some_and(|f| !self.is_maximal_member(node) && is_there(f))
     }
 
-    /// Whether somebody in the set is behind, or a proposal is to be sent.
+    /// Whether a member is lagging or a proposal needs to be sent again.
     pub(super) fn wants_change(&self, now: Millis, lag_max_ms: i64, end: Offset) -> bool {
         match &self.pending {
             Some(pending) => pending.send,
@@ -256,8 +256,8 @@ impl Isr {
         }
     }
 
-    /// The change to propose now, if any. `may_join` knows which broker, with which broker epoch, is neither fenced nor
-    /// shutting down (KIP-841).
+    /// Returns the change to propose, if any. `may_join` checks that a broker with the given broker epoch is neither
+    /// fenced nor shutting down (KIP-841).
     pub(super) fn change(
         &mut self,
         at: Moment,
@@ -295,7 +295,7 @@ impl Isr {
         Some(change)
     }
 
-    /// The controller has published another state of the partition; true when it was news.
+    /// Applies partition state published by the controller. Returns false if it is not newer.
     pub(super) fn published(&mut self, now: Millis, assignment: &Assignment) -> bool {
         if assignment.partition_epoch <= self.partition_epoch {
             return false;
@@ -307,14 +307,15 @@ impl Isr {
                 *follower = Progress { waits: false, ..*known };
             }
             if members.contains(&follower.node) && !self.members.contains(&follower.node) {
-                // It may have resigned: that it kept up a moment ago is no reason to wait for it.
+                // It may have removed itself from the ISR, so its earlier progress must not hold back the high
+                // watermark.
                 (follower.near, follower.seen, follower.caught_up_at) = (false, (-1, Millis::MIN), Millis::MIN);
             }
         }
         true
     }
 
-    /// The controller took a change: this is the set now.
+    /// Applies an ISR that the controller accepted. Returns false if it is not newer.
     pub(super) fn taken(&mut self, partition_epoch: Epoch, isr: Vec<NodeId>) -> bool {
         if partition_epoch <= self.partition_epoch {
             return false;
@@ -324,13 +325,13 @@ impl Isr {
         true
     }
 
-    /// The controller did not take `asked`, or nobody knows whether it did.
+    /// Handles a proposal that was rejected or whose outcome is unknown.
     pub(super) fn refused(&mut self, asked: &IsrChange, code: ErrorCode) -> Refused {
         let Some(pending) = self.pending.as_mut().filter(|pending| pending.change == *asked) else {
             return Refused::Late;
         };
         match code {
-            // It was looked at and not taken: the set is what it was. Who was to join has to fetch again.
+            // The ISR is definitely unchanged. A joining follower has to fetch again.
             ErrorCode::IneligibleReplica | ErrorCode::OperationNotAttempted => {
                 self.pending = None;
                 let joining = |f: &&mut Progress| !self.members.contains(&f.node);
@@ -340,14 +341,14 @@ impl Isr {
                     .for_each(|f| (f.fetched, f.near, f.waits) = (-1, false, false));
                 Refused::Dropped
             }
-            // The controller knows more than we do: its records are on their way.
+            // The controller has newer state, which will arrive through the metadata log.
             ErrorCode::FencedLeaderEpoch
             | ErrorCode::InvalidUpdateVersion
             | ErrorCode::NewLeaderElected
             | ErrorCode::UnknownTopicOrPartition
             | ErrorCode::UnknownTopicId
             | ErrorCode::InvalidRequest => Refused::Waits,
-            // It may have been taken, so it goes on to count; the same again finds out.
+            // The change may have been applied, so it still counts. Sending it again reveals the outcome.
             _ => {
                 pending.send = true;
                 Refused::Again
@@ -356,7 +357,7 @@ impl Isr {
     }
 }
 
-/// Where the leader stands when a change is looked for.
+/// The leader's state when an ISR change is evaluated.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Moment {
     pub now: Millis,
@@ -364,19 +365,19 @@ pub(super) struct Moment {
     pub end: Offset,
     pub high_watermark: Offset,
     pub epoch_start: Offset,
-    /// Where the leader's log begins.
+    /// The leader's log start offset.
     pub start: Offset,
 }
 
-/// What a refusal of a proposed change means.
+/// The outcome of an error response to an ISR change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Refused {
-    /// It is for a proposal that is not open any more.
+    /// The response is for a proposal that is no longer pending.
     Late,
-    /// The proposal is gone.
+    /// The proposal was discarded.
     Dropped,
-    /// It stays until the controller's records come.
+    /// The proposal stays pending until newer metadata arrives.
     Waits,
-    /// It is to be sent again.
+    /// The proposal must be sent again.
     Again,
 }

@@ -1,12 +1,12 @@
-//! The leader of a partition: assigns offsets, knows what is on disk here and what its followers hold, moves the high
+//! The leader side of a partition: assigns offsets, tracks local syncs and follower progress, and advances the high
 //! watermark.
 //!
 //! Invariants, after every call:
-//! - the high watermark and the start never go back;
-//! - nothing above the high watermark is shown to a consumer or counted as acknowledged for acks=all;
-//! - with [`Durability::Disk`] the high watermark never passes what is synced while a record is acknowledged by it;
-//! - the high watermark never passes what a member of the maximal in-sync set has fetched in this leader epoch, and
-//!   does not move while fewer are in sync than `min.insync.replicas` (KIP-966).
+//! - the high watermark and the log start offset never decrease;
+//! - records above the high watermark are neither visible to consumers nor acknowledged for acks=all;
+//! - with [`Durability::Disk`], the high watermark never advances past the synced offset;
+//! - the high watermark never passes the offset that any member of the maximal ISR has fetched in this leader epoch,
+//!   and does not advance while the ISR is smaller than `min.insync.replicas` (KIP-966).
 
 use super::epochs::{Assigned, Epochs};
 use super::follower::Follower;
@@ -18,89 +18,88 @@ use crate::record::batch::BatchHeader;
 use crate::record::producer::{Producers, Verdict};
 use crate::types::{Epoch, LogId, Millis, NodeId, Offset, ProducerId};
 
-/// So many producers are remembered whose first batch was refused for now.
+/// Maximum number of producers tracked because their first batch was rejected with a retriable error.
 const REFUSED_MAX: usize = 10_000;
 
-/// What "acknowledged" promises.
+/// The durability that an acknowledgement guarantees.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Durability {
-    /// On disk: the high watermark follows what is synced.
+    /// Records are on disk: the high watermark follows the synced offset.
     Disk,
-    /// In the page cache, synced every so many records or milliseconds: Kafka's promise.
+    /// Records are in the page cache and synced periodically, as in Kafka.
     PageCache {
-        /// Records.
+        /// Sync after this many records.
         flush_messages: i64,
-        /// Milliseconds.
+        /// Sync after this many milliseconds.
         flush_ms: i64,
     },
 }
 
 impl Durability {
-    /// The promise that `flush.messages` and `flush.ms` express.
+    /// The durability for the given `flush.messages` and `flush.ms`.
     pub fn of(flush_messages: i64, flush_ms: i64) -> Durability {
         if flush_messages <= 1 { Durability::Disk } else { Durability::PageCache { flush_messages, flush_ms } }
     }
 }
 
-/// What became of a batch.
+/// The outcome of accepting a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Accepted {
-    /// It is to be appended at this offset; the batch after it begins at `end`.
+    /// Append the batch at `base`.
     Append {
         /// Offset of its first record.
         base: Offset,
         /// Offset after its last record.
         end: Offset,
-        /// The leader epoch began with it: save the epochs.
+        /// Whether the batch starts a new leader epoch. If so, save the epoch checkpoint.
         new_epoch: bool,
     },
-    /// It is in the log already.
+    /// The batch is already in the log.
     Duplicate {
         /// Offset of its first record.
         base: Offset,
         /// Offset after its last record.
         end: Offset,
-        /// The timestamp it was given, for LogAppendTime.
+        /// The timestamp assigned to it, for LogAppendTime.
         timestamp: Millis,
     },
-    /// It is in the log already, nobody knows where.
+    /// The batch is already in the log, but its offset is no longer known.
     Past {
         /// An offset after its last record.
         end: Offset,
     },
 }
 
-/// What a completion changed.
+/// The effects of an update to a replica.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Moved {
-    /// The high watermark is higher now.
+    /// The high watermark advanced.
     pub high_watermark: bool,
-    /// A sync is to be asked for.
+    /// The caller must start a sync.
     pub sync: bool,
 }
 
-/// The leader of one partition.
+/// The leader replica of one partition.
 #[derive(Debug)]
 pub struct Leader {
-    /// The log.
     pub log: LogId,
-    /// Completions with another generation are about a log that is no longer there.
+    /// Completions with a different generation refer to a log that no longer exists.
     pub generation: u32,
-    /// The leader epoch: stamped on every batch.
+    /// The leader epoch, which is written into every batch.
     pub epoch: Epoch,
-    /// Where the log ended when this epoch began.
+    /// The log end offset when this epoch began.
     epoch_start: Offset,
-    /// When this node took over.
+    /// When this node became the leader.
     since: Millis,
     pub(super) local: Local,
     isr: Isr,
-    /// Producers that are known only by a first batch that was refused, at most.
+    /// Upper bound on the number of producers known only from a rejected first batch.
     refused: usize,
 }
 
 impl Leader {
-    /// A leader of a log that was just opened. `high_watermark` is what was last known of it; with a single replica
-    /// what is in the log after recovery is committed, and it is the log's end.
+    /// Creates a leader for a newly opened log. `high_watermark` is the last known value. With a single replica it is
+    /// the log end offset, because everything that survives recovery is committed.
     pub fn new(
         now: Millis,
         log: LogId,
@@ -113,9 +112,9 @@ impl Leader {
         Leader::lead(now, log, generation, assignment, Local::new(opened, high_watermark, durability))
     }
 
-    /// A follower is the leader from here on, in a new leader epoch.
+    /// Turns a follower into the leader, in a new leader epoch.
     pub fn take_over(now: Millis, follower: Follower, assignment: &Assignment) -> Self {
-        assert!(assignment.leader_epoch > follower.epoch, "leads again in an old leader epoch");
+        assert!(assignment.leader_epoch > follower.epoch, "a new leader needs a newer leader epoch");
         Leader::lead(now, follower.log, follower.generation, assignment, follower.local)
     }
 
@@ -130,104 +129,104 @@ impl Leader {
             isr: Isr::new(now, assignment),
             refused: 0,
         };
-        // Who is in sync alone has nobody to wait for, and perhaps no record to come either.
+        // A sole ISR member can commit its whole log now. There may be no later append to trigger that.
         leader.advance();
         leader
     }
 
-    /// First offset that may be read.
+    /// The log start offset.
     pub fn start(&self) -> Offset {
         self.local.start
     }
 
-    /// First offset that a consumer may not read yet.
+    /// The first offset that consumers may not read yet.
     pub fn high_watermark(&self) -> Offset {
         self.local.high_watermark
     }
 
-    /// Offset of the next record.
+    /// The log end offset.
     pub fn end(&self) -> Offset {
         self.local.end
     }
 
-    /// First offset that is not in the page cache yet.
+    /// The first offset that has not been written to the page cache.
     pub fn appended(&self) -> Offset {
         self.local.appended
     }
 
-    /// Leader epochs.
     pub fn epochs(&self) -> &Epochs {
         &self.local.epochs
     }
 
-    /// Idempotent producers.
+    /// Idempotent producer state.
     pub fn producers(&self) -> &Producers {
         &self.local.producers
     }
 
-    /// The promise that is live.
+    /// The current durability setting.
     pub fn durability(&self) -> Durability {
         self.local.durability
     }
 
-    /// Who is in sync, as the controller has it.
+    /// The ISR as committed by the controller.
     pub fn isr(&self) -> &[NodeId] {
         self.isr.members()
     }
 
-    /// Whether that node, another one, is to have a copy.
+    /// Whether `node` is an assigned follower.
     pub fn has_replica(&self, node: NodeId) -> bool {
         self.isr.has_follower(node)
     }
 
-    /// Whether another node may have led within the last `ms`: before the first epoch nobody did.
+    /// Whether another node may have been the leader within the last `ms`. Epoch 0 has no earlier leader.
     pub fn took_over_within(&self, now: Millis, ms: Millis) -> bool {
         self.epoch > 0 && self.has_followers() && now.saturating_sub(self.since) < ms
     }
 
-    /// Whether other nodes have copies.
+    /// Whether the partition has other replicas.
     pub fn has_followers(&self) -> bool {
         !self.isr.is_alone()
     }
 
-    /// Fewer are in sync than `min.insync.replicas` asks for: acks=all is refused, and nothing more is committed.
+    /// Whether the ISR is smaller than `min.insync.replicas`. If so, acks=all is rejected and nothing more is
+    /// committed.
     pub fn is_under_min_isr(&self) -> bool {
         self.isr.is_under_min()
     }
 
-    /// Whether everything that earlier leaders acknowledged is below the high watermark: it may lag in a new epoch until
-    /// the in-sync replicas have fetched (KIP-207).
+    /// Whether the high watermark covers everything that earlier leaders acknowledged. In a new epoch it may lag until
+    /// the ISR has fetched (KIP-207).
     pub fn knows_high_watermark(&self) -> bool {
         self.local.high_watermark >= self.epoch_start
     }
 
-    /// Where a log whose last record before `offset` is of `last_epoch` parts from this one, if it does: the largest
-    /// epoch not above `last_epoch`, and where it ends here (KIP-279, KIP-595).
+    /// Checks a log that ends at `offset` with last epoch `last_epoch` for divergence. If it diverges, returns the
+    /// largest local epoch that is at most `last_epoch`, and its end offset (KIP-279, KIP-595).
     pub fn diverging(&self, last_epoch: Epoch, offset: Offset) -> Option<(Epoch, Offset)> {
         self.local.diverging(last_epoch, offset)
     }
 
-    /// From where and up to where a follower in sync has the log; `None` where it is not in sync, or nothing is known of it.
+    /// The offset range that an in-sync follower holds. `None` if it is not in the ISR or has not fetched yet.
     pub fn in_sync_part(&self, node: NodeId) -> Option<(Offset, Offset)> {
         self.isr.member_has(node)
     }
 
-    /// Another promise from here on. What is acknowledged stays so.
+    /// Changes the durability setting. Records that are already acknowledged stay acknowledged.
     pub fn set_durability(&mut self, durability: Durability) -> Moved {
         self.local.durability = durability;
         self.advance_and_sync()
     }
 
-    /// Another `min.insync.replicas`.
+    /// Changes `min.insync.replicas`.
     pub fn set_min_isr(&mut self, min_isr: usize) -> Moved {
         self.isr.set_min(min_isr);
         self.advance()
     }
 
-    /// Checks a batch against epoch and sequence, and gives it its offsets. The caller appends it next.
+    /// Checks a batch's producer epoch and sequence, and assigns its offsets. The caller must append it next.
     ///
     /// # Errors
-    /// The idempotent producer's codes: OUT_OF_ORDER_SEQUENCE_NUMBER, INVALID_PRODUCER_EPOCH.
+    /// OUT_OF_ORDER_SEQUENCE_NUMBER or INVALID_PRODUCER_EPOCH for an idempotent producer.
     pub fn accept(&mut self, now: Millis, header: &BatchHeader) -> Result<Accepted, ErrorCode> {
         let records = Offset::from(header.last_offset_delta) + 1;
         match self.local.producers.check(header)? {
@@ -245,13 +244,14 @@ impl Leader {
         Ok(Accepted::Append { base, end: self.local.end, new_epoch })
     }
 
-    /// Producers whose first batch was refused before this node led: a later one must not take its place.
+    /// Registers producers whose first batch was rejected before this node became the leader, so that a later batch is
+    /// not accepted first.
     pub fn expect_first(&mut self, overtaken: &Producers) {
         self.local.producers.expect_first(overtaken);
     }
 
-    /// A batch is refused for now. Where it is a producer's first one, its later ones, already on their way, must not take
-    /// its place: nothing else is known of a producer without a batch in the log.
+    /// Records a batch rejected with a retriable error. If it is a producer's first batch, later in-flight batches must
+    /// not be accepted before it, and the log has no producer state to detect that.
     pub fn refused_for_now(&mut self, now: Millis, batch: &[u8]) {
         let Ok(header) = BatchHeader::peek(batch) else { return };
         let is_first = header.has_producer() && header.base_sequence == 0;
@@ -263,50 +263,50 @@ impl Leader {
         }
     }
 
-    /// The next append begins a new segment of the log: what was closed is to be synced.
+    /// Reports that the next append starts a new segment, so the closed one must be synced.
     pub fn rolled(&mut self) {
         self.local.rolled();
     }
 
-    /// The page cache holds everything below `end`.
+    /// Reports that everything below `end` is in the page cache.
     pub fn appended_to(&mut self, now: Millis, end: Offset) -> Moved {
         self.local.appended_to(now, end);
         self.advance_and_sync()
     }
 
-    /// The disk holds everything below `end`.
+    /// Reports that everything below `end` is on disk.
     pub fn synced_to(&mut self, now: Millis, end: Offset) -> Moved {
         self.local.synced_to(now, end);
         self.advance_and_sync()
     }
 
-    /// When `flush.ms` wants a sync, if nothing else asks for one before.
+    /// When `flush.ms` requires a sync, unless one happens earlier.
     pub fn flush_deadline(&self) -> Option<Millis> {
         self.local.flush_deadline()
     }
 
-    /// Whether time alone asks for a sync now.
+    /// Whether `flush.ms` requires a sync now.
     pub fn flush_due(&mut self, now: Millis) -> bool {
         self.local.flush_due(now)
     }
 
-    /// The log's start moved.
+    /// Reports that the log start offset has advanced.
     pub fn trimmed_to(&mut self, start: Offset) {
         self.local.trimmed_to(start);
     }
 
-    /// Forgets producers that were silent for `expire_ms`; returns the highest id among them.
+    /// Expires producers that have been idle for `expire_ms`, and returns the highest expired id.
     pub fn expire_producers(&mut self, now: Millis, expire_ms: i64) -> Option<ProducerId> {
         let last = self.local.producers.expire(now, expire_ms);
         self.refused = self.local.producers.awaited();
         last
     }
 
-    /// A follower asks for what comes at `offset`: it holds everything below, as safely as it promises to. The caller
-    /// has checked that their logs agree below it.
+    /// Records a follower's fetch at `offset`, which acknowledges everything below it at the follower's durability. The
+    /// caller must have checked that the logs do not diverge.
     ///
     /// # Errors
-    /// NOT_LEADER_OR_FOLLOWER where that node has no copy, or a later life of it has fetched already.
+    /// NOT_LEADER_OR_FOLLOWER if the node is not a replica, or has already fetched with a newer broker epoch.
     pub fn fetched_by(
         &mut self,
         now: Millis,
@@ -314,40 +314,40 @@ impl Leader {
         broker_epoch: i64,
         offset: Offset,
     ) -> Result<Moved, ErrorCode> {
-        assert!(offset <= self.local.end, "a follower ahead of its leader");
-        // More than is in the log it cannot have: what was given out since is on its way there.
+        assert!(offset <= self.local.end, "a follower cannot be ahead of its leader");
+        // Compare with the appended offset: a follower cannot fetch batches that are still being written.
         self.isr.fetched(now, node, broker_epoch, offset, self.local.appended)?;
         Ok(self.advance())
     }
 
-    /// The change of the in-sync set that is open: who is to join counts, since the controller may have taken it.
+    /// The pending ISR change. Joining replicas already count, since the controller may have accepted it.
     pub fn proposed(&self) -> Option<&IsrChange> {
         self.isr.proposed()
     }
 
-    /// Where a follower's log begins, as it says.
+    /// Records the log start offset reported by a follower.
     pub fn begins_at(&mut self, node: NodeId, start: Offset) {
         self.isr.begins_at(node, start);
     }
 
-    /// Where the log begins that begins first, of those in sync: whoever leads next has nothing below.
+    /// The lowest log start offset in the ISR. No future leader has records below it.
     pub fn lowest_start(&self) -> Offset {
         self.isr.lowest_start(self.local.start)
     }
 
-    /// Whether [`Leader::isr_change`] may let this follower in, after a fetch of it.
+    /// Whether [`Leader::isr_change`] may add this follower after its latest fetch.
     pub fn may_grow_by(&self, node: NodeId) -> bool {
         self.isr.may_grow_by(node, self.local.high_watermark, self.epoch_start)
     }
 
-    /// Whether [`Leader::isr_change`] has something to propose because time has passed, or again.
+    /// Whether [`Leader::isr_change`] has a lagging follower to remove or a proposal to send again.
     pub fn wants_isr_change(&self, now: Millis, lag_max_ms: i64) -> bool {
         self.isr.wants_change(now, lag_max_ms, self.local.end)
     }
 
-    /// The change of the in-sync set to propose to the controller now, if any: without those who were behind for longer
-    /// than `lag_max_ms`, with those who have caught up and `may_join`, which is given node and broker epoch. It is open
-    /// from here on: [`Leader::isr_taken`] or [`Leader::isr_refused`] ends it, or what the controller publishes.
+    /// Returns the ISR change to propose to the controller, if any. It removes followers that have lagged for longer
+    /// than `lag_max_ms`, and adds those that have caught up and pass `may_join(node, broker_epoch)`. It stays pending
+    /// until [`Leader::isr_accepted`], [`Leader::isr_rejected`] or newer metadata resolves it.
     pub fn isr_change(
         &mut self,
         now: Millis,
@@ -360,7 +360,7 @@ impl Leader {
         self.isr.change(at, self.epoch, may_join)
     }
 
-    /// Who was about to join may not be any more: what waited for nobody else is committed.
+    /// Recomputes the high watermark, because a follower that was about to join may no longer hold it back.
     pub fn recount(&mut self) -> Moved {
         self.advance()
     }
@@ -370,7 +370,7 @@ impl Leader {
         self.isr.waits_for(node)
     }
 
-    /// The controller's answer: the set is this, as of a partition epoch. One of an earlier partition epoch is old news.
+    /// Applies the ISR from a successful AlterPartition response. A response with a stale epoch is ignored.
     pub fn isr_taken(&mut self, leader_epoch: Epoch, partition_epoch: Epoch, isr: Vec<NodeId>) -> Moved {
         if leader_epoch != self.epoch || !self.isr.taken(partition_epoch, isr) {
             return Moved::default();
@@ -378,14 +378,14 @@ impl Leader {
         self.advance()
     }
 
-    /// The controller did not take a change, or its answer was lost.
+    /// Handles an ISR change that was rejected or whose response was lost.
     pub fn isr_refused(&mut self, asked: &IsrChange, code: ErrorCode) -> (Refused, Moved) {
         let refused = self.isr.refused(asked, code);
         (refused, self.advance())
     }
 
-    /// The controller has published the partition anew, and this node leads it, still or in a new leader epoch. Old news
-    /// changes nothing.
+    /// Applies new partition metadata in which this node is still the leader, possibly in a new leader epoch. Stale
+    /// metadata is ignored.
     pub fn assigned(&mut self, now: Millis, assignment: &Assignment) -> Moved {
         if assignment.leader_epoch > self.epoch {
             (self.epoch, self.epoch_start) = (assignment.leader_epoch, self.local.end);
@@ -396,7 +396,7 @@ impl Leader {
         self.advance()
     }
 
-    /// The partition epoch of what is known of the partition.
+    /// The latest known partition epoch.
     pub fn partition_epoch(&self) -> Epoch {
         self.isr.partition_epoch()
     }

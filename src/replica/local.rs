@@ -1,9 +1,9 @@
-//! This node's copy of a partition, whoever leads it: how far it is written, on disk, and known to be committed.
+//! The local replica state shared by leaders and followers: the appended, synced and committed offsets.
 //!
 //! Invariants, after every call:
 //! - `start <= high_watermark <= appended <= end`, and `synced <= appended`;
-//! - the high watermark and the start never go back;
-//! - one sync is under way at a time.
+//! - the high watermark and the log start offset never decrease;
+//! - at most one sync is in flight.
 
 use super::epochs::Epochs;
 use super::leader::{Durability, Moved};
@@ -11,14 +11,14 @@ use crate::event::Opened;
 use crate::record::producer::Producers;
 use crate::types::{Epoch, Millis, Offset};
 
-/// How far this node's copy is.
+/// The offsets and state of the local replica.
 #[derive(Debug)]
 pub(super) struct Local {
     pub start: Offset,
     pub high_watermark: Offset,
     pub synced: Offset,
     pub appended: Offset,
-    /// Offsets below are given out.
+    /// The next offset to assign.
     pub end: Offset,
     pub epochs: Epochs,
     pub producers: Producers,
@@ -26,14 +26,14 @@ pub(super) struct Local {
     sync_in_flight: bool,
     dirty_since: Option<Millis>,
     dirty_from: Offset,
-    /// A segment was closed since the last sync was asked for.
+    /// Whether a segment was closed since the last sync was requested.
     rolled: bool,
 }
 
 impl Local {
-    /// What was just opened. A high watermark from elsewhere is believed as far as the log reaches.
+    /// Creates the state of a newly opened log. `high_watermark` is clamped to the log's range.
     pub(super) fn new(opened: Opened, high_watermark: Offset, durability: Durability) -> Local {
-        assert!(opened.start <= opened.end, "a log that starts above its end");
+        assert!(opened.start <= opened.end, "the log start offset must not exceed the log end offset");
         Local {
             start: opened.start,
             high_watermark: high_watermark.clamp(opened.start, opened.end),
@@ -50,7 +50,7 @@ impl Local {
         }
     }
 
-    /// Everything below is as safe as the promise asks for.
+    /// The offset below which records meet the durability setting.
     pub(super) fn safe(&self) -> Offset {
         match self.durability {
             Durability::Disk => self.synced,
@@ -58,11 +58,11 @@ impl Local {
         }
     }
 
-    /// Where a log whose last record before `offset` is of `last_epoch` parts from this one.
+    /// Where a log that ends at `offset` with last epoch `last_epoch` diverges from this one, if it does.
     pub(super) fn diverging(&self, last_epoch: Epoch, offset: Offset) -> Option<(Epoch, Offset)> {
         match self.epochs.end_of(last_epoch, self.end) {
             Some((epoch, end)) => (epoch < last_epoch || end < offset).then_some((epoch, end)),
-            // All that is here is of later epochs.
+            // All local records are from later epochs.
             None => {
                 let first = self.epochs.entries().first().map_or(self.end, |(_, first)| *first);
                 (first < offset).then_some((last_epoch, first))
@@ -70,13 +70,13 @@ impl Local {
         }
     }
 
-    /// The log closed a segment. It is synced soon, whatever the promise: until then it is scanned after a crash, and its
-    /// files are held, also when retention has taken them away.
+    /// Reports a closed segment. It is synced soon regardless of the durability setting, because until then it must be
+    /// scanned after a crash and its files stay open even if retention deletes them.
     pub(super) fn rolled(&mut self) {
         self.rolled = true;
     }
 
-    /// The page cache holds everything below `end`.
+    /// Reports that everything below `end` is in the page cache.
     pub(super) fn appended_to(&mut self, now: Millis, end: Offset) {
         assert!(
             end >= self.appended && end <= self.end,
@@ -88,7 +88,7 @@ impl Local {
         self.dirty_since.get_or_insert(now);
     }
 
-    /// The disk holds everything below `end`.
+    /// Reports that everything below `end` is on disk.
     pub(super) fn synced_to(&mut self, now: Millis, end: Offset) {
         self.sync_in_flight = false;
         self.synced = self.synced.max(end.min(self.appended));
@@ -96,7 +96,7 @@ impl Local {
         self.dirty_since = (self.synced < self.appended).then_some(now);
     }
 
-    /// Everything below `upto` is committed, as far as it is here.
+    /// Advances the high watermark to `upto`, capped at the appended offset. Returns whether it moved.
     pub(super) fn commit(&mut self, upto: Offset) -> bool {
         let before = self.high_watermark;
         self.high_watermark = before.max(upto.min(self.appended));
@@ -104,7 +104,7 @@ impl Local {
         self.high_watermark > before
     }
 
-    /// Whether a sync is to be asked for now; it counts as under way then.
+    /// Whether a sync should start now. If so, it is marked as in flight.
     pub(super) fn wants_sync(&mut self) -> bool {
         if self.sync_in_flight || self.synced >= self.appended {
             return false;
@@ -124,7 +124,7 @@ impl Local {
         Moved { high_watermark, sync: self.wants_sync() }
     }
 
-    /// When `flush.ms` wants a sync, if nothing else asks for one before.
+    /// When `flush.ms` requires a sync, unless one happens earlier.
     pub(super) fn flush_deadline(&self) -> Option<Millis> {
         match self.durability {
             Durability::PageCache { flush_ms, .. } if !self.sync_in_flight => {
@@ -134,14 +134,14 @@ impl Local {
         }
     }
 
-    /// Whether time alone asks for a sync now.
+    /// Whether `flush.ms` requires a sync now.
     pub(super) fn flush_due(&mut self, now: Millis) -> bool {
         let due = self.flush_deadline().is_some_and(|deadline| deadline <= now);
         self.sync_in_flight |= due;
         due
     }
 
-    /// The log's start moved.
+    /// Reports that the log start offset has advanced.
     pub(super) fn trimmed_to(&mut self, start: Offset) {
         self.start = self.start.max(start);
         self.high_watermark = self.high_watermark.max(self.start);

@@ -1,4 +1,4 @@
-//! One partition's replication, as a machine.
+//! The replication state machine of one partition.
 
 mod epochs;
 mod follower;

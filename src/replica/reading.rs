@@ -1,17 +1,15 @@
-//! What readers see of a partition's copy here, whichever role this node has for it: consumers may read from a follower,
-//! too (KIP-392).
+//! A read-only view of the local replica in either role, since consumers may also fetch from followers (KIP-392).
 
 use super::follower::Follower;
 use super::leader::Leader;
 use super::local::Local;
 use crate::types::{Epoch, LogId, Offset};
 
-/// A copy to read from.
+/// A replica to read from.
 #[derive(Clone, Copy, Debug)]
 pub enum Copy<'r> {
-    /// The leader's.
     Leader(&'r Leader),
-    /// A follower's, up to the high watermark that it knows.
+    /// Readable up to the follower's own high watermark.
     Follower(&'r Follower),
 }
 
@@ -23,7 +21,6 @@ impl Copy<'_> {
         }
     }
 
-    /// Its log.
     pub fn log(&self) -> LogId {
         match self {
             Copy::Leader(leader) => leader.log,
@@ -31,28 +28,28 @@ impl Copy<'_> {
         }
     }
 
-    /// First offset that may be read.
+    /// The log start offset.
     pub fn start(&self) -> Offset {
         self.local().start
     }
 
-    /// First offset that a consumer may not read yet.
+    /// The first offset that consumers may not read yet.
     pub fn high_watermark(&self) -> Offset {
         self.local().high_watermark
     }
 
-    /// Offset of the next record.
+    /// The log end offset.
     pub fn end(&self) -> Offset {
         self.local().end
     }
 
-    /// First offset that is not in the page cache yet.
+    /// The first offset that has not been written to the page cache.
     pub fn appended(&self) -> Offset {
         self.local().appended
     }
 
-    /// Where a log whose last record before `offset` is of `last_epoch` parts from this one, if it does: the largest
-    /// epoch not above `last_epoch`, and where it ends here (KIP-279, KIP-595).
+    /// Checks a log that ends at `offset` with last epoch `last_epoch` for divergence. If it diverges, returns the
+    /// largest local epoch that is at most `last_epoch`, and its end offset (KIP-279, KIP-595).
     pub fn diverging(&self, last_epoch: Epoch, offset: Offset) -> Option<(Epoch, Offset)> {
         self.local().diverging(last_epoch, offset)
     }

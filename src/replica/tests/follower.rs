@@ -1,4 +1,4 @@
-//! The follower: what it asks for, what it takes from answers, and where it cuts.
+//! Follower tests: fetch positions, response handling and truncation.
 
 use super::*;
 use crate::error::ErrorCode;
@@ -19,11 +19,11 @@ fn parts<'a>(epoch: Epoch, end: Offset) -> Heard<'a> {
     Heard { diverging: Some((epoch, end)), ..nothing() }
 }
 
-/// Base, end and epoch of what is to be appended.
+/// The base offset, end offset and epoch of each batch to append.
 fn appended(step: &Step<'_>) -> Vec<(Offset, Offset, Epoch)> {
     let Step::Append { batches, .. } = step else { panic!("{step:?}") };
     let told = batches.iter().map(|copied| {
-        let header = crate::record::batch::check(&copied.bytes).expect("a good batch");
+        let header = crate::record::batch::check(&copied.bytes).expect("a valid batch");
         assert_eq!((header.base_offset, header.leader_epoch), (copied.base, copied.epoch));
         (copied.base, header.next_offset(), copied.epoch)
     });
@@ -60,7 +60,7 @@ fn with_the_page_cache_promise_it_asks_for_more_at_once() {
 #[test]
 fn rule_3_it_cuts_by_epoch_and_not_to_its_high_watermark() {
     let mut follower = Follower::new(LogId(1), 1, 7, 2, opened(20, &[(1, 0), (5, 10)]), 4, Durability::Disk);
-    // What follows epoch 1 here was never committed; what is below 10 may have been, whatever the high watermark says.
+    // Local records after epoch 1 were never committed. Records below 10 may have been, despite the high watermark.
     assert_eq!(follower.heard(0, &place(20, 5), &parts(1, 15)), Step::Truncate(10));
     assert_eq!(follower.high_watermark(), 4);
 }
@@ -68,7 +68,7 @@ fn rule_3_it_cuts_by_epoch_and_not_to_its_high_watermark() {
 #[test]
 fn rule_4_it_cuts_again_until_the_epochs_agree() {
     let mut first = follower(30, &[(1, 0), (2, 10), (4, 20)]);
-    // The leader's largest epoch below 4 is 3, which is not known here: all of 4 goes, and the rest is asked about.
+    // The leader's largest epoch below 4 is 3, which the follower lacks. It truncates all of epoch 4 and fetches again.
     assert_eq!(first.heard(0, &place(30, 4), &parts(3, 25)), Step::Truncate(20));
     let mut second = follower(20, &[(1, 0), (2, 10)]);
     assert_eq!(second.heard(0, &place(20, 2), &parts(1, 7)), Step::Truncate(7));
@@ -91,7 +91,7 @@ fn where_nothing_agrees_it_begins_anew() {
 #[test]
 fn rule_5_another_leader_epoch_changes_nothing() {
     let mut follower = follower(5, &[(1, 0)]);
-    // Nor does a leader that has not heard of its topic yet.
+    // The same applies to a leader that does not know the topic yet.
     for code in [
         ErrorCode::FencedLeaderEpoch,
         ErrorCode::UnknownLeaderEpoch,
@@ -104,12 +104,12 @@ fn rule_5_another_leader_epoch_changes_nothing() {
         assert_eq!(follower.position(10), None);
         assert!(follower.position(10 + FOLLOW_RETRY_MS).is_some());
     }
-    // A new leader is asked at once.
+    // A leader change cancels the backoff.
     follower.heard(10, &place(5, 1), &Heard { error: ErrorCode::KafkaStorageError, ..nothing() });
     follower.follow(8, 3);
     assert_eq!(follower.position(10).map(|position| position.epoch), Some(8));
     follower.follow(7, 2);
-    assert_eq!((follower.epoch, follower.leader), (8, 3), "epochs do not go back");
+    assert_eq!((follower.epoch, follower.leader), (8, 3), "the leader epoch must not decrease");
 }
 
 #[test]
@@ -120,7 +120,7 @@ fn rule_6_where_logs_part_no_data_is_taken() {
     assert_eq!((follower.end(), follower.high_watermark()), (20, 0));
 }
 
-/// It led an epoch in which nothing was committed; the leader has more, of an earlier one (simulator, cluster 878).
+/// The follower led an epoch in which nothing was committed. The leader has more records, from an earlier epoch.
 #[test]
 fn a_log_of_epochs_that_the_leader_does_not_know_begins_again() {
     let mut short = follower(4, &[(2, 0)]);
@@ -140,7 +140,7 @@ fn measured_an_answer_counts_only_for_the_question_that_is_open() {
     for asked in late {
         assert_eq!(follower.heard(0, &asked, &parts(1, 5)), Step::Nothing);
     }
-    // While something is being written, no question is open.
+    // While a write is in progress there is no fetch position, so every response is stale.
     follower.heard(0, &place(20, 5), &Heard { batches: &batch_at(20, 7, 1), ..nothing() });
     assert_eq!(follower.heard(0, &place(20, 5), &parts(1, 5)), Step::Nothing);
     assert_eq!(follower.heard(0, &Position { offset: 21, last_epoch: 7, ..place(0, 0) }, &parts(1, 5)), Step::Nothing);
@@ -155,7 +155,8 @@ fn a_gap_of_compaction_is_filled_with_an_empty_batch() {
     assert_eq!(follower.epochs().entries(), [(1, 0), (2, 10), (3, 11)]);
 }
 
-/// The leader was behind once itself, and met a longer gap: it has one empty batch where we have records that went later.
+/// The leader filled a longer gap as a follower. Its single empty batch also covers records that this follower still
+/// has.
 #[test]
 fn a_gap_that_began_earlier_is_filled_from_here_on() {
     let mut follower = follower(4, &[(1, 0)]);
@@ -178,7 +179,7 @@ fn a_log_that_begins_within_a_batch_is_begun_where_the_batch_does() {
     let batches = batch_at(50, 6, 10);
     let heard = Heard { start: 55, high_watermark: 60, batches: &batches, ..nothing() };
     let asked = Position { offset: 55, last_epoch: -1, epoch: 7, start: 55, high_watermark: 0 };
-    let Step::Restart(50, kept) = empty.heard(0, &asked, &heard) else { panic!("not begun anew") };
+    let Step::Restart(50, kept) = empty.heard(0, &asked, &heard) else { panic!("expected a restart") };
     let mut again = Follower::new(
         LogId(1),
         2,
@@ -191,7 +192,7 @@ fn a_log_that_begins_within_a_batch_is_begun_where_the_batch_does() {
     assert_eq!(appended(&again.resume(0, kept)), [(50, 60, 6)]);
     again.appended_to(0, 60);
     again.synced_to(0, 60);
-    // The deleted records go here, too, once they are known to be committed.
+    // The follower also deletes the records, once it knows that they are committed.
     let asked = Position { offset: 60, last_epoch: 6, epoch: 7, start: 50, high_watermark: 0 };
     assert_eq!(again.trim_due(), None);
     again.heard(0, &asked, &Heard { start: 55, high_watermark: 60, ..nothing() });

@@ -1,4 +1,4 @@
-//! The leader: what is acknowledged here and by how many, and who is in sync.
+//! Leader tests: durability, the high watermark and ISR changes.
 
 use super::*;
 use crate::error::ErrorCode;
@@ -54,7 +54,7 @@ fn a_stronger_promise_takes_nothing_back() {
     assert_eq!((moved.sync, leader.high_watermark()), (true, 3));
     leader.accept(0, &header(1)).expect("accepted");
     leader.appended_to(0, 4);
-    assert_eq!(leader.high_watermark(), 3, "from here on only what is on disk");
+    assert_eq!(leader.high_watermark(), 3, "only synced records are committed after the change");
 }
 
 #[test]
@@ -76,7 +76,7 @@ fn rule_1_the_high_watermark_is_what_all_of_the_maximal_set_have() {
     assert_eq!(leader.fetched_by(1, 2, 7, 10), Ok(Moved::default()));
     assert_eq!(leader.fetched_by(1, 3, 7, 4), Ok(Moved { high_watermark: true, sync: false }));
     assert_eq!(leader.high_watermark(), 4);
-    // Its own share counts only once it is on disk.
+    // The leader's own records count only once they are on disk.
     leader.accept(2, &header(5)).expect("accepted");
     leader.appended_to(2, 15);
     leader.fetched_by(2, 2, 7, 15).expect("a replica");
@@ -100,7 +100,7 @@ fn rule_2_nothing_is_committed_while_too_few_are_in_sync() {
     assert_eq!(leader.high_watermark(), 0);
     assert!(leader.isr_taken(3, 6, vec![1, 2]).high_watermark);
     assert_eq!((leader.high_watermark(), leader.is_under_min_isr()), (3, false));
-    // More than there are replicas cannot be asked for.
+    // The minimum is capped at the number of replicas.
     assert!(!leader.set_min_isr(9).high_watermark);
     assert!(leader.is_under_min_isr());
     leader.assigned(2, &Assignment { min_isr: 9, ..assignment(3, 7, &[1], &[1]) });
@@ -116,8 +116,8 @@ fn rule_4_the_largest_epoch_not_above_and_where_it_ends() {
     assert_eq!(leader.diverging(5, 25), Some((3, 20)));
     assert_eq!(leader.diverging(3, 15), None);
     assert_eq!(leader.diverging(3, 21), Some((3, 20)));
-    assert_eq!(leader.diverging(2, 8), Some((1, 10)), "another epoch, though it is shorter");
-    assert_eq!(leader.diverging(0, 5), Some((0, 0)), "all that is here is of later epochs");
+    assert_eq!(leader.diverging(2, 8), Some((1, 10)), "the epoch differs, even though the follower's log is shorter");
+    assert_eq!(leader.diverging(0, 5), Some((0, 0)), "all of the leader's records are from later epochs");
     let empty = Leader::new(0, LogId(1), 1, &assignment(7, 9, &[1, 2], &[1]), opened(0, &[]), 0, Durability::Disk);
     assert_eq!((empty.diverging(2, 0), empty.diverging(2, 5)), (None, Some((2, 0))));
 }
@@ -134,12 +134,12 @@ fn rule_7_who_leaves_counts_until_the_controller_has_taken_it() {
     assert_eq!((members(&change), change.leader_epoch, change.partition_epoch), (vec![1, 2], 3, 5));
     assert_eq!(leader.high_watermark(), 5);
     assert_eq!(leader.isr_change(1_002, LAG_MS, &everybody), None, "one at a time");
-    // The answer is lost: the same again, and nothing else.
+    // The response is lost, so the same proposal is sent again.
     assert_eq!(leader.isr_refused(&change, ErrorCode::RequestTimedOut).0, Refused::Again);
     assert_eq!(leader.isr_change(1_100, LAG_MS, &everybody), Some(change.clone()));
     assert!(leader.isr_taken(3, 6, vec![1, 2]).high_watermark);
     assert_eq!(leader.high_watermark(), 10);
-    // A later answer to the same is old news.
+    // A late response to the same proposal is ignored.
     assert_eq!(leader.isr_refused(&change, ErrorCode::InvalidUpdateVersion).0, Refused::Late);
     assert_eq!(leader.isr_taken(3, 6, vec![1]), Moved::default());
     assert_eq!(leader.isr(), [1, 2]);
@@ -155,7 +155,7 @@ fn rule_8_only_who_has_the_high_watermark_and_this_epoch_joins() {
     assert_eq!(leader.isr_change(1, LAG_MS, &everybody), None);
     leader.fetched_by(2, 3, 7, 10).expect("a replica");
     assert!(leader.may_grow_by(3));
-    let change = leader.isr_change(2, LAG_MS, &everybody).expect("it has the epoch's start");
+    let change = leader.isr_change(2, LAG_MS, &everybody).expect("it has reached the epoch start offset");
     assert_eq!(change.isr, [(1, -1), (2, -1), (3, 7)]);
 }
 
@@ -174,17 +174,17 @@ fn rule_9_a_new_leader_does_not_know_the_high_watermark() {
 fn rule_11_proposals_carry_the_broker_epochs_of_the_fetches() {
     let mut leader = Leader::new(0, LogId(1), 1, &assignment(3, 5, &[1, 2], &[1]), opened(0, &[]), 0, Durability::Disk);
     leader.fetched_by(1, 2, 8, 0).expect("a replica");
-    assert_eq!(leader.isr_change(1, LAG_MS, &|node, epoch| (node, epoch) == (2, 9)), None, "it was started anew");
-    assert_eq!(leader.fetched_by(2, 2, 7, 0), Err(ErrorCode::NotLeaderOrFollower), "an earlier life of it");
+    assert_eq!(leader.isr_change(1, LAG_MS, &|node, epoch| (node, epoch) == (2, 9)), None, "the broker has restarted");
+    assert_eq!(leader.fetched_by(2, 2, 7, 0), Err(ErrorCode::NotLeaderOrFollower), "stale broker epoch");
     leader.fetched_by(2, 2, 9, 0).expect("a replica");
     let change = leader.isr_change(2, LAG_MS, &|node, epoch| (node, epoch) == (2, 9)).expect("it is back");
     assert_eq!(change.isr, [(1, -1), (2, 9)]);
-    // Refused for good: it has to fetch again before it is proposed again.
+    // After a definite rejection, the follower must fetch again before it is proposed again.
     assert_eq!(leader.isr_refused(&change, ErrorCode::IneligibleReplica).0, Refused::Dropped);
     assert_eq!(leader.isr_change(3, LAG_MS, &everybody), None);
     leader.fetched_by(3, 2, 9, 0).expect("a replica");
     assert!(leader.isr_change(3, LAG_MS, &everybody).is_some());
-    assert_eq!(leader.fetched_by(3, 5, 9, 0), Err(ErrorCode::NotLeaderOrFollower), "no replica at all");
+    assert_eq!(leader.fetched_by(3, 5, 9, 0), Err(ErrorCode::NotLeaderOrFollower), "not a replica");
 }
 
 #[test]
@@ -196,7 +196,7 @@ fn measured_only_what_is_fetched_in_this_epoch_counts() {
     leader.assigned(2, &assignment(4, 6, &[1, 2, 3], &[1, 2]));
     write(&mut leader, 5);
     assert_eq!(leader.high_watermark(), 10);
-    assert_eq!(leader.isr_change(2, LAG_MS, &everybody), None, "3 was there in another epoch");
+    assert_eq!(leader.isr_change(2, LAG_MS, &everybody), None, "3 caught up only in an earlier epoch");
     assert!(!leader.may_grow_by(3));
 }
 
@@ -209,13 +209,13 @@ fn measured_a_new_member_counts_before_the_controller_publishes_it() {
     write(&mut leader, 10);
     leader.fetched_by(2, 2, 7, 10).expect("a replica");
     assert_eq!(leader.high_watermark(), 0, "3 may be a member by now");
-    // Nobody knows what became of the proposal: it goes on to count.
+    // The outcome is unknown, so the proposal still counts.
     let asked = IsrChange { leader_epoch: 3, partition_epoch: 5, isr: vec![(1, -1), (2, -1), (3, 7)] };
     assert_eq!(leader.isr_refused(&asked, ErrorCode::NotController).0, Refused::Again);
     assert_eq!(leader.high_watermark(), 0);
     assert_eq!(leader.isr_refused(&asked, ErrorCode::InvalidUpdateVersion).0, Refused::Waits);
     assert_eq!(leader.high_watermark(), 0);
-    // The controller's records tell: it was not taken.
+    // New metadata shows that the proposal was not applied.
     assert!(leader.assigned(3, &assignment(3, 6, &[1, 2, 3], &[1, 2])).high_watermark);
     assert_eq!(leader.high_watermark(), 10);
 }
@@ -233,7 +233,7 @@ fn who_is_ready_while_another_change_is_under_way_counts_already() {
     assert_eq!(leader.high_watermark(), 0);
     leader.isr_taken(3, 6, vec![1, 2]);
     let change = leader.isr_change(2, LAG_MS, &everybody);
-    assert_eq!(change, None, "it is behind what is committed by now");
+    assert_eq!(change, None, "3 is below the high watermark");
     leader.fetched_by(3, 3, 7, 10).expect("a replica");
     assert_eq!(leader.isr_change(3, LAG_MS, &everybody).map(|c| members(&c)), Some(vec![1, 2, 3]));
 }
@@ -253,7 +253,7 @@ fn a_follower_under_load_has_caught_up_when_it_has_what_there_was_when_it_last_a
 
 #[test]
 fn a_follower_cannot_have_what_is_still_on_its_way_into_the_leaders_log() {
-    // There is always a batch that has its offsets and is not appended yet. Found by KQ_EARLIER_FETCH_SEED=19.
+    // There is always one batch that has offsets but is not appended yet.
     let mut leader = leader_of_three(0);
     let mut had = 0;
     for now in (100..5_000).step_by(100) {
@@ -268,7 +268,7 @@ fn a_follower_cannot_have_what_is_still_on_its_way_into_the_leaders_log() {
 
 #[test]
 fn who_takes_over_alone_in_sync_knows_the_high_watermark_at_once() {
-    // Its log directory was away, and so was everybody who could have led: nobody may write for long.
+    // The log directory was offline and no other replica could lead. There may be no write for a long time.
     let taken_over = |replicas: &[NodeId]| {
         let follower = Follower::new(LogId(1), 1, 7, 2, opened(5, &[(7, 0)]), 2, Durability::Disk);
         Leader::take_over(0, follower, &assignment(8, 9, replicas, &[1]))
@@ -296,7 +296,7 @@ fn who_keeps_up_joins_though_producers_never_pause() {
     let mut leader = near();
     leader.fetched_by(6, 2, 7, 6).expect("a replica");
     assert_eq!(leader.isr_change(6, LAG_MS, &everybody).map(|change| members(&change)), Some(vec![1, 2]));
-    // It never asks again.
+    // The follower stops fetching.
     let mut leader = near();
     assert!(leader.wants_isr_change(1_001, LAG_MS));
     assert_eq!(leader.isr_change(1_001, LAG_MS, &everybody), None);

@@ -1,4 +1,4 @@
-//! Replication as rules (`replication-rules.md`), one test a rule.
+//! Replication tests, one for each rule in `replication-rules.md`.
 
 mod follower;
 mod leader;
@@ -12,7 +12,7 @@ use crate::types::{Epoch, LogId, NodeId, Offset};
 
 const LAG_MS: i64 = 1_000;
 
-/// Node 1 leads; `isr` of `replicas` are in sync.
+/// An assignment with node 1 as the leader.
 fn assignment(leader_epoch: Epoch, partition_epoch: Epoch, replicas: &[NodeId], isr: &[NodeId]) -> Assignment {
     let (replicas, isr) = (replicas.to_vec(), isr.to_vec());
     Assignment { node: 1, leader_epoch, partition_epoch, replicas, isr, min_isr: 1, proposed: None }
@@ -22,7 +22,7 @@ fn opened(end: Offset, epochs: &[(Epoch, Offset)]) -> Opened {
     Opened { end, synced: end, epochs: epochs.to_vec(), ..Opened::default() }
 }
 
-/// A batch of records, as it stands in a log.
+/// A record batch as stored in a log.
 fn batch_at(base: Offset, epoch: Epoch, records: usize) -> Vec<u8> {
     let mut builder = Builder::new(Codec::None, None);
     (0..records).for_each(|_| builder.push(0, None, Some(b"v"), &[]));
@@ -34,7 +34,7 @@ fn header(records: usize) -> BatchHeader {
     BatchHeader::peek(&batch_at(0, 0, records)).expect("a batch")
 }
 
-/// Appends and syncs, as the disk would do at once.
+/// Appends and syncs a batch immediately.
 fn write(leader: &mut Leader, records: usize) -> Moved {
     leader.accept(0, &header(records)).expect("accepted");
     let end = leader.end();
