@@ -1,20 +1,20 @@
-//! Kafka's error codes: the only place that knows the numbers.
+//! Kafka's error codes. No other module contains the numeric values.
 
 use std::fmt;
 
 macro_rules! codes {
     ($($name:ident = $code:literal, $kafka:literal, $retriable:literal;)*) => {
-        /// An error code of the protocol, under Kafka's name.
-        #[allow(missing_docs)] // the names are Kafka's own
+        /// A protocol error code, named as in Kafka.
+        #[allow(missing_docs)] // the names match Kafka's
         #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
         #[repr(i16)]
         pub enum ErrorCode { $($name = $code,)* }
 
         impl ErrorCode {
-            /// Every code.
+            /// All error codes.
             pub const ALL: &'static [ErrorCode] = &[$(ErrorCode::$name,)*];
 
-            /// The code of a number from the wire; unknown ones become `UnknownServerError`, as in Kafka's clients.
+            /// Converts a wire value. Unknown values become `UnknownServerError`, as in Kafka's clients.
             pub fn from_code(code: i16) -> ErrorCode {
                 match code { $($code => ErrorCode::$name,)* _ => ErrorCode::UnknownServerError }
             }
@@ -171,7 +171,7 @@ codes! {
 }
 
 impl ErrorCode {
-    /// The number on the wire.
+    /// The wire value.
     pub fn code(self) -> i16 {
         self as i16
     }

@@ -1,72 +1,69 @@
-//! What a client knows of a cluster: brokers, topics, leaders.
+//! Client-side cache of cluster metadata: brokers, topics and leaders.
 
 use crate::api::metadata::MetadataResponse;
 use crate::error::ErrorCode;
 use crate::types::{Epoch, NodeId, TopicId};
 use std::collections::BTreeMap;
 
-/// A broker as it advertises itself.
+/// A broker and its advertised address.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Broker {
-    /// Its id.
     pub id: NodeId,
     /// Host name or address.
     pub host: String,
-    /// Port; 0 when the broker sent none that is possible.
+    /// 0 if the broker advertised an invalid port.
     pub port: u16,
-    /// Its rack, if it has one.
+    /// The broker's `broker.rack`.
     pub rack: Option<String>,
 }
 
-/// A partition as the cluster describes it.
+/// Partition metadata from a Metadata response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Partition {
-    /// Its index.
     pub index: i32,
-    /// Its leader, if it has one.
     pub leader: Option<NodeId>,
-    /// The leader's epoch, -1 from brokers that do not tell.
+    /// -1 if the Metadata version does not include the leader epoch.
     pub leader_epoch: Epoch,
     /// All replicas, preferred leader first.
     pub replicas: Vec<NodeId>,
-    /// Those in sync.
+    /// In-sync replicas.
     pub isr: Vec<NodeId>,
-    /// Those whose broker or directory is down.
+    /// Replicas whose broker or log directory is offline.
     pub offline: Vec<NodeId>,
-    /// The partition's own error.
+    /// Partition-level error.
     pub error: ErrorCode,
 }
 
-/// A topic as the cluster describes it.
+/// Topic metadata from a Metadata response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Topic {
-    /// Its name.
     pub name: String,
-    /// Its id, zero from brokers that have none.
+    /// Zero if the broker does not support topic ids.
     pub id: TopicId,
-    /// Whether it is Kafka's own, like `__consumer_offsets`.
+    /// Whether this is an internal topic, such as `__consumer_offsets`.
     pub internal: bool,
-    /// By index.
+    /// Sorted by index.
     pub partitions: Vec<Partition>,
-    /// Why it could not be described.
+    /// Topic-level error.
     pub error: ErrorCode,
 }
 
-/// The cache of a cluster's metadata.
+/// Cached cluster metadata.
 #[derive(Clone, Debug, Default)]
 pub struct Cluster {
-    /// The cluster's id, from brokers that tell.
+    /// The cluster id, if the broker reports one.
     pub id: Option<String>,
-    /// Where to send what is the controller's; in KRaft clusters any broker, which passes it on.
+    /// Destination of controller requests. In KRaft clusters this is an arbitrary broker, which forwards them.
     pub controller: Option<NodeId>,
     /// Brokers by id.
     pub brokers: BTreeMap<NodeId, Broker>,
-    /// Topics by name: those asked for so far.
+    /// The topics requested so far, by name.
     pub topics: BTreeMap<String, Topic>,
 }
 
 impl Cluster {
-    /// Takes in an answer: brokers and controller are replaced, the topics in it are replaced, others stay.
+    /// Updates the cache from a response. Replaces the brokers, the controller and the topics in the response, and
+    /// keeps other topics.
     pub fn absorb(&mut self, response: &MetadataResponse<'_>) {
         self.id = response.cluster_id.as_ref().map(|id| id.to_string());
         self.controller = Some(response.controller_id).filter(|&id| id >= 0);
@@ -110,10 +107,10 @@ impl Cluster {
         }
     }
 
-    /// The leader of a partition.
+    /// Returns the leader of a partition.
     ///
     /// # Errors
-    /// The code that says why there is none to ask: the topic's, the partition's, or `LEADER_NOT_AVAILABLE`.
+    /// The topic's error, the partition's error, or `LEADER_NOT_AVAILABLE`.
     pub fn leader(&self, topic: &str, partition: i32) -> Result<&Broker, ErrorCode> {
         let topic = self.topics.get(topic).ok_or(ErrorCode::UnknownTopicOrPartition)?;
         if !topic.error.is_none() {
@@ -128,14 +125,14 @@ impl Cluster {
         }
     }
 
-    /// The name of a topic by its id.
+    /// Looks up a topic name by topic id.
     pub fn name_of(&self, id: TopicId) -> Option<&str> {
         self.topics.values().find(|topic| topic.id == id && !id.is_zero()).map(|topic| topic.name.as_str())
     }
 }
 
 impl Partition {
-    /// Fewer in sync than there are replicas.
+    /// Whether the ISR is smaller than the replica set.
     pub fn is_under_replicated(&self) -> bool {
         self.isr.len() < self.replicas.len()
     }

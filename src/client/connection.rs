@@ -1,4 +1,4 @@
-//! One connection's words: which versions, which answer belongs to which request.
+//! Protocol state of one connection: version negotiation and matching of responses to requests.
 
 use super::ClientError;
 use crate::api::Api;
@@ -10,19 +10,20 @@ use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
 use std::marker::PhantomData;
 
-/// A range of versions, both ends included.
+/// An inclusive range of API versions.
 pub type Version = (i16, i16);
 
-/// What the first answer on a connection leads to.
+/// Outcome of an ApiVersions exchange.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Handshake {
-    /// Versions are known; requests may be made.
+    /// Versions are negotiated and requests can be sent.
     Ready,
-    /// The broker is older: send this frame and bring its answer to [`Connection::negotiated`] again (KIP-511).
+    /// The broker needs an older version: send this frame and pass the response to [`Connection::negotiated`]
+    /// (KIP-511).
     Again(Vec<u8>),
 }
 
-/// A request on its way.
+/// An in-flight request.
 #[derive(Clone, Copy, Debug)]
 struct Pending {
     correlation_id: i32,
@@ -31,7 +32,7 @@ struct Pending {
     flexible: bool,
 }
 
-/// One connection to one broker: makes frames, reads answers.
+/// A connection to one broker. Encodes request frames and decodes responses.
 #[derive(Debug)]
 pub struct Connection {
     client_id: String,
@@ -41,7 +42,7 @@ pub struct Connection {
     pending: VecDeque<Pending>,
 }
 
-/// An answer: the frame, and where its body starts. Borrow the values from it with [`Answer::read`].
+/// A response frame and the position of its body. [`Response::read`] decodes it, borrowing from the frame.
 pub struct Answer<A> {
     frame: Vec<u8>,
     body_at: usize,
@@ -56,7 +57,7 @@ impl<A: Api> fmt::Debug for Answer<A> {
 }
 
 impl<A: Api> Answer<A> {
-    /// The values.
+    /// Decodes the response body.
     ///
     /// # Errors
     /// [`ClientError::Wire`].
@@ -65,7 +66,7 @@ impl<A: Api> Answer<A> {
         A::Response::read_prefix(body, self.version).map_err(|error| ClientError::Wire { api: A::NAME, error })
     }
 
-    /// The version in which it was answered.
+    /// The API version of the response.
     pub fn version(&self) -> i16 {
         self.version
     }
@@ -77,7 +78,7 @@ impl<A: Api> Answer<A> {
 }
 
 impl Connection {
-    /// A connection that calls itself `client_id` and, to brokers that ask (KIP-511), `software` (name, version).
+    /// Creates a connection. `software` is the client software name and version sent in ApiVersions (KIP-511).
     pub fn new(client_id: &str, software: (&str, &str)) -> Self {
         Connection {
             client_id: client_id.into(),
@@ -88,7 +89,7 @@ impl Connection {
         }
     }
 
-    /// The first frame to send: ApiVersions in our highest version.
+    /// Returns the first frame to send: an ApiVersions request at the highest supported version.
     pub fn negotiate(&mut self) -> Vec<u8> {
         self.negotiate_at(<ApiVersionsRequest<'_> as Message>::VERSIONS.1)
     }
@@ -102,14 +103,15 @@ impl Connection {
         self.frame::<ApiVersions>(&request, version)
     }
 
-    /// Takes the answer to [`Connection::negotiate`] (a whole frame without its length).
+    /// Handles the response to [`Connection::negotiate`]. `frame` excludes the length prefix.
     ///
     /// # Errors
-    /// [`ClientError`] when it is no such answer, or the broker refuses.
+    /// [`ClientError`] if the frame is not a valid ApiVersions response or the broker returns an error.
     pub fn negotiated(&mut self, frame: Vec<u8>) -> Result<Handshake, ClientError> {
         let mut answer = self.answer::<ApiVersions>(frame)?;
         let body = answer.frame.get(answer.body_at..).unwrap_or_default();
-        // A broker that does not know the version answers in version 0: error 35, and the ranges from Kafka 2.4 on.
+        // A broker that does not support the version responds in v0 with error 35 and, since Kafka 2.4, its version
+        // ranges.
         let refused = body.starts_with(&ErrorCode::UnsupportedVersion.code().to_be_bytes());
         let asked = answer.version;
         if refused {
@@ -131,12 +133,12 @@ impl Connection {
         }
     }
 
-    /// Which versions the broker serves of each key, once negotiated.
+    /// The broker's supported versions by API key, or `None` before negotiation.
     pub fn versions(&self) -> Option<&BTreeMap<i16, Version>> {
         self.versions.as_ref()
     }
 
-    /// The highest version of `A` that both sides speak.
+    /// The highest version of `A` that both sides support.
     ///
     /// # Errors
     /// [`ClientError::NotServed`], [`ClientError::NoCommonVersion`].
@@ -151,20 +153,20 @@ impl Connection {
         Ok(highest)
     }
 
-    /// A request's frame (length included) at the negotiated version; its answer is due after those before it.
+    /// Encodes a length-prefixed request frame at the negotiated version. Responses must arrive in request order.
     ///
     /// # Errors
-    /// As [`Connection::version_of`].
+    /// See [`Connection::version_of`].
     pub fn request<A: Api>(&mut self, request: &A::Request<'_>) -> Result<Vec<u8>, ClientError> {
         let version = self.version_of::<A>()?;
         Ok(self.frame::<A>(request, version))
     }
 
-    /// As [`Connection::request`], at most in version `version_max`: for requests that name topics where later
-    /// versions want ids.
+    /// Like [`Connection::request`], but capped at `version_max`. Use it for requests that identify topics by name when
+    /// later versions require topic ids.
     ///
     /// # Errors
-    /// As [`Connection::version_of`].
+    /// See [`Connection::version_of`].
     pub fn request_up_to<A: Api>(
         &mut self,
         request: &A::Request<'_>,
@@ -174,17 +176,17 @@ impl Connection {
         Ok(self.frame::<A>(request, version))
     }
 
-    /// The last request will not be answered (Produce with acks=0).
+    /// Stops expecting a response to the last request (Produce with acks=0).
     pub fn forget_last(&mut self) {
         self.pending.pop_back();
     }
 
-    /// Requests that wait for their answer.
+    /// Number of requests awaiting a response.
     pub fn in_flight(&self) -> usize {
         self.pending.len()
     }
 
-    /// Takes the next frame (without its length) as the answer to the oldest request, which was an `A`.
+    /// Matches the next frame (without its length prefix) to the oldest in-flight request, which must be an `A`.
     ///
     /// # Errors
     /// [`ClientError::OutOfOrder`], [`ClientError::Wire`].

@@ -1,9 +1,8 @@
-//! The client's side of the protocol, without sockets and without a clock.
+//! Sans-I/O client side of the Kafka protocol.
 //!
-//! A [`Connection`] turns requests into frames at the version that both sides speak, and the broker's frames into
-//! answers, in the order of their requests. A [`Cluster`] remembers brokers, topics and leaders. [`Retry`] says whether
-//! and when to try again. Who owns the socket and the clock drives all three: the operator's tool with blocking
-//! sockets, the daemon with its loop.
+//! A [`Connection`] encodes requests at the highest common version and decodes responses in request order. A
+//! [`Cluster`] caches brokers, topics and leaders. [`Retry`] computes the retry backoff. The caller owns the socket and
+//! the clock: `kq` uses blocking sockets and the daemon uses its event loop.
 
 mod cluster;
 mod connection;
@@ -17,42 +16,41 @@ use crate::error::ErrorCode;
 use crate::wire::WireError;
 use std::fmt;
 
-/// The largest frame that a client takes from a broker, in bytes: more is no answer but a port that speaks something else.
+/// Maximum response frame size in bytes. A larger length means that the port speaks another protocol.
 pub const FRAME_BYTES_MAX: usize = 512 << 20;
 
-/// Why a frame could not be made or read.
+/// An error encoding a request or decoding a response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ClientError {
-    /// The broker does not serve the API at all.
+    /// The broker does not support the API.
     NotServed {
-        /// Kafka's name of the API.
+        /// Kafka's name for the API.
         api: &'static str,
     },
-    /// No version is spoken by both.
+    /// The client and the broker have no version in common.
     NoCommonVersion {
-        /// Kafka's name of the API.
+        /// Kafka's name for the API.
         api: &'static str,
-        /// First and last version of ours.
+        /// The client's minimum and maximum version.
         ours: (i16, i16),
-        /// First and last version of the broker's.
+        /// The broker's minimum and maximum version.
         theirs: (i16, i16),
     },
-    /// The negotiation was refused.
+    /// The broker rejected the ApiVersions request.
     Refused(ErrorCode),
-    /// An answer that no request waits for.
+    /// The response does not match the oldest in-flight request.
     OutOfOrder {
-        /// The correlation id that was due, if any.
+        /// The expected correlation id, or `None` if no request is in flight.
         expected: Option<i32>,
-        /// The one that came.
+        /// The correlation id received.
         got: i32,
     },
-    /// A frame longer than [`FRAME_BYTES_MAX`], or of negative length: usually a port that does not speak Kafka.
+    /// The frame length is negative or exceeds [`FRAME_BYTES_MAX`]. Usually the port is not a Kafka listener.
     FrameLength(i32),
-    /// Bytes that are no such answer.
+    /// The response is malformed.
     Wire {
-        /// Kafka's name of the API.
+        /// Kafka's name for the API.
         api: &'static str,
-        /// What was wrong.
         error: WireError,
     },
 }
@@ -60,28 +58,28 @@ pub enum ClientError {
 impl fmt::Display for ClientError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            ClientError::NotServed { api } => write!(f, "the broker does not serve {api}"),
+            ClientError::NotServed { api } => write!(f, "the broker does not support {api}"),
             ClientError::NoCommonVersion { api, ours, theirs } => write!(
                 f,
-                "no common version of {api}: this client speaks {} to {}, the broker {} to {}",
+                "no common version of {api}: this client supports {} to {}, the broker supports {} to {}",
                 ours.0, ours.1, theirs.0, theirs.1
             ),
             ClientError::Refused(code) => write!(f, "the broker refused to negotiate versions: {code}"),
             ClientError::OutOfOrder { expected: Some(expected), got } => {
-                write!(f, "answer {got} came where answer {expected} was due")
+                write!(f, "received a response with correlation id {got}, expected {expected}")
             }
-            ClientError::OutOfOrder { expected: None, got } => write!(f, "answer {got} came without a request"),
+            ClientError::OutOfOrder { expected: None, got } => write!(f, "unexpected response with correlation id {got}"),
             ClientError::FrameLength(n) => {
-                write!(f, "frame of {n} bytes: the port does not seem to speak Kafka's protocol")
+                write!(f, "invalid frame length {n}: the port does not appear to be a Kafka listener")
             }
-            ClientError::Wire { api, error } => write!(f, "the {api} answer cannot be read: {error}"),
+            ClientError::Wire { api, error } => write!(f, "cannot decode the {api} response: {error}"),
         }
     }
 }
 
 impl std::error::Error for ClientError {}
 
-/// The length of the frame that follows these four bytes.
+/// Decodes and validates the length prefix of a frame.
 ///
 /// # Errors
 /// [`ClientError::FrameLength`].

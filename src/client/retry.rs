@@ -1,27 +1,27 @@
-//! Whether and when to try again.
+//! Retry classification of error codes, and exponential backoff.
 
 use crate::error::ErrorCode;
 use crate::types::Millis;
 
-/// First pause before trying again, in milliseconds; each further one is twice as long.
+/// Initial retry backoff. It doubles after each attempt.
 const PAUSE_MS_FIRST: Millis = 20;
-/// The longest pause, in milliseconds.
+/// Maximum retry backoff.
 const PAUSE_MS_MAX: Millis = 1_000;
 
-/// What an error code asks of a client.
+/// How a client should react to an error code.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Verdict {
-    /// It worked.
+    /// The request succeeded.
     Done,
-    /// Try again at the same broker.
+    /// Retry on the same broker.
     Again,
-    /// Ask for fresh metadata, then try again at whoever leads now.
+    /// Refresh metadata, then retry on the current leader.
     Elsewhere,
-    /// Trying again cannot help.
+    /// The error is not retriable.
     Fail,
 }
 
-/// What `code` asks of a client.
+/// Classifies an error code for retry.
 pub fn verdict(code: ErrorCode) -> Verdict {
     match code {
         ErrorCode::None => Verdict::Done,
@@ -42,7 +42,7 @@ pub fn verdict(code: ErrorCode) -> Verdict {
     }
 }
 
-/// The pauses between attempts, up to a deadline.
+/// Exponential backoff with a deadline.
 #[derive(Clone, Debug)]
 pub struct Retry {
     deadline: Millis,
@@ -50,12 +50,12 @@ pub struct Retry {
 }
 
 impl Retry {
-    /// Attempts until `deadline`.
+    /// Allows retries until `deadline`.
     pub fn until(deadline: Millis) -> Self {
         Retry { deadline, pause_ms: PAUSE_MS_FIRST }
     }
 
-    /// How long to wait before the next attempt, in milliseconds; `None` when that would pass the deadline.
+    /// Returns the backoff before the next attempt, or `None` if it would reach the deadline.
     pub fn pause_ms(&mut self, now: Millis) -> Option<Millis> {
         let pause = self.pause_ms;
         self.pause_ms = (pause * 2).min(PAUSE_MS_MAX);

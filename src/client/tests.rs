@@ -1,4 +1,4 @@
-//! The client against frames made by hand.
+//! Client tests with hand-built frames.
 
 use super::*;
 use crate::api::Api;
@@ -45,14 +45,14 @@ fn a_request_goes_out_at_the_highest_common_version() {
 
 #[test]
 fn an_old_broker_is_asked_again_at_its_version() {
-    // A broker that knows ApiVersions up to 2 gets version 4, answers in version 0 with error 35 (KIP-511).
+    // A broker that supports ApiVersions up to v2 receives v4 and responds in v0 with error 35 (KIP-511).
     let mut connection = Connection::new("test", ("kq", "0"));
     connection.negotiate();
     let refusal = ApiVersionsResponse { error_code: 35, api_keys: vec![key(18, 0, 2)], ..Default::default() };
     let mut frame = Writer::new();
     encode_response(&mut frame, 18, 0, false);
     refusal.write(&mut frame, 0);
-    let Handshake::Again(again) = connection.negotiated(frame.into_bytes()).unwrap() else { panic!("not asked again") };
+    let Handshake::Again(again) = connection.negotiated(frame.into_bytes()).unwrap() else { panic!("expected a retry") };
     assert_eq!(RequestHeader::peek(&again[4..]), Ok((18, 2, 1)));
     let body = ApiVersionsResponse { api_keys: vec![key(18, 0, 2), key(3, 0, 1)], ..Default::default() };
     assert_eq!(connection.negotiated(answer::<ApiVersions>(1, 2, &body)), Ok(Handshake::Ready));

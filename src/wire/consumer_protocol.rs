@@ -1,21 +1,21 @@
-//! What members of a classic group tell each other through the coordinator: subscriptions and assignments.
+//! The embedded consumer protocol of classic groups: subscriptions and assignments.
 //!
-//! JoinGroup and SyncGroup carry them as opaque bytes: a version of two bytes, then the message in that version. A version
-//! newer than [`VERSION`] is read as `VERSION`, and bytes after the last field are left alone, since newer versions only add
-//! to the end; that is how Kafka's own readers hold it.
+//! JoinGroup and SyncGroup carry them as opaque bytes: a two-byte version followed by the message. As in Kafka, a
+//! version newer than [`VERSION`] is read as `VERSION` and trailing bytes are ignored, because newer versions only
+//! append fields.
 
 use super::{Bytes, Message, Reader, Str, WireError, Writer};
 use crate::message;
 
-/// The protocol type of groups whose members speak this protocol.
+/// The protocol type of groups that use this protocol.
 pub const PROTOCOL_TYPE: &str = "consumer";
 
-/// The newest version that is read in full.
+/// The highest fully supported version.
 pub const VERSION: i16 = 3;
 
 message! {
-    /// What a member wants to read and what it owns. Since 1 with what it owns (KIP-429), since 2 with the generation in
-    /// which it was given that (KIP-792), since 3 with its rack (KIP-881). No key: 0 is its place in this file.
+    /// A member's subscription. v1 adds owned partitions (KIP-429), v2 the generation in which they were assigned
+    /// (KIP-792), and v3 the rack (KIP-881). The key is a placeholder.
     ConsumerProtocolSubscription<'a>: key 0, versions 0..=3, flexible none;
     struct ConsumerProtocolSubscription<'a> {
         topics: Vec<Str<'a>> [0..],
@@ -31,7 +31,7 @@ message! {
 }
 
 message! {
-    /// What a member is given to read. No key: 1 is its place in this file.
+    /// The partitions assigned to a member. The key is a placeholder.
     ConsumerProtocolAssignment<'a>: key 1, versions 0..=3, flexible none;
     struct ConsumerProtocolAssignment<'a> {
         assigned_partitions: Vec<AssignedPartitions<'a>> [0..],
@@ -43,7 +43,7 @@ message! {
     }
 }
 
-/// Reads version and message; says which version the bytes claim.
+/// Decodes a version-prefixed message and returns it with the declared version.
 fn read<'a, M: Message<'a>>(bytes: &'a [u8]) -> Result<(i16, M), WireError> {
     let mut reader = Reader::new(bytes);
     let version = reader.i16()?;
@@ -62,26 +62,26 @@ fn write<'a, M: Message<'a>>(message: &M, version: i16) -> Vec<u8> {
 }
 
 impl<'a> ConsumerProtocolSubscription<'a> {
-    /// Reads a member's metadata of JoinGroup; with it the version that the bytes claim.
+    /// Decodes JoinGroup member metadata and returns it with the declared version.
     ///
     /// # Errors
-    /// [`WireError`] for bytes that are no subscription, [`WireError::BadVersion`] for a version below 0.
+    /// [`WireError`] if the bytes are malformed, [`WireError::BadVersion`] if the version is negative.
     pub fn from_bytes(bytes: &'a [u8]) -> Result<(i16, Self), WireError> {
         read(bytes)
     }
 
-    /// The metadata of JoinGroup, in `version`, 0 to [`VERSION`].
+    /// Encodes JoinGroup member metadata. `version` must be between 0 and [`VERSION`].
     pub fn to_bytes(&self, version: i16) -> Vec<u8> {
         write(self, version)
     }
 }
 
 impl<'a> ConsumerProtocolAssignment<'a> {
-    /// Reads a member's assignment of SyncGroup; with it the version that the bytes claim. No bytes at all, which a member
-    /// without partitions may get, are an empty assignment.
+    /// Decodes a SyncGroup assignment and returns it with the declared version. Empty input, which a member without
+    /// partitions may receive, is an empty assignment.
     ///
     /// # Errors
-    /// [`WireError`] for bytes that are no assignment, [`WireError::BadVersion`] for a version below 0.
+    /// [`WireError`] if the bytes are malformed, [`WireError::BadVersion`] if the version is negative.
     pub fn from_bytes(bytes: &'a [u8]) -> Result<(i16, Self), WireError> {
         if bytes.is_empty() {
             return Ok((0, Self::default()));
@@ -89,7 +89,7 @@ impl<'a> ConsumerProtocolAssignment<'a> {
         read(bytes)
     }
 
-    /// The assignment of SyncGroup, in `version`, 0 to [`VERSION`].
+    /// Encodes a SyncGroup assignment. `version` must be between 0 and [`VERSION`].
     pub fn to_bytes(&self, version: i16) -> Vec<u8> {
         write(self, version)
     }

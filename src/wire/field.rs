@@ -1,16 +1,16 @@
-//! How each of Kafka's types reads and writes itself.
+//! Encoding and decoding of Kafka's field types.
 
 use super::{Reader, WireError, Writer};
 use crate::types::{FileRange, Uuid};
 use std::borrow::Cow;
 use std::ops::{RangeFrom, RangeInclusive};
 
-/// A string that is borrowed from a frame, or owned by who answers.
+/// A string, either borrowed from a frame or owned.
 pub type Str<'a> = Cow<'a, str>;
-/// Bytes that are borrowed from a frame, or owned by who answers.
+/// Bytes, either borrowed from a frame or owned.
 pub type Bytes<'a> = Cow<'a, [u8]>;
 
-/// In which version a value is read or written.
+/// The version context for encoding or decoding a value.
 #[derive(Clone, Copy, Debug)]
 pub struct Cx {
     /// The message's version.
@@ -19,15 +19,15 @@ pub struct Cx {
     pub flexible: bool,
 }
 
-/// The versions of a field, as `message!` takes them: `3..` or `0..=12`.
+/// The version range of a field, as written in `message!`: `3..` or `0..=12`.
 pub trait Versions {
     /// Whether `version` has the field.
     fn has(&self, version: i16) -> bool;
-    /// Both ends, `i16::MAX` for an open one.
+    /// The inclusive bounds. An open range ends at `i16::MAX`.
     fn bounds(&self) -> (i16, i16);
 }
 
-/// Both ends of `range`, for declarations.
+/// The bounds of `range`, for use in message declarations.
 pub const fn ends(range: RangeInclusive<i16>) -> (i16, i16) {
     (*range.start(), *range.end())
 }
@@ -52,16 +52,15 @@ impl Versions for RangeInclusive<i16> {
     }
 }
 
-/// What a declaration says of a struct, for tests that hold it against Kafka's schemas.
+/// The declared schema of a struct. Tests compare it with Kafka's schemas.
 #[derive(Debug)]
 pub struct StructInfo {
-    /// Its name.
     pub name: &'static str,
     /// Its fields, in wire order.
     pub fields: fn() -> Vec<FieldInfo>,
 }
 
-/// What a declaration says of a field.
+/// The declared schema of a field.
 #[derive(Debug)]
 pub struct FieldInfo {
     /// Kafka's name in snake case.
@@ -70,17 +69,17 @@ pub struct FieldInfo {
     pub ty: &'static str,
     /// First and last version.
     pub versions: (i16, i16),
-    /// First and last version that may be null.
+    /// First and last version in which the field is nullable.
     pub nullable: Option<(i16, i16)>,
     /// The tag number of a tagged field.
     pub tag: Option<u32>,
     /// The default as written.
     pub default: Option<&'static str>,
-    /// The struct inside, through arrays and nulls.
+    /// The nested struct, looking through arrays and options.
     pub inner: Option<&'static StructInfo>,
 }
 
-/// A value that knows its bytes.
+/// A value that can be encoded to and decoded from the wire format.
 pub trait Field<'a>: Sized {
     /// Set for structs, arrays of structs and nullable structs.
     const INNER: Option<&'static StructInfo> = None;
@@ -88,16 +87,16 @@ pub trait Field<'a>: Sized {
     /// Reads the value.
     ///
     /// # Errors
-    /// [`WireError`] for bytes that are no such value.
+    /// [`WireError`] if the bytes are malformed.
     fn decode(r: &mut Reader<'a>, cx: Cx) -> Result<Self, WireError>;
 
     /// Writes the value.
     fn encode(&self, w: &mut Writer, cx: Cx);
 
-    /// Reads the value where it stands in a tagged field. Only a nullable struct looks different there.
+    /// Reads the value from a tagged field. Only nullable structs are encoded differently there.
     ///
     /// # Errors
-    /// [`WireError`] for bytes that are no such value.
+    /// [`WireError`] if the bytes are malformed.
     fn decode_tagged(r: &mut Reader<'a>, cx: Cx) -> Result<Self, WireError> {
         Self::decode(r, cx)
     }
@@ -107,7 +106,7 @@ pub trait Field<'a>: Sized {
         self.encode(w, cx);
     }
 
-    /// True for a null.
+    /// Whether the value is null.
     fn is_null(&self) -> bool {
         false
     }
@@ -150,7 +149,7 @@ impl<'a> Field<'a> for Uuid {
     }
 }
 
-/// The length of what follows; any negative length is null, as in Kafka. `short` lengths are two bytes where they are not compact.
+/// Reads a length prefix. As in Kafka, any negative length means null. If `short`, a non-compact length has two bytes.
 fn decode_len(r: &mut Reader<'_>, cx: Cx, short: bool) -> Result<Option<usize>, WireError> {
     let len = match (cx.flexible, short) {
         (true, _) => i64::from(r.uvarint()?) - 1,
@@ -175,7 +174,7 @@ fn encode_len(w: &mut Writer, cx: Cx, short: bool, len: Option<usize>) {
 impl<'a> Field<'a> for Option<Str<'a>> {
     fn decode(r: &mut Reader<'a>, cx: Cx) -> Result<Self, WireError> {
         let Some(len) = decode_len(r, cx, true)? else { return Ok(None) };
-        // Kafka takes no longer ones either, though a compact length could say more.
+        // Kafka also rejects longer strings, although a compact length could express them.
         if len > i16::MAX as usize {
             return Err(WireError::BadLength(len as i64));
         }
@@ -204,7 +203,7 @@ impl<'a> Field<'a> for Str<'a> {
     fn decode(r: &mut Reader<'a>, cx: Cx) -> Result<Self, WireError> {
         <Option<Str<'a>>>::decode(r, cx)?.ok_or(WireError::UnexpectedNull("string"))
     }
-    /// A text longer than the 32,767 bytes that a length of two bytes can say is cut there, at a character's start.
+    /// Strings longer than 32,767 bytes, the limit of a two-byte length, are truncated at a character boundary.
     fn encode(&self, w: &mut Writer, cx: Cx) {
         let mut text: &str = self;
         if text.len() > i16::MAX as usize {
@@ -245,7 +244,7 @@ impl<'a> Field<'a> for Bytes<'a> {
     }
 }
 
-/// Record batches: bytes of the frame on the way in, runs of segment files on the way out.
+/// Record batches: bytes from a received frame, or a segment file range to send.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Records<'a> {
     /// In memory.

@@ -1,22 +1,20 @@
-//! Request and response headers: v0 to v2 of the request's, v0 and v1 of the response's.
+//! Request headers (v0 to v2) and response headers (v0 and v1).
 
 use super::{Cx, Field, Reader, Str, WireError, Writer};
 
-/// What stands before every request's body.
+/// The header that precedes every request body.
 #[derive(Clone, Debug, PartialEq, Default)]
 pub struct RequestHeader<'a> {
-    /// Which API.
     pub api_key: i16,
-    /// Which version of it.
     pub api_version: i16,
-    /// The client's number for this request; the answer carries it.
+    /// Chosen by the client and echoed in the response.
     pub correlation_id: i32,
-    /// The client's name for itself.
     pub client_id: Option<Str<'a>>,
 }
 
 impl<'a> RequestHeader<'a> {
-    /// Key, version and correlation id: the eight bytes that every version has, enough to refuse the rest politely.
+    /// Reads the API key, version and correlation id. Every header version starts with these eight bytes, and they
+    /// suffice to reject an unsupported request.
     ///
     /// # Errors
     /// [`WireError::Truncated`].
@@ -25,7 +23,7 @@ impl<'a> RequestHeader<'a> {
         Ok((r.i16()?, r.i16()?, r.i32()?))
     }
 
-    /// Reads a header; `flexible` is the body's property (header v2 carries tagged fields, its client id is not compact).
+    /// Reads a header. If the body is `flexible`, the header is v2, which has tagged fields but no compact client id.
     ///
     /// # Errors
     /// [`WireError`].
@@ -54,7 +52,7 @@ impl<'a> RequestHeader<'a> {
     }
 }
 
-/// Skips tagged fields that nobody here knows.
+/// Skips all tagged fields.
 ///
 /// # Errors
 /// [`WireError`].
@@ -67,8 +65,8 @@ pub fn skip_tags(r: &mut Reader<'_>) -> Result<(), WireError> {
     Ok(())
 }
 
-/// Whether the response header of `api_key` has tagged fields: those of flexible bodies, but never ApiVersions' (KIP-511),
-/// which must be readable before anything is negotiated.
+/// Whether the response header has tagged fields. It does for flexible versions, except for ApiVersions (KIP-511),
+/// which must be readable before versions are negotiated.
 pub fn response_is_tagged(api_key: i16, flexible: bool) -> bool {
     flexible && api_key != 18
 }

@@ -1,10 +1,10 @@
-//! `message!`: a message is declared once; struct, reader, writer, defaults and schema follow.
+//! `message!` generates the structs, codec, defaults and schema of a message from one declaration.
 
-/// Declares a message and the structs inside it.
+/// Declares a message and its nested structs.
 ///
 /// ```text
 /// message! {
-///     /// What it is for.
+///     /// Doc comment.
 ///     ProduceRequest<'a>: key 0, versions 3..=13, flexible 9;
 ///     struct ProduceRequest<'a> {
 ///         transactional_id: Option<Str<'a>> [3.., null 3..],
@@ -17,9 +17,9 @@
 /// }
 /// ```
 ///
-/// Field names are Kafka's in snake case; a lifetime is always called `'a`. A field outside the version in hand keeps
-/// its default; a tagged field is written only where it differs from its default. `flexible none` for keys that have no
-/// flexible version.
+/// Field names are Kafka's in snake case, and the lifetime must be named `'a`. A field that is absent from the version
+/// being read keeps its default. A tagged field is written only if it differs from its default. Use `flexible none` for
+/// APIs without a flexible version.
 #[macro_export]
 macro_rules! message {
     (
@@ -45,7 +45,7 @@ macro_rules! message {
         ] ),* $(,)?
     }) => {
         $(#[$sdoc])*
-        #[allow(missing_docs)] // the fields' meanings are Kafka's; the schema test holds names and types to it
+        #[allow(missing_docs)] // the fields match Kafka's schemas, which the schema test checks
         #[derive(Clone, Debug, PartialEq)]
         pub struct $name $(<$lt>)? { $( $(#[$fdoc])* pub $field: $ty, )* }
 
@@ -120,7 +120,7 @@ macro_rules! message {
                     }
                 }
             }
-            /// Here Kafka's mark is 0 or 1; elsewhere it is -1 or 1.
+            /// In a tagged field, Kafka's presence marker is 0 or 1 instead of -1 or 1.
             fn decode_tagged(
                 r: &mut $crate::wire::Reader<'a>,
                 cx: $crate::wire::Cx,

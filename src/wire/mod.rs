@@ -1,7 +1,7 @@
-//! Kafka's primitive types and message framing: bytes in, values out.
+//! Kafka's wire format: primitive types and message framing.
 //!
-//! Never panics on input, never allocates more than the peer has sent (see [`Reader::reserve`]). Messages are declared
-//! once with [`message!`](crate::message); everything is big-endian, through one reader and one writer.
+//! Decoding never panics, and allocation is bounded by the size of the input (see [`Reader::reserve`]). Each message is
+//! declared once with [`message!`](crate::message). All values are big-endian and go through [`Reader`] and [`Writer`].
 
 pub mod consumer_protocol;
 mod field;
@@ -20,7 +20,7 @@ pub trait Message<'a>: Field<'a> + Default {
     const NAME: &'static str;
     /// The API key.
     const KEY: i16;
-    /// The versions that are declared, both ends included.
+    /// The inclusive range of declared versions.
     const VERSIONS: (i16, i16);
     /// The first flexible version (KIP-482), or `i16::MAX`.
     const FLEXIBLE_FROM: i16;
@@ -34,7 +34,7 @@ pub trait Message<'a>: Field<'a> + Default {
     /// librdkafka sends some in its all-topics Metadata request.
     ///
     /// # Errors
-    /// [`WireError`] says what was wrong and where.
+    /// [`WireError`] if the bytes are malformed.
     fn read_prefix(bytes: &'a [u8], version: i16) -> Result<Self, WireError> {
         Self::decode(&mut Reader::new(bytes), Self::cx(version))
     }
@@ -42,7 +42,7 @@ pub trait Message<'a>: Field<'a> + Default {
     /// Reads a stored message body. Bytes after the last field are an error, since they indicate corruption.
     ///
     /// # Errors
-    /// [`WireError`] says what was wrong and where.
+    /// [`WireError`] if the bytes are malformed.
     fn read(bytes: &'a [u8], version: i16) -> Result<Self, WireError> {
         let mut reader = Reader::new(bytes);
         let message = Self::decode(&mut reader, Self::cx(version))?;

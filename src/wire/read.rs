@@ -1,23 +1,23 @@
-//! The one reader: a cursor over received bytes.
+//! A bounds-checked cursor over received bytes.
 
 use std::fmt;
 
-/// How much memory the values of one frame may take beyond four times its length, in bytes.
+/// The decoded values of a frame may use four times the frame's length in memory, plus this many bytes.
 const DECODED_SLACK_BYTES_MAX: usize = 32 << 20;
 
-/// What was wrong with bytes from outside.
+/// An error decoding untrusted bytes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum WireError {
-    /// The bytes end before the value does.
+    /// The input ends in the middle of a value.
     Truncated {
-        /// Bytes wanted.
+        /// Bytes needed.
         need: usize,
         /// Bytes left.
         have: usize,
     },
-    /// A length that no valid message has.
+    /// An invalid length.
     BadLength(i64),
-    /// A variable-length integer that does not end.
+    /// A variable-length integer that is too long.
     BadVarint,
     /// A string that is not UTF-8, and is too long once its invalid bytes are replaced.
     BadUtf8,
@@ -25,11 +25,11 @@ pub enum WireError {
     UnexpectedNull(&'static str),
     /// Bytes left after the last field.
     TrailingBytes(usize),
-    /// The values would take far more memory than the bytes that describe them.
+    /// The decoded values would exceed the frame's memory budget.
     TooLarge,
     /// A tagged field appears twice, or out of order. The codec accepts both and never returns this.
     BadTag(u32),
-    /// A version that no such message has.
+    /// An invalid message version.
     BadVersion(i16),
 }
 
@@ -42,9 +42,9 @@ impl fmt::Display for WireError {
             WireError::BadUtf8 => write!(f, "string is not UTF-8"),
             WireError::UnexpectedNull(field) => write!(f, "null not allowed in {field}"),
             WireError::TrailingBytes(n) => write!(f, "{n} bytes after the end of the message"),
-            WireError::TooLarge => write!(f, "values take far more memory than the frame that carries them"),
+            WireError::TooLarge => write!(f, "decoded values exceed the memory limit for a frame of this size"),
             WireError::BadTag(tag) => write!(f, "tagged field {tag} repeated or out of order"),
-            WireError::BadVersion(version) => write!(f, "there is no version {version}"),
+            WireError::BadVersion(version) => write!(f, "invalid version {version}"),
         }
     }
 }
@@ -192,13 +192,14 @@ impl<'a> Reader<'a> {
         Err(WireError::BadVarint)
     }
 
-    /// The room to reserve for an array that claims `claimed` elements of `size_bytes` in memory each.
+    /// Returns the capacity to reserve for an array with a declared length of `claimed` and elements of `size_bytes`.
     ///
-    /// Never more than the bytes that are left, whatever the peer claims; every element takes at least one byte on
-    /// the wire, so a larger claim is refused at once.
+    /// The capacity is bounded by the remaining input. Every element takes at least one byte on the wire, so a larger
+    /// length is rejected immediately.
     ///
     /// # Errors
-    /// [`WireError::Truncated`] for a claim that the frame cannot hold, [`WireError::TooLarge`] past the frame's budget.
+    /// [`WireError::Truncated`] if the frame is too short for the length, [`WireError::TooLarge`] if the frame's memory
+    /// budget is exceeded.
     pub fn reserve(&mut self, claimed: usize, size_bytes: usize) -> Result<usize, WireError> {
         if claimed > self.remaining() {
             return Err(WireError::Truncated { need: claimed, have: self.remaining() });

@@ -1,4 +1,4 @@
-//! The codec on every type: round trips, limits, hostile input.
+//! Codec tests: round trips, limits and malformed input.
 
 use super::*;
 use crate::types::{FileRange, LogId, Uuid};
@@ -54,7 +54,7 @@ fn null_only_where_allowed() {
 
 #[test]
 fn four_hostile_bytes_reserve_nothing() {
-    // An array that claims 2^31-1 elements: refused before anything is reserved.
+    // An array with a declared length of 2^31-1 is rejected before anything is allocated.
     let bytes = [0, 0, 0, 0, 0, 0, 0x7f, 0xff, 0xff, 0xff];
     assert_eq!(Sample::read(&bytes, 0), Err(WireError::Truncated { need: 0x7fff_ffff, have: 0 }));
 }

@@ -1,4 +1,4 @@
-//! The one writer: bytes out, with holes for what stays in files.
+//! A message writer whose output can include ranges of segment files.
 
 use crate::types::FileRange;
 
@@ -7,12 +7,12 @@ use crate::types::FileRange;
 pub enum Chunk {
     /// Bytes in memory.
     Bytes(Vec<u8>),
-    /// Bytes that go from a segment file to the socket.
+    /// Bytes to send directly from a segment file.
     Range(FileRange),
 }
 
 impl Chunk {
-    /// Its length in bytes.
+    /// Length in bytes.
     pub fn len(&self) -> usize {
         match self {
             Chunk::Bytes(bytes) => bytes.len(),
@@ -20,13 +20,12 @@ impl Chunk {
         }
     }
 
-    /// True when there is nothing in it.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 }
 
-/// Collects a message. Everything is big-endian.
+/// Builds a message. All values are big-endian.
 #[derive(Clone, Debug, Default)]
 pub struct Writer {
     bytes: Vec<u8>,
@@ -34,12 +33,10 @@ pub struct Writer {
 }
 
 impl Writer {
-    /// An empty writer.
     pub fn new() -> Self {
         Writer::default()
     }
 
-    /// A writer with room for `bytes`.
     pub fn with_capacity(bytes: usize) -> Self {
         Writer { bytes: Vec::with_capacity(bytes), cuts: Vec::new() }
     }
@@ -49,7 +46,6 @@ impl Writer {
         self.bytes.len() + self.cuts.iter().map(|(_, range)| range.len as usize).sum::<usize>()
     }
 
-    /// True before the first byte.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
@@ -129,12 +125,12 @@ impl Writer {
         self.bytes.push(raw as u8);
     }
 
-    /// A hole that is filled from a file when the frame is sent.
+    /// Appends a file range, which is read when the frame is sent.
     pub fn range(&mut self, range: FileRange) {
         self.cuts.push((self.bytes.len(), range));
     }
 
-    /// Overwrites four bytes at `position` (of a writer without file ranges before it): for lengths and checksums known late.
+    /// Overwrites four bytes at `position`, for a length or checksum computed later. No file range may precede it.
     pub fn patch_u32(&mut self, position: usize, v: u32) {
         self.bytes[position..position + 4].copy_from_slice(&v.to_be_bytes());
     }
@@ -144,16 +140,16 @@ impl Writer {
         &self.bytes
     }
 
-    /// All of it as one buffer.
+    /// Returns the message as one buffer.
     ///
     /// # Panics
-    /// When a file range was put in: such a message is taken with [`Writer::into_chunks`].
+    /// If the message contains a file range. Use [`Writer::into_chunks`] in that case.
     pub fn into_bytes(self) -> Vec<u8> {
         assert!(self.cuts.is_empty(), "a message with file ranges has no single buffer");
         self.bytes
     }
 
-    /// All of it, in order.
+    /// Returns the message as chunks, in order.
     pub fn into_chunks(mut self) -> Vec<Chunk> {
         let mut chunks = Vec::with_capacity(self.cuts.len() * 2 + 1);
         for (at, range) in self.cuts.drain(..).rev() {
