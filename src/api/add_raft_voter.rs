@@ -1,6 +1,6 @@
-//! AddRaftVoter (80), v0–v1. A controller that listens becomes a voter of the metadata quorum (KIP-853).
+//! AddRaftVoter (80), v0–v1. Promotes an observing controller to a voter of the metadata quorum (KIP-853).
 //!
-//! It is answered when the change is decided and known here, also where version 1 would be content with less.
+//! The response is sent once the change is committed and known locally, even if a v1 request allows an earlier one.
 
 use super::{Api, At, Context};
 use crate::broker::{Broker, VoterChange};
@@ -11,7 +11,6 @@ use crate::meta::{Refusal, Reply};
 use crate::types::Uuid;
 use crate::wire::Str;
 
-/// AddRaftVoter's place in the table.
 pub enum AddRaftVoter {}
 
 impl Api for AddRaftVoter {
@@ -73,7 +72,7 @@ pub(super) fn handle(
     let address = (!listener.host.is_empty() && listener.port > 0).then(|| (listener.host.to_string(), listener.port));
     let change = VoterChange::Add { id: request.voter_id, directory: request.voter_directory_id, address };
     let late = format!(
-        "Node {} with directory {} does not listen to the quorum, or lacks too much of it yet",
+        "Node {} with directory {} is not an observer of the quorum, or has not caught up yet",
         request.voter_id,
         request.voter_directory_id.to_text()
     );
@@ -83,7 +82,7 @@ pub(super) fn handle(
     broker.change_voters(cx.now, change, i64::from(request.timeout_ms), Box::new(then), out);
 }
 
-/// What a change of the voters has come to; `late` says what it waited for.
+/// Converts the reply to a voter change into a result. `late` is the message for a timeout.
 pub(super) fn result_of(reply: Option<Reply>, late: String) -> Result<(), Refusal> {
     match reply {
         Some(Reply::Done) => Ok(()),
@@ -92,7 +91,7 @@ pub(super) fn result_of(reply: Option<Reply>, late: String) -> Result<(), Refusa
     }
 }
 
-/// Code and words for an answer.
+/// The error code and message for a response.
 pub(super) fn said(result: Result<(), Refusal>) -> (i16, Option<Str<'static>>) {
     match result {
         Ok(()) => (0, None),
@@ -100,9 +99,9 @@ pub(super) fn said(result: Result<(), Refusal>) -> (i16, Option<Str<'static>>) {
     }
 }
 
-/// Why a change that is meant for another cluster is refused.
+/// The error for a request that names a different cluster.
 pub(super) fn other_cluster(broker: &Broker, id: Option<&str>) -> Option<Refusal> {
     let id = id.filter(|id| *id != broker.cluster_id)?;
-    let message = format!("The request is for cluster {id}, and this is {}", broker.cluster_id);
+    let message = format!("The request is for cluster {id}, but this is cluster {}", broker.cluster_id);
     Some(Refusal::new(ErrorCode::InconsistentClusterId, message))
 }

@@ -6,7 +6,6 @@ use crate::event::Effect;
 use crate::message;
 use crate::meta::{Command, PRODUCER_ID_BLOCK, Refusal, Reply};
 
-/// AllocateProducerIds's place in the table.
 pub enum AllocateProducerIds {}
 
 impl Api for AllocateProducerIds {

@@ -1,6 +1,6 @@
-//! AlterConfigs (33), v0–v2. Replaces all the dynamic settings of a resource (KIP-133).
+//! AlterConfigs (33), v0–v2. Replaces all dynamic configs of a resource (KIP-133).
 //!
-//! What the request does not name goes back to its default; clients had better use IncrementalAlterConfigs.
+//! Configs that the request omits revert to their defaults, so clients should prefer IncrementalAlterConfigs.
 
 use super::incremental_alter_configs::{Change, alter};
 use super::{Api, At, Context};
@@ -11,7 +11,6 @@ use crate::message;
 use crate::meta::{DryRun, Refusal};
 use crate::wire::Str;
 
-/// AlterConfigs's place in the table.
 pub enum AlterConfigs {}
 
 impl Api for AlterConfigs {

@@ -1,6 +1,6 @@
-//! AlterPartition (56), v2–v3. A leader proposes in-sync replicas to the active controller (KIP-497).
+//! AlterPartition (56), v2–v3. A leader proposes an ISR change to the active controller (KIP-497).
 //!
-//! Since 3 each member comes with its broker epoch (KIP-903).
+//! v3 adds each member's broker epoch (KIP-903).
 
 use super::{Api, At, Context};
 use crate::broker::Broker;
@@ -9,7 +9,6 @@ use crate::message;
 use crate::meta::{Command, IsrChange, Refusal, Reply};
 use crate::types::{Partition, Uuid};
 
-/// AlterPartition's place in the table.
 pub enum AlterPartition {}
 
 impl Api for AlterPartition {
@@ -95,7 +94,7 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: AlterPartiti
 }
 
 fn proposal(topic: Uuid, part: PartitionData) -> IsrChange {
-    // Only one of the two lists is in a version.
+    // Each version has only one of the two lists.
     let mut isr: Vec<(i32, i64)> = part.new_isr.into_iter().map(|id| (id, -1)).collect();
     isr.extend(part.new_isr_with_epochs.into_iter().map(|member| (member.broker_id, member.broker_epoch)));
     IsrChange {

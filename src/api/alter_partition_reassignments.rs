@@ -1,6 +1,6 @@
-//! AlterPartitionReassignments (45), v0–v1. Moves partitions to other brokers, or calls a move off (KIP-455).
+//! AlterPartitionReassignments (45), v0–v1. Starts or cancels partition reassignments (KIP-455).
 //!
-//! Since 1 a change of the replication factor can be forbidden (KIP-860).
+//! v1 can forbid changes to the replication factor (KIP-860).
 
 use super::{Api, At, Context};
 use crate::broker::Broker;
@@ -10,7 +10,6 @@ use crate::message;
 use crate::meta::{Command, FactorChange, Reassignment, Refusal, Reply, TOPIC_NAME_BYTES_MAX};
 use crate::wire::Str;
 
-/// AlterPartitionReassignments's place in the table.
 pub enum AlterPartitionReassignments {}
 
 impl Api for AlterPartitionReassignments {

@@ -1,5 +1,5 @@
-//! AlterReplicaLogDirs (34), v1–v2. Moves replicas of this broker to other log directories of it (KIP-113). The answer
-//! says that the move is begun; DescribeLogDirs tells where a replica lies.
+//! AlterReplicaLogDirs (34), v1–v2. Moves replicas between this broker's log directories (KIP-113). The response means
+//! that the move has started; DescribeLogDirs shows its progress.
 
 use super::{Api, Context};
 use crate::broker::Broker;
@@ -9,7 +9,6 @@ use crate::message;
 use crate::wire::Str;
 use std::sync::Arc;
 
-/// AlterReplicaLogDirs's place in the table.
 pub enum AlterReplicaLogDirs {}
 
 impl Api for AlterReplicaLogDirs {
@@ -96,7 +95,7 @@ pub(super) fn handle(
     broker.ask(Question::Dirs, Box::new(then), out);
 }
 
-/// The index of a directory in service.
+/// The index of an online directory.
 fn find(dirs: &[DirUse], path: &str) -> Result<usize, ErrorCode> {
     let at = dirs.iter().position(|dir| dir.path == path).ok_or(ErrorCode::LogDirNotFound)?;
     if dirs[at].online { Ok(at) } else { Err(ErrorCode::KafkaStorageError) }

@@ -1,7 +1,7 @@
-//! ApiVersions (18), v0–v4. The first words on a connection: which keys and versions this broker speaks.
+//! ApiVersions (18), v0–v4. The first request on a connection: returns the supported API keys and versions.
 //!
-//! A version we do not know is answered in version 0 with error 35 and the ranges (KIP-511); the response's header is
-//! always the oldest one, without tags.
+//! An unsupported version gets a v0 response with error 35 and the version ranges (KIP-511). The response header is
+//! always v0, without tagged fields.
 
 use super::{Api, Context, OWN, Row, TABLE};
 use crate::broker::{Broker, ReplyTo};
@@ -11,7 +11,6 @@ use crate::message;
 use crate::meta::feature::{Feature, SUPPORTED};
 use crate::wire::Str;
 
-/// ApiVersions's place in the table.
 pub enum ApiVersions {}
 
 impl Api for ApiVersions {
@@ -70,7 +69,7 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: ApiVersionsR
     answer(broker, cx.to, cx.peer.listener, code, own, out);
 }
 
-/// The answer to a version that nobody knows yet: the ranges all the same (KIP-511).
+/// Responds to an unsupported version with the version ranges (KIP-511).
 pub(super) fn refuse(broker: &Broker, to: ReplyTo, listener: usize, out: &mut Vec<Effect<'_>>) {
     answer(broker, to, listener, ErrorCode::UnsupportedVersion, &[], out);
 }
@@ -89,7 +88,7 @@ fn answer(broker: &Broker, to: ReplyTo, listener: usize, code: ErrorCode, own: &
             .map(|row| ApiVersion { api_key: row.key, min_version: row.advertised_min, max_version: row.served.1 })
             .collect(),
     };
-    // Java's clients of 3.3 to 3.8 break off where a lowest level is 0 (KAFKA-17011): whoever can bear it asks for version 4.
+    // Java clients 3.3 to 3.8 fail on a minimum level of 0 (KAFKA-17011). Clients that support it send v4.
     let is_told = |f: &Feature| to.version >= 4 || f.min > 0;
     let supported = |f: Feature| SupportedFeatureKey { name: f.name.into(), min_version: f.min, max_version: f.max };
     let finalized = |f: Feature| {
@@ -107,7 +106,7 @@ fn answer(broker: &Broker, to: ReplyTo, listener: usize, code: ErrorCode, own: &
     broker.reply(to, &response, out);
 }
 
-/// What KIP-511 allows a client to call itself: letters and digits, with dashes and dots inside.
+/// KIP-511's rule for client software names and versions: letters and digits, with dashes and dots only inside.
 fn is_plain(name: &str) -> bool {
     let inside = |c: u8| c.is_ascii_alphanumeric() || matches!(c, b'-' | b'.');
     let ends = |c: Option<&u8>| c.is_some_and(u8::is_ascii_alphanumeric);

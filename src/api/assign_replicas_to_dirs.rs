@@ -1,5 +1,5 @@
-//! AssignReplicasToDirs (73), v0. A broker tells the active controller in which of its log directories its replicas lie
-//! (KIP-858), so that the controller knows whom a failed directory concerns.
+//! AssignReplicasToDirs (73), v0. A broker reports the log directory of each replica to the active controller
+//! (KIP-858), so that the controller knows which replicas a directory failure affects.
 
 use super::{Api, At, Context};
 use crate::broker::Broker;
@@ -10,7 +10,6 @@ use crate::meta::{Command, Placing, Refusal, Reply};
 use crate::types::{Partition, TopicId, Uuid};
 use std::collections::BTreeMap;
 
-/// AssignReplicasToDirs's place in the table.
 pub enum AssignReplicasToDirs {}
 
 impl Api for AssignReplicasToDirs {
@@ -63,7 +62,7 @@ message! {
     }
 }
 
-/// Something for each replica, by directory and topic.
+/// Per-replica values, grouped by directory and topic.
 type Grouped<T> = BTreeMap<Uuid, BTreeMap<TopicId, Vec<T>>>;
 
 fn group<T>(items: impl Iterator<Item = (Placing, T)>) -> Grouped<T> {
@@ -74,7 +73,7 @@ fn group<T>(items: impl Iterator<Item = (Placing, T)>) -> Grouped<T> {
     grouped
 }
 
-/// The request for these replicas.
+/// Builds the request for these replicas.
 pub fn request(broker: i32, epoch: i64, replicas: &[Placing]) -> AssignReplicasToDirsRequest {
     let part = |placing: &Placing| (*placing, PartitionData { partition_index: placing.partition });
     let topic = |(topic_id, partitions)| TopicData { topic_id, partitions };
@@ -88,7 +87,7 @@ pub fn request(broker: i32, epoch: i64, replicas: &[Placing]) -> AssignReplicasT
     }
 }
 
-/// What a response says of each of these replicas, in order.
+/// Extracts the result for each of these replicas, in order.
 pub fn results(replicas: &[Placing], response: AssignReplicasToDirsResponse) -> Vec<Result<(), ErrorCode>> {
     let mut said: BTreeMap<(TopicId, Partition), i16> = BTreeMap::new();
     for topic in response.directories.into_iter().flat_map(|directory| directory.topics) {

@@ -1,8 +1,8 @@
-//! BrokerHeartbeat (63), v0–v2. A broker tells the active controller that it lives, and what it wants (KIP-500).
+//! BrokerHeartbeat (63), v0–v2. A broker reports its liveness and desired state to the active controller (KIP-500).
 //!
-//! Since 1 it names its log directories that are out of service (KIP-858). The cordoned ones of 2 are not used:
-//! the controller knows them from the broker's configuration.
-//! `kq_log_ends` is ours, under a tag that others pass over: an unclean election takes the replica that has most.
+//! v1 adds offline log directories (KIP-858). The cordoned directories of v2 are ignored, because the controller reads
+//! them from the broker's config. `kq_log_ends` is a kq extension in a tagged field: it lets an unclean election choose
+//! the most complete replica.
 
 use super::{Api, At, Context};
 use crate::broker::Broker;
@@ -11,7 +11,6 @@ use crate::message;
 use crate::meta::{Command, Heartbeat, Refusal, Reply};
 use crate::types::Uuid;
 
-/// BrokerHeartbeat's place in the table.
 pub enum BrokerHeartbeat {}
 
 impl Api for BrokerHeartbeat {

@@ -1,6 +1,6 @@
-//! BrokerRegistration (62), v0–v4. A broker's process asks the active controller to belong to the cluster (KIP-500).
+//! BrokerRegistration (62), v0–v4. Registers a broker process with the active controller (KIP-500).
 //!
-//! Since 2 it names its log directories (KIP-858), since 3 the epoch that it was stopped under in good order (KIP-966).
+//! v2 adds log directories (KIP-858), and v3 the broker epoch of the last clean shutdown (KIP-966).
 
 use super::{Api, At, Context};
 use crate::broker::Broker;
@@ -11,7 +11,6 @@ use crate::meta::{Command, Refusal, Registration, Reply};
 use crate::types::Uuid;
 use crate::wire::Str;
 
-/// BrokerRegistration's place in the table.
 pub enum BrokerRegistration {}
 
 impl Api for BrokerRegistration {

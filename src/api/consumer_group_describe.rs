@@ -1,6 +1,7 @@
-//! ConsumerGroupDescribe (69), v0–v1. Tells epochs, members and assignments of groups of the consumer protocol (KIP-848).
+//! ConsumerGroupDescribe (69), v0–v1. Returns the epochs, members and assignments of consumer protocol groups
+//! (KIP-848).
 //!
-//! Since 1 it tells which members still speak the classic protocol (KIP-1099).
+//! v1 shows which members still use the classic protocol (KIP-1099).
 
 use super::{Api, Context, GROUP_OPERATIONS, code_of, each_once};
 use crate::broker::{Broker, GroupResult};
@@ -14,7 +15,6 @@ use crate::types::Uuid;
 use crate::wire::Str;
 use std::collections::BTreeSet;
 
-/// ConsumerGroupDescribe's place in the table.
 pub enum ConsumerGroupDescribe {}
 
 impl Api for ConsumerGroupDescribe {
@@ -135,11 +135,11 @@ fn one(broker: &Broker, name: String, result: GroupResult) -> DescribedGroup<'st
     }
 }
 
-/// Which protocol a member speaks.
+/// Values of `member_type`.
 const CLASSIC_MEMBER: i8 = 0;
 const CONSUMER_MEMBER: i8 = 1;
 
-/// Topics that are gone have no name, and are left out.
+/// Adds topic names. Deleted topics are omitted.
 fn named(broker: &Broker, partitions: Partitions) -> Assignment<'static> {
     let topic = |(topic_id, partitions): (Uuid, BTreeSet<i32>)| {
         let topic_name = broker.image.topic_by_id(topic_id)?.name.clone().into();

@@ -1,6 +1,7 @@
-//! ConsumerGroupHeartbeat (68), v0–v1. Joins, keeps alive, changes and leaves a group of the consumer protocol (KIP-848).
+//! ConsumerGroupHeartbeat (68), v0–v1. Joins, maintains, updates or ends membership in a consumer protocol group
+//! (KIP-848).
 //!
-//! Since 1 a subscription can be a regular expression, and members bring their own id (KIP-1082).
+//! v1 adds regular expression subscriptions and client-generated member ids (KIP-1082).
 
 use super::{Api, Context, code_of};
 use crate::broker::{Broker, GroupResult, ReplyTo};
@@ -14,7 +15,6 @@ use crate::types::Uuid;
 use crate::wire::Str;
 use std::collections::BTreeSet;
 
-/// ConsumerGroupHeartbeat's place in the table.
 pub enum ConsumerGroupHeartbeat {}
 
 impl Api for ConsumerGroupHeartbeat {

@@ -1,4 +1,4 @@
-//! CreateAcls (30), v1–v3. Refused in Kafka's words: there is no authorizer that would keep to them.
+//! CreateAcls (30), v1–v3. Fails with SECURITY_DISABLED, as in Kafka without an authorizer.
 
 use super::{Api, Context};
 use crate::broker::Broker;
@@ -7,7 +7,6 @@ use crate::event::Effect;
 use crate::message;
 use crate::wire::Str;
 
-/// CreateAcls's place in the table.
 pub enum CreateAcls {}
 
 impl Api for CreateAcls {

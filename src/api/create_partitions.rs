@@ -1,6 +1,6 @@
-//! CreatePartitions (37), v0–v3. Gives topics more partitions (KIP-195).
+//! CreatePartitions (37), v0–v3. Adds partitions to topics (KIP-195).
 //!
-//! `count` is the new total, not what is added.
+//! `count` is the new total, not the number to add.
 
 use super::metadata::is_internal;
 use super::{Api, At, Context};
@@ -11,7 +11,6 @@ use crate::message;
 use crate::meta::{Command, DryRun, MorePartitions, Refusal, Reply};
 use crate::wire::Str;
 
-/// CreatePartitions's place in the table.
 pub enum CreatePartitions {}
 
 impl Api for CreatePartitions {
@@ -60,9 +59,9 @@ pub(super) fn handle(
     out: &mut Vec<Effect<'_>>,
 ) {
     let (internal, topics): (Vec<_>, Vec<_>) = request.topics.into_iter().partition(|topic| is_internal(&topic.name));
-    // A group belongs to the partition that its name and their number say.
+    // A group's partition depends on its id and the partition count.
     let refused = internal.into_iter().map(|topic| {
-        let message = format!("Topic {} keeps its partitions: groups would not find their offsets.", topic.name);
+        let message = format!("Cannot add partitions to internal topic {}: groups would lose their committed offsets.", topic.name);
         (topic.name.into_owned(), Err(Refusal::new(ErrorCode::InvalidPartitions, message)))
     });
     let refused: Vec<(String, Result<(), Refusal>)> = refused.collect();

@@ -1,6 +1,6 @@
-//! CreateTopics (19), v2–v7. Makes topics, or checks whether it could (`validate_only`).
+//! CreateTopics (19), v2–v7. Creates topics, or only validates the request (`validate_only`).
 //!
-//! Since 5 the answer carries the configuration (KIP-525), since 7 the topic's id (KIP-516).
+//! The response includes the configs from v5 (KIP-525) and the topic id from v7 (KIP-516).
 
 use super::{Api, At, Context};
 use crate::broker::Broker;
@@ -12,7 +12,6 @@ use crate::types::Uuid;
 use crate::wire::Str;
 use std::collections::BTreeMap;
 
-/// CreateTopics's place in the table.
 pub enum CreateTopics {}
 
 impl Api for CreateTopics {

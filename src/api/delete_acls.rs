@@ -1,4 +1,4 @@
-//! DeleteAcls (31), v1–v3. Refused in Kafka's words: there are none.
+//! DeleteAcls (31), v1–v3. Fails with SECURITY_DISABLED, as in Kafka without an authorizer.
 
 use super::{Api, Context};
 use crate::broker::Broker;
@@ -7,7 +7,6 @@ use crate::event::Effect;
 use crate::message;
 use crate::wire::Str;
 
-/// DeleteAcls's place in the table.
 pub enum DeleteAcls {}
 
 impl Api for DeleteAcls {

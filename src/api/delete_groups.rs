@@ -1,4 +1,4 @@
-//! DeleteGroups (42), v0–v2. Deletes groups without members, and their offsets (KIP-229).
+//! DeleteGroups (42), v0–v2. Deletes empty groups and their offsets (KIP-229).
 
 use super::{Api, Context, code_of};
 use crate::broker::{Broker, GroupResult};
@@ -7,7 +7,6 @@ use crate::group::Command;
 use crate::message;
 use crate::wire::Str;
 
-/// DeleteGroups's place in the table.
 pub enum DeleteGroups {}
 
 impl Api for DeleteGroups {

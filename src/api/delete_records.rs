@@ -1,6 +1,6 @@
-//! DeleteRecords (21), v0–v2. Moves the start of partitions' logs forward (KIP-107).
+//! DeleteRecords (21), v0–v2. Advances the log start offset of partitions (KIP-107).
 //!
-//! Offset -1 stands for the high watermark.
+//! Offset -1 means the high watermark.
 
 use super::{Api, Context};
 use crate::broker::Broker;
@@ -11,7 +11,6 @@ use crate::parked::{Part, wait_ms};
 use crate::types::{LogId, Offset};
 use crate::wire::Str;
 
-/// DeleteRecords's place in the table.
 pub enum DeleteRecords {}
 
 impl Api for DeleteRecords {

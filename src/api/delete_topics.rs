@@ -1,6 +1,6 @@
-//! DeleteTopics (20), v1–v6. Deletes topics, by name or, since 6, by id (KIP-516).
+//! DeleteTopics (20), v1–v6. Deletes topics by name or, from v6, by id (KIP-516).
 //!
-//! Since 5 the answer can carry a message (KIP-599).
+//! v5 adds error messages (KIP-599).
 
 use super::{Api, At, Context};
 use crate::broker::Broker;
@@ -11,7 +11,6 @@ use crate::meta::{Command, Refusal, Reply};
 use crate::types::Uuid;
 use crate::wire::Str;
 
-/// DeleteTopics's place in the table.
 pub enum DeleteTopics {}
 
 impl Api for DeleteTopics {
@@ -69,7 +68,7 @@ pub(super) fn handle(
                 responses.push(refused(name, id, refusal));
             }
             Ok(found) => ids.push(found),
-            // Clients know this code from version 3 on.
+            // Clients know this error code only from v3.
             Err(refusal) if refusal.code == ErrorCode::TopicDeletionDisabled && cx.to.version < 3 => {
                 responses.push(refused(name, id, Refusal::new(ErrorCode::InvalidRequest, refusal.message)));
             }

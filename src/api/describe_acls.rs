@@ -1,5 +1,5 @@
-//! DescribeAcls (29), v1–v3. Says that nothing is guarded here, as Kafka does without an authorizer: tools that list what
-//! there is go on.
+//! DescribeAcls (29), v1–v3. Returns SECURITY_DISABLED, as in Kafka without an authorizer, so that tools that list ACLs
+//! can continue.
 
 use super::{Api, Context};
 use crate::broker::Broker;
@@ -8,7 +8,6 @@ use crate::event::Effect;
 use crate::message;
 use crate::wire::Str;
 
-/// DescribeAcls's place in the table.
 pub enum DescribeAcls {}
 
 impl Api for DescribeAcls {

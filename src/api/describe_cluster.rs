@@ -1,6 +1,6 @@
-//! DescribeCluster (60), v0–v2. Tells cluster id, controller and brokers (KIP-700).
+//! DescribeCluster (60), v0–v2. Returns the cluster id, controller and brokers (KIP-700).
 //!
-//! Since 1 the endpoints can be the controllers' (KIP-919), since 2 fenced brokers can be asked for (KIP-1073).
+//! v1 can return controller endpoints (KIP-919), and v2 can include fenced brokers (KIP-1073).
 
 use super::metadata::CLUSTER_OPERATIONS;
 use super::{Api, Context};
@@ -11,7 +11,6 @@ use crate::message;
 use crate::types::NodeId;
 use crate::wire::Str;
 
-/// DescribeCluster's place in the table.
 pub enum DescribeCluster {}
 
 impl Api for DescribeCluster {
@@ -52,7 +51,7 @@ message! {
     }
 }
 
-/// Whose endpoints are asked for.
+/// Values of `endpoint_type`.
 const BROKERS: i8 = 1;
 const CONTROLLERS: i8 = 2;
 

@@ -1,6 +1,6 @@
 //! DescribeConfigs (32), v1–v4. Returns the configs of topics, brokers, groups, loggers and client metrics.
 //!
-//! Synonyms since 1 (KIP-226), types and documentation since 3 (KIP-569).
+//! v1 adds synonyms (KIP-226), and v3 types and documentation (KIP-569).
 
 use super::{Api, Context, loggers};
 use crate::broker::Broker;
@@ -12,7 +12,6 @@ use crate::meta::{Refusal, ResourceType};
 use crate::wire::Str;
 use std::collections::BTreeSet;
 
-/// DescribeConfigs's place in the table.
 pub enum DescribeConfigs {}
 
 impl Api for DescribeConfigs {
@@ -113,7 +112,7 @@ fn describe(broker: &Broker, kind: i8, name: &str) -> Result<Vec<Described>, Ref
             }
             Ok(config::describe_topic(&broker.settings, broker.image.overrides(ResourceType::Topic, name)))
         }
-        // The empty name stands for what is set for all brokers: only that is told.
+        // The empty name selects the cluster-wide defaults. Only those that are set are returned.
         Some(ResourceType::Broker) if name.is_empty() => {
             let cluster = broker.image.overrides(ResourceType::Broker, "");
             let all = config::describe_broker(&broker.settings);
@@ -127,7 +126,7 @@ fn describe(broker: &Broker, kind: i8, name: &str) -> Result<Vec<Described>, Ref
         Some(ResourceType::Group) if name.is_empty() => {
             Err(Refusal::new(ErrorCode::InvalidRequest, "Group name must not be empty"))
         }
-        // A group need not be there to have settings.
+        // A group can have configs without existing.
         Some(ResourceType::Group) => {
             Ok(config::describe_group(&broker.settings, broker.image.overrides(ResourceType::Group, name)))
         }

@@ -1,7 +1,7 @@
-//! DescribeGroups (15), v0–v6. Tells state and members of groups of the classic protocol.
+//! DescribeGroups (15), v0–v6. Returns the state and members of classic groups.
 //!
-//! Since 3 the allowed operations can be asked for (KIP-430), since 4 static members show (KIP-345), since 6 a group that is
-//! not there is an error with a message (KIP-1043).
+//! v3 adds authorized operations (KIP-430), and v4 static members (KIP-345). From v6 an unknown group is an error with
+//! a message (KIP-1043).
 
 use super::{Api, Context, GROUP_OPERATIONS, code_of, each_once};
 use crate::broker::{Broker, GroupResult};
@@ -11,7 +11,6 @@ use crate::group::{Command, Reply};
 use crate::message;
 use crate::wire::{Bytes, Str};
 
-/// DescribeGroups's place in the table.
 pub enum DescribeGroups {}
 
 impl Api for DescribeGroups {
@@ -97,7 +96,7 @@ fn one(name: String, result: GroupResult, version: i16) -> DescribedGroup<'stati
                 ..Default::default()
             }
         }
-        // Before version 6 a group that is not there was called dead, and that was no error.
+        // Before v6 an unknown group is reported as Dead, without an error.
         Ok(Reply::Refused(refusal)) if refusal.code == ErrorCode::GroupIdNotFound => DescribedGroup {
             group_id,
             group_state: "Dead".into(),

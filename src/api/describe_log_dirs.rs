@@ -1,6 +1,6 @@
-//! DescribeLogDirs (35), v1–v5. Tells the log directories and the size of each replica in them (KIP-113).
+//! DescribeLogDirs (35), v1–v5. Returns the log directories and the size of each replica in them (KIP-113).
 //!
-//! Total and usable bytes since 4 (KIP-827), whether a directory is cordoned since 5 (KIP-1066).
+//! v4 adds total and usable bytes (KIP-827), and v5 whether a directory is cordoned (KIP-1066).
 
 use super::{Api, Context};
 use crate::broker::Broker;
@@ -9,7 +9,6 @@ use crate::event::{Answer, DirUse, Effect, Question};
 use crate::message;
 use crate::wire::Str;
 
-/// DescribeLogDirs's place in the table.
 pub enum DescribeLogDirs {}
 
 impl Api for DescribeLogDirs {
@@ -58,7 +57,7 @@ message! {
     }
 }
 
-/// Which partitions the client asked for; `None` is all of them.
+/// The requested partitions; `None` means all.
 type Wanted = Option<Vec<(String, Vec<i32>)>>;
 
 pub(super) fn handle(
@@ -89,7 +88,7 @@ fn describe(broker: &Broker, dir: DirUse, wanted: &Wanted) -> DescribeLogDirsRes
         return DescribeLogDirsResult { error_code, log_dir: dir.path.into(), ..Default::default() };
     }
     let mut topics: Vec<DescribeLogDirsTopic<'static>> = Vec::new();
-    // Of one that is being copied here nobody knows how much has come: all of it may be missing.
+    // The progress of a future replica is unknown, so it is reported as empty.
     let coming = dir.coming.into_iter().map(|log| (log, 0, true));
     for (log, size, is_future_key) in dir.logs.into_iter().map(|(log, size)| (log, size, false)).chain(coming) {
         let Some(hosted) = broker.hosted(log) else { continue };

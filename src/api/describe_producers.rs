@@ -1,6 +1,6 @@
-//! DescribeProducers (61), v0. Tells the active producers of partitions (KIP-664).
+//! DescribeProducers (61), v0. Returns the active producers of partitions (KIP-664).
 //!
-//! Only the leader answers.
+//! Only the partition leader serves it.
 
 use super::{Api, Context};
 use crate::broker::Broker;
@@ -9,7 +9,6 @@ use crate::message;
 use crate::wire::Str;
 use std::collections::BTreeSet;
 
-/// DescribeProducers's place in the table.
 pub enum DescribeProducers {}
 
 impl Api for DescribeProducers {

@@ -1,8 +1,9 @@
-//! DescribeQuorum (55), v0–v2. Who is in the metadata quorum, who leads it, and how far each has come (KIP-595).
+//! DescribeQuorum (55), v0–v2. Returns the members of the metadata quorum, its leader and each member's progress
+//! (KIP-595).
 //!
-//! Offsets are places in the quorum's own log. Entries are sent, not fetched: when a node last fetched is when it was last
-//! heard.
-//! Where the metadata are in ZooKeeper there is no quorum: the answer has the controller alone, and a message that says so.
+//! Offsets are indexes in the Raft log. Entries are pushed, not fetched, so the last fetch time is the time of the
+//! node's last message. In ZooKeeper mode there is no quorum: the response lists only the controller, with a message
+//! that says so.
 
 use super::{Api, At, Context};
 use crate::broker::Broker;
@@ -14,7 +15,6 @@ use crate::meta::quorum::Standing;
 use crate::types::Uuid;
 use crate::wire::Str;
 
-/// DescribeQuorum's place in the table.
 pub enum DescribeQuorum {}
 
 impl Api for DescribeQuorum {
@@ -98,13 +98,13 @@ pub(super) fn handle(
         listeners: vec![Listener { name: listener.to_owned().into(), host: host.into(), port }],
     };
     let status = broker.quorum_status().unwrap_or_default();
-    // A controller whose vote was ended may be both, and Java's client takes a node that comes twice for an error.
+    // A removed voter may be in both lists, and the Java client fails on duplicate nodes.
     let mut at = broker.controllers();
     at.extend(status.observers.into_iter().filter_map(|observer| Some((observer.node, observer.address?))));
     let nodes = at.into_iter().map(node).collect();
     let ensemble = cluster.zookeeper.as_ref();
     let error_message = ensemble
-        .map(|at| format!("The metadata are in ZooKeeper at {}, not in a quorum of nodes.", at.connect()).into());
+        .map(|at| format!("The metadata is stored in ZooKeeper at {}, not in a controller quorum.", at.connect()).into());
     let response = DescribeQuorumResponse { error_message, topics, nodes, ..Default::default() };
     broker.reply(cx.to, &response, out);
 }
@@ -119,7 +119,7 @@ fn describe(broker: &Broker, cx: Context<'_>, topic: &str, part: &PartitionData)
             return result;
         }
     };
-    // What is committed is known to the leader at once.
+    // The leader always knows the current commit index.
     let leader = broker.controller();
     result.leader_id = leader.unwrap_or(-1);
     result.leader_epoch = i32::try_from(status.term).unwrap_or(i32::MAX);
@@ -127,7 +127,7 @@ fn describe(broker: &Broker, cx: Context<'_>, topic: &str, part: &PartitionData)
     let state = |standing: Standing| ReplicaState {
         replica_id: standing.node,
         replica_directory_id: standing.directory,
-        // An end is the offset after the last entry.
+        // The log end offset is one past the last entry.
         log_end_offset: standing.end.map_or(-1, |end| i64::try_from(end).unwrap_or(i64::MAX).saturating_add(1)),
         last_fetch_timestamp: standing.heard.unwrap_or(-1),
         last_caught_up_timestamp: standing.caught_up.unwrap_or(if Some(standing.node) == leader { cx.now } else { -1 }),

@@ -1,6 +1,6 @@
-//! DescribeTopicPartitions (75), v0. Tells the partitions of topics, a page at a time (KIP-966).
+//! DescribeTopicPartitions (75), v0. Returns the partitions of topics, with pagination (KIP-966).
 //!
-//! A cursor in the answer says where the next page starts.
+//! The cursor in the response marks the start of the next page.
 
 use super::metadata::{TOPIC_OPERATIONS, is_internal};
 use super::{Api, Context};
@@ -13,7 +13,6 @@ use crate::types::Uuid;
 use crate::wire::Str;
 use std::ops::Range;
 
-/// DescribeTopicPartitions's place in the table.
 pub enum DescribeTopicPartitions {}
 
 impl Api for DescribeTopicPartitions {

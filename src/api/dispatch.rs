@@ -1,4 +1,5 @@
-//! From a frame to its handler: header, version, body. What cannot be answered closes the connection, as in Kafka.
+//! Decodes a request frame and routes it to its handler. A request that cannot be answered closes the connection, as in
+//! Kafka.
 
 use super::incremental_alter_configs::{self, IncrementalAlterConfigs};
 use super::observe_quorum::{self, ObserveQuorumRequest};
@@ -10,14 +11,12 @@ use crate::types::{ConnId, Millis};
 use crate::wire::header::RequestHeader;
 use crate::wire::{Chunk, Message, Reader, WireError};
 
-/// A request frame on its way in.
+/// An incoming request frame.
 #[derive(Clone, Copy, Debug)]
 pub struct Frame<'a> {
-    /// The connection.
     pub conn: ConnId,
-    /// The frame's place on it.
+    /// The request's sequence number on its connection.
     pub slot: u64,
-    /// The other end.
     pub peer: &'a Peer,
     /// Header and body.
     pub bytes: &'a [u8],
@@ -29,21 +28,18 @@ impl Frame<'_> {
     }
 }
 
-/// What every handler is told besides the request.
+/// The request context passed to every handler.
 #[derive(Clone, Copy, Debug)]
 pub struct Context<'a> {
-    /// The time.
     pub now: Millis,
-    /// Whom to answer.
     pub to: ReplyTo,
-    /// The other end.
     pub peer: &'a Peer,
-    /// The client's name for itself; empty when it has none.
+    /// Empty if the client sent none.
     pub client_id: &'a str,
 }
 
 impl Context<'_> {
-    /// The client's address in the form that Kafka keeps with members of groups.
+    /// The client's address in the format that Kafka stores for group members.
     pub fn client_host(&self) -> String {
         format!("/{}", self.peer.host)
     }
@@ -74,14 +70,14 @@ fn try_dispatch<'a>(
         return observe_quorum::take(broker, now, to, frame.bytes, out).map_err(bad);
     }
     let Some(row) = find(key) else {
-        return Err(format!("API key {key} version {version} is not served"));
+        return Err(format!("API key {key} version {version} is not supported"));
     };
-    // Without an embedded quorum there is no controller's listener: brokers come to the controller where they come to each
-    // other, which may be where clients come, too.
+    // ZooKeeper mode has no controller listener. Brokers reach the controller on the inter-broker listener, which
+    // clients may also use.
     let shared = broker.settings.is_shared_with_nodes(frame.peer.listener);
     match for_nodes {
-        true if !row.is_for_nodes() => return Err(format!("{} is not served on a controller's listener", row.name)),
-        false if !row.is_for_clients() && !shared => return Err(format!("{} is for nodes among each other", row.name)),
+        true if !row.is_for_nodes() => return Err(format!("{} is not supported on a controller listener", row.name)),
+        false if !row.is_for_clients() && !shared => return Err(format!("{} is an internal API and is not supported on a client listener", row.name)),
         _ => {}
     }
     let of_node = for_nodes || (shared && broker.is_spoken_on(frame.conn));
@@ -90,13 +86,13 @@ fn try_dispatch<'a>(
     }
     if !row.serves(version) {
         if key == api_versions::ApiVersions::KEY {
-            // KIP-511: the client learns the ranges from an answer that every client can read.
+            // KIP-511: return the version ranges in v0, which every client can parse.
             let to = ReplyTo { version: 0, ..to };
             api_versions::refuse(broker, to, frame.peer.listener, out);
             return Ok(());
         }
         return Err(format!(
-            "{} version {version} is not served (versions {} to {} are)",
+            "{} version {version} is not supported (supported versions: {} to {})",
             row.name, row.served.0, row.served.1
         ));
     }
@@ -115,24 +111,26 @@ fn try_dispatch<'a>(
         }
         broker.turns.take(Line::Controller, frame.conn, frame.slot, frame.bytes.len());
     }
-    // What came from another node stays here: it must not go in circles while nobody is sure who the controller is.
-    // A node that is alone finds no other controller: its handler says what is wrong.
+    // Requests from other nodes are never forwarded, to avoid loops during a controller change. On a standalone node
+    // the handler reports the error.
     let elsewhere = broker.settings.cluster.is_cluster() && !broker.is_controller();
-    // A leader asks with it, too, whether it is one still.
+    // Leaders also use AlterPartition to confirm their leadership.
     let asks = for_controller || key == alter_partition::AlterPartition::KEY;
     let certain = asks && broker.is_certain(frame.conn, frame.slot);
     if for_controller && !of_node && elsewhere {
-        // The controller would close the connection on which others' requests come, too.
+        // Validate first: on a malformed body the controller would close the connection that all forwarded requests
+        // share.
         visit(key, Check { body, version }).unwrap_or(Ok(())).map_err(bad_body)?;
         broker.pass_on(now, frame.kept(), out);
         return Ok(());
     }
     if for_controller && elsewhere && broker.is_client_of_controllers(frame.conn) {
-        // It looks for the controller anew when it has to connect again.
-        return Err(format!("{} is for the controller, which is another node", row.name));
+        // The client rediscovers the controller when it reconnects.
+        return Err(format!("{} must be sent to the active controller, which is another node", row.name));
     }
     if for_controller && of_node && elsewhere {
-        // Nor is it looked at: what is known here may be old. An answer without a body sends it on to the controller.
+        // Local metadata may be stale, so the request is not handled. A response without a body makes the sender retry
+        // on the controller.
         let chunks = vec![Chunk::Bytes(correlation_id.to_be_bytes().to_vec())];
         out.push(Effect::Reply { conn: frame.conn, slot: frame.slot, chunks, throttle_ms: 0 });
         return Ok(());
@@ -154,7 +152,7 @@ fn try_dispatch<'a>(
     }
 }
 
-/// Whether a request's body can be read.
+/// Checks that a request body can be decoded.
 struct Check<'a> {
     body: &'a [u8],
     version: i16,

@@ -1,6 +1,6 @@
-//! ElectLeaders (43), v0–v2. Gives partitions their preferred leader, or any that lives where there is none (KIP-460).
+//! ElectLeaders (43), v0–v2. Runs preferred or unclean leader elections (KIP-460).
 //!
-//! Since 1 the kind of election can be chosen, and there is an error for the whole request.
+//! v1 adds the election type and a top-level error code.
 
 use super::{Api, At, Context, each_partition};
 use crate::broker::Broker;
@@ -10,7 +10,6 @@ use crate::message;
 use crate::meta::{Command, Election, PartitionResult as Result1, Refusal, Reply};
 use crate::wire::Str;
 
-/// ElectLeaders's place in the table.
 pub enum ElectLeaders {}
 
 impl Api for ElectLeaders {
@@ -67,7 +66,7 @@ pub(super) fn handle(
         0 => Election::Preferred,
         1 => Election::Unclean,
         other => {
-            let refusal = Refusal::new(ErrorCode::InvalidRequest, format!("There is no election of type {other}."));
+            let refusal = Refusal::new(ErrorCode::InvalidRequest, format!("Unknown election type {other}."));
             return broker.reply(to, &refused(refusal, chosen.unwrap_or_default()), out);
         }
     };
@@ -82,7 +81,7 @@ pub(super) fn handle(
     broker.command(cx.now, Command::ElectLeaders { election, partitions: chosen }, Box::new(then), out);
 }
 
-/// The first version has no error for the whole: there each partition has it.
+/// v0 has no top-level error code, so the error is also set on each partition.
 fn refused(refusal: Refusal, asked: Vec<(String, i32)>) -> ElectLeadersResponse<'static> {
     let error_code = refusal.code.code();
     let each = asked.into_iter().map(|(topic, index)| (topic, index, Err(refusal.clone())));

@@ -1,8 +1,8 @@
-//! Fetch (1), v4–v18. Reads record batches from partitions, for consumers and for followers.
+//! Fetch (1), v4–v18. Reads record batches from partitions, for consumers and followers.
 //!
-//! Sessions since 7 (KIP-227), reading from the nearest replica since 11 (KIP-392), truncation on divergence since 12
-//! (KIP-595), topics by id since 13 (KIP-516), where a new leader is since 16 (KIP-951). The first batch comes whole
-//! even when it is over the limits (KIP-74).
+//! v7 adds sessions (KIP-227), v11 fetching from the closest replica (KIP-392), v12 divergence detection (KIP-595), v13
+//! topic ids (KIP-516), and v16 leader endpoints (KIP-951). The first batch is returned even if it exceeds the limits
+//! (KIP-74).
 
 mod follower;
 
@@ -20,7 +20,6 @@ use crate::replica::{Copy, Leader};
 use crate::types::{Epoch, LogId, Millis, NodeId, Offset, Uuid};
 use crate::wire::{Records, Str};
 
-/// Fetch's place in the table.
 pub enum Fetch {}
 
 impl Api for Fetch {
@@ -124,18 +123,18 @@ message! {
     }
 }
 
-/// A session that grows beyond so many partitions has to begin anew.
+/// A session that grows beyond this many partitions is closed.
 const SESSION_PARTS_MAX: usize = 200_000;
-/// Since this version clients are told of a new leader, where it is with that.
+/// The first version whose responses carry the new leader and its endpoint.
 const LEADERS_TOLD_SINCE: i16 = 16;
-/// Since this version consumers say where they are, and may read from followers.
+/// The first version in which consumers send their rack and may fetch from followers.
 const FOLLOWERS_READ_SINCE: i16 = 11;
 
-/// What one fetch has asked for, kept while it waits.
+/// The state of a consumer fetch, kept while it is delayed.
 struct Run {
     to: ReplyTo,
     listener: usize,
-    /// Where the consumer is, that would rather read from a replica there; empty where it does not say.
+    /// The consumer's rack, used to choose a preferred read replica; empty if not sent.
     rack: String,
     deadline: Millis,
     min_bytes: u64,
@@ -143,7 +142,7 @@ struct Run {
     committed_only: CommittedOnly,
     session: InSession,
     parts: Vec<(SessionKey, SessionPart)>,
-    /// Of which logs it is certain that this node leads them, once that was asked.
+    /// The logs whose leadership is confirmed; `None` before the check.
     leads: Option<Vec<LogId>>,
 }
 
@@ -154,14 +153,14 @@ enum CommittedOnly {
     No,
 }
 
-/// What the fetch has to do with a session.
+/// How the fetch uses a session.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum InSession {
-    /// Nothing.
+    /// A sessionless fetch.
     None,
-    /// It may open one.
+    /// A full fetch that may open a session.
     Open,
-    /// It goes on with this one: only what changed is told.
+    /// An incremental fetch in this session: only changed partitions are returned.
     Continue(i32),
 }
 
@@ -170,7 +169,7 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: FetchRequest
         ..=14 => (request.replica_id, -1),
         _ => (request.replica_state.replica_id, request.replica_state.replica_epoch),
     };
-    // What a replica says it holds counts as acknowledged: only where brokers come is it believed.
+    // A replica's fetch offset counts as an acknowledgment, so it is trusted only on the inter-broker listener.
     let started = match cx.peer.listener == broker.settings.cluster.inter_broker_listener {
         true if node >= 0 => return follower::handle(broker, &cx, (node, broker_epoch), &request, out),
         false if node >= 0 => Err(ErrorCode::ClusterAuthorizationFailed),
@@ -201,7 +200,8 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: FetchRequest
 
 type Started = (InSession, Vec<(SessionKey, SessionPart)>);
 
-/// Which partitions this fetch is about: those it names, or those of its session after its changes (KIP-227).
+/// The partitions to fetch: those in the request, or those in its session after applying the request's changes
+/// (KIP-227).
 fn start(broker: &mut Broker, cx: &Context<'_>, request: &FetchRequest<'_>) -> Result<Started, ErrorCode> {
     let possible = request.topics.iter().filter(|topic| topic.topic.len() <= TOPIC_NAME_BYTES_MAX);
     let named = possible.flat_map(|topic| {
@@ -217,7 +217,7 @@ fn start(broker: &mut Broker, cx: &Context<'_>, request: &FetchRequest<'_>) -> R
         let session = if opens { InSession::Open } else { InSession::None };
         let parts = named.enumerate().map(|(turn, (key, part))| (key, SessionPart { turn: turn as u64, ..part }));
         let mut parts: Vec<_> = parts.collect();
-        // A partition that is named a million times would be looked at as often whenever it gets a record.
+        // Deduplicate, or a repeated partition would be checked once per occurrence on every append.
         parts.sort_by(|(a, _), (b, _)| a.cmp(b));
         parts.dedup_by(|(later, _), (first, _)| later == first);
         return Ok((session, parts));
@@ -226,7 +226,7 @@ fn start(broker: &mut Broker, cx: &Context<'_>, request: &FetchRequest<'_>) -> R
     if session.epoch != request.session_epoch {
         return Err(ErrorCode::InvalidFetchSessionEpoch);
     }
-    // A session speaks in names or in ids, as it began; a client that changed over has to begin anew.
+    // A session uses either topic names or ids throughout. A client that switches must start a new one.
     let by_id = cx.to.version >= 13;
     if session.parts.keys().any(|key| key.topic_id.is_zero() == by_id) {
         return Err(ErrorCode::FetchSessionTopicIdError);
@@ -271,32 +271,31 @@ fn part(wanted: &FetchPartition) -> SessionPart {
     }
 }
 
-/// What can be said of a partition before its bytes are looked for.
+/// A partition's result before its records are located.
 struct Checked {
     data: PartitionData<'static>,
-    /// What to read, where there is something.
+    /// The read to perform, if records are available.
     read: Option<Read>,
     log: Option<LogId>,
-    /// The log's generation.
     generation: u32,
-    /// Its answer depends on whether this node still leads.
+    /// The result depends on whether this node is still the leader.
     is_doubtful: bool,
 }
 
 impl Checked {
-    /// There is nothing to read.
+    /// A result with nothing to read.
     fn without(data: PartitionData<'static>) -> Checked {
         Checked { data, read: None, log: None, generation: 0, is_doubtful: false }
     }
 
-    /// Whether the log that is read was cut, opened anew or deleted since.
+    /// Whether the log has been truncated, reopened or deleted since the check.
     fn is_stale(&self, broker: &Broker) -> bool {
         let current = |read: &Read| broker.hosted(read.log).is_some_and(|hosted| hosted.generation == self.generation);
         self.read.is_some_and(|read| !current(&read))
     }
 }
 
-/// Looks at every partition; reads what is there, or waits.
+/// Checks every partition, then reads the available records or delays the fetch.
 fn attempt(broker: &mut Broker, run: Run, out: &mut Vec<Effect<'_>>) {
     let mut checked: Vec<Checked> = run.parts.iter().map(|(key, part)| check(broker, &run, key, part)).collect();
     let doubtful: Vec<LogId> = checked.iter().filter(|c| c.is_doubtful).filter_map(|c| c.log).collect();
@@ -316,14 +315,14 @@ fn attempt(broker: &mut Broker, run: Run, out: &mut Vec<Effect<'_>>) {
     let max_bytes = run.max_bytes;
     let then = move |broker: &mut Broker, answer: Answer, out: &mut Vec<Effect<'_>>| {
         let Answer::Located(found) = answer else { return settle(broker, run, checked, out) };
-        // What was found in a log that is another one now must not be read there.
+        // File ranges from an earlier generation of a log must not be read.
         if checked.iter().any(|c| c.is_stale(broker)) {
             return attempt(broker, run, out);
         }
         let mut total = 0u64;
         for (checked, found) in checked.iter_mut().filter(|c| c.read.is_some()).zip(found) {
             match found {
-                // The first batch comes whole; after it, what does not fit waits for its turn.
+                // The first batch is always returned. Later ranges that do not fit wait for the next fetch.
                 Ok(Some(range)) if total == 0 || total + u64::from(range.len) <= u64::from(run.max_bytes) => {
                     total += u64::from(range.len);
                     checked.data.records = Some(Records::Range(range));
@@ -341,7 +340,7 @@ fn check(broker: &Broker, run: &Run, key: &SessionKey, part: &SessionPart) -> Ch
     let mut data = PartitionData {
         partition_index: key.partition,
         high_watermark: -1,
-        // Kafka tells an empty list of aborted transactions only to who asked for committed ones.
+        // Kafka returns an empty list of aborted transactions only for read_committed, and null otherwise.
         aborted_transactions: (run.committed_only == CommittedOnly::Yes).then(Vec::new),
         records: Some(Records::Bytes(Vec::new().into())),
         ..Default::default()
@@ -371,14 +370,15 @@ fn check(broker: &Broker, run: &Run, key: &SessionKey, part: &SessionPart) -> Ch
         && leader.has_followers()
         && !run.leads.as_ref().is_some_and(|leads| leads.contains(&copy.log()))
     {
-        // Another one may lead since, and have it. Who is told that it is out of range begins elsewhere.
+        // A newer leader may have this offset, and OFFSET_OUT_OF_RANGE would make the consumer reset its position.
         data.error_code = ErrorCode::OffsetNotAvailable.code();
         return Checked { log: Some(copy.log()), is_doubtful: true, ..Checked::without(data) };
     }
-    // A consumer that has records of the batches that are just being written keeps its place.
+    // The end includes appends in progress, so a consumer positioned within them is not reset.
     if part.fetch_offset < copy.start() || part.fetch_offset > copy.end() {
         data.error_code = match copy {
-            // Who names no leader epoch may take this one for the leader, which may have more.
+            // A consumer that sends no leader epoch may mistake this follower for the leader, which may have more
+            // records.
             Copy::Follower(_) if part.current_epoch < 0 => ErrorCode::NotLeaderOrFollower.code(),
             _ => ErrorCode::OffsetOutOfRange.code(),
         };
@@ -399,19 +399,20 @@ fn check(broker: &Broker, run: &Run, key: &SessionKey, part: &SessionPart) -> Ch
     Checked { data, read, log: Some(copy.log()), generation, is_doubtful: false }
 }
 
-/// The in-sync replica in the consumer's rack that is furthest, where the leader is not there itself (KIP-392, Kafka's
+/// The most caught-up in-sync replica in the consumer's rack, unless the leader is in that rack (KIP-392, Kafka's
 /// `RackAwareReplicaSelector`).
 fn nearer(broker: &Broker, run: &Run, leader: &Leader, part: &SessionPart) -> Option<NodeId> {
     let asks = run.to.version >= FOLLOWERS_READ_SINCE && !run.rack.is_empty();
     let chooses = broker.settings.cluster.replica.selector == ReplicaSelector::RackAware;
-    // That an offset is out of range is for the leader to say: from another one, clients take it for that one's mistake.
+    // The leader must report an out-of-range offset itself: clients treat that error from a follower as the follower's
+    // fault.
     let is_there = part.fetch_offset >= leader.start();
     if !asks || !chooses || !is_there || broker.settings.rack.as_ref() == Some(&run.rack) {
         return None;
     }
     let there = broker.image.brokers().filter(|other| other.is_active() && other.rack.as_ref() == Some(&run.rack));
     let has = there.filter_map(|other| Some((leader.in_sync_part(other.id)?, other.id)));
-    // Retention may have come further there.
+    // Retention may have deleted more on that replica.
     let has = has.filter(|((start, end), _)| (*start..=*end).contains(&part.fetch_offset));
     has.map(|((_, end), id)| (end, id)).max().map(|(_, id)| id)
 }
@@ -424,18 +425,18 @@ fn log_of(broker: &Broker, version: i16, key: &SessionKey) -> Result<LogId, Erro
     found.and_then(|id| broker.log_of(id, key.partition))
 }
 
-/// The copy that answers: the leader's, or, to consumers who know of that, this node's as it is.
+/// The replica that serves the fetch: the leader or, for consumers that support it, a local follower.
 fn copy_for<'b>(broker: &'b Broker, run: &Run, log: LogId, part: &SessionPart) -> Result<Copy<'b>, ErrorCode> {
     let found = match run.to.version {
         FOLLOWERS_READ_SINCE.. => broker.copy_at(log, part.current_epoch),
         _ => broker.leader_at(log, part.current_epoch).map(Copy::Leader),
     };
     if matches!(found, Ok(Copy::Follower(_))) && !broker.is_in_sync(log) {
-        // It is yet to catch up: it would tell an earlier end than was told before, or that an offset is out of range.
+        // A lagging follower could report an end offset that goes backwards, or a false OFFSET_OUT_OF_RANGE.
         return Err(ErrorCode::NotLeaderOrFollower);
     }
     found.map_err(|code| match code {
-        // It is being opened. This is what every client takes for a reason to look for the leader again.
+        // The log is being opened. This error makes every client refresh its metadata.
         ErrorCode::LeaderNotAvailable => ErrorCode::NotLeaderOrFollower,
         code => code,
     })
@@ -445,19 +446,19 @@ fn diverging(copy: Copy<'_>, part: &SessionPart) -> Option<(Epoch, Offset)> {
     if part.last_fetched_epoch < 0 { None } else { copy.diverging(part.last_fetched_epoch, part.fetch_offset) }
 }
 
-/// Answers when there is enough, an error, or no time left; waits otherwise.
+/// Responds if there is enough data, an error or a timeout. Otherwise delays the fetch.
 fn settle(broker: &mut Broker, run: Run, checked: Vec<Checked>, out: &mut Vec<Effect<'_>>) {
     let bytes: u64 = checked.iter().map(|c| bytes_of(&c.data)).sum();
     let odd = checked
         .iter()
         .any(|c| c.data.error_code != 0 || c.data.diverging_epoch.epoch >= 0 || c.data.preferred_read_replica >= 0);
-    // Who is behind gets what fits, however much that is: nothing new could make it more.
+    // A lagging consumer gets whatever fits, because new records cannot enlarge the response.
     let more = |c: &Checked| matches!(&c.data.records, Some(Records::Range(range)) if range.more);
     let nothing_to_wait_for = checked.is_empty() || checked.iter().any(more);
     if bytes >= run.min_bytes.max(1) || odd || nothing_to_wait_for || run.min_bytes == 0 || broker.now >= run.deadline {
         return answer(broker, run, checked, out);
     }
-    // What was committed while storage looked has woken nobody.
+    // Records committed during the storage query did not wake this fetch.
     let has_more = |c: &Checked| {
         let known = c.log.and_then(|log| broker.hosted(log)).map(|hosted| hosted.known_high_watermark());
         c.data.high_watermark >= 0 && known.is_some_and(|known| known > c.data.high_watermark)
@@ -510,7 +511,7 @@ fn answer(broker: &mut Broker, run: Run, checked: Vec<Checked>, out: &mut Vec<Ef
                     known.told_high_watermark = data.high_watermark;
                     known.told_start = data.log_start_offset;
                 } else {
-                    known.told_high_watermark = -1; // told again once the error is over
+                    known.told_high_watermark = -1; // resent once the error clears
                 }
                 if has_bytes {
                     known.turn = turn;
@@ -527,7 +528,7 @@ fn answer(broker: &mut Broker, run: Run, checked: Vec<Checked>, out: &mut Vec<Ef
     broker.reply(run.to, &response, out);
 }
 
-/// Tells who leads what is not led here any more, and where that is (KIP-951).
+/// Adds the current leader and its endpoint for partitions that this node no longer leads (KIP-951).
 fn point_to_leaders(broker: &Broker, listener: usize, response: &mut FetchResponse<'_>) {
     let moved = [ErrorCode::NotLeaderOrFollower, ErrorCode::FencedLeaderEpoch].map(ErrorCode::code);
     let mut elsewhere = broker.elsewhere(listener);

@@ -1,6 +1,6 @@
-//! FindCoordinator (10), v0–v6. Says which broker coordinates a group or a transactional id.
+//! FindCoordinator (10), v0–v6. Returns the coordinator of a group or transactional id.
 //!
-//! One key per request up to 3, a batch from 4 on (KIP-699).
+//! Up to v3 a request has one key, and from v4 a batch (KIP-699).
 
 use super::{Api, Context};
 use crate::broker::{Broker, Living, ReplyTo};
@@ -10,7 +10,6 @@ use crate::group::{OFFSETS_TOPIC, partition_of};
 use crate::message;
 use crate::wire::Str;
 
-/// FindCoordinator's place in the table.
 pub enum FindCoordinator {}
 
 impl Api for FindCoordinator {
@@ -51,9 +50,8 @@ message! {
     }
 }
 
-/// What this version has to say of transactions and share groups.
-const NOT_SERVED: &str = "kq does not serve transactions and share groups yet";
-/// Who is asked for, by number.
+const NOT_SERVED: &str = "kq does not support transactions or share groups yet";
+/// Values of `key_type`.
 const GROUP: i8 = 0;
 const TRANSACTION: i8 = 1;
 const SHARE: i8 = 2;
@@ -71,15 +69,15 @@ pub(super) fn handle(
     };
     let refused = match request.key_type {
         GROUP => None,
-        // Clients would ask again for a minute, and nobody would see why.
+        // With a retriable error, clients would retry for a minute without showing the cause.
         TRANSACTION | SHARE => Some((ErrorCode::UnsupportedVersion, NOT_SERVED)),
-        _ => Some((ErrorCode::InvalidRequest, "The key type is not known.")),
+        _ => Some((ErrorCode::InvalidRequest, "Unknown key type.")),
     };
     if let Some((code, message)) = refused {
         let one = |key| Coordinator { error_message: Some(message.into()), ..nobody(key, code) };
         return answer(broker, to, keys.into_iter().map(one).collect(), out);
     }
-    // The first who asks for a coordinator makes the topic that its groups live in.
+    // The first request creates the offsets topic.
     let then = move |broker: &mut Broker, (), out: &mut Vec<Effect<'_>>| {
         let living = broker.living(listener);
         let one = |key: String| match coordinator(broker, &key, &living) {
@@ -97,7 +95,7 @@ pub(super) fn handle(
     broker.with_offsets_topic(Box::new(then), out);
 }
 
-/// Who leads the partition that a group belongs to.
+/// The leader of the group's offsets partition.
 fn coordinator<'l>(broker: &Broker, group: &str, living: &'l [Living]) -> Option<&'l Living> {
     let topic = broker.image.topic(OFFSETS_TOPIC)?;
     let index = partition_of(group, i32::try_from(topic.partitions.len()).ok()?);

@@ -1,6 +1,6 @@
-//! Heartbeat (12), v0–v4. Keeps a member of a classic group alive and tells it of rebalances.
+//! Heartbeat (12), v0–v4. Keeps a classic group member's session alive and notifies it of rebalances.
 //!
-//! Since 3 a member can be static (KIP-345).
+//! v3 adds static membership (KIP-345).
 
 use super::{Api, Context, code_of};
 use crate::broker::{Broker, GroupResult, ReplyTo};
@@ -11,7 +11,6 @@ use crate::group::command::Identity;
 use crate::message;
 use crate::wire::Str;
 
-/// Heartbeat's place in the table.
 pub enum Heartbeat {}
 
 impl Api for Heartbeat {
@@ -52,7 +51,7 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: HeartbeatReq
     };
     let then = move |broker: &mut Broker, result: GroupResult, out: &mut Vec<Effect<'_>>| {
         let code = match code_of(&result) {
-            // Nobody can be late before the coordinator knows its members: Kafka answers blindly, too.
+            // Sessions cannot expire while the coordinator is loading, so report success, as Kafka does.
             ErrorCode::CoordinatorLoadInProgress => ErrorCode::None,
             code => code,
         };

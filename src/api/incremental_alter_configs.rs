@@ -1,4 +1,4 @@
-//! IncrementalAlterConfigs (44), v0–v1. Sets, deletes, appends to and subtracts from single settings (KIP-339).
+//! IncrementalAlterConfigs (44), v0–v1. Changes individual configs (KIP-339).
 //!
 //! Operations: 0 set, 1 delete, 2 append, 3 subtract.
 
@@ -20,7 +20,6 @@ use crate::types::NodeId;
 use crate::wire::{Message, Str};
 use std::collections::BTreeSet;
 
-/// IncrementalAlterConfigs's place in the table.
 pub enum IncrementalAlterConfigs {}
 
 impl Api for IncrementalAlterConfigs {
@@ -103,7 +102,7 @@ pub(super) fn handle(
     alter(broker, cx, changes.collect(), dry_run, Box::new(then), out);
 }
 
-/// Whether a request changes only log levels. Those belong to the node that is asked, so it is not forwarded.
+/// Whether a request changes only log levels. Those are local to the receiving node, so it is not forwarded.
 pub(super) fn is_local(body: &[u8], version: i16) -> bool {
     IncrementalAlterConfigsRequest::read_prefix(body, version).is_ok_and(|request| {
         !request.resources.is_empty()
@@ -111,21 +110,20 @@ pub(super) fn is_local(body: &[u8], version: i16) -> bool {
     })
 }
 
-/// What is asked of one resource's settings, by either of the two keys.
+/// The requested changes to one resource, from AlterConfigs or IncrementalAlterConfigs.
 #[derive(Clone, Debug)]
 pub(super) struct Change {
-    /// Kafka's number of the resource's type.
+    /// Kafka's resource type code.
     pub kind: i8,
-    /// Its name.
     pub name: String,
-    /// AlterConfigs: what is not named goes back to its default.
+    /// AlterConfigs semantics: omitted configs revert to their defaults.
     pub replace_all: bool,
     /// Name, operation and value.
     pub ops: Vec<(String, i8, Option<String>)>,
 }
 
 impl Change {
-    /// Code and message of an answer.
+    /// The error code and message for a response.
     pub fn answer(result: Result<(), Refusal>) -> (i16, Option<String>) {
         match result {
             Ok(()) => (0, None),
@@ -134,7 +132,7 @@ impl Change {
     }
 }
 
-/// Checks the changes, has the good ones decided, and tells of each what became of it.
+/// Validates the changes and submits the valid ones. `then` gets the result of each.
 pub(super) fn alter(
     broker: &mut Broker,
     cx: Context<'_>,
@@ -155,7 +153,7 @@ pub(super) fn alter(
         return then(broker, results, out);
     }
     let is_direct = broker.is_client_of_controllers(cx.to.conn);
-    // Each change builds on those before it, though they be on their way to the disk still.
+    // Validate against earlier changes, even uncommitted ones.
     broker.may_decide(out);
     for change in changes {
         let result = if seen.insert((change.kind, change.name.clone())) {
@@ -172,9 +170,9 @@ pub(super) fn alter(
             }),
         ));
     }
-    // One that changes nothing waits, too: what it agrees with may not be committed yet.
+    // A no-op change also waits, because the state it matches may be uncommitted.
     if dry_run == DryRun::Yes || results.iter().all(|(_, result)| result.is_err()) {
-        // Nor may what a dry run or a refusal rests on, where another node may decide.
+        // In a cluster so do dry runs and rejections, because another node may have become the controller.
         if !broker.settings.cluster.is_cluster() {
             return then(broker, results, out);
         }
@@ -195,7 +193,7 @@ pub(super) fn alter(
 /// The settings that would change, with their new values. `is_direct`: the client is connected to the controller itself.
 fn check(broker: &Broker, change: &Change, is_direct: bool) -> Result<ConfigChange, Refusal> {
     if change.kind == BROKER_LOGGER {
-        return Err(Refusal::new(ErrorCode::InvalidRequest, "Log levels must be changed in a request of their own."));
+        return Err(Refusal::new(ErrorCode::InvalidRequest, "Log levels must be changed in a separate request."));
     }
     let invalid = |message: String| Refusal::new(ErrorCode::InvalidConfig, message);
     let kind = ResourceType::from_code(change.kind).ok_or_else(|| {
@@ -214,7 +212,7 @@ fn check(broker: &Broker, change: &Change, is_direct: bool) -> Result<ConfigChan
         ResourceType::Broker if change.name.is_empty() => {
             (Resource::Broker(Layer::Cluster), describe_broker(&broker.settings))
         }
-        // The controller decides for every broker: what comes to it was passed on.
+        // The controller accepts any broker's id, because requests are forwarded to it.
         ResourceType::Broker if is_broker(broker, &change.name) => {
             (Resource::Broker(Layer::Broker), describe_broker(&broker.settings))
         }
@@ -259,7 +257,7 @@ fn check(broker: &Broker, change: &Change, is_direct: bool) -> Result<ConfigChan
             if let Some(value) = after.get(CORDONED_LOG_DIRS).filter(|_| named.contains(CORDONED_LOG_DIRS)) {
                 check_cordoned(broker, &change.name, value, is_direct)?;
             }
-            // What is for the whole cluster has to hold without this broker's own values, too.
+            // Cluster-wide defaults must also be valid without this broker's overrides.
             let nothing = Overrides::new();
             let (cluster, own) = match layer {
                 Layer::Cluster => (&after, &nothing),

@@ -1,7 +1,7 @@
-//! InitProducerId (22), v0–v5. Gives a producer its id and epoch (KIP-98).
+//! InitProducerId (22), v0–v5. Assigns a producer id and epoch (KIP-98).
 //!
-//! Since 3 a producer can ask for its next epoch (KIP-360). Version 6 (two phase commit, KIP-939) is declared and not
-//! served: Apache Kafka 4.3 does not serve it either.
+//! v3 lets a producer request an epoch bump (KIP-360). v6 (two-phase commit, KIP-939) is declared but not supported, as
+//! in Apache Kafka 4.3.
 
 use super::{Api, Context};
 use crate::broker::Broker;
@@ -11,7 +11,6 @@ use crate::message;
 use crate::meta::{Command, PRODUCER_ID_BLOCK, Refusal, Reply};
 use crate::wire::Str;
 
-/// InitProducerId's place in the table.
 pub enum InitProducerId {}
 
 impl Api for InitProducerId {
@@ -55,7 +54,7 @@ pub(super) fn handle(
     let to = cx.to;
     let refused = match &request.transactional_id {
         Some(id) if id.is_empty() => Some(ErrorCode::InvalidRequest),
-        Some(_) => Some(ErrorCode::UnsupportedVersion), // transactions are not served yet
+        Some(_) => Some(ErrorCode::UnsupportedVersion), // transactions are not supported yet
         None => None,
     };
     if let Some(code) = refused {
@@ -67,11 +66,11 @@ pub(super) fn handle(
     let then = move |broker: &mut Broker, reply: Option<Reply>, out: &mut Vec<Effect<'_>>| {
         let response = match reply {
             Some(Reply::ProducerIds(first)) => {
-                // Others may have asked meanwhile: each of them got a block, the last one is kept.
+                // Concurrent requests each get a block, and only the last one is kept.
                 broker.producer_ids = (first + 1, first + PRODUCER_ID_BLOCK);
                 InitProducerIdResponse { producer_id: first, producer_epoch: 0, ..Default::default() }
             }
-            // No controller answered in time, or it does not know this broker any more: the producer tries again.
+            // The controller timed out or no longer knows this broker. The producer retries.
             _ if broker.settings.cluster.is_cluster() => InitProducerIdResponse {
                 error_code: ErrorCode::CoordinatorLoadInProgress.code(),
                 producer_epoch: -1,

@@ -1,8 +1,7 @@
-//! JoinGroup (11), v0–v9. Takes a member into a group of the classic protocol and tells it the generation.
+//! JoinGroup (11), v0–v9. Adds a member to a classic group and returns the generation.
 //!
-//! Since 4 a new member is first given its id (KIP-394), since 5 a member can be static (KIP-345), since 7 the answer names
-//! protocol type and name (KIP-559), since 8 a reason can be given (KIP-800), since 9 a leader may be told to skip the
-//! assignment (KIP-814).
+//! From v4 a new member must first obtain its id (KIP-394). v5 adds static membership (KIP-345), v7 the protocol type
+//! and name in the response (KIP-559), v8 a reason (KIP-800), and v9 lets the leader skip the assignment (KIP-814).
 
 use super::{Api, Context, code_of};
 use crate::broker::{Broker, GroupResult, ReplyTo};
@@ -13,7 +12,6 @@ use crate::group::{Command, Reply};
 use crate::message;
 use crate::wire::{Bytes, Str};
 
-/// JoinGroup's place in the table.
 pub enum JoinGroup {}
 
 impl Api for JoinGroup {
@@ -83,7 +81,7 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: JoinGroupReq
         client_id: cx.client_id.to_owned(),
         client_host: cx.client_host(),
         session_timeout_ms: request.session_timeout_ms,
-        // Version 0 knows one timeout for both.
+        // v0 has a single timeout for both.
         rebalance_timeout_ms: if to.version == 0 { request.session_timeout_ms } else { request.rebalance_timeout_ms },
         protocol_type: request.protocol_type.into_owned(),
         protocols: request.protocols.into_iter().map(|p| (p.name.into_owned(), p.metadata.into_owned())).collect(),
@@ -95,7 +93,7 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: JoinGroupReq
             Ok(Reply::Join(joined)) => joined,
             other => {
                 let code = match code_of(&other) {
-                    // Java's consumers of before 2.8 end at this one: they join again after that one, too.
+                    // Java consumers before 2.8 treat this error as fatal, but rejoin after the substitute.
                     ErrorCode::RebalanceInProgress if to.version <= 7 => ErrorCode::CoordinatorLoadInProgress,
                     code => code,
                 };

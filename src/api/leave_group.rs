@@ -1,6 +1,7 @@
-//! LeaveGroup (13), v0–v5. Takes members out of a group of the classic protocol.
+//! LeaveGroup (13), v0–v5. Removes members from a classic group.
 //!
-//! One member per request up to 2, a batch from 3 on, static ones among them (KIP-345). Since 5 with a reason (KIP-800).
+//! Up to v2 a request has one member, and from v3 a batch that may include static members (KIP-345). v5 adds a reason
+//! (KIP-800).
 
 use super::{Api, Context, code_of};
 use crate::broker::{Broker, GroupResult, ReplyTo};
@@ -11,7 +12,6 @@ use crate::group::{Command, Reply};
 use crate::message;
 use crate::wire::Str;
 
-/// LeaveGroup's place in the table.
 pub enum LeaveGroup {}
 
 impl Api for LeaveGroup {
@@ -80,7 +80,7 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: LeaveGroupRe
 }
 
 fn answer(broker: &Broker, to: ReplyTo, code: ErrorCode, members: Vec<MemberResponse<'_>>, out: &mut Vec<Effect<'_>>) {
-    // Up to version 2 there is one member, and one code.
+    // Up to v2 the single member's error is the top-level error.
     let one = members.first().filter(|_| to.version <= 2).map(|member| member.error_code);
     let error_code = one.unwrap_or(code.code());
     broker.reply(to, &LeaveGroupResponse { error_code, members, ..Default::default() }, out);

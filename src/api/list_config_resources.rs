@@ -1,6 +1,6 @@
-//! ListConfigResources (74), v0–v1. Lists the resources that have settings (KIP-1142).
+//! ListConfigResources (74), v0–v1. Lists the resources that have configs (KIP-1142).
 //!
-//! In version 0 only client metrics (KIP-714); since 1 the types can be named.
+//! v0 lists only client metrics (KIP-714). v1 can select resource types.
 
 use super::loggers::BROKER_LOGGER;
 use super::{Api, Context};
@@ -11,7 +11,6 @@ use crate::message;
 use crate::meta::ResourceType;
 use crate::wire::Str;
 
-/// ListConfigResources's place in the table.
 pub enum ListConfigResources {}
 
 impl Api for ListConfigResources {

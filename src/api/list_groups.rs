@@ -1,6 +1,6 @@
 //! ListGroups (16), v0–v5. Lists the groups that this broker coordinates.
 //!
-//! Since 4 by state (KIP-518), since 5 by type (KIP-848).
+//! v4 can filter by state (KIP-518), and v5 by type (KIP-848).
 
 use super::{Api, Context};
 use crate::broker::Broker;
@@ -10,7 +10,6 @@ use crate::group::command::Listed;
 use crate::message;
 use crate::wire::Str;
 
-/// ListGroups's place in the table.
 pub enum ListGroups {}
 
 impl Api for ListGroups {

@@ -1,7 +1,7 @@
-//! ListOffsets (2), v1–v11. Finds offsets by time or by a mark.
+//! ListOffsets (2), v1–v11. Looks up offsets by timestamp.
 //!
-//! The marks are -1 latest, -2 earliest, and since 7 -3 for the largest timestamp (KIP-734); those of tiered storage
-//! are -4 (KIP-405), -5 (KIP-1005) and -6 (KIP-1023). Fenced by leader epoch since 4 (KIP-320).
+//! The special timestamps are -1 for latest, -2 for earliest and, from v7, -3 for the largest timestamp (KIP-734).
+//! Tiered storage adds -4 (KIP-405), -5 (KIP-1005) and -6 (KIP-1023). v4 adds leader epoch fencing (KIP-320).
 
 use super::{Api, Context};
 use crate::broker::{Broker, Reader, ReplyTo};
@@ -14,7 +14,6 @@ use crate::types::LogId;
 use crate::wire::Str;
 use std::collections::BTreeSet;
 
-/// ListOffsets's place in the table.
 pub enum ListOffsets {}
 
 impl Api for ListOffsets {
@@ -70,19 +69,19 @@ const EARLIEST_LOCAL: i64 = -4;
 const LATEST_TIERED: i64 = -5;
 const EARLIEST_PENDING_UPLOAD: i64 = -6;
 
-/// A request whose lookups are done one after the other.
+/// A request whose storage lookups run sequentially.
 struct Lookups {
     to: ReplyTo,
     response: ListOffsetsResponse<'static>,
-    /// Which answer each question is for; the next one is last.
+    /// The remaining queries, each with its topic and partition index in the response. The last runs next.
     questions: Vec<((usize, usize), LogId, Question)>,
 }
 
-/// The replica id with which tools ask any replica, leader or not.
+/// The replica id that tools use to query any replica, leader or not.
 const DEBUGGING_REPLICA: i32 = -2;
 
 pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: ListOffsetsRequest<'_>, out: &mut Vec<Effect<'_>>) {
-    // A follower may know what is not committed yet.
+    // Replicas may see uncommitted offsets.
     let reader = match request.replica_id {
         id @ (0.. | DEBUGGING_REPLICA) => Reader::Replica(id),
         _ => Reader::Consumer,
@@ -93,7 +92,7 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: ListOffsetsR
     for (t, topic) in possible.enumerate() {
         let mut partitions = Vec::with_capacity(topic.partitions.len());
         for (p, wanted) in topic.partitions.iter().enumerate() {
-            // A lookup by time may be much work: one of each partition is enough for a request.
+            // Timestamp lookups can be expensive, so duplicate partitions are rejected.
             let (answer, question) = match named.insert((topic.name.to_string(), wanted.partition_index)) {
                 true => one(broker, cx.to.version, reader, &topic.name, wanted),
                 false => (refused(wanted, ErrorCode::InvalidRequest), None),
@@ -106,7 +105,7 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: ListOffsetsR
     next(broker, lookups, out);
 }
 
-/// Asks the next question, or answers the client when there is none.
+/// Runs the next query, or responds if none remain.
 fn next(broker: &mut Broker, mut lookups: Lookups, out: &mut Vec<Effect<'_>>) {
     let Some(((t, p), log, question)) = lookups.questions.pop() else {
         return broker.reply(lookups.to, &lookups.response, out);
@@ -178,8 +177,7 @@ fn one(
     }
     let is_earliest = matches!(wanted.timestamp, EARLIEST | EARLIEST_LOCAL);
     if !is_known && !is_earliest {
-        // A new leader may not know yet how much was committed: an answer now could go back behind an earlier one
-        // (KIP-207).
+        // A new leader's high watermark may lag, so an offset returned at this point could go backwards (KIP-207).
         let code = if version >= 5 { ErrorCode::OffsetNotAvailable } else { ErrorCode::LeaderNotAvailable };
         answer.error_code = code.code();
         return (answer, None);

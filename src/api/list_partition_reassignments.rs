@@ -1,4 +1,4 @@
-//! ListPartitionReassignments (46), v0. Which partitions are on their way to other brokers (KIP-455).
+//! ListPartitionReassignments (46), v0. Lists the reassignments in progress (KIP-455).
 
 use super::{Api, At, Context, each_partition};
 use crate::broker::Broker;
@@ -7,7 +7,6 @@ use crate::message;
 use crate::meta::{Command, Refusal, Reply};
 use crate::wire::Str;
 
-/// ListPartitionReassignments's place in the table.
 pub enum ListPartitionReassignments {}
 
 impl Api for ListPartitionReassignments {

@@ -7,11 +7,11 @@ use crate::error::ErrorCode;
 use crate::event::Level;
 use crate::meta::{DryRun, Refusal};
 
-/// Kafka's number of the resource type.
+/// Kafka's resource type code.
 pub(super) const BROKER_LOGGER: i8 = 8;
 const ROOT: &str = "root";
 
-/// Log4j's levels. The first name of each level is the one that is described.
+/// Log4j's levels. DescribeConfigs returns the first name listed for a level.
 const LEVELS: [(&str, Level); 6] = [
     ("DEBUG", Level::Debug),
     ("INFO", Level::Info),

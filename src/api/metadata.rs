@@ -1,7 +1,6 @@
-//! Metadata (3), v0–v13. Tells brokers, topics, partitions and their leaders; makes topics when asked and allowed.
+//! Metadata (3), v0–v13. Returns brokers, topics, partitions and leaders, and auto-creates topics if allowed.
 //!
-//! In version 0 an empty list of topics means all of them; from 1 on, null does. Topics can be asked by id from 12 on
-//! (KIP-516).
+//! All topics are requested by an empty list in v0, and by null from v1. v12 accepts topic ids (KIP-516).
 
 use super::{Api, Context};
 use crate::broker::{Broker, Living};
@@ -13,7 +12,6 @@ use crate::types::{Millis, Uuid};
 use crate::wire::Str;
 use std::collections::BTreeSet;
 
-/// Metadata's place in the table.
 pub enum Metadata {}
 
 impl Api for Metadata {
@@ -74,20 +72,23 @@ message! {
     }
 }
 
-/// All that may be done with a topic, as a set of bits by operation (KIP-430): read, write, create, delete, alter, describe, and the configurations.
+/// Bit set of all topic operations (KIP-430): read, write, create, delete, alter, describe, describe configs, alter
+/// configs.
 pub(super) const TOPIC_OPERATIONS: i32 = 0b1101_1111_1000;
-/// All that may be done with the cluster: create, alter, describe, cluster action, the configurations, idempotent write.
+/// Bit set of all cluster operations: create, alter, describe, cluster action, describe configs, alter configs,
+/// idempotent write.
 pub(super) const CLUSTER_OPERATIONS: i32 = 0b1_1111_1010_0000;
 
-/// Topics that only the broker itself makes.
+/// Whether a topic is internal. Only the broker creates such topics.
 pub(super) fn is_internal(topic: &str) -> bool {
     matches!(topic, "__consumer_offsets" | "__transaction_state" | "__share_group_state")
 }
 
-/// So long an answer waits for the topics that are made for it, in milliseconds: others may be in it that are there.
+/// Maximum wait for auto-created topics, in milliseconds. It is short because the response may also cover existing
+/// topics.
 const CREATION_MS: Millis = 2_000;
 
-/// What the client asked for, kept while topics are being made.
+/// The request's parameters, kept while topics are being created.
 struct Asked {
     listener: usize,
     topics: Option<Vec<(Uuid, Option<String>)>>,
@@ -105,7 +106,7 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: MetadataRequ
         let mut seen = BTreeSet::new();
         let mut topics: Vec<_> =
             topics.into_iter().map(|t| (t.topic_id, t.name.map(|name| name.into_owned()))).collect();
-        // Once is enough: who names one a million times would get a million answers.
+        // Deduplicate, so that repeated names cannot inflate the response.
         topics.retain(|topic| seen.insert(topic.clone()));
         topics
     });
@@ -131,7 +132,7 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: MetadataRequ
     let mut missing = missing;
     missing.sort();
     missing.dedup();
-    // As this broker's file has them: a controller of its own may have none of that.
+    // Use this broker's defaults, because a dedicated controller may not have them configured.
     let partitions = broker.settings.num_partitions;
     let replication_factor = i16::try_from(broker.settings.default_replication_factor).unwrap_or(i16::MAX);
     let new = |name| NewTopic { name, partitions, replication_factor, ..Default::default() };
@@ -140,12 +141,12 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: MetadataRequ
         let mut refused = Vec::new();
         if let Some(Reply::Topics(results)) = reply {
             for (name, refusal) in results.into_iter().filter_map(|(name, result)| Some((name, result.err()?))) {
-                // Some clients take any other code for the topic's end, and drop what they have for it: too few brokers are
-                // there yet, for one.
+                // Some clients treat any other error as permanent and drop their records, even if the cause is
+                // temporary, such as too few brokers.
                 if refusal.code == ErrorCode::InvalidTopicException {
                     refused.push((name, refusal.code));
                 } else if refusal.code != ErrorCode::TopicAlreadyExists {
-                    let message = format!("topic {name} is not made at a client's first touch: {}", refusal.message);
+                    let message = format!("cannot auto-create topic {name}: {}", refusal.message);
                     out.push(Effect::Note { level: Level::Debug, message });
                 }
             }
@@ -205,7 +206,7 @@ fn one(
         }
         _ => ErrorCode::UnknownTopicId,
     };
-    // Only from version 12 on may the name of an unknown id be null.
+    // The name of an unknown topic id may be null only from v12.
     let nameless = if asked.version >= 12 { None } else { Some("".into()) };
     MetadataResponseTopic {
         error_code: code.code(),

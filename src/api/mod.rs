@@ -1,6 +1,6 @@
-//! The protocol's keys: one file per key, both directions, and the one table of what is served.
+//! The Kafka APIs: one file per API key with its request and response, and the table of supported APIs.
 //!
-//! A key is served when it stands in the table; a key whose declarations differ from its row does not compile.
+//! An API is supported if it is in the table. Message declarations that disagree with their row do not compile.
 
 use crate::broker::{Broker, GroupResult};
 use crate::error::ErrorCode;
@@ -70,10 +70,10 @@ pub mod update_features;
 
 pub use dispatch::{Context, Frame, dispatch};
 
-/// What everybody may do with a group, as bits (KIP-430): READ, DELETE, DESCRIBE, DESCRIBE_CONFIGS, ALTER_CONFIGS.
+/// Bit set of all group operations (KIP-430): READ, DELETE, DESCRIBE, DESCRIBE_CONFIGS, ALTER_CONFIGS.
 const GROUP_OPERATIONS: i32 = 1 << 3 | 1 << 6 | 1 << 8 | 1 << 10 | 1 << 11;
 
-/// The code of a group's result, where it is not an answer of its own kind.
+/// The error code of a group result that is not the expected reply variant.
 fn code_of(result: &GroupResult) -> ErrorCode {
     match result {
         Ok(Reply::Refused(refusal)) => refusal.code,
@@ -82,36 +82,34 @@ fn code_of(result: &GroupResult) -> ErrorCode {
     }
 }
 
-/// Who answers a key, and to whom.
+/// Which node serves an API, and on which listeners.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum At {
-    /// Every broker, on clients' listeners.
+    /// Every broker, on client listeners.
     Anywhere,
-    /// The active controller. Clients may send it to any broker: a broker that is not the controller passes it on.
+    /// The active controller. Clients may send the request to any broker, which forwards it.
     Controller,
-    /// Nodes among each other, on the controller's listeners: never told to clients, nor answered to them.
+    /// Between nodes, on controller listeners. Not advertised or served on client listeners.
     Internal,
 }
 
-/// One key of the protocol.
+/// One API of the Kafka protocol.
 pub trait Api {
-    /// The number.
+    /// The API key.
     const KEY: i16;
     /// Kafka's name, for instance `Produce`.
     const NAME: &'static str;
-    /// The first and last version that are answered.
+    /// The lowest and highest supported version.
     const SERVED: (i16, i16);
-    /// The lowest version that ApiVersions tells; lower than what is served only where clients need the lie.
+    /// The lowest version advertised by ApiVersions. It is below the supported range only where clients require that.
     const ADVERTISED_MIN: i16 = Self::SERVED.0;
-    /// Who answers it, and to whom.
+    /// Which node serves the API.
     const AT: At = At::Anywhere;
-    /// What clients send.
     type Request<'a>: Message<'a>;
-    /// What we answer.
     type Response<'a>: Message<'a>;
 }
 
-/// Keys that controllers' listeners answer as well as clients'.
+/// Broker APIs that are also served on controller listeners.
 const FOR_EVERYBODY: [i16; 5] = [
     sasl_handshake::SaslHandshake::KEY,
     api_versions::ApiVersions::KEY,
@@ -120,79 +118,77 @@ const FOR_EVERYBODY: [i16; 5] = [
     describe_cluster::DescribeCluster::KEY,
 ];
 
-/// So many partitions are taken of a request that names them one by one.
+/// Maximum number of partitions taken from a request that lists them individually.
 const NAMED_MAX: usize = 1_000_000;
 
-/// Partitions as a request names them. What no topic can be called is left out, and so is what comes after a million: a
-/// few bytes would ask for a copy of a long name each.
+/// Flattens a request's partitions. Overlong topic names and entries beyond the limit are dropped, because each entry
+/// of a few bytes costs a copy of the name.
 fn each_partition<'a>(topics: impl IntoIterator<Item = (Str<'a>, Vec<i32>)>) -> Vec<(String, i32)> {
     let possible = topics.into_iter().filter(|(name, _)| name.len() <= TOPIC_NAME_BYTES_MAX);
     let each = possible.flat_map(|(name, partitions)| partitions.into_iter().map(move |p| (name.to_string(), p)));
     each.take(NAMED_MAX).collect()
 }
 
-/// Names that are asked for, each once: one that comes a million times does not get a million answers.
+/// Deduplicates requested names, so that repeats cannot inflate the response.
 fn each_once(names: Vec<Str<'_>>) -> Vec<String> {
     let mut seen = BTreeSet::new();
     names.into_iter().map(Str::into_owned).filter(|name| seen.insert(name.clone())).collect()
 }
 
-/// A key's row in [`TABLE`].
+/// An API's entry in [`TABLE`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Row {
-    /// The number.
     pub key: i16,
-    /// Kafka's name.
+    /// Kafka's name for the API.
     pub name: &'static str,
-    /// The first and last version that are answered.
+    /// The lowest and highest supported version.
     pub served: (i16, i16),
-    /// The lowest version that ApiVersions tells.
+    /// The lowest version advertised by ApiVersions.
     pub advertised_min: i16,
     /// The first flexible version (KIP-482), or `i16::MAX`.
     pub flexible_from: i16,
-    /// Who answers it, and to whom.
+    /// Which node serves the API.
     pub at: At,
 }
 
 impl Row {
-    /// Whether `version` is answered.
+    /// Whether `version` is supported.
     pub fn serves(&self, version: i16) -> bool {
         self.served.0 <= version && version <= self.served.1
     }
 
-    /// Whether it is answered on clients' listeners.
+    /// Whether the API is served on client listeners.
     pub fn is_for_clients(&self) -> bool {
         self.at != At::Internal
     }
 
-    /// Whether it is answered on controllers' listeners.
+    /// Whether the API is served on controller listeners.
     pub fn is_for_nodes(&self) -> bool {
         self.at != At::Anywhere || FOR_EVERYBODY.contains(&self.key)
     }
 }
 
-/// Something to do with a key that is only known at run time.
+/// An operation on an API whose key is known only at run time.
 pub trait Visitor {
-    /// What comes of it.
     type Output;
-    /// Does it.
+    /// Runs the operation for `A`.
     fn visit<A: Api>(self) -> Self::Output;
 }
 
-/// The row of a key; does not compile when the two messages are not that key's, or lack a served version.
+/// Builds an API's row. Fails to compile if its messages have another key or lack a supported version.
 const fn row<A: Api>() -> Row {
     const {
         let request = <A::Request<'static> as Message<'static>>::VERSIONS;
         let response = <A::Response<'static> as Message<'static>>::VERSIONS;
-        assert!(<A::Request<'static> as Message<'static>>::KEY == A::KEY, "the request is another key's");
-        assert!(<A::Response<'static> as Message<'static>>::KEY == A::KEY, "the response is another key's");
-        assert!(request.0 <= A::SERVED.0 && A::SERVED.1 <= request.1, "the request lacks a served version");
-        assert!(response.0 <= A::SERVED.0 && A::SERVED.1 <= response.1, "the response lacks a served version");
-        assert!(A::ADVERTISED_MIN <= A::SERVED.0 && A::SERVED.0 <= A::SERVED.1, "the range is upside down");
+        assert!(<A::Request<'static> as Message<'static>>::KEY == A::KEY, "the request has a different API key");
+        assert!(<A::Response<'static> as Message<'static>>::KEY == A::KEY, "the response has a different API key");
+        assert!(request.0 <= A::SERVED.0 && A::SERVED.1 <= request.1, "the request lacks a supported version");
+        assert!(response.0 <= A::SERVED.0 && A::SERVED.1 <= response.1, "the response lacks a supported version");
+        assert!(A::ADVERTISED_MIN <= A::SERVED.0 && A::SERVED.0 <= A::SERVED.1, "the version range is inverted");
         assert!(
             <A::Request<'static> as Message<'static>>::FLEXIBLE_FROM
                 == <A::Response<'static> as Message<'static>>::FLEXIBLE_FROM,
-            "request and response become flexible together"
+            "request and response must become flexible in the same version"
         );
     }
     Row {
@@ -207,13 +203,13 @@ const fn row<A: Api>() -> Row {
 
 macro_rules! table {
     ($($module:ident::$api:ident),* ; own $($own_module:ident::$own:ident),* $(,)?) => {
-        /// Every key of Kafka's that is served, by number.
+        /// The supported Kafka APIs, sorted by key.
         pub static TABLE: &[Row] = &[$(row::<$module::$api>()),*];
 
-        /// Keys that Kafka does not have, by number: all are higher.
+        /// kq's own APIs, sorted by key. Their keys are above Kafka's.
         pub static OWN: &[Row] = &[$(row::<$own_module::$own>()),*];
 
-        /// Does `visitor`'s work for `key`; `None` when the key is not in the table.
+        /// Runs `visitor` for `key`; `None` if the key is not in the table.
         pub fn visit<V: Visitor>(key: i16, visitor: V) -> Option<V::Output> {
             match key {
                 $(<$module::$api as Api>::KEY => Some(visitor.visit::<$module::$api>()),)*
@@ -221,7 +217,7 @@ macro_rules! table {
             }
         }
 
-        /// Reads a request's body and runs its key's handler; `None` when the key is not in the table.
+        /// Decodes a request body and runs its handler; `None` if the key is not in the table.
         fn handle<'a>(
             key: i16,
             broker: &mut Broker,
@@ -299,7 +295,7 @@ table! {
     own transfer_quorum_leader::TransferQuorumLeader,
 }
 
-/// The row of `key`, if it is served.
+/// The row of `key`, if the API is supported.
 pub fn find(key: i16) -> Option<&'static Row> {
     let own = || OWN.iter().find(|row| row.key == key);
     TABLE.binary_search_by_key(&key, |row| row.key).ok().map(|at| &TABLE[at]).or_else(own)

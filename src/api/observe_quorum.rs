@@ -1,5 +1,5 @@
-//! ObserveQuorum (16001, kq's own), v0. A node without a vote says something to the metadata quorum, or nothing, and is
-//! answered when there is something to tell it. It comes through a controller listener only.
+//! ObserveQuorum (16001, kq only), v0. An observer's long poll of the metadata quorum: the request carries zero or more
+//! Raft messages, and is answered when there are messages for the observer. Served on controller listeners only.
 
 use super::peer::frame;
 use crate::broker::{Broker, ReplyTo};
@@ -30,10 +30,10 @@ message! {
     }
 }
 
-/// Reads a request frame, hands its messages to the quorum, and keeps it open. A sender of nonsense loses its connection.
+/// Decodes a request, passes its messages to the quorum and holds it open. An invalid message closes the connection.
 ///
 /// # Errors
-/// What cannot be read.
+/// The frame cannot be decoded.
 pub(super) fn take(
     broker: &mut Broker,
     now: Millis,
@@ -46,7 +46,7 @@ pub(super) fn take(
     let request = ObserveQuorumRequest::read(&frame[reader.position()..], 0)?;
     for said in &request.messages {
         if let Err(e) = broker.quorum_told(now, &said.message, out) {
-            out.push(Effect::Close { conn: to.conn, reason: format!("bad message of an observer: {e}") });
+            out.push(Effect::Close { conn: to.conn, reason: format!("invalid message from a quorum observer: {e}") });
             return Ok(());
         }
     }
@@ -54,7 +54,7 @@ pub(super) fn take(
     Ok(())
 }
 
-/// Answers those who listen here, and asks those who know more: to be called after every step.
+/// Sends due responses to observers and this node's own observer requests. Called after every step.
 pub(super) fn pump(broker: &mut Broker, out: &mut Vec<Effect<'_>>) {
     while let Some((to, messages)) = broker.next_observer_answer() {
         let messages = messages.into_iter().map(|message| Told { message: message.into() }).collect();
@@ -67,10 +67,10 @@ pub(super) fn pump(broker: &mut Broker, out: &mut Vec<Effect<'_>>) {
     }
 }
 
-/// A voter has something to tell.
+/// Handles a voter's response.
 pub(super) fn reply(broker: &mut Broker, now: Millis, node: NodeId, bytes: &[u8], out: &mut Vec<Effect<'_>>) {
     if !broker.ask_answered(node) {
-        return broker.distrust(now, node, Lane::Observe, "nothing was asked", out);
+        return broker.distrust(now, node, Lane::Observe, "no request is in flight", out);
     }
     let mut reader = Reader::new(bytes);
     let read = decode_response(&mut reader, ObserveQuorumResponse::KEY, true)

@@ -1,7 +1,7 @@
-//! OffsetCommit (8), v2–v10. Keeps how far a group has come.
+//! OffsetCommit (8), v2–v10. Stores a group's committed offsets.
 //!
-//! Since 6 with the leader epoch (KIP-320), since 7 from static members (KIP-345), since 9 from members of the consumer protocol
-//! (KIP-848), since 10 by topic id (KIP-516).
+//! v6 adds the leader epoch (KIP-320), v7 static members (KIP-345), v9 consumer protocol members (KIP-848), and v10
+//! topic ids (KIP-516).
 
 use super::{Api, Context, code_of};
 use crate::broker::{Broker, GroupResult};
@@ -13,7 +13,6 @@ use crate::message;
 use crate::types::Uuid;
 use crate::wire::Str;
 
-/// OffsetCommit's place in the table.
 pub enum OffsetCommit {}
 
 impl Api for OffsetCommit {
@@ -133,7 +132,7 @@ pub(super) fn handle(
     broker.group(&request.group_id, Command::Commit(commit), Box::new(then), out);
 }
 
-/// Stands for a code that the coordinator is to give: Kafka has no such number.
+/// Placeholder for an error code that the coordinator will supply. Kafka does not use this value.
 const PENDING: i16 = i16::MIN;
 
 fn is_there(partition: i32, partitions: usize) -> bool {

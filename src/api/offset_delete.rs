@@ -1,4 +1,4 @@
-//! OffsetDelete (47), v0. Forgets a group's offsets of partitions that it does not read (KIP-496).
+//! OffsetDelete (47), v0. Deletes a group's offsets for topics it is not subscribed to (KIP-496).
 
 use super::{Api, Context, code_of};
 use crate::broker::{Broker, GroupResult, ReplyTo};
@@ -8,7 +8,6 @@ use crate::group::{Command, Reply};
 use crate::message;
 use crate::wire::Str;
 
-/// OffsetDelete's place in the table.
 pub enum OffsetDelete {}
 
 impl Api for OffsetDelete {
@@ -91,7 +90,7 @@ pub(super) fn handle(
     broker.group(&request.group_id, Command::DeleteOffsets(wanted), Box::new(then), out);
 }
 
-/// Stands for a code that the coordinator is to give: Kafka has no such number.
+/// Placeholder for an error code that the coordinator will supply. Kafka does not use this value.
 const PENDING: i16 = i16::MIN;
 
 fn refuse(broker: &Broker, to: ReplyTo, code: ErrorCode, out: &mut Vec<Effect<'_>>) {

@@ -1,8 +1,7 @@
-//! OffsetFetch (9), v1–v10. Tells how far groups have come.
+//! OffsetFetch (9), v1–v10. Returns the committed offsets of groups.
 //!
-//! Null topics ask for all of them, since 2. Since 5 with the leader epoch (KIP-320), since 7 a pending commit can be refused
-//! (KIP-447), since 8 several groups in one request (KIP-709), since 9 from members of the consumer protocol (KIP-848), since
-//! 10 by topic id (KIP-516).
+//! From v2 a null topic list means all topics. v5 adds the leader epoch (KIP-320), v7 `require_stable` (KIP-447), v8
+//! multiple groups (KIP-709), v9 consumer protocol members (KIP-848), and v10 topic ids (KIP-516).
 
 use super::{Api, Context, code_of};
 use crate::broker::{Broker, GroupResult};
@@ -14,7 +13,6 @@ use crate::message;
 use crate::types::Uuid;
 use crate::wire::Str;
 
-/// OffsetFetch's place in the table.
 pub enum OffsetFetch {}
 
 impl Api for OffsetFetch {
@@ -153,7 +151,8 @@ fn one(
         Ok(Reply::Offsets(topics)) => topics,
         other => {
             let code = match code_of(&other) {
-                // Java's consumers of before 3.9 end at this one, and look for the coordinator after that one.
+                // Java consumers before 3.9 treat this error as fatal, but rediscover the coordinator after the
+                // substitute.
                 ErrorCode::CoordinatorNotAvailable => ErrorCode::NotCoordinator,
                 code => code,
             };
@@ -161,7 +160,7 @@ fn one(
             if version >= 2 {
                 answer.topics.clear();
             }
-            // Version 1 has no place for the code but at each partition.
+            // v1 has only per-partition error codes.
             for partition in answer.topics.iter_mut().flat_map(|topic| &mut topic.partitions) {
                 *partition = nothing(partition.partition_index, code);
             }
@@ -176,7 +175,7 @@ fn one(
     for (name, partitions) in topics {
         let topic_id = broker.image.topic(&name).map(|topic| topic.id).unwrap_or_default();
         if version >= 10 && topic_id.is_zero() {
-            continue; // deleted meanwhile: it has no id to be named by
+            continue; // deleted meanwhile, so it has no id
         }
         let partitions = partitions.into_iter().map(|(partition, committed)| match committed {
             Some(at) => OffsetFetchResponsePartitions {
@@ -194,7 +193,7 @@ fn one(
     answer
 }
 
-/// No offset.
+/// A partition entry without a committed offset.
 fn nothing(partition_index: i32, code: ErrorCode) -> OffsetFetchResponsePartitions<'static> {
     OffsetFetchResponsePartitions {
         partition_index,
@@ -204,7 +203,7 @@ fn nothing(partition_index: i32, code: ErrorCode) -> OffsetFetchResponsePartitio
     }
 }
 
-/// The one group of a request up to version 7, as later versions say it.
+/// Converts the single group of a request up to v7 to the batched form.
 fn old_group<'a>(group_id: Str<'a>, topics: Option<Vec<OffsetFetchRequestTopic<'a>>>) -> OffsetFetchRequestGroup<'a> {
     let topic = |topic: OffsetFetchRequestTopic<'a>| OffsetFetchRequestTopics {
         name: topic.name,

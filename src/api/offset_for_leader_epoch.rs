@@ -1,6 +1,6 @@
-//! OffsetForLeaderEpoch (23), v2–v4. Says where a leader epoch ended.
+//! OffsetForLeaderEpoch (23), v2–v4. Returns the end offset of a leader epoch.
 //!
-//! Clients and followers notice truncation by it (KIP-101, KIP-320). Since 3 a follower names itself.
+//! Clients and followers use it to detect truncation (KIP-101, KIP-320). v3 adds the replica id.
 
 use super::{Api, Context};
 use crate::broker::Broker;
@@ -8,7 +8,6 @@ use crate::event::Effect;
 use crate::message;
 use crate::wire::Str;
 
-/// OffsetForLeaderEpoch's place in the table.
 pub enum OffsetForLeaderEpoch {}
 
 impl Api for OffsetForLeaderEpoch {
@@ -73,14 +72,14 @@ fn one(broker: &Broker, topic: &str, wanted: &OffsetForLeaderPartition) -> Epoch
     let log = broker.log_of_name(topic, wanted.partition);
     match log.and_then(|log| broker.leader_at(log, wanted.current_leader_epoch)) {
         Err(code) => EpochEndOffset { error_code: code.code(), ..answer },
-        // The leader's own epoch ends where the log does, even before it has written anything.
+        // The current epoch ends at the log end offset, even if it has no records yet.
         Ok(leader) if wanted.leader_epoch == leader.epoch => {
             EpochEndOffset { leader_epoch: leader.epoch, end_offset: leader.end(), ..answer }
         }
         Ok(leader) if (0..leader.epoch).contains(&wanted.leader_epoch) => {
             let (leader_epoch, end_offset) =
                 leader.epochs().end_of(wanted.leader_epoch, leader.end()).unwrap_or_else(|| {
-                    // Its records are gone from the log: it ended where what is left begins.
+                    // The epoch's records have been deleted, so it ends where the earliest remaining epoch starts.
                     let first = leader.epochs().entries().first().map_or(leader.end(), |(_, first)| *first);
                     (wanted.leader_epoch, first)
                 });

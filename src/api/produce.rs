@@ -1,7 +1,7 @@
 //! Produce (0), v3–v13. Appends record batches to partitions.
 //!
-//! Versions 0 to 2 are advertised and refused: librdkafka takes a minimum above 0 for a broker without compression
-//! (KAFKA-18659). Topics go by id from 13 on (KIP-516); 10 tells clients of a new leader (KIP-951).
+//! v0 to v2 are advertised but rejected, because librdkafka disables compression if the minimum is above 0
+//! (KAFKA-18659). v10 adds leader hints (KIP-951), and v13 topic ids (KIP-516).
 
 mod inspect;
 
@@ -21,7 +21,6 @@ use crate::types::{LogId, Millis, Offset, TopicId, Uuid};
 use crate::wire::{Bytes, Records, Str};
 use inspect::Findings;
 
-/// Produce's place in the table.
 pub enum Produce {}
 
 impl Api for Produce {
@@ -90,17 +89,17 @@ message! {
     }
 }
 
-/// The one client that may write to internal topics, by the name that it gives itself (Kafka's rule).
+/// The only client id that may write to internal topics, as in Kafka.
 const ADMIN_CLIENT: &str = "__admin_client";
 
-/// A partition's share of the request, once its batch has been looked at.
+/// The result for one partition, once its batch has been processed.
 struct Outcome {
     response: PartitionProduceResponse<'static>,
-    /// Where it waits, and until which offset.
+    /// The log and offset that the response waits for.
     wait: Option<(LogId, Offset)>,
 }
 
-/// A batch whose answer waits.
+/// A batch whose acknowledgment is pending.
 #[derive(Clone, Copy)]
 struct Wait {
     log: LogId,
@@ -111,11 +110,11 @@ struct Wait {
     batch: Option<Sequenced>,
 }
 
-/// Why a batch is refused.
+/// The reason that a batch is rejected.
 struct Refused {
     code: ErrorCode,
     message: Option<String>,
-    /// The records at fault, where it is not the whole batch (KIP-467).
+    /// Indexes of the offending records, if the error is not about the whole batch (KIP-467).
     records: Vec<i32>,
 }
 
@@ -137,12 +136,12 @@ impl From<RecordError> for Refused {
     }
 }
 
-/// Who sent a request.
+/// The origin of a request.
 #[derive(Clone, Copy)]
 struct Sender {
     to: ReplyTo,
     listener: usize,
-    /// It may write to internal topics.
+    /// The client may write to internal topics.
     is_admin: bool,
 }
 
@@ -168,7 +167,7 @@ fn topic_of(broker: &Broker, version: i16, topic: &TopicProduceData<'_>) -> Resu
     }
 }
 
-/// Appends the batches that are fit, and answers or parks the request.
+/// Appends the valid batches, then responds or delays the request.
 fn carry_out<'a>(
     broker: &mut Broker,
     sender: Sender,
@@ -243,12 +242,12 @@ fn carry_out<'a>(
     }
 }
 
-/// A batch that is refused for now leaves a gap, which is not held against the one behind it: that one is to come again, too.
+/// Tracks the sequence gap left by a retriable error, and makes the next batch's sequence error retriable too.
 fn mind_gaps(broker: &mut Broker, batch: Option<Sequenced>, mut refused: Refused) -> Refused {
     let Some(batch) = batch else { return refused };
     if refused.code == ErrorCode::OutOfOrderSequenceNumber && broker.gaps.excuse(batch) {
-        // Every client takes this code for "nothing was written, try again".
-        refused = Refused::new(ErrorCode::NotEnoughReplicas, "the batch before this one was refused; send both again");
+        // Every client treats this error as "nothing was written, retry".
+        refused = Refused::new(ErrorCode::NotEnoughReplicas, "the previous batch was rejected; retry both");
     }
     if refused.code.is_retriable() {
         broker.gaps.open(batch);
@@ -256,7 +255,7 @@ fn mind_gaps(broker: &mut Broker, batch: Option<Sequenced>, mut refused: Refused
     refused
 }
 
-/// acks=0: not a byte is answered. The only way to tell the client of an error is to close.
+/// acks=0 has no response. The only way to signal an error is to close the connection.
 fn answer_nobody(to: ReplyTo, response: &ProduceResponse<'_>, out: &mut Vec<Effect<'_>>) {
     let parts = response.responses.iter().flat_map(|topic| topic.partition_responses.iter());
     match parts.map(|part| part.error_code).find(|code| *code != 0) {
@@ -282,7 +281,7 @@ fn park(
         for (part, Wait { log, place: (t, p), batch, .. }) in parts.into_iter().zip(places) {
             let code = match part {
                 Part::Done => continue,
-                // It is in the log, and may yet be committed, once enough replicas are in sync again.
+                // The batch is in the log and may still be committed once the ISR recovers.
                 Part::Open if acks == -1 && is_under_min_isr(broker, log) => ErrorCode::NotEnoughReplicasAfterAppend,
                 Part::Open => ErrorCode::RequestTimedOut,
                 Part::Failed(code) => code,
@@ -314,7 +313,7 @@ fn park(
     }
 }
 
-/// Tells who leads what is not led here any more, and where that is (KIP-951).
+/// Adds the current leader and its endpoint for partitions that this node no longer leads (KIP-951).
 fn point_to_leaders(broker: &Broker, listener: usize, response: &mut ProduceResponse<'_>) {
     let mut elsewhere = broker.elsewhere(listener);
     for topic in &mut response.responses {
@@ -340,7 +339,7 @@ fn is_under_min_isr(broker: &Broker, log: LogId) -> bool {
     leader.is_some_and(|leader| leader.is_under_min_isr())
 }
 
-/// Checks one partition's batch, gives it its offsets and asks for the append.
+/// Validates one partition's batch, assigns its offsets and requests the append.
 fn append<'a>(
     broker: &mut Broker,
     now: Millis,
@@ -370,10 +369,10 @@ fn append<'a>(
     };
     let header = batch::check_produced(&bytes)?;
     if header.is_transactional() {
-        return Err(Refused::new(ErrorCode::InvalidTxnState, "transactions are not served by this version of kq"));
+        return Err(Refused::new(ErrorCode::InvalidTxnState, "transactions are not supported by this version of kq"));
     }
     if bytes.len() > settings.max_message_bytes as usize {
-        // Its producer may split it, and send the parts behind what is on its way already.
+        // The producer may split the batch and send the parts after batches that are already in flight.
         if header.count > 1 {
             hosted.leader_mut()?.refused_for_now(now, &bytes);
         }
@@ -382,11 +381,11 @@ fn append<'a>(
     let demands = inspect::demands(&settings, &header, (earliest, latest));
     if finding.is_none() && demands.need_codec(&header) {
         hosted.leader_mut()?.refused_for_now(now, &bytes);
-        return Err(Refused::new(ErrorCode::RequestTimedOut, "too many batches wait to be unpacked; send it again"));
+        return Err(Refused::new(ErrorCode::RequestTimedOut, "too many batches are waiting for decompression; retry the request"));
     }
     let finding = finding.unwrap_or_else(|| demands.meet(&bytes, &mut 0));
     let (bytes, header) = prepare(latest, &settings, bytes, header, finding)?;
-    // An id that somebody made up is as good as another: Kafka takes any sequence from whom it does not know.
+    // Ids that were never allocated skip the check: Kafka accepts any sequence from an unknown producer.
     if header.producer_id < issued
         && let Some(code) = hosted.comes_too_early(now, &header)
     {
@@ -397,7 +396,7 @@ fn append<'a>(
     let mut error_code = ErrorCode::None;
     let (base, end, time) = match leader.accept(now, &header)? {
         Accepted::Duplicate { base, end, timestamp } => (base, end, if append_time == -1 { -1 } else { timestamp }),
-        // Clients take this for a success without an offset.
+        // Clients treat this error as a success without an offset.
         Accepted::Past { end } => {
             error_code = ErrorCode::DuplicateSequenceNumber;
             (-1, end, -1)
@@ -427,7 +426,7 @@ fn too_large(bytes: usize, settings: &TopicSettings) -> Refused {
     Refused::new(ErrorCode::MessageTooLarge, text)
 }
 
-/// Applies the result of validation, and stamps the append time `now` if the topic wants it.
+/// Applies the validation result, and stamps `now` on the batch if the topic uses LogAppendTime.
 fn prepare<'a>(
     now: Millis,
     settings: &TopicSettings,
@@ -438,14 +437,14 @@ fn prepare<'a>(
     match finding {
         Ok(None) => {}
         Ok(Some(other)) => (header, bytes) = (BatchHeader::peek(&other)?, other.into()),
-        // The checksum was right, so a retry would bring the same bytes: clients retry CORRUPT_MESSAGE.
+        // Clients retry CORRUPT_MESSAGE, but the checksum was valid, so a retry would send the same bytes.
         Err(Unfit::Unreadable(error)) if error.code() == ErrorCode::CorruptMessage => {
             return Err(Refused::new(ErrorCode::InvalidRecord, error.to_string()));
         }
         Err(Unfit::Unreadable(error)) => return Err(error.into()),
         Err(Unfit::TooLarge(bytes)) => return Err(too_large(bytes, settings)),
         Err(Unfit::Keyless(records)) => {
-            let refused = Refused::new(ErrorCode::InvalidRecord, "a compacted topic takes no record without a key");
+            let refused = Refused::new(ErrorCode::InvalidRecord, "a compacted topic cannot accept records without a key");
             return Err(Refused { records, ..refused });
         }
         Err(Unfit::Timestamps(records)) => {
@@ -460,7 +459,7 @@ fn prepare<'a>(
     Ok((bytes, header))
 }
 
-/// What is wrong with each record that a refusal lists.
+/// The message for each record listed in a rejection.
 fn record_error(code: ErrorCode) -> &'static str {
     match code {
         ErrorCode::InvalidTimestamp => "The timestamp is outside message.timestamp.before.max.ms or after.max.ms.",

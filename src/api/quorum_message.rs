@@ -1,5 +1,5 @@
-//! QuorumMessage (16000, kq's own), v0. What the nodes of the metadata quorum tell each other (Raft). One way: it has no
-//! reply, and comes through a controller listener only.
+//! QuorumMessage (16000, kq only), v0. Carries a Raft message between nodes of the metadata quorum. It has no response
+//! and is served on controller listeners only.
 
 use super::peer::frame;
 use crate::broker::{Broker, ReplyTo};
@@ -16,10 +16,10 @@ message! {
     }
 }
 
-/// Reads a request frame and hands its message to the quorum. A sender of nonsense loses its connection.
+/// Decodes a request and passes its message to the quorum. An invalid message closes the connection.
 ///
 /// # Errors
-/// What cannot be read.
+/// The frame cannot be decoded.
 pub(super) fn take(
     broker: &mut Broker,
     now: Millis,
@@ -33,12 +33,12 @@ pub(super) fn take(
     let ReplyTo { conn, slot, .. } = to;
     match broker.quorum_told(now, &request.message, out) {
         Ok(()) => out.push(Effect::Reply { conn, slot, chunks: Vec::new(), throttle_ms: 0 }),
-        Err(e) => out.push(Effect::Close { conn, reason: format!("bad message of the quorum: {e}") }),
+        Err(e) => out.push(Effect::Close { conn, reason: format!("invalid quorum message: {e}") }),
     }
     Ok(())
 }
 
-/// Sends what the quorum has to say: to be called after every step.
+/// Sends the quorum's outgoing messages. Called after every step.
 pub fn pump(broker: &mut Broker, out: &mut Vec<Effect<'_>>) {
     for (node, message) in broker.take_quorum_messages() {
         let request = QuorumMessageRequest { message: message.into() };

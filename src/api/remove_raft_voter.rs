@@ -1,4 +1,4 @@
-//! RemoveRaftVoter (81), v0. A voter of the metadata quorum votes no more, and listens (KIP-853).
+//! RemoveRaftVoter (81), v0. Demotes a voter of the metadata quorum to an observer (KIP-853).
 
 use super::add_raft_voter::{other_cluster, result_of, said};
 use super::{Api, At, Context};
@@ -9,10 +9,9 @@ use crate::meta::Reply;
 use crate::types::Uuid;
 use crate::wire::Str;
 
-/// Time for the change, in milliseconds: the request does not say.
+/// Timeout for the change, in milliseconds. The request has no timeout field.
 const CHANGE_MS: i64 = 30_000;
 
-/// RemoveRaftVoter's place in the table.
 pub enum RemoveRaftVoter {}
 
 impl Api for RemoveRaftVoter {
@@ -50,7 +49,7 @@ pub(super) fn handle(
 ) {
     let to = cx.to;
     let then = move |broker: &mut Broker, reply: Option<Reply>, out: &mut Vec<Effect<'_>>| {
-        let late = "Most voters did not agree to it in time: it may be done all the same".to_owned();
+        let late = "A majority of voters did not confirm the change in time; it may still take effect".to_owned();
         let (error_code, error_message) = said(result_of(reply, late));
         broker.reply(to, &RemoveRaftVoterResponse { error_code, error_message, ..Default::default() }, out);
     };

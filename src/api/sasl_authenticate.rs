@@ -7,7 +7,6 @@ use crate::event::Effect;
 use crate::message;
 use crate::wire::{Bytes, Str};
 
-/// The SaslAuthenticate API.
 pub enum SaslAuthenticate {}
 
 impl Api for SaslAuthenticate {

@@ -8,7 +8,6 @@ use crate::event::Effect;
 use crate::message;
 use crate::wire::Str;
 
-/// The SaslHandshake API.
 pub enum SaslHandshake {}
 
 impl Api for SaslHandshake {

@@ -1,6 +1,6 @@
-//! SyncGroup (14), v0–v5. Brings the leader's assignment to the coordinator, and to each member its part.
+//! SyncGroup (14), v0–v5. Receives the group leader's assignment and returns each member's share.
 //!
-//! Since 3 a member can be static (KIP-345), since 5 protocol type and name are checked (KIP-559).
+//! v3 adds static membership (KIP-345), and v5 validates the protocol type and name (KIP-559).
 
 use super::{Api, Context, code_of};
 use crate::broker::{Broker, GroupResult, ReplyTo};
@@ -11,7 +11,6 @@ use crate::group::{Command, Reply};
 use crate::message;
 use crate::wire::{Bytes, Str};
 
-/// SyncGroup's place in the table.
 pub enum SyncGroup {}
 
 impl Api for SyncGroup {
@@ -71,7 +70,7 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: SyncGroupReq
             Ok(Reply::Sync(synced)) => synced,
             other => {
                 let code = match code_of(&other) {
-                    // Java's consumer knows no such answer to a sync: it joins again, as Kafka has it.
+                    // The Java consumer does not expect this error from SyncGroup, so make it rejoin, as Kafka does.
                     ErrorCode::CoordinatorLoadInProgress => ErrorCode::RebalanceInProgress,
                     code => code,
                 };

@@ -1,5 +1,5 @@
-//! TransferQuorumLeader (16002, kq's own), v0. Another voter is to lead the metadata quorum, and so be the controller:
-//! before its machine is the last one to be restarted, for instance. Kafka has no request for that.
+//! TransferQuorumLeader (16002, kq only), v0. Makes another voter the quorum leader and active controller, for example
+//! during a rolling restart. Kafka has no equivalent.
 
 use super::add_raft_voter::{result_of, said};
 use super::{Api, At, Context};
@@ -9,10 +9,9 @@ use crate::message;
 use crate::meta::Reply;
 use crate::wire::Str;
 
-/// Time for the change, in milliseconds.
+/// Timeout for the transfer, in milliseconds.
 const CHANGE_MS: i64 = 30_000;
 
-/// TransferQuorumLeader's place in the table.
 pub enum TransferQuorumLeader {}
 
 impl Api for TransferQuorumLeader {
@@ -47,7 +46,7 @@ pub(super) fn handle(
 ) {
     let to = cx.to;
     let then = move |broker: &mut Broker, reply: Option<Reply>, out: &mut Vec<Effect<'_>>| {
-        let late = format!("Node {} did not take the leadership over in time", request.voter_id);
+        let late = format!("Node {} did not become the quorum leader in time", request.voter_id);
         let (error_code, error_message) = said(result_of(reply, late));
         broker.reply(to, &TransferQuorumLeaderResponse { error_code, error_message }, out);
     };

@@ -1,4 +1,4 @@
-//! UnregisterBroker (64), v0. A broker will not come back: the cluster forgets it (KIP-500).
+//! UnregisterBroker (64), v0. Removes the registration of a decommissioned broker (KIP-500).
 
 use super::{Api, At, Context};
 use crate::broker::Broker;
@@ -7,7 +7,6 @@ use crate::message;
 use crate::meta::{Command, Refusal, Reply};
 use crate::wire::Str;
 
-/// UnregisterBroker's place in the table.
 pub enum UnregisterBroker {}
 
 impl Api for UnregisterBroker {

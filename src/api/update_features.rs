@@ -1,6 +1,6 @@
-//! UpdateFeatures (57), v0–v2. Raises and lowers the levels of what a whole cluster can do (KIP-584).
+//! UpdateFeatures (57), v0–v2. Upgrades or downgrades cluster-wide feature levels (KIP-584).
 //!
-//! Since 1 a change can be tried without making it; since 2 there is one answer for all of them.
+//! v1 adds `validate_only`. From v2 there is a single result for all features.
 
 use super::{Api, At, Context};
 use crate::broker::{Broker, ReplyTo};
@@ -10,7 +10,6 @@ use crate::message;
 use crate::meta::{Command, DryRun, FeatureUpdate, LevelChange, Refusal, Reply};
 use crate::wire::Str;
 
-/// UpdateFeatures's place in the table.
 pub enum UpdateFeatures {}
 
 impl Api for UpdateFeatures {

@@ -1,5 +1,4 @@
-//! Fetches of followers, which always are part of a session: what is asked, and what is answered. `broker::feeds` keeps
-//! what is between the two.
+//! Handles follower fetches, which always use a session. `broker::feeds` holds the session state.
 
 use super::{EpochEndOffset, FetchRequest, FetchResponse, FetchableTopicResponse, PartitionData};
 use crate::api::Context;
@@ -11,7 +10,8 @@ use crate::replica::Leader;
 use crate::types::{LogId, NodeId, Offset};
 use crate::wire::Records;
 
-/// Whether this says something for which a follower has to say anew where it stands. A high watermark alone does not.
+/// Whether this response completes a pending fetch, so that the follower must send its position again. A high watermark
+/// update alone does not.
 pub fn ends_ask(data: &PartitionData<'_>) -> bool {
     let has_records = match &data.records {
         Some(Records::Range(range)) => range.len > 0,
@@ -55,7 +55,7 @@ pub(super) fn handle(
     }
 }
 
-/// A request in its turn.
+/// Serves a request that has been admitted.
 fn serve(broker: &mut Broker, wanted: FeedRequest, out: &mut Vec<Effect<'_>>) {
     let (id, number) = wanted.session;
     let session = match number {
@@ -78,13 +78,13 @@ fn serve(broker: &mut Broker, wanted: FeedRequest, out: &mut Vec<Effect<'_>>) {
                 let (log, holds) = (leader.log, agrees(leader, &ask));
                 broker.feeds.say(run.wanted.node, log, ask);
                 if holds {
-                    // Who is refused here is an earlier life of that node: what it is sent does no harm.
+                    // Only a previous incarnation of the node is rejected here, and sending it data is harmless.
                     let has = (ask.start, ask.offset);
                     let _ = broker.fetched_by(log, run.wanted.node, run.wanted.broker_epoch, has, out);
                 }
             }
             Err(code) => {
-                // What it asked for before, in another epoch perhaps, it does not wait for any more.
+                // The follower no longer waits for its earlier fetch, which may be from another epoch.
                 if let Ok(log) = broker.log_of(ask.topic, ask.partition) {
                     broker.feeds.answered(run.wanted.node, log);
                 }
@@ -95,27 +95,26 @@ fn serve(broker: &mut Broker, wanted: FeedRequest, out: &mut Vec<Effect<'_>>) {
     look(broker, run, out);
 }
 
-/// A request that is being answered.
+/// The state of a follower fetch that is being served.
 struct Run {
     wanted: FeedRequest,
     session: i32,
     parts: Vec<Part>,
-    /// Asks that were answered as they came.
+    /// Partitions that were rejected on arrival.
     refused: Vec<(Ask, ErrorCode)>,
 }
 
-/// What can be said of a partition.
+/// The result for one partition.
 struct Part {
     log: LogId,
-    /// The log's generation.
     generation: u32,
     open: Opened,
     data: PartitionData<'static>,
-    /// There is more than what is in `data`.
+    /// More records may be available than `data` holds.
     more: bool,
 }
 
-/// Where the follower's ask is with the leader: both are in the same leader epoch, or nothing happens.
+/// The local leader for a follower's fetch. Both must be in the same leader epoch.
 fn leader_for<'b>(broker: &'b Broker, node: NodeId, ask: &Ask) -> Result<&'b Leader, ErrorCode> {
     broker.image.topic_by_id(ask.topic).ok_or(ErrorCode::UnknownTopicId)?;
     let leader = broker.leader_at(broker.log_of(ask.topic, ask.partition)?, ask.epoch)?;
@@ -126,11 +125,11 @@ fn leader_for<'b>(broker: &'b Broker, node: NodeId, ask: &Ask) -> Result<&'b Lea
     }
 }
 
-/// Looks at every ask that may have news; reads what is there, or waits.
+/// Checks every pending fetch that may have changed, then reads the available records or delays the request.
 fn look(broker: &mut Broker, mut run: Run, out: &mut Vec<Effect<'_>>) {
     let node = run.wanted.node;
     if broker.feeds.session(node) != Some(run.session) {
-        return; // its connection is gone, or it began anew on another one
+        return; // the connection closed, or the follower started a new session
     }
     let mut reads: Vec<Read> = Vec::new();
     let mut places: Vec<usize> = Vec::new();
@@ -139,7 +138,7 @@ fn look(broker: &mut Broker, mut run: Run, out: &mut Vec<Effect<'_>>) {
         let (may_at, at_once) = broker.may_send(log, node);
         let more = read.is_some();
         if may_at > broker.now && more {
-            // Held to a rate: the follower asks again when there is more for it.
+            // Throttled: respond when the quota allows more, so that the follower fetches again.
             run.wanted.deadline = run.wanted.deadline.min(may_at);
         } else if let Some(read) = read {
             reads.push(Read {
@@ -174,11 +173,11 @@ fn fill(broker: &Broker, run: &mut Run, places: &[usize], found: Located) {
     for (place, found) in places.iter().zip(found) {
         let part = &mut run.parts[*place];
         match found {
-            // What was found in a log that was cut, opened anew or deleted since must not be read there.
+            // File ranges must not be read from a log that has since been truncated, reopened or deleted.
             _ if broker.hosted(part.log).is_none_or(|hosted| hosted.generation != part.generation) => {
                 part.data.error_code = ErrorCode::NotLeaderOrFollower.code();
             }
-            // The first batch comes whole; after it, what does not fit waits for its turn.
+            // The first batch is always returned. Later ranges that do not fit wait for the next fetch.
             Ok(Some(range)) if total == 0 || total + u64::from(range.len) <= max => {
                 total += u64::from(range.len);
                 part.data.records = Some(Records::Range(range));
@@ -203,7 +202,7 @@ fn check(broker: &Broker, node: NodeId, ask: &Ask) -> (PartitionData<'static>, O
     }
     let upto = leader.appended();
     if ask.offset < leader.start() || ask.offset > upto {
-        // A follower learns where it has to begin.
+        // The log start offset tells the follower where to restart.
         data = PartitionData { log_start_offset: leader.start(), ..refusal(ask, ErrorCode::OffsetOutOfRange) };
         return (data, None);
     }
@@ -229,7 +228,7 @@ fn refusal(ask: &Ask, code: ErrorCode) -> PartitionData<'static> {
     }
 }
 
-/// Answers when there is enough, an error, or no time left; waits otherwise.
+/// Responds if there is enough data, an error or a timeout. Otherwise delays the request.
 fn settle(broker: &mut Broker, run: Run, out: &mut Vec<Effect<'_>>) {
     let node = run.wanted.node;
     if broker.feeds.session(node) != Some(run.session) {
@@ -243,7 +242,7 @@ fn settle(broker: &mut Broker, run: Run, out: &mut Vec<Effect<'_>>) {
         wait(broker, run);
     }
     if let Some(next) = broker.feed_next(node) {
-        // It has come while this one was being answered.
+        // This request was queued while the previous one was being served.
         if let Some(next) = broker.feed(next, out) {
             serve(broker, next, out);
         }

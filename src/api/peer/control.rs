@@ -1,4 +1,4 @@
-//! The control lane: what a broker asks the active controller, and clients' requests that are passed on to it.
+//! The wire format of the control channel: broker requests to the active controller, and forwarded client requests.
 
 use super::{request, response};
 use crate::api::allocate_producer_ids::{AllocateProducerIds, AllocateProducerIdsRequest};
@@ -18,16 +18,15 @@ use crate::types::{Millis, NodeId, Partition, TopicId};
 use crate::wire::Chunk;
 use std::collections::BTreeMap;
 
-/// How long the controller may take to make topics, in milliseconds: it answers when their records are committed.
+/// The timeout sent in CreateTopics, in milliseconds. The controller responds once the records are committed.
 const CREATE_TOPICS_MS: i32 = 30_000;
-/// Kafka's number of the security protocol of every listener.
+/// Kafka's code for the security protocol that every listener uses.
 const PLAINTEXT: i16 = 0;
 
-/// What a reply to a command says.
+/// The decoded response to a command.
 enum Said {
-    /// This.
     Reply(Reply),
-    /// That node is not the controller, or not any more.
+    /// The node is not the active controller.
     NotController,
 }
 
@@ -38,7 +37,7 @@ pub(super) fn pump(broker: &mut Broker, now: Millis, out: &mut Vec<Effect<'_>>) 
 }
 
 fn next(broker: &mut Broker, now: Millis) -> Option<(NodeId, Vec<u8>)> {
-    // Taken out for a moment, not copied: this comes after every step.
+    // Moved out temporarily to avoid a clone, since this runs after every step.
     let cluster_id = std::mem::take(&mut broker.cluster_id);
     let next = broker.next_errand(now).map(|(node, errand)| {
         let frame = match &errand.wanted {
@@ -55,15 +54,15 @@ pub(super) fn reply(broker: &mut Broker, now: Millis, node: NodeId, bytes: &[u8]
     let errand = match broker.errand_answered(now, node) {
         Answered::Errand(errand) => errand,
         Answered::Late => return,
-        Answered::Nobody => return broker.distrust(now, node, Lane::Control, "nothing was asked", out),
+        Answered::Nobody => return broker.distrust(now, node, Lane::Control, "no request is in flight", out),
     };
-    // The number alone: that node is not the controller.
+    // A response with only a correlation id means that the node is not the controller.
     if bytes.len() == size_of::<i32>() {
         return broker.errand_again(now, errand);
     }
     let said = match &errand.wanted {
         Wanted::Relay(frame) => {
-            // The client's own number: bytes 4 to 8 of its request, the first four of the reply.
+            // The client's correlation id: bytes 4 to 8 of the request, and the first four of the response.
             if bytes.first_chunk::<4>().map(<[u8; 4]>::as_slice) == frame.bytes.get(4..8) {
                 let (conn, slot) = (frame.conn, frame.slot);
                 if broker.relay_done(&errand) {
@@ -72,7 +71,7 @@ pub(super) fn reply(broker: &mut Broker, now: Millis, node: NodeId, bytes: &[u8]
                 }
                 return;
             }
-            Err("it answers another client's request".to_owned())
+            Err("the correlation id does not match the forwarded request".to_owned())
         }
         Wanted::Command(command) => decode(command, errand.correlation_id, bytes),
     };
@@ -110,7 +109,7 @@ fn encode(command: &Command, cluster_id: &str, number: i32) -> Vec<u8> {
             };
             request::<CreateTopics>(number, &body)
         }
-        other => unreachable!("no broker asks the controller for {other:?} by itself"),
+        other => unreachable!("brokers never send {other:?} to the controller"),
     }
 }
 
@@ -223,21 +222,21 @@ fn decode(command: &Command, number: i32, bytes: &[u8]) -> Result<Said, String> 
         Command::AllocateProducerIds { .. } => {
             let said = response::<AllocateProducerIds>(number, bytes)?;
             if said.error_code == 0 && i64::from(said.producer_id_len) < PRODUCER_ID_BLOCK {
-                return Err(format!("a block of {} producer ids", said.producer_id_len));
+                return Err(format!("the producer id block has only {} ids", said.producer_id_len));
             }
             Ok(unless(said.error_code, "AllocateProducerIds", || Reply::ProducerIds(said.producer_id_start)))
         }
         Command::CreateTopics { .. } => created(response::<CreateTopics>(number, bytes)?),
-        other => unreachable!("no broker asks the controller for {other:?} by itself"),
+        other => unreachable!("brokers never send {other:?} to the controller"),
     }
 }
 
-/// What `done` makes, unless there is an error.
+/// The reply built by `done`, unless `error_code` is an error.
 fn unless(error_code: i16, what: &str, done: impl FnOnce() -> Reply) -> Said {
     match ErrorCode::from_code(error_code) {
         ErrorCode::None => Said::Reply(done()),
         ErrorCode::NotController => Said::NotController,
-        code => Said::Reply(Reply::Refused(Refusal::new(code, format!("{what} was answered with {code}")))),
+        code => Said::Reply(Reply::Refused(Refusal::new(code, format!("{what} failed with {code}")))),
     }
 }
 

@@ -1,4 +1,5 @@
-//! The fetch lane: followers' fetches, all in sessions, and what leaders answer.
+//! The wire format of the fetch channel: encodes follower fetches, which always use sessions, and decodes the
+//! responses.
 
 use super::{request, response};
 use crate::api::fetch::{Fetch, FetchPartition, FetchRequest, FetchTopic, PartitionData, ReplicaState, ends_ask};
@@ -22,7 +23,7 @@ fn next(broker: &mut Broker, now: Millis) -> Option<(NodeId, Vec<u8>)> {
     let settings = &settings.cluster.replica;
     let replica_state = ReplicaState { replica_id: broker.node, replica_epoch: broker.broker_epoch() };
     let (node, sent, parts) = broker.next_fetch(now)?;
-    // The first answer brings the session: it must not wait for news.
+    // The first response carries the session id, so it must not wait for data.
     let begins = sent.session.0 == 0;
     let body = FetchRequest {
         replica_state,
@@ -37,7 +38,7 @@ fn next(broker: &mut Broker, now: Millis) -> Option<(NodeId, Vec<u8>)> {
     Some((node, request::<Fetch>(sent.correlation_id, &body)))
 }
 
-/// The parts in their order, those of one topic together where they follow one another.
+/// Groups consecutive partitions of the same topic, preserving their order.
 fn by_topic(parts: &[FetchPart]) -> Vec<FetchTopic<'static>> {
     let mut topics: Vec<FetchTopic<'static>> = Vec::new();
     for part in parts {
@@ -62,7 +63,7 @@ fn by_topic(parts: &[FetchPart]) -> Vec<FetchTopic<'static>> {
 
 pub(super) fn reply<'a>(broker: &mut Broker, now: Millis, node: NodeId, bytes: &'a [u8], out: &mut Vec<Effect<'a>>) {
     let Some(sent) = broker.fetch_answered(now, node) else {
-        return broker.distrust(now, node, Lane::Fetch, "nothing was asked", out);
+        return broker.distrust(now, node, Lane::Fetch, "no request is in flight", out);
     };
     if let Err(why) = take(broker, now, node, &sent, bytes, out) {
         broker.distrust(now, node, Lane::Fetch, &why, out);
@@ -90,7 +91,7 @@ fn take<'a>(
             match broker.fetch_said(node, sent, key) {
                 Some(Said::Holds(part)) => hear(broker, now, node, &part, data, out),
                 Some(Said::Anew) => {}
-                None => return Err(format!("partition {} of {} was not asked for", key.1, key.0)),
+                None => return Err(format!("partition {} of {} was not requested", key.1, key.0)),
             }
         }
     }
@@ -120,7 +121,7 @@ fn hear<'a>(
             .then_some((diverging.epoch, diverging.end_offset)),
         batches,
     };
-    // A log that is being opened anew, or has something to sync first, hears nothing of this: it is to be told again.
+    // A log that is being reopened or must flush first ignores the response, so it has to fetch again.
     let hears = broker.hosted(part.log).is_some_and(|hosted| match &hosted.state {
         State::Following(follower) => follower.position(now).is_some(),
         _ => false,

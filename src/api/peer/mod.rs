@@ -1,7 +1,7 @@
-//! Requests to other nodes: written here, and their replies read, which are taken for hostile until they make sense.
+//! Encodes requests to other nodes and decodes their responses, which are treated as untrusted input.
 //!
-//! Nodes of a cluster are of one version: every request goes out in the highest version that this one serves. State is
-//! kept in `broker`: who is asked what, and what a reply answers.
+//! Every request uses the highest version that this node supports, which assumes that the other nodes support it too.
+//! `broker` holds the state of queued and in-flight requests.
 
 mod control;
 mod fetch;
@@ -13,10 +13,10 @@ use crate::types::{Millis, NodeId};
 use crate::wire::header::{RequestHeader, decode_response};
 use crate::wire::{Message, Reader, Writer};
 
-/// What a node calls itself towards the others.
+/// The client id in requests to other nodes.
 const CLIENT_ID: &str = "kqd";
 
-/// Sends what is due. Called after every step.
+/// Sends the requests that are due. Called after every step.
 pub fn pump(broker: &mut Broker, now: Millis, out: &mut Vec<Effect<'_>>) {
     if !broker.settings.cluster.is_cluster() {
         return;
@@ -27,7 +27,7 @@ pub fn pump(broker: &mut Broker, now: Millis, out: &mut Vec<Effect<'_>>) {
     fetch::pump(broker, now, out);
 }
 
-/// The next reply on a lane.
+/// Handles the next response on a channel.
 pub fn reply<'a>(
     broker: &mut Broker,
     now: Millis,
@@ -37,14 +37,14 @@ pub fn reply<'a>(
     out: &mut Vec<Effect<'a>>,
 ) {
     match lane {
-        Lane::Quorum => broker.distrust(now, node, lane, "nothing was asked", out),
+        Lane::Quorum => broker.distrust(now, node, lane, "no request is in flight", out),
         Lane::Observe => observe_quorum::reply(broker, now, node, bytes, out),
         Lane::Control => control::reply(broker, now, node, bytes, out),
         Lane::Fetch => fetch::reply(broker, now, node, bytes, out),
     }
 }
 
-/// A lane broke: what was under way on it has no reply.
+/// Handles a channel failure. Its in-flight requests get no response.
 pub fn lost(broker: &mut Broker, now: Millis, node: NodeId, (lane, loss): (Lane, Loss), out: &mut Vec<Effect<'_>>) {
     broker.look_elsewhere(now, node, lane);
     match lane {
@@ -63,12 +63,12 @@ pub fn lost(broker: &mut Broker, now: Millis, node: NodeId, (lane, loss): (Lane,
     }
 }
 
-/// A request frame of a key in the table.
+/// Encodes a request for an API in the table.
 fn request<'m, A: Api>(correlation_id: i32, body: &A::Request<'m>) -> Vec<u8> {
     frame(correlation_id, A::SERVED.1, body)
 }
 
-/// A request frame, without its four length bytes.
+/// Encodes a request frame, without the four-byte length prefix.
 pub(super) fn frame<'m, M: Message<'m>>(correlation_id: i32, version: i16, body: &M) -> Vec<u8> {
     let header =
         RequestHeader { api_key: M::KEY, api_version: version, correlation_id, client_id: Some(CLIENT_ID.into()) };
@@ -78,10 +78,10 @@ pub(super) fn frame<'m, M: Message<'m>>(correlation_id: i32, version: i16, body:
     w.into_bytes()
 }
 
-/// The reply to the request of this number.
+/// Decodes the response to the request with this correlation id.
 ///
 /// # Errors
-/// Why it is none.
+/// The response is malformed or has a different correlation id.
 fn response<'a, A: Api>(correlation_id: i32, bytes: &'a [u8]) -> Result<A::Response<'a>, String> {
     let version = A::SERVED.1;
     let flexible = version >= <A::Response<'a> as Message<'a>>::FLEXIBLE_FROM;
@@ -89,7 +89,7 @@ fn response<'a, A: Api>(correlation_id: i32, bytes: &'a [u8]) -> Result<A::Respo
     let bad = |e| format!("{}: {e}", A::NAME);
     let number = decode_response(&mut r, A::KEY, flexible).map_err(bad)?;
     if number != correlation_id {
-        return Err(format!("{}: it answers request {number}, and {correlation_id} is the next", A::NAME));
+        return Err(format!("{}: got correlation id {number}, expected {correlation_id}", A::NAME));
     }
     let at = r.position();
     A::Response::read(&bytes[at..], version).map_err(bad)

@@ -1,5 +1,5 @@
-//! Validation of batches that need a codec. Small ones are validated at once. The others go to a worker thread while the
-//! request keeps its connection's turn; nothing of the request is appended until all its findings are there.
+//! Validation of batches that need a codec. Small ones are validated inline. The others go to a worker thread while the
+//! request blocks later Produce requests on its connection. Nothing is appended until all of its batches are validated.
 
 use super::{PartitionProduceData, ProduceRequest, Sender, TopicProduceData, carry_out, topic_of};
 use crate::broker::{Broker, Line};
@@ -11,12 +11,13 @@ use crate::types::Millis;
 use crate::wire::Records;
 use std::collections::BTreeMap;
 
-/// What was found of a request's batches, by the indexes of topic and partition in it.
+/// Validation results by topic and partition index in the request.
 pub(super) type Findings = BTreeMap<(usize, usize), Finding>;
 
 /// Bytes that one request may decompress on the event loop. Below this, a thread handoff costs more than it saves.
 const INLINE_BYTES_MAX: usize = 128 << 10;
-/// What setting up a decoder counts for, in bytes. It bounds the number of batches decompressed on the event loop.
+/// The budget charged for setting up a decoder, in bytes. It bounds the number of batches decompressed on the event
+/// loop.
 const DECODER_COST_BYTES: usize = 4 << 10;
 
 /// The time by the broker's clock and by the wall clock, earlier one first: they may be hours apart.
@@ -25,7 +26,7 @@ pub(super) fn clocks(broker: &Broker) -> (Millis, Millis) {
     (broker.now.min(wall), broker.now.max(wall))
 }
 
-/// What a topic's settings ask of the records of a batch.
+/// The validation rules for a batch, from its topic's settings.
 pub(super) fn demands(settings: &TopicSettings, header: &BatchHeader, (earliest, latest): (Millis, Millis)) -> Demands {
     let wanted = match settings.compression {
         CompressionType::Producer => None,
@@ -66,7 +67,7 @@ fn validate_inline(batch: &[u8], demands: &Demands, budget: &mut usize) -> Optio
     }
 }
 
-/// Carries a request out: at once, or when the findings are there that it lacks.
+/// Validates the batches that have no result yet, inline or on a worker thread, and then appends.
 pub(super) fn then_carry_out<'a>(
     broker: &mut Broker,
     sender: Sender,
@@ -76,7 +77,7 @@ pub(super) fn then_carry_out<'a>(
 ) {
     let to = sender.to;
     if request.acks != 0 && broker.turns.is_deserted(to.conn) {
-        // Its client has given up, and may have sent later records on another connection.
+        // The client has disconnected, and may have sent later records on another connection.
         return broker.turns.pass(to.conn, to.slot, out);
     }
     let (mut places, mut inspection, mut bytes) = (Vec::new(), Inspection::default(), 0);
@@ -109,15 +110,15 @@ pub(super) fn then_carry_out<'a>(
     broker.turns.take(Line::Produce, to.conn, to.slot, bytes);
     let request = owned(request);
     let then = move |broker: &mut Broker, answer: Answer, out: &mut Vec<Effect<'_>>| {
-        let Answer::Inspected(found) = answer else { unreachable!("an inspection is answered with its findings") };
+        let Answer::Inspected(found) = answer else { unreachable!("a validation query returns validation results") };
         findings.extend(places.into_iter().zip(found));
-        // This node may have begun to lead others of its partitions meanwhile.
+        // This node may have become the leader of more of the request's partitions meanwhile.
         then_carry_out(broker, sender, request, findings, out);
     };
     broker.ask(Question::Inspect(inspection), Box::new(then), out);
 }
 
-/// The same request, for longer than its frame lives.
+/// Copies the request so that it can outlive its frame.
 fn owned(request: ProduceRequest<'_>) -> ProduceRequest<'static> {
     let partition = |data: PartitionProduceData<'_>| PartitionProduceData {
         index: data.index,
