@@ -1,7 +1,7 @@
-//! The two enums at the node's door. If it isn't here, the broker can't do it.
+//! The node's interface: [`Input`] and [`Effect`]. The broker has no other way to interact with the outside world.
 //!
-//! Everything is addressed by connection or by log. Record bytes are borrowed from the frame that brought them: an
-//! effect lives no longer than the pass of the loop that stepped its input.
+//! Events are addressed by connection or by log. Record bytes are borrowed from their request frame, so an effect lives
+//! only for the event loop pass that processed its input.
 
 mod ensemble;
 
@@ -15,111 +15,98 @@ use crate::wire::Chunk;
 use std::borrow::Cow;
 use std::sync::Arc;
 
-/// What happened outside.
+/// An external event.
 #[derive(Debug)]
 pub enum Input<'a> {
-    /// A whole request frame, without its four length bytes.
+    /// A complete request frame, without the four-byte length prefix.
     Frame {
-        /// The connection.
         conn: ConnId,
-        /// The frame's place among the connection's frames, from 0: replies leave in this order.
+        /// The frame's sequence number on its connection, from 0. Replies are sent in this order.
         slot: u64,
-        /// Where the client comes from and which listener it came through.
+        /// The client's address and listener.
         peer: &'a Peer,
         /// Header and body.
         bytes: &'a [u8],
     },
-    /// The connection is gone; nothing is to be sent to it any more.
+    /// The connection has closed. Nothing more may be sent on it.
     Disconnected {
-        /// The connection.
         conn: ConnId,
     },
-    /// Answers [`Effect::Open`], [`Effect::Truncate`], [`Effect::Restart`] and [`Effect::Settle`].
+    /// Completes [`Effect::Open`], [`Effect::Truncate`], [`Effect::Restart`] or [`Effect::Settle`].
     Opened {
-        /// The log.
         log: LogId,
-        /// The generation that was asked for.
+        /// The generation from the effect.
         generation: u32,
-        /// What was found, or why it could not be opened.
+        /// The state of the log, or the error.
         result: Result<Opened, StorageFault>,
     },
-    /// Answers [`Effect::Append`]: the bytes are in the page cache.
+    /// Completes [`Effect::Append`]: the bytes are in the page cache.
     Appended {
-        /// The log.
         log: LogId,
-        /// The generation of the log that was asked.
+        /// The generation from the effect.
         generation: u32,
-        /// The log's end after the append, or why there was none.
+        /// The log end offset after the append, or the error.
         result: Result<Appended, StorageFault>,
     },
-    /// Answers [`Effect::Sync`]: everything below `end` is on disk.
+    /// Completes [`Effect::Sync`].
     Synced {
-        /// The log.
         log: LogId,
-        /// The generation of the log that was asked.
+        /// The generation from the effect.
         generation: u32,
-        /// First offset not known to be on disk, or why nothing was synced.
+        /// The first offset not known to be on disk, or the error.
         result: Result<Offset, StorageFault>,
     },
-    /// Answers [`Effect::Ask`].
+    /// Completes [`Effect::Ask`] with the query result.
     Answer {
-        /// The question's token.
+        /// The token from the effect.
         token: u64,
-        /// The answer.
         answer: Answer,
     },
-    /// The start of a log moved up (retention, or [`Effect::Trim`] made durable), its size changed.
+    /// The log start offset has advanced, through retention or a durable [`Effect::Trim`].
     Trimmed {
-        /// The log.
         log: LogId,
-        /// The generation of the log.
         generation: u32,
-        /// The new log start offset, or why it did not move.
+        /// The new log start offset, or the error.
         result: Result<Offset, StorageFault>,
     },
-    /// The next reply on a lane to another node: they come in the order of the requests ([`Effect::Send`]).
+    /// The next response on a peer channel. Responses arrive in the order of their requests ([`Effect::Send`]).
     PeerReply {
-        /// The node.
         node: NodeId,
-        /// The lane.
         lane: Lane,
-        /// Header and body, without the four length bytes.
+        /// Header and body, without the length prefix.
         bytes: &'a [u8],
     },
-    /// A lane broke, or could not be made: what was sent on it and is not answered may or may not have arrived. It is
-    /// made again with the next [`Effect::Send`].
+    /// A peer channel closed or failed to connect. Unanswered requests may or may not have arrived. The next
+    /// [`Effect::Send`] reconnects.
     PeerLost {
-        /// The node.
         node: NodeId,
-        /// The lane.
         lane: Lane,
-        /// What is known of the node by that.
+        /// The disconnect reason.
         loss: Loss,
     },
-    /// Something is heard of the ZooKeeper ensemble that holds the metadata.
+    /// An event from the ZooKeeper ensemble that stores the metadata.
     Ensemble(Heard),
-    /// Answers [`Effect::Carry`]: nearly all of the log is copied. The rest wants a log that nobody writes to:
-    /// [`Effect::Settle`].
+    /// Completes [`Effect::Carry`]: the future log has nearly caught up. Copying the rest requires writes to be paused:
+    /// see [`Effect::Settle`].
     Carried {
-        /// The log.
         log: LogId,
         /// The generation of the log that was copied.
         generation: u32,
-        /// The index of the directory that it is copied to.
+        /// The index of the destination directory.
         dir: usize,
     },
-    /// A log directory was taken out of service after an IO error.
+    /// A log directory went offline after an I/O error.
     DirFailed {
         /// Its index among `log.dirs`.
         dir: usize,
     },
-    /// Nothing but time has passed: [`Node::deadline`](crate::node::Node::deadline) was reached.
+    /// [`Node::deadline`](crate::node::Node::deadline) has been reached.
     Tick,
-    /// The shell wants to stop: finish what is parked, take no more requests.
+    /// Shutdown was requested: finish delayed requests and accept no new ones.
     Stop,
 }
 
-/// The other end of a connection.
+/// The remote end of a connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Peer {
     /// Index of the listener that accepted it.
@@ -128,141 +115,128 @@ pub struct Peer {
     pub host: String,
 }
 
-/// What a log holds when it is opened.
+/// The state of a log after it is opened.
 #[derive(Clone, Debug, Default)]
 pub struct Opened {
     /// Index of the log directory that holds it.
     pub dir: usize,
-    /// First offset that may be read.
+    /// The log start offset.
     pub start: Offset,
-    /// Offset of the next record.
+    /// The log end offset.
     pub end: Offset,
-    /// Everything below is on disk. After an unclean stop this equals `end`: recovery syncs what it kept.
+    /// All records below this offset are on disk. After an unclean shutdown it equals `end`, because recovery flushes
+    /// the log.
     pub synced: Offset,
-    /// Everything below was known to be committed, as of the last checkpoint: it may be above `end`, or far below.
+    /// The last checkpointed high watermark. It may be above `end`, or far below it.
     pub high_watermark: Offset,
     /// Producer state as of `end`.
     pub producers: Producers,
-    /// Leader epochs and the offsets at which they began, oldest first.
+    /// Leader epochs and their start offsets, oldest first.
     pub epochs: Vec<(Epoch, Offset)>,
-    /// True when the last stop was not clean: leader epochs must not be resumed.
+    /// The last shutdown was unclean, so leader epochs must not be resumed.
     pub unclean: bool,
-    /// It lacks records that had been on disk.
+    /// The log has lost flushed records.
     pub damaged: bool,
     /// For a log opened with `replay`: every batch in it, in order.
     pub content: Vec<u8>,
 }
 
-/// What an append did.
+/// The result of an append.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Appended {
-    /// Offset of the next record.
+    /// The new log end offset.
     pub end: Offset,
-    /// A segment was closed before these bytes: its producer snapshot is due.
+    /// The segment was rolled before this append, so a producer snapshot is due.
     pub rolled: bool,
 }
 
-/// Why storage did not do what it was asked.
+/// A failed storage operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StorageFault {
-    /// The code a client gets.
+    /// The error code for clients.
     pub code: ErrorCode,
-    /// What and where, for the log.
+    /// The message for the server log.
     pub message: String,
-    /// There was no room: it may work later.
+    /// Whether the error is retriable: the disk was full.
     pub passes: bool,
 }
 
 impl StorageFault {
-    /// One that does not pass.
+    /// A non-retriable error.
     pub fn new(message: impl Into<String>) -> Self {
         StorageFault { code: ErrorCode::KafkaStorageError, message: message.into(), passes: false }
     }
 }
 
-/// What the node wants done.
+/// An action that the node asks the daemon to perform.
 #[derive(Debug)]
 pub enum Effect<'a> {
-    /// Send a reply in its connection's order. An empty list of chunks means that this frame has no reply (acks=0).
+    /// Send a reply, in request order. Empty `chunks` mean that the request has no reply (acks=0).
     Reply {
-        /// The connection.
         conn: ConnId,
-        /// The frame it answers.
+        /// The sequence number of the request.
         slot: u64,
-        /// The frame without its four length bytes.
+        /// The frame, without the length prefix.
         chunks: Vec<Chunk>,
-        /// Do not read from this connection for so long once the reply is sent (KIP-219), in milliseconds.
+        /// How long to mute the connection after sending the reply (KIP-219), in milliseconds.
         throttle_ms: u32,
     },
-    /// Close the connection without a word, after what was already replied.
+    /// Close the connection after sending earlier replies.
     Close {
-        /// The connection.
         conn: ConnId,
-        /// Why, for the log.
+        /// The reason, for the server log.
         reason: String,
     },
-    /// Bring this request frame once more, as [`Input::Frame`], when all effects beside this one are performed.
+    /// Redispatch this request as [`Input::Frame`], after all other pending effects are performed.
     Again {
-        /// The connection it came on.
         conn: ConnId,
-        /// Its place there.
+        /// The request's sequence number on its connection.
         slot: u64,
-        /// The other end.
         peer: Peer,
         /// Header and body.
         bytes: Vec<u8>,
     },
-    /// Open a log, making it when it is not there. Answered by [`Input::Opened`].
+    /// Open a log, creating it if necessary. Completed by [`Input::Opened`].
     Open {
-        /// The log.
         log: LogId,
         /// The generation that later completions must carry.
         generation: u32,
-        /// Which partition of which topic.
         name: LogName,
-        /// The index of the log directory that the metadata name for it; `None` where they name none.
+        /// The index of the log directory assigned in the metadata, if any.
         dir: Option<usize>,
-        /// Its settings.
         config: Arc<crate::log::LogConfig>,
-        /// Return the log's whole content: only for the metadata log.
+        /// Return the log's whole content. Used only for the metadata log.
         replay: bool,
-        /// It is somewhere already, or cannot be opened: nothing is made in its place.
+        /// Fail if the log is missing, instead of creating it.
         must_exist: bool,
     },
-    /// Copy a log to another directory while it is in use. Answered by [`Input::Carried`]; not at all where it fails.
+    /// Copy a live log to a future log in another directory (KIP-113). Completed by [`Input::Carried`], or never if it
+    /// fails.
     Carry {
-        /// The log.
         log: LogId,
-        /// Its generation.
         generation: u32,
-        /// The index of the directory.
+        /// The index of the destination directory.
         dir: usize,
     },
-    /// Copy the rest and go on in the other directory. Answered by [`Input::Opened`], with the log where it was if that
-    /// fails.
+    /// Copy the rest and promote the future log. Completed by [`Input::Opened`]. On failure the log stays in its
+    /// directory.
     Settle {
-        /// The log.
         log: LogId,
         /// The generation that later completions must carry.
         generation: u32,
     },
     /// Delete a log and its files.
     Delete {
-        /// The log.
         log: LogId,
     },
-    /// Give a log new settings, effective at once.
+    /// Change a log's settings, effective immediately.
     Configure {
-        /// The log.
         log: LogId,
-        /// The settings.
         config: Arc<crate::log::LogConfig>,
     },
-    /// Append one batch. Answered by [`Input::Appended`].
+    /// Append one batch. Completed by [`Input::Appended`].
     Append {
-        /// The log.
         log: LogId,
-        /// The log's generation.
         generation: u32,
         /// The offset of the batch's first record; equal to the log's end.
         base_offset: Offset,
@@ -271,169 +245,144 @@ pub enum Effect<'a> {
         /// One record batch whose base offset and leader epoch are still to be patched (bytes 0..8 and 12..16).
         batch: Cow<'a, [u8]>,
     },
-    /// Put everything appended so far on disk, together with whatever else waits. Answered by [`Input::Synced`].
+    /// Flush all appended data to disk, batched with other pending flushes. Completed by [`Input::Synced`].
     Sync {
-        /// The log.
         log: LogId,
-        /// The log's generation.
         generation: u32,
     },
-    /// Move the log's start up to `start` (DeleteRecords) and make that durable. Answered by [`Input::Trimmed`].
+    /// Durably advance the log start offset to `start` (DeleteRecords). Completed by [`Input::Trimmed`].
     Trim {
-        /// The log.
         log: LogId,
-        /// The log's generation.
         generation: u32,
-        /// The new start.
+        /// The new log start offset.
         start: Offset,
     },
-    /// Apply retention and compaction below `upto`. Answered by [`Input::Trimmed`] when the start moves.
+    /// Apply retention and compaction below `upto`. Completed by [`Input::Trimmed`] if the log start offset moves.
     Retain {
-        /// The log.
         log: LogId,
-        /// The log's generation.
         generation: u32,
-        /// Nothing at or above this offset may go (the high watermark).
+        /// Records at or above this offset (the high watermark) must be kept.
         upto: Offset,
-        /// What compaction does with old tombstones.
+        /// Whether compaction may remove expired tombstones.
         tombstones: Tombstones,
     },
-    /// Write the producer snapshot that belongs to `offset`.
+    /// Write the producer snapshot for `offset`.
     SaveProducers {
-        /// The log.
         log: LogId,
-        /// The log's generation.
         generation: u32,
-        /// The producers' state holds everything below this offset.
+        /// The snapshot covers all records below this offset.
         offset: Offset,
         /// The state, in the snapshot file's format.
         bytes: Vec<u8>,
     },
-    /// Write the leader epochs of a log.
+    /// Write a log's leader epoch checkpoint.
     SaveEpochs {
-        /// The log.
         log: LogId,
-        /// The log's generation.
         generation: u32,
         /// Epochs and start offsets, oldest first.
         epochs: Vec<(Epoch, Offset)>,
     },
-    /// Write down high watermarks, all that are to be kept, without waiting for anything.
+    /// Replace the high watermark checkpoint with these entries. Has no completion.
     SaveHighWatermarks {
-        /// Logs and their high watermarks.
         offsets: Vec<(LogId, Offset)>,
     },
-    /// Throw away everything at and above `to`, and make that durable. Answered by [`Input::Opened`] with what is left.
+    /// Durably remove all records at or above `to`. Completed by [`Input::Opened`] with the remaining state.
     Truncate {
-        /// The log.
         log: LogId,
         /// The generation that later completions must carry.
         generation: u32,
-        /// The new end. Where it lies in a batch, the whole batch goes.
+        /// The new log end offset. If it falls inside a batch, the whole batch is removed.
         to: Offset,
     },
-    /// Throw everything away and begin again, empty, at `start`: the leader has nothing older. Answered by
+    /// Truncate the log fully and start it at `start`, because the leader has nothing older. Completed by
     /// [`Input::Opened`].
     Restart {
-        /// The log.
         log: LogId,
         /// The generation that later completions must carry.
         generation: u32,
-        /// Start and end of the empty log.
+        /// Start and end offset of the empty log.
         start: Offset,
     },
-    /// Where a node is reached on a lane; `None` when it is to be forgotten, and its connection closed.
+    /// Set a node's address for a peer channel. `None` removes the address and closes the connection.
     Peer {
-        /// The node.
         node: NodeId,
-        /// The lane.
         lane: Lane,
         /// Host and port.
         address: Option<(String, u16)>,
     },
-    /// Send a request to another node, after those before it on the same lane; connect first where there is no
-    /// connection. Answered by [`Input::PeerReply`] (requests on [`Lane::Quorum`] have no reply) or by
-    /// [`Input::PeerLost`].
+    /// Send a request to another node, in order on its channel, connecting first if necessary. Completed by
+    /// [`Input::PeerReply`] (requests on [`PeerChannel::Quorum`] have no reply) or [`Input::PeerLost`].
     Send {
-        /// The node.
         node: NodeId,
-        /// The lane.
         lane: Lane,
-        /// The request frame, without its four length bytes.
+        /// The request frame, without the length prefix.
         frame: Vec<u8>,
     },
-    /// Something is wanted of the ZooKeeper ensemble that holds the metadata. Answered by [`Input::Ensemble`].
+    /// A request to the ZooKeeper ensemble that stores the metadata. Completed by [`Input::Ensemble`].
     Ensemble(Ask),
-    /// Look something up in storage, or have batches inspected. Answered by [`Input::Answer`] with the same token.
+    /// Query storage or validate batches. Completed by [`Input::Answer`] with the same token.
     Ask {
-        /// Names the question.
+        /// Identifies the query.
         token: u64,
-        /// The question.
         question: Question,
     },
-    /// A line for `server.log`.
+    /// Write a log message to `server.log`.
     Note {
-        /// How bad it is.
         level: Level,
-        /// What, where, and what next.
         message: String,
     },
-    /// Settings that the shell itself uses have changed (dynamic broker configuration): take them from here on.
+    /// Dynamic broker configuration has changed. The daemon must apply the settings that it uses.
     Settings {
         /// All broker settings.
         settings: Arc<crate::config::BrokerSettings>,
     },
-    /// The node cannot begin: say why and exit.
+    /// A fatal error: log the reason and exit.
     Fatal {
-        /// What is wrong, and where.
         reason: String,
     },
-    /// Everything that was asked before [`Input::Stop`] is answered; the shell may close the logs and exit.
+    /// All requests received before [`Input::Stop`] are answered. The daemon may close the logs and exit.
     Stopped,
 }
 
-/// What becomes of tombstones whose `delete.retention.ms` is over.
+/// How compaction treats tombstones older than `delete.retention.ms`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Tombstones {
-    /// They go: every replica has them.
+    /// Remove them: every replica has them.
     Expire,
-    /// They stay: a replica that is behind would keep the values that they delete, and bring them back when it leads.
+    /// Keep them: a lagging replica would retain the deleted values and bring them back if it became the leader.
     Stay,
 }
 
-/// What a connection to another node is for. Each has its own connection, so that none waits for another.
+/// The purpose of a connection to another node. Each channel has its own connection, to avoid head-of-line blocking.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Lane {
-    /// The metadata quorum's messages, one way.
+    /// One-way Raft messages of the metadata quorum.
     Quorum,
-    /// What a node without a vote asks the quorum: it is answered when there is something to tell.
+    /// An observer's long polls of the quorum.
     Observe,
-    /// What a broker asks the active controller: registration, heartbeats, changes of in-sync replicas, clients'
-    /// requests that are passed on.
+    /// Requests to the active controller: registration, heartbeats, ISR changes and forwarded client requests.
     Control,
-    /// A follower's fetches.
+    /// Replica fetches.
     Fetch,
 }
 
-/// What a lost lane says of the node at its other end.
+/// Why a peer channel was lost, and what that implies about the node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Loss {
-    /// Nothing: the network may be to blame.
+    /// An established connection closed. The network may be at fault.
     Broken,
-    /// The same, and no connection was made.
+    /// No connection could be established. The network may be at fault.
     Unreached,
-    /// Its host answers, and nobody listens there: the process is gone.
+    /// The host refused the connection, so the process is not running.
     Refused,
 }
 
-/// Which log: a partition of a topic, or the node's own metadata.
+/// Identifies a log: a topic partition, or the node's metadata log.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct LogName {
     /// Topic name; `__cluster_metadata` for the metadata log.
     pub topic: String,
-    /// The topic's identity.
     pub topic_id: TopicId,
-    /// The partition.
     pub partition: Partition,
 }
 
@@ -444,87 +393,83 @@ impl LogName {
     }
 }
 
-/// How bad a note is.
+/// The severity of a log message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Level {
-    /// Of use only to who looks for something.
+    /// Detail for troubleshooting.
     Debug,
-    /// Normal life.
+    /// Normal operation.
     Info,
-    /// Something is off; nothing is lost.
+    /// An unexpected condition that needs attention.
     Warn,
-    /// Something failed.
+    /// An operation failed.
     Error,
 }
 
-/// A lookup in storage, or work that takes too long for a step.
+/// A storage lookup, or work that is too slow for the event loop.
 #[derive(Clone, Debug)]
 pub enum Question {
-    /// Where are the batches for these reads? Answered by [`Answer::Located`], one entry a read, in order.
+    /// Finds the file ranges for these reads. Returns [`QueryResult::Located`] with one entry per read, in order.
     Locate {
-        /// In the order of their turns.
+        /// In order of priority.
         reads: Vec<Read>,
-        /// After so many bytes were found nothing more is looked for: looking takes time, too.
+        /// Lookups stop once this many bytes are found, because they cost time too.
         max_bytes: u32,
     },
-    /// The first record whose timestamp is at least `timestamp`. Answered by [`Answer::Found`].
+    /// The first record whose timestamp is at least `timestamp`. Returns [`QueryResult::Found`].
     FindTime {
-        /// The log.
         log: LogId,
-        /// The timestamp.
         timestamp: Millis,
-        /// Only records below this offset count.
+        /// Only records below this offset are considered.
         upto: Offset,
     },
-    /// The record with the largest timestamp. Answered by [`Answer::Found`].
+    /// The record with the largest timestamp. Returns [`QueryResult::Found`].
     MaxTimestamp {
-        /// The log.
         log: LogId,
-        /// Only records below this offset count.
+        /// Only records below this offset are considered.
         upto: Offset,
     },
-    /// The bytes of the batches of a read. Answered by [`Answer::Content`].
+    /// The bytes of the batches for a read. Returns [`QueryResult::Content`].
     Content(Read),
-    /// Sizes of all log directories. Answered by [`Answer::Dirs`].
+    /// The usage of all log directories. Returns [`QueryResult::Dirs`].
     Dirs,
-    /// What [`Inspection::run`] finds. Answered by [`Answer::Inspected`].
+    /// Validates record batches. Returns [`QueryResult::Inspected`].
     Inspect(Inspection),
 }
 
-/// One partition's read of a fetch.
+/// A read from one partition's log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Read {
-    /// The log.
     pub log: LogId,
-    /// The first offset wanted; the batch that holds it comes whole.
+    /// The first offset to read. The whole batch that contains it is returned.
     pub offset: Offset,
-    /// No batch that begins at or above this offset.
+    /// Batches that start at or above this offset are excluded.
     pub upto: Offset,
-    /// Bytes at most.
     pub max_bytes: u32,
-    /// Return the first batch even where it alone is more than `max_bytes` (KIP-74).
+    /// Return the first batch even if it exceeds `max_bytes` (KIP-74).
     pub at_least_one: bool,
-    /// Begin with a batch that has records, unless there is none: some clients (kafkajs) never get past one that compaction has
-    /// left without any.
+    /// Start at a non-empty batch, if there is one. Some clients (kafkajs) get stuck on a batch that compaction has
+    /// emptied.
     pub skip_empty: bool,
 }
 
-/// What was found.
+/// The result of a [`StorageQuery`].
 #[derive(Clone, Debug)]
 pub enum Answer {
-    /// For [`Question::Locate`]: a run of whole batches, `None` where there is none in range, or it was not looked for.
+    /// For [`StorageQuery::Locate`]: a range of whole batches per read; `None` if there is none or the lookup was
+    /// skipped.
     Located(Vec<Result<Option<FileRange>, StorageFault>>),
-    /// For [`Question::FindTime`] and [`Question::MaxTimestamp`]: offset and timestamp of the record.
+    /// For [`StorageQuery::FindTime`] and [`StorageQuery::MaxTimestamp`]: the record's offset and timestamp.
     Found(Result<Option<(Offset, Millis)>, StorageFault>),
-    /// For [`Question::Content`]: whole batches; none where there is none in range.
+    /// For [`StorageQuery::Content`]: whole batches; empty if there are none in range.
     Content(Result<Vec<u8>, StorageFault>),
-    /// For [`Question::Dirs`].
+    /// For [`StorageQuery::Dirs`].
     Dirs(Vec<DirUse>),
-    /// For [`Question::Inspect`].
+    /// For [`StorageQuery::Inspect`]: the validation results.
     Inspected(Vec<Finding>),
 }
 
-/// Answers [`Question::Locate`], `locate` by `locate`.
+/// Executes [`StorageQuery::Locate`] by calling `locate` for each read.
 pub fn locate_each(
     reads: &[Read],
     max_bytes: u32,
@@ -533,10 +478,10 @@ pub fn locate_each(
     let (mut left, mut found_none) = (max_bytes, true);
     let one_is_wanted = reads.iter().any(|read| read.at_least_one);
     let one = |read: &Read| {
-        // Where the first ones have nothing, or cannot be read, the next one's batch comes whole.
+        // If the earlier reads are empty or fail, the next one returns at least one batch.
         let read = &Read { at_least_one: read.at_least_one || (one_is_wanted && found_none), ..*read };
         let found = if left > 0 || read.at_least_one { locate(read)? } else { None };
-        // The first batch comes whole; after it, what does not fit waits for its turn.
+        // The first batch is always returned. Later ranges that do not fit wait for the next fetch.
         found_none &= found.is_none();
         if let Some(range) = found.filter(|range| left == max_bytes || range.len <= left) {
             left = left.saturating_sub(range.len);
@@ -546,19 +491,18 @@ pub fn locate_each(
     reads.iter().map(one).collect()
 }
 
-/// One log directory's use.
+/// The disk usage of a log directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DirUse {
     /// Its absolute path.
     pub path: String,
-    /// Whether it is in service.
     pub online: bool,
     /// Size of its file system, in bytes.
     pub total_bytes: i64,
-    /// What is free to us, in bytes.
+    /// Free space available to this process, in bytes.
     pub usable_bytes: i64,
     /// Size of each log in it, in bytes.
     pub logs: Vec<(LogId, i64)>,
-    /// Logs that are being copied to it.
+    /// Future logs: logs that are being moved to this directory.
     pub coming: Vec<LogId>,
 }

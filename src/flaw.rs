@@ -1,32 +1,32 @@
-//! Rules of replication that a test can break on purpose, to see that the simulator notices. Only tests are built
-//! with that feature: without it [`Flaw::is_planted`] is a constant `false`, and nothing of this is left in the program.
+//! Replication bugs that tests can inject to verify that the simulator detects them. Only tests enable the `flaws`
+//! feature. Without it, [`Flaw::is_planted`] is a constant `false` and the code is compiled out.
 
-/// A rule that is not kept.
+/// An injectable violation of a replication rule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Flaw {
-    /// A node that was started anew leads on in a leader epoch in which an earlier life of it may have led. The rule is kept
-    /// twice: the controller begins a new epoch, and the node waits for it. Both are given up.
+    /// A restarted node keeps leading in a leader epoch in which its previous incarnation may have led. Disables both
+    /// safeguards: the controller's epoch bump and the node's wait for it.
     OldEpochResumed,
-    /// A follower counts by how far it came in an earlier leader epoch, though its log and the leader's part before that.
-    /// What a leader knows of its followers begins anew with every epoch, and fetches of another epoch are refused: this
-    /// is the only way for it to be told.
+    /// The leader counts a follower's fetch offset from an earlier leader epoch, although their logs diverge below it.
+    /// Follower state is reset with every epoch and fetches with another epoch are rejected, so this is the only way to
+    /// inject such an offset.
     EarlierFetchCounted,
-    /// The high watermark does not wait for who is about to join the in-sync set.
+    /// The high watermark does not wait for replicas that are being added to the ISR.
     JoiningNotCounted,
-    /// A follower takes a leader's answer to a question that is not open any more.
+    /// A follower applies a stale fetch response.
     LateAnswerTaken,
-    /// A follower whose log parts from its leader's cuts it at its high watermark (before KIP-101).
+    /// A follower whose log diverges truncates to its high watermark (as before KIP-101).
     CutAtHighWatermark,
-    /// Records are committed while fewer are in sync than `min.insync.replicas` (before KIP-966).
+    /// Records are committed while the ISR is below `min.insync.replicas` (as before KIP-966).
     TooFewCommit,
-    /// A replica whose disk lost what had been on it counts for what it was.
+    /// A replica that has lost flushed records is not reported, and is still considered complete.
     DamageUntold,
-    /// A broker that acknowledged from its page cache stays eligible to lead after a crash (before KIP-966).
+    /// A broker that acknowledged from its page cache stays eligible to lead after a crash (as before KIP-966).
     UncleanStopTrusted,
 }
 
 impl Flaw {
-    /// Whether this rule is broken.
+    /// Whether this bug is injected.
     #[cfg(not(feature = "flaws"))]
     #[inline(always)]
     pub(crate) const fn is_planted(self) -> bool {
@@ -46,19 +46,19 @@ mod planted {
         static PLANTED: Cell<Option<Flaw>> = const { Cell::new(None) };
     }
 
-    /// As long as it lives, every node that is stepped on this thread has the flaw.
+    /// While this guard lives, every node stepped on this thread has the bug.
     #[derive(Debug)]
     pub struct Planted(());
 
     impl Flaw {
-        /// Breaks this rule, and no other.
+        /// Injects this bug, replacing any other.
         #[must_use]
         pub fn plant(self) -> Planted {
             PLANTED.set(Some(self));
             Planted(())
         }
 
-        /// Whether this rule is broken.
+        /// Whether this bug is injected.
         pub(crate) fn is_planted(self) -> bool {
             PLANTED.get() == Some(self)
         }

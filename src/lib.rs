@@ -1,15 +1,15 @@
-//! The core of kq: a Kafka-compatible broker that decides and touches nothing.
+//! The core of kq: a Kafka-compatible broker as a state machine that performs no I/O itself.
 //!
-//! # Floors
+//! # Layers
 //!
-//! Imports only go down (`tests/tidy` checks it):
+//! A module never imports from a higher layer (`tests/tidy` checks this):
 //!
 //! ```text
-//!  6  node  client                           the doors
-//!  5  api                                    wire <-> domain; the only place that sees a version number
+//!  6  node  client                           entry points
+//!  5  api                                    wire <-> domain; the only layer that sees API versions
 //!  4  broker  parked                         wiring
-//!  3  replica  group  txn  meta  security    machines; siblings never import each other
-//!  2  log  event                             storage over Disk; the two enums
+//!  3  replica  group  txn  meta  security    state machines; siblings never import each other
+//!  2  log  event                             storage over Disk; the Input and Effect enums
 //!  1  wire  record  config                   formats
 //!  0  types  error  flaw
 //! ```

@@ -1,4 +1,4 @@
-//! The only door into the core: [`Node::step`] and [`Node::deadline`].
+//! The entry point of the core: [`Node::step`] and [`Node::deadline`].
 
 use crate::api;
 use crate::broker::{AfterRestart, BeforeRestart, Broker, Endpoint};
@@ -8,16 +8,16 @@ use crate::group::Kept;
 use crate::types::{Millis, Uuid};
 use std::sync::Arc;
 
-/// What a node is born with.
+/// Startup parameters of a node.
 #[derive(Clone, Debug)]
 pub struct NodeConfig {
-    /// Settings of the file and the command line.
+    /// Settings from the config file and the command line.
     pub settings: Arc<BrokerSettings>,
     /// The cluster's id, from `meta.properties`.
     pub cluster_id: Uuid,
-    /// What clients of each listener are told, by listener index: real ports, where 0 was asked for.
+    /// Advertised endpoints by listener index, with the bound port where port 0 was configured.
     pub endpoints: Vec<Endpoint>,
-    /// Randomness for topic ids and session ids: 128 unpredictable bits, another one at every start.
+    /// Seed for topic ids and session ids: 128 unpredictable bits, different at every start.
     pub seed: [u64; 2],
 }
 
@@ -28,23 +28,23 @@ pub struct Node {
     stop: Stop,
 }
 
-/// What was asked of a node that stops may wait so long for other nodes, in milliseconds: they may be gone, and the client
-/// asks again elsewhere.
+/// How long pending requests may wait for other nodes during shutdown, in milliseconds. Those nodes may be down, and
+/// clients retry elsewhere.
 const DRAIN_MS: Millis = 1_000;
 
-/// How far a stop has come.
+/// Shutdown progress.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stop {
-    /// Nobody asked for one.
+    /// No shutdown was requested.
     No,
-    /// What this node leads goes elsewhere.
+    /// Controlled shutdown is moving leaderships to other brokers.
     Leaves,
-    /// What was asked before is being answered, until then at most; a node that is alone waits for its own disk only.
+    /// Pending requests are being completed. A standalone node waits only for its own disk, and has no deadline.
     Drains {
-        /// When the rest is answered as if its deadline had come.
+        /// When the remaining requests are completed as timed out.
         until: Option<Millis>,
     },
-    /// Everything is answered.
+    /// All requests are answered.
     Done,
 }
 
@@ -55,8 +55,8 @@ impl Node {
         Node { broker, stop: Stop::No }
     }
 
-    /// The ids of this node's log directories by their index, before it is started: a broker that comes back with all of them has what
-    /// it had (KIP-858).
+    /// Sets the log directory ids, by index, before startup. A broker that restarts with the same ids is assumed to
+    /// have its data (KIP-858).
     pub fn set_log_dirs(&mut self, ids: Vec<Uuid>) {
         self.broker.set_log_dirs(ids);
     }
@@ -71,42 +71,43 @@ impl Node {
         self.broker.log_level
     }
 
-    /// The log level to begin with.
+    /// Sets the initial log level.
     pub fn set_log_level(&mut self, level: Level) {
         self.broker.log_level = level;
     }
 
-    /// Some of the log directories that this node should have cannot be used: what lies there stays out of service.
+    /// Records that some configured log directories are unusable. Their partitions stay offline.
     pub fn lacks_log_dirs(&mut self) {
         self.broker.lacks_log_dirs();
     }
 
-    /// Logs whose directories are gone are begun anew, also where nobody else has what they had: before the node is started.
+    /// Allows logs in missing directories to be recreated empty, even without another replica. Call before startup.
     pub fn accept_lost_logs(&mut self) {
         self.broker.accept_lost_logs();
     }
 
-    /// What is left of a damaged metadata log counts, though other nodes may have had more of it: before the node is started.
+    /// Accepts the remains of a damaged metadata log, although other nodes may have had more of it. Call before
+    /// startup.
     pub fn accept_damaged_metadata(&mut self) {
         self.broker.accept_damaged_metadata();
     }
 
-    /// Asks for the logs. The node serves once all are open: see [`Node::is_ready`].
+    /// Starts opening the logs. The node serves clients once all are open: see [`Node::is_ready`].
     pub fn start(&mut self, out: &mut Vec<Effect<'_>>) {
         self.broker.begin(out);
     }
 
-    /// Whether clients may come.
+    /// Whether the node accepts clients.
     pub fn is_ready(&self) -> bool {
         self.broker.is_ready()
     }
 
-    /// Whether all logs are open, though the others may not have let this node in yet.
+    /// Whether all logs are open. The broker may still be fenced.
     pub fn is_whole(&self) -> bool {
         self.broker.is_whole()
     }
 
-    /// When [`Input::Tick`] is due, if nothing happens before.
+    /// When [`Input::Tick`] is due, unless another input arrives first.
     pub fn deadline(&self) -> Option<Millis> {
         let drained = match self.stop {
             Stop::Drains { until } => until,
@@ -115,49 +116,49 @@ impl Node {
         [self.broker.deadline(), drained].into_iter().flatten().min()
     }
 
-    /// What the wall clock says, where that is known: time itself follows it slowly when it is set ahead.
+    /// Sets the wall-clock time. The `now` passed to each step follows a forward jump of the wall clock only slowly.
     pub fn set_wall_clock(&mut self, wall: Millis) {
         self.broker.wall_clock = wall;
     }
 
-    /// How many requests wait, for the metrics.
+    /// Number of delayed requests, for metrics.
     pub fn parked(&self) -> usize {
         self.broker.parked.len()
     }
 
-    /// How many leaders this node has elected as the controller that may lack acknowledged records, for the metrics.
+    /// Number of unclean leader elections by this node as the controller, for metrics.
     pub fn unclean_elections(&self) -> u64 {
         self.broker.unclean_elections()
     }
 
-    /// What requests take that are kept until it is their turn, in bytes: the shell reads so much less.
+    /// Bytes held by deferred requests. The daemon subtracts them from its request memory budget.
     pub fn kept_bytes(&self) -> usize {
         self.broker.turns.bytes()
     }
 
-    /// What stopping this broker would do, as far as it knows.
+    /// The impact of stopping this broker, according to its metadata.
     pub fn before_restart(&self) -> BeforeRestart {
         self.broker.before_restart()
     }
 
-    /// How far this broker has come since its start.
+    /// This broker's progress in catching up after a restart.
     pub fn after_restart(&self) -> AfterRestart {
         self.broker.after_restart()
     }
 
-    /// How much is kept of the groups that are coordinated here.
+    /// Statistics of the group coordinator.
     pub fn groups_kept(&self) -> Kept {
         self.broker.groups_kept()
     }
 
-    /// Takes one input; what is to be done about it is appended to `out`, in order.
+    /// Processes one input and appends the resulting effects to `out`, in order.
     pub fn step<'a>(&mut self, now: Millis, input: Input<'a>, out: &mut Vec<Effect<'a>>) {
         let broker = &mut self.broker;
         broker.now = now;
         let earlier = out.len();
         match input {
-            // A node that is alone waits for what it has begun: anything new would keep it from ever stopping. The connection
-            // closes with the process, and the client asks again.
+            // A standalone node drains without a deadline, so new requests could keep it from ever stopping. The
+            // connection closes with the process, and the client retries.
             Input::Frame { conn, slot, .. }
                 if self.stop == (Stop::Drains { until: None }) && !broker.turns.is_next(conn, slot) => {}
             Input::Frame { .. } if self.stop == Stop::Done => {}

@@ -1,5 +1,5 @@
-//! Requests that wait: until offsets are reached, logs are opened, a question is answered, records are committed, or a
-//! deadline passes. What waits is a closure that runs to the request's end.
+//! The request purgatory: requests delayed until offsets are reached, logs are opened, a query completes, records are
+//! committed, or a deadline passes. Each entry is a callback that finishes its request.
 
 use crate::broker::Broker;
 use crate::error::ErrorCode;
@@ -8,9 +8,9 @@ use crate::meta;
 use crate::types::{LogId, Millis};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Nobody waits longer than this, in milliseconds, whatever the request says: its client may be gone.
+/// Upper bound on any request's wait, in milliseconds, because its client may be gone.
 pub const WAIT_MS_MAX: Millis = 300_000;
-/// At most so many requests wait at once; beyond, requests are answered as if their deadline had passed.
+/// Number of delayed requests at which further group requests are rejected.
 pub const PARKED_REQUESTS_MAX: usize = 1_000_000;
 
 /// A request waits at least this long for the broker's own disk, in milliseconds.
@@ -22,59 +22,56 @@ pub(crate) fn wait_ms(timeout_ms: i32, is_local: bool) -> Millis {
     i64::from(timeout_ms).clamp(if is_local { LOCAL_WAIT_MS_MIN } else { 0 }, WAIT_MS_MAX)
 }
 
-/// Names one waiting request.
+/// Identifies a delayed request.
 pub type Token = u64;
 
-/// Runs a request to its end.
+/// A callback that continues a delayed request.
 pub type Then<T> = Box<dyn for<'e> FnOnce(&mut Broker, T, &mut Vec<Effect<'e>>) + Send>;
 
-/// What became of one part of a request.
+/// The status of one partition of a delayed request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Part {
-    /// Still open: the deadline came first.
+    /// Pending. In a callback, this means that the request timed out.
     Open,
-    /// As asked.
+    /// Completed successfully.
     Done,
-    /// It failed.
     Failed(ErrorCode),
 }
 
-/// Why a fetch runs again.
+/// Why a delayed fetch is woken.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Woken {
     /// One of its logs has grown.
     Grown,
-    /// It must not wait any longer: it is to be answered with what there is.
+    /// The wait is over: respond with the available data.
     Late,
 }
 
-/// What a request waits for.
+/// The condition that a delayed request waits for.
 pub enum Waiting {
-    /// Every part, or the deadline.
+    /// All parts complete, or the deadline passes.
     All {
-        /// The parts' states.
         parts: Vec<Part>,
-        /// How many are open.
+        /// Number of pending parts.
         open: usize,
-        /// What then.
+        /// The completion callback.
         then: Then<Vec<Part>>,
     },
-    /// Any of these logs to grow, or the deadline.
+    /// Any of these logs grows, or the deadline passes.
     Any {
-        /// The logs.
         logs: Vec<LogId>,
-        /// What then.
+        /// The wakeup callback.
         then: Then<Woken>,
     },
-    /// The answer to a question.
+    /// The result of a storage query.
     Answer(Then<Answer>),
-    /// A group's reply, or why its coordinator has none.
+    /// A group's reply, or a coordinator error.
     Group(Then<crate::broker::GroupResult>),
-    /// The controller's reply; `None` when the metadata log is out of service.
+    /// The controller's reply; `None` on timeout or if the metadata log is offline.
     Meta(Then<Option<meta::Reply>>),
 }
 
-/// All that wait.
+/// All delayed requests.
 #[derive(Default)]
 pub struct Parked {
     next: Token,
@@ -83,17 +80,16 @@ pub struct Parked {
 }
 
 impl Parked {
-    /// How many wait.
+    /// Number of delayed requests.
     pub fn len(&self) -> usize {
         self.waiting.len()
     }
 
-    /// True when nothing waits.
     pub fn is_empty(&self) -> bool {
         self.waiting.is_empty()
     }
 
-    /// Parks a request.
+    /// Adds a delayed request.
     pub fn put(&mut self, waiting: Waiting, deadline: Option<Millis>) -> Token {
         self.next += 1;
         self.waiting.insert(self.next, (waiting, deadline));
@@ -103,12 +99,12 @@ impl Parked {
         self.next
     }
 
-    /// Whether a request still waits.
+    /// Whether a request is still waiting.
     pub fn holds(&self, token: Token) -> bool {
         self.waiting.contains_key(&token)
     }
 
-    /// Takes a request out.
+    /// Removes a request.
     pub fn take(&mut self, token: Token) -> Option<Waiting> {
         let (waiting, deadline) = self.waiting.remove(&token)?;
         if let Some(deadline) = deadline {
@@ -117,7 +113,7 @@ impl Parked {
         Some(waiting)
     }
 
-    /// One part of an `All` is settled; the request comes out when it was the last one.
+    /// Completes one part of a [`Waiting::All`]. Removes and returns the request if that was the last.
     pub fn settle(&mut self, token: Token, index: usize, part: Part) -> Option<(Vec<Part>, Then<Vec<Part>>)> {
         let (Waiting::All { parts, open, .. }, _) = self.waiting.get_mut(&token)? else { return None };
         if parts[index] != Part::Open {
@@ -139,7 +135,7 @@ impl Parked {
         self.deadlines.first().map(|(deadline, _)| *deadline)
     }
 
-    /// A request whose deadline has passed.
+    /// Removes and returns a request whose deadline has passed.
     pub fn take_due(&mut self, now: Millis) -> Option<(Token, Waiting)> {
         let &(deadline, token) = self.deadlines.first()?;
         if deadline > now {
@@ -148,12 +144,12 @@ impl Parked {
         self.take(token).map(|waiting| (token, waiting))
     }
 
-    /// Everything that waits, oldest first.
+    /// All delayed requests, oldest first.
     pub fn all(&self) -> Vec<Token> {
         self.waiting.keys().copied().collect()
     }
 
-    /// Fetches that wait, oldest first.
+    /// Delayed fetches, oldest first.
     pub fn fetches(&self) -> Vec<Token> {
         let any = self.waiting.iter().filter(|(_, (waiting, _))| matches!(waiting, Waiting::Any { .. }));
         any.map(|(token, _)| *token).collect()

@@ -1,145 +1,132 @@
-//! What is asked of a ZooKeeper ensemble, and what is heard of it.
+//! Requests to ZooKeeper and events from it.
 //!
-//! All that is asked in one session is done in the order of asking, and a session's reads show all its own writes before
-//! them: that much ZooKeeper promises, and the shell must keep it.
+//! ZooKeeper executes the requests of a session in order, and a session's reads see its earlier writes. The daemon must
+//! preserve both guarantees.
 
-/// A question or a wish.
+/// A request to ZooKeeper.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Ask {
-    /// Keep up a session from here on: another one when one is over.
+    /// Open a session, and a new one whenever it expires.
     Begin,
-    /// The data of a node. Answered by [`Found::Node`] or [`Found::Nothing`].
+    /// Get a znode's data. Returns [`ZkResponse::Node`] or [`ZkResponse::Nothing`].
     Read {
-        /// Names the question.
+        /// Identifies the request.
         id: u64,
-        /// The node.
         path: String,
     },
-    /// As [`Ask::Read`], and [`Heard::Changed`] when the node is made, changed or removed after that, once. It takes the
-    /// place of an earlier one for the same node.
+    /// Like [`ZkRequest::Read`], and sets a one-time watch that sends [`ZkEvent::Changed`] when the znode is created,
+    /// changed or deleted. Replaces an earlier watch on the same znode.
     Watch {
-        /// Names the question.
+        /// Identifies the request.
         id: u64,
-        /// The node.
         path: String,
     },
-    /// The names of a node's children. Answered by [`Found::Names`].
+    /// Get a znode's children. Returns [`ZkResponse::Names`].
     List {
-        /// Names the question.
+        /// Identifies the request.
         id: u64,
-        /// The node.
         path: String,
     },
-    /// Do all of this, or nothing. Answered by [`Found::Written`].
+    /// Apply all operations atomically (multi). Returns [`ZkResponse::Written`].
     Write {
-        /// Names the wish.
+        /// Identifies the request.
         id: u64,
-        /// What, in this order.
+        /// The operations, in order.
         changes: Vec<Change>,
     },
 }
 
-/// One change of an ensemble's tree.
+/// One operation of a ZooKeeper multi.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Change {
-    /// Go on only where the node has this version.
+    /// Fail unless the znode has this version.
     Check {
-        /// The node.
         path: String,
-        /// How often its data was changed.
+        /// The expected data version.
         version: i32,
     },
-    /// Make a node that is not there.
+    /// Create a znode, which must not exist.
     Make {
-        /// The node.
         path: String,
-        /// What it holds.
         data: Vec<u8>,
-        /// How long it stays.
+        /// The create mode.
         life: Life,
     },
-    /// Replace a node's data, which has this version.
+    /// Replace a znode's data if it has this version.
     Set {
-        /// The node.
         path: String,
-        /// What it holds from here on.
         data: Vec<u8>,
-        /// The version before; -1 is any.
+        /// The expected data version; -1 matches any.
         version: i32,
     },
-    /// Remove a node without children.
+    /// Delete a znode that has no children.
     Remove {
-        /// The node.
         path: String,
     },
 }
 
-/// How long a node stays.
+/// The lifetime of a znode.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Life {
-    /// Until somebody removes it.
+    /// Persistent: exists until it is deleted.
     Lasting,
-    /// No longer than the session that made it (an ephemeral node).
+    /// Ephemeral: deleted when the session that created it ends.
     Session,
 }
 
-/// What is heard of an ensemble.
+/// An event from ZooKeeper.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Heard {
-    /// It can be asked: a new session, or one that goes on after a silence.
+    /// Connected, with a new session or a resumed one.
     Session {
-        /// The session's number.
         id: i64,
     },
-    /// No server of it answers: what was asked may be done or not. The session may go on, or be over already.
+    /// Disconnected. Pending requests may or may not have been executed, and the session may or may not have expired.
     Silence,
-    /// The session is over, and what was made for it is gone.
+    /// The session has expired, and its ephemeral znodes are deleted.
     Expired,
-    /// An answer.
+    /// The response to a request.
     Answer {
-        /// The question's name.
+        /// The id of the request.
         id: u64,
-        /// The answer.
         result: Result<Found, EnsembleFault>,
     },
-    /// A watched node was made, changed or removed.
+    /// A watched znode was created, changed or deleted.
     Changed {
-        /// The node.
         path: String,
     },
 }
 
-/// What an ensemble answers.
+/// A successful response from ZooKeeper.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Found {
-    /// There is no such node.
+    /// The znode does not exist.
     Nothing,
-    /// A node.
+    /// A znode's data and status.
     Node {
-        /// What it holds.
         data: Vec<u8>,
-        /// How often that was changed.
+        /// The data version.
         version: i32,
-        /// The session that it belongs to; 0 where it is lasting.
+        /// The session that owns an ephemeral znode; 0 for a persistent one.
         owner: i64,
     },
     /// The names of children, in any order.
     Names(Vec<String>),
-    /// All of it is done.
+    /// All operations were applied.
     Written,
 }
 
-/// Why an ensemble did not do what it was asked.
+/// A failed ZooKeeper request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum EnsembleFault {
-    /// A node that has to be there is not.
+    /// A required znode does not exist (NoNode).
     Missing,
-    /// A node that is to be made is there.
+    /// The znode to create already exists (NodeExists).
     Exists,
-    /// A node has another version.
+    /// A znode has a different version (BadVersion).
     Version,
-    /// Nobody knows whether it is done: the connection broke.
+    /// The connection was lost, so the outcome is unknown (ConnectionLoss).
     Lost,
-    /// Something else: what it says.
+    /// Any other error, with its message.
     Other(String),
 }
