@@ -1,7 +1,8 @@
-//! The settings of a broker, typed: built from a file's entries, changed while running, every value with its layer.
+//! Typed broker settings, built from the configuration file and dynamic configs. Each value keeps track of its layer.
 //!
-//! Layers, strongest first (KIP-226): this broker's dynamic values, the cluster-wide dynamic values, the file, the
-//! defaults. Within a layer `log.retention.ms` beats `.minutes` beats `.hours`, and so for the other families.
+//! Layers in order of precedence (KIP-226): per-broker dynamic configs, cluster-wide dynamic configs, the file, the
+//! defaults. Within a layer, `log.retention.ms` overrides `.minutes`, which overrides `.hours`. Other synonyms work
+//! alike.
 
 use super::cluster::{Addresses, ClusterSettings};
 use super::cordon;
@@ -24,22 +25,21 @@ pub struct BrokerSettings {
     pub node_id: i32,
     /// `broker.rack`.
     pub rack: Option<String>,
-    /// `listeners` that clients come to: without the controller's.
+    /// `listeners`, excluding controller listeners.
     pub listeners: Vec<Listener>,
-    /// `advertised.listeners`: what clients are told; the same addresses as `listeners` when not given. An empty host
-    /// stands for this machine's name.
+    /// `advertised.listeners`. Defaults to the addresses in `listeners`. An empty host means this machine's hostname.
     pub advertised_listeners: Vec<Listener>,
-    /// `http.listener`: host and port of health and metrics; `None` when switched off.
+    /// `http.listener`: host and port for health checks and metrics, or `None` if disabled.
     pub http_listener: Option<(String, u16)>,
-    /// `log.dirs`: where the data is, at least one.
+    /// `log.dirs`. Never empty.
     pub log_dirs: Vec<String>,
-    /// `server.log.dir`: where `server.log` is written; see [`BrokerSettings::server_log_dir`] for the default.
+    /// `server.log.dir`: the directory of `server.log`. See [`BrokerSettings::server_log_dir`] for the default.
     pub server_log_dir: Option<String>,
     /// `server.log.max.bytes`: `server.log` is rotated at this size.
     pub server_log_max_bytes: i64,
-    /// `server.log.files`: rotated files that are kept.
+    /// `server.log.files`: the number of rotated files to keep.
     pub server_log_files: i32,
-    /// `num.partitions` of a topic created without a number.
+    /// `num.partitions`: the default partition count of a new topic.
     pub num_partitions: i32,
     /// `default.replication.factor`.
     pub default_replication_factor: i32,
@@ -53,9 +53,9 @@ pub struct BrokerSettings {
     pub num_io_threads: i32,
     /// `num.recovery.threads.per.data.dir`.
     pub num_recovery_threads_per_data_dir: i32,
-    /// `socket.send.buffer.bytes`; -1 leaves it to the system.
+    /// `socket.send.buffer.bytes`; -1 for the OS default.
     pub socket_send_buffer_bytes: i32,
-    /// `socket.receive.buffer.bytes`; -1 leaves it to the system.
+    /// `socket.receive.buffer.bytes`; -1 for the OS default.
     pub socket_receive_buffer_bytes: i32,
     /// `socket.request.max.bytes`: the largest request frame.
     pub socket_request_max_bytes: i32,
@@ -65,41 +65,41 @@ pub struct BrokerSettings {
     pub queued_max_request_bytes: i64,
     /// `queued.max.requests`.
     pub queued_max_requests: i32,
-    /// `connections.max.idle.ms`; negative for never.
+    /// `connections.max.idle.ms`; negative for no timeout.
     pub connections_max_idle_ms: i64,
     /// `max.connections`.
     pub max_connections: i32,
     /// `max.connections.per.ip`.
     pub max_connections_per_ip: i32,
-    /// `max.connections.per.ip.overrides`: host or address to limit.
+    /// `max.connections.per.ip.overrides`: the connection limit by address.
     pub max_connections_per_ip_overrides: BTreeMap<String, i32>,
-    /// `fetch.max.bytes`: the largest fetch answer.
+    /// `fetch.max.bytes`: the size limit of a fetch response.
     pub fetch_max_bytes: i32,
     /// `max.incremental.fetch.session.cache.slots`.
     pub max_incremental_fetch_session_cache_slots: i32,
-    /// `max.partitions.per.log.dir`: replicas that a broker may have for each of its log directories.
+    /// `max.partitions.per.log.dir`: the number of replicas that a broker may host per log directory.
     pub max_partitions_per_log_dir: i32,
     /// `max.request.partition.size.limit` of DescribeTopicPartitions.
     pub max_request_partition_size_limit: i32,
     /// `log.retention.check.interval.ms`.
     pub log_retention_check_interval_ms: i64,
-    /// `log.flush.scheduler.interval.ms`: how often `flush.ms` is looked at.
+    /// `log.flush.scheduler.interval.ms`: the fallback for `log.flush.interval.ms`.
     pub log_flush_scheduler_interval_ms: i64,
     /// `log.cleaner.enable`: whether compaction runs.
     pub log_cleaner_enable: bool,
-    /// `producer.id.expiration.ms`: how long an idle producer's sequence numbers are remembered.
+    /// `producer.id.expiration.ms`: how long the state of an idle producer is kept.
     pub producer_id_expiration_ms: i64,
-    /// The quorum, brokers among each other, replication.
+    /// Quorum, inter-broker and replication settings.
     pub cluster: ClusterSettings,
     /// Consumer groups and their offsets.
     pub groups: GroupSettings,
-    /// What a topic without own values has (`message.max.bytes`, `compression.type`, `min.insync.replicas`, …).
+    /// Defaults for topics without overrides (`message.max.bytes`, `compression.type`, `min.insync.replicas`, …).
     pub topic: TopicSettings,
-    /// The values of the file.
+    /// Values from the configuration file.
     pub static_values: Values,
-    /// The dynamic values of all brokers.
+    /// Cluster-wide dynamic configs.
     pub cluster_values: Values,
-    /// The dynamic values of this broker.
+    /// Per-broker dynamic configs.
     pub broker_values: Values,
 }
 
@@ -111,7 +111,7 @@ impl Default for BrokerSettings {
 }
 
 impl BrokerSettings {
-    /// The settings of a file's values, or the first problem of each independent group of settings.
+    /// Builds the settings from a file's values, or returns the first error of each independent group of settings.
     pub(super) fn from_static(values: Values) -> Result<BrokerSettings, Vec<ConfigError>> {
         let none = Values::default();
         let first = match BrokerSettings::typed(values.clone(), none.clone(), none.clone()) {
@@ -126,10 +126,10 @@ impl BrokerSettings {
         Err(errors)
     }
 
-    /// The same settings under other dynamic values. They take effect at once.
+    /// Returns these settings with the dynamic configs replaced. The new values need no restart.
     ///
     /// # Errors
-    /// A name that is unknown or cannot change while running, or a value that is refused.
+    /// Fails if a setting cannot be changed dynamically or a value is invalid.
     pub fn with_dynamic(
         &self,
         cluster: &BTreeMap<String, String>,
@@ -143,8 +143,8 @@ impl BrokerSettings {
         BrokerSettings::typed(self.static_values.clone(), cluster.clone().into(), broker.clone().into())
     }
 
-    /// As [`BrokerSettings::with_dynamic`], for values that were taken once, by an earlier version perhaps: one that is refused is
-    /// left out, and no other. Says why the first is.
+    /// Like [`BrokerSettings::with_dynamic`], for stored configs that an earlier version may have accepted. Skips only
+    /// the invalid values, and also returns the first error.
     pub fn with_dynamic_that_holds(
         &self,
         cluster: &BTreeMap<String, String>,
@@ -166,7 +166,7 @@ impl BrokerSettings {
         (self.with_dynamic(&held[0], &held[1]).ok(), Some(refused))
     }
 
-    /// Where `server.log` is written: `server.log.dir`, or beside the first data directory, under its name with `-logs`.
+    /// The directory of `server.log`: `server.log.dir`, or else the first log directory's path with `-logs` appended.
     pub fn server_log_dir(&self) -> String {
         let beside = || {
             let data = self.log_dirs.first().map_or("kq-data", String::as_str);
@@ -175,29 +175,28 @@ impl BrokerSettings {
         self.server_log_dir.clone().unwrap_or_else(beside)
     }
 
-    /// Whether a listener's index is that of a controller's listener, where other nodes come: those follow the clients'.
+    /// Whether a listener index refers to a controller listener. These are numbered after the client listeners.
     pub fn is_controller_listener(&self, listener: usize) -> bool {
         listener >= self.listeners.len()
     }
 
-    /// Whether other nodes come through this listener and clients are not meant to: limits are for those.
+    /// Whether the listener is dedicated to traffic between nodes, and is therefore exempt from client limits.
     pub fn is_for_nodes(&self, listener: usize) -> bool {
         let apart = self.listeners.len() > 1 && listener == self.cluster.inter_broker_listener;
         apart || self.is_controller_listener(listener)
     }
 
-    /// Whether brokers come to the controller through this listener, beside clients: so it is where the metadata are in
-    /// ZooKeeper.
+    /// Whether the listener carries both client requests and requests to the controller, as it does in ZooKeeper mode.
     pub fn is_shared_with_nodes(&self, listener: usize) -> bool {
         self.cluster.zookeeper.is_some() && listener == self.cluster.inter_broker_listener
     }
 
-    /// True when an acknowledged record is on disk for topics without own values (`log.flush.interval.messages = 1`).
+    /// Whether records are flushed before they are acknowledged by default (`log.flush.interval.messages = 1`).
     pub fn acknowledged_is_on_disk(&self) -> bool {
         self.topic.flush_messages == 1
     }
 
-    /// The text of one broker setting: the strongest layer that has it, or its default.
+    /// The text of a broker setting, from the highest-precedence layer that sets it, or else its default.
     pub fn value(&self, name: &str) -> Option<&str> {
         self.layers()
             .into_iter()
@@ -205,12 +204,12 @@ impl BrokerSettings {
             .or_else(|| table::find(name).and_then(|setting| setting.default))
     }
 
-    /// The layers above the defaults, strongest first.
+    /// The layers above the defaults, in order of precedence.
     pub(super) fn layers(&self) -> [&Values; 3] {
         [&self.broker_values, &self.cluster_values, &self.static_values]
     }
 
-    /// What a topic without an own value has for this config, as text.
+    /// The value of a topic config, as text, for topics that do not override it.
     pub(super) fn topic_default(&self, name: &'static str) -> String {
         let chain = table::topic::synonyms(name);
         let layers = self.layers().into_iter();
@@ -297,12 +296,12 @@ impl BrokerSettings {
         };
         let all = list(self.value("listeners").unwrap_or_default());
         all.filter(|item| !item.is_empty() && !opened(item))
-            .map(|item| format!("listeners: {item} is not opened: a single node is its own quorum"))
+            .map(|item| format!("listeners: {item} is not opened: a standalone node needs no controller listener"))
             .collect()
     }
 }
 
-/// Stands in the field until the real one can be read through the layers.
+/// A placeholder for the topic defaults until they can be read through the layers.
 fn no_topic_settings() -> TopicSettings {
     static DEFAULTS: LazyLock<TopicSettings> = LazyLock::new(|| {
         TopicSettings::read(|name| topic::find(name).and_then(|row| row.default).unwrap_or_default().to_owned())
@@ -348,7 +347,7 @@ impl Reader<'_> {
         cordon::check(cordoned, &dirs.iter().map(String::as_str).collect::<Vec<_>>())?;
         let twice = dirs.iter().enumerate().find(|(at, dir)| dirs.iter().take(*at).any(|other| other == *dir));
         match twice {
-            Some((_, dir)) => Err(ConfigError::invalid(name, text, format!("{dir} is there twice"))),
+            Some((_, dir)) => Err(ConfigError::invalid(name, text, format!("{dir} is listed twice"))),
             None => Ok(dirs),
         }
     }
@@ -358,7 +357,7 @@ impl Reader<'_> {
         match split_host_port(text.strip_prefix("http://").unwrap_or(&text)) {
             Some(address) => Ok(Some(address)),
             None => Err(ConfigError::invalid("http.listener", &text, "Expected host:port")
-                .hint("leave it empty to switch health and metrics off")),
+                .hint("leave it empty to disable health checks and metrics")),
         }
     }
 
@@ -374,7 +373,7 @@ impl Reader<'_> {
             .ok_or_else(|| ConfigError::invalid(name, self.raw(name).unwrap_or_default(), "Expected host:number pairs"))
     }
 
-    /// The listeners to open, and those to tell.
+    /// Parses the listeners and the advertised listeners.
     fn addresses(&self) -> Result<Addresses, ConfigError> {
         let map_name = "listener.security.protocol.map";
         let mut protocols = parse_protocol_map(map_name, self.raw(map_name).unwrap_or_default())?;
@@ -393,29 +392,29 @@ impl Reader<'_> {
         let given = self.raw("listeners").unwrap_or_default();
         let is_broker = Roles::read(self.raw("process.roles").unwrap_or_default()).broker;
         if listeners.is_empty() && is_broker {
-            return Err(ConfigError::invalid("listeners", given, "There is no listener left for clients")
+            return Err(ConfigError::invalid("listeners", given, "No client listener is defined")
                 .hint("add PLAINTEXT://127.0.0.1:9092"));
         }
         for listener in &listeners {
             if listener.protocol != SecurityProtocol::Plaintext {
                 let what = listener.protocol.name();
-                let why = format!("{} asks for {what}, which kq cannot speak yet", listener.name);
+                let why = format!("{} uses {what}, which kq does not support yet", listener.name);
                 return Err(ConfigError::invalid("listeners", given, why)
-                    .hint("use a PLAINTEXT listener on an address that only trusted machines reach"));
+                    .hint("use a PLAINTEXT listener on an address that only trusted machines can reach"));
             }
         }
         let (mut advertised, advertised_controllers) = sorted("advertised.listeners")?;
         if let Some(lost) = advertised.iter().find(|a| !listeners.iter().any(|l| l.name == a.name)) {
-            let why = format!("{} is not among the names of listeners", lost.name);
+            let why = format!("{} is not defined in listeners", lost.name);
             return Err(ConfigError::invalid("advertised.listeners", &lost.url(), why));
         }
         if let Some(meta) = advertised.iter().find(|a| a.host == "0.0.0.0" || a.host == "::") {
             return Err(ConfigError::invalid(
                 "advertised.listeners",
                 &meta.url(),
-                "No client can connect to this address",
+                "Clients cannot connect to a wildcard address",
             )
-            .hint("give the name or address by which clients reach this machine"));
+            .hint("use the hostname or address at which clients can reach this machine"));
         }
         for listener in &listeners {
             if !advertised.iter().any(|a| a.name == listener.name) {

@@ -1,4 +1,4 @@
-//! Changes while running: IncrementalAlterConfigs operations (KIP-339) and which broker settings may change (KIP-226).
+//! Dynamic config changes: IncrementalAlterConfigs operations (KIP-339) and which broker settings may change (KIP-226).
 
 use super::error::ConfigError;
 use super::nearest::nearest;
@@ -6,27 +6,27 @@ use super::setting::{Dynamic, Kind, Setting, list};
 use super::{client_metrics, group_config, table, topic};
 use std::collections::BTreeMap;
 
-/// One operation of IncrementalAlterConfigs, with Kafka's numbers.
+/// An IncrementalAlterConfigs operation. The discriminants are the wire codes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Op {
-    /// The name gets this value.
+    /// Sets the value.
     Set = 0,
-    /// The name goes back to its default.
+    /// Reverts the config to its default.
     Delete = 1,
-    /// The items are added to a list.
+    /// Adds items to a list.
     Append = 2,
-    /// The items are taken out of a list.
+    /// Removes items from a list.
     Subtract = 3,
 }
 
 impl Op {
-    /// The operation with this number on the wire.
+    /// The operation with this wire code.
     pub fn from_code(code: i8) -> Option<Op> {
         [Op::Set, Op::Delete, Op::Append, Op::Subtract].into_iter().find(|op| *op as i8 == code)
     }
 }
 
-/// The two layers of dynamic broker values.
+/// The two layers of dynamic broker configs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Layer {
     /// All brokers (the resource with the empty name).
@@ -35,24 +35,24 @@ pub enum Layer {
     Broker,
 }
 
-/// Whose settings are meant, and so in which table their rows are.
+/// The type of config resource, which selects the table of definitions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Resource {
-    /// A topic's own configs.
+    /// A topic's config overrides.
     Topic,
     /// A broker's dynamic configs.
     Broker(Layer),
-    /// A group's own configs.
+    /// A group's config overrides.
     Group,
     /// A client metrics subscription.
     ClientMetrics,
 }
 
-/// Applies one operation to a resource's own values. `inherited` is the value in force when the resource has none of its
-/// own: APPEND and SUBTRACT start from it.
+/// Applies one operation to a resource's overrides. `inherited` is the value that applies without an override. APPEND
+/// and SUBTRACT start from it.
 ///
 /// # Errors
-/// In Kafka's words: an unknown name, a value that is refused, an operation that does not fit the type.
+/// Returns Kafka's message for an unknown name, an invalid value, or a list operation on another type.
 pub fn apply_op(
     resource: Resource,
     values: &mut BTreeMap<String, String>,
@@ -89,13 +89,13 @@ pub fn apply_op(
     Ok(())
 }
 
-/// A record of the metadata holds no longer value than this, in bytes.
+/// The longest value that fits in a metadata record.
 const VALUE_BYTES_MAX: usize = i16::MAX as usize;
 
-/// Whether a value fits into its record.
+/// Checks that a value fits in a metadata record.
 ///
 /// # Errors
-/// In Kafka's words, when it is too long.
+/// Returns Kafka's message if the value is too long.
 pub fn check_length(value: &str) -> Result<(), ConfigError> {
     if value.len() <= VALUE_BYTES_MAX {
         return Ok(());
@@ -104,10 +104,10 @@ pub fn check_length(value: &str) -> Result<(), ConfigError> {
     Err(ConfigError::new(format!("{text} {VALUE_BYTES_MAX} bytes.")))
 }
 
-/// Checks one value that a resource is to have.
+/// Validates a new value for a resource's config.
 ///
 /// # Errors
-/// In Kafka's words: an unknown name, a value that is refused, a broker setting that cannot change while running.
+/// Returns Kafka's message for an unknown name, an invalid value, or a broker setting that is not dynamic.
 pub fn check_change(resource: Resource, name: &str, value: &str) -> Result<(), ConfigError> {
     check_length(value)?;
     match resource {
@@ -118,10 +118,10 @@ pub fn check_change(resource: Resource, name: &str, value: &str) -> Result<(), C
     }
 }
 
-/// Refuses a name that no broker setting has. The broker accepts such names, as Kafka does for its plugins; `kq` does not.
+/// Rejects an unknown broker setting name. The broker accepts such names, as Kafka does for plugins, but `kq` does not.
 ///
 /// # Errors
-/// With the nearest known name.
+/// The error suggests the closest known name.
 pub fn check_broker_name(name: &str) -> Result<(), ConfigError> {
     if table::known(name).is_some() {
         return Ok(());
@@ -133,22 +133,22 @@ pub fn check_broker_name(name: &str) -> Result<(), ConfigError> {
     })
 }
 
-/// Checks one dynamic broker value.
+/// Validates one dynamic broker config.
 pub(super) fn check_dynamic(layer: Layer, name: &str, value: &str) -> Result<(), ConfigError> {
     let Some(setting) = table::find(name) else { return Ok(()) };
     match (setting.dynamic, layer) {
         (Dynamic::ReadOnly, _) => Err(ConfigError::new(format!("Cannot update these configs dynamically: [{name}]"))
-            .hint("set it in the broker's file and restart")),
+            .hint("set it in the broker's configuration file and restart")),
         (Dynamic::PerBroker, Layer::Cluster) => Err(ConfigError::new(format!(
             "Cannot update these configs at default cluster level, broker id must be specified: [{name}]"
         ))),
-        // The controller decides by it who may lead, and the leader what is acknowledged: it must be the same for both.
+        // The controller uses it for leader eligibility and the leader for acknowledgements, so both must agree.
         (_, Layer::Broker) if name == "min.insync.replicas" => {
             Err(ConfigError::new("Broker-level min.insync.replicas cannot be altered while ELR is enabled.")
                 .hint("set it for the whole cluster, or for a topic"))
         }
         (_, Layer::Broker) if name == "log.flush.interval.messages" => Err(ConfigError::new(
-            "Broker-level log.flush.interval.messages cannot be altered: who may lead rests on it.",
+            "Broker-level log.flush.interval.messages cannot be altered because leader eligibility depends on it.",
         )
         .hint("set it for the whole cluster, or flush.messages for a topic")),
         _ => setting.check(value),

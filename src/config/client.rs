@@ -1,7 +1,7 @@
-//! The settings of a client, for the console tools and kq's own requests: `producer.properties`, `consumer.properties` and
-//! `--command-property` in, [`ClientSettings`] out.
+//! Client settings for the console tools and kq's own requests. Parses `producer.properties`, `consumer.properties` and
+//! `--command-property` into [`ClientSettings`].
 //!
-//! As with Kafka's clients, an unknown name is a warning and not an error.
+//! As in Kafka's clients, an unknown name is a warning rather than an error.
 
 use super::error::{ConfigError, excerpt};
 use super::listener::split_host_port;
@@ -12,82 +12,82 @@ use super::setting::{Kind, Rule, Setting, Use, list, parse_bool};
 use super::topic::CompressionType;
 use super::values::Values;
 
-/// Where a client connects when nothing names a broker.
+/// The bootstrap server used when none is configured.
 pub const BOOTSTRAP_DEFAULT: &str = "127.0.0.1:9092";
 
 const JAVA: &str = "kq cannot load Java classes";
-const ONE: &str = "kq sends on one connection per broker, batch by batch";
-const PLAIN: &str = "TLS and SASL are not built yet";
+const ONE: &str = "kq sends batches in order on one connection per broker";
+const PLAIN: &str = "TLS and SASL are not supported yet";
 const GROUP: &str = "kq uses the classic group protocol with its own assignor";
 const KERNEL: &str = "the kernel sizes socket buffers";
-const SIMPLE: &str = "kq does this at fixed times";
+const SIMPLE: &str = "kq uses fixed values for this";
 
-/// By name.
-#[rustfmt::skip] // a table: one row a line
+/// Sorted by name.
+#[rustfmt::skip] // one row per line
 const ROWS: &[Setting] = &[
-    Setting::new("acks", Kind::String, Some("all"), Rule::OneOfAnyCase(&["all", "-1", "0", "1"]), "Replicas that must have a record before it counts as sent."),
+    Setting::new("acks", Kind::String, Some("all"), Rule::OneOfAnyCase(&["all", "-1", "0", "1"]), "Acknowledgements required for a write: 0 (none), 1 (the leader), or all or -1 (all in-sync replicas)."),
     Setting::new("auto.commit.interval.ms", Kind::Int, Some("5000"), Rule::AtLeast(0), "How often console-consumer --group commits offsets."),
-    Setting::new("auto.offset.reset", Kind::String, Some("latest"), Rule::Any, "Where to begin without an offset: earliest or latest."),
-    Setting::new("batch.size", Kind::Int, Some("16384"), Rule::AtLeast(0), "A batch is sent at this size."),
-    Setting::new("bootstrap.servers", Kind::List, Some(BOOTSTRAP_DEFAULT), Rule::Any, "Brokers to begin with: host:port separated by commas."),
-    Setting::new("buffer.memory", Kind::Long, Some("33554432"), Rule::AtLeast(0), "Records that wait to be sent, in bytes, at most."),
-    Setting::new("check.crcs", Kind::Boolean, Some("true"), Rule::Any, "Fetched batches are checked.").accepted("checksums are always verified"),
-    Setting::new("client.dns.lookup", Kind::String, Some("use_all_dns_ips"), Rule::Any, "Which addresses of a name are tried.").accepted("all of them are tried"),
+    Setting::new("auto.offset.reset", Kind::String, Some("latest"), Rule::Any, "Where to start in a partition that has no committed offset: earliest or latest."),
+    Setting::new("batch.size", Kind::Int, Some("16384"), Rule::AtLeast(0), "Size at which a batch is full and ready to send."),
+    Setting::new("bootstrap.servers", Kind::List, Some(BOOTSTRAP_DEFAULT), Rule::Any, "Brokers for the initial connection, as a comma-separated list of host:port."),
+    Setting::new("buffer.memory", Kind::Long, Some("33554432"), Rule::AtLeast(0), "Maximum total size of records waiting to be sent."),
+    Setting::new("check.crcs", Kind::Boolean, Some("true"), Rule::Any, "Whether to verify the checksums of fetched batches.").accepted("checksums are always verified"),
+    Setting::new("client.dns.lookup", Kind::String, Some("use_all_dns_ips"), Rule::Any, "Which of a hostname's addresses to try.").accepted("kq tries all addresses"),
     Setting::new("client.id", Kind::String, Some("kq"), Rule::Any, "Name of the client in the broker's logs and metrics."),
-    Setting::new("client.rack", Kind::String, Some(""), Rule::Any, "Rack of the client.").accepted("kq reads from leaders"),
-    Setting::new("compression.gzip.level", Kind::Int, Some("-1"), Rule::BetweenOr(1, 9, -1), "Level when compression.type is gzip; -1 for zlib's own choice."),
-    Setting::new("compression.lz4.level", Kind::Int, Some("9"), Rule::Between(1, 17), "Level when compression.type is lz4."),
-    Setting::new("compression.type", Kind::String, Some("none"), Rule::OneOf(&["none", "gzip", "snappy", "lz4", "zstd"]), "How batches are compressed."),
-    Setting::new("compression.zstd.level", Kind::Int, Some("3"), Rule::Between(-131072, 22), "Level when compression.type is zstd."),
-    Setting::new("connections.max.idle.ms", Kind::Long, Some("540000"), Rule::Any, "An idle connection is closed after this.").accepted(SIMPLE),
-    Setting::new("default.api.timeout.ms", Kind::Long, Some("30000"), Rule::AtLeast(0), "How long a command may take, as --timeout."),
-    Setting::new("delivery.timeout.ms", Kind::Int, Some("120000"), Rule::AtLeast(0), "A record that is not acknowledged within this has failed."),
-    Setting::new("enable.auto.commit", Kind::Boolean, Some("true"), Rule::Any, "Whether console-consumer --group commits what it has printed."),
-    Setting::new("enable.idempotence", Kind::Boolean, Some("true"), Rule::Any, "Retries neither repeat nor reorder records."),
-    Setting::new("fetch.max.bytes", Kind::Int, Some("52428800"), Rule::AtLeast(0), "Largest answer to one fetch."),
-    Setting::new("fetch.max.wait.ms", Kind::Int, Some("500"), Rule::AtLeast(0), "A fetch waits so long for fetch.min.bytes."),
-    Setting::new("fetch.min.bytes", Kind::Int, Some("1"), Rule::AtLeast(0), "A fetch waits for so much."),
-    Setting::new("group.id", Kind::String, None, Rule::Any, "The group of console-consumer, as --group."),
-    Setting::new("group.instance.id", Kind::String, None, Rule::Any, "Name of a static group member."),
-    Setting::new("group.protocol", Kind::String, Some("classic"), Rule::Any, "Protocol of the group.").accepted(GROUP),
+    Setting::new("client.rack", Kind::String, Some(""), Rule::Any, "Rack of the client.").accepted("kq always reads from the leader"),
+    Setting::new("compression.gzip.level", Kind::Int, Some("-1"), Rule::BetweenOr(1, 9, -1), "Compression level for gzip; -1 selects the default level."),
+    Setting::new("compression.lz4.level", Kind::Int, Some("9"), Rule::Between(1, 17), "Compression level for lz4."),
+    Setting::new("compression.type", Kind::String, Some("none"), Rule::OneOf(&["none", "gzip", "snappy", "lz4", "zstd"]), "Compression codec for produced batches."),
+    Setting::new("compression.zstd.level", Kind::Int, Some("3"), Rule::Between(-131072, 22), "Compression level for zstd."),
+    Setting::new("connections.max.idle.ms", Kind::Long, Some("540000"), Rule::Any, "Idle time after which a connection is closed.").accepted(SIMPLE),
+    Setting::new("default.api.timeout.ms", Kind::Long, Some("30000"), Rule::AtLeast(0), "Time limit for a command; same as --timeout."),
+    Setting::new("delivery.timeout.ms", Kind::Int, Some("120000"), Rule::AtLeast(0), "Time limit for a record to be acknowledged, including retries."),
+    Setting::new("enable.auto.commit", Kind::Boolean, Some("true"), Rule::Any, "Whether console-consumer --group commits the offsets of printed records."),
+    Setting::new("enable.idempotence", Kind::Boolean, Some("true"), Rule::Any, "Whether to use idempotent writes, so that retries neither duplicate nor reorder records."),
+    Setting::new("fetch.max.bytes", Kind::Int, Some("52428800"), Rule::AtLeast(0), "Maximum size of a fetch response."),
+    Setting::new("fetch.max.wait.ms", Kind::Int, Some("500"), Rule::AtLeast(0), "How long the broker may hold a fetch while waiting for fetch.min.bytes."),
+    Setting::new("fetch.min.bytes", Kind::Int, Some("1"), Rule::AtLeast(0), "Amount of data that the broker waits for before answering a fetch."),
+    Setting::new("group.id", Kind::String, None, Rule::Any, "Consumer group of console-consumer; same as --group."),
+    Setting::new("group.instance.id", Kind::String, None, Rule::Any, "Instance id for static group membership."),
+    Setting::new("group.protocol", Kind::String, Some("classic"), Rule::Any, "Group rebalance protocol.").accepted(GROUP),
     Setting::new("heartbeat.interval.ms", Kind::Int, Some("3000"), Rule::Any, "How often a group member sends a heartbeat."),
-    Setting::new("interceptor.classes", Kind::List, Some(""), Rule::Any, "Classes that see every record.").accepted(JAVA),
-    Setting::new("isolation.level", Kind::String, Some("read_uncommitted"), Rule::OneOf(&["read_committed", "read_uncommitted"]), "Whether records of open transactions are read."),
-    Setting::new("key.deserializer", Kind::Class, None, Rule::Any, "Class that reads keys.").accepted(JAVA),
-    Setting::new("key.serializer", Kind::Class, None, Rule::Any, "Class that writes keys.").accepted(JAVA),
-    Setting::new("linger.ms", Kind::Long, Some("5"), Rule::AtLeast(0), "A batch waits so long for more records."),
-    Setting::new("max.block.ms", Kind::Long, Some("60000"), Rule::AtLeast(0), "A send waits so long for metadata and memory.").accepted("use --max-block-ms"),
-    Setting::new("max.in.flight.requests.per.connection", Kind::Int, Some("5"), Rule::AtLeast(1), "Requests without answer on one connection at most."),
-    Setting::new("max.partition.fetch.bytes", Kind::Int, Some("1048576"), Rule::AtLeast(0), "Largest part of one partition in an answer."),
+    Setting::new("interceptor.classes", Kind::List, Some(""), Rule::Any, "Interceptor classes that are called for every record.").accepted(JAVA),
+    Setting::new("isolation.level", Kind::String, Some("read_uncommitted"), Rule::OneOf(&["read_committed", "read_uncommitted"]), "Whether to read all records or only those of committed transactions."),
+    Setting::new("key.deserializer", Kind::Class, None, Rule::Any, "Deserializer class for keys.").accepted(JAVA),
+    Setting::new("key.serializer", Kind::Class, None, Rule::Any, "Serializer class for keys.").accepted(JAVA),
+    Setting::new("linger.ms", Kind::Long, Some("5"), Rule::AtLeast(0), "How long a batch waits for more records before it is sent."),
+    Setting::new("max.block.ms", Kind::Long, Some("60000"), Rule::AtLeast(0), "How long a send may block waiting for metadata or buffer memory.").accepted("use --max-block-ms"),
+    Setting::new("max.in.flight.requests.per.connection", Kind::Int, Some("5"), Rule::AtLeast(1), "Maximum number of unanswered requests per connection."),
+    Setting::new("max.partition.fetch.bytes", Kind::Int, Some("1048576"), Rule::AtLeast(0), "Maximum amount of data per partition in a fetch response."),
     Setting::new("max.poll.interval.ms", Kind::Int, Some("300000"), Rule::AtLeast(1), "How long a rebalance waits for this member."),
-    Setting::new("max.poll.records", Kind::Int, Some("500"), Rule::AtLeast(1), "Records of one poll.").accepted("kq writes records out as they come"),
-    Setting::new("max.request.size", Kind::Int, Some("1048576"), Rule::AtLeast(0), "Largest produce request."),
-    Setting::new("metadata.max.age.ms", Kind::Long, Some("300000"), Rule::AtLeast(0), "Metadata is asked for again after this."),
-    Setting::new("metric.reporters", Kind::List, Some(""), Rule::Any, "Classes that report metrics.").accepted(JAVA),
-    Setting::new("partition.assignment.strategy", Kind::List, None, Rule::Any, "Ways to share partitions out.").accepted(GROUP),
-    Setting::new("partitioner.class", Kind::Class, None, Rule::Any, "Class that chooses partitions.").accepted(JAVA),
-    Setting::new("partitioner.ignore.keys", Kind::Boolean, Some("false"), Rule::Any, "Keys do not decide the partition.").accepted("keys always choose the partition"),
-    Setting::new("receive.buffer.bytes", Kind::Int, Some("-1"), Rule::AtLeast(-1), "Receive buffer of a connection; -1 leaves it to the system.").accepted(KERNEL),
-    Setting::new("reconnect.backoff.max.ms", Kind::Long, Some("1000"), Rule::AtLeast(0), "Longest wait before a connection is tried again.").accepted(SIMPLE),
-    Setting::new("reconnect.backoff.ms", Kind::Long, Some("50"), Rule::AtLeast(0), "First wait before a connection is tried again.").accepted(SIMPLE),
-    Setting::new("request.timeout.ms", Kind::Int, Some("30000"), Rule::AtLeast(0), "A request without answer has failed after this."),
-    Setting::new("retries", Kind::Int, Some("2147483647"), Rule::AtLeast(0), "A failed request is sent again so many times at most."),
-    Setting::new("retry.backoff.max.ms", Kind::Long, Some("1000"), Rule::AtLeast(0), "Longest wait before a request is sent again.").accepted(SIMPLE),
-    Setting::new("retry.backoff.ms", Kind::Long, Some("100"), Rule::AtLeast(0), "First wait before a request is sent again."),
-    Setting::new("sasl.jaas.config", Kind::Password, None, Rule::Any, "Login settings in JAAS form.").accepted(PLAIN),
+    Setting::new("max.poll.records", Kind::Int, Some("500"), Rule::AtLeast(1), "Maximum number of records per poll.").accepted("kq prints records as they arrive"),
+    Setting::new("max.request.size", Kind::Int, Some("1048576"), Rule::AtLeast(0), "Maximum size of a produce request."),
+    Setting::new("metadata.max.age.ms", Kind::Long, Some("300000"), Rule::AtLeast(0), "Age at which cached metadata is refreshed."),
+    Setting::new("metric.reporters", Kind::List, Some(""), Rule::Any, "Metrics reporter classes.").accepted(JAVA),
+    Setting::new("partition.assignment.strategy", Kind::List, None, Rule::Any, "Partition assignors for the consumer group.").accepted(GROUP),
+    Setting::new("partitioner.class", Kind::Class, None, Rule::Any, "Class that selects the partition for each record.").accepted(JAVA),
+    Setting::new("partitioner.ignore.keys", Kind::Boolean, Some("false"), Rule::Any, "Whether the partitioner ignores record keys.").accepted("kq always partitions by key"),
+    Setting::new("receive.buffer.bytes", Kind::Int, Some("-1"), Rule::AtLeast(-1), "Socket receive buffer size; -1 uses the OS default.").accepted(KERNEL),
+    Setting::new("reconnect.backoff.max.ms", Kind::Long, Some("1000"), Rule::AtLeast(0), "Maximum backoff before reconnecting.").accepted(SIMPLE),
+    Setting::new("reconnect.backoff.ms", Kind::Long, Some("50"), Rule::AtLeast(0), "Initial backoff before reconnecting.").accepted(SIMPLE),
+    Setting::new("request.timeout.ms", Kind::Int, Some("30000"), Rule::AtLeast(0), "How long to wait for the response to a request."),
+    Setting::new("retries", Kind::Int, Some("2147483647"), Rule::AtLeast(0), "Maximum number of retries for a failed request."),
+    Setting::new("retry.backoff.max.ms", Kind::Long, Some("1000"), Rule::AtLeast(0), "Maximum backoff before retrying a request.").accepted(SIMPLE),
+    Setting::new("retry.backoff.ms", Kind::Long, Some("100"), Rule::AtLeast(0), "Initial backoff before retrying a request."),
+    Setting::new("sasl.jaas.config", Kind::Password, None, Rule::Any, "JAAS login configuration.").accepted(PLAIN),
     Setting::new("sasl.mechanism", Kind::String, Some("GSSAPI"), Rule::Any, "SASL mechanism.").accepted(PLAIN),
-    Setting::new("security.protocol", Kind::String, Some("PLAINTEXT"), Rule::OneOfAnyCase(&["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"]), "What to speak; kq speaks PLAINTEXT for now."),
-    Setting::new("send.buffer.bytes", Kind::Int, Some("-1"), Rule::AtLeast(-1), "Send buffer of a connection; -1 leaves it to the system.").accepted(KERNEL),
-    Setting::new("session.timeout.ms", Kind::Int, Some("45000"), Rule::Any, "A group member without a heartbeat for this long is removed."),
-    Setting::new("socket.connection.setup.timeout.max.ms", Kind::Long, Some("30000"), Rule::AtLeast(0), "Longest wait for a connection.").accepted(SIMPLE),
-    Setting::new("socket.connection.setup.timeout.ms", Kind::Long, Some("5000"), Rule::AtLeast(0), "A connection that is not made within this has failed."),
-    Setting::new("transaction.timeout.ms", Kind::Int, Some("60000"), Rule::Any, "A transaction that is open longer is aborted.").accepted("transactions are not built yet"),
-    Setting::new("transactional.id", Kind::String, None, Rule::Any, "Name of the transactional producer.").accepted("transactions are not built yet"),
-    Setting::new("value.deserializer", Kind::Class, None, Rule::Any, "Class that reads values.").accepted(JAVA),
-    Setting::new("value.serializer", Kind::Class, None, Rule::Any, "Class that writes values.").accepted(JAVA),
+    Setting::new("security.protocol", Kind::String, Some("PLAINTEXT"), Rule::OneOfAnyCase(&["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"]), "Security protocol for broker connections. Only PLAINTEXT is supported."),
+    Setting::new("send.buffer.bytes", Kind::Int, Some("-1"), Rule::AtLeast(-1), "Socket send buffer size; -1 uses the OS default.").accepted(KERNEL),
+    Setting::new("session.timeout.ms", Kind::Int, Some("45000"), Rule::Any, "Time without a heartbeat after which a member is removed from its group."),
+    Setting::new("socket.connection.setup.timeout.max.ms", Kind::Long, Some("30000"), Rule::AtLeast(0), "Maximum timeout for establishing a connection.").accepted(SIMPLE),
+    Setting::new("socket.connection.setup.timeout.ms", Kind::Long, Some("5000"), Rule::AtLeast(0), "Timeout for establishing a connection."),
+    Setting::new("transaction.timeout.ms", Kind::Int, Some("60000"), Rule::Any, "Time after which an open transaction is aborted.").accepted("transactions are not supported yet"),
+    Setting::new("transactional.id", Kind::String, None, Rule::Any, "Id of the transactional producer.").accepted("transactions are not supported yet"),
+    Setting::new("value.deserializer", Kind::Class, None, Rule::Any, "Deserializer class for values.").accepted(JAVA),
+    Setting::new("value.serializer", Kind::Class, None, Rule::Any, "Serializer class for values.").accepted(JAVA),
 ];
 
-/// Beginnings of names that Kafka's clients know and kq has no use for.
+/// Prefixes of Kafka client settings that kq ignores, with the reason.
 const PREFIXES: &[(&str, &str)] = &[
     ("sasl.", PLAIN),
     ("ssl.", PLAIN),
@@ -97,12 +97,12 @@ const PREFIXES: &[(&str, &str)] = &[
     ("enable.", SIMPLE),
 ];
 
-/// Where a consumer begins in a partition for which it has no offset.
+/// Where a consumer starts in a partition that has no committed offset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OffsetReset {
-    /// At the first record.
+    /// The log start offset.
     Earliest,
-    /// At the end.
+    /// The end of the log.
     Latest,
 }
 
@@ -133,13 +133,13 @@ pub struct ClientSettings {
     pub retry_backoff_max_ms: u64,
     /// `metadata.max.age.ms`.
     pub metadata_max_age_ms: u64,
-    /// `send.buffer.bytes`; -1 leaves it to the system.
+    /// `send.buffer.bytes`; -1 for the OS default.
     pub send_buffer_bytes: i32,
-    /// `receive.buffer.bytes`; -1 leaves it to the system.
+    /// `receive.buffer.bytes`; -1 for the OS default.
     pub receive_buffer_bytes: i32,
     /// `acks`: -1 for all.
     pub acks: i16,
-    /// `compression.type` with the level that belongs to it.
+    /// `compression.type` and its level.
     pub compression: CompressionType,
     /// `batch.size`.
     pub batch_size: usize,
@@ -155,7 +155,7 @@ pub struct ClientSettings {
     pub buffer_memory: u64,
     /// `delivery.timeout.ms`.
     pub delivery_timeout_ms: u64,
-    /// `enable.idempotence`; off when not asked for and `acks` is not all.
+    /// `enable.idempotence`. Unless set explicitly, it is disabled when another setting conflicts with it.
     pub enable_idempotence: bool,
     /// `partitioner.ignore.keys`.
     pub partitioner_ignore_keys: bool,
@@ -173,7 +173,7 @@ pub struct ClientSettings {
     pub read_committed: bool,
     /// `check.crcs`.
     pub check_crcs: bool,
-    /// What was given, by name.
+    /// The explicitly configured values.
     pub given: Values,
 }
 
@@ -185,10 +185,10 @@ impl Default for ClientSettings {
 }
 
 impl ClientSettings {
-    /// The settings that entries make (later ones win), and warnings: unknown names and names that kq has no use for.
+    /// Builds the settings from `entries`, where later ones win. Also returns warnings about unknown and ignored names.
     ///
     /// # Errors
-    /// A value that is refused, with its line; a protocol that kq cannot speak; settings that exclude each other.
+    /// Fails on an invalid value (with its line), an unsupported protocol, or conflicting settings.
     pub fn load(entries: &[Entry]) -> Result<(ClientSettings, Vec<String>), ConfigError> {
         let mut given = Values::default();
         let mut warnings = Vec::new();
@@ -206,12 +206,12 @@ impl ClientSettings {
     }
 }
 
-/// All rows, by name: `-X list` shows them.
+/// All client setting definitions, sorted by name, as shown by `-X list`.
 pub fn all() -> &'static [Setting] {
     ROWS
 }
 
-/// The row of a name.
+/// Looks up a client setting's definition.
 pub fn find(name: &str) -> Option<&'static Setting> {
     ROWS.binary_search_by(|row| row.name.cmp(name)).ok().and_then(|at| ROWS.get(at))
 }
@@ -226,7 +226,7 @@ pub fn is_known(name: &str) -> bool {
     find(name).is_some() || is_provider_setting(name) || unused_by_prefix(name).is_some()
 }
 
-/// What older clients and librdkafka take in place of `bootstrap.servers`.
+/// Names that older clients and librdkafka use instead of `bootstrap.servers`.
 const OTHER_ADDRESS_KEYS: [&str; 4] =
     ["broker.list", "metadata.broker.list", "zookeeper.connect", "bootstrap.controllers"];
 
@@ -235,7 +235,7 @@ fn unused_by_prefix(name: &str) -> Option<Use> {
     (!OTHER_ADDRESS_KEYS.contains(&name)).then_some(Use::Accepted(why))
 }
 
-/// The known name that an unknown one was probably meant to be.
+/// Suggests a known name for an unknown one.
 pub fn suggestion(name: &str) -> Option<&'static str> {
     if OTHER_ADDRESS_KEYS.contains(&name) {
         return Some("bootstrap.servers");
@@ -243,7 +243,7 @@ pub fn suggestion(name: &str) -> Option<&'static str> {
     nearest(name, ROWS.iter().map(|row| row.name))
 }
 
-/// Why a setting has no effect, if it has none.
+/// A warning if the setting is unknown or has no effect.
 pub fn warning(name: &str) -> Option<String> {
     let shown = excerpt(name);
     match find(name).map(|row| row.usage).or_else(|| unused_by_prefix(name)) {
@@ -257,10 +257,11 @@ pub fn warning(name: &str) -> Option<String> {
     }
 }
 
-/// Checks the value of a setting that kq uses, and returns it in canonical form: trimmed, and keywords in their usual case.
+/// Validates the value of a setting that kq uses. Returns it in canonical form: trimmed, with keywords in their usual
+/// case.
 ///
 /// # Errors
-/// What Kafka's clients would refuse.
+/// Fails on a value that Kafka's clients would reject.
 pub fn check(name: &str, value: &str) -> Result<String, ConfigError> {
     let value = value.trim();
     let Some(row) = find(name).filter(|row| row.usage == Use::Effective) else { return Ok(value.to_owned()) };
@@ -274,15 +275,15 @@ pub fn check(name: &str, value: &str) -> Result<String, ConfigError> {
     row.check(&value).map(|()| value)
 }
 
-/// Reads broker addresses in Kafka's forms: `host:port`, `[ipv6]:port`, either after `PROTOCOL://`. A host without a port
-/// gets 9092.
+/// Parses broker addresses in Kafka's formats: `host:port` or `[ipv6]:port`, optionally after `PROTOCOL://`. The port
+/// defaults to 9092.
 ///
 /// # Errors
-/// An address that cannot be read, or none at all.
+/// Fails on a malformed address or an empty list.
 pub fn parse_servers(text: &str) -> Result<Vec<(String, u16)>, ConfigError> {
     const KAFKA_PORT: u16 = 9092;
     let invalid =
-        |item, why| ConfigError::invalid("bootstrap.servers", item, why).hint("write HOST:PORT, several with commas");
+        |item, why| ConfigError::invalid("bootstrap.servers", item, why).hint("use a comma-separated list of HOST:PORT");
     let server = |item| {
         let address = str::split_once(item, "://").map_or(item, |(_, address)| address);
         let has_port = address.contains(':') && !address.ends_with(']');
@@ -330,8 +331,8 @@ impl Reader<'_> {
         })
     }
 
-    /// Kafka's rule: idempotence needs acks=all, at most five requests in flight, and retries. Asked for, a conflict is an
-    /// error; as the default, it steps back.
+    /// As in Kafka, idempotence requires acks=all, at most five requests in flight, and retries. A conflict is an error
+    /// if idempotence was enabled explicitly, and otherwise disables it.
     fn idempotence(&self) -> Result<bool, ConfigError> {
         const IN_FLIGHT_MAX: usize = 5;
         if !self.switch("enable.idempotence") {
@@ -358,7 +359,7 @@ impl Reader<'_> {
     fn read(&self) -> Result<ClientSettings, ConfigError> {
         let protocol = self.raw("security.protocol");
         if !protocol.eq_ignore_ascii_case("PLAINTEXT") {
-            let why = "kq cannot speak it yet";
+            let why = "kq does not support this protocol yet";
             return Err(ConfigError::invalid("security.protocol", protocol, why).hint("use a PLAINTEXT listener"));
         }
         let reset = self.raw("auto.offset.reset");
@@ -445,10 +446,10 @@ mod tests {
         let (_, warnings) = load("linger=5\nlinger.mss=5\nkey.serializer=S\nssl.foo=1").expect("only warnings");
         assert_eq!(warnings[1], "linger.mss is not a known client setting (did you mean linger.ms?)");
         assert_eq!(warnings[2], "key.serializer is not used: kq cannot load Java classes");
-        assert_eq!(warnings[3], "ssl.foo is not used: TLS and SASL are not built yet");
+        assert_eq!(warnings[3], "ssl.foo is not used: TLS and SASL are not supported yet");
         assert_eq!(warnings.len(), 4);
         assert!(load("\nacks=7").expect_err("refused").starts_with("line 2: Invalid value 7 for configuration acks"));
-        assert!(load("security.protocol=SSL").expect_err("refused").contains("cannot speak it yet"));
+        assert!(load("security.protocol=SSL").expect_err("refused").contains("does not support this protocol yet"));
         assert!(load("enable.idempotence=true\nacks=1").expect_err("refused").starts_with("line 2: "));
         assert!(load("auto.offset.reset=none").expect_err("refused").contains("earliest, latest"));
     }

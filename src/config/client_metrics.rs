@@ -8,9 +8,9 @@ use std::collections::BTreeMap;
 const UNUSED: &str = "client metrics are not collected";
 
 const ROWS: &[Setting] = &[
-    Setting::new("interval.ms", Kind::Int, Some("300000"), Rule::Between(100, 3_600_000), "Time between two pushes.")
+    Setting::new("interval.ms", Kind::Int, Some("300000"), Rule::Between(100, 3_600_000), "Interval between metric pushes.")
         .accepted(UNUSED),
-    Setting::new("match", Kind::List, Some(""), Rule::Any, "The clients, as NAME=PATTERN pairs.").accepted(UNUSED),
+    Setting::new("match", Kind::List, Some(""), Rule::Any, "Client filters, as NAME=PATTERN pairs.").accepted(UNUSED),
     Setting::new("metrics", Kind::List, Some(""), Rule::Any, "Prefixes of metric names, or *.").accepted(UNUSED),
 ];
 
@@ -23,7 +23,7 @@ const MATCH_NAMES: [&str; 6] = [
     "client_source_port",
 ];
 
-/// The row of a name.
+/// Looks up a subscription config's definition.
 pub(crate) fn find(name: &str) -> Option<&'static Setting> {
     ROWS.iter().find(|row| row.name == name)
 }
@@ -40,7 +40,7 @@ pub(super) fn check(name: &str, value: &str) -> Result<(), ConfigError> {
     }
 }
 
-/// Every config of a subscription with these values.
+/// Describes every config of a subscription, given its overrides.
 pub(crate) fn describe(own: &BTreeMap<String, String>) -> Vec<Described> {
     let one = |row: &'static Setting| {
         let set = own.get(row.name).cloned();

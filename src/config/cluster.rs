@@ -1,5 +1,5 @@
-//! The settings of a node among others, typed: who is in the quorum and where it is reached, brokers' signs of life,
-//! how followers copy. Times in ms and sizes in bytes unless the name says otherwise.
+//! Typed cluster settings: the controller quorum, broker heartbeats and replication. Times are in ms and sizes in bytes
+//! unless the name says otherwise.
 
 use super::error::ConfigError;
 use super::listener::{Listener, is_loopback, split_host_port};
@@ -10,7 +10,7 @@ use crate::types::Uuid;
 use std::net::IpAddr;
 use std::str::FromStr;
 
-/// Voters at most: what one message of the quorum has room for, many times over.
+/// Maximum number of voters. A voter set of this size fits easily in one quorum message.
 pub const VOTERS_MAX: usize = 32;
 
 /// FNV-1a, 128 bits wide.
@@ -28,111 +28,113 @@ const LEADER: &str = "org.apache.kafka.common.replica.LeaderSelector";
 pub struct Voter {
     /// Its `node.id`.
     pub id: i32,
-    /// Where its controller listener is reached: the host, without brackets around IPv6.
+    /// Host of its controller listener, without brackets around IPv6.
     pub host: String,
-    /// The port.
+    /// Port of its controller listener.
     pub port: u16,
 }
 
-/// Settings of the quorum, of brokers among each other, and of replication.
+/// Quorum, inter-broker and replication settings.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ClusterSettings {
     /// `process.roles`.
     pub roles: Roles,
-    /// `controller.quorum.voters`, by id: with whom a new cluster begins, and where they are.
+    /// `controller.quorum.voters`, sorted by id: the initial voters of a new cluster.
     pub voters: Vec<Voter>,
-    /// `controller.quorum.bootstrap.servers`: who may know of the quorum. A node that names only itself begins a cluster.
+    /// `controller.quorum.bootstrap.servers`: controllers to query for the quorum. A node that lists only itself
+    /// creates a cluster.
     pub bootstrap_servers: Vec<(String, u16)>,
-    /// `controller.quorum.auto.join.enable`: a controller becomes a voter without being added.
+    /// `controller.quorum.auto.join.enable`: a controller adds itself to the voters.
     pub quorum_auto_join: bool,
-    /// Where other nodes reach this one's controller listener; `None` where it has none.
+    /// The address at which other nodes reach this node's controller listener, if it has one.
     pub controller_address: Option<(String, u16)>,
-    /// `zookeeper.connect`: the metadata are in an ensemble, instead of with the voters.
+    /// `zookeeper.connect`: set if metadata is stored in ZooKeeper instead of a controller quorum.
     pub zookeeper: Option<ZooKeeperSettings>,
-    /// The listeners of `listeners` that `controller.listener.names` names: opened when there is a quorum to belong to.
-    /// Their listener indexes follow those of the clients' listeners.
+    /// The entries of `listeners` named in `controller.listener.names`. Empty unless a quorum is configured. Their
+    /// listener indexes follow those of the client listeners.
     pub controller_listeners: Vec<Listener>,
-    /// `inter.broker.listener.name`, as an index among the clients' listeners: the one named PLAINTEXT, or the first, when
-    /// not given.
+    /// `inter.broker.listener.name`, as an index into the client listeners. Defaults to the one named PLAINTEXT, or
+    /// else the first.
     pub inter_broker_listener: usize,
-    /// `controller.quorum.fetch.timeout.ms`: a quorum leader that is silent for so long is replaced.
+    /// `controller.quorum.fetch.timeout.ms`: time without contact after which the quorum leader is replaced.
     pub quorum_fetch_timeout_ms: i64,
     /// `metadata.log.max.record.bytes.between.snapshots`.
     pub metadata_snapshot_bytes: i64,
     /// `broker.heartbeat.interval.ms`.
     pub broker_heartbeat_interval_ms: i64,
-    /// `broker.session.timeout.ms`: a broker that is silent for so long is fenced.
+    /// `broker.session.timeout.ms`: time without a heartbeat after which a broker is fenced.
     pub broker_session_timeout_ms: i64,
-    /// `controlled.shutdown.enable`: leadership moves away before a stop.
+    /// `controlled.shutdown.enable`: move leadership to other brokers before shutting down.
     pub controlled_shutdown_enable: bool,
-    /// `auto.leader.rebalance.enable`: leadership goes back to the preferred replica by itself.
+    /// `auto.leader.rebalance.enable`: automatically move leadership back to the preferred replica.
     pub auto_leader_rebalance_enable: bool,
     /// `leader.imbalance.check.interval.seconds`, in ms.
     pub leader_imbalance_check_interval_ms: i64,
-    /// `request.timeout.ms`: a request that waits for a controller is given up after this.
+    /// `request.timeout.ms`: the timeout of a request that waits for the controller.
     pub request_timeout_ms: i64,
-    /// `controller.socket.timeout.ms`: a connection to the controller whose oldest request waits so long is given up.
+    /// `controller.socket.timeout.ms`: a connection to the controller is closed if a request is unanswered for this
+    /// long.
     pub controller_socket_timeout_ms: i64,
-    /// Following.
+    /// Replication settings.
     pub replica: ReplicaSettings,
 }
 
-/// How a follower copies, and when it counts as in sync.
+/// Settings for replica fetching and ISR membership.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ReplicaSettings {
-    /// `replica.fetch.backoff.ms`: how long a follower leaves a partition alone after an error.
+    /// `replica.fetch.backoff.ms`: how long a follower waits before fetching a partition again after an error.
     pub fetch_backoff_ms: i64,
-    /// `replica.fetch.max.bytes`: what it asks for per partition.
+    /// `replica.fetch.max.bytes`: the fetch size limit per partition.
     pub fetch_max_bytes: i32,
     /// `replica.fetch.min.bytes`.
     pub fetch_min_bytes: i32,
-    /// `replica.fetch.response.max.bytes`: what it asks for in all.
+    /// `replica.fetch.response.max.bytes`: the size limit of a whole fetch response.
     pub fetch_response_max_bytes: i32,
     /// `replica.fetch.wait.max.ms`.
     pub fetch_wait_max_ms: i32,
     /// `replica.high.watermark.checkpoint.interval.ms`.
     pub high_watermark_checkpoint_interval_ms: i64,
-    /// `replica.lag.time.max.ms`: a follower that is behind for so long leaves the in-sync set.
+    /// `replica.lag.time.max.ms`: a follower that lags for this long is removed from the ISR.
     pub lag_time_max_ms: i64,
-    /// `replica.selector.class`: which replica consumers are sent to.
+    /// `replica.selector.class`: selects the replica that consumers read from.
     pub selector: ReplicaSelector,
-    /// `replica.socket.timeout.ms`: a connection to a leader whose oldest request waits so long is given up.
+    /// `replica.socket.timeout.ms`: a connection to a leader is closed if a request is unanswered for this long.
     pub socket_timeout_ms: i64,
-    /// `leader.replication.throttled.rate`: what this broker sends of throttled replicas, in bytes a second.
+    /// `leader.replication.throttled.rate`: the send rate limit for throttled replicas, in bytes per second.
     pub leader_throttled_rate: i64,
-    /// `follower.replication.throttled.rate`: what it copies of them.
+    /// `follower.replication.throttled.rate`: the fetch rate limit for throttled replicas, in bytes per second.
     pub follower_throttled_rate: i64,
 }
 
-/// Which replica consumers are sent to (KIP-392): Kafka's two classes. Others are Java, which kq cannot load.
+/// Selects the replica that consumers read from (KIP-392). kq has Kafka's two selectors and cannot load other classes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ReplicaSelector {
     /// The leader.
     Leader,
-    /// One in the consumer's rack.
+    /// A replica in the consumer's rack.
     RackAware,
-    /// The leader: this class is not known.
+    /// An unknown class, which is treated like `Leader`.
     Unknown(String),
 }
 
-/// The addresses of a configuration, sorted by who comes there.
+/// The configured listeners, split into client and controller listeners.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Addresses {
-    /// The clients' listeners.
+    /// Client listeners.
     pub listeners: Vec<Listener>,
-    /// What clients are told, for every one of these listeners.
+    /// The advertised address of each client listener.
     pub advertised: Vec<Listener>,
-    /// The controller's listeners.
+    /// Controller listeners.
     pub controllers: Vec<Listener>,
-    /// What `advertised.listeners` has for the controller's listeners, if anything.
+    /// The controller listeners in `advertised.listeners`, if any.
     pub advertised_controllers: Vec<Listener>,
 }
 
 impl ClusterSettings {
-    /// Reads the settings; `raw` has each one's text.
+    /// Reads the settings. `raw` returns the text of a setting.
     ///
     /// # Errors
-    /// A value that is not of its type; a quorum that this node could not be a member of.
+    /// Fails on a value of the wrong type, or a quorum configuration that does not fit this node.
     pub(super) fn read<'v>(
         raw: impl Fn(&str) -> &'v str,
         node_id: i32,
@@ -201,12 +203,12 @@ impl ClusterSettings {
         Ok(settings)
     }
 
-    /// Whether there are other nodes, or may be.
+    /// Whether this node is configured to run with other nodes.
     pub fn is_cluster(&self) -> bool {
         !self.controller_listeners.is_empty() || !self.roles.controller || self.zookeeper.is_some()
     }
 
-    /// With whom node `id` begins a cluster, if there is none yet: nobody where it has to find one.
+    /// The initial voters with which node `id` creates a cluster if none exists. Empty if it can only join one.
     pub fn founders(&self, id: i32) -> Vec<i32> {
         let named = self.voter_ids();
         let begins_alone = match &self.bootstrap_servers[..] {
@@ -222,8 +224,8 @@ impl ClusterSettings {
         self.voters.iter().map(|voter| voter.id).collect()
     }
 
-    /// The id of a cluster that has none yet: made of the voters, so that all nodes make the same one without asking each
-    /// other. `None` for a node alone, and where an ensemble knows it.
+    /// The id for a new cluster, derived from the voter set so that all nodes compute the same one without
+    /// coordination. `None` for fewer than two voters, which includes ZooKeeper mode.
     pub fn new_cluster_id(&self) -> Option<Uuid> {
         if self.voters.len() < 2 {
             return None;
@@ -235,21 +237,21 @@ impl ClusterSettings {
             }
         }
         let mut bytes = hash.to_be_bytes();
-        // As random ids look: version 4. Tools take a leading dash for a flag: it comes from the six highest bits.
+        // Format it as a version 4 UUID. The first six bits must not encode a dash, which tools would parse as a flag.
         bytes[0] &= 0x7f;
         bytes[6] = bytes[6] & 0x0f | 0x40;
         bytes[8] = bytes[8] & 0x3f | 0x80;
         Some(Uuid(bytes))
     }
 
-    /// What the log should say at the start.
+    /// Messages to log at startup.
     pub(super) fn notes(&self) -> Vec<String> {
         let mut notes = Vec::new();
         let count = self.voters.len();
         if count > 1 && count.is_multiple_of(2) {
             let fewer = count - 1;
             notes.push(format!(
-                "{VOTERS}: {count} voters bear no more failures than {fewer} would: an odd number is better"
+                "{VOTERS}: {count} voters tolerate no more failures than {fewer} would: use an odd number"
             ));
         }
         if let ReplicaSelector::Unknown(class) = &self.replica.selector {
@@ -261,7 +263,7 @@ impl ClusterSettings {
         notes
     }
 
-    /// Whether others find this node where they are told that it is.
+    /// Checks that this node listens at its address in `controller.quorum.voters`.
     pub(super) fn check_listed(
         &self,
         own: &Voter,
@@ -274,23 +276,23 @@ impl ClusterSettings {
             return Err(ConfigError::invalid(
                 "listeners",
                 listeners,
-                format!("The other voters reach this node at {}, and there is no controller listener", own.url()),
+                format!("The other voters connect to this node at {}, but it has no controller listener", own.url()),
             )
             .hint(format!("add {name}://{}:{}", own.host, own.port)));
         };
         let told = addresses.controllers.iter().chain(&addresses.advertised_controllers);
         if !told.clone().any(|l| l.port == own.port) {
             let why = format!(
-                "The other voters reach this node at {}, but its controller listener is {}",
+                "The other voters connect to this node at {}, but its controller listener is {}",
                 own.url(),
                 listener.url()
             );
             return Err(ConfigError::invalid("listeners", listeners, why)
-                .hint(format!("give both the same port: {}://{}:{}", listener.name, listener.host, own.port)));
+                .hint(format!("use the same port for both: {}://{}:{}", listener.name, listener.host, own.port)));
         }
         if !is_loopback(&own.host) && addresses.controllers.iter().all(|l| is_loopback(&l.host)) {
             let why = format!(
-                "The other voters reach this node at {}, but {} is open to this machine alone",
+                "The other voters connect to this node at {}, but {} accepts only local connections",
                 own.url(),
                 listener.url()
             );
@@ -300,7 +302,8 @@ impl ClusterSettings {
         self.check_what_others_are_told(own.id, addresses)
     }
 
-    /// Where every controller is on this machine, loopback will do; otherwise the others cannot come to it.
+    /// Checks that the inter-broker listener is reachable. Loopback is allowed only if every controller is on this
+    /// machine.
     pub(super) fn check_what_others_are_told(&self, node_id: i32, addresses: &Addresses) -> Result<(), ConfigError> {
         let Some(listener) = addresses.listeners.get(self.inter_broker_listener) else { return Ok(()) };
         let told = addresses.advertised.iter().find(|l| l.name == listener.name).unwrap_or(listener);
@@ -311,11 +314,11 @@ impl ClusterSettings {
         for (setting, address) in [("advertised.listeners", told), ("listeners", listener)] {
             if is_loopback(&address.host) {
                 let why = format!(
-                    "The other brokers come to this listener too, and from {} they cannot reach {}",
+                    "Other brokers also use this listener, and from {} they cannot reach {}",
                     other, address.host
                 );
                 return Err(ConfigError::invalid(setting, &address.url(), why)
-                    .hint("give the name or address by which the others reach this machine"));
+                    .hint("use the hostname or address at which other nodes can reach this machine"));
             }
         }
         Ok(())
@@ -325,7 +328,7 @@ impl ClusterSettings {
         match self.voters.is_empty() {
             true => Ok(()),
             false => {
-                Err(ConfigError::invalid(VOTERS, voters, "zookeeper.connect is set, and the metadata are in one place")
+                Err(ConfigError::invalid(VOTERS, voters, "It cannot be combined with zookeeper.connect")
                     .hint(format!("keep either {VOTERS} or zookeeper.connect")))
             }
         }
@@ -371,13 +374,13 @@ fn voters(text: &str) -> Result<Vec<Voter>, ConfigError> {
         });
         let voter = parsed.ok_or_else(|| bad("Expected id@host:port".into()))?;
         if voter.host.parse::<IpAddr>().is_ok_and(|ip| ip.is_unspecified()) {
-            return Err(bad("No other node can connect to this address".into()));
+            return Err(bad("Other nodes cannot connect to a wildcard address".into()));
         }
         if voters.iter().any(|other| other.id == voter.id) {
-            return Err(bad(format!("Node {} is there twice", voter.id)));
+            return Err(bad(format!("Node {} is listed twice", voter.id)));
         }
         if let Some(other) = voters.iter().find(|other| (&other.host, other.port) == (&voter.host, voter.port)) {
-            return Err(bad(format!("Node {} has this address already", other.id)));
+            return Err(bad(format!("Node {} already uses this address", other.id)));
         }
         if voters.len() == VOTERS_MAX {
             return Err(bad(format!("There are more than {VOTERS_MAX} voters")));
@@ -402,8 +405,8 @@ fn inter_broker(name: &str, addresses: &Addresses) -> Result<usize, ConfigError>
         "" => Ok(at("PLAINTEXT").unwrap_or(0)),
         name => at(name).ok_or_else(|| {
             let names: Vec<&str> = addresses.listeners.iter().map(|listener| listener.name.as_str()).collect();
-            ConfigError::invalid(INTER_BROKER, name, "It is not one of the listeners that brokers and clients come to")
-                .hint(format!("these are {}", names.join(", ")))
+            ConfigError::invalid(INTER_BROKER, name, "No broker listener has this name")
+                .hint(format!("the broker listeners are {}", names.join(", ")))
         }),
     }
 }

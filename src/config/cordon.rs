@@ -1,4 +1,4 @@
-//! `cordoned.log.dirs` (KIP-1066): log directories that keep their replicas and take no new ones.
+//! `cordoned.log.dirs` (KIP-1066): log directories that keep their replicas but accept no new ones.
 
 use super::broker::BrokerSettings;
 use super::error::ConfigError;
@@ -7,7 +7,7 @@ use super::setting::list;
 /// The setting's name.
 pub const CORDONED_LOG_DIRS: &str = "cordoned.log.dirs";
 
-/// The directories that a value of the setting names, or `*` for all.
+/// The directories listed in a value of the setting, or `*` for all.
 pub(crate) fn entries(value: &str) -> impl Iterator<Item = &str> {
     list(value).filter(|entry| !entry.is_empty())
 }
@@ -17,13 +17,13 @@ pub(crate) fn covers(value: &str, dir: &str) -> bool {
     entries(value).any(|entry| entry == "*" || entry == dir)
 }
 
-/// Refuses a value that names anything but entries of `log_dirs`.
+/// Rejects a value that is neither `*` nor a list of entries of `log_dirs`.
 pub(crate) fn check(value: &str, log_dirs: &[&str]) -> Result<(), ConfigError> {
     let Some(unknown) = entries(value).find(|entry| value.trim() != "*" && !log_dirs.contains(entry)) else {
         return Ok(());
     };
     let error = ConfigError::invalid(CORDONED_LOG_DIRS, unknown, "It is not an entry of log.dirs");
-    Err(error.hint(format!("write * alone, or some of {}", log_dirs.join(","))))
+    Err(error.hint(format!("use * alone, or a subset of {}", log_dirs.join(","))))
 }
 
 impl BrokerSettings {

@@ -1,22 +1,22 @@
-//! DescribeConfigs: every setting with its value, where the value comes from, and its synonyms in Kafka's order (KIP-226).
+//! DescribeConfigs: every setting with its value, its source and its synonyms in Kafka's order (KIP-226).
 
 use super::broker::BrokerSettings;
 use super::setting::{Dynamic, Setting};
 use super::{group_config, table, topic};
 use std::collections::BTreeMap;
 
-/// Where a value comes from, with Kafka's numbers.
+/// The source of a value. The discriminants are Kafka's `ConfigSource` codes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Source {
     /// Set on the topic.
     DynamicTopic = 1,
-    /// Set on this broker while running.
+    /// Set dynamically on this broker.
     DynamicBroker = 2,
-    /// Set on all brokers while running.
+    /// Set dynamically for all brokers.
     DynamicDefaultBroker = 3,
-    /// In the broker's file.
+    /// Set in the broker's configuration file.
     StaticBroker = 4,
-    /// Nobody has set it.
+    /// The built-in default.
     Default = 5,
     /// A broker's log level.
     DynamicBrokerLogger = 6,
@@ -26,41 +26,41 @@ pub enum Source {
     DynamicGroup = 8,
 }
 
-/// One value of a setting's chain.
+/// One entry in a setting's list of synonyms.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Synonym {
     /// The name under which the value was set.
     pub name: &'static str,
     /// The value; `None` when it is hidden.
     pub value: Option<String>,
-    /// Where it comes from.
+    /// The source of the value.
     pub source: Source,
 }
 
-/// One setting as DescribeConfigs tells it.
+/// One setting in a DescribeConfigs response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Described {
-    /// Kafka's name.
+    /// The Kafka config name.
     pub name: &'static str,
-    /// The value in force; `None` when there is none or it is hidden.
+    /// The effective value, or `None` if it is unset or sensitive.
     pub value: Option<String>,
-    /// Where it comes from.
+    /// The source of the value.
     pub source: Source,
-    /// True when nobody has set it.
+    /// Whether the value is the built-in default.
     pub is_default: bool,
-    /// True when it cannot change while running.
+    /// Whether changing the setting requires a restart.
     pub read_only: bool,
-    /// True when the value is hidden.
+    /// Whether the value is hidden.
     pub sensitive: bool,
-    /// The chain: the value in force first.
+    /// The synonyms in order of precedence.
     pub synonyms: Vec<Synonym>,
-    /// Kafka's number of the type.
+    /// Kafka's `ConfigType` code.
     pub kind: i8,
     /// One line of documentation.
     pub doc: &'static str,
 }
 
-/// Every setting of the broker, by name.
+/// Describes every broker setting, sorted by name.
 pub fn describe_broker(settings: &BrokerSettings) -> Vec<Described> {
     let shown = |setting: &&Setting| setting.listed || settings.value(setting.name) != setting.default;
     let mut all: Vec<Described> = table::all()
@@ -76,7 +76,7 @@ pub fn describe_broker(settings: &BrokerSettings) -> Vec<Described> {
     all
 }
 
-/// Every config of a topic with these own values, by name.
+/// Describes every config of a topic with these overrides, sorted by name.
 pub fn describe_topic(settings: &BrokerSettings, overrides: &BTreeMap<String, String>) -> Vec<Described> {
     let describe = |setting: &'static Setting| {
         let mut synonyms = Vec::new();
@@ -96,7 +96,7 @@ pub fn describe_topic(settings: &BrokerSettings, overrides: &BTreeMap<String, St
     topic::all().iter().filter(shown).map(describe).collect()
 }
 
-/// Every config of a group with these own values, by name. A group need not exist to have some.
+/// Describes every config of a group with these overrides, sorted by name. A group can have configs without existing.
 pub fn describe_group(settings: &BrokerSettings, own: &BTreeMap<String, String>) -> Vec<Described> {
     let describe = |setting: &'static Setting| {
         let own_value = own.get(setting.name).map(|value| synonym(setting, value, Source::DynamicGroup));
@@ -130,8 +130,8 @@ pub(super) fn described(
     }
 }
 
-/// Kafka's order: layer by layer, in each the family's names; what stands before the first use of the name itself is left
-/// out.
+/// Lists synonyms in Kafka's order: by layer, then by precedence of the names. Entries before the first occurrence of
+/// the setting's own name are omitted.
 fn broker_synonyms(settings: &BrokerSettings, setting: &'static Setting) -> Vec<Synonym> {
     let own = [setting.name];
     let family = table::family(setting.name).unwrap_or(&own);

@@ -1,9 +1,9 @@
-//! Durations as settings write them: ISO 8601 in the shape that Java reads, `PnDTnHnMn.nS` in any case, without signs.
+//! Validates durations in settings: ISO 8601 as Java parses it (`PnDTnHnMn.nS`), case-insensitive and without signs.
 
-/// More digits than this are no duration that anybody means; with them Java's own numbers would overflow.
+/// Maximum digits per number. Longer numbers are unrealistic and could overflow Java's `Duration`.
 const DIGITS_MAX: usize = 12;
 
-/// Digits behind the point: nanoseconds.
+/// Fractions have nanosecond precision.
 const FRACTION_DIGITS_MAX: usize = 9;
 
 /// Whether the text is a duration.
@@ -17,7 +17,7 @@ pub(super) fn is_duration(text: &str) -> bool {
     }
 }
 
-/// Numbers with these units, each at most once and in this order; none at all, too.
+/// Whether `text` is a possibly empty sequence of numbers with these units, each at most once and in this order.
 fn are_parts(text: &str, units: &[char]) -> bool {
     let mut rest = text;
     for unit in units {

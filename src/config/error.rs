@@ -1,46 +1,46 @@
-//! What is wrong with a configuration: what, where, what next.
+//! Configuration errors, with a location and a hint.
 
 use std::fmt;
 
-/// A configuration that cannot be used.
+/// A problem in a configuration.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConfigError {
-    /// The line of the file, counted from 1, when it came from a file.
+    /// The 1-based line number, if the error comes from a file.
     pub line: Option<usize>,
-    /// The setting it is about, when it is about one.
+    /// The affected setting, if there is one.
     pub name: Option<String>,
-    /// What is wrong, in the shape of Kafka's own messages where Kafka has one.
+    /// The description, which follows Kafka's message where there is one.
     pub message: String,
-    /// What to do next.
+    /// A suggested fix.
     pub hint: Option<String>,
 }
 
 impl ConfigError {
-    /// An error with no place and no hint yet.
+    /// Creates an error without a line or a hint.
     pub fn new(message: impl Into<String>) -> ConfigError {
         ConfigError { line: None, name: None, message: message.into(), hint: None }
     }
 
-    /// `Invalid value V for configuration NAME: WHY`, as Kafka says it.
+    /// Creates an error in Kafka's format: `Invalid value V for configuration NAME: WHY`.
     pub fn invalid(name: &str, value: &str, why: impl fmt::Display) -> ConfigError {
         let message = format!("Invalid value {} for configuration {name}: {why}", excerpt(value));
         ConfigError { name: Some(name.to_owned()), ..ConfigError::new(message) }
     }
 
-    /// The same error, at a line of the file.
+    /// Sets the line number, unless it is already set.
     pub fn at(mut self, line: usize) -> ConfigError {
         self.line = self.line.or(Some(line));
         self
     }
 
-    /// The same error, with what to do next.
+    /// Sets the hint.
     pub fn hint(mut self, hint: impl Into<String>) -> ConfigError {
         self.hint = Some(hint.into());
         self
     }
 }
 
-/// Outside text as a message quotes it: at most 200 characters, and no control characters.
+/// Prepares untrusted text for a message: truncates it to 200 characters and replaces control characters.
 pub fn excerpt(value: &str) -> String {
     const VALUE_CHARS_MAX: usize = 200;
     let printable = |c: char| if c.is_control() { '\u{fffd}' } else { c };

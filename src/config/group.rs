@@ -7,23 +7,23 @@ use std::str::FromStr;
 /// Settings of groups and their offsets.
 #[derive(Clone, Debug, PartialEq)]
 pub struct GroupSettings {
-    /// `offsets.topic.num.partitions`: of `__consumer_offsets`, when it is made.
+    /// `offsets.topic.num.partitions`, used when `__consumer_offsets` is created.
     pub offsets_topic_num_partitions: i32,
-    /// `offsets.topic.replication.factor`, when it is made.
+    /// `offsets.topic.replication.factor`, used when the topic is created.
     pub offsets_topic_replication_factor: i16,
-    /// `offsets.topic.segment.bytes`, when it is made.
+    /// `offsets.topic.segment.bytes`, used when the topic is created.
     pub offsets_topic_segment_bytes: i32,
-    /// `offsets.topic.compression.codec`: how records are packed, by number.
+    /// `offsets.topic.compression.codec`: a numeric codec id.
     pub offsets_topic_codec: i16,
-    /// `offset.metadata.max.bytes`: the text that a client may store with an offset.
+    /// `offset.metadata.max.bytes`: the size limit of the metadata string in an offset commit.
     pub offset_metadata_max_bytes: i32,
-    /// `offsets.retention.minutes`, in ms: how long offsets that nobody uses are kept.
+    /// `offsets.retention.minutes`, in ms: how long unused offsets are kept.
     pub offsets_retention_ms: i64,
     /// `offsets.retention.check.interval.ms`.
     pub offsets_retention_check_interval_ms: i64,
-    /// `offsets.load.buffer.size`: how much of a log is read at a time when a coordinator loads.
+    /// `offsets.load.buffer.size`: the read size when a coordinator loads a partition.
     pub offsets_load_buffer_bytes: i32,
-    /// `offsets.commit.timeout.ms`: a write of the coordinator is given up after this.
+    /// `offsets.commit.timeout.ms`: the timeout of a coordinator write.
     pub offsets_commit_timeout_ms: i64,
     /// `group.min.session.timeout.ms` of classic members.
     pub min_session_timeout_ms: i32,
@@ -33,53 +33,53 @@ pub struct GroupSettings {
     pub max_size: i32,
     /// `group.initial.rebalance.delay.ms`: how long a new classic group waits for members.
     pub initial_rebalance_delay_ms: i32,
-    /// `group.coordinator.rebalance.protocols` has `consumer`.
+    /// Whether `group.coordinator.rebalance.protocols` includes `consumer`.
     pub consumer_protocol: bool,
-    /// The protocol of KIP-848.
+    /// Settings of the consumer protocol (KIP-848).
     pub consumer: ConsumerGroupSettings,
 }
 
-/// Settings of consumer groups (KIP-848). A group may have its own values for some of them.
+/// Settings of consumer groups (KIP-848). A group can override some of them.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ConsumerGroupSettings {
     /// `group.consumer.session.timeout.ms`.
     pub session_timeout_ms: i32,
-    /// `group.consumer.min.session.timeout.ms`: the least that a group may choose.
+    /// `group.consumer.min.session.timeout.ms`: the lower bound for group overrides.
     pub min_session_timeout_ms: i32,
-    /// `group.consumer.max.session.timeout.ms`: the most that a group may choose.
+    /// `group.consumer.max.session.timeout.ms`: the upper bound for group overrides.
     pub max_session_timeout_ms: i32,
     /// `group.consumer.heartbeat.interval.ms`.
     pub heartbeat_interval_ms: i32,
-    /// `group.consumer.min.heartbeat.interval.ms`: the least that a group may choose.
+    /// `group.consumer.min.heartbeat.interval.ms`: the lower bound for group overrides.
     pub min_heartbeat_interval_ms: i32,
-    /// `group.consumer.max.heartbeat.interval.ms`: the most that a group may choose.
+    /// `group.consumer.max.heartbeat.interval.ms`: the upper bound for group overrides.
     pub max_heartbeat_interval_ms: i32,
     /// `group.consumer.max.size`.
     pub max_size: i32,
-    /// `group.consumer.assignors`, the default first.
+    /// `group.consumer.assignors`. The first is the default.
     pub assignors: Vec<String>,
     /// `group.consumer.migration.policy`.
     pub migration_policy: MigrationPolicy,
     /// `group.consumer.assignment.interval.ms`.
     pub assignment_interval_ms: i32,
-    /// `group.consumer.min.assignment.interval.ms`: the least that a group may choose.
+    /// `group.consumer.min.assignment.interval.ms`: the lower bound for group overrides.
     pub min_assignment_interval_ms: i32,
-    /// `group.consumer.max.assignment.interval.ms`: the most that a group may choose.
+    /// `group.consumer.max.assignment.interval.ms`: the upper bound for group overrides.
     pub max_assignment_interval_ms: i32,
     /// `group.consumer.regex.refresh.interval.ms`.
     pub regex_refresh_interval_ms: i32,
 }
 
-/// Which way a group may change its protocol while it has members (`group.consumer.migration.policy`).
+/// The directions in which a non-empty group may change its protocol (`group.consumer.migration.policy`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MigrationPolicy {
-    /// Neither way.
+    /// Neither direction.
     Disabled,
     /// From consumer to classic, when the last member of the new protocol leaves.
     Downgrade,
     /// From classic to consumer, when the first member of the new protocol joins.
     Upgrade,
-    /// Both ways.
+    /// Both directions.
     Bidirectional,
 }
 
@@ -96,10 +96,10 @@ impl MigrationPolicy {
 }
 
 impl GroupSettings {
-    /// Reads the settings; `raw` has each one's text.
+    /// Reads the settings. `raw` returns the text of a setting.
     ///
     /// # Errors
-    /// A value that is not of its type.
+    /// Fails on a value of the wrong type.
     pub fn read<'v>(raw: impl Fn(&str) -> &'v str) -> Result<GroupSettings, ConfigError> {
         fn number<T: FromStr>(name: &str, text: &str) -> Result<T, ConfigError> {
             text.trim().parse().map_err(|_| ConfigError::invalid(name, text, "Not a number in range"))

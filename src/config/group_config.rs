@@ -1,7 +1,7 @@
-//! The configs of one group: what it has chosen for itself, within the bounds of its broker (Kafka's `GroupConfig`).
+//! Per-group config overrides, bounded by the broker's settings (Kafka's `GroupConfig`).
 //!
-//! Those of consumer groups count. Those of share groups and streams groups are checked, kept and told as by Kafka, so
-//! that scripts and files that set them go through; nothing depends on them, as kq has no such groups.
+//! Only consumer group configs have an effect. kq has no share or streams groups, but it validates, stores and
+//! describes their configs as Kafka does, so that scripts that set them keep working.
 
 use super::broker::BrokerSettings;
 use super::error::ConfigError;
@@ -11,26 +11,26 @@ use super::table::group::{BOUNDS, GROUP, synonym};
 use super::table::{self, row};
 use std::collections::BTreeMap;
 
-/// The row of a group config.
+/// Looks up a group config's definition.
 pub fn find(name: &str) -> Option<&'static Setting> {
     row(GROUP, name)
 }
 
-/// All group configs, by name.
+/// All group config definitions, sorted by name.
 pub fn all() -> &'static [Setting] {
     GROUP
 }
 
-/// Kafka's message for a name that no group config has.
+/// Kafka's error for an unknown group config name.
 pub fn unknown(name: &str) -> ConfigError {
     table::unknown("group", GROUP, name)
 }
 
-/// Checks all own values of a group, seen together and beside what the broker allows.
+/// Validates a group's overrides individually, against each other and against the broker's bounds.
 ///
 /// # Errors
-/// In Kafka's words: `Unknown group config name: NAME`, `Invalid value V for configuration NAME: WHY`, or `NAME must be
-/// greater than or equal to OTHER` and its like.
+/// Returns Kafka's message, such as `Unknown group config name: NAME`, `Invalid value V for configuration NAME: WHY` or
+/// `NAME must be greater than or equal to OTHER`.
 pub fn check(broker: &BrokerSettings, own: &BTreeMap<String, String>) -> Result<(), ConfigError> {
     for (name, value) in own {
         find(name).ok_or_else(|| unknown(name))?.check(value)?;
@@ -50,7 +50,7 @@ pub fn check(broker: &BrokerSettings, own: &BTreeMap<String, String>) -> Result<
         ["share.session.timeout.ms", "share.heartbeat.interval.ms"],
         ["streams.session.timeout.ms", "streams.heartbeat.interval.ms"],
     ] {
-        // What the broker's file says is not the group's fault.
+        // Do not reject the group's configs for a conflict that comes only from the broker's settings.
         let is_own = own.contains_key(session) || own.contains_key(heartbeat);
         if is_own && number(&value(broker, own, session)) <= number(&value(broker, own, heartbeat)) {
             return Err(ConfigError::new(format!("{session} must be greater than {heartbeat}")));
@@ -59,8 +59,8 @@ pub fn check(broker: &BrokerSettings, own: &BTreeMap<String, String>) -> Result<
     Ok(())
 }
 
-/// The settings under which a group with these own values lives. The broker may allow less by now than when they were
-/// set: each is taken to the nearest value that it allows, as by Kafka since 4.3.
+/// The effective settings of a group with these overrides. The broker's bounds may have changed since the overrides
+/// were set, so each is clamped to the current range, as in Kafka 4.3 and later.
 pub fn effective(broker: &GroupSettings, own: &BTreeMap<String, String>) -> GroupSettings {
     let mut settings = broker.clone();
     let consumer = &mut settings.consumer;
@@ -90,7 +90,7 @@ pub fn effective(broker: &GroupSettings, own: &BTreeMap<String, String>) -> Grou
     settings
 }
 
-/// The value of one group config, as text: the group's own, the broker's, the default.
+/// The text of one group config: the group's override, or else the broker's value, or else the default.
 pub(super) fn value(broker: &BrokerSettings, own: &BTreeMap<String, String>, name: &str) -> String {
     let of_broker = || synonym(name).and_then(|row| broker.value(row.name));
     let default = || find(name).and_then(|row| row.default);
@@ -161,7 +161,7 @@ mod tests {
         let why = |own: &[(&str, &str)]| check(&broker, &map(own)).err().map(|error| error.message);
         let (session, beat) = ("consumer.session.timeout.ms", "consumer.heartbeat.interval.ms");
         let said = Some(format!("{session} must be greater than {beat}"));
-        assert_eq!(why(&[(session, "5000")]), said, "the broker's heartbeat counts");
+        assert_eq!(why(&[(session, "5000")]), said, "the broker's heartbeat interval applies");
         assert_eq!(why(&[(session, "5001")]), None);
         assert_eq!(why(&[(session, "300"), (beat, "300")]), said);
         assert_eq!(why(&[("share.renew.acknowledge.enable", "false")]), None);

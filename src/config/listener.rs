@@ -1,24 +1,24 @@
-//! Listeners: `NAME://host:port`, what each name speaks, and which of them a single node opens.
+//! Parses listeners (`NAME://host:port`) and their security protocols.
 
 use super::error::ConfigError;
 use super::setting::list;
 use std::net::{IpAddr, Ipv6Addr};
 
-/// What a listener speaks.
+/// A listener's security protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SecurityProtocol {
-    /// Kafka frames on bare TCP.
+    /// No encryption or authentication.
     Plaintext,
-    /// Kafka frames in TLS.
+    /// TLS.
     Ssl,
-    /// SASL on bare TCP.
+    /// SASL without encryption.
     SaslPlaintext,
-    /// SASL in TLS.
+    /// SASL over TLS.
     SaslSsl,
 }
 
 impl SecurityProtocol {
-    /// Kafka's name.
+    /// The protocol's name in Kafka configs.
     pub fn name(self) -> &'static str {
         match self {
             SecurityProtocol::Plaintext => "PLAINTEXT",
@@ -34,16 +34,16 @@ impl SecurityProtocol {
     }
 }
 
-/// One address: where the broker listens, or what it tells clients.
+/// A bound or advertised listener address.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Listener {
-    /// The listener's name, in capitals.
+    /// The listener's name, in upper case.
     pub name: String,
-    /// What it speaks.
+    /// The listener's security protocol.
     pub protocol: SecurityProtocol,
-    /// The host, without brackets around IPv6; empty means every interface (or, advertised, this machine's name).
+    /// The host, without brackets around IPv6. Empty means all interfaces or, if advertised, this machine's hostname.
     pub host: String,
-    /// The port; 0 asks the system for a free one.
+    /// The port, or 0 to let the OS choose a free one.
     pub port: u16,
 }
 
@@ -55,10 +55,10 @@ impl Listener {
     }
 }
 
-/// Reads `listener.security.protocol.map`: `NAME:PROTOCOL` pairs.
+/// Parses `listener.security.protocol.map`, a list of `NAME:PROTOCOL` pairs.
 ///
 /// # Errors
-/// A pair without a colon, or a protocol that Kafka does not have.
+/// Fails on a pair without a colon or an unknown protocol.
 pub fn parse_protocol_map(setting: &str, text: &str) -> Result<Vec<(String, SecurityProtocol)>, ConfigError> {
     let mut map = Vec::new();
     for pair in list(text).filter(|pair| !pair.is_empty()) {
@@ -74,10 +74,10 @@ pub fn parse_protocol_map(setting: &str, text: &str) -> Result<Vec<(String, Secu
     Ok(map)
 }
 
-/// Reads a list of addresses. Names and ports must not repeat; `setting` is the name that errors mention.
+/// Parses a list of listeners. `setting` is the name used in errors.
 ///
 /// # Errors
-/// An address that is not `NAME://host:port`, a name without a protocol, a name or port given twice.
+/// Fails on an entry that is not `NAME://host:port`, a name without a protocol, or a duplicate name or bound address.
 pub fn parse_listeners(
     setting: &str,
     text: &str,
@@ -86,7 +86,7 @@ pub fn parse_listeners(
     let mut listeners: Vec<Listener> = Vec::new();
     for item in list(text).filter(|item| !item.is_empty()) {
         let bad = |why: &str| {
-            ConfigError::invalid(setting, item, why).hint("write PLAINTEXT://host:port, separated by commas")
+            ConfigError::invalid(setting, item, why).hint("use a comma-separated list of PLAINTEXT://host:port")
         };
         let (name, address) = item.split_once("://").ok_or_else(|| bad("Expected NAME://host:port"))?;
         let name = name.trim().to_ascii_uppercase();
@@ -118,7 +118,7 @@ pub(super) fn is_loopback(host: &str) -> bool {
     host.eq_ignore_ascii_case("localhost") || host.parse::<IpAddr>().is_ok_and(|ip| ip.to_canonical().is_loopback())
 }
 
-/// `host:port`, `[ipv6]:port`, `ipv6:port` or `:port`, into host (without brackets) and port.
+/// Splits `host:port`, `[ipv6]:port`, `ipv6:port` or `:port` into the host (without brackets) and the port.
 pub fn split_host_port(text: &str) -> Option<(String, u16)> {
     let (host, port) = text.trim().rsplit_once(':')?;
     let host = match host.strip_prefix('[') {

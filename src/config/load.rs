@@ -1,4 +1,4 @@
-//! From the entries of a broker's file to its settings, with every problem that they have.
+//! Builds the broker settings from the entries of a configuration file and reports all of their problems.
 
 use super::broker::BrokerSettings;
 use super::error::{ConfigError, excerpt};
@@ -13,15 +13,15 @@ use super::topic;
 use super::values::Values;
 use std::collections::BTreeMap;
 
-/// `offsets.topic.replication.factor` of a cluster whose file does not set it, at most (Kafka's default).
+/// Upper limit for the derived `offsets.topic.replication.factor` of a cluster (Kafka's default).
 const OFFSETS_REPLICAS_MAX: usize = 3;
-/// A file with more problems than this is not a broker configuration; the rest is not looked at.
+/// Checking stops after this many problems, because such a file is probably not a broker configuration.
 const PROBLEMS_MAX: usize = 500;
 /// The forms of `listeners` and `advertised.listeners` before Kafka 3.0.
 const LEGACY_ADDRESS: [&str; 4] = ["host.name", "port", "advertised.host.name", "advertised.port"];
-/// Classes that restrict what clients may do, and what happens without them.
+/// Settings for classes that restrict clients, each with the consequence of ignoring it.
 const GUARDS: [(&str, &str); 3] = [
-    ("authorizer.class.name", "kq has no ACLs yet, and would let everyone in"),
+    ("authorizer.class.name", "kq does not support ACLs yet and would allow every request"),
     ("create.topic.policy.class.name", "kq cannot load Java classes, and would allow every topic"),
     ("alter.config.policy.class.name", "kq cannot load Java classes, and would allow every change"),
 ];
@@ -45,19 +45,19 @@ const CRITICAL: [&str; 11] = [
 pub struct Report {
     /// The settings, if there is no error.
     pub settings: Option<BrokerSettings>,
-    /// What keeps the broker from starting.
+    /// Problems that prevent the broker from starting.
     pub errors: Vec<ConfigError>,
-    /// What the operator should look at.
+    /// Problems that the operator should review.
     pub warnings: Vec<ConfigError>,
-    /// Settings without effect and values that were derived, for the log.
+    /// Log messages about ignored settings and derived values.
     pub notes: Vec<String>,
 }
 
 impl BrokerSettings {
-    /// The settings that a file's entries make, and what the log should say about them. Unknown names are errors.
+    /// Builds the settings from a file's entries, along with messages to log. Unknown names are errors.
     ///
     /// # Errors
-    /// The first of [`Report::errors`].
+    /// Returns the first of [`Report::errors`].
     pub fn load(entries: &[Entry]) -> Result<(BrokerSettings, Vec<String>), ConfigError> {
         let mut report = BrokerSettings::check(entries, |_| false);
         report.notes.extend(report.warnings.iter().map(ConfigError::to_string));
@@ -75,7 +75,7 @@ impl BrokerSettings {
         for entry in entries {
             if let Some(before) = last.insert(&entry.key, entry).filter(|_| report.notes.len() < PROBLEMS_MAX) {
                 let name = excerpt(&entry.key);
-                report.notes.push(format!("line {}: {name} replaces its value of line {}", entry.line, before.line));
+                report.notes.push(format!("line {}: {name} overrides the value on line {}", entry.line, before.line));
             }
         }
         let providers = last.get(PROVIDERS).map_or("", |entry| &entry.value);
@@ -105,7 +105,7 @@ impl BrokerSettings {
                 Err(error) => report.errors.push(error.at(entry.line)),
             }
         }
-        // Without a valid value for one of these, the checks of the whole file would report problems that it does not have.
+        // If one of these is invalid, the cross-setting checks would report spurious errors.
         let is_identity =
             |error: &ConfigError| matches!(error.name.as_deref(), Some("node.id" | "broker.id" | "process.roles"));
         if report.errors.iter().any(is_identity) {
@@ -131,12 +131,12 @@ impl BrokerSettings {
     }
 }
 
-/// Whether a broker setting has an effect, so that its value has to be known.
+/// Whether a broker setting has an effect, in which case its value must be resolvable.
 pub fn is_used(name: &str) -> bool {
     table::find(name).is_some_and(|setting| setting.usage == Use::Effective)
 }
 
-/// The problem of an unknown name, and whether it resembles a security or listener setting.
+/// Returns the error for an unknown name, and whether the name resembles a security or listener setting.
 fn unknown(name: &str) -> (ConfigError, bool) {
     let problem = ConfigError::new(format!("unknown setting {}", excerpt(name)));
     match nearest(name, table::all().map(|setting| setting.name)) {
@@ -163,15 +163,15 @@ fn check_entry(entry: &Entry, known: Known, providers: &str) -> Result<Option<&'
             Use::Accepted(why) if is_reference() => Ok(Some(why)),
             Use::Accepted(why) => setting.check(&entry.value).map(|()| Some(why)),
             Use::Effective if is_reference() => {
-                Err(invalid("config providers are not resolved here").hint("write the value itself"))
+                Err(invalid("config providers are not resolved here").hint("use a literal value"))
             }
             Use::Effective => setting.check(&entry.value).map(|()| None),
         },
     }
 }
 
-/// Derives `listeners` for a file without them. The broker stays on loopback unless the file shows that it is meant to be
-/// reached; then it binds as Kafka does, and the returned warning says so.
+/// Derives `listeners` if the file does not set it. The broker binds to loopback unless other settings imply remote
+/// access. In that case it binds as Kafka does and returns a warning.
 fn default_listeners(values: &mut Values) -> Option<ConfigError> {
     if values.get("listeners").is_some() {
         return None;
@@ -209,17 +209,17 @@ fn default_listeners(values: &mut Values) -> Option<ConfigError> {
         ConfigError::new(format!(
             "{cause} is set and listeners is not, so kqd listens on {place}, port {port}; clients are not authenticated"
         ))
-        .hint("set listeners to an address that only trusted machines reach")
+        .hint("set listeners to an address that only trusted machines can reach")
     })
 }
 
-/// `node.id` and `broker.id` are one number: each gives the other its value (as Kafka does).
+/// Makes `node.id` and `broker.id` equal. As in Kafka, they are synonyms.
 fn one_node_id(values: &mut Values) -> Result<(), ConfigError> {
     let node = values.get("node.id").map(str::to_owned);
     let broker = values.get("broker.id").filter(|id| !id.starts_with('-')).map(str::to_owned);
     match (node, broker) {
         (Some(node), Some(broker)) if node != broker => {
-            Err(ConfigError::invalid("broker.id", &broker, format!("node.id is {node}, and the two are one number"))
+            Err(ConfigError::invalid("broker.id", &broker, format!("It must equal node.id, which is {node}"))
                 .hint("remove broker.id"))
         }
         (Some(node), _) => {
@@ -234,7 +234,7 @@ fn one_node_id(values: &mut Values) -> Result<(), ConfigError> {
     }
 }
 
-/// In a cluster, groups' offsets are kept by as many nodes as Kafka would have it, unless the file says otherwise.
+/// Derives `offsets.topic.replication.factor` for a cluster if the file does not set it. Returns a message to log.
 fn replicate_offsets(values: &mut Values) -> Option<String> {
     let name = "offsets.topic.replication.factor";
     let count = |name: &str| list(values.get(name).unwrap_or_default()).count();
@@ -250,7 +250,7 @@ fn replicate_offsets(values: &mut Values) -> Option<String> {
     }
     if ensemble || !roles.controller {
         values.insert(name, OFFSETS_REPLICAS_MAX.to_string());
-        let why = if ensemble { "zookeeper.connect is set" } else { "how many brokers there will be is not known" };
+        let why = if ensemble { "zookeeper.connect is set" } else { "the number of brokers is not known in advance" };
         return Some(format!("{name} is {OFFSETS_REPLICAS_MAX}: {why}"));
     }
     let factor = voters.min(OFFSETS_REPLICAS_MAX);

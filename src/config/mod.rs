@@ -1,8 +1,8 @@
-//! Text to typed settings: `server.properties` or `server.toml` in, [`BrokerSettings`] and [`TopicSettings`] out.
+//! Parses `server.properties` or `server.toml` into typed [`BrokerSettings`] and [`TopicSettings`].
 //!
-//! Every setting is one row of [`table`], under Kafka's name: type, default, rule, documentation, and whether kq acts on
-//! it. What has an effect becomes a typed field; what kq does not need is accepted with a note; an unknown name is
-//! reported with the nearest known one.
+//! Every setting is a row in [`table`] under its Kafka name, with its type, default, validation rule, documentation and
+//! whether kq uses it. Effective settings become typed fields. Settings that kq does not need are accepted with a log
+//! message. An unknown name is reported together with the closest known one.
 
 pub mod broker;
 pub mod change;

@@ -1,11 +1,11 @@
-//! The known name nearest to a mistyped one.
+//! Suggests the closest known name for a mistyped one.
 
-/// Names further away than this many edits are no help.
+/// Maximum edit distance for a suggestion.
 const EDITS_MAX: usize = 4;
-/// Longer input is not compared: it is no typing error.
+/// Longer input is not treated as a typo.
 const NAME_BYTES_MAX: usize = 128;
 
-/// The nearest of the known names, when it is near enough to be what was meant.
+/// Returns the closest known name, if it is close enough to be a likely typo.
 pub fn nearest(name: &str, known: impl Iterator<Item = &'static str>) -> Option<&'static str> {
     if name.len() > NAME_BYTES_MAX {
         return None;
@@ -16,7 +16,7 @@ pub fn nearest(name: &str, known: impl Iterator<Item = &'static str>) -> Option<
     (near.0 <= EDITS_MAX.min(1 + wanted.len() / 4)).then_some(near.1)
 }
 
-/// Levenshtein distance, by bytes; two neighbours swapped count once.
+/// Levenshtein distance over bytes, counting a transposition of adjacent bytes as one edit.
 fn edits(a: &[u8], b: &[u8]) -> usize {
     let mut before: Vec<usize> = Vec::new();
     let mut last: Vec<usize> = (0..=b.len()).collect();

@@ -1,21 +1,21 @@
-//! Files to entries: Java properties and TOML, each value with its line.
+//! Parses Java properties and TOML files into entries with line numbers.
 
 use super::error::{ConfigError, excerpt};
 use super::text::LineIndex;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
-/// No setting has a longer name. A table's name is repeated in each of its entries, so it must be bounded.
+/// Maximum length of a setting name. A TOML table's name is repeated in each of its entries, so it must be bounded.
 const NAME_BYTES_MAX: usize = 512;
 
-/// One `name = value` of a file.
+/// One `name = value` entry of a file.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Entry {
-    /// The line, counted from 1.
+    /// The 1-based line number.
     pub line: usize,
-    /// Kafka's name.
+    /// The setting name.
     pub key: String,
-    /// The value as text; a list has its items separated by commas.
+    /// The value as text. List items are separated by commas.
     pub value: String,
 }
 
@@ -26,11 +26,11 @@ impl std::fmt::Debug for Entry {
     }
 }
 
-/// Reads Java properties: `#` and `!` comments, `=`, `:` or blanks between name and value, `\` for continued lines and
-/// escapes.
+/// Parses Java properties: `#` and `!` comments, `=`, `:` or whitespace as the separator, and `\` for line
+/// continuations and escapes.
 ///
 /// # Errors
-/// A `\u` escape without four hexadecimal digits.
+/// Fails on a `\u` escape without four hexadecimal digits.
 pub fn parse_properties(text: &str) -> Result<Vec<Entry>, ConfigError> {
     let mut entries = Vec::new();
     let text = text.strip_prefix('\u{feff}').unwrap_or(text).replace("\r\n", "\n");
@@ -103,23 +103,24 @@ fn hex_unit(chars: &mut std::str::Chars<'_>) -> Option<u16> {
     (0..4).try_fold(0u16, |unit, _| Some(unit * 16 + u16::try_from(chars.next()?.to_digit(16)?).ok()?))
 }
 
-/// Escapes are UTF-16 units: two of them may make one character.
+/// `\u` escapes are UTF-16 code units, so two of them may form a surrogate pair.
 fn flush_units(out: &mut String, units: &mut Vec<u16>) {
     out.extend(char::decode_utf16(units.drain(..)).map(|c| c.unwrap_or(char::REPLACEMENT_CHARACTER)));
 }
 
-/// Reads TOML: tables and dotted keys give Kafka's dotted names, an array gives a list.
+/// Parses TOML. Tables and dotted keys become Kafka's dotted names, and arrays become lists.
 ///
 /// # Errors
-/// What TOML refuses, with its line; a value that no setting can have (a date, a table in an array).
+/// Fails on invalid TOML (with its line) or an unsupported value, such as a date or a table in an array.
 pub fn parse_toml(text: &str) -> Result<Vec<Entry>, ConfigError> {
     let lines = LineIndex::new(text);
     let line_of = |at: usize| lines.line_of(at);
     let table = DeTable::parse(text).map_err(|error| {
-        let failed = ConfigError::new(format!("not TOML: {}", excerpt(error.message())));
+        let failed = ConfigError::new(format!("invalid TOML: {}", excerpt(error.message())));
         let failed = match error.message().contains("duplicate key") || error.message().contains("extend") {
             true => failed
-                .hint("where one name begins another, write the longer one in quotes: \"max.connections.per.ip\" = 10"),
+                .hint("if one name is a prefix of another, put the longer one in quotes: \"max.connections.per.ip\" \
+                     = 10"),
             false => failed,
         };
         match error.span() {
@@ -150,7 +151,7 @@ fn flatten(
             other => {
                 let text = scalar(other).or_else(|| items(other)).ok_or_else(|| {
                     ConfigError::new(format!("{name} cannot have this kind of value"))
-                        .hint("write text in quotes, a number, true or false, or an array of them")
+                        .hint("use a quoted string, a number, true or false, or an array of these")
                         .at(line)
                 })?;
                 entries.push(Entry { line, key: name, value: text });

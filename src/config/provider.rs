@@ -10,20 +10,20 @@ use std::path::{Component, Path};
 
 /// The setting that names the providers, and the prefix of their own settings.
 pub const PROVIDERS: &str = "config.providers";
-/// Most references in one configuration.
+/// Maximum number of references in one configuration.
 const REFERENCES_MAX: usize = 1_000;
-/// Most bytes that the references of one configuration may expand to.
+/// Maximum total size of the expanded references in one configuration.
 const EXPANDED_BYTES_MAX: usize = 16 << 20;
 
-/// Where providers get their values.
+/// The source of the values that providers read.
 pub trait Environment {
-    /// An environment variable.
+    /// Reads an environment variable.
     fn variable(&self, name: &str) -> Option<String>;
 
-    /// A file's content.
+    /// Reads a file.
     ///
     /// # Errors
-    /// Why it cannot be read.
+    /// Returns the reason if the file cannot be read.
     fn file(&self, path: &Path) -> Result<Vec<u8>, String>;
 }
 
@@ -32,9 +32,9 @@ pub fn is_provider_setting(name: &str) -> bool {
     name.strip_prefix(PROVIDERS).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
 }
 
-/// Replaces the references in all values. As in Kafka, one that names no configured provider is plain text.
+/// Replaces the references in all values. As in Kafka, a reference to an unconfigured provider is left as plain text.
 ///
-/// Returns an error for each reference that cannot be resolved in a setting that `is_used`. Kafka would go on with the
+/// Returns an error for each unresolvable reference in a setting for which `is_used` is true. Kafka would use the
 /// reference itself as the value.
 pub fn resolve(
     entries: &mut [Entry],

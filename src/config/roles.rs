@@ -1,5 +1,5 @@
-//! `process.roles`, and what each role needs: a controller its listener, a broker those of its clients, both of them a way
-//! to the quorum.
+//! `process.roles` and the requirements of each role. A controller needs a controller listener, a broker needs client
+//! listeners, and both need to locate the quorum.
 
 use super::cluster::{Addresses, ClusterSettings};
 use super::error::ConfigError;
@@ -11,17 +11,17 @@ const ROLES: &str = "process.roles";
 const VOTERS: &str = "controller.quorum.voters";
 const SERVERS: &str = "controller.quorum.bootstrap.servers";
 
-/// What a node does.
+/// The roles of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Roles {
-    /// It has partitions, and clients.
+    /// The node hosts partitions and serves clients.
     pub broker: bool,
-    /// It may lead the quorum.
+    /// The node can lead the metadata quorum.
     pub controller: bool,
 }
 
 impl Roles {
-    /// Reads `process.roles`; nothing is both.
+    /// Parses `process.roles`. An empty value means both roles.
     pub(super) fn read(text: &str) -> Roles {
         let has = |role: &str| list(text).next().is_none() || list(text).any(|one| one == role);
         Roles { broker: has("broker"), controller: has("controller") }
@@ -39,8 +39,8 @@ pub(super) fn bootstrap_servers(text: &str) -> Result<Vec<(String, u16)>, Config
     list(text).filter(|item| !item.is_empty()).map(server).collect()
 }
 
-/// Where others reach the controller listener of a node that is not listed among the voters: what it advertises, else where
-/// it listens. A server on this machine with its port is itself.
+/// The controller address of a node that is not listed as a voter: its advertised address, or else its bound address. A
+/// loopback bootstrap server with the same port is taken to be this node.
 pub(super) fn own_address(addresses: &Addresses, servers: &[(String, u16)]) -> Option<(String, u16)> {
     let listener = addresses.controllers.first()?;
     let told = addresses.advertised_controllers.iter().find(|told| told.name == listener.name).unwrap_or(listener);
@@ -53,7 +53,7 @@ pub(super) fn own_address(addresses: &Addresses, servers: &[(String, u16)]) -> O
 }
 
 impl ClusterSettings {
-    /// Whether a node of these roles can be what it is to be.
+    /// Checks that the listeners and quorum settings fit the node's roles.
     pub(super) fn check_roles<'v>(
         &self,
         raw: &impl Fn(&str) -> &'v str,
@@ -63,9 +63,9 @@ impl ClusterSettings {
         let listed = self.voters.iter().find(|voter| voter.id == node_id);
         let (listeners, names) = (raw("listeners"), raw("controller.listener.names"));
         if let Some(bad) = self.controller_listeners.iter().find(|l| l.protocol != SecurityProtocol::Plaintext) {
-            let why = format!("{} asks for {}, which kq cannot speak yet", bad.name, bad.protocol.name());
+            let why = format!("{} uses {}, which kq does not support yet", bad.name, bad.protocol.name());
             return Err(ConfigError::invalid("listeners", listeners, why)
-                .hint("use PLAINTEXT on an address that only trusted machines reach"));
+                .hint("use PLAINTEXT on an address that only trusted machines can reach"));
         }
         if !self.roles.controller {
             return self.check_broker_only(raw, node_id, addresses);
@@ -73,7 +73,7 @@ impl ClusterSettings {
         if !self.roles.broker
             && let Some(client) = addresses.listeners.first()
         {
-            let why = format!("{} is for clients, and {ROLES} is controller", client.url());
+            let why = format!("{} is a client listener, but {ROLES} is controller", client.url());
             return Err(ConfigError::invalid("listeners", listeners, why)
                 .hint(format!("keep only the listeners of controller.listener.names ({names})")));
         }
@@ -82,23 +82,24 @@ impl ClusterSettings {
         }
         if !self.voters.is_empty() {
             let why = format!(
-                "node.id is {node_id}, which is not among the voters: every controller of a new cluster is one"
+                "node.id is {node_id}, which is not among the voters: every controller of a new cluster must be a \
+                 voter"
             );
             return Err(ConfigError::invalid(VOTERS, raw(VOTERS), why).hint(format!(
-                "add {node_id}@host:port, the same line on every node, correct node.id, or write {ROLES}=broker"
+                "add {node_id}@host:port to this setting on every node, correct node.id, or set {ROLES}=broker"
             )));
         }
         if !self.bootstrap_servers.is_empty() && self.controller_address.is_none() {
             let name = list(names).next().unwrap_or("CONTROLLER");
             let port = addresses.controllers.first().map_or(9093, |listener: &Listener| listener.port);
-            let why = "Other controllers could not reach this one: it does not say where it is";
+            let why = "Other controllers cannot reach this node because its controller address is unknown";
             return Err(ConfigError::invalid("listeners", listeners, why).hint(format!(
-                "write {name}://HOST:{port}, with the name or address by which they reach this machine, or {ROLES}=broker"
+                "write {name}://HOST:{port} with a hostname or address that they can reach, or set {ROLES}=broker"
             )));
         }
         if !self.roles.broker && self.controller_listeners.is_empty() {
-            return Err(ConfigError::invalid(ROLES, raw(ROLES), "Brokers could not find this controller").hint(
-                format!("write {VOTERS}={node_id}@host:port, or {SERVERS}=host:port, the same line on every node"),
+            return Err(ConfigError::invalid(ROLES, raw(ROLES), "Brokers cannot find this controller").hint(
+                format!("set {VOTERS}={node_id}@host:port or {SERVERS}=host:port, with the same value on every node"),
             ));
         }
         Ok(())
@@ -112,16 +113,16 @@ impl ClusterSettings {
     ) -> Result<(), ConfigError> {
         let refuse = |name: &str, why: String| Err(ConfigError::invalid(name, raw(name), why));
         if let Some(controller) = addresses.controllers.first() {
-            let why = format!("{} is a controller's, and {ROLES} is broker", controller.url());
+            let why = format!("{} is a controller listener, but {ROLES} is broker", controller.url());
             return refuse("listeners", why).map_err(|e: ConfigError| e.hint("remove it"));
         }
         if self.voters.iter().any(|voter| voter.id == node_id) {
-            let why = format!("node.id is {node_id}, which is among the voters, and {ROLES} is broker");
+            let why = format!("node.id is {node_id}, which is among the voters, but {ROLES} is broker");
             return refuse(VOTERS, why).map_err(|e| e.hint("give this broker another node.id, or both roles"));
         }
         if self.voters.is_empty() && self.bootstrap_servers.is_empty() && self.zookeeper.is_none() {
-            return refuse(ROLES, "A broker needs to know where the controllers are".into())
-                .map_err(|e| e.hint(format!("write {VOTERS} or {SERVERS}, as on the controllers")));
+            return refuse(ROLES, "A broker needs the addresses of the controllers".into())
+                .map_err(|e| e.hint(format!("set {VOTERS} or {SERVERS} to the same value as on the controllers")));
         }
         self.check_what_others_are_told(node_id, addresses)
     }

@@ -1,17 +1,18 @@
-//! The sample files in `config/`, made from the tables.
+//! Generates the sample files in `config/` from the setting tables.
 
 use super::setting::{Dynamic, Kind, Setting, Use, list};
 use super::{client, table};
 
 const HEAD: &str = "\
-# Settings of kqd. Made from the table in src/config/table: do not edit here, copy it.
+# kqd settings. This file is generated from src/config/table: copy it instead of editing it here.
 #
-# kqd needs no file at all: every line is commented out and shows the default. Start with: kqd --config server.toml
-# An existing Kafka server.properties works, with log.dirs of its own: kqd --config server.properties
-# A name that begins with another name is in quotes, as TOML demands.
+# kqd runs without a configuration file. Every line below is commented out and shows the default.
+# To use this file: kqd --config server.toml
+# A Kafka server.properties also works, if log.dirs points to separate directories: kqd --config server.properties
+# A name that has another setting's name as its prefix is quoted, as TOML requires.
 ";
 
-/// `config/server.toml`: every setting, commented out, with its default; those that have an effect come first.
+/// `config/server.toml`: every setting with its default, commented out. Effective settings come first.
 pub fn server_toml() -> String {
     let mut text = HEAD.to_owned();
     for (title, rows) in table::themes() {
@@ -29,7 +30,7 @@ pub fn server_toml() -> String {
             text.push_str(&line(row));
         }
     }
-    text.push_str("\n\n# == Known, and without effect: kqd accepts these and says why in its log\n");
+    text.push_str("\n\n# == Settings without effect: kqd accepts these and logs why they are ignored\n");
     for (title, rows) in table::themes() {
         let mut accepted = rows.iter().filter(|row| row.listed).filter_map(|row| match row.usage {
             Use::Accepted(why) => Some((row, why)),
@@ -44,7 +45,7 @@ pub fn server_toml() -> String {
     text
 }
 
-/// `config/producer.properties`: what `kq console-producer` and kq's other senders read.
+/// `config/producer.properties`: the settings of `kq console-producer` and kq's other producers.
 pub fn producer_properties() -> String {
     const NAMES: [&str; 14] = [
         "bootstrap.servers",
@@ -65,7 +66,7 @@ pub fn producer_properties() -> String {
     client_properties("kq console-producer --command-config producer.properties", &NAMES)
 }
 
-/// `config/consumer.properties`: what `kq console-consumer` and kq's other readers read.
+/// `config/consumer.properties`: the settings of `kq console-consumer` and kq's other consumers.
 pub fn consumer_properties() -> String {
     const NAMES: [&str; 9] = [
         "bootstrap.servers",
@@ -82,7 +83,7 @@ pub fn consumer_properties() -> String {
 }
 
 fn client_properties(command: &str, names: &[&str]) -> String {
-    let mut text = format!("# Settings of a client, with their defaults. Use: {command}\n");
+    let mut text = format!("# Client settings and their defaults. Usage: {command}\n");
     for row in names.iter().filter_map(|name| client::find(name)) {
         let unit = match row.unit() {
             "" => String::new(),
@@ -93,7 +94,7 @@ fn client_properties(command: &str, names: &[&str]) -> String {
     text
 }
 
-/// Unit, and whether it can change while running.
+/// Describes a setting's unit, whether it is dynamic, and the topic config that overrides it.
 fn facts(row: &Setting) -> String {
     let unit = match row.unit() {
         "" => String::new(),
@@ -101,7 +102,7 @@ fn facts(row: &Setting) -> String {
     };
     let dynamic = match row.dynamic {
         Dynamic::ReadOnly => "",
-        Dynamic::PerBroker | Dynamic::ClusterWide => "Can change while running. ",
+        Dynamic::PerBroker | Dynamic::ClusterWide => "Can be changed without a restart. ",
     };
     let topic = match row.topic {
         Some(topic) => format!("A topic overrides it with {topic}."),
@@ -136,7 +137,7 @@ mod tests {
     use crate::config::{BrokerSettings, ClientSettings, parse_properties, parse_toml, table};
     use expect_test::expect_file;
 
-    /// When one of these fails after a change of the tables: UPDATE_EXPECT=1 cargo test -p kq sample
+    /// After changing the tables, regenerate the files with `UPDATE_EXPECT=1 cargo test -p kq sample`.
     #[test]
     fn the_files_in_config_are_fresh() {
         expect_file!["../../config/server.toml"].assert_eq(&server_toml());
@@ -144,7 +145,7 @@ mod tests {
         expect_file!["../../config/consumer.properties"].assert_eq(&consumer_properties());
     }
 
-    /// Every line that shows a value, without its `#`.
+    /// Uncomments every line that shows a value, and drops the others.
     fn uncommented(text: &str) -> String {
         let value = |line: &&str| line.starts_with('#') && !line.starts_with("# ") && *line != "#";
         text.lines().filter(value).map(|line| format!("{}\n", &line[1..])).collect()

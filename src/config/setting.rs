@@ -1,106 +1,106 @@
-//! One setting: its Kafka name, type, default, rule, whether it can change while running, and a line of documentation.
+//! The definition of a setting: its Kafka name, type, default, validation rule, update mode and documentation.
 //!
-//! The tables in [`super::broker`] and [`super::topic`] are made of these rows; parsing, checking, DescribeConfigs and
-//! the sample file all read the same rows.
+//! The tables behind [`super::broker`] and [`super::topic`] consist of these definitions. Parsing, validation,
+//! DescribeConfigs and the sample files all use them.
 
 use super::duration::is_duration;
 use super::error::{ConfigError, excerpt};
 
-/// The type of a value, with Kafka's number for it in DescribeConfigs (KIP-569).
+/// The type of a value. The discriminants are the DescribeConfigs type codes (KIP-569).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
-    /// `true` or `false`, in any case.
+    /// `true` or `false`, case-insensitive.
     Boolean = 1,
     /// Text.
     String = 2,
-    /// A 32-bit number.
+    /// A 32-bit integer.
     Int = 3,
-    /// A 16-bit number.
+    /// A 16-bit integer.
     Short = 4,
-    /// A 64-bit number.
+    /// A 64-bit integer.
     Long = 5,
     /// A floating point number.
     Double = 6,
-    /// Items separated by commas.
+    /// A comma-separated list.
     List = 7,
-    /// The name of a Java class: kept as text.
+    /// A Java class name, stored as text.
     Class = 8,
     /// Text that is never shown.
     Password = 9,
 }
 
-/// What a value must satisfy beyond its type.
+/// A constraint on a value in addition to its type.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Rule {
-    /// Everything that parses.
+    /// Any value of the type.
     Any,
-    /// A number from here up.
+    /// An integer with this minimum.
     AtLeast(i64),
-    /// A number between the two, both included.
+    /// An integer in this inclusive range.
     Between(i64, i64),
-    /// A number between the two, both included, or exactly the third.
+    /// An integer in the inclusive range of the first two values, or equal to the third.
     BetweenOr(i64, i64, i64),
-    /// A fraction between the two, both included.
+    /// A floating point number in this inclusive range.
     Fraction(f64, f64),
-    /// One of these words, in this case; for a list, each of its items.
+    /// One of these words, case-sensitive. For a list, this applies to each item.
     OneOf(&'static [&'static str]),
-    /// One of these words, in any case.
+    /// One of these words, case-insensitive.
     OneOfAnyCase(&'static [&'static str]),
-    /// At least one character, or for a list one item.
+    /// A non-empty string or list.
     NotEmpty,
     /// `partition:broker` pairs separated by commas, or `*`.
     ThrottledReplicas,
-    /// `earliest`, `latest`, or `by_duration:` and a duration: where a share group begins (KIP-932).
+    /// `earliest`, `latest` or `by_duration:<duration>`: the start position of a share group (KIP-932).
     OffsetReset,
 }
 
-/// Whether and where the value can be changed while the broker runs (KIP-226).
+/// The dynamic update mode of a setting (KIP-226).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Dynamic {
-    /// Only in the file, before the start.
+    /// Can be set only in the configuration file.
     ReadOnly,
-    /// While running, for one broker.
+    /// Can be updated dynamically for one broker.
     PerBroker,
-    /// While running, for one broker or for all.
+    /// Can be updated dynamically for one broker or for the whole cluster.
     ClusterWide,
 }
 
 /// Whether kq acts on the setting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Use {
-    /// The value changes what the broker does.
+    /// The value affects behavior.
     Effective,
-    /// The value is accepted and nothing depends on it: here is why.
+    /// The value is accepted but ignored, for the given reason.
     Accepted(&'static str),
 }
 
-/// One setting.
+/// The definition of one setting.
 #[derive(Clone, Copy, Debug)]
 pub struct Setting {
-    /// Kafka's name.
+    /// The Kafka config name.
     pub name: &'static str,
     /// The type of its value.
     pub kind: Kind,
     /// The default, as text; `None` when there is none.
     pub default: Option<&'static str>,
-    /// What a value must satisfy.
+    /// The validation rule.
     pub rule: Rule,
-    /// What it is for, in one line.
+    /// A one-line description.
     pub doc: &'static str,
-    /// Whether it can change while running.
+    /// The dynamic update mode.
     pub dynamic: Dynamic,
-    /// Whether the value is kept out of replies and logs.
+    /// Whether the value is hidden in responses and logs.
     pub sensitive: bool,
     /// Whether kq acts on it.
     pub usage: Use,
     /// The topic config that overrides it.
     pub topic: Option<&'static str>,
-    /// Whether DescribeConfigs lists it when nobody has set it.
+    /// Whether DescribeConfigs lists it even if it is not set.
     pub listed: bool,
 }
 
 impl Setting {
-    /// A setting that has an effect and is read only.
+    /// Defines a setting that is effective and read-only.
     pub const fn new(
         name: &'static str,
         kind: Kind,
@@ -122,19 +122,19 @@ impl Setting {
         }
     }
 
-    /// Can change while running, for one broker or all.
+    /// Allows dynamic updates for one broker or the whole cluster.
     pub const fn cluster_wide(mut self) -> Setting {
         self.dynamic = Dynamic::ClusterWide;
         self
     }
 
-    /// Can change while running, for one broker.
+    /// Allows dynamic updates for one broker.
     pub const fn per_broker(mut self) -> Setting {
         self.dynamic = Dynamic::PerBroker;
         self
     }
 
-    /// Known, and not needed by kq: says why.
+    /// Marks the setting as accepted but ignored, for the given reason.
     pub const fn accepted(mut self, why: &'static str) -> Setting {
         self.usage = Use::Accepted(why);
         self
@@ -146,13 +146,13 @@ impl Setting {
         self
     }
 
-    /// Left out of DescribeConfigs until somebody sets it.
+    /// Omits the setting from DescribeConfigs unless it is set.
     pub const fn unlisted(mut self) -> Setting {
         self.listed = false;
         self
     }
 
-    /// The unit of the value, as the name tells it; empty for text and switches.
+    /// The unit implied by the setting's name. Empty if there is none or the type is not numeric.
     pub fn unit(&self) -> &'static str {
         if !matches!(self.kind, Kind::Int | Kind::Long | Kind::Short | Kind::Double) {
             return "";
@@ -177,10 +177,10 @@ impl Setting {
         ENDINGS.iter().find(|(ending, _)| self.name.ends_with(ending)).map_or("", |(_, unit)| unit)
     }
 
-    /// Checks the text of a value; what Kafka would refuse is refused, in its words.
+    /// Validates the text of a value, with the same rules and messages as Kafka.
     ///
     /// # Errors
-    /// `Invalid value V for configuration NAME: WHY`; the value of a sensitive setting is not repeated.
+    /// Returns `Invalid value V for configuration NAME: WHY`. The value of a sensitive setting is hidden.
     pub fn check(&self, text: &str) -> Result<(), ConfigError> {
         let value = text.trim();
         self.check_kind(value)
@@ -244,7 +244,7 @@ impl Setting {
     }
 }
 
-/// `true` or `false` in any case, as Kafka reads them.
+/// Parses `true` or `false` case-insensitively, as Kafka does.
 pub fn parse_bool(text: &str) -> Option<bool> {
     let text = text.trim();
     match () {
@@ -254,7 +254,7 @@ pub fn parse_bool(text: &str) -> Option<bool> {
     }
 }
 
-/// The items of a list value: separated by commas, trimmed, empty text is the empty list.
+/// Splits a comma-separated list and trims its items. Empty text is the empty list.
 pub fn list(text: &str) -> impl Iterator<Item = &str> {
     let text = text.trim();
     text.split(',').map(str::trim).filter(move |_| !text.is_empty())

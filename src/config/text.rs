@@ -1,4 +1,4 @@
-//! Text files as editors save them: a byte order mark, any line ends, and legacy encodings.
+//! Decodes text files as editors save them, with byte order marks, any line endings and legacy encodings.
 
 use super::error::ConfigError;
 
@@ -7,9 +7,9 @@ use super::error::ConfigError;
 pub enum Legacy {
     /// Read it as ISO 8859-1, as Java reads a `.properties` file.
     Latin1,
-    /// Drop the rest of the line if a `#` comes before the first invalid byte; refuse it otherwise.
+    /// Drop the rest of the line if a `#` precedes the first invalid byte. Otherwise reject it.
     InComments,
-    /// Refuse it.
+    /// Reject it.
     Refuse,
 }
 
@@ -43,7 +43,7 @@ impl Utf16 {
     }
 }
 
-/// Splits off a byte order mark, and says whether it announces UTF-16.
+/// Strips a byte order mark, and returns the byte order if the mark indicates UTF-16.
 pub fn strip_bom(bytes: &[u8]) -> (Option<Utf16>, &[u8]) {
     match bytes {
         [0xef, 0xbb, 0xbf, rest @ ..] => (None, rest),
@@ -53,10 +53,10 @@ pub fn strip_bom(bytes: &[u8]) -> (Option<Utf16>, &[u8]) {
     }
 }
 
-/// A file's text, without a byte order mark and with `\n` for every line end.
+/// Decodes a file, removing any byte order mark and normalizing line endings to `\n`.
 ///
 /// # Errors
-/// The first line that is not text.
+/// Reports the first line that is not valid text.
 pub fn decode(bytes: &[u8], legacy: Legacy) -> Result<String, ConfigError> {
     let not_text = |what: &str| ConfigError::new(what).hint("save the file as UTF-8");
     let (utf16, mut rest) = strip_bom(bytes);

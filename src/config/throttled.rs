@@ -1,23 +1,23 @@
-//! Which replicas a throttle is for: `leader.replication.throttled.replicas`, `follower.replication.throttled.replicas`
-//! (KIP-73).
+//! The replicas that a replication throttle applies to: `leader.replication.throttled.replicas` and
+//! `follower.replication.throttled.replicas` (KIP-73).
 
 use super::setting::list;
 use crate::types::{NodeId, Partition};
 
-/// Replicas of one topic.
+/// The throttled replicas of one topic.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum ThrottledReplicas {
-    /// `*`: all.
+    /// All replicas (`*`).
     All,
     /// `partition:broker` pairs.
     These(Vec<(Partition, NodeId)>),
-    /// None of them.
+    /// No replicas.
     #[default]
     None,
 }
 
 impl ThrottledReplicas {
-    /// Reads a value that was checked when it was set.
+    /// Parses a value that was validated when it was set.
     pub(super) fn read(value: &str) -> ThrottledReplicas {
         let pair = |text: &str| {
             let (partition, broker) = text.split_once(':')?;
@@ -30,7 +30,7 @@ impl ThrottledReplicas {
         }
     }
 
-    /// Whether this replica is among them.
+    /// Whether this replica is throttled.
     pub fn has(&self, partition: Partition, broker: NodeId) -> bool {
         match self {
             ThrottledReplicas::All => true,

@@ -1,4 +1,4 @@
-//! The settings of a topic: the broker's defaults with the topic's own values on top.
+//! Topic settings: the broker's defaults combined with the topic's overrides.
 
 use super::broker::BrokerSettings;
 use super::error::ConfigError;
@@ -8,67 +8,64 @@ use super::table::{self, row};
 use super::throttled::ThrottledReplicas;
 use std::collections::BTreeMap;
 
-/// What the broker does with the compression of a produced batch.
+/// The compression with which the broker stores produced batches.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CompressionType {
-    /// Keeps what the producer chose: batches pass through untouched.
+    /// Keeps the producer's compression, so batches are not recompressed.
     Producer,
     /// Stores batches uncompressed.
     Uncompressed,
-    /// gzip, 1 (fast) to 9 (small), or -1 for zlib's own choice.
+    /// gzip, from level 1 (fastest) to 9 (smallest), or -1 for the default level.
     Gzip {
-        /// The level.
         level: i32,
     },
     /// snappy, which has no levels.
     Snappy,
-    /// lz4, 1 to 17.
+    /// lz4, from level 1 to 17.
     Lz4 {
-        /// The level.
         level: i32,
     },
-    /// zstd, -131072 (fast) to 22 (small).
+    /// zstd, from level -131072 (fastest) to 22 (smallest).
     Zstd {
-        /// The level.
         level: i32,
     },
 }
 
-/// Which time a record carries.
+/// The source of record timestamps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TimestampType {
-    /// The producer's.
+    /// The timestamp set by the producer.
     CreateTime,
-    /// The broker's, at the append.
+    /// The time at which the broker appended the batch.
     LogAppendTime,
 }
 
-/// The settings of one topic, typed. Times in ms, sizes in bytes, -1 where Kafka says "no limit".
+/// The typed settings of one topic. Times are in ms and sizes in bytes. As in Kafka, -1 means no limit.
 #[derive(Clone, Debug, PartialEq)]
 pub struct TopicSettings {
-    /// `segment.bytes`: a log file is closed when it reaches this size.
+    /// `segment.bytes`: the size at which a segment is rolled.
     pub segment_bytes: u32,
-    /// `segment.ms`: or this age.
+    /// `segment.ms`: the age at which a segment is rolled.
     pub segment_ms: i64,
-    /// `segment.jitter.ms`: less up to this, so that not all close at once.
+    /// `segment.jitter.ms`: the maximum random reduction of `segment.ms`, so that segments do not all roll at once.
     pub segment_jitter_ms: i64,
-    /// `segment.index.bytes`: the size of an index file.
+    /// `segment.index.bytes`: the maximum size of an index file.
     pub segment_index_bytes: u32,
-    /// `index.interval.bytes`: one index entry for so many bytes of log.
+    /// `index.interval.bytes`: the amount of log data between index entries.
     pub index_interval_bytes: u32,
-    /// `retention.ms`; -1 keeps for ever.
+    /// `retention.ms`; -1 for no limit.
     pub retention_ms: i64,
     /// `retention.bytes` per partition; -1 for no limit.
     pub retention_bytes: i64,
-    /// `cleanup.policy` has `delete`.
+    /// Whether `cleanup.policy` includes `delete`.
     pub delete: bool,
-    /// `cleanup.policy` has `compact`.
+    /// Whether `cleanup.policy` includes `compact`.
     pub compact: bool,
     /// `min.compaction.lag.ms`.
     pub min_compaction_lag_ms: i64,
     /// `max.compaction.lag.ms`.
     pub max_compaction_lag_ms: i64,
-    /// `delete.retention.ms`: how long a tombstone stays.
+    /// `delete.retention.ms`: how long tombstones are retained.
     pub delete_retention_ms: i64,
     /// `min.cleanable.dirty.ratio`.
     pub min_cleanable_dirty_ratio: f64,
@@ -76,37 +73,37 @@ pub struct TopicSettings {
     pub file_delete_delay_ms: i64,
     /// `preallocate`.
     pub preallocate: bool,
-    /// `compression.type` with the level that belongs to it.
+    /// `compression.type` and its level.
     pub compression: CompressionType,
-    /// `max.message.bytes`: the largest batch.
+    /// `max.message.bytes`: the maximum batch size.
     pub max_message_bytes: i32,
     /// `min.insync.replicas`.
     pub min_insync_replicas: i32,
     /// `message.timestamp.type`.
     pub timestamp_type: TimestampType,
-    /// `message.timestamp.before.max.ms`: how far a record may lie in the past.
+    /// `message.timestamp.before.max.ms`: how far a record's timestamp may be in the past.
     pub message_timestamp_before_max_ms: i64,
-    /// `message.timestamp.after.max.ms`: how far in the future.
+    /// `message.timestamp.after.max.ms`: how far a record's timestamp may be in the future.
     pub message_timestamp_after_max_ms: i64,
-    /// `flush.messages`: 1 means that acknowledged is on disk.
+    /// `flush.messages`. With 1, records are flushed before they are acknowledged.
     pub flush_messages: i64,
-    /// `flush.ms`: unsynced data waits at most this long.
+    /// `flush.ms`: the maximum time that data stays unflushed.
     pub flush_ms: i64,
     /// `unclean.leader.election.enable`.
     pub unclean_leader_election_enable: bool,
     /// `validate.compressed.batches`: compressed batches are decompressed and checked before they are appended.
     pub validate_compressed_batches: bool,
-    /// `leader.replication.throttled.replicas`: by the broker that leads.
+    /// `leader.replication.throttled.replicas`, identified by the leader's broker id.
     pub leader_throttled: ThrottledReplicas,
-    /// `follower.replication.throttled.replicas`: by the broker that copies.
+    /// `follower.replication.throttled.replicas`, identified by the follower's broker id.
     pub follower_throttled: ThrottledReplicas,
 }
 
 impl TopicSettings {
-    /// The settings of a topic with these own values, under this broker.
+    /// Validates a topic's overrides and combines them with the broker's defaults.
     ///
     /// # Errors
-    /// In Kafka's words: `Unknown topic config name: NAME`, or `Invalid value V for configuration NAME: WHY`.
+    /// Returns Kafka's message: `Unknown topic config name: NAME` or `Invalid value V for configuration NAME: WHY`.
     pub fn resolve(
         broker: &BrokerSettings,
         overrides: &BTreeMap<String, String>,
@@ -119,8 +116,8 @@ impl TopicSettings {
         Ok(settings)
     }
 
-    /// The settings that are in force for a topic with these own values. They were checked when they were set: what does not go
-    /// together any more since the broker's have changed holds all the same, and only a value that cannot be read is left out.
+    /// The effective settings of a topic with stored overrides, which were validated when they were set. Overrides
+    /// still apply if they conflict with broker settings that changed since. Only unparsable values are ignored.
     pub fn in_force(broker: &BrokerSettings, overrides: &BTreeMap<String, String>) -> TopicSettings {
         let read = |own: &BTreeMap<String, String>| TopicSettings::read(|name| value(broker, own, name));
         read(overrides).unwrap_or_else(|_| {
@@ -130,7 +127,7 @@ impl TopicSettings {
         })
     }
 
-    /// Reads all values through `value`, which knows every name of the table.
+    /// Reads all values through `value`, which must handle every topic config name.
     pub(super) fn read(value: impl Fn(&'static str) -> String) -> Result<TopicSettings, ConfigError> {
         let policy = value("cleanup.policy");
         let has = |word: &str| list(&policy).any(|item| item == word);
@@ -179,7 +176,7 @@ impl TopicSettings {
         })
     }
 
-    /// What only shows when values are seen together.
+    /// Checks the constraints that involve several configs or the broker.
     fn check(&self, overrides: &BTreeMap<String, String>) -> Result<(), ConfigError> {
         if self.min_compaction_lag_ms > self.max_compaction_lag_ms {
             return Err(ConfigError::new(format!(
@@ -197,22 +194,22 @@ impl TopicSettings {
     }
 }
 
-/// The row of a topic config.
+/// Looks up a topic config's definition.
 pub fn find(name: &str) -> Option<&'static Setting> {
     row(TOPIC, name)
 }
 
-/// All topic configs, by name.
+/// All topic config definitions, sorted by name.
 pub fn all() -> &'static [Setting] {
     TOPIC
 }
 
-/// Kafka's message for a name that no topic config has.
+/// Kafka's error for an unknown topic config name.
 pub fn unknown(name: &str) -> ConfigError {
     table::unknown("topic", TOPIC, name)
 }
 
-/// The value that is in force for one topic config: the topic's own, the broker's, the default.
+/// The effective value of one topic config: the topic's override, or else the broker's value, or else the default.
 pub(super) fn value(broker: &BrokerSettings, overrides: &BTreeMap<String, String>, name: &'static str) -> String {
     match overrides.get(name) {
         Some(own) => own.trim().to_owned(),
@@ -247,7 +244,7 @@ mod tests {
     fn a_broker_setting_takes_no_others_along() {
         let own = map(&[("cleanup.policy", "compact"), ("min.compaction.lag.ms", "86400000"), ("retention.ms", "-1")]);
         let broker = broker("log.cleaner.max.compaction.lag.ms=3600000");
-        assert!(TopicSettings::resolve(&broker, &own).is_err(), "nobody could set it now");
+        assert!(TopicSettings::resolve(&broker, &own).is_err(), "these overrides would be rejected if set now");
         let settings = TopicSettings::in_force(&broker, &own);
         assert!(settings.compact && !settings.delete && settings.retention_ms == -1);
         let newer = map(&[("cleanup.policy", "compact"), ("segment.ms", "a word")]);

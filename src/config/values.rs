@@ -1,4 +1,4 @@
-//! Values by name, one layer of a configuration. Printing it for debugging never shows a password.
+//! One layer of a configuration, as a map from names to values. Its `Debug` output hides passwords.
 
 use super::table;
 use std::collections::BTreeMap;
@@ -9,7 +9,7 @@ use std::fmt;
 pub struct Values(BTreeMap<String, String>);
 
 impl Values {
-    /// The value of one name.
+    /// Returns the value of a setting.
     pub fn get(&self, name: &str) -> Option<&str> {
         self.0.get(name).map(String::as_str)
     }
@@ -19,12 +19,12 @@ impl Values {
         self.0.insert(name.into(), value.into());
     }
 
-    /// All of them, by name.
+    /// Iterates over all values, sorted by name.
     pub fn iter(&self) -> impl Iterator<Item = (&str, &str)> {
         self.0.iter().map(|(name, value)| (name.as_str(), value.as_str()))
     }
 
-    /// The plain map.
+    /// The underlying map.
     pub fn as_map(&self) -> &BTreeMap<String, String> {
         &self.0
     }

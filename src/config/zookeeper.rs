@@ -1,31 +1,30 @@
-//! Where the ZooKeeper ensemble is that holds the metadata, if one does: `zookeeper.connect` and its timeouts.
+//! Settings for storing metadata in ZooKeeper: `zookeeper.connect` and its timeouts.
 
 use super::error::ConfigError;
 use super::listener::split_host_port;
 
 const CONNECT: &str = "zookeeper.connect";
-/// ZooKeeper's port for clients.
+/// ZooKeeper's default client port.
 const PORT: u16 = 2181;
 
-/// An ensemble.
+/// Connection settings for a ZooKeeper ensemble.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ZooKeeperSettings {
-    /// Its servers, `host:port` each, with brackets around IPv6.
+    /// The servers as `host:port`, with brackets around IPv6.
     pub servers: Vec<String>,
-    /// The path under which everything is kept: empty, or `/kafka` for instance.
+    /// The path under which all znodes are stored, such as `/kafka`. May be empty.
     pub chroot: String,
-    /// `zookeeper.session.timeout.ms`: a session that is silent for so long is over, and with it what is kept for it.
+    /// `zookeeper.session.timeout.ms`: time without contact after which the session and its ephemeral znodes expire.
     pub session_timeout_ms: i64,
-    /// `zookeeper.connection.timeout.ms`: a start that cannot reach the ensemble gives up after this. The session's
-    /// timeout where it is not given.
+    /// `zookeeper.connection.timeout.ms`: how long startup tries to reach ZooKeeper. Defaults to the session timeout.
     pub connection_timeout_ms: i64,
 }
 
 impl ZooKeeperSettings {
-    /// Reads the settings; `raw` has each one's text. `None` where no ensemble is named.
+    /// Reads the settings, or returns `None` if `zookeeper.connect` is not set. `raw` returns the text of a setting.
     ///
     /// # Errors
-    /// What is not of the form `host:port,host:port/chroot`.
+    /// Fails if the value does not have the form `host:port,host:port/chroot`, or if TLS or ACLs are enabled.
     pub(super) fn read<'v>(raw: impl Fn(&str) -> &'v str) -> Result<Option<ZooKeeperSettings>, ConfigError> {
         let given = raw(CONNECT).trim();
         if given.is_empty() {
@@ -33,9 +32,9 @@ impl ZooKeeperSettings {
         }
         for name in ["zookeeper.ssl.client.enable", "zookeeper.set.acl"] {
             if raw(name).eq_ignore_ascii_case("true") {
-                let why = "kq speaks plain text to ZooKeeper, and protects nothing there yet";
+                let why = "kq supports only plain text connections to ZooKeeper, without ACLs";
                 return Err(
-                    ConfigError::invalid(name, raw(name), why).hint("use a network that only trusted machines reach")
+                    ConfigError::invalid(name, raw(name), why).hint("use a network that only trusted machines can reach")
                 );
             }
         }
@@ -45,7 +44,7 @@ impl ZooKeeperSettings {
             None => (given, ""),
         };
         if chroot.split('/').skip(1).any(|name| matches!(name, "" | "." | "..")) {
-            return Err(bad(format!("{chroot} is no path")));
+            return Err(bad(format!("{chroot} is not a valid path")));
         }
         let server = |text: &str| {
             let text = text.trim();
@@ -71,7 +70,7 @@ impl ZooKeeperSettings {
         }))
     }
 
-    /// As `zookeeper.connect` has it.
+    /// The connection string in the format of `zookeeper.connect`.
     pub fn connect(&self) -> String {
         format!("{}{}", self.servers.join(","), self.chroot)
     }

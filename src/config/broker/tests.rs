@@ -1,4 +1,4 @@
-//! Broker settings by their effect.
+//! Tests of the broker settings and their effects.
 
 use super::BrokerSettings;
 use crate::config::setting::{Dynamic, Kind, Use};
@@ -18,27 +18,27 @@ fn bad(text: &str) -> String {
     load(text).expect_err(text).to_string()
 }
 
-/// Where kq's default is not Kafka's, and why.
+/// Settings whose default differs from Kafka's, with the reason.
 const DIFFERENT_DEFAULTS: &[(&str, &str)] = &[
     ("controller.listener.names", "Kafka requires it"),
     ("controller.quorum.fetch.timeout.ms", "a failover takes less than a second"),
-    ("flush.messages", "acknowledged means on disk"),
-    ("listeners", "loopback: nobody gets in by accident"),
+    ("flush.messages", "flush before acknowledging"),
+    ("listeners", "loopback avoids accidental exposure"),
     ("log.dir", "/tmp may be emptied by a reboot"),
-    ("log.flush.interval.messages", "acknowledged means on disk"),
+    ("log.flush.interval.messages", "flush before acknowledging"),
     ("node.id", "Kafka requires it"),
     ("offsets.topic.replication.factor", "a single node"),
     ("process.roles", "Kafka requires it"),
-    ("queued.max.request.bytes", "what comes in does not fill the memory"),
+    ("queued.max.request.bytes", "bounds the memory used by requests"),
     ("share.coordinator.state.topic.min.isr", "a single node"),
     ("share.coordinator.state.topic.replication.factor", "a single node"),
-    ("socket.receive.buffer.bytes", "the system tunes it better"),
-    ("socket.send.buffer.bytes", "the system tunes it better"),
+    ("socket.receive.buffer.bytes", "kernel autotuning is better"),
+    ("socket.send.buffer.bytes", "kernel autotuning is better"),
     ("transaction.state.log.min.isr", "a single node"),
     ("transaction.state.log.replication.factor", "a single node"),
 ];
 
-/// Kafka can open and close listeners while running; kqd cannot, and says so instead of accepting it without effect.
+/// Kafka can change listeners dynamically. kqd cannot, so it rejects the change instead of ignoring it.
 const ONLY_BEFORE_THE_START: &[&str] = &["listener.security.protocol.map", "listeners"];
 
 #[test]
@@ -82,7 +82,7 @@ fn the_defaults() {
     assert!(!good("log.flush.interval.messages=9223372036854775807").acknowledged_is_on_disk());
 }
 
-/// A value for every effective setting that makes the typed settings differ.
+/// For each effective setting, a value that changes the typed settings.
 const EFFECTS: &[(&str, &str)] = &[
     ("advertised.listeners", "PLAINTEXT://example:1"),
     ("auto.create.topics.enable", "false"),
@@ -195,7 +195,8 @@ const EFFECTS: &[(&str, &str)] = &[
     ("unclean.leader.election.enable", "true"),
 ];
 
-/// Effective settings whose effect needs another one beside it, or is a refusal; each has a test below or with the cluster's settings.
+/// Effective settings that depend on another setting or only cause an error. They are tested below or in the cluster
+/// tests.
 const EFFECTS_ELSEWHERE: &[&str] = &[
     "advertised.host.name",
     "advertised.port",
@@ -280,7 +281,7 @@ fn a_file_like_kafkas_example_is_accepted() {
     assert_eq!(settings.advertised_listeners.len(), 1);
     assert_eq!(settings.socket_send_buffer_bytes, 102_400);
     assert_eq!(settings.cluster.controller_listeners[0].url(), "CONTROLLER://:9093");
-    assert_eq!(settings.cluster.founders(3), [3], "it names only itself");
+    assert_eq!(settings.cluster.founders(3), [3], "it is its own only bootstrap server");
     assert!(
         notes.iter().any(
             |note| note.starts_with("line 21: transaction.state.log.replication.factor is accepted and not used: ")
@@ -320,13 +321,13 @@ fn unknown_names_and_wrong_values_say_what_where_and_what_next() {
 
 #[test]
 fn what_would_open_the_door_is_refused() {
-    assert!(bad("authorizer.class.name=org.example.Authorizer").contains("let everyone in"));
-    assert!(bad("listeners=SASL_SSL://:9092").contains("cannot speak yet"));
-    assert!(bad("process.roles=controller").contains("is for clients"));
-    assert!(bad("listeners=CONTROLLER://:9093").contains("no listener left"));
-    assert!(bad("listeners=QUORUM://:1\ncontroller.listener.names=QUORUM").contains("no listener left"));
+    assert!(bad("authorizer.class.name=org.example.Authorizer").contains("allow every request"));
+    assert!(bad("listeners=SASL_SSL://:9092").contains("does not support yet"));
+    assert!(bad("process.roles=controller").contains("is a client listener"));
+    assert!(bad("listeners=CONTROLLER://:9093").contains("No client listener"));
+    assert!(bad("listeners=QUORUM://:1\ncontroller.listener.names=QUORUM").contains("No client listener"));
     assert!(bad("advertised.listeners=PLAINTEXT://0.0.0.0:9092").starts_with("line 1: "));
-    assert!(bad("advertised.listeners=SSL://a:9092").contains("not among the names"));
+    assert!(bad("advertised.listeners=SSL://a:9092").contains("not defined in listeners"));
     assert_eq!(good("listeners=PLAINTEXT://0.0.0.0:9092").advertised_listeners[0].host, "");
     let inside = good("listeners=INSIDE://:1\nlistener.security.protocol.map=INSIDE:PLAINTEXT");
     assert_eq!(inside.listeners[0].name, "INSIDE");
@@ -337,7 +338,7 @@ fn what_would_open_the_door_is_refused() {
 fn values_that_replace_others_are_noted_and_passwords_never_are() {
     let (settings, notes) = load("num.partitions=1\nnum.partitions=2\nssl.key.password=hunter2").expect("valid");
     assert_eq!(settings.num_partitions, 2);
-    assert_eq!(notes[0], "line 2: num.partitions replaces its value of line 1");
+    assert_eq!(notes[0], "line 2: num.partitions overrides the value on line 1");
     assert!(!notes.join("\n").contains("hunter2"));
     assert_eq!(notes.len(), 2);
 }
@@ -364,7 +365,7 @@ fn dynamic_values_take_effect_and_the_rest_is_refused() {
     assert!(settings.with_dynamic(&map("listeners", "PLAINTEXT://:1"), &none).is_err());
 }
 
-/// One that a later version refuses takes no other with it, also where only the whole shows what is wrong.
+/// A stored value that a later version rejects is skipped alone, even if only the combined settings reveal the error.
 #[test]
 fn a_dynamic_value_that_does_not_hold_is_left_out_alone() {
     let (settings, none) = (BrokerSettings::default(), BTreeMap::new());
@@ -375,7 +376,7 @@ fn a_dynamic_value_that_does_not_hold_is_left_out_alone() {
     let (held, refused) = settings.with_dynamic_that_holds(&cluster, &none);
     assert!(refused.is_some());
     assert_eq!(held, settings.with_dynamic(&map(&[("min.insync.replicas", "2")]), &none).ok());
-    // What hides it there does not hide it elsewhere.
+    // A per-broker value masks the invalid cluster-wide value on this broker only.
     let own = map(&[("log.retention.ms", "5")]);
     assert!(settings.with_dynamic(&map(&[("log.retention.ms", "0")]), &own).is_ok());
 }

@@ -1,4 +1,4 @@
-//! Nodes of one role, and how they find the quorum.
+//! Tests of broker-only and controller-only nodes, and of how they locate the quorum.
 
 use crate::config::{BrokerSettings, parse_properties};
 
@@ -19,9 +19,9 @@ fn a_controller_has_no_clients() {
     assert_eq!(settings.cluster.founders(1), [1, 2]);
     assert_eq!(settings.cluster.controller_address, Some(("kq1".into(), 9093)));
     let why = controller("PLAINTEXT://kq1:9092,CONTROLLER://kq1:9093").expect_err("clients");
-    assert!(why.contains("PLAINTEXT://kq1:9092 is for clients"), "{why}");
-    let why = load("process.roles=controller\nlisteners=CONTROLLER://kq1:9093").expect_err("nobody finds it");
-    assert!(why.contains("Brokers could not find this controller"), "{why}");
+    assert!(why.contains("PLAINTEXT://kq1:9092 is a client listener"), "{why}");
+    let why = load("process.roles=controller\nlisteners=CONTROLLER://kq1:9093").expect_err("no quorum is configured");
+    assert!(why.contains("Brokers cannot find this controller"), "{why}");
 }
 
 #[test]
@@ -34,11 +34,11 @@ fn a_broker_finds_the_quorum() {
     assert_eq!(settings.cluster.bootstrap_servers, [("kq1".to_owned(), 9093), ("kq2".to_owned(), 9093)]);
     assert_eq!(settings.cluster.founders(7), []);
     let why = |more: &str| broker(more).expect_err(more);
-    assert!(why("node.id=7").contains("needs to know where the controllers are"));
+    assert!(why("node.id=7").contains("needs the addresses of the controllers"));
     assert!(why(&format!("node.id=2\n{VOTERS}")).contains("which is among the voters"));
     assert!(why(&format!("{SERVERS}=kq1")).contains("Expected host:port"));
     let both = format!("{SERVERS}=kq1:9093\nlisteners=PLAINTEXT://:1,CONTROLLER://:2");
-    assert!(why(&both).contains("is a controller's"), "{}", why(&both));
+    assert!(why(&both).contains("is a controller listener"), "{}", why(&both));
 }
 
 #[test]
@@ -51,6 +51,6 @@ fn who_names_only_itself_begins_a_cluster() {
     assert_eq!(founders("kq4:9093", "kq4:9093"), Ok(vec![4]));
     assert_eq!(founders("kq1:9093", "kq4:9093"), Ok(vec![]));
     assert_eq!(founders("kq1:9093,kq4:9093", "kq4:9093"), Ok(vec![]));
-    let why = node("kq4:9093", ":9093").expect_err("nobody knows where it is");
+    let why = node("kq4:9093", ":9093").expect_err("no controller address");
     assert!(why.contains("write CONTROLLER://HOST:9093"), "{why}");
 }

@@ -1,6 +1,7 @@
-//! The table of broker settings: every one of Apache Kafka 4.3, those of older versions that files still have, kq's own.
+//! The table of broker settings: all settings of Apache Kafka 4.3, older ones that files may still contain, and kq's
+//! own.
 //!
-//! One file per theme, each sorted by name. The topic configs are in [`topic`], those of one group in [`group`].
+//! Each category has its own file, sorted by name. Topic configs are in [`topic`] and per-group configs in [`group`].
 
 mod clean;
 mod cluster;
@@ -25,23 +26,23 @@ type Theme = (&'static str, &'static [Setting]);
 
 const THEMES: [Theme; 10] = [
     ("Connections, threads, topics", node::ROWS),
-    ("The node", cluster::ROWS),
-    ("Logs on disk", log::ROWS),
+    ("Node, quorum, replication", cluster::ROWS),
+    ("Log storage", log::ROWS),
     ("Retention, rolling, compaction", clean::ROWS),
     ("Groups, offsets, transactions, producers", groups::ROWS),
     ("Share groups and streams groups", share::ROWS),
-    ("TLS and who may do what", security::ROWS),
+    ("TLS and authorization", security::ROWS),
     ("SASL", sasl::ROWS),
     ("Tiered storage", remote::ROWS),
-    ("Of older versions, of classes, or only while running", retired::ROWS),
+    ("Legacy, plugin and dynamic-only settings", retired::ROWS),
 ];
 
-/// The themes, each with its rows by name.
+/// The categories, each with its title and its rows sorted by name.
 pub fn themes() -> &'static [Theme] {
     &THEMES
 }
 
-/// Names that belong together: in one layer the first that is set counts (KIP-226).
+/// Groups of synonyms. Within a layer, the first one that is set wins (KIP-226).
 const FAMILIES: &[&[&str]] = &[
     &["log.retention.ms", "log.retention.minutes", "log.retention.hours"],
     &["log.roll.ms", "log.roll.hours"],
@@ -49,33 +50,33 @@ const FAMILIES: &[&[&str]] = &[
     &["log.flush.interval.ms", "log.flush.scheduler.interval.ms"],
 ];
 
-/// Beginnings of names whose rest is free, and why they have no effect.
+/// Prefixes that are accepted with any suffix, each with the reason why it has no effect.
 const PREFIXES: &[(&str, &str)] = &[
-    ("listener.name.", "settings for one listener alone are not built yet"),
+    ("listener.name.", "per-listener settings are not supported yet"),
     ("rlmm.config.", why::TIERED),
     ("rsm.config.", why::TIERED),
     ("remote.log.storage.", why::TIERED),
     ("remote.log.metadata.", why::TIERED),
-    ("config.providers.", "config providers are read from the file at the start"),
+    ("config.providers.", "config providers are read from the file at startup"),
     ("metrics.context.", why::METRICS),
     ("kafka.metrics.", why::METRICS),
 ];
 
-/// What is known about a name.
+/// How a setting name was recognized.
 #[derive(Clone, Copy, Debug)]
 pub enum Known {
-    /// It has a row.
+    /// The name has a definition.
     Setting(&'static Setting),
-    /// Its beginning is known; the text says why it has no effect.
+    /// The name has a known prefix. The text explains why it has no effect.
     Prefix(&'static str),
 }
 
-/// All rows, theme by theme.
+/// All broker setting definitions, by category.
 pub fn all() -> impl Iterator<Item = &'static Setting> {
     THEMES.iter().flat_map(|(_, rows)| *rows)
 }
 
-/// The row of a name.
+/// Looks up a broker setting's definition.
 pub fn find(name: &str) -> Option<&'static Setting> {
     static BY_NAME: LazyLock<Vec<&'static Setting>> = LazyLock::new(|| {
         let mut rows: Vec<_> = all().collect();
@@ -86,13 +87,13 @@ pub fn find(name: &str) -> Option<&'static Setting> {
     BY_NAME.get(at).copied()
 }
 
-/// The row of a name among rows that are sorted by name.
+/// Looks up a definition in `rows`, which must be sorted by name.
 pub fn row(rows: &'static [Setting], name: &str) -> Option<&'static Setting> {
     let at = rows.binary_search_by(|setting| setting.name.cmp(name)).ok()?;
     rows.get(at)
 }
 
-/// Kafka's message for a name that none of these rows has; `kind` says of what they are the configs.
+/// Kafka's error for a name that is not in `rows`. `kind` is the resource type, such as `topic`.
 pub fn unknown(kind: &str, rows: &'static [Setting], name: &str) -> ConfigError {
     let error = ConfigError::new(format!("Unknown {kind} config name: {name}"));
     match nearest(name, rows.iter().map(|setting| setting.name)) {
@@ -101,13 +102,13 @@ pub fn unknown(kind: &str, rows: &'static [Setting], name: &str) -> ConfigError 
     }
 }
 
-/// What is known about a name, if anything.
+/// Looks up a name, first among the definitions and then by prefix.
 pub fn known(name: &str) -> Option<Known> {
     let prefix = || PREFIXES.iter().find(|(start, _)| name.len() > start.len() && name.starts_with(start));
     find(name).map(Known::Setting).or_else(|| prefix().map(|(_, why)| Known::Prefix(why)))
 }
 
-/// The names that share one value with this one, strongest first.
+/// The synonyms of a setting, including itself, in order of precedence.
 pub fn family(name: &str) -> Option<&'static [&'static str]> {
     let with = |family: &&[&str]| family.contains(&name) && name != "log.flush.scheduler.interval.ms";
     FAMILIES.iter().copied().find(with)
@@ -133,7 +134,7 @@ mod tests {
         }
         let mut names: Vec<_> = all().map(|row| row.name).collect();
         names.sort_unstable();
-        assert!(names.is_sorted_by(|a, b| a < b), "a name is in two themes");
+        assert!(names.is_sorted_by(|a, b| a < b), "a name is defined twice");
         assert!(topic::TOPIC.is_sorted_by(|a, b| a.name < b.name));
         assert!(group::GROUP.is_sorted_by(|a, b| a.name < b.name));
     }

@@ -1,4 +1,4 @@
-//! Topic configs, and the broker settings that give their defaults.
+//! Topic configs, and the broker settings that provide their defaults.
 
 use super::why::TIERED;
 use crate::config::setting::{Kind, Rule, Setting};
@@ -6,47 +6,48 @@ use crate::config::setting::{Kind, Rule, Setting};
 const MINUTE_MS: i64 = 60_000;
 const HOUR_MS: i64 = 60 * MINUTE_MS;
 
-/// By name.
-#[rustfmt::skip] // a table: one row a line
+/// Sorted by name.
+#[rustfmt::skip] // one row per line
 pub const TOPIC: &[Setting] = &[
-    Setting::new("cleanup.policy", Kind::List, Some("delete"), Rule::OneOf(&["compact", "delete"]), "What becomes of old records: delete, compact, or both.").cluster_wide(),
-    Setting::new("compression.gzip.level", Kind::Int, Some("-1"), Rule::BetweenOr(1, 9, -1), "Level when compression.type is gzip; -1 for zlib's own choice.").cluster_wide(),
-    Setting::new("compression.lz4.level", Kind::Int, Some("9"), Rule::Between(1, 17), "Level when compression.type is lz4.").cluster_wide(),
-    Setting::new("compression.type", Kind::String, Some("producer"), Rule::OneOf(&["uncompressed", "zstd", "lz4", "snappy", "gzip", "producer"]), "How batches are stored: producer keeps what came, anything else compresses again.").cluster_wide(),
-    Setting::new("compression.zstd.level", Kind::Int, Some("3"), Rule::Between(-131072, 22), "Level when compression.type is zstd.").cluster_wide(),
-    Setting::new("delete.retention.ms", Kind::Long, Some("86400000"), Rule::AtLeast(0), "A tombstone stays so long after compaction, for consumers that lag.").cluster_wide(),
-    Setting::new("file.delete.delay.ms", Kind::Long, Some("60000"), Rule::AtLeast(0), "A log file that is no longer needed is removed after this.").cluster_wide(),
-    Setting::new("flush.messages", Kind::Long, Some("1"), Rule::AtLeast(1), "The log is synced to disk after so many records. 1: acknowledged means on disk, one sync for all that wait (Kafka: never, the page cache is trusted).").cluster_wide(),
-    Setting::new("flush.ms", Kind::Long, Some("9223372036854775807"), Rule::AtLeast(0), "Unsynced records wait at most this long.").cluster_wide(),
-    Setting::new("follower.replication.throttled.replicas", Kind::List, Some(""), Rule::ThrottledReplicas, "Replicas whose copying is throttled on the follower: partition:broker pairs or *.").cluster_wide(),
-    Setting::new("index.interval.bytes", Kind::Int, Some("4096"), Rule::AtLeast(0), "One entry of the offset index for so many bytes of log.").cluster_wide(),
-    Setting::new("internal.segment.bytes", Kind::Int, None, Rule::Any, "segment.bytes without its lower bound, for tests.").cluster_wide().unlisted(),
-    Setting::new("leader.replication.throttled.replicas", Kind::List, Some(""), Rule::ThrottledReplicas, "Replicas whose copying is throttled on the leader: partition:broker pairs or *.").cluster_wide(),
-    Setting::new("local.retention.bytes", Kind::Long, Some("-2"), Rule::AtLeast(-2), "Local part of a tiered partition at most; -2 follows retention.bytes.").cluster_wide().accepted(TIERED),
-    Setting::new("local.retention.ms", Kind::Long, Some("-2"), Rule::AtLeast(-2), "Local part of a tiered partition is kept so long; -2 follows retention.ms.").cluster_wide().accepted(TIERED),
-    Setting::new("max.compaction.lag.ms", Kind::Long, Some("9223372036854775807"), Rule::AtLeast(1), "A record is compacted at this age at the latest.").cluster_wide(),
-    Setting::new("max.message.bytes", Kind::Int, Some("1048588"), Rule::AtLeast(0), "Largest record batch, as it is stored.").cluster_wide(),
-    Setting::new("message.timestamp.after.max.ms", Kind::Long, Some("3600000"), Rule::AtLeast(0), "A record may carry a time this far in the future.").cluster_wide(),
-    Setting::new("message.timestamp.before.max.ms", Kind::Long, Some("9223372036854775807"), Rule::AtLeast(0), "A record may carry a time this far in the past.").cluster_wide(),
-    Setting::new("message.timestamp.type", Kind::String, Some("CreateTime"), Rule::OneOf(&["CreateTime", "LogAppendTime"]), "Which time a record carries: the producer's (CreateTime) or the append's (LogAppendTime).").cluster_wide(),
-    Setting::new("min.cleanable.dirty.ratio", Kind::Double, Some("0.5"), Rule::Fraction(0.0, 1.0), "The log is compacted when at least this part of it is new.").cluster_wide(),
-    Setting::new("min.compaction.lag.ms", Kind::Long, Some("0"), Rule::AtLeast(0), "A record is not compacted before this age.").cluster_wide(),
-    Setting::new("min.insync.replicas", Kind::Int, Some("1"), Rule::AtLeast(1), "Replicas that must have a record before acks=all is answered.").cluster_wide(),
-    Setting::new("preallocate", Kind::Boolean, Some("false"), Rule::Any, "A new log file gets its full size at once.").cluster_wide(),
-    Setting::new("remote.log.copy.disable", Kind::Boolean, Some("false"), Rule::Any, "Nothing more is copied to the tier.").cluster_wide().accepted(TIERED),
-    Setting::new("remote.log.delete.on.disable", Kind::Boolean, Some("false"), Rule::Any, "Tiered data is deleted when tiering is switched off.").cluster_wide().accepted(TIERED),
-    Setting::new("remote.storage.enable", Kind::Boolean, Some("false"), Rule::Any, "The topic is tiered.").cluster_wide().accepted(TIERED),
-    Setting::new("retention.bytes", Kind::Long, Some("-1"), Rule::Any, "The oldest log files of a partition are deleted while it is larger; -1 for no limit.").cluster_wide(),
-    Setting::new("retention.ms", Kind::Long, Some("604800000"), Rule::AtLeast(-1), "Log files whose newest record is older are deleted; -1 keeps them.").cluster_wide(),
-    Setting::new("segment.bytes", Kind::Int, Some("1073741824"), Rule::AtLeast(1048576), "A log file is closed, and a new one begun, at this size.").cluster_wide(),
-    Setting::new("segment.index.bytes", Kind::Int, Some("10485760"), Rule::AtLeast(4), "Size of an index file.").cluster_wide(),
-    Setting::new("segment.jitter.ms", Kind::Long, Some("0"), Rule::AtLeast(0), "At most this is taken off segment.ms, at random, so that not all files close at once.").cluster_wide(),
-    Setting::new("segment.ms", Kind::Long, Some("604800000"), Rule::AtLeast(1), "A log file is closed at this age, whatever its size.").cluster_wide(),
-    Setting::new("unclean.leader.election.enable", Kind::Boolean, Some("false"), Rule::Any, "A replica that has missed records may become leader.").cluster_wide(),
-    Setting::new("validate.compressed.batches", Kind::Boolean, Some("true"), Rule::Any, "Compressed batches are decompressed and checked before they are appended. false saves CPU, but one bad batch can block the partition's consumers (kq only).").cluster_wide().unlisted(),
+    Setting::new("cleanup.policy", Kind::List, Some("delete"), Rule::OneOf(&["compact", "delete"]), "How old records are removed: delete (by retention limits), compact (keep the latest record per key), or both.").cluster_wide(),
+    Setting::new("compression.gzip.level", Kind::Int, Some("-1"), Rule::BetweenOr(1, 9, -1), "Compression level for gzip; -1 selects the default level.").cluster_wide(),
+    Setting::new("compression.lz4.level", Kind::Int, Some("9"), Rule::Between(1, 17), "Compression level for lz4.").cluster_wide(),
+    Setting::new("compression.type", Kind::String, Some("producer"), Rule::OneOf(&["uncompressed", "zstd", "lz4", "snappy", "gzip", "producer"]), "Compression of stored batches. producer keeps the producer's codec; any other value converts batches to that codec.").cluster_wide(),
+    Setting::new("compression.zstd.level", Kind::Int, Some("3"), Rule::Between(-131072, 22), "Compression level for zstd.").cluster_wide(),
+    Setting::new("delete.retention.ms", Kind::Long, Some("86400000"), Rule::AtLeast(0), "How long compaction retains a tombstone, so that lagging consumers can still read it.").cluster_wide(),
+    Setting::new("file.delete.delay.ms", Kind::Long, Some("60000"), Rule::AtLeast(0), "Delay before the files of a deleted segment are removed from disk.").cluster_wide(),
+    Setting::new("flush.messages", Kind::Long, Some("1"), Rule::AtLeast(1), "Number of records after which a partition is flushed to disk. With 1, records are flushed before they are acknowledged, and concurrent writes share one fsync (Kafka's default: never flush, and rely on the page cache).").cluster_wide(),
+    Setting::new("flush.ms", Kind::Long, Some("9223372036854775807"), Rule::AtLeast(0), "Maximum time that a record stays unflushed.").cluster_wide(),
+    Setting::new("follower.replication.throttled.replicas", Kind::List, Some(""), Rule::ThrottledReplicas, "Replicas whose replication is throttled on the follower side: partition:broker pairs, or * for all.").cluster_wide(),
+    Setting::new("index.interval.bytes", Kind::Int, Some("4096"), Rule::AtLeast(0), "Amount of log data between two entries of the offset index.").cluster_wide(),
+    Setting::new("internal.segment.bytes", Kind::Int, None, Rule::Any, "Like segment.bytes but without a minimum, for tests.").cluster_wide().unlisted(),
+    Setting::new("leader.replication.throttled.replicas", Kind::List, Some(""), Rule::ThrottledReplicas, "Replicas whose replication is throttled on the leader side: partition:broker pairs, or * for all.").cluster_wide(),
+    Setting::new("local.retention.bytes", Kind::Long, Some("-2"), Rule::AtLeast(-2), "Size limit for the local part of a tiered partition; -2 uses retention.bytes.").cluster_wide().accepted(TIERED),
+    Setting::new("local.retention.ms", Kind::Long, Some("-2"), Rule::AtLeast(-2), "Retention time for the local part of a tiered partition; -2 uses retention.ms.").cluster_wide().accepted(TIERED),
+    Setting::new("max.compaction.lag.ms", Kind::Long, Some("9223372036854775807"), Rule::AtLeast(1), "Age at which a record makes its log due for compaction, regardless of the dirty ratio.").cluster_wide(),
+    Setting::new("max.message.bytes", Kind::Int, Some("1048588"), Rule::AtLeast(0), "Maximum size of a record batch as stored, after any compression.").cluster_wide(),
+    Setting::new("message.timestamp.after.max.ms", Kind::Long, Some("3600000"), Rule::AtLeast(0), "How far a record's timestamp may be ahead of the broker's clock before the record is rejected.").cluster_wide(),
+    Setting::new("message.timestamp.before.max.ms", Kind::Long, Some("9223372036854775807"), Rule::AtLeast(0), "How far a record's timestamp may be behind the broker's clock before the record is rejected.").cluster_wide(),
+    Setting::new("message.timestamp.type", Kind::String, Some("CreateTime"), Rule::OneOf(&["CreateTime", "LogAppendTime"]), "Source of record timestamps: the producer (CreateTime) or the broker's clock at append (LogAppendTime).").cluster_wide(),
+    Setting::new("min.cleanable.dirty.ratio", Kind::Double, Some("0.5"), Rule::Fraction(0.0, 1.0), "Fraction of a log that must be uncompacted before the log is compacted.").cluster_wide(),
+    Setting::new("min.compaction.lag.ms", Kind::Long, Some("0"), Rule::AtLeast(0), "Minimum age of a record before compaction may remove it.").cluster_wide(),
+    Setting::new("min.insync.replicas", Kind::Int, Some("1"), Rule::AtLeast(1), "Minimum number of in-sync replicas required to accept and acknowledge a write with acks=all.").cluster_wide(),
+    Setting::new("preallocate", Kind::Boolean, Some("false"), Rule::Any, "Whether a new segment file is created at its full size.").cluster_wide(),
+    Setting::new("remote.log.copy.disable", Kind::Boolean, Some("false"), Rule::Any, "Whether copying new segments to remote storage is suspended.").cluster_wide().accepted(TIERED),
+    Setting::new("remote.log.delete.on.disable", Kind::Boolean, Some("false"), Rule::Any, "Whether remote data is deleted when tiered storage is disabled for the topic.").cluster_wide().accepted(TIERED),
+    Setting::new("remote.storage.enable", Kind::Boolean, Some("false"), Rule::Any, "Whether the topic uses tiered storage.").cluster_wide().accepted(TIERED),
+    Setting::new("retention.bytes", Kind::Long, Some("-1"), Rule::Any, "Size limit per partition, above which its oldest segments are deleted; -1 for no limit.").cluster_wide(),
+    Setting::new("retention.ms", Kind::Long, Some("604800000"), Rule::AtLeast(-1), "A segment is deleted when its newest record is older than this; -1 for no limit.").cluster_wide(),
+    Setting::new("segment.bytes", Kind::Int, Some("1073741824"), Rule::AtLeast(1048576), "Size at which the active segment is rolled.").cluster_wide(),
+    Setting::new("segment.index.bytes", Kind::Int, Some("10485760"), Rule::AtLeast(4), "Maximum size of a segment's index file. The segment is rolled when its index is full.").cluster_wide(),
+    Setting::new("segment.jitter.ms", Kind::Long, Some("0"), Rule::AtLeast(0), "Maximum random amount subtracted from segment.ms, so that segments do not all roll at once.").cluster_wide(),
+    Setting::new("segment.ms", Kind::Long, Some("604800000"), Rule::AtLeast(1), "Age at which the active segment is rolled, even if it is not full.").cluster_wide(),
+    Setting::new("unclean.leader.election.enable", Kind::Boolean, Some("false"), Rule::Any, "Whether an out-of-sync replica may become leader as a last resort. This can lose acknowledged records.").cluster_wide(),
+    Setting::new("validate.compressed.batches", Kind::Boolean, Some("true"), Rule::Any, "Whether compressed batches are decompressed and validated before they are appended. false saves CPU, but one bad batch can block the partition's consumers (kq only).").cluster_wide().unlisted(),
 ];
 
-/// Topic config, then the broker settings that give its default: the first that is set counts, times its number of ms.
+/// Each topic config with the broker settings that provide its default. The first one that is set applies, multiplied
+/// by its factor to convert it to ms.
 const SYNONYMS: &[(&str, &[(&str, i64)])] = &[
     ("cleanup.policy", &[("log.cleanup.policy", 1)]),
     ("compression.gzip.level", &[("compression.gzip.level", 1)]),
@@ -81,7 +82,7 @@ const SYNONYMS: &[(&str, &[(&str, i64)])] = &[
     ("unclean.leader.election.enable", &[("unclean.leader.election.enable", 1)]),
 ];
 
-/// The broker settings behind a topic config, strongest first, each with what its number is multiplied by.
+/// The broker synonyms of a topic config in order of precedence, each with its unit conversion factor.
 pub fn synonyms(topic: &str) -> &'static [(&'static str, i64)] {
     SYNONYMS.iter().find(|(name, _)| *name == topic).map_or(&[], |(_, chain)| *chain)
 }
