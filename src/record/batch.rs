@@ -1,4 +1,4 @@
-//! One record batch: its header, its checksum, and the few bytes a broker may change.
+//! A record batch: its header, its checksum, and the header fields that a broker may change.
 
 use super::compress::Codec;
 use super::crc::crc32c;
@@ -9,15 +9,15 @@ use crate::wire::Reader;
 
 /// Bytes before the first record.
 pub const HEADER_BYTES: usize = 61;
-/// Bytes that the length field does not count: base offset and the length itself.
+/// Bytes not counted by the length field: the base offset and the length itself.
 pub const LENGTH_OVERHEAD_BYTES: usize = 12;
-/// The one format there is.
+/// The only supported record format version.
 pub const MAGIC: i8 = 2;
-/// "No producer": batches of producers that are not idempotent.
+/// The producer id of batches from non-idempotent producers.
 pub const NO_PRODUCER_ID: ProducerId = -1;
-/// "No sequence".
+/// The sequence number of batches that have none.
 pub const NO_SEQUENCE: i32 = -1;
-/// "No timestamp".
+/// The timestamp of records that have none.
 pub const NO_TIMESTAMP: Millis = -1;
 
 const LENGTH_MIN: i32 = (HEADER_BYTES - LENGTH_OVERHEAD_BYTES) as i32;
@@ -31,17 +31,17 @@ const TRANSACTIONAL_FLAG: i16 = 0x10;
 const CONTROL_FLAG: i16 = 0x20;
 const DELETE_HORIZON_FLAG: i16 = 0x40;
 
-/// Who set the timestamps of a batch.
+/// The source of a batch's timestamps.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum TimestampType {
-    /// The producer, each record its own.
+    /// The producer set a timestamp for each record.
     CreateTime,
-    /// The broker, one for the whole batch.
+    /// The broker set one timestamp for the whole batch.
     LogAppendTime,
 }
 
 impl TimestampType {
-    /// Kafka's name for it.
+    /// The name used in Kafka configs.
     pub fn name(self) -> &'static str {
         match self {
             TimestampType::CreateTime => "CreateTime",
@@ -50,42 +50,42 @@ impl TimestampType {
     }
 }
 
-/// The fixed part of a batch, field by field as on the wire.
+/// The fixed-size header of a batch, with its fields in wire order.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct BatchHeader {
-    /// Offset of the batch's first record (or of the one that was there before compaction).
+    /// Offset of the batch's first record, even if compaction has removed that record.
     pub base_offset: Offset,
-    /// Bytes after the first twelve.
+    /// Number of bytes after this field.
     pub length: i32,
     /// The leader epoch in which the batch was appended.
     pub leader_epoch: Epoch,
-    /// The format, always 2.
+    /// The format version, always 2.
     pub magic: i8,
-    /// CRC-32C of everything from the attributes on.
+    /// CRC-32C of the bytes from the attributes to the end of the batch.
     pub crc: u32,
     /// Codec and flags.
     pub attributes: i16,
     /// Last offset minus base offset. Compaction does not change it.
     pub last_offset_delta: i32,
-    /// What the records' timestamps are relative to; the delete horizon when that flag is set (KIP-534).
+    /// The base for the records' timestamp deltas. It is the delete horizon if that flag is set (KIP-534).
     pub base_timestamp: Millis,
     /// The largest timestamp, or the append time.
     pub max_timestamp: Millis,
-    /// The idempotent producer, or -1.
+    /// The producer id, or -1.
     pub producer_id: ProducerId,
-    /// Its epoch, or -1.
+    /// The producer epoch, or -1.
     pub producer_epoch: i16,
     /// Sequence number of the first record, or -1.
     pub base_sequence: i32,
-    /// How many records there are.
+    /// Number of records.
     pub count: i32,
 }
 
 impl BatchHeader {
-    /// Reads the header at the start of `bytes`; does not look at the records or at the checksum.
+    /// Parses the header at the start of `bytes`, without checking the records or the checksum.
     ///
     /// # Errors
-    /// [`RecordError`] when there are fewer than 61 bytes, or the length or the format is impossible.
+    /// Fails if there are fewer than 61 bytes, or if the length or the format version is invalid.
     pub fn peek(bytes: &[u8]) -> Result<BatchHeader, RecordError> {
         let Some(head) = bytes.get(..HEADER_BYTES) else {
             return Err(RecordError::Truncated { need: HEADER_BYTES, have: bytes.len() });
@@ -115,7 +115,7 @@ impl BatchHeader {
         Ok(header)
     }
 
-    /// The header's 61 bytes.
+    /// Serializes the header.
     pub fn to_bytes(&self) -> [u8; HEADER_BYTES] {
         let mut out = [0; HEADER_BYTES];
         out[0..8].copy_from_slice(&self.base_offset.to_be_bytes());
@@ -149,15 +149,15 @@ impl BatchHeader {
         self.last_offset().saturating_add(1)
     }
 
-    /// How the records are compressed.
+    /// The compression codec.
     ///
     /// # Errors
-    /// [`RecordError::UnknownCodec`].
+    /// Returns [`RecordError::UnknownCodec`] for an invalid codec id.
     pub fn codec(&self) -> Result<Codec, RecordError> {
         Codec::from_id(self.attributes & CODEC_MASK)
     }
 
-    /// Who set the timestamps.
+    /// The source of the timestamps.
     pub fn timestamp_type(&self) -> TimestampType {
         match self.attributes & APPEND_TIME_FLAG {
             0 => TimestampType::CreateTime,
@@ -165,17 +165,17 @@ impl BatchHeader {
         }
     }
 
-    /// Part of a transaction.
+    /// Whether the batch is part of a transaction.
     pub fn is_transactional(&self) -> bool {
         self.attributes & TRANSACTIONAL_FLAG != 0
     }
 
-    /// Written by a broker for brokers (transaction markers, Raft control records); consumers skip it.
+    /// Whether this is a control batch (transaction markers, Raft control records), which consumers skip.
     pub fn is_control(&self) -> bool {
         self.attributes & CONTROL_FLAG != 0
     }
 
-    /// The base timestamp is the time after which tombstones may go (KIP-534).
+    /// Whether the base timestamp is the time after which tombstones may be removed (KIP-534).
     pub fn has_delete_horizon(&self) -> bool {
         self.attributes & DELETE_HORIZON_FLAG != 0
     }
@@ -185,12 +185,12 @@ impl BatchHeader {
         self.has_delete_horizon().then_some(self.base_timestamp)
     }
 
-    /// Comes from an idempotent producer.
+    /// Whether the batch comes from an idempotent producer.
     pub fn has_producer(&self) -> bool {
         self.producer_id > NO_PRODUCER_ID
     }
 
-    /// Sequence number of the last record: after 2^31-1 comes 0. -1 without a producer.
+    /// Sequence number of the last record, wrapping from 2^31-1 to 0. Returns -1 if the batch has no sequence.
     pub fn last_sequence(&self) -> i32 {
         match self.base_sequence {
             ..0 => NO_SEQUENCE,
@@ -219,10 +219,9 @@ impl BatchHeader {
         self.base_timestamp = horizon;
     }
 
-    /// Puts this header in front of `payload`, with length and checksum made to match. `out` must begin with the
-    /// 61 bytes to overwrite.
+    /// Writes this header over the first 61 bytes of `out`, with the length and checksum computed from `out`.
     pub(super) fn seal(&mut self, out: &mut [u8]) {
-        assert!(out.len() >= HEADER_BYTES, "no room for the header");
+        assert!(out.len() >= HEADER_BYTES, "the buffer is shorter than a batch header");
         self.length = (out.len() - LENGTH_OVERHEAD_BYTES) as i32;
         self.magic = MAGIC;
         out[..HEADER_BYTES].copy_from_slice(&self.to_bytes());
@@ -230,21 +229,21 @@ impl BatchHeader {
     }
 }
 
-/// `sequence + by`, where 0 follows 2^31-1.
+/// `sequence + by`, wrapping from 2^31-1 to 0.
 pub fn add_sequence(sequence: i32, by: i32) -> i32 {
     ((i64::from(sequence) + i64::from(by)) & i64::from(i32::MAX)) as i32
 }
 
-/// `sequence - by`, where 2^31-1 comes before 0.
+/// `sequence - by`, wrapping from 0 to 2^31-1.
 pub fn sub_sequence(sequence: i32, by: i32) -> i32 {
     ((i64::from(sequence) - i64::from(by)) & i64::from(i32::MAX)) as i32
 }
 
-/// Checks one whole batch, as it may stand in a log: exact length, checksum, and a count that fits the offsets
-/// (compaction may have taken records out, even all of them).
+/// Validates one complete batch as stored in a log: its exact length, its checksum, and a record count that fits the
+/// offset range. Compaction may have removed some or all of the records.
 ///
 /// # Errors
-/// [`RecordError`] says what is wrong.
+/// Returns the first problem found.
 pub fn check(batch: &[u8]) -> Result<BatchHeader, RecordError> {
     let header = BatchHeader::peek(batch)?;
     let size = header.size();
@@ -262,23 +261,23 @@ pub fn check(batch: &[u8]) -> Result<BatchHeader, RecordError> {
         return Err(RecordError::BadHeader("the last offset is before the first"));
     }
     if header.count < 0 || i64::from(header.count) > i64::from(header.last_offset_delta) + 1 {
-        return Err(RecordError::BadHeader("the number of records does not fit the offsets"));
+        return Err(RecordError::BadHeader("the record count does not match the offset range"));
     }
     Ok(header)
 }
 
-/// What a producer's batch may take unpacked, in bytes: a small one that claims gigabytes is refused.
+/// Maximum decompressed size of a produced batch, which guards against decompression bombs.
 pub const UNPACKED_BYTES_MAX: usize = 256 << 20;
 
-/// Checks one whole batch from a producer: [`check`], and that it has a record for every offset, a sequence when it
-/// has a producer, a codec that exists, and no control records.
+/// Validates one complete batch from a producer. In addition to [`check`], it requires a record for every offset, a
+/// sequence if there is a producer id, a known codec, and no control records.
 ///
 /// # Errors
-/// [`RecordError`] says what is wrong.
+/// Returns the first problem found.
 pub fn check_produced(batch: &[u8]) -> Result<BatchHeader, RecordError> {
     let header = check(batch)?;
     if header.count == 0 || i64::from(header.count) != i64::from(header.last_offset_delta) + 1 {
-        return Err(RecordError::BadHeader("the number of records does not fit the offsets"));
+        return Err(RecordError::BadHeader("the record count does not match the offset range"));
     }
     if header.has_producer() && (header.base_sequence < 0 || header.producer_epoch < 0) {
         return Err(RecordError::BadHeader("a producer id without a sequence or an epoch"));
@@ -294,9 +293,9 @@ pub fn check_produced(batch: &[u8]) -> Result<BatchHeader, RecordError> {
         Codec::None => batch.len() / RECORD_BYTES_MIN,
         _ => UNPACKED_BYTES_MAX / RECORD_BYTES_MIN,
     };
-    // Each takes an offset, and a segment has only so many.
+    // Each record uses an offset, and a segment's offset range is limited.
     if records > most {
-        return Err(RecordError::BadHeader("more records than the batch has bytes for"));
+        return Err(RecordError::BadHeader("the record count is too large for the batch size"));
     }
     Ok(header)
 }
@@ -310,13 +309,13 @@ pub(crate) fn without_partial_tail(bytes: &[u8]) -> &[u8] {
     }
 }
 
-/// Walks over consecutive batches; looks at lengths and formats only (use [`check`] on what it returns).
+/// Iterates over consecutive batches, checking only lengths and format versions. Use [`check`] on the results.
 pub fn batches(bytes: &[u8]) -> Batches<'_> {
     Batches { bytes, position: 0 }
 }
 
-/// See [`batches`]. Ends at a partial batch (fetch responses may end in one), which [`Batches::rest`] then returns;
-/// ends after an error.
+/// The iterator returned by [`batches`]. It stops after an error or at a partial batch, which can end a fetch response
+/// and is then available from [`Batches::rest`].
 #[derive(Clone, Debug)]
 pub struct Batches<'a> {
     bytes: &'a [u8],
@@ -324,17 +323,17 @@ pub struct Batches<'a> {
 }
 
 impl<'a> Batches<'a> {
-    /// Where the next batch begins: after the end, the length of the whole batches.
+    /// Position of the next batch. At the end, this is the total length of the complete batches.
     pub fn position(&self) -> usize {
         self.position
     }
 
-    /// What has not been returned yet: at the end, the partial batch, or nothing.
+    /// The bytes not returned yet. At the end, this is the partial batch, if any.
     pub fn rest(&self) -> &'a [u8] {
         &self.bytes[self.position..]
     }
 
-    /// Bytes the next batch takes, as far as there are enough bytes to know.
+    /// Size of the next batch, or `None` if its length field is incomplete.
     pub fn next_size(&self) -> Option<usize> {
         let length = self.rest().get(8..LENGTH_OVERHEAD_BYTES)?;
         let length = i32::from_be_bytes(length.try_into().ok()?);
@@ -369,16 +368,16 @@ impl<'a> Iterator for Batches<'a> {
 /// Sets the base offset and the leader epoch, which the checksum does not cover.
 ///
 /// # Panics
-/// When `batch` is shorter than a header: it must have been checked.
+/// Panics if `batch` is shorter than a header.
 pub fn patch(batch: &mut [u8], base_offset: Offset, leader_epoch: Epoch) {
     batch[0..8].copy_from_slice(&base_offset.to_be_bytes());
     batch[12..16].copy_from_slice(&leader_epoch.to_be_bytes());
 }
 
-/// Makes the batch one of `LogAppendTime`: sets the flag and the time, and computes the checksum anew.
+/// Sets the timestamp type to `LogAppendTime` with the time `now`, and recomputes the checksum.
 ///
 /// # Panics
-/// When `batch` is shorter than a header: it must have been checked.
+/// Panics if `batch` is shorter than a header.
 pub fn stamp_append_time(batch: &mut [u8], now: Millis) {
     let attributes = i16::from_be_bytes([batch[CRC_FROM], batch[CRC_FROM + 1]]) | APPEND_TIME_FLAG;
     batch[CRC_FROM..CRC_FROM + 2].copy_from_slice(&attributes.to_be_bytes());
@@ -386,20 +385,20 @@ pub fn stamp_append_time(batch: &mut [u8], now: Millis) {
     write_crc(batch);
 }
 
-/// Makes the batch one of `CreateTime` with this max timestamp, and recomputes the checksum.
+/// Sets the timestamp type to `CreateTime` with this max timestamp, and recomputes the checksum.
 ///
 /// # Panics
-/// When `batch` is shorter than a header: it must have been checked.
+/// Panics if `batch` is shorter than a header.
 pub fn set_max_timestamp(batch: &mut [u8], max_timestamp: Millis) {
     batch[CRC_FROM + 1] &= !(APPEND_TIME_FLAG as u8);
     batch[MAX_TIMESTAMP_AT..MAX_TIMESTAMP_AT + 8].copy_from_slice(&max_timestamp.to_be_bytes());
     write_crc(batch);
 }
 
-/// Sets producer, epoch and the first sequence number of a batch that has not been sent; computes the checksum anew.
+/// Sets the producer id, epoch and base sequence of an unsent batch, and recomputes the checksum.
 ///
 /// # Panics
-/// When `batch` is shorter than a header: it must have been checked.
+/// Panics if `batch` is shorter than a header.
 pub fn set_producer(batch: &mut [u8], id: ProducerId, epoch: i16, base_sequence: i32) {
     batch[43..51].copy_from_slice(&id.to_be_bytes());
     batch[51..53].copy_from_slice(&epoch.to_be_bytes());

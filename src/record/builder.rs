@@ -1,11 +1,11 @@
-//! Puts records into a batch.
+//! Builds record batches.
 
 use super::batch::{BatchHeader, HEADER_BYTES, MAGIC, NO_PRODUCER_ID, NO_SEQUENCE, NO_TIMESTAMP, TimestampType};
 use super::compress::{Codec, compress};
 use crate::types::{Epoch, Millis, Offset, ProducerId};
 use crate::wire::Writer;
 
-/// A record's header as it is pushed: its key and its value.
+/// A borrowed record header: its key and its value.
 pub type HeaderRef<'a> = (&'a [u8], Option<&'a [u8]>);
 
 /// Collects the records of one batch.
@@ -19,12 +19,12 @@ pub struct Builder {
 }
 
 impl Builder {
-    /// An empty batch of `CreateTime`, without producer, at offset 0, to be compressed with `codec` at its `level`.
+    /// Creates an empty `CreateTime` batch at offset 0 without a producer id, to be compressed with `codec` at `level`.
     pub fn new(codec: Codec, level: Option<i32>) -> Self {
         Builder::with_capacity(codec, level, 0)
     }
 
-    /// The same, with room for a batch of `bytes`.
+    /// Like [`Builder::new`], with capacity for a batch of `bytes`.
     pub fn with_capacity(codec: Codec, level: Option<i32>, bytes: usize) -> Self {
         let mut writer = Writer::with_capacity(bytes.max(HEADER_BYTES));
         writer.put(&[0; HEADER_BYTES]);
@@ -52,10 +52,10 @@ impl Builder {
         self.push_at(self.header.last_offset_delta.saturating_add(1), timestamp, key, value, headers);
     }
 
-    /// Adds a record `offset_delta` after the base offset. Deltas only grow.
+    /// Adds a record at `offset_delta` from the base offset.
     ///
     /// # Panics
-    /// When the delta is not above the last one.
+    /// Panics if the delta is not greater than the previous one.
     pub fn push_at(
         &mut self,
         offset_delta: i32,
@@ -64,7 +64,7 @@ impl Builder {
         value: Option<&[u8]>,
         headers: &[HeaderRef<'_>],
     ) {
-        assert!(offset_delta > self.header.last_offset_delta || self.header.count == 0, "offsets only grow");
+        assert!(offset_delta > self.header.last_offset_delta || self.header.count == 0, "offset deltas must increase");
         let headers_len = headers.iter().map(|(key, value)| bytes_len(Some(key)) + bytes_len(*value)).sum::<usize>();
         let fields = Fields { offset_delta, timestamp, key, value, headers_count: headers.len(), headers_len };
         self.put(fields, |w| {
@@ -75,7 +75,7 @@ impl Builder {
         });
     }
 
-    /// The same, with headers that are in wire format already.
+    /// Adds a record whose headers are already in wire format.
     pub(super) fn push_raw(&mut self, fields: Fields<'_>, headers: &[u8]) {
         self.put(fields, |w| w.put(headers));
     }
@@ -105,12 +105,12 @@ impl Builder {
         h.count += 1;
     }
 
-    /// How many records there are.
+    /// Number of records.
     pub fn len(&self) -> usize {
         self.header.count as usize
     }
 
-    /// True before the first record.
+    /// Whether no record has been added.
     pub fn is_empty(&self) -> bool {
         self.header.count == 0
     }
@@ -120,58 +120,58 @@ impl Builder {
         self.writer.as_bytes().len()
     }
 
-    /// An upper bound of what a record adds to [`Builder::size`].
+    /// An upper bound on the bytes that a record adds to [`Builder::size`].
     pub fn size_of(key: Option<&[u8]>, value: Option<&[u8]>, headers: &[HeaderRef<'_>]) -> usize {
         let headers = headers.iter().map(|(k, v)| k.len() + v.map_or(0, <[u8]>::len) + 10).sum::<usize>();
         36 + key.map_or(0, <[u8]>::len) + value.map_or(0, <[u8]>::len) + headers
     }
 
-    /// The idempotent producer, its epoch, and the sequence number of the first record.
+    /// Sets the producer id, its epoch and the sequence number of the first record.
     pub fn set_producer(&mut self, id: ProducerId, epoch: i16, base_sequence: i32) {
         self.header.producer_id = id;
         self.header.producer_epoch = epoch;
         self.header.base_sequence = base_sequence;
     }
 
-    /// Where the batch stands in the log.
+    /// Sets the base offset and the leader epoch.
     pub fn set_position(&mut self, base_offset: Offset, leader_epoch: Epoch) {
         self.header.base_offset = base_offset;
         self.header.leader_epoch = leader_epoch;
     }
 
-    /// Makes it a batch of `LogAppendTime`, appended at `now`.
+    /// Sets the timestamp type to `LogAppendTime` with the time `now`.
     pub fn set_append_time(&mut self, now: Millis) {
         self.header.set_append_time();
         self.header.max_timestamp = now;
     }
 
-    /// Makes it part of a transaction.
+    /// Marks the batch as transactional.
     pub fn set_transactional(&mut self) {
         self.header.set_transactional();
     }
 
-    /// Makes it a batch for brokers' eyes only.
+    /// Marks the batch as a control batch.
     pub fn set_control(&mut self) {
         self.header.set_control();
     }
 
-    /// What records' timestamps are relative to, before the first record: for a batch whose base is a delete horizon.
+    /// Sets the delete horizon, which becomes the base timestamp. Call it before adding records.
     pub(super) fn set_delete_horizon(&mut self, horizon: Millis) {
         self.header.set_delete_horizon(horizon);
         self.base_timestamp = Some(horizon);
     }
 
-    /// Keeps the offsets that a batch had before records were taken out of it.
+    /// Preserves the offset range of a batch from which records were removed.
     pub(super) fn set_last_offset_delta(&mut self, delta: i32) {
         self.header.last_offset_delta = delta;
     }
 
-    /// The largest timestamp of a batch that has lost its records.
+    /// Sets the max timestamp, for a batch whose records were all removed.
     pub(super) fn set_max_timestamp(&mut self, timestamp: Millis) {
         self.header.max_timestamp = timestamp;
     }
 
-    /// The batch, whole and checksummed.
+    /// Returns the complete batch, compressed and with its checksum.
     pub fn finish(self) -> Vec<u8> {
         let mut header = self.header;
         header.last_offset_delta = header.last_offset_delta.max(0);
@@ -190,7 +190,7 @@ impl Builder {
     }
 }
 
-/// A record's fields but for its headers, of which only the count and the size in wire format are known.
+/// A record's fields, with only the count and the encoded size of its headers.
 pub(super) struct Fields<'a> {
     pub offset_delta: i32,
     pub timestamp: Millis,

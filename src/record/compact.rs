@@ -1,4 +1,4 @@
-//! What compaction does to one batch: records go, everything else stays where it was (rule 23, KIP-534).
+//! Compaction of one batch: removes records and preserves everything else (rule 23, KIP-534).
 
 use super::batch::{BatchHeader, TimestampType};
 use super::builder::{Builder, Fields};
@@ -7,22 +7,22 @@ use super::error::RecordError;
 use super::records::{Record, decode};
 use crate::types::{Epoch, Millis, Offset};
 
-/// What is left of a batch.
+/// The result of filtering a batch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Kept {
-    /// All of it, as it is.
+    /// The batch is unchanged.
     Whole,
-    /// Some of it, or the same records with a delete horizon: this batch takes its place.
+    /// A replacement batch, with fewer records or a new delete horizon.
     Part(Vec<u8>),
-    /// No record. See [`empty`] for when the batch itself must stay.
+    /// No records remain. See [`empty`] for when the batch itself must be retained.
     Nothing,
 }
 
-/// Keeps the records that `keep` wants. Offsets, producer, sequence, epoch and flags stay; a `horizon` is set on a batch
-/// that has none yet.
+/// Retains the records for which `keep` returns true. Offsets, producer id, sequence, epoch and flags are preserved.
+/// `horizon` becomes the delete horizon if the batch has none.
 ///
 /// # Errors
-/// [`RecordError`] when the batch does not unpack into `max_bytes`.
+/// Fails if the batch is invalid or decompresses to more than `max_bytes`.
 pub fn filter(
     batch: &[u8],
     horizon: Option<Millis>,
@@ -62,20 +62,20 @@ pub fn filter(
     Ok(Kept::Part(finish(builder, &old)))
 }
 
-/// The batch without its records: it keeps the last sequence of a producer, or the last offset of a log, known.
+/// Returns the batch without its records, which preserves a producer's last sequence or a log's last offset.
 ///
 /// # Errors
-/// [`RecordError`] when the header does not read.
+/// Fails if the header is invalid.
 pub fn empty(batch: &[u8]) -> Result<Vec<u8>, RecordError> {
     let old = BatchHeader::peek(batch)?;
     Ok(finish(like(&old, Codec::None, 0), &old))
 }
 
-/// A batch without records or a producer that stands for the offsets `base` to `last`: where a leader's compaction left
-/// a gap, it keeps a follower's log without one.
+/// Builds an empty batch without a producer id that covers the offsets `base` to `last`. It keeps a follower's log
+/// contiguous where compaction left a gap on the leader.
 ///
 /// # Panics
-/// When `last` is below `base`, or 2^31 or more above it.
+/// Panics if `last` is below `base`, or 2^31 or more above it.
 pub fn filler(base: Offset, last: Offset, epoch: Epoch) -> Vec<u8> {
     let delta = i32::try_from(last - base).expect("a batch spans less than 2^31 offsets");
     assert!(delta >= 0, "a gap is not empty");

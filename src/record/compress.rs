@@ -1,4 +1,4 @@
-//! The codecs, each in the framing that Kafka's clients use; unpacking is bounded.
+//! Compression codecs with the framing that Kafka's clients use. Decompressed size is always bounded.
 
 use super::error::RecordError;
 use std::fmt;
@@ -7,7 +7,7 @@ use std::io::{Read, Write};
 /// How the records of a batch are compressed.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 pub enum Codec {
-    /// Not at all.
+    /// No compression.
     #[default]
     None,
     /// gzip (RFC 1952).
@@ -21,28 +21,28 @@ pub enum Codec {
 }
 
 impl Codec {
-    /// All of them, by id.
+    /// All codecs, in id order.
     pub const ALL: [Codec; 5] = [Codec::None, Codec::Gzip, Codec::Snappy, Codec::Lz4, Codec::Zstd];
 
-    /// The codec of an id (the low three bits of a batch's attributes).
+    /// The codec with this id (the low three bits of a batch's attributes).
     ///
     /// # Errors
-    /// [`RecordError::UnknownCodec`].
+    /// Returns [`RecordError::UnknownCodec`] for an invalid id.
     pub fn from_id(id: i16) -> Result<Codec, RecordError> {
         usize::try_from(id).ok().and_then(|i| Codec::ALL.get(i)).copied().ok_or(RecordError::UnknownCodec(id))
     }
 
-    /// The codec of a name as in `compression.type`.
+    /// The codec with this `compression.type` name.
     pub fn from_name(name: &str) -> Option<Codec> {
         Codec::ALL.into_iter().find(|codec| codec.name() == name)
     }
 
-    /// Its id in a batch's attributes.
+    /// The id used in a batch's attributes.
     pub fn id(self) -> i16 {
         self as i16
     }
 
-    /// Its name as in `compression.type`.
+    /// The name used in `compression.type`.
     pub fn name(self) -> &'static str {
         match self {
             Codec::None => "none",
@@ -62,15 +62,15 @@ impl fmt::Display for Codec {
 
 const GZIP_LEVEL: i32 = 6;
 const ZSTD_LEVEL: i32 = 3;
-/// snappy-java's default block.
+/// snappy-java's default block size.
 const SNAPPY_BLOCK_BYTES: usize = 32 << 10;
 const SNAPPY_MAGIC: [u8; 8] = [0x82, b'S', b'N', b'A', b'P', b'P', b'Y', 0];
 const SNAPPY_VERSIONS: [u8; 8] = [0, 0, 0, 1, 0, 0, 0, 1];
-/// No Snappy element makes more than 64 bytes of 3.
+/// Maximum expansion ratio: a Snappy element produces at most 64 bytes from 3.
 const SNAPPY_RATIO_MAX: usize = 22;
 
-/// Compresses `bytes`. `level` is the codec's own (gzip 1 to 9, zstd up to 22; others have none); out of range ones
-/// are clamped, `None` is the codec's default.
+/// Compresses `bytes`. `level` applies to gzip (1 to 9) and zstd (up to 22) and is clamped to the valid range. `None`
+/// selects the codec's default.
 pub fn compress(codec: Codec, level: Option<i32>, bytes: &[u8]) -> Vec<u8> {
     match codec {
         Codec::None => bytes.to_vec(),
@@ -97,10 +97,11 @@ pub fn compress(codec: Codec, level: Option<i32>, bytes: &[u8]) -> Vec<u8> {
     }
 }
 
-/// Unpacks `bytes` into at most `max_bytes`.
+/// Decompresses `bytes` into at most `max_bytes`.
 ///
 /// # Errors
-/// [`RecordError::Decompress`] for bytes that are not the codec's, [`RecordError::TooLarge`] for more than `max_bytes`.
+/// Returns [`RecordError::Decompress`] for invalid input, or [`RecordError::TooLarge`] if the output exceeds
+/// `max_bytes`.
 pub fn decompress(codec: Codec, bytes: &[u8], max_bytes: usize) -> Result<Vec<u8>, RecordError> {
     match codec {
         Codec::None if bytes.len() > max_bytes => Err(RecordError::TooLarge { max_bytes }),
@@ -142,7 +143,7 @@ fn compress_snappy(bytes: &[u8]) -> Vec<u8> {
     for block in bytes.chunks(SNAPPY_BLOCK_BYTES) {
         let at = out.len();
         out.resize(at + 4 + snap::raw::max_compress_len(block.len()), 0);
-        let packed = encoder.compress(block, &mut out[at + 4..]).expect("the block is small and has room");
+        let packed = encoder.compress(block, &mut out[at + 4..]).expect("the buffer has space for the worst case");
         out[at..at + 4].copy_from_slice(&(packed as u32).to_be_bytes());
         out.truncate(at + 4 + packed);
     }
@@ -180,7 +181,7 @@ impl<'a> Iterator for SnappyBlocks<'a> {
         // Concatenated streams repeat the header.
         while rest.starts_with(&SNAPPY_MAGIC) {
             let Some(after) = rest.get(SNAPPY_MAGIC.len() + SNAPPY_VERSIONS.len()..) else {
-                return Some(Err(failed(Codec::Snappy, &"the header is cut short")));
+                return Some(Err(failed(Codec::Snappy, &"the header is truncated")));
             };
             rest = after;
         }
@@ -189,7 +190,7 @@ impl<'a> Iterator for SnappyBlocks<'a> {
         }
         let split =
             rest.split_first_chunk().and_then(|(len, tail)| tail.split_at_checked(u32::from_be_bytes(*len) as usize));
-        let Some((block, after)) = split else { return Some(Err(failed(Codec::Snappy, &"a block is cut short"))) };
+        let Some((block, after)) = split else { return Some(Err(failed(Codec::Snappy, &"a block is truncated"))) };
         self.framed = after;
         Some(Ok(block))
     }
@@ -201,7 +202,7 @@ pub(super) fn unpack_snappy(block: &[u8], max_bytes: usize, out: &mut Vec<u8>) -
         return Err(RecordError::TooLarge { max_bytes });
     }
     if len > block.len().saturating_mul(SNAPPY_RATIO_MAX) {
-        return Err(failed(Codec::Snappy, &"a block claims more than it can hold"));
+        return Err(failed(Codec::Snappy, &"a block declares an impossible decompressed size"));
     }
     let at = out.len();
     out.resize(at + len, 0);

@@ -1,62 +1,61 @@
-//! What can be wrong with record bytes, and the code a client gets for it.
+//! Errors in record data, and their Kafka error codes.
 
 use super::compress::Codec;
 use crate::error::ErrorCode;
 use crate::wire::WireError;
 use std::fmt;
 
-/// What was wrong with a record batch or with a file of this room.
+/// An error in a record batch or a producer snapshot.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RecordError {
     /// The bytes end before the batch does.
     Truncated {
-        /// Bytes wanted.
+        /// Bytes required.
         need: usize,
-        /// Bytes there.
+        /// Bytes available.
         have: usize,
     },
-    /// The batch's length field is one that no batch has.
+    /// The batch's length field is invalid.
     BadLength(i32),
-    /// More bytes than the batch says it has.
+    /// This many bytes follow the end of the batch.
     TrailingBytes(usize),
-    /// Not format v2.
+    /// The format version is not 2.
     BadMagic(i8),
     /// The checksum does not match the bytes.
     BadCrc {
-        /// The checksum in the batch.
+        /// The checksum stored in the batch.
         stored: u32,
-        /// The checksum of the bytes.
+        /// The checksum computed from the bytes.
         computed: u32,
     },
-    /// A compression codec that does not exist.
+    /// An unknown compression codec id.
     UnknownCodec(i16),
-    /// The compressed records cannot be unpacked.
+    /// The records cannot be decompressed.
     Decompress {
-        /// The codec.
         codec: Codec,
-        /// Why.
+        /// The codec's error message.
         why: String,
     },
-    /// The records take more memory than allowed.
+    /// The decompressed records exceed the size limit.
     TooLarge {
-        /// What is allowed, in bytes.
+        /// The limit.
         max_bytes: usize,
     },
     /// Header fields that contradict each other, or that a client may not set.
     BadHeader(&'static str),
-    /// A record that breaks the format.
+    /// A malformed record.
     BadRecord {
         /// Its index in the batch.
         index: u32,
-        /// Why.
+        /// A description of the problem.
         why: &'static str,
     },
-    /// A producer snapshot that is not one.
+    /// A malformed producer snapshot.
     BadSnapshot(&'static str),
 }
 
 impl RecordError {
-    /// The code a client gets.
+    /// The error code to return to the client.
     pub fn code(&self) -> ErrorCode {
         match self {
             RecordError::Truncated { .. }
@@ -78,19 +77,20 @@ impl fmt::Display for RecordError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             RecordError::Truncated { need, have } => {
-                write!(f, "record batch truncated: {need} bytes needed, {have} there")
+                write!(f, "record batch truncated: {need} bytes needed, {have} available")
             }
-            RecordError::BadLength(n) => write!(f, "record batch says it is {n} bytes long"),
+            RecordError::BadLength(n) => write!(f, "record batch has an invalid length of {n} bytes"),
             RecordError::TrailingBytes(n) => {
-                write!(f, "{n} bytes after the end of the record batch; a partition takes one batch a request")
+                write!(f, "{n} bytes after the end of the record batch; a request may contain only one batch per \
+                     partition")
             }
             RecordError::BadMagic(magic) => write!(f, "record batch of format v{magic}; only v2 is supported"),
             RecordError::BadCrc { stored, computed } => {
-                write!(f, "record batch is corrupt: its checksum is {stored:#010x}, its bytes make {computed:#010x}")
+                write!(f, "record batch is corrupt: stored checksum {stored:#010x}, computed {computed:#010x}")
             }
             RecordError::UnknownCodec(id) => write!(f, "unknown compression codec {id}"),
-            RecordError::Decompress { codec, why } => write!(f, "cannot unpack {codec} records: {why}"),
-            RecordError::TooLarge { max_bytes } => write!(f, "unpacked records take more than {max_bytes} bytes"),
+            RecordError::Decompress { codec, why } => write!(f, "cannot decompress {codec} records: {why}"),
+            RecordError::TooLarge { max_bytes } => write!(f, "decompressed records exceed {max_bytes} bytes"),
             RecordError::BadHeader(why) => write!(f, "bad record batch: {why}"),
             RecordError::BadRecord { index, why } => write!(f, "bad record {index} in its batch: {why}"),
             RecordError::BadSnapshot(why) => write!(f, "bad producer snapshot: {why}"),
@@ -105,7 +105,7 @@ impl From<WireError> for RecordError {
         match error {
             WireError::Truncated { need, have } => RecordError::Truncated { need, have },
             WireError::TrailingBytes(n) => RecordError::TrailingBytes(n),
-            _ => RecordError::BadHeader("a field does not read"),
+            _ => RecordError::BadHeader("a field cannot be parsed"),
         }
     }
 }

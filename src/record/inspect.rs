@@ -1,7 +1,7 @@
-//! Validation of the records in a produced batch, as in Kafka's `LogValidator`. The producer's bytes are kept unless the
-//! topic wants another codec or the offset deltas are wrong; a wrong max timestamp is corrected in the header.
-//! Decompression can cost a thousand times the batch's size, so that work is a value, [`Inspection`], which any thread
-//! can run.
+//! Validation of the records in a produced batch, as in Kafka's `LogValidator`. The producer's bytes are kept unless
+//! the topic requires another codec or the offset deltas are wrong. A wrong max timestamp is corrected in the header.
+//! Decompression can expand a batch a thousandfold, so the work is packaged as a [`LogValidator`] that any thread can
+//! run.
 
 use super::batch::{self, BatchHeader, NO_TIMESTAMP, TimestampType, UNPACKED_BYTES_MAX};
 use super::compress::Codec;
@@ -10,34 +10,34 @@ use super::records::{self, KEYLESS_MAX};
 use super::scan::scan;
 use crate::types::Millis;
 
-/// What one inspection may unpack, all its batches together, in bytes.
+/// Decompression budget shared by all batches of one [`LogValidator`].
 const INSPECTED_BYTES_MAX: usize = 4 * UNPACKED_BYTES_MAX;
 
-/// What is asked of one batch.
+/// The validation and conversion rules for one batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Demands {
-    /// Every record has a key: the topic is compacted.
+    /// Every record must have a key, because the topic is compacted.
     pub keys: bool,
-    /// It is packed anew with this codec and level.
+    /// Recompress the batch with this codec and level.
     pub codec: Option<(Codec, Option<i32>)>,
-    /// The header gets the largest timestamp of its records: some clients leave it out, and retention goes by it.
+    /// Correct the header's max timestamp. Some clients omit it, and retention depends on it.
     pub max_timestamp: bool,
-    /// What it may take when it is packed anew, in bytes.
+    /// Maximum size of the batch after it is rewritten.
     pub max_bytes: usize,
-    /// Compressed records are validated even if no other demand needs them decompressed.
+    /// Validate compressed records even if no other rule requires decompressing them.
     pub validate_compressed: bool,
     /// The earliest and the latest timestamp that a record may have.
     pub timestamps: (Millis, Millis),
 }
 
-/// Why a batch does not meet the demands.
+/// Why a batch failed validation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Unfit {
-    /// Its records cannot be read.
+    /// The records are malformed.
     Unreadable(RecordError),
     /// The records with these indexes, and perhaps later ones, have no key.
     Keyless(Vec<i32>),
-    /// Packed anew it takes so many bytes.
+    /// The rewritten batch has this size, which exceeds the limit.
     TooLarge(usize),
     /// The records with these indexes, and perhaps later ones, have timestamps outside the allowed range.
     Timestamps(Vec<i32>),
@@ -49,7 +49,7 @@ impl From<RecordError> for Unfit {
     }
 }
 
-/// What came of a batch: the one that takes its place, `None` where it stays as it is.
+/// The result of validating a batch: its replacement, or `None` if it is unchanged.
 pub type Finding = Result<Option<Vec<u8>>, Unfit>;
 
 impl Demands {
@@ -62,7 +62,7 @@ impl Demands {
     /// Validates a batch, whose checksum the caller verifies. `room` is the remaining decompression budget in bytes.
     ///
     /// # Errors
-    /// The first demand that it does not meet.
+    /// Returns the first rule violation.
     pub fn meet(&self, batch: &[u8], room: &mut usize) -> Finding {
         let header = BatchHeader::peek(batch)?;
         let own_codec = header.codec()?;
@@ -110,12 +110,12 @@ impl Demands {
     }
 }
 
-/// Batches of one request, each with what is asked of it.
+/// The batches of one request, each with its validation rules.
 #[derive(Clone, Debug, Default)]
 pub struct Inspection(pub Vec<(Vec<u8>, Demands)>);
 
 impl Inspection {
-    /// A finding for each batch, in order. It may take seconds.
+    /// Validates each batch and returns the results in order. This may take seconds.
     pub fn run(self) -> Vec<Finding> {
         let mut room = INSPECTED_BYTES_MAX;
         self.0.into_iter().map(|(batch, demands)| demands.meet(&batch, &mut room)).collect()
@@ -249,7 +249,7 @@ mod tests {
         assert_eq!(Inspection(batches).run(), found);
     }
 
-    /// Batches that failed took no room, so a request could have any number of them unpacked.
+    /// Otherwise one request could force the decompression of any number of invalid batches.
     #[test]
     fn what_is_unpacked_in_vain_takes_room_too() {
         let mut room = 900;

@@ -1,16 +1,16 @@
-//! Record batches (format v2, KIP-98): parse, check, build, compress; idempotent producers' state.
+//! Record batches (format v2, KIP-98): parsing, validation, building and compression, and idempotent producer state.
 //!
-//! Everything that reads takes hostile bytes: it returns [`RecordError`], never panics, and never takes more memory
-//! than its `max_bytes` allows.
+//! All parsers accept untrusted input. They return [`RecordError`] instead of panicking, and never use more memory than
+//! their `max_bytes` allows.
 //!
 //! ```text
 //!  0 base_offset i64 | 8 length i32 | 12 leader_epoch i32 | 16 magic i8 | 17 crc u32 | 21 attributes i16
 //! 23 last_offset_delta i32 | 27 base_timestamp i64 | 35 max_timestamp i64 | 43 producer_id i64
-//! 51 producer_epoch i16 | 53 base_sequence i32 | 57 count i32 | 61 records, compressed as attributes say
+//! 51 producer_epoch i16 | 53 base_sequence i32 | 57 count i32 | 61 records, compressed as given in attributes
 //! ```
 //!
-//! The checksum (CRC-32C) covers everything from the attributes on, so a broker may set the base offset and the
-//! leader epoch of a batch without touching it.
+//! The checksum (CRC-32C) covers the bytes from the attributes to the end, so a broker can set the base offset and the
+//! leader epoch without recomputing it.
 
 pub mod batch;
 pub mod builder;

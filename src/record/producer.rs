@@ -1,9 +1,9 @@
-//! What a partition remembers of idempotent producers (KIP-98, KIP-360): the five latest batches of each.
+//! A partition's idempotent producer state (KIP-98, KIP-360): the five latest batches of each producer.
 //!
-//! A batch is checked and applied when it is decided, before it is appended, so that batches in flight count.
-//! A batch that was there before is a duplicate and gets its first offset again; a gap is refused; a producer that is
-//! not known (its state was lost, or expired) may begin anywhere; a lower epoch is fenced. The state is a function of
-//! the log: recovery reads the newest snapshot and applies the batches after it.
+//! A batch is checked and applied when it is accepted, before it is appended, so that in-flight batches are included. A
+//! duplicate gets its original base offset, a sequence gap is rejected, and a lower epoch is fenced. An unknown
+//! producer (whose state was lost or expired) may start at any sequence. The state is derived from the log: recovery
+//! reads the newest snapshot and replays the batches after it.
 
 use super::batch::{BatchHeader, NO_SEQUENCE, sub_sequence};
 use super::crc::crc32c;
@@ -13,42 +13,44 @@ use crate::types::{Epoch, Millis, Offset, ProducerId};
 use crate::wire::{Reader, Writer};
 use std::collections::{BTreeMap, VecDeque};
 
-/// How many batches of each producer are remembered: as many as a producer may have in flight.
+/// Number of batches retained per producer, which matches the maximum number in flight.
 pub const BATCHES_KEPT_MAX: usize = 5;
 
-/// So many producers are remembered for long. Where there are more, those go that were silent for longest, but not ...
+/// Soft limit on the number of producers. Above it, the longest-idle producers expire early.
 const PRODUCERS_MAX: usize = 1_000_000;
-/// ... within this time, in milliseconds: they may still send a batch again. Of whom no batch is here, nothing is known for longer.
+/// How long a producer may still retry a batch. Early expiry never removes a producer that was active within this time.
+/// It also limits how long a producer without a batch in the log is kept.
 const RETRY_MS: Millis = 600_000;
 
 const SNAPSHOT_VERSION: i16 = 1;
 const SNAPSHOT_CRC_FROM: usize = 6;
 const SNAPSHOT_ENTRY_BYTES: usize = 46;
 
-/// A batch that is sent again has a number that is no further from the last one than this.
+/// Maximum distance between a retried batch's sequence and the producer's last sequence.
 const PAST_SEQUENCES_MAX: i32 = 1 << 30;
 
-/// What [`Producers::check`] found.
+/// The result of [`Producers::check`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// Append it.
+    /// The batch is new and should be appended.
     New,
-    /// It was appended before: answer with what it got then.
+    /// The batch is a duplicate. Respond with its original offset and timestamp.
     Duplicate {
-        /// Its first offset.
+        /// The original base offset.
         base_offset: Offset,
-        /// Its largest timestamp; the append time where the topic has those.
+        /// The original max timestamp, or the append time for `LogAppendTime` topics.
         timestamp: Millis,
     },
-    /// It was appended before, so long ago that nobody knows where. A client whose leader changes may send more than
-    /// [`BATCHES_KEPT_MAX`] batches to the next one before it repeats what the one before has not answered.
+    /// The batch is a duplicate, but too old for its offset to be known. After a leader change, a client may send more
+    /// than [`BATCHES_KEPT_MAX`] batches to the new leader before it retries those that the old leader did not
+    /// acknowledge.
     Past {
-        /// It is in the log below this offset.
+        /// The batch is in the log below this offset.
         below: Offset,
     },
 }
 
-/// One remembered batch.
+/// Metadata of one retained batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Sent {
     /// Sequence number of its last record.
@@ -71,24 +73,22 @@ impl Sent {
     }
 }
 
-/// One producer.
+/// The state of one producer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Producer {
-    /// Its id.
     pub id: ProducerId,
-    /// Its epoch.
     pub epoch: i16,
-    /// Its latest batches, oldest first.
+    /// The latest batches, oldest first.
     pub batches: VecDeque<Sent>,
-    /// Every record with a sequence number from this one on is in the log, as far as it is known.
+    /// Start of the contiguous range of sequence numbers that is known to be in the log.
     first_sequence: i32,
     /// The largest timestamp of its latest batch.
     pub last_timestamp: Millis,
     /// Epoch of the transaction coordinator that wrote the last marker, or -1.
     pub coordinator_epoch: Epoch,
-    /// Where its open transaction begins.
+    /// First offset of the producer's open transaction.
     pub txn_first_offset: Option<Offset>,
-    /// When it was last heard of: what expiry goes by. Not in the snapshot, where the timestamp stands for it.
+    /// Time of the last activity, used for expiry. It is not in the snapshot, so the last timestamp is used on load.
     seen: Millis,
 }
 
@@ -100,17 +100,17 @@ impl Producer {
 
     fn next_sequence(&self) -> i32 {
         match self.batches.back() {
-            // Of one whose first batch here was lost, that one comes again.
+            // If the producer's first batch was lost, that batch is expected again.
             None => self.first_sequence.max(0),
             Some(sent) => sent.last_sequence.checked_add(1).unwrap_or(0),
         }
     }
 
-    /// Whether the records with these sequence numbers are in the log, before all batches that are remembered.
+    /// Checks whether these sequence numbers were appended before the oldest retained batch.
     fn is_past(&self, first: i32, last: i32) -> Option<Verdict> {
         let oldest = self.batches.front()?;
         let before = self.first_sequence..oldest.first_sequence();
-        // The numbers begin again at 0 some day: a small one is a new one where the last were large.
+        // Sequence numbers wrap, so a small number after very large ones is new rather than a duplicate.
         let is_old = before.contains(&first) && before.contains(&last) && first <= last;
         let is_near =
             oldest.first_sequence() <= self.last_sequence() && self.last_sequence() - first < PAST_SEQUENCES_MAX;
@@ -141,22 +141,21 @@ pub struct Producers {
 }
 
 impl Producers {
-    /// Nobody known.
+    /// Creates an empty state.
     pub fn new() -> Self {
         Producers::default()
     }
 
-    /// How many producers are known.
+    /// Number of known producers.
     pub fn len(&self) -> usize {
         self.by_id.len()
     }
 
-    /// True when no producer is known.
     pub fn is_empty(&self) -> bool {
         self.by_id.is_empty()
     }
 
-    /// One producer.
+    /// Looks up a producer's state.
     pub fn get(&self, id: ProducerId) -> Option<&Producer> {
         self.by_id.get(&id)
     }
@@ -166,7 +165,7 @@ impl Producers {
         self.by_id.values()
     }
 
-    /// Whether a batch that may still be sent again lies below `start`: a log that begins there does not tell of it.
+    /// Whether a batch that may still be retried lies below `start`, where replaying a log from `start` would miss it.
     pub fn have_sent_below(&self, start: Offset) -> bool {
         self.by_id.values().filter_map(|producer| producer.batches.front()).any(|sent| sent.last_offset < start)
     }
@@ -176,11 +175,11 @@ impl Producers {
         self.by_id.values().filter_map(|p| p.txn_first_offset).min()
     }
 
-    /// Whether a client's batch may be appended. Batches without a producer always may.
+    /// Checks whether a client's batch may be appended. Batches without a producer id are always new.
     ///
     /// # Errors
-    /// `INVALID_PRODUCER_EPOCH` for an epoch that was fenced, `OUT_OF_ORDER_SEQUENCE_NUMBER` for a gap or a new epoch
-    /// that does not begin at 0, `INVALID_TXN_STATE` for a plain batch within an open transaction.
+    /// Returns `INVALID_PRODUCER_EPOCH` for a fenced epoch, `OUT_OF_ORDER_SEQUENCE_NUMBER` for a gap or a new epoch
+    /// that does not start at 0, and `INVALID_TXN_STATE` for a non-transactional batch during an open transaction.
     pub fn check(&self, batch: &BatchHeader) -> Result<Verdict, ErrorCode> {
         if !batch.has_producer() {
             return Ok(Verdict::New);
@@ -212,7 +211,7 @@ impl Producers {
         Ok(Verdict::New)
     }
 
-    /// Remembers a batch that gets `base_offset`: one that [`Producers::check`] called new, or one from the log.
+    /// Records a batch at `base_offset`. The batch was either accepted by [`Producers::check`] or read from the log.
     pub fn apply(&mut self, batch: &BatchHeader, base_offset: Offset, now: Millis) {
         if !batch.has_producer() {
             return;
@@ -240,7 +239,7 @@ impl Producers {
         if batch.is_transactional() && producer.txn_first_offset.is_none() {
             producer.txn_first_offset = Some(base_offset);
         }
-        // Where numbers are missing, or begin again, nothing is known of those before.
+        // After a sequence gap or wraparound, earlier sequence numbers are not known to be in the log.
         if producer.batches.is_empty() || producer.last_sequence().checked_add(1) != Some(batch.base_sequence) {
             producer.first_sequence = batch.base_sequence;
         }
@@ -255,8 +254,8 @@ impl Producers {
         });
     }
 
-    /// Adds what a snapshot does not have: the earlier batches of its producers, as `older`, a replay of the log before
-    /// it, knows them. Without them a retry of any but the last one would be refused after a crash.
+    /// Adds the earlier batches that a snapshot lacks, taking them from `older`, a replay of the log before the
+    /// snapshot. Without them, a retry of any batch but the last would be rejected after a crash.
     pub fn remember_earlier(&mut self, older: &Producers) {
         for producer in self.by_id.values_mut() {
             let Some(old) = older.by_id.get(&producer.id).filter(|old| old.epoch == producer.epoch) else { continue };
@@ -275,8 +274,9 @@ impl Producers {
         }
     }
 
-    /// Knows the producers of `before` too, as ones of whom no batch is in the log: what was lost must come first. For
-    /// a log that lost an append: a later batch of the same producer must not take its place.
+    /// Adds the producers of `before` that are missing here, without batches, so that each must resend its lost batch
+    /// first. Used after a failed append, so that a later batch from the same producer cannot take the lost one's
+    /// place.
     pub fn expect_first(&mut self, before: &Producers) {
         for old in before.by_id.values() {
             self.by_id.entry(old.id).or_insert_with(|| Producer {
@@ -287,19 +287,19 @@ impl Producers {
         }
     }
 
-    /// Everybody counts as heard of at `at`, who was not since. In a log that was just read, times are those of its records,
-    /// which may be old ones though they came a moment ago.
+    /// Raises every producer's last activity time to at least `at`. After recovery the times come from record
+    /// timestamps, which may be old even if the records arrived recently.
     pub fn heard_at(&mut self, at: Millis) {
         self.by_id.values_mut().for_each(|producer| producer.seen = producer.seen.max(at));
     }
 
-    /// How many are known of whom no batch is in the log.
+    /// Number of known producers that have no batch in the log.
     pub fn awaited(&self) -> usize {
         self.by_id.values().filter(|producer| producer.batches.is_empty()).count()
     }
 
-    /// Forgets producers that have been silent for `expiration_ms` and have no open transaction. Returns the highest id
-    /// among them.
+    /// Removes producers that have been idle for `expiration_ms` and have no open transaction. Returns the highest
+    /// removed id.
     pub fn expire(&mut self, now: Millis, expiration_ms: Millis) -> Option<ProducerId> {
         let (mut after_ms, mut last) = (expiration_ms, self.forget_silent(now, expiration_ms));
         while self.by_id.len() > PRODUCERS_MAX && after_ms / 2 >= RETRY_MS {
@@ -320,16 +320,16 @@ impl Producers {
         last
     }
 
-    /// Forgets everything: the log was truncated, and what is left will be applied again.
+    /// Clears the state, so that it can be rebuilt after the log was truncated.
     pub fn reset(&mut self) {
         self.by_id.clear();
     }
 
-    /// The state as a Kafka `.snapshot` file. Kafka keeps the latest batch of each producer only. Here each of the five
-    /// has an entry, the latest one last, which is the one that Kafka goes by: an earlier one may still be sent again when
-    /// retention has taken it out of the log.
+    /// Encodes the state as a Kafka `.snapshot` file. Kafka stores only each producer's latest batch. kq stores all
+    /// five, because an earlier one may be retried after retention has deleted it. The latest comes last, so Kafka uses
+    /// that entry.
     pub fn encode(&self) -> Vec<u8> {
-        // Where one without a batch would begin has no place there: it counts as unknown.
+        // The format cannot store the expected sequence of a producer without batches, so omit it unless that is 0.
         let told =
             || self.by_id.values().filter(|producer| !producer.batches.is_empty() || producer.first_sequence <= 0);
         let count: usize = told().map(|producer| producer.batches.len().max(1)).sum();
@@ -349,10 +349,10 @@ impl Producers {
         w.into_bytes()
     }
 
-    /// Reads a Kafka `.snapshot` file, with one entry for each producer or several.
+    /// Decodes a Kafka `.snapshot` file with one or more entries per producer.
     ///
     /// # Errors
-    /// [`RecordError`] when it is not one, or is damaged: recovery then goes on from an older one.
+    /// Fails if the snapshot is malformed or corrupt. Recovery then falls back to an older one.
     pub fn decode(bytes: &[u8]) -> Result<Producers, RecordError> {
         let mut producers = Producers::new();
         for mut latest in Producers::decode_entries(bytes)? {
@@ -370,10 +370,10 @@ impl Producers {
         Ok(producers)
     }
 
-    /// The entries of a Kafka `.snapshot` file as they are, each with one batch at most.
+    /// Decodes the entries of a Kafka `.snapshot` file without merging them. Each has at most one batch.
     ///
     /// # Errors
-    /// As [`Producers::decode`].
+    /// Fails like [`Producers::decode`].
     pub fn decode_entries(bytes: &[u8]) -> Result<Vec<Producer>, RecordError> {
         let mut r = Reader::new(bytes);
         if r.i16()? != SNAPSHOT_VERSION {
@@ -386,7 +386,7 @@ impl Producers {
         }
         let count = r.i32()?;
         if count < 0 || r.remaining() != count as usize * SNAPSHOT_ENTRY_BYTES {
-            return Err(RecordError::BadSnapshot("its length does not fit its number of entries"));
+            return Err(RecordError::BadSnapshot("its length does not match its entry count"));
         }
         let mut entries = Vec::with_capacity(count as usize);
         for _ in 0..count {
@@ -394,7 +394,7 @@ impl Producers {
             let (last_sequence, last_offset, offset_delta) = (r.i32()?, r.i64()?, r.i32()?);
             let (last_timestamp, coordinator_epoch, txn) = (r.i64()?, r.i32()?, r.i64()?);
             if offset_delta < 0 {
-                return Err(RecordError::BadSnapshot("a batch that ends before it begins"));
+                return Err(RecordError::BadSnapshot("a batch has a negative offset delta"));
             }
             let mut batches = VecDeque::new();
             if last_offset >= 0 {
@@ -430,7 +430,7 @@ mod tests {
         check_batch(&builder.finish()).unwrap()
     }
 
-    /// Sends the batches of one producer, one line each: what was decided.
+    /// Sends the batches of one producer and returns one line with the outcome of each.
     fn story(producers: &mut Producers, batches: &[(i16, i32, usize)]) -> String {
         let mut end = 0;
         let mut out = String::new();
@@ -481,14 +481,14 @@ mod tests {
         let sent: Vec<_> = (0..6).map(|i| (0, i, 1)).collect();
         story(&mut producers, &sent);
         assert_eq!(story(&mut producers, &[(0, 1, 1), (0, 0, 1)]), "dup @1 t77\ndup below 1\n");
-        // What nobody has seen is not taken for a duplicate.
+        // Sequences that were never seen are not treated as duplicates.
         let mut producers = Producers::new();
         let sent: Vec<_> = (0..6).map(|i| (0, 10 + 2 * i, 2)).collect();
         story(&mut producers, &sent);
         let told = story(&mut producers, &[(0, 10, 2), (0, 11, 2), (0, 8, 2), (0, 9, 2)]);
         let refused = "OUT_OF_ORDER_SEQUENCE_NUMBER\n";
         assert_eq!(told, format!("dup below 2\n{refused}{refused}{refused}"));
-        // A snapshot knows five of them, and the log before it the rest.
+        // The snapshot has five batches, and the log before it supplies the rest.
         let mut loaded = Producers::decode(&producers.encode()).unwrap();
         assert_eq!(story(&mut loaded, &[(0, 10, 2)]), refused);
         loaded.remember_earlier(&producers);
@@ -498,7 +498,7 @@ mod tests {
     #[test]
     fn a_number_that_begins_again_is_not_an_old_one() {
         let mut producers = Producers::new();
-        // From 0 to the largest number, as far as is known.
+        // Simulate a producer that has written from sequence 0 almost up to the maximum.
         producers.apply(&header(9, 0, 0, 1), 0, 0);
         let known = producers.by_id.get_mut(&9).unwrap();
         known.batches.clear();
@@ -507,7 +507,7 @@ mod tests {
         story(&mut producers, &sent);
         let told = story(&mut producers, &[(0, 1, 1), (0, i32::MAX - 8, 1), (0, 0, 1), (0, 1, 1)]);
         assert_eq!(told, "OUT_OF_ORDER_SEQUENCE_NUMBER\ndup below 5\n@0\n@1\n");
-        // Numbers that were left out were not written.
+        // Skipped sequence numbers were never written.
         let mut producers = Producers::new();
         for (offset, sequence) in [0, 1, 2, 4, 5, 6, 7, 8, 9].into_iter().enumerate() {
             producers.apply(&header(9, 0, sequence, 1), offset as i64, 0);
@@ -521,7 +521,7 @@ mod tests {
         let mut producers = Producers::new();
         let told = story(&mut producers, &[(3, i32::MAX - 1, 2), (3, 0, 1), (3, i32::MAX - 1, 2), (3, 1, 1)]);
         assert_eq!(told, "@0\n@2\ndup @0 t77\n@3\n");
-        // A batch over the seam.
+        // A batch that spans the wraparound.
         let told = story(&mut Producers::new(), &[(0, i32::MAX, 3), (0, 2, 1), (0, i32::MAX, 3)]);
         assert_eq!(told, "@0\n@3\ndup @0 t77\n");
     }
@@ -533,7 +533,7 @@ mod tests {
         producers.apply(&header(2, 0, 0, 1), 1, 1500);
         assert_eq!(producers.expire(2000, 1000), Some(1));
         assert_eq!(producers.iter().map(|p| p.id).collect::<Vec<_>>(), [2]);
-        // Its records are old ones, and came a moment ago.
+        // Its records have old timestamps but arrived recently.
         producers.heard_at(9000);
         assert_eq!((producers.expire(9999, 1000), producers.expire(10_000, 1000)), (None, Some(2)));
     }

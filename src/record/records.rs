@@ -1,4 +1,4 @@
-//! The records of a batch: unpacked, walked, searched, and packed again with another codec.
+//! The records of a batch: decoding, iteration, searching and recompression.
 
 use super::batch::{BatchHeader, HEADER_BYTES, TimestampType, UNPACKED_BYTES_MAX, check};
 use super::compress::{Codec, compress, decompress};
@@ -7,37 +7,34 @@ use crate::types::{Millis, Offset};
 use crate::wire::{Reader, Writer};
 use std::borrow::Cow;
 
-/// The least bytes a record takes: length, attributes, two deltas, two null lengths, no headers.
+/// Minimum size of a record: length, attributes, two deltas, two null lengths and a header count of zero.
 pub(super) const RECORD_BYTES_MIN: usize = 7;
-/// So many records without a key are told at most.
+/// Maximum number of invalid records that are reported for one batch.
 pub(super) const KEYLESS_MAX: usize = 1_000;
 
-/// A checked batch with its records unpacked.
+/// A validated batch with its records decompressed.
 #[derive(Clone, Debug)]
 pub struct Decoded<'a> {
-    /// The batch's header.
     pub header: BatchHeader,
     payload: Cow<'a, [u8]>,
 }
 
-/// One record. What it holds is borrowed from its batch.
+/// One record, borrowing its data from the batch.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Record<'a> {
-    /// Its offset.
     pub offset: Offset,
-    /// Its timestamp; the append time in a batch of `LogAppendTime`.
+    /// The record's timestamp, or the append time in a `LogAppendTime` batch.
     pub timestamp: Millis,
-    /// Its key.
     pub key: Option<&'a [u8]>,
-    /// Its value; none is a tombstone.
+    /// The value, or `None` for a tombstone.
     pub value: Option<&'a [u8]>,
-    /// Its headers, in order; a key may come more than once.
+    /// The headers in order. Keys may repeat.
     pub headers: Headers<'a>,
-    /// The record's size in bytes, without its own length.
+    /// The record's size in bytes, excluding its length prefix.
     pub size: usize,
 }
 
-/// The headers of a record: an iterator over key and value that can be cloned to start again.
+/// An iterator over a record's header keys and values. Clone it to iterate again.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Headers<'a> {
     count: usize,
@@ -50,7 +47,6 @@ impl<'a> Headers<'a> {
         self.bytes
     }
 
-    /// True when there are none.
     pub fn is_empty(&self) -> bool {
         self.count == 0
     }
@@ -77,10 +73,10 @@ impl<'a> Iterator for Headers<'a> {
 
 impl ExactSizeIterator for Headers<'_> {}
 
-/// Checks a whole batch and unpacks its records, which may take `max_bytes`.
+/// Validates a complete batch and decompresses its records into at most `max_bytes`.
 ///
 /// # Errors
-/// [`RecordError`] says what is wrong.
+/// Fails if the batch is invalid or too large.
 pub fn decode(batch: &[u8], max_bytes: usize) -> Result<Decoded<'_>, RecordError> {
     let header = check(batch)?;
     let packed = &batch[HEADER_BYTES..];
@@ -90,15 +86,15 @@ pub fn decode(batch: &[u8], max_bytes: usize) -> Result<Decoded<'_>, RecordError
         codec => Cow::Owned(decompress(codec, packed, max_bytes)?),
     };
     if (header.count as usize).saturating_mul(RECORD_BYTES_MIN) > payload.len() {
-        return Err(RecordError::BadHeader("more records than the batch has bytes for"));
+        return Err(RecordError::BadHeader("the record count is too large for the batch size"));
     }
     Ok(Decoded { header, payload })
 }
 
-/// As [`decode`], out of the room that several batches share. What came unpacked takes none.
+/// Like [`decode`], but charges the decompressed size to the shared budget `room`. Uncompressed batches are free.
 fn decode_within<'a>(batch: &'a [u8], room: &mut usize) -> Result<Decoded<'a>, RecordError> {
     let max_bytes = (*room).min(UNPACKED_BYTES_MAX);
-    // It may have failed at its last byte.
+    // Charge the full limit on failure, because decompression may have failed at the last byte.
     let decoded = decode(batch, max_bytes).inspect_err(|_| *room -= max_bytes)?;
     if let Cow::Owned(bytes) = &decoded.payload {
         *room = room.saturating_sub(bytes.len());
@@ -112,7 +108,7 @@ impl Decoded<'_> {
         Records { header: self.header, reader: Reader::new(&self.payload), index: 0 }
     }
 
-    /// Bytes of the records, unpacked.
+    /// Decompressed size of the records, in bytes.
     pub fn size(&self) -> usize {
         self.payload.len()
     }
@@ -156,7 +152,7 @@ impl<'a> Iterator for Records<'a> {
 }
 
 fn record<'a>(r: &mut Reader<'a>, batch: &BatchHeader) -> Result<Record<'a>, &'static str> {
-    const CUT: &str = "it is cut short";
+    const CUT: &str = "it is truncated";
     let size = r.varint().map_err(|_| CUT)?;
     let size = usize::try_from(size).map_err(|_| "its length is negative")?;
     let body = r.take(size).map_err(|_| CUT)?;
@@ -167,13 +163,13 @@ fn record<'a>(r: &mut Reader<'a>, batch: &BatchHeader) -> Result<Record<'a>, &'s
     if !(0..=batch.last_offset_delta).contains(&offset_delta) {
         return Err("its offset is outside of the batch");
     }
-    let key = bytes(&mut r).ok_or("its key does not fit")?;
-    let value = bytes(&mut r).ok_or("its value does not fit")?;
+    let key = bytes(&mut r).ok_or("its key has an invalid length")?;
+    let value = bytes(&mut r).ok_or("its value has an invalid length")?;
     let count = r.varint().map_err(|_| CUT)?;
     let count = usize::try_from(count).map_err(|_| "its number of headers is negative")?;
     let headers = &body[r.position()..];
     for _ in 0..count {
-        header(&mut r).ok_or("a header does not fit")?;
+        header(&mut r).ok_or("a header has an invalid length")?;
     }
     if r.remaining() > 0 {
         return Err("it has bytes after its last header");
@@ -186,7 +182,7 @@ fn record<'a>(r: &mut Reader<'a>, batch: &BatchHeader) -> Result<Record<'a>, &'s
     Ok(Record { offset, timestamp, key, value, headers: Headers { count, bytes: headers }, size })
 }
 
-/// A nullable run of bytes; the outer `None` is an error.
+/// Reads a nullable byte string. The outer `None` is an error.
 #[inline]
 fn bytes<'a>(r: &mut Reader<'a>) -> Option<Option<&'a [u8]>> {
     match r.varint().ok()? {
@@ -201,30 +197,30 @@ fn header<'a>(r: &mut Reader<'a>) -> Option<(&'a [u8], Option<&'a [u8]>)> {
     Some((key, bytes(r)?))
 }
 
-/// Checks a batch down to each record: that they are as many as the header says, and their offsets dense from the base
-/// offset. For batches from producers.
+/// Validates every record of a produced batch. The count must match the header, and offsets must be consecutive from
+/// the base offset.
 ///
 /// # Errors
-/// [`RecordError`] says what is wrong.
+/// Returns the first problem found.
 pub fn validate(batch: &[u8], max_bytes: usize) -> Result<BatchHeader, RecordError> {
     let decoded = decode(batch, max_bytes)?;
     let header = decoded.header;
     for (index, record) in decoded.iter().enumerate() {
         if record?.offset != header.base_offset.wrapping_add(index as i64) {
-            return Err(RecordError::BadRecord { index: index as u32, why: "its offset is not the next one" });
+            return Err(RecordError::BadRecord { index: index as u32, why: "its offset is not consecutive" });
         }
     }
     if i64::from(header.count) != i64::from(header.last_offset_delta) + 1 {
-        return Err(RecordError::BadHeader("the number of records does not fit the offsets"));
+        return Err(RecordError::BadHeader("the record count does not match the offset range"));
     }
     Ok(header)
 }
 
-/// The indexes of the first records without a key: for them a batch is refused by compacted topics. `room` is what may
-/// be unpacked still, in bytes.
+/// The indexes of the first records without a key, which compacted topics reject. `room` is the remaining decompression
+/// budget in bytes.
 ///
 /// # Errors
-/// [`RecordError`] when the batch does not unpack.
+/// Fails if the batch cannot be decoded.
 pub fn without_key(batch: &[u8], room: &mut usize) -> Result<Vec<i32>, RecordError> {
     let mut found = Vec::new();
     for (index, record) in (0..).zip(&decode_within(batch, room)?) {
@@ -238,11 +234,11 @@ pub fn without_key(batch: &[u8], room: &mut usize) -> Result<Vec<i32>, RecordErr
     Ok(found)
 }
 
-/// The largest timestamp in a batch and the first record that has it; `None` when there is no record. `room` as in
-/// [`without_key`].
+/// The offset and timestamp of the first record with the batch's largest timestamp, or `None` if the batch is empty.
+/// `room` is the same as in [`without_key`].
 ///
 /// # Errors
-/// [`RecordError`] when the batch does not unpack.
+/// Fails if the batch cannot be decoded.
 pub fn max_timestamp(batch: &[u8], room: &mut usize) -> Result<Option<(Offset, Millis)>, RecordError> {
     let mut max: Option<(Offset, Millis)> = None;
     for record in &decode_within(batch, room)? {
@@ -254,10 +250,10 @@ pub fn max_timestamp(batch: &[u8], room: &mut usize) -> Result<Option<(Offset, M
     Ok(max)
 }
 
-/// The first record at or after `from` whose timestamp is at least `timestamp`.
+/// Finds the first record at or after `from` whose timestamp is at least `timestamp`.
 ///
 /// # Errors
-/// [`RecordError`] when the batch does not unpack.
+/// Fails if the batch cannot be decoded.
 pub fn find_time(
     batch: &[u8],
     timestamp: Millis,
@@ -276,10 +272,10 @@ pub fn find_time(
     Ok(None)
 }
 
-/// The same records under another codec: offsets, timestamps, producer, headers and flags stay as they are.
+/// Recompresses a batch with another codec, preserving offsets, timestamps, producer fields, headers and flags.
 ///
 /// # Errors
-/// [`RecordError`] when the batch does not unpack.
+/// Fails if the batch cannot be decoded.
 pub fn recompress(batch: &[u8], codec: Codec, level: Option<i32>, room: &mut usize) -> Result<Vec<u8>, RecordError> {
     let decoded = decode_within(batch, room)?;
     Ok(assemble(decoded.header, codec, level, &decoded.payload))

@@ -1,4 +1,4 @@
-//! Batches built, checked, patched and taken apart again.
+//! Tests that build, validate, patch and decode batches.
 
 use super::*;
 use crate::record::batch::{patch, stamp_append_time};
@@ -81,7 +81,7 @@ proptest! {
     }
 }
 
-/// Makes the checksum fit, so that damage reaches the record parser.
+/// Recomputes the checksum, so that the corruption reaches the record parser.
 fn reseal(batch: &mut [u8]) {
     let crc = crate::record::crc::crc32c(&batch[21..]);
     batch[17..21].copy_from_slice(&crc.to_be_bytes());
