@@ -1,4 +1,4 @@
-//! Benchmarks finish, count right, and print Kafka's lines.
+//! `kq bench`: benchmarks finish, count correctly and print Kafka's output format.
 
 use crate::broker::brokers;
 use crate::screen::{check_alone, kq, scratch};
@@ -20,7 +20,7 @@ fn what_is_produced_is_consumed() {
             "bench produce -t bench-count --create-topic --partitions 3 --num-records 5000 --connections 2 -z zstd",
         );
         assert_eq!(code, Some(0), "{err}");
-        // The shape of producer-perf-test's last line.
+        // The format of the last line of kafka-producer-perf-test.
         let shape: String = out.chars().map(|c| if c.is_ascii_digit() { '9' } else { c }).collect();
         let mut shape = shape.replace("999,999", "9");
         while shape.contains("99") {
@@ -57,7 +57,7 @@ fn a_rate_is_kept() {
     }
 }
 
-/// Whatever the acknowledgements, sequences and connections are: what is said to be written is there.
+/// Every record reported as sent is stored, for each combination of acks, idempotence and connections.
 #[test]
 fn every_way_to_write_writes() {
     for broker in brokers() {
@@ -72,7 +72,7 @@ fn every_way_to_write_writes() {
             ));
             assert!(code == Some(0) && out.starts_with("2001 records sent, "), "{flags}: {out}{err}");
             assert_eq!(out.lines().count(), 1 + usize::from(flags.contains("warmup")), "{out}");
-            // Readers see what is on disk, and only acks=all waits for that.
+            // Consumers only see flushed records, and only acks=all waits for the flush.
             let end = |line: &str| line.split('\t').nth(2).and_then(|end| end.parse::<u64>().ok()).unwrap_or(0);
             let written = || run(&format!("topic offsets {topic} -o tsv")).1.lines().map(end).sum::<u64>();
             let deadline = Instant::now() + Duration::from_secs(10);
@@ -104,7 +104,7 @@ fn a_refused_record_is_a_failure() {
     }
 }
 
-/// A comparison with itself alone, short and cold: that the row's numbers come, and that nothing is left behind.
+/// A short kqd-only comparison without warm-up reports its measurements and leaves no files behind.
 #[test]
 fn a_row_of_the_comparison_runs() {
     let dir = scratch("compare");
@@ -135,10 +135,10 @@ fn a_row_of_the_comparison_runs() {
     let (code, out, err) = run("", &format!("bench curves --curve producers --most 1000 {short} -o tsv"));
     assert_eq!((code, out.lines().count()), (Some(0), 2), "{out}{err}");
     assert!(out.contains("\t1000 producer ids\t"), "{out}");
-    assert_eq!(std::fs::read_dir(dir).unwrap().count(), 0, "files are left behind");
+    assert_eq!(std::fs::read_dir(dir).unwrap().count(), 0, "files were left behind");
 }
 
-/// The same for three brokers that replicate.
+/// Like `a_row_of_the_comparison_runs`, with three replicating brokers.
 #[test]
 fn a_row_of_three_brokers_runs() {
     let dir = scratch("compare-three");
@@ -153,7 +153,7 @@ fn a_row_of_three_brokers_runs() {
         let found = measures.iter().find(|measure| measure["measure"] == name);
         assert!(found.and_then(|measure| measure["kqd"].as_f64()).is_some_and(|value| value > 0.0), "{name}: {out}");
     }
-    assert_eq!(std::fs::read_dir(&dir).unwrap().count(), 0, "files are left behind");
+    assert_eq!(std::fs::read_dir(&dir).unwrap().count(), 0, "files were left behind");
 }
 
 #[test]

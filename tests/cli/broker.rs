@@ -1,4 +1,4 @@
-//! The brokers that the stories run against: kqd, and Apache Kafka where its jars are.
+//! The brokers that the tests run against: kqd, and Apache Kafka if its jars are available.
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::{TcpListener, TcpStream};
@@ -8,14 +8,12 @@ use std::sync::OnceLock;
 use std::sync::mpsc::channel;
 use std::time::{Duration, Instant};
 
-/// A running broker.
 #[derive(Debug)]
 pub struct Broker {
     /// `kqd` or `kafka`.
     pub name: &'static str,
-    /// Where it listens.
     pub address: String,
-    /// Its log directory, where that is known.
+    /// The log directory, or empty if unknown.
     pub data: String,
 }
 
@@ -25,18 +23,18 @@ const PATIENCE: Duration = Duration::from_secs(120);
 fn place(name: &str) -> PathBuf {
     let dir = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join(format!("cli-broker-{name}"));
     let _ = std::fs::remove_dir_all(&dir);
-    std::fs::create_dir_all(&dir).expect("a directory for the broker");
+    std::fs::create_dir_all(&dir).expect("create the broker directory");
     dir
 }
 
-/// Starts `command` from a thread that never ends (a parent-death signal is the thread's, not the process's) and waits
-/// for a line of its stdout that `is_ready` takes.
+/// Starts `command` and waits for a stdout line that satisfies `is_ready`. The spawning thread never exits, because the
+/// parent-death signal fires when that thread ends, not the process.
 fn start(mut command: Command, is_ready: fn(&str) -> bool) -> (Child, String) {
     let (sender, receiver) = channel();
     std::thread::spawn(move || {
         let mut child =
-            command.stdin(Stdio::null()).stdout(Stdio::piped()).spawn().expect("the broker's process starts");
-        let stdout = child.stdout.take().expect("its stdout");
+            command.stdin(Stdio::null()).stdout(Stdio::piped()).spawn().expect("spawn the broker");
+        let stdout = child.stdout.take().expect("piped stdout");
         let mut child = Some(child);
         for line in BufReader::new(stdout).lines().map_while(Result::ok) {
             if let Some(child) = child.take_if(|_| is_ready(&line)) {
@@ -47,10 +45,10 @@ fn start(mut command: Command, is_ready: fn(&str) -> bool) -> (Child, String) {
             std::thread::park();
         }
     });
-    receiver.recv_timeout(PATIENCE).expect("the broker gets ready")
+    receiver.recv_timeout(PATIENCE).expect("the broker should become ready")
 }
 
-/// kqd, started by the first story that needs it and stopped with the test process.
+/// The shared kqd. It starts on first use and exits with the test process.
 pub fn kqd() -> &'static Broker {
     static KQD: OnceLock<Broker> = OnceLock::new();
     KQD.get_or_init(|| {
@@ -71,7 +69,7 @@ pub fn kqd() -> &'static Broker {
     })
 }
 
-/// Every broker that the stories can run against.
+/// All brokers that the tests can run against.
 pub fn brokers() -> Vec<&'static Broker> {
     static KAFKA: OnceLock<Option<Broker>> = OnceLock::new();
     let kafka = KAFKA.get_or_init(|| jars().map(|jars| apache(&jars)));
@@ -82,12 +80,12 @@ fn free_port() -> u16 {
     TcpListener::bind("127.0.0.1:0").and_then(|listener| listener.local_addr()).expect("a free port").port()
 }
 
-/// Where Apache Kafka's jars are, if they are anywhere.
+/// The directory of Apache Kafka's jars (`KAFKA_JARS`), if it exists.
 pub fn jars() -> Option<PathBuf> {
     std::env::var_os("KAFKA_JARS").map(PathBuf::from).filter(|jars| jars.is_dir())
 }
 
-/// One of Apache Kafka's programs.
+/// A command that runs a main class of Apache Kafka.
 pub fn java(jars: &Path, class: &str) -> Command {
     let mut command = Command::new("java");
     command.args(["-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Dlog4j2.level=OFF", "-cp"]);
@@ -95,7 +93,7 @@ pub fn java(jars: &Path, class: &str) -> Command {
     command
 }
 
-/// Stops Apache Kafka when the test process is gone, however it went: a shell that waits for the end of its stdin.
+/// Kills `pid` when the test process exits for any reason, using a shell that waits for EOF on its stdin.
 fn kill_at_the_end(pid: u32) {
     let script = format!("cat >/dev/null; kill {pid}");
     let guard = Command::new("sh").args(["-c", &script]).stdin(Stdio::piped()).spawn().expect("sh");
@@ -119,25 +117,25 @@ fn apache(jars: &Path) -> Broker {
     std::fs::File::create(&file).and_then(|mut file| file.write_all(text.as_bytes())).expect("server.properties");
     let mut format = java(jars, "kafka.tools.StorageTool");
     format.args(["format", "-t", "3AXdAY5dRhakvj7VsqMjTQ", "-c"]).arg(&file).stdout(Stdio::null());
-    assert!(format.status().expect("java runs").success(), "the storage is formatted");
+    assert!(format.status().expect("run java").success(), "formatting the storage failed");
     let mut server = java(jars, "kafka.Kafka");
     let child =
-        server.arg(&file).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("java runs");
+        server.arg(&file).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("run java");
     kill_at_the_end(child.id());
     std::mem::forget(child);
     let deadline = Instant::now() + PATIENCE;
     while TcpStream::connect(&address).is_err() {
-        assert!(Instant::now() < deadline, "Apache Kafka listens on {address}");
+        assert!(Instant::now() < deadline, "Apache Kafka is not listening on {address}");
         std::thread::sleep(Duration::from_millis(100));
     }
-    // It listens before it serves.
+    // Kafka accepts connections before it can serve requests.
     loop {
         let mut probe = crate::screen::kq("none");
         probe.args(["topic", "create", "probe", "--if-not-exists", "--wait", "-q", "-b", &address]);
-        if probe.output().expect("kq runs").status.success() {
+        if probe.output().expect("run kq").status.success() {
             return Broker { name: "kafka", address, data };
         }
-        assert!(Instant::now() < deadline, "Apache Kafka serves {address}");
+        assert!(Instant::now() < deadline, "Apache Kafka is not serving requests on {address}");
         std::thread::sleep(Duration::from_millis(200));
     }
 }

@@ -1,4 +1,4 @@
-//! Health, moves and elections where there is one broker. Several: `playground.rs`.
+//! Health, reassignments and leader elections with a single broker. See `playground.rs` for several brokers.
 
 use crate::broker::brokers;
 use crate::screen::{check, kq};

@@ -1,4 +1,4 @@
-//! Settings and brokers.
+//! `kq config`, `kq feature` and `kq broker`.
 
 use crate::broker::brokers;
 use crate::screen::{check, check_kqd, kq};

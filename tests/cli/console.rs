@@ -1,4 +1,4 @@
-//! console-producer and console-consumer: what goes in comes out, the same on kqd and on Apache Kafka.
+//! Round trips through console-producer and console-consumer, with identical output on kqd and Apache Kafka.
 
 use crate::screen::check;
 use expect_test::expect;

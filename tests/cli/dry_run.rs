@@ -1,4 +1,4 @@
-//! A dry run gives the verdict of the real run.
+//! A dry run has the same exit code as the real run.
 
 use crate::broker::kqd;
 use crate::screen::kq;

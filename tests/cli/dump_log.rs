@@ -1,4 +1,4 @@
-//! dump-log on files made of the golden batches: the lines are those of Kafka's own tool.
+//! `kq dump-log` on files built from the golden batches: the output matches that of Kafka's tool.
 
 use crate::screen::{check_alone, kq, scratch};
 use expect_test::expect;
@@ -7,14 +7,14 @@ use std::path::Path;
 const GOLDEN: &str = include_str!("../golden/records.txt");
 
 fn golden(name: &str) -> Vec<u8> {
-    let line = GOLDEN.lines().find(|line| line.starts_with(&format!("{name} "))).expect("the golden file has it");
+    let line = GOLDEN.lines().find(|line| line.starts_with(&format!("{name} "))).expect("entry in the golden file");
     let hex = line.rsplit(' ').next().unwrap_or_default();
     (0..hex.len() / 2).map(|i| u8::from_str_radix(&hex[2 * i..2 * i + 2], 16).expect("hex")).collect()
 }
 
-/// A log of three batches (one of them a transaction's marker) with its indexes, and a snapshot.
+/// Writes a segment of three batches (one is a transaction marker), its indexes and a producer snapshot.
 fn files(home: &Path) {
-    std::fs::create_dir_all(home).expect("a directory");
+    std::fs::create_dir_all(home).expect("create the directory");
     let mut log = Vec::new();
     let mut positions = Vec::new();
     for (name, base) in [("batch transactional", 7i64), ("batch marker", 9), ("batch zstd-small", 10)] {
@@ -50,7 +50,7 @@ fn the_lines_of_kafkas_tool() {
     files(&home);
     let file = |extension: &str| home.join(format!("00000000000000000007.{extension}")).display().to_string();
     let all = [file("log"), file("index"), file("timeindex"), file("snapshot")].join(",");
-    let output = kq("none").args(["dump-log", "--print-data-log", "--files", &all]).output().expect("kq runs");
+    let output = kq("none").args(["dump-log", "--print-data-log", "--files", &all]).output().expect("run kq");
     let text = String::from_utf8_lossy(&output.stdout).replace(&home.display().to_string(), "DIR");
     expect![[r#"
         Dumping DIR/00000000000000000007.log
@@ -77,10 +77,10 @@ fn the_lines_of_kafkas_tool() {
     "#]].assert_eq(&text);
     assert_eq!(String::from_utf8_lossy(&output.stderr), "");
 
-    // An index that points between batches is told.
+    // An index entry that does not point to the start of a batch is reported.
     std::fs::write(file("index"), [0, 0, 0, 1, 0, 0, 0, 3]).expect("written");
     let output =
-        kq("none").args(["dump-log", "--files", &file("index"), "--verify-index-only"]).output().expect("kq runs");
+        kq("none").args(["dump-log", "--files", &file("index"), "--verify-index-only"]).output().expect("run kq");
     let text = String::from_utf8_lossy(&output.stderr).replace(&home.display().to_string(), "DIR");
     expect![[r#"
         Mismatches in :DIR/00000000000000000007.index

@@ -15,7 +15,7 @@ fn file(name: &str, content: impl AsRef<[u8]>) -> String {
     dir.join(name).display().to_string()
 }
 
-/// `kq` with the shared broker's address and the words of `line`.
+/// A `kq` command for the shared broker, with `line` split into arguments.
 fn command(line: &str) -> Command {
     let mut command = kq("none");
     command.env("KQ_BOOTSTRAP_SERVER", &kqd().address).args(line.split_whitespace());

@@ -1,4 +1,4 @@
-//! Completions and man pages are what the commands say, and every command explains itself.
+//! Completions and man pages are up to date, and every command and flag has help text.
 
 use crate::screen::{kq, scratch};
 use std::collections::BTreeMap;
@@ -36,13 +36,13 @@ fn every_command_explains_itself() {
     let tree: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
     let mut silent = Vec::new();
     walk(&tree, "", &mut silent);
-    assert!(silent.is_empty(), "without help: {silent:?}");
+    assert!(silent.is_empty(), "missing help text: {silent:?}");
     let output = kq("none").args(["topic", "create", "--help-json"]).output().unwrap();
     let tree: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
     assert_eq!(tree["name"], "create");
 }
 
-/// Collects commands and flags without a word of help.
+/// Collects the commands and flags that have no help text.
 fn walk(command: &serde_json::Value, path: &str, silent: &mut Vec<String>) {
     let path = format!("{path} {}", command["name"].as_str().unwrap_or("?"));
     let is_empty = |value: &serde_json::Value| value.as_str().is_none_or(str::is_empty);

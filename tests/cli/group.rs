@@ -1,4 +1,4 @@
-//! Groups: their offsets from outside, and several consumers that share one.
+//! `kq group`: offset administration, and console consumers that share a group.
 
 use crate::broker::{Broker, brokers};
 use crate::screen::{check, kq, scratch};
@@ -9,7 +9,7 @@ use std::process::{Child, Command, Stdio};
 use std::sync::mpsc::{Receiver, channel};
 use std::time::{Duration, Instant};
 
-/// How long a group may take to settle.
+/// How long a group may take to become stable.
 pub const PATIENCE: Duration = Duration::from_secs(60);
 
 #[test]
@@ -374,11 +374,11 @@ fn settings_of_a_group() {
     );
 }
 
-/// CSV goes out and comes in, in Kafka's form.
+/// Offsets are exported and imported in Kafka's CSV format.
 #[test]
 fn a_file_remembers_where_a_group_stood() {
     let file = scratch("group-csv").with_extension("csv");
-    std::fs::create_dir_all(file.parent().expect("a folder")).expect("a folder");
+    std::fs::create_dir_all(file.parent().expect("parent directory")).expect("create the directory");
     let name = file.display().to_string();
     for broker in brokers() {
         let run = |line: &str| run(broker, &line.replace("FILE", &name));
@@ -386,12 +386,12 @@ fn a_file_remembers_where_a_group_stood() {
         fed(broker, "console-producer -t noted -q", "a\nb\nc\n");
         run("group seek noter --to latest --topic noted -y -q");
         run("group seek noter --to current --export FILE -q");
-        assert_eq!(std::fs::read_to_string(&file).expect("the file"), "noted,0,3\n");
+        assert_eq!(std::fs::read_to_string(&file).expect("read the CSV file"), "noted,0,3\n");
         run("group seek noter --to 1 -y -q");
         assert!(run("group describe noter -o tsv").starts_with("noter\tnoted\t0\t1\t3\t2\t"));
         run("group seek noter --to file:FILE -y -q");
         assert!(run("group describe noter -o tsv").starts_with("noter\tnoted\t0\t3\t3\t0\t"));
-        std::fs::write(&file, "noter,noted,0,2\nother,noted,0,1\n").expect("the file");
+        std::fs::write(&file, "noter,noted,0,2\nother,noted,0,1\n").expect("write the CSV file");
         run("group seek noter --to file:FILE -y -q");
         assert!(run("group list -o tsv").lines().any(|line| line.starts_with("noter\tClassic\t")));
         assert!(!run("group list --state stable -o tsv").contains("noter\t"));
@@ -401,18 +401,18 @@ fn a_file_remembers_where_a_group_stood() {
     }
 }
 
-/// A consumer reads on where the group stands, and commits no further than it has shown.
+/// A consumer resumes from the committed offset, and only commits records that it has printed.
 #[test]
 fn a_consumer_goes_on_where_its_group_stands() {
     for broker in brokers() {
         run(broker, "topic create steps --wait -q");
         fed(broker, "console-producer -t steps -q", "1\n2\n3\n4\n5\n6\n7\n");
-        // Without a commit, it begins at the end, as Kafka's does.
+        // Without a committed offset it starts at the log end, like Kafka's console consumer.
         assert_eq!(run(broker, "console-consumer -t steps -g walker -e -q"), "");
         run(broker, "group seek walker --to 1 -y -q");
         assert_eq!(run(broker, "console-consumer -t steps -g walker -n 2 -q"), "2\n3\n");
         assert!(run(broker, "group describe walker -o tsv").starts_with("walker\tsteps\t0\t3\t7\t4\t"));
-        // A commit counts more than --from-beginning.
+        // A committed offset takes precedence over --from-beginning.
         assert_eq!(run(broker, "console-consumer -t steps -g walker --from-beginning -n 1 -q"), "4\n");
         let reading = "console-consumer -t steps -g walker -e -q -X enable.auto.commit=false";
         assert_eq!(run(broker, reading), "5\n6\n7\n");
@@ -424,7 +424,7 @@ fn a_consumer_goes_on_where_its_group_stands() {
     }
 }
 
-/// Two share four partitions; one leaves and the other takes over; every record is shown once.
+/// Two consumers share four partitions. One leaves and the other takes over. Every record is printed once.
 #[test]
 fn consumers_share_a_topic() {
     for broker in brokers() {
@@ -433,8 +433,8 @@ fn consumers_share_a_topic() {
         let mut two = Consumer::start(broker);
         let deadline = Instant::now() + PATIENCE;
         loop {
-            // There is no such group before the first has joined.
-            let said = command(broker, "group describe sharers --members -o tsv").output().expect("kq runs");
+            // The group does not exist until the first member has joined.
+            let said = command(broker, "group describe sharers --members -o tsv").output().expect("run kq");
             let rows = String::from_utf8_lossy(&said.stdout).into_owned();
             let shares: Vec<&str> = rows.lines().filter_map(|row| row.split('\t').nth(5)).collect();
             if shares == ["2", "2"] {
@@ -443,7 +443,7 @@ fn consumers_share_a_topic() {
             assert!(Instant::now() < deadline, "{}: {rows}", broker.name);
             std::thread::sleep(Duration::from_millis(200));
         }
-        let refused = command(broker, "group seek sharers --to earliest -y").output().expect("kq runs");
+        let refused = command(broker, "group seek sharers --to earliest -y").output().expect("run kq");
         assert_eq!(refused.status.code(), Some(1));
         for partition in 0..4 {
             fed(
@@ -464,7 +464,7 @@ fn consumers_share_a_topic() {
         rest.sort();
         assert_eq!(rest, ["c0", "c1", "c2", "c3"]);
         assert_eq!(two.stop(), Some(130));
-        // Both have said goodbye, and committed all that they had shown.
+        // Both have left the group and committed every record they printed.
         assert_eq!(run(broker, "group lag sharers -o tsv"), "sharers\tEmpty\t0\t4\t0\t0\t0\n");
         run(broker, "group delete sharers -y -q");
         run(broker, "topic delete shared -y -q");
@@ -477,21 +477,21 @@ pub fn command(broker: &Broker, line: &str) -> Command {
     command
 }
 
-/// What a command that must succeed says on stdout.
+/// Runs a command that must succeed and returns its stdout.
 pub fn run(broker: &Broker, line: &str) -> String {
-    let output = command(broker, line).output().expect("kq runs");
+    let output = command(broker, line).output().expect("run kq");
     let story = String::from_utf8_lossy(&output.stderr).into_owned();
     assert!(output.status.success(), "{}: kq {line}: {:?}\n{story}", broker.name, output.status);
     String::from_utf8(output.stdout).expect("text")
 }
 
 pub fn fed(broker: &Broker, line: &str, input: &str) {
-    let mut child = command(broker, line).stdin(Stdio::piped()).spawn().expect("kq runs");
-    std::io::Write::write_all(&mut child.stdin.take().expect("its stdin"), input.as_bytes()).expect("it reads");
-    assert!(child.wait().expect("it ends").success(), "{}: kq {line}", broker.name);
+    let mut child = command(broker, line).stdin(Stdio::piped()).spawn().expect("run kq");
+    std::io::Write::write_all(&mut child.stdin.take().expect("piped stdin"), input.as_bytes()).expect("write to stdin");
+    assert!(child.wait().expect("wait for kq").success(), "{}: kq {line}", broker.name);
 }
 
-/// A consumer in the group, with its lines as they come.
+/// A running console consumer and a stream of its output lines.
 struct Consumer {
     child: Child,
     lines: Receiver<String>,
@@ -503,8 +503,8 @@ impl Consumer {
     }
 
     fn run(broker: &Broker, line: &str) -> Consumer {
-        let mut child = command(broker, line).stdout(Stdio::piped()).spawn().expect("kq runs");
-        let stdout = child.stdout.take().expect("its stdout");
+        let mut child = command(broker, line).stdout(Stdio::piped()).spawn().expect("run kq");
+        let stdout = child.stdout.take().expect("piped stdout");
         let (sender, lines) = channel();
         std::thread::spawn(move || {
             BufReader::new(stdout).lines().map_while(Result::ok).try_for_each(|line| sender.send(line))
@@ -516,11 +516,11 @@ impl Consumer {
         (0..count).map(|_| self.lines.recv_timeout(PATIENCE).expect("a record")).collect()
     }
 
-    /// Ctrl-C; nothing more may have come. The exit code.
+    /// Sends SIGINT, asserts that there is no further output, and returns the exit code.
     fn stop(&mut self) -> Option<i32> {
-        kill_process(Pid::from_child(&self.child), Signal::INT).expect("it runs");
-        let code = self.child.wait().expect("it ends").code();
-        assert_eq!(self.lines.try_recv().ok(), None, "a record was shown twice");
+        kill_process(Pid::from_child(&self.child), Signal::INT).expect("send SIGINT");
+        let code = self.child.wait().expect("wait for kq").code();
+        assert_eq!(self.lines.try_recv().ok(), None, "a record was printed twice");
         code
     }
 }
@@ -537,7 +537,7 @@ fn who_reads_alone_reads_partitions_that_come_later() {
     for broker in brokers() {
         run(broker, "topic create growing -p 1 --wait -q");
         let mut reader = Consumer::run(broker, "console-consumer -t growing -q -X metadata.max.age.ms=1000");
-        // It begins at the end, and that is to be where it is now.
+        // The consumer starts at the log end, so let it look up that offset before producing.
         std::thread::sleep(Duration::from_secs(1));
         fed(broker, "console-producer -t growing -p 0 -q", "one\n");
         assert_eq!(reader.lines(1), ["one"]);

@@ -1,5 +1,5 @@
-//! Groups of the protocol of KIP-848, seen from outside while they live. Their members are the test itself: it says when they
-//! are heard of, and what they do about it.
+//! `kq group` on active KIP-848 consumer groups. The test plays the members, so it controls when they send heartbeats
+//! and how they react to assignments.
 
 use crate::broker::{Broker, brokers};
 use crate::group::{PATIENCE, command, fed, run};
@@ -17,7 +17,7 @@ use std::time::{Duration, Instant};
 
 const TOPIC: &str = "lively";
 const GROUP: &str = "lively-group";
-/// How long members wait before they are heard of again.
+/// Pause between heartbeats.
 const BEAT: Duration = Duration::from_millis(50);
 
 struct Member {
@@ -29,10 +29,10 @@ struct Member {
 }
 
 impl Member {
-    /// Joins.
+    /// Connects and joins the group.
     fn enter(broker: &Broker, id: &'static str) -> Member {
-        let stream = TcpStream::connect(&broker.address).expect("the broker listens");
-        stream.set_read_timeout(Some(PATIENCE)).expect("a socket");
+        let stream = TcpStream::connect(&broker.address).expect("connect to the broker");
+        stream.set_read_timeout(Some(PATIENCE)).expect("set the read timeout");
         let mut connection = Connection::new("cli-test", ("cli-test", "1"));
         let hello = connection.negotiate();
         let mut member = Member { stream, connection, id, epoch: 0, owned: Vec::new() };
@@ -42,7 +42,7 @@ impl Member {
         member
     }
 
-    /// Is heard of, and does what it is told.
+    /// Sends a heartbeat and adopts the epoch and assignment in the response.
     fn beat(&mut self) {
         let joins = self.epoch == 0;
         let request = ConsumerGroupHeartbeatRequest {
@@ -74,7 +74,7 @@ impl Member {
         self.owned.iter().map(|topic| topic.partitions.len()).sum()
     }
 
-    /// Commits an offset for each of these partitions.
+    /// Commits (partition, offset) pairs.
     fn commit(&mut self, offsets: &[(i32, i64)]) {
         let partition = |&(partition_index, committed_offset): &(i32, i64)| OffsetCommitRequestPartition {
             partition_index,
@@ -94,39 +94,39 @@ impl Member {
         });
     }
 
-    /// At most in this version: later ones name topics by their ids.
+    /// Sends a request with at most `version_max`, because later versions identify topics by ID.
     fn call<A: Api, T>(
         &mut self,
         version_max: i16,
         request: &A::Request<'_>,
         look: impl FnOnce(&A::Response<'_>) -> T,
     ) -> T {
-        let frame = self.connection.request_up_to::<A>(request, version_max).expect("a version that both speak");
+        let frame = self.connection.request_up_to::<A>(request, version_max).expect("a mutually supported version");
         let frame = self.exchange(&frame);
-        let answer = self.connection.answer::<A>(frame).expect("its answer");
-        look(&answer.read().expect("it can be read"))
+        let answer = self.connection.answer::<A>(frame).expect("a matching response");
+        look(&answer.read().expect("decode the response"))
     }
 
-    /// Sends a frame, and takes the one that answers it.
+    /// Sends a request frame and returns the response frame.
     fn exchange(&mut self, frame: &[u8]) -> Vec<u8> {
-        self.stream.write_all(frame).expect("it is written");
+        self.stream.write_all(frame).expect("write the request");
         let mut length = [0; 4];
-        self.stream.read_exact(&mut length).expect("an answer");
-        let mut answer = vec![0; frame_length(length).expect("a length")];
-        self.stream.read_exact(&mut answer).expect("a whole answer");
+        self.stream.read_exact(&mut length).expect("read the response length");
+        let mut answer = vec![0; frame_length(length).expect("a valid frame length")];
+        self.stream.read_exact(&mut answer).expect("read the response");
         answer
     }
 }
 
-/// All are heard of until each has its number of partitions.
+/// Sends heartbeats until every member owns `share` partitions.
 fn until(members: &mut [&mut Member], share: usize) {
     let deadline = Instant::now() + PATIENCE;
     while members.iter().any(|member| member.partitions() != share) {
-        assert!(Instant::now() < deadline, "not all have {share} partitions");
+        assert!(Instant::now() < deadline, "not every member owns {share} partitions");
         std::thread::sleep(BEAT);
         members.iter_mut().for_each(|member| member.beat());
     }
-    // What they have taken is to be acknowledged.
+    // One more heartbeat acknowledges the assignment.
     members.iter_mut().for_each(|member| member.beat());
 }
 
@@ -136,8 +136,8 @@ fn a_living_group_of_the_new_protocol() {
         run(broker, "topic create lively -p 2 --wait -q");
         fed(broker, "console-producer -t lively -p 0 -q", "1\n2\n3\n");
         fed(broker, "console-producer -t lively -p 1 -q", "4\n");
-        // Who looks for a coordinator makes sure that there is one.
-        let nobody = command(broker, "group describe lively-group").output().expect("kq runs");
+        // The coordinator lookup makes sure that a coordinator exists.
+        let nobody = command(broker, "group describe lively-group").output().expect("run kq");
         assert_eq!(nobody.status.code(), Some(1));
 
         let mut one = Member::enter(broker, "m-one");
@@ -171,7 +171,7 @@ fn members_and_state(broker: &Broker, one: &mut Member) {
     assert!(said.lines().any(|line| line.starts_with("lively-group\tConsumer\t")), "{}: {said}", broker.name);
 }
 
-/// `--watch` shows the lag as it changes, until it is stopped or the lag is too large.
+/// `--watch` prints the lag as it changes, until it is interrupted or the lag exceeds `--max-lag`.
 fn lag(broker: &Broker, one: &mut Member) {
     assert_eq!(
         run(broker, "group lag lively-group -o tsv"),
@@ -180,30 +180,30 @@ fn lag(broker: &Broker, one: &mut Member) {
         broker.name
     );
     let mut watch = command(broker, "group lag lively-group --watch --interval 100ms -o tsv");
-    let mut child = watch.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().expect("kq runs");
-    let mut lines = BufReader::new(child.stdout.take().expect("its stdout")).lines();
-    let mut next = || lines.next().expect("it goes on").expect("text");
+    let mut child = watch.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().expect("run kq");
+    let mut lines = BufReader::new(child.stdout.take().expect("piped stdout")).lines();
+    let mut next = || lines.next().expect("another line of output").expect("text");
     assert_eq!(next(), "lively-group\tStable\t1\t2\t2\t2\t1");
     one.commit(&[(0, 3), (1, 1)]);
     while next() != "lively-group\tStable\t1\t2\t0\t0\t0" {}
     fed(broker, "console-producer -t lively -p 1 -q", "5\n6\n7\n8\n9\n");
     while next() != "lively-group\tStable\t1\t2\t5\t5\t0" {}
-    kill_process(Pid::from_child(&child), Signal::INT).expect("it runs");
-    assert_eq!(child.wait().expect("it ends").code(), Some(130), "{}", broker.name);
+    kill_process(Pid::from_child(&child), Signal::INT).expect("send SIGINT");
+    assert_eq!(child.wait().expect("wait for kq").code(), Some(130), "{}", broker.name);
 
     let too_far = command(broker, "group lag lively-group --watch --interval 100ms --max-lag 4 -o tsv").output();
-    let too_far = too_far.expect("kq runs");
+    let too_far = too_far.expect("run kq");
     assert_eq!(too_far.status.code(), Some(10), "{}", broker.name);
     let near = run(broker, "group lag lively-group --max-lag 5 -o tsv");
     assert_eq!(near, "lively-group\tStable\t1\t2\t5\t5\t0\n", "{}", broker.name);
 }
 
-/// A second one waits for what the first has to give back; then each has its part.
+/// A second member waits until the first has revoked a partition. Then each owns one.
 fn a_second_one(broker: &Broker, mut one: Member) {
     let mut two = Member::enter(broker, "m-two");
     let deadline = Instant::now() + PATIENCE;
     let waits = loop {
-        // The new target may be a second away (KIP-1263).
+        // The new target assignment may be delayed by a second (KIP-1263).
         two.beat();
         let said = run(broker, "group describe lively-group --members -o tsv");
         if said.contains("lively=0,1") && said.lines().filter(|row| row.contains("lively=")).count() == 2 {

@@ -1,10 +1,10 @@
-//! The operator's tool as its users meet it: command lines in; stdout, stderr and exit codes out, pinned by snapshots.
+//! End-to-end tests of `kq`: they run command lines and compare stdout, stderr and exit codes with snapshots.
 //!
-//! Every story runs against kqd, which the tests start themselves (or `KQ_TEST_BOOTSTRAP` names a broker); stories that
-//! hold for any broker run against Apache Kafka, too, where its jars are (`KAFKA_JARS`), with the same expected text.
+//! Every test runs against a kqd that the suite starts, or against the broker in `KQ_TEST_BOOTSTRAP`. Tests that hold
+//! for any broker also run against Apache Kafka, with the same expected text, if its jars are available (`KAFKA_JARS`).
 //! `UPDATE_EXPECT=1 cargo test -p kq-cli --test cli` rewrites the snapshots.
 
-#![allow(clippy::disallowed_methods, reason = "it starts processes and reads files")]
+#![allow(clippy::disallowed_methods, reason = "the tests start processes and read files")]
 
 mod bench;
 mod broker;

@@ -1,4 +1,4 @@
-//! The first minute: a broker, a topic, three lines to try, a clean end.
+//! `kq playground`: startup, the suggested commands, killing and restarting brokers, and cleanup.
 
 use crate::screen::{kq, scratch};
 use std::io::{BufRead, BufReader, Read, Write};
@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-/// Starts a playground and reads what it says until it is ready; returns the lines that follow "Try".
+/// Starts a playground, waits until it is ready, and returns the lines it has printed to stdout.
 fn start(home: &str, args: &[&str]) -> (Child, Vec<String>) {
     let mut command = kq(home);
     command.arg("playground").args(args).env("TMPDIR", scratch(home).join("tmp"));
@@ -30,11 +30,11 @@ fn start_several(home: &str, brokers: &str) -> Child {
     child
 }
 
-/// Waits until something holds; panics with its name otherwise.
+/// Waits until `holds` returns true, and panics with `what` on timeout.
 fn eventually(what: &str, mut holds: impl FnMut() -> bool) {
     let deadline = Instant::now() + Duration::from_secs(30);
     while !holds() {
-        assert!(Instant::now() < deadline, "not so after 30 s: {what}");
+        assert!(Instant::now() < deadline, "timed out after 30 s waiting until {what}");
         std::thread::sleep(Duration::from_millis(50));
     }
 }
@@ -60,11 +60,11 @@ fn the_lines_it_prints_work_and_nothing_is_left() {
     let mut words = commands[0].split_whitespace().skip(1);
     let output = kq(home).args(words.by_ref()).output().unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-    // Its profile is in use while it runs.
+    // The playground's profile is active while it runs.
     let output = kq(home).args(["topic", "list", "-o", "tsv"]).output().unwrap();
     assert_eq!(String::from_utf8_lossy(&output.stdout).lines().count(), 2);
     assert_eq!(interrupt(child), (Some(0), "stopping\n".into()));
-    assert!(is_empty(&scratch(home).join("tmp")), "the data is removed");
+    assert!(is_empty(&scratch(home).join("tmp")), "the data was not removed");
     let output = kq(home).args(["profile", "list", "-o", "tsv"]).output().unwrap();
     assert_eq!(String::from_utf8_lossy(&output.stdout), "");
 }
@@ -109,8 +109,8 @@ fn a_broker_that_dies_is_told() {
     let mut story = String::new();
     child.stderr.take().unwrap().read_to_string(&mut story).unwrap();
     assert_eq!(child.wait().unwrap().code(), Some(1));
-    assert!(story.starts_with("error: the broker ended: signal: 9 (SIGKILL)\n"), "{story}");
-    assert!(is_empty(&scratch(home).join("tmp")), "the data is removed");
+    assert!(story.starts_with("error: the broker exited: signal: 9 (SIGKILL)\n"), "{story}");
+    assert!(is_empty(&scratch(home).join("tmp")), "the data was not removed");
 }
 
 fn run(home: &str, line: &str) -> String {
@@ -119,7 +119,7 @@ fn run(home: &str, line: &str) -> String {
     String::from_utf8(output.stdout).unwrap()
 }
 
-/// Exit code, stdout, stderr.
+/// Runs a command and returns its exit code, stdout and stderr.
 fn said(home: &str, line: &str) -> (Option<i32>, String, String) {
     let output = kq(home).args(line.split_whitespace()).output().unwrap();
     let text = |bytes| String::from_utf8(bytes).unwrap();
@@ -132,7 +132,7 @@ fn partitions(home: &str, topic: &str) -> Vec<serde_json::Value> {
     all["data"]["partitions"].as_array().unwrap().clone()
 }
 
-/// How many replicas each broker has of a topic, by id.
+/// The number of the topic's replicas on each broker, by broker ID.
 fn replicas(home: &str, topic: &str) -> Vec<(i64, usize)> {
     let mut counts = std::collections::BTreeMap::new();
     for row in partitions(home, topic) {
@@ -152,7 +152,7 @@ fn put(home: &str, topic: &str, records: std::ops::Range<u32>) {
     assert!(child.wait().unwrap().success());
 }
 
-/// Id, state, and replicas that are out of sync, of every broker; waits until it is as wanted.
+/// Waits until the brokers have the given ID, state and number of out-of-sync replicas.
 fn brokers_are(home: &str, wanted: &[(&str, &str, &str)]) {
     let deadline = Instant::now() + Duration::from_secs(30);
     loop {
@@ -162,7 +162,7 @@ fn brokers_are(home: &str, wanted: &[(&str, &str, &str)]) {
         if seen == wanted {
             return;
         }
-        assert!(Instant::now() < deadline, "{wanted:?} wanted: {list}");
+        assert!(Instant::now() < deadline, "expected {wanted:?}, got: {list}");
         std::thread::sleep(Duration::from_millis(100));
     }
 }
@@ -180,10 +180,10 @@ fn three_brokers_of_which_one_goes_and_comes_back() {
     assert_eq!(roles.len(), 3);
     assert_eq!(roles.iter().filter(|role| **role == "leader").count(), 1, "{quorum}");
 
-    assert!(run(home, "playground kill 2").starts_with("broker 2 is killed (process "));
+    assert!(run(home, "playground kill 2").starts_with("killed broker 2 (process "));
     brokers_are(home, &[("1", "up", "0"), ("2", "fenced", "9"), ("3", "up", "0")]);
     put(home, "orders", 100..200);
-    // All but the settings of a topic that each line names: two of three are in sync, and two must be.
+    // Two of three replicas are in sync, and min.insync.replicas is 2.
     let count = |filter: &str| run(home, &format!("topic describe orders {filter} -o tsv")).lines().count();
     assert_eq!(["--under-replicated", "--at-min-isr", "--under-min-isr", "--unavailable"].map(count), [6, 6, 0, 0]);
     let (code, health, story) = said(home, "cluster health -o json");
@@ -197,12 +197,12 @@ fn three_brokers_of_which_one_goes_and_comes_back() {
     let output = kq(home).args(["playground", "kill", "2"]).output().unwrap();
     assert_eq!(
         String::from_utf8_lossy(&output.stderr),
-        "error: broker 2 does not run\n  hint:  kq playground restart 2 starts it\n"
+        "error: broker 2 is not running\n  hint:  start it with `kq playground restart 2`\n"
     );
     assert!(run(home, "playground restart 2").starts_with("broker 2 is ready on 127.0.0.1:"));
     brokers_are(home, &[("1", "up", "0"), ("2", "up", "0"), ("3", "up", "0")]);
     run(home, "cluster health --exit-when-healthy --timeout 30s");
-    // Leaders are where they were, in order of the replicas, once they are asked to be.
+    // A preferred leader election restores the original leaders.
     run(home, "topic elect-leaders");
     assert_eq!(run(home, "topic elect-leaders -o tsv"), "");
     for row in partitions(home, "orders") {
@@ -210,7 +210,7 @@ fn three_brokers_of_which_one_goes_and_comes_back() {
     }
     let (code, _, story) = said(home, "broker decommission 2 -y");
     assert_eq!(code, Some(1));
-    assert!(story.starts_with("error: there is no other broker for demo-0, demo-1, demo-2, orders-0, "), "{story}");
+    assert!(story.starts_with("error: no other broker is available for demo-0, demo-1, demo-2, orders-0, "), "{story}");
     let read = run(home, "console-consumer --topic orders --from-beginning --max-messages 200 -q");
     let mut read: Vec<u32> = read.lines().map(|line| line.parse().unwrap()).collect();
     read.sort_unstable();
@@ -218,12 +218,12 @@ fn three_brokers_of_which_one_goes_and_comes_back() {
 
     let (code, story) = interrupt(child);
     assert_eq!(code, Some(0), "{story}");
-    assert!(story.starts_with("broker 2 ended: signal: 9 (SIGKILL); `kq playground restart 2` starts it again\n"));
+    assert!(story.starts_with("broker 2 exited: signal: 9 (SIGKILL); start it again with `kq playground restart 2`\n"));
     assert!(story.ends_with("stopping\n"), "{story}");
-    assert!(is_empty(&scratch(home).join("tmp")), "the data is removed");
+    assert!(is_empty(&scratch(home).join("tmp")), "the data was not removed");
     let output = kq(home).args(["playground", "restart", "2"]).output().unwrap();
     assert_eq!(output.status.code(), Some(1));
-    assert!(String::from_utf8_lossy(&output.stderr).starts_with("error: no playground runs\n"));
+    assert!(String::from_utf8_lossy(&output.stderr).starts_with("error: no playground is running\n"));
 }
 
 #[test]
@@ -232,10 +232,10 @@ fn partitions_move_and_a_broker_leaves() {
     let child = start_several(home, "4");
     run(home, "topic create orders --replica-assignment 1:2,2:3,3:4,4:1,1:3,2:4 --wait");
     put(home, "orders", 0..100);
-    // A plan changes nothing; what was there before can be had again.
+    // A dry run changes nothing, and the exported plan restores the original assignment.
     let before = scratch(home).join("before.json").display().to_string();
     let (code, plan, story) = said(home, &format!("topic move orders --brokers 1,2,3 --export {before} -o tsv"));
-    assert_eq!((code, story.as_str()), (Some(0), "dry run: nothing was changed; -y (or --execute) does it\n"));
+    assert_eq!((code, story.as_str()), (Some(0), "dry run: nothing was changed; add -y (or --execute) to run the plan\n"));
     assert!(plan.contains("\tplanned\n") && !plan.contains("moved"), "{plan}");
     assert_eq!(replicas(home, "orders"), [(1, 3), (2, 3), (3, 3), (4, 3)]);
     let moved = run(home, "topic move orders --brokers 1,2,3 -y --wait --timeout 60s -o tsv");
@@ -247,20 +247,20 @@ fn partitions_move_and_a_broker_leaves() {
 
     let (code, plan, story) = said(home, "broker decommission 4 -o tsv");
     assert_eq!(code, Some(0));
-    assert!(story.starts_with("dry run: nothing was changed; -y does it"), "{story}");
+    assert!(story.starts_with("dry run: nothing was changed; add -y to run the plan"), "{story}");
     assert!(plan.lines().count() >= 3 && plan.lines().all(|line| line.ends_with("\tplanned")), "{plan}");
     let (code, _, story) = said(home, "broker decommission 4 -y --timeout 60s");
     assert_eq!(
         (code, story.as_str()),
-        (Some(0), "nothing is left on broker 4: stop it, and run `kq broker decommission 4 -y` again\n")
+        (Some(0), "broker 4 has no replicas left: stop it, and run `kq broker decommission 4 -y` again\n")
     );
     assert!(!replicas(home, "orders").iter().any(|(id, _)| *id == 4));
     run(home, "playground kill 4");
-    eventually("broker 4 is missed", || run(home, "broker list -o tsv").contains("\tfenced\t"));
+    eventually("broker 4 is fenced", || run(home, "broker list -o tsv").contains("\tfenced\t"));
     let (code, _, story) = said(home, "broker decommission 4 -y");
     assert_eq!(code, Some(0), "{story}");
     assert!(
-        story.starts_with("broker 4 is not part of the cluster any more\nwarning: node 4 is still a voter"),
+        story.starts_with("broker 4 was unregistered from the cluster\nwarning: node 4 is down but still a voter"),
         "{story}"
     );
     run(home, "cluster health --exit-when-healthy --timeout 30s");
@@ -278,17 +278,17 @@ fn brokers_that_were_all_killed_come_back() {
     put(home, "orders", 0..10);
     run(home, "playground kill 1");
     run(home, "playground kill 2");
-    // One of three decides nothing: that is said, and soon.
+    // One voter of three is not a majority, and kq reports this promptly.
     let (code, health, story) = said(home, "cluster health -o json");
     let health: serde_json::Value = serde_json::from_str(&health).unwrap();
     assert_eq!(code, Some(10), "{story}");
     assert!(health["data"]["summary"][0]["controller"].is_null(), "{health}");
-    assert_eq!(health["data"]["reasons"][0]["reason"], "nobody leads the metadata quorum", "{health}");
+    assert_eq!(health["data"]["reasons"][0]["reason"], "the metadata quorum has no leader", "{health}");
     let (code, _, story) = said(home, "quorum status");
     assert_eq!(code, Some(1));
-    assert!(story.starts_with("error: nobody leads the metadata quorum"), "{story}");
+    assert!(story.starts_with("error: the metadata quorum has no leader"), "{story}");
     run(home, "playground kill 3");
-    assert!(run(home, "playground restart 1").starts_with("broker 1 runs, and serves once most of the brokers run"));
+    assert!(run(home, "playground restart 1").starts_with("broker 1 is running and waiting for a quorum"));
     assert!(run(home, "playground restart 2").starts_with("broker 2 is ready on 127.0.0.1:"));
     assert!(run(home, "playground restart 3").starts_with("broker 3 is ready on 127.0.0.1:"));
     run(home, "cluster health --exit-when-healthy --timeout 30s");
@@ -310,10 +310,10 @@ fn voters_come_and_go_and_moves_are_called_off() {
     assert_eq!(run(home, &format!("quorum transfer {next} -o tsv")), format!("{next}\tleads\n"));
     assert_eq!(role(next), "leader");
     assert_eq!(run(home, "quorum remove 3 -o tsv"), "3\tremoved\n");
-    eventually("node 3 listens", || role("3") == "observer");
+    eventually("node 3 is an observer", || role("3") == "observer");
     assert_eq!(run(home, "quorum remove 3 -o tsv"), "3\tsame\n");
     assert_eq!(run(home, "quorum add 3 -o tsv"), "3\tadded\n");
-    eventually("node 3 votes", || role("3") == "follower");
+    eventually("node 3 is a voter", || role("3") == "follower");
     let (code, _, story) = said(home, "quorum transfer 9");
     assert_eq!(code, Some(1));
     assert!(story.starts_with("error: node 9: There is no such voter; the voters are 1, 2, 3."), "{story}");
@@ -323,12 +323,12 @@ fn voters_come_and_go_and_moves_are_called_off() {
     let mut mover = kq(home);
     mover.args("topic move slow --brokers 2,3 --throttle 10000 --wait -y -o tsv".split(' '));
     let mover = mover.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-    eventually("it moves", || run(home, "topic move --status -o tsv").starts_with("slow\t0\t"));
+    eventually("the reassignment is in progress", || run(home, "topic move --status -o tsv").starts_with("slow\t0\t"));
     assert!(run(home, "topic move slow --cancel -o tsv").ends_with("\tplanned\n"));
     assert!(run(home, "topic move slow --cancel -y -o tsv").ends_with("\tcalled-off\n"));
     assert_eq!(run(home, "topic move --status -o tsv"), "");
     assert_eq!(replicas(home, "slow"), [(1, 1), (2, 1)]);
-    // Whoever waits for it does not take it for done.
+    // A command that waits for the cancelled reassignment does not report success.
     let output = mover.wait_with_output().unwrap();
     let (told, story) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
     assert!(told.ends_with("\tcalled-off\n"), "{told}{story}");

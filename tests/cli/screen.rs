@@ -1,4 +1,4 @@
-//! Runs command lines and writes down what comes of them, the same on every machine.
+//! Runs command lines and records their output in a form that is identical on every machine.
 
 use crate::broker::{Broker, brokers, kqd};
 use expect_test::Expect;
@@ -6,7 +6,7 @@ use std::io::Write;
 use std::path::PathBuf;
 use std::process::{Command, Output, Stdio};
 
-/// The tool, alone in the world: no profile, no colours, no terminal.
+/// A `kq` command in an isolated environment: no profile, no colours and no terminal.
 pub fn kq(home: &str) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_kq"));
     command
@@ -18,12 +18,12 @@ pub fn kq(home: &str) -> Command {
     command
 }
 
-/// A directory for one story's files.
+/// A directory for one test's files.
 pub fn scratch(name: &str) -> PathBuf {
     PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join(format!("cli-{}", std::process::id())).join(name)
 }
 
-/// Splits a command line at blanks; single quotes keep blanks.
+/// Splits a command line at whitespace, except inside single quotes.
 fn words(line: &str) -> Vec<String> {
     let mut words = Vec::new();
     for (index, part) in line.split('\'').enumerate() {
@@ -36,7 +36,7 @@ fn words(line: &str) -> Vec<String> {
     words
 }
 
-/// What is different from run to run: addresses, ids, paths, times.
+/// Replaces values that differ between runs (addresses, IDs, paths, times) with fixed placeholders.
 fn steady(text: &str, broker: Option<&Broker>) -> String {
     let mut text = text.to_string();
     if let Some(broker) = broker {
@@ -65,7 +65,7 @@ fn steady(text: &str, broker: Option<&Broker>) -> String {
     steady
 }
 
-/// One command's screen.
+/// The transcript of one command: command line, stdout, stderr (prefixed with `!`) and exit code.
 pub fn screen(line: &str, output: &Output, broker: Option<&Broker>) -> String {
     let mut text = format!("$ kq {line}\n");
     text.push_str(&String::from_utf8_lossy(&output.stdout));
@@ -83,11 +83,11 @@ fn story(lines: &str, broker: &Broker) -> String {
         let mut command = kq("none");
         command.env("KQ_BOOTSTRAP_SERVER", &broker.address);
         if let Some(prelude) = line.strip_prefix("~ ") {
-            let output = command.args(words(prelude)).output().expect("kq runs");
+            let output = command.args(words(prelude)).output().expect("run kq");
             assert!(output.status.success(), "{}", screen(prelude, &output, Some(broker)));
             continue;
         }
-        // `'text' | command` gives the text to its standard input.
+        // `'text' | command` passes the text on stdin.
         let (input, words_of) = match line.strip_prefix('\'').and_then(|line| line.split_once("' | ")) {
             Some((input, rest)) => (Some(input.replace("\\n", "\n").replace("\\t", "\t")), rest),
             None => (None, line),
@@ -95,25 +95,26 @@ fn story(lines: &str, broker: &Broker) -> String {
         command.args(words(words_of));
         let output = match input {
             Some(input) => fed(command, &input),
-            None => command.output().expect("kq runs"),
+            None => command.output().expect("run kq"),
         };
         text.push_str(&screen(line, &output, Some(broker)));
     }
     text
 }
 
-/// Runs a command that reads `input`.
+/// Runs a command with `input` on its stdin.
 fn fed(mut command: Command, input: &str) -> Output {
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-    let mut child = command.spawn().expect("kq runs");
+    let mut child = command.spawn().expect("run kq");
     if let Some(mut stdin) = child.stdin.take() {
-        // It may refuse its flags before it has read anything.
+        // kq may reject its flags and exit without reading stdin.
         let _ = stdin.write_all(input.as_bytes());
     }
-    child.wait_with_output().expect("kq ends")
+    child.wait_with_output().expect("wait for kq")
 }
 
-/// Holds a story (one command line a line; `~` before one that is only to succeed) against its expected screens, on every broker there is.
+/// Runs a script on every available broker and compares its transcript with `expected`. The script has one command per
+/// line. A command prefixed with `~` must succeed and is left out of the transcript.
 pub fn check(lines: &str, expected: Expect) {
     for broker in brokers() {
         println!("on {}", broker.name);
@@ -121,17 +122,17 @@ pub fn check(lines: &str, expected: Expect) {
     }
 }
 
-/// As [`check`], on kqd only: for what only kqd promises.
+/// Like [`check`], but only on kqd, for behaviour that Apache Kafka does not share.
 pub fn check_kqd(lines: &str, expected: Expect) {
     expected.assert_eq(&story(lines, kqd()));
 }
 
-/// As [`check`], with no broker to go to.
+/// Like [`check`], but without a broker.
 pub fn check_alone(home: &str, lines: &str, expected: Expect) {
     let _ = std::fs::remove_dir_all(scratch(home));
     let mut text = String::new();
     for line in lines.lines().map(str::trim).filter(|line| !line.is_empty()) {
-        let output = kq(home).args(words(line)).output().expect("kq runs");
+        let output = kq(home).args(words(line)).output().expect("run kq");
         let place = scratch(home).display().to_string();
         text.push_str(&screen(line, &output, None).replace(&place, "HOME"));
     }

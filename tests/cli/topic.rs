@@ -1,4 +1,4 @@
-//! Topics: the same screens on kqd and on Apache Kafka.
+//! `kq topic`: identical output on kqd and Apache Kafka.
 
 use crate::broker::{brokers, jars, java, kqd};
 use crate::screen::{check, check_kqd, kq};
@@ -502,8 +502,8 @@ fn describe_as_tsv_is_what_kafkas_tool_prints() {
 
 #[test]
 fn a_topic_that_goes_while_it_is_being_deleted_is_deleted() {
-    // So it looks to kq when a controller deletes it and is replaced before it answers. Here another kq comes in between, while
-    // this one asks on a terminal.
+    // kq sees this when a controller deletes the topic and fails over before responding. Here a second kq deletes the
+    // topic while the first waits for confirmation on a terminal.
     let address = &kqd().address;
     let other =
         |verb: &[&str]| kq("none").arg("topic").args(verb).args(["twice", "-b", address]).output().unwrap().status;
@@ -511,7 +511,7 @@ fn a_topic_that_goes_while_it_is_being_deleted_is_deleted() {
     let line = format!("'{}' topic delete twice -b {address}", env!("CARGO_BIN_EXE_kq"));
     let mut terminal = Command::new("script");
     terminal.args(["-qec", &line, "/dev/null"]).stdin(Stdio::piped()).stdout(Stdio::piped());
-    let mut child = terminal.spawn().expect("util-linux's script");
+    let mut child = terminal.spawn().expect("run script from util-linux");
     let mut screen = BufReader::new(child.stdout.take().unwrap());
     screen.read_until(b'?', &mut Vec::new()).unwrap();
     assert!(other(&["delete", "-y"]).success());

@@ -1,14 +1,13 @@
-//! `cluster.toml` on the command line: written, shown, and what is said of one that is wrong: file, line, and both that do not
-//! go together.
+//! Validating and showing `cluster.toml`. Errors name the file, the line, and both sides of a conflict.
 
 use crate::screen::{kq, scratch, screen};
 use expect_test::{Expect, expect};
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-/// Tests run side by side, each in folders of its own.
+/// Gives each test its own directory, because tests run in parallel.
 static NEXT: AtomicUsize = AtomicUsize::new(0);
 
-/// Runs command lines in a folder with this `cluster.toml`.
+/// Runs command lines in a directory whose `cluster.toml` contains `text`.
 fn check(text: &str, lines: &str, expected: Expect) {
     let home = scratch("topology").join(NEXT.fetch_add(1, Ordering::Relaxed).to_string());
     std::fs::create_dir_all(&home).unwrap();

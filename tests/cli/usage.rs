@@ -1,4 +1,4 @@
-//! What happens when things are typed wrong, or nobody is there: exit codes, hints, JSON on failure.
+//! Usage errors and unreachable brokers: exit codes, hints and JSON output on failure.
 
 use crate::broker::{brokers, kqd};
 use crate::screen::{check_alone, kq};

@@ -1,4 +1,4 @@
-//! A kqd process that ends with the test.
+//! A kqd process that is killed when the test ends.
 
 use crate::client::Client;
 use rustix::process::{Pid, Signal, kill_process};
@@ -8,22 +8,21 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
-/// How long anything may take on a busy machine.
+/// Timeout for any operation, long enough for a busy machine.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// A running broker.
 pub struct Broker {
     child: Child,
-    /// Where clients connect.
+    /// The client listener.
     pub address: SocketAddr,
-    /// Where health and metrics are.
+    /// The listener for health checks and metrics.
     pub http: SocketAddr,
-    /// The whole ready line.
+    /// The complete `READY` line.
     pub ready_line: String,
     dir: PathBuf,
 }
 
-/// A broker command on a data directory, with free ports, before it is started.
+/// Builds a kqd command that uses a data directory under `dir` and free ports.
 pub fn command(dir: &Path, settings: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_kqd"));
     command.args(arguments(dir, settings)).stdin(Stdio::null());
@@ -41,12 +40,12 @@ fn arguments(dir: &Path, settings: &[&str]) -> Vec<String> {
 }
 
 impl Broker {
-    /// Starts a broker and waits until it serves.
+    /// Starts a broker and waits until it is ready.
     pub fn start(dir: &Path, settings: &[&str]) -> Broker {
         Broker::spawn(command(dir, settings), dir)
     }
 
-    /// Starts it from a shell that sets a limit first, as `ulimit` takes it.
+    /// Starts a broker under a resource limit, given as arguments to `ulimit`.
     pub fn start_limited(dir: &Path, settings: &[&str], limit: &str) -> Broker {
         let mut command = Command::new("sh");
         command.arg("-c").arg(format!("ulimit {limit} && exec \"$@\"")).arg("sh").arg(env!("CARGO_BIN_EXE_kqd"));
@@ -54,7 +53,7 @@ impl Broker {
         Broker::spawn(command, dir)
     }
 
-    /// Starts a command of the test's own making.
+    /// Starts a broker from a custom command.
     pub fn run(command: Command, dir: &Path) -> Broker {
         Broker::spawn(command, dir)
     }
@@ -74,56 +73,53 @@ impl Broker {
         Broker { child, address, http: http.parse().unwrap(), dir: dir.to_owned(), ready_line: ready_line.clone() }
     }
 
-    /// A new connection.
     pub fn client(&self) -> Client {
         Client::new(self.connect())
     }
 
-    /// A bare socket.
+    /// Opens a raw socket to the client listener.
     pub fn connect(&self) -> TcpStream {
         let stream = TcpStream::connect(self.address).unwrap();
         stream.set_read_timeout(Some(PATIENCE)).unwrap();
         stream
     }
 
-    /// Its process id.
     pub fn pid(&self) -> Pid {
         Pid::from_child(&self.child)
     }
 
-    /// Stops it as an operator does; its exit code.
+    /// Sends SIGTERM and returns the exit code.
     pub fn stop(mut self) -> Option<i32> {
         kill_process(self.pid(), Signal::TERM).unwrap();
         self.child.wait().unwrap().code()
     }
 
-    /// Waits for its end; its exit code.
+    /// Waits for the process to exit and returns the exit code.
     pub fn wait(mut self) -> Option<i32> {
         self.child.wait().unwrap().code()
     }
 
-    /// Ends it without a warning.
+    /// Kills the process with SIGKILL.
     pub fn kill(mut self) {
         self.child.kill().unwrap();
         self.child.wait().unwrap();
     }
 
-    /// Whether it still runs.
     pub fn is_running(&mut self) -> bool {
         self.child.try_wait().unwrap().is_none()
     }
 
-    /// What `server.log` says.
+    /// The contents of `server.log`.
     pub fn notes(&self) -> String {
         notes(&self.dir)
     }
 
-    /// Waits until `server.log` has a text.
+    /// Waits until `server.log` contains `text`.
     pub fn wait_for_note(&self, text: &str) {
-        eventually(&format!("server.log says '{text}'"), || self.notes().contains(text));
+        eventually(&format!("server.log contains '{text}'"), || self.notes().contains(text));
     }
 
-    /// A page's status line and body.
+    /// Sends an HTTP GET request and returns the status line and body.
     pub fn page(&self, path: &str) -> (String, String) {
         let mut stream = TcpStream::connect(self.http).unwrap();
         write!(stream, "GET {path} HTTP/1.1\r\nHost: kqd\r\n\r\n").unwrap();
@@ -133,20 +129,20 @@ impl Broker {
         (head.lines().next().unwrap().to_owned(), body.to_owned())
     }
 
-    /// One series of `/metrics`, named with its labels.
+    /// The value of one series in `/metrics`. `series` includes the labels.
     pub fn metric(&self, series: &str) -> Option<f64> {
         let (_, body) = self.page("/metrics");
         body.lines().find_map(|line| line.strip_prefix(series)?.strip_prefix(' ')?.parse().ok())
     }
 
-    /// A number of `/proc/PID/status`, in its own unit.
+    /// A numeric field of `/proc/PID/status`, in that field's unit.
     pub fn status(&self, field: &str) -> u64 {
         let status = std::fs::read_to_string(format!("/proc/{}/status", self.pid())).unwrap();
         let line = status.lines().find_map(|line| line.strip_prefix(field)).unwrap();
         line.trim_start_matches(':').split_whitespace().next().unwrap().parse().unwrap()
     }
 
-    /// Its open files.
+    /// The number of open file descriptors.
     pub fn open_files(&self) -> usize {
         std::fs::read_dir(format!("/proc/{}/fd", self.pid())).unwrap().count()
     }
@@ -159,22 +155,22 @@ impl Drop for Broker {
     }
 }
 
-/// What `server.log` says.
+/// The contents of `server.log`.
 pub fn notes(dir: &Path) -> String {
     std::fs::read_to_string(dir.join("data-logs/server.log")).unwrap_or_default()
 }
 
-/// Runs a broker that is expected not to start: exit code and stderr.
+/// Runs a broker that is expected not to start, and returns its exit code and stderr.
 pub fn refused(mut command: Command) -> (Option<i32>, String) {
     let Output { status, stderr, .. } = command.output().unwrap();
     (status.code(), String::from_utf8(stderr).unwrap())
 }
 
-/// Waits until something holds; panics after a while.
+/// Waits until `holds` returns true, and panics with `what` on timeout.
 pub fn eventually(what: &str, mut holds: impl FnMut() -> bool) {
     let deadline = Instant::now() + PATIENCE;
     while !holds() {
-        assert!(Instant::now() < deadline, "never happened: {what}");
+        assert!(Instant::now() < deadline, "timed out waiting until {what}");
         std::thread::sleep(Duration::from_millis(20));
     }
 }

@@ -1,4 +1,4 @@
-//! A client that sends frames and reads frames, and hides nothing.
+//! A minimal Kafka client that sends and reads raw frames, without retries.
 
 use kq::api::Api;
 use kq::api::create_topics::{CreatableTopic, CreatableTopicConfig, CreateTopics, CreateTopicsRequest};
@@ -21,14 +21,12 @@ use std::io::{self, Read, Write};
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
-/// A connection.
 pub struct Client {
-    /// The socket.
     pub stream: TcpStream,
     sent: i32,
 }
 
-/// Reads an answer, which is to the request of that correlation id, and hands it to `look`.
+/// Decodes a response, checks its correlation ID and passes it to `look`.
 fn read<A: Api, T>(frame: &[u8], version: i16, correlation: i32, look: impl FnOnce(&A::Response<'_>) -> T) -> T {
     let mut reader = Reader::new(frame);
     let flexible = version >= <A::Response<'_> as Message<'_>>::FLEXIBLE_FROM;
@@ -42,14 +40,14 @@ impl Client {
         Client { stream, sent: 0 }
     }
 
-    /// Sends a request; its correlation id.
+    /// Sends a request and returns its correlation ID.
     pub fn send<'a, A: Api>(&mut self, version: i16, request: &A::Request<'a>) -> io::Result<i32> {
         self.sent += 1;
         self.stream.write_all(&frame::<A>(version, request, self.sent))?;
         Ok(self.sent)
     }
 
-    /// Reads a frame, without its length.
+    /// Reads a frame, without its length prefix.
     pub fn receive(&mut self) -> io::Result<Vec<u8>> {
         let mut length = [0; 4];
         self.stream.read_exact(&mut length)?;
@@ -58,7 +56,7 @@ impl Client {
         Ok(frame)
     }
 
-    /// Sends a request and hands its answer to `look`.
+    /// Sends a request and passes the response to `look`.
     pub fn call<A: Api, T>(
         &mut self,
         version: i16,
@@ -68,7 +66,8 @@ impl Client {
         self.ask::<A, T>(version, request, look).unwrap()
     }
 
-    /// As [`Client::call`], where the broker may close the connection: it does when the controller moves.
+    /// Like [`Client::call`], but returns an error if the broker closes the connection, as it does on controller
+    /// failover.
     pub fn ask<A: Api, T>(
         &mut self,
         version: i16,
@@ -79,12 +78,12 @@ impl Client {
         Ok(read::<A, T>(&self.receive()?, version, correlation, look))
     }
 
-    /// Reads the next answer, which is to the request of that correlation id, and hands it to `look`.
+    /// Reads the next response, checks its correlation ID and passes it to `look`.
     pub fn answer<A: Api, T>(&mut self, version: i16, correlation: i32, look: impl FnOnce(&A::Response<'_>) -> T) -> T {
         read::<A, T>(&self.receive().unwrap(), version, correlation, look)
     }
 
-    /// Makes a topic; the error code.
+    /// Creates a topic and returns the error code.
     pub fn create(&mut self, name: &str, partitions: i32, configs: &[(&str, &str)]) -> i16 {
         let configs = configs
             .iter()
@@ -101,7 +100,7 @@ impl Client {
         self.call::<CreateTopics, _>(4, &request, |response| response.topics[0].error_code)
     }
 
-    /// Sets (a value) or deletes (`None`) configs of a resource: code and message.
+    /// Sets (`Some`) or deletes (`None`) configs of a resource. Returns the error code and message.
     pub fn alter_configs(&mut self, kind: i8, resource: &str, changes: &[(&str, Option<&str>)]) -> (ErrorCode, String) {
         let one = |(name, value): &(&str, Option<&str>)| AlterableConfig {
             name: name.to_string().into(),
@@ -117,13 +116,13 @@ impl Client {
         })
     }
 
-    /// Deletes a topic; the error code.
+    /// Deletes a topic and returns the error code.
     pub fn delete(&mut self, name: &str) -> i16 {
         let request = DeleteTopicsRequest { topic_names: vec![name.into()], timeout_ms: 10_000, ..Default::default() };
         self.call::<DeleteTopics, _>(3, &request, |response| response.responses[0].error_code)
     }
 
-    /// Deletes a topic's records below an offset: error code and new start.
+    /// Deletes the records of partition 0 below `offset`. Returns the error code and the new log start offset.
     pub fn trim(&mut self, topic: &str, offset: i64) -> (i16, i64) {
         let partitions = vec![DeleteRecordsPartition { partition_index: 0, offset }];
         let topics = vec![DeleteRecordsTopic { name: topic.into(), partitions }];
@@ -133,7 +132,7 @@ impl Client {
         })
     }
 
-    /// Appends a batch and waits for the answer: error code and base offset.
+    /// Produces a batch. Returns the error code and base offset.
     pub fn produce(&mut self, topic: &str, partition: i32, acks: i16, batch: &[u8]) -> (i16, i64) {
         self.call::<Produce, _>(7, &produce(topic, partition, acks, batch), |response| {
             let partition = &response.responses[0].partition_responses[0];
@@ -141,12 +140,12 @@ impl Client {
         })
     }
 
-    /// Appends values, one record each, in one batch.
+    /// Produces one batch with a record per value to partition 0, with acks=all.
     pub fn put(&mut self, topic: &str, values: &[&str]) -> (i16, i64) {
         self.produce(topic, 0, -1, &batch(values))
     }
 
-    /// One fetch: error code, high watermark and the records' bytes.
+    /// Fetches once from one partition.
     pub fn fetch(&mut self, topic: &str, partition: i32, offset: i64, max_bytes: i32, wait_ms: i32) -> Fetched {
         let request = fetch(topic, partition, offset, max_bytes, wait_ms);
         self.call::<Fetch, _>(6, &request, |response| {
@@ -159,7 +158,7 @@ impl Client {
         })
     }
 
-    /// Every record of a partition: offset and value.
+    /// Returns the offset and value of every record in a partition.
     pub fn read_all(&mut self, topic: &str, partition: i32) -> Vec<(i64, String)> {
         let mut all = Vec::new();
         let mut offset = self.offset(topic, partition, -2);
@@ -181,11 +180,11 @@ impl Client {
             if offset >= fetched.high_watermark {
                 return all;
             }
-            assert!(offset > before, "{topic}-{partition} stands still at {offset} below {}", fetched.high_watermark);
+            assert!(offset > before, "{topic}-{partition}: no progress at offset {offset}, below the high watermark {}", fetched.high_watermark);
         }
     }
 
-    /// An offset by timestamp: -2 the first, -1 the next.
+    /// Looks up an offset by timestamp: -2 for the earliest, -1 for the latest.
     pub fn offset(&mut self, topic: &str, partition: i32, timestamp: i64) -> i64 {
         let partitions = vec![ListOffsetsPartition { partition_index: partition, timestamp, ..Default::default() }];
         let topics = vec![ListOffsetsTopic { name: topic.into(), partitions }];
@@ -193,20 +192,19 @@ impl Client {
         self.call::<ListOffsets, _>(2, &request, |response| response.topics[0].partitions[0].offset)
     }
 
-    /// True when the broker closes the connection within a while.
+    /// Returns true if the broker closes the connection before a timeout.
     pub fn is_closed(&mut self) -> bool {
         closed(&mut self.stream)
     }
 }
 
-/// What a fetch brought.
 pub struct Fetched {
     pub error: i16,
     pub high_watermark: i64,
     pub bytes: Vec<u8>,
 }
 
-/// True when the other end closes the connection within a while.
+/// Returns true if the peer closes the connection before a timeout.
 pub fn closed(stream: &mut TcpStream) -> bool {
     let deadline = Instant::now() + Duration::from_secs(20);
     let mut rest = [0; 4096];
@@ -221,7 +219,7 @@ pub fn closed(stream: &mut TcpStream) -> bool {
     false
 }
 
-/// A whole frame.
+/// Encodes a request with its length prefix and header.
 pub fn frame<A: Api>(version: i16, request: &A::Request<'_>, correlation_id: i32) -> Vec<u8> {
     let flexible = version >= <A::Request<'_> as Message<'_>>::FLEXIBLE_FROM;
     let mut writer = Writer::new();
@@ -234,7 +232,7 @@ pub fn frame<A: Api>(version: i16, request: &A::Request<'_>, correlation_id: i32
     writer.into_bytes()
 }
 
-/// A request that appends one batch.
+/// A Produce request with one batch.
 pub fn produce<'a>(topic: &'a str, partition: i32, acks: i16, batch: &'a [u8]) -> ProduceRequest<'a> {
     let records = Some(Records::Bytes(batch.into()));
     let partition_data = vec![PartitionProduceData { index: partition, records }];
@@ -242,7 +240,7 @@ pub fn produce<'a>(topic: &'a str, partition: i32, acks: i16, batch: &'a [u8]) -
     ProduceRequest { acks, timeout_ms: 10_000, topic_data, ..Default::default() }
 }
 
-/// A request that reads one partition.
+/// A Fetch request for one partition.
 pub fn fetch(topic: &str, partition: i32, offset: i64, max_bytes: i32, wait_ms: i32) -> FetchRequest<'_> {
     let partition =
         FetchPartition { partition, fetch_offset: offset, partition_max_bytes: max_bytes, ..Default::default() };
@@ -256,13 +254,13 @@ pub fn fetch(topic: &str, partition: i32, offset: i64, max_bytes: i32, wait_ms: 
     }
 }
 
-/// A batch of one record a value, made now.
+/// A batch with one record per value, timestamped with the current time.
 pub fn batch(values: &[&str]) -> Vec<u8> {
     let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap().as_millis() as i64;
     batch_at(now, values)
 }
 
-/// A batch of one record a value.
+/// A batch with one record per value.
 pub fn batch_at(timestamp: i64, values: &[&str]) -> Vec<u8> {
     let mut builder = Builder::new(Codec::None, None);
     for value in values {

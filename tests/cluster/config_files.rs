@@ -1,4 +1,4 @@
-//! Kafka's `server.properties` files, as users have them.
+//! Real-world Kafka `server.properties` files.
 
 use crate::broker::{Broker, command, notes, refused};
 use std::net::TcpListener;
@@ -55,7 +55,7 @@ fn policy_classes_are_guards() {
 
 #[test]
 fn a_taken_http_port_is_fatal_only_when_it_was_asked_for() {
-    // If this fails, the default port is taken already.
+    // If the bind fails, the default port is already in use, which works just as well.
     let _taken = TcpListener::bind("127.0.0.1:9644");
     let dir = tempfile::tempdir().unwrap();
     let (code, error) = refused(command(dir.path(), &["http.listener=127.0.0.1:9644"]));

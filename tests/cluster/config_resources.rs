@@ -85,7 +85,7 @@ fn cordoned_directories_take_no_new_partitions() {
     assert_eq!(cordoned, [false, true]);
     assert_eq!(broker.stop(), Some(0));
 
-    // The drained directory is removed, and the dynamic value still names it.
+    // The drained directory is removed from log.dirs while the dynamic config still lists it.
     let broker = Broker::start(dir.path(), &[]);
     assert_eq!(broker.client().create("later", 1, &[]), 0);
 }

@@ -1,4 +1,4 @@
-//! Three brokers, a power cut of all, and a disk that comes back with less than had been on it.
+//! Recovery when a disk loses or corrupts data that had been flushed.
 
 use crate::broker::{Broker, command, eventually, refused};
 use crate::client::Client;
@@ -9,7 +9,7 @@ use kq::api::metadata::{Metadata, MetadataRequest, MetadataRequestTopic};
 
 const TOPIC: &str = "kept";
 
-/// The topic's leader, and how many are in sync with it.
+/// The topic's leader and ISR size.
 fn leader(client: &mut Client) -> (i32, usize) {
     let topic = MetadataRequestTopic { name: Some(TOPIC.into()), ..Default::default() };
     let request = MetadataRequest { topics: Some(vec![topic]), ..Default::default() };
@@ -19,7 +19,7 @@ fn leader(client: &mut Client) -> (i32, usize) {
     })
 }
 
-/// Waits until all three are in sync; the leader.
+/// Waits until all three replicas are in sync and returns the leader.
 fn when_whole(brokers: &[Broker; 3]) -> &Broker {
     let mut found = -1;
     eventually("all replicas are in sync", || {
@@ -39,7 +39,7 @@ fn a_node_alone_does_not_forget_topics_for_damaged_metadata() {
         assert_eq!(client.create(topic, 1, &[]), 0);
         assert_eq!(client.put(topic, &["kept"]), (0, 0));
     }
-    // A stop in good order writes down up to where everything is on disk; the next one is none.
+    // The clean shutdown checkpoints the recovery point. The unclean one after it forces log recovery.
     assert_eq!(broker.stop(), Some(0));
     Broker::start(dir.path(), &[]).kill();
     let log = dir.path().join(format!("data/__cluster_metadata-0/{:020}.log", 0));
@@ -57,14 +57,14 @@ fn a_node_alone_does_not_forget_topics_for_damaged_metadata() {
     let broker = Broker::run(accepting, dir.path());
     let mut client = broker.client();
     assert_eq!(client.read_all("first", 0).len(), 1);
-    assert_eq!(client.create("second", 1, &[]), 0, "it is not known any more");
+    assert_eq!(client.create("second", 1, &[]), 0, "the topic should be unknown");
     assert!(client.read_all("second", 0).is_empty());
     let mut folders = std::fs::read_dir(dir.path().join("data")).unwrap().map(|entry| entry.unwrap().path());
-    let aside = folders.find(|path| path.to_string_lossy().ends_with("-stray")).expect("what was there is set aside");
+    let aside = folders.find(|path| path.to_string_lossy().ends_with("-stray")).expect("the old partition directory should be renamed to *-stray");
     assert!(std::fs::metadata(aside.join(format!("{:020}.log", 0))).unwrap().len() > 0);
     assert_eq!(broker.stop(), Some(0));
     let broker = Broker::start(dir.path(), &[]);
-    assert_eq!(broker.client().read_all("first", 0).len(), 1, "that was said once and for all");
+    assert_eq!(broker.client().read_all("first", 0).len(), 1, "the flag should only be needed once");
 }
 
 #[test]
@@ -80,7 +80,7 @@ fn a_replica_that_lost_records_gets_them_from_the_others() {
             sent.push(format!("record {}", sent.len()));
             assert_eq!(client.put(TOPIC, &[sent.last().unwrap()]).0, 0);
         }
-        // A stop in good order writes down up to where everything is on disk; the next one is none.
+        // The clean shutdown checkpoints the recovery point. The unclean one after it forces log recovery.
         let stopped = std::thread::scope(|scope| {
             brokers.map(|broker| scope.spawn(|| broker.stop())).map(|stopped| stopped.join().unwrap())
         });
@@ -118,14 +118,15 @@ fn a_replica_whose_folder_is_gone_does_not_lead_the_others_to_nothing() {
         std::fs::remove_dir_all(dir.join(format!("node{gone}/data/{TOPIC}-0"))).unwrap();
         brokers = start_all(&dir, at);
         let read = when_whole(&brokers).client().read_all(TOPIC, 0);
-        assert_eq!(read.into_iter().map(|(_, value)| value).collect::<Vec<_>>(), sent, "node {gone} had lost it");
-        brokers[gone - 1].wait_for_note("its folder is gone");
+        assert_eq!(read.into_iter().map(|(_, value)| value).collect::<Vec<_>>(), sent, "node {gone} had lost its replica");
+        brokers[gone - 1].wait_for_note("the directory is missing, but was flushed up to offset");
     }
 }
 
 #[test]
 fn a_topic_that_took_anothers_place_outlives_a_crash_of_all() {
-    // Each node's journal tells of the last change only with the next one: at the start they know the earlier topic.
+    // A node only records a metadata change as committed with the next change, so at startup the nodes still see the
+    // earlier topic.
     let dir = scratch("anew");
     let at = ports();
     let brokers = start_all(&dir, at);
@@ -139,7 +140,7 @@ fn a_topic_that_took_anothers_place_outlives_a_crash_of_all() {
     };
     let create = |name| CreateTopicsRequest { topics: vec![topic(name)], timeout_ms: 10_000, ..Default::default() };
     let delete = DeleteTopicsRequest { topic_names: vec![TOPIC.into()], timeout_ms: 10_000, ..Default::default() };
-    // While the first is being decided, the others wait, and are decided together.
+    // The second and third requests wait while the first is being committed, and are then committed together.
     let mut client = brokers[0].client();
     let first = client.send::<CreateTopics>(4, &create("other")).unwrap();
     let second = client.send::<DeleteTopics>(3, &delete).unwrap();
@@ -147,12 +148,12 @@ fn a_topic_that_took_anothers_place_outlives_a_crash_of_all() {
     assert_eq!(client.answer::<CreateTopics, _>(4, first, |response| response.topics[0].error_code), 0);
     assert_eq!(client.answer::<DeleteTopics, _>(3, second, |response| response.responses[0].error_code), 0);
     assert_eq!(client.answer::<CreateTopics, _>(4, third, |response| response.topics[0].error_code), 0);
-    eventually("it takes records", || when_whole(&brokers).client().put(TOPIC, &["kept"]).0 == 0);
+    eventually("the topic accepts records", || when_whole(&brokers).client().put(TOPIC, &["kept"]).0 == 0);
     brokers.into_iter().for_each(Broker::kill);
     let brokers = start_all(&dir, at);
     let mut read: Vec<String> =
         when_whole(&brokers).client().read_all(TOPIC, 0).into_iter().map(|(_, value)| value).collect();
-    read.dedup(); // It may have been sent again.
+    read.dedup(); // A retry may have duplicated the record.
     assert_eq!(read, ["kept"]);
 }
 
@@ -166,7 +167,7 @@ fn a_damaged_topic_id_takes_no_records_along() {
     let file = dir.path().join(format!("data/{TOPIC}-0/partition.metadata"));
     let text = std::fs::read_to_string(&file).unwrap();
     let at = text.find("topic_id: ").unwrap() + 12;
-    // Another id, one that is none, and no file.
+    // A different topic ID, an invalid one, and a missing file.
     let other = if &text[at..=at] == "A" { "B" } else { "A" };
     for damaged in [Some(other), Some("~"), None] {
         match damaged {
@@ -176,6 +177,6 @@ fn a_damaged_topic_id_takes_no_records_along() {
         let broker = Broker::start(dir.path(), &[]);
         assert_eq!(broker.client().read_all(TOPIC, 0).len(), 1, "{damaged:?}");
         broker.kill();
-        assert_eq!(std::fs::read_to_string(&file).unwrap(), text, "it is written down again");
+        assert_eq!(std::fs::read_to_string(&file).unwrap(), text, "the file should be rewritten");
     }
 }

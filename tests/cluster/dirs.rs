@@ -1,4 +1,4 @@
-//! Several log directories: replicas move between them, and one that cannot be used takes nothing else with it.
+//! Multiple log directories: replicas move between them, and a failed directory does not affect the others.
 
 use crate::broker::{Broker, command, eventually, refused};
 use crate::client::{Client, batch};
@@ -50,22 +50,22 @@ fn a_replica_moves_to_another_directory_while_it_is_written_to() {
     let mut values: Vec<String> = Vec::new();
     let mut put = |client: &mut Client| {
         let value = format!("record {}", values.len());
-        // While it is opened at its new place, whoever writes is sent away, and comes back.
-        eventually("a record is taken", || client.produce("t", 0, -1, &batch(&[&value])).0 == 0);
+        // While the log is reopened in the new directory, produce requests fail and are retried.
+        eventually("the record is accepted", || client.produce("t", 0, -1, &batch(&[&value])).0 == 0);
         values.push(value);
     };
     (0..100).for_each(|_| put(&mut client));
     assert_eq!(carry(&mut client, Path::new("/nowhere"), 0), 57, "LOG_DIR_NOT_FOUND");
     assert_eq!(carry(&mut client, &dirs.all[1 - from], 7), 3, "UNKNOWN_TOPIC_OR_PARTITION");
     assert_eq!(carry(&mut client, &dirs.all[1 - from], 0), 0);
-    eventually("it is there, and nowhere else", || {
+    eventually("the replica is only in the target directory", || {
         put(&mut client);
         dirs.holds(1 - from, "t-0") && !dirs.holds(from, "t-0")
     });
     (0..100).for_each(|_| put(&mut client));
     let check = |client: &mut Client| {
         let mut all: Vec<String> = client.read_all("t", 0).into_iter().map(|(_, value)| value).collect();
-        // One whose answer was lost was written again.
+        // Retries may have duplicated records.
         all.dedup();
         assert_eq!(all, values);
     };
@@ -73,7 +73,7 @@ fn a_replica_moves_to_another_directory_while_it_is_written_to() {
     broker.kill();
     let broker = dirs.start();
     check(&mut broker.client());
-    assert!(!dirs.holds(from, "t-0"), "it is not begun anew where it was");
+    assert!(!dirs.holds(from, "t-0"), "the replica was recreated in the source directory");
 }
 
 #[test]
@@ -87,19 +87,19 @@ fn a_move_that_finds_no_room_takes_none() {
         assert_eq!(client.put("t", &[&value]), (0, offset));
     }
     let from = usize::from(dirs.holds(1, "t-0"));
-    // Files of at most 1 MiB, as if the other disk were full.
+    // Limit files to 1 MiB, as if the target disk were full.
     let limit = |current| Rlimit { current, maximum: None };
     prlimit(Some(broker.pid()), Resource::Fsize, limit(Some(1 << 20))).unwrap();
     assert_eq!(carry(&mut client, &dirs.all[1 - from], 0), 0);
-    broker.wait_for_note("t-0 does not move to");
+    broker.wait_for_note("cannot move t-0 to");
     let left: Vec<_> =
         std::fs::read_dir(&dirs.all[1 - from]).unwrap().map(|entry| entry.unwrap().file_name()).collect();
     assert!(!left.iter().any(|name| name.to_string_lossy().contains("t-0")), "{left:?}");
     prlimit(Some(broker.pid()), Resource::Fsize, limit(None)).unwrap();
     assert_eq!(client.put("t", &["small"]), (0, 4));
     assert_eq!(carry(&mut client, &dirs.all[1 - from], 0), 0);
-    eventually("it is there, and nowhere else", || dirs.holds(1 - from, "t-0") && !dirs.holds(from, "t-0"));
-    eventually("it is read there", || client.fetch("t", 0, 0, 1000, 0).error == 0);
+    eventually("the replica is only in the target directory", || dirs.holds(1 - from, "t-0") && !dirs.holds(from, "t-0"));
+    eventually("the moved replica is readable", || client.fetch("t", 0, 0, 1000, 0).error == 0);
     assert_eq!(client.read_all("t", 0).len(), 5);
 }
 
@@ -124,7 +124,7 @@ fn a_start_goes_on_without_a_directory_that_cannot_be_used() {
         let taken = client.produce("t", partition, -1, &batch(&["w"])).0 == 0;
         assert_eq!(taken, !there.contains(&partition), "partition {partition}");
     }
-    assert!(broker.notes().contains("is out of service until the next start"), "{}", broker.notes());
+    assert!(broker.notes().contains("and its partitions are offline until restart"), "{}", broker.notes());
     broker.stop();
     std::fs::remove_file(&dirs.all[1]).unwrap();
     std::fs::rename(&aside, &dirs.all[1]).unwrap();
@@ -154,7 +154,7 @@ fn nothing_is_begun_beside_logs_whose_metadata_are_missing_or_not_ours() {
     let metadata = dirs.all.iter().map(|dir| dir.join("__cluster_metadata-0")).find(|path| path.exists()).unwrap();
     let aside = dirs.room.path().join("aside");
     std::fs::rename(&metadata, &aside).unwrap();
-    refused_with("no log directory holds the metadata");
+    refused_with("no log directory holds the metadata log");
     std::fs::create_dir(&metadata).unwrap();
     // As Apache Kafka writes it.
     std::fs::write(metadata.join("partition.metadata"), "version: 0\ntopic_id: AAAAAAAAAAAAAAAAAAAAAQ").unwrap();
@@ -177,21 +177,21 @@ fn what_was_on_a_disk_that_is_not_mounted_is_not_begun_anew() {
     let there: Vec<i32> = (0..4).filter(|partition| dirs.holds(1, &format!("t-{partition}"))).collect();
     let of = |partition: i32| batch(&[&format!("of {partition}")]);
     (0..4).for_each(|partition| assert_eq!(client.produce("t", partition, -1, &of(partition)), (0, 0)));
-    let partition = *there.first().expect("one of them is in each directory");
+    let partition = *there.first().expect("each directory should have a partition");
     assert_eq!(broker.stop(), Some(0));
 
     let away = dirs.room.path().join("away");
     std::fs::rename(&dirs.all[1], &away).unwrap();
     let broker = dirs.start();
     assert_ne!(broker.client().produce("t", partition, -1, &of(partition)).0, 0);
-    broker.wait_for_note("is a disk not mounted?");
+    broker.wait_for_note("its log directory is missing (hint: check that every disk is mounted");
     assert_eq!(broker.stop(), Some(0));
     std::fs::remove_dir_all(&dirs.all[1]).unwrap();
     std::fs::rename(&away, &dirs.all[1]).unwrap();
     let broker = dirs.start();
     for partition in 0..4 {
         let read = || broker.client().read_all("t", partition);
-        eventually("it has its record", || read() == [(0, format!("of {partition}"))]);
+        eventually("the partition has its record", || read() == [(0, format!("of {partition}"))]);
     }
     assert_eq!(broker.stop(), Some(0));
 
@@ -199,6 +199,6 @@ fn what_was_on_a_disk_that_is_not_mounted_is_not_begun_anew() {
     let mut accepting = command(dirs.room.path(), &[&dirs.setting()]);
     accepting.arg("--accept-lost-logs");
     let broker = Broker::run(accepting, dirs.room.path());
-    eventually("it begins anew", || broker.client().produce("t", partition, -1, &of(partition)) == (0, 0));
+    eventually("the partition is recreated empty", || broker.client().produce("t", partition, -1, &of(partition)) == (0, 0));
     assert_eq!(broker.stop(), Some(0));
 }

@@ -1,4 +1,4 @@
-//! Acknowledged means there: after kill -9, after a full disk, after both at once.
+//! Acknowledged records survive kill -9, a full disk, and both together.
 
 use crate::broker::{Broker, eventually};
 use crate::client::{Client, batch, fetch, produce};
@@ -16,7 +16,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-/// What was acknowledged: partition and offset to value.
+/// Acknowledged values by partition and offset.
 type Acked = Arc<Mutex<BTreeMap<(i32, i64), String>>>;
 
 fn produce_until_it_breaks(mut client: Client, worker: usize, acked: &Acked, count: &AtomicUsize) {
@@ -38,7 +38,7 @@ fn produce_until_it_breaks(mut client: Client, worker: usize, acked: &Acked, cou
         let (partition, value) = waiting.pop_front().unwrap();
         assert_eq!(answer.error_code, 0);
         let before = acked.lock().unwrap().insert((partition, answer.base_offset), value);
-        assert_eq!(before, None, "one offset for two records");
+        assert_eq!(before, None, "two records were assigned the same offset");
         count.fetch_add(1, Ordering::Relaxed);
     }
 }
@@ -48,7 +48,7 @@ fn every_acknowledged_record_survives_kill_9() {
     let dir = tempfile::tempdir().unwrap();
     let acked = Acked::default();
     for round in 0..3 {
-        // Small segments: the cut meets freshly rolled ones too.
+        // Small segments, so that the kill also hits newly rolled ones.
         let broker = Broker::start(dir.path(), &["log.segment.bytes=1048576"]);
         if round == 0 {
             assert_eq!(broker.client().create("t", 4, &[]), 0);
@@ -66,17 +66,17 @@ fn every_acknowledged_record_survives_kill_9() {
             worker.join().unwrap();
         }
         let broker = Broker::start(dir.path(), &["log.segment.bytes=1048576"]);
-        assert!(broker.notes().contains("not cleanly stopped: they are checked now"), "{}", broker.notes());
+        assert!(broker.notes().contains("not cleanly stopped: running recovery"), "{}", broker.notes());
         let mut client = broker.client();
         let mut found = BTreeMap::new();
         for partition in 0..4 {
             let records = client.read_all("t", partition);
             let offsets: Vec<i64> = records.iter().map(|(offset, _)| *offset).collect();
-            assert_eq!(offsets, (0..offsets.len() as i64).collect::<Vec<_>>(), "offsets are dense");
+            assert_eq!(offsets, (0..offsets.len() as i64).collect::<Vec<_>>(), "offsets should have no gaps");
             found.extend(records.into_iter().map(|(offset, value)| ((partition, offset), value)));
         }
         for (place, value) in acked.lock().unwrap().iter() {
-            assert!(found.get(place) == Some(value), "round {round}: what was acknowledged at {place:?} is not there");
+            assert!(found.get(place) == Some(value), "round {round}: the acknowledged record at {place:?} is lost");
         }
         broker.kill();
     }
@@ -85,7 +85,7 @@ fn every_acknowledged_record_survives_kill_9() {
 #[test]
 fn a_full_disk_refuses_appends_and_passes() {
     let dir = tempfile::tempdir().unwrap();
-    // Files of at most 1 MiB (ulimit counts in units of 512 bytes): further writes fail as they do on a full disk.
+    // Limit files to 1 MiB (ulimit counts 512-byte blocks), so that further writes fail as on a full disk.
     let mut broker = Broker::start_limited(dir.path(), &[], "-S -f 2048");
     let mut client = broker.client();
     assert_eq!(client.create("t", 1, &[]), 0);
@@ -97,7 +97,7 @@ fn a_full_disk_refuses_appends_and_passes() {
             (0, offset) => {
                 assert_eq!(offset, kept);
                 kept += 1;
-                assert!(kept < 100, "the limit was never met");
+                assert!(kept < 100, "the limit was never reached");
             }
             (error, _) => break error,
         }
@@ -106,15 +106,15 @@ fn a_full_disk_refuses_appends_and_passes() {
     assert!(kept >= 9, "{kept}");
     assert!(broker.is_running());
     broker.wait_for_note("cannot write ");
-    // What was acknowledged can still be read, other partitions still be written.
+    // Acknowledged records can still be read, and other partitions can still be written.
     assert_eq!(client.put("other", &["small"]), (0, 0));
-    eventually("the partition reads again", || client.fetch("t", 0, 0, 1000, 0).error == 0);
+    eventually("the partition is readable again", || client.fetch("t", 0, 0, 1000, 0).error == 0);
     assert_eq!(client.read_all("t", 0).len() as i64, kept);
     assert_eq!(broker.page("/readyz").0, "HTTP/1.1 200 OK");
-    // Room again, without a restart.
+    // Space becomes available again, without a restart.
     let limit = Rlimit { current: None, maximum: None };
     prlimit(Some(broker.pid()), Resource::Fsize, limit).unwrap();
-    eventually("an append goes through again", || client.put("t", &[&value]).0 == 0);
+    eventually("an append succeeds again", || client.put("t", &[&value]).0 == 0);
     let records = client.read_all("t", 0);
     assert_eq!(records.len() as i64, kept + 1);
     assert!(records.iter().all(|(_, read)| *read == value));
@@ -134,9 +134,9 @@ fn a_broker_without_descriptors_left_goes_on() {
     }
     let limit = |current| Rlimit { current: Some(current), ..getrlimit(Resource::Nofile) };
     let before = prlimit(Some(broker.pid()), Resource::Nofile, limit(3)).unwrap();
-    // Its folder is moved away, and that is put on disk.
+    // Deletion renames the partition directory and syncs the rename.
     assert_eq!(client.delete("gone"), 0);
-    eventually("the deleted topic's folder is away", || !dir.path().join("data/gone-0").exists());
+    eventually("the deleted topic's directory is gone", || !dir.path().join("data/gone-0").exists());
     for offset in 1..20 {
         assert_eq!(client.put("t", &["more"]), (0, offset));
     }
@@ -147,7 +147,7 @@ fn a_broker_without_descriptors_left_goes_on() {
     assert_eq!(broker.stop(), Some(0));
 }
 
-/// Some clients do not tell a batch's largest timestamp; retention, and who looks for a time, go by it.
+/// Some clients do not set a batch's max timestamp, but retention and lookups by time depend on it.
 #[test]
 fn a_largest_timestamp_that_is_left_out_is_found() {
     let dir = tempfile::tempdir().unwrap();
@@ -163,7 +163,8 @@ fn a_largest_timestamp_that_is_left_out_is_found() {
     assert_eq!(client.read_all("t", 0).len(), 2);
 }
 
-/// A reader who asks for much at a time, and is behind, gets what fits at once: nothing new makes it more.
+/// A lagging consumer with a large `min_bytes` gets an immediate response if `max_bytes` is already filled, because new
+/// records could not make the response larger.
 #[test]
 fn who_is_behind_does_not_wait_for_more() {
     let dir = tempfile::tempdir().unwrap();
@@ -179,9 +180,9 @@ fn who_is_behind_does_not_wait_for_more() {
         client.call::<Fetch, _>(6, &request, |response| assert_eq!(response.responses[0].partitions[0].error_code, 0));
         began.elapsed()
     };
-    assert!(ask(&mut client, 0, 15_000) < Duration::from_secs(10), "it waits though there is more than it takes");
-    // The broker counts whole milliseconds, by a clock of its own.
-    assert!(ask(&mut client, 8, 300) >= Duration::from_millis(290), "at the end it waits");
+    assert!(ask(&mut client, 0, 15_000) < Duration::from_secs(10), "the fetch waited although more than max_bytes was available");
+    // The broker uses its own clock, in whole milliseconds.
+    assert!(ask(&mut client, 8, 300) >= Duration::from_millis(290), "a fetch near the log end should wait");
 }
 
 #[test]
@@ -196,7 +197,7 @@ fn large_batches_come_back_whole() {
     }
     let read: Vec<String> = client.read_all("t", 0).into_iter().map(|(_, value)| value).collect();
     assert!(read == values);
-    // Again from the disk: what is synced may be dropped from the page cache.
+    // Read again from disk: flushed pages can be dropped from the page cache.
     assert_eq!(broker.stop(), Some(0));
     let segment = std::fs::File::open(dir.path().join("data/t-0/00000000000000000000.log")).unwrap();
     rustix::fs::fadvise(&segment, 0, None, rustix::fs::Advice::DontNeed).unwrap();
@@ -223,7 +224,7 @@ fn a_topic_made_again_inherits_nothing() {
     for n in 0..3 {
         assert_eq!(client.put("t", &[&format!("new {n}")]), (0, n));
     }
-    // A start at 15 left behind in a checkpoint would empty the new log here.
+    // A stale log start offset of 15 in the checkpoint would empty the new log here.
     broker.kill();
     let broker = Broker::start(dir.path(), &[]);
     let mut client = broker.client();
@@ -249,7 +250,8 @@ fn a_start_that_a_client_moved_survives_kill_9() {
     assert_eq!(left, [7, 8, 9]);
 }
 
-/// A consumer that has read everything asks where its last record's epoch ended; told of none, it would begin anew.
+/// A consumer that has read everything looks up the end offset of its last record's epoch. It would reset its position
+/// if the broker did not know that epoch.
 #[test]
 fn where_an_epoch_ended_is_told_after_its_records_are_gone() {
     let dir = tempfile::tempdir().unwrap();
@@ -273,10 +275,10 @@ fn where_an_epoch_ended_is_told_after_its_records_are_gone() {
     };
     assert_eq!(end_of(0), (0, 0, 2));
     assert_eq!(end_of(1), (0, 1, 3));
-    assert_eq!(end_of(2), (0, -1, -1), "nobody knows of that one yet");
+    assert_eq!(end_of(2), (0, -1, -1), "epoch 2 should be unknown");
 }
 
-/// A crash between the moves of a deleted log's folder and of its entry in the checkpoint leaves this behind.
+/// A crash between renaming a deleted log's directory and updating the checkpoint leaves a stale entry.
 #[test]
 fn a_start_of_an_earlier_topic_of_the_name_is_forgotten() {
     let dir = tempfile::tempdir().unwrap();
@@ -287,7 +289,7 @@ fn a_start_of_an_earlier_topic_of_the_name_is_forgotten() {
     let mut client = broker.client();
     assert_eq!(client.create("t", 1, &[]), 0);
     assert_eq!(client.put("t", &["a"]), (0, 0));
-    eventually("the checkpoint forgets the earlier topic", || {
+    eventually("the stale checkpoint entry is removed", || {
         !std::fs::read_to_string(&checkpoint).unwrap().contains("t 0 7")
     });
     broker.kill();

@@ -1,4 +1,5 @@
-//! Settings of one group (KIP-848): told, changed, kept across a restart, and what they do to living members.
+//! Group configs (KIP-848): describing and altering them, persistence across a restart, and their effect on active
+//! members.
 
 use crate::broker::{Broker, eventually};
 use crate::client::Client;
@@ -8,17 +9,17 @@ use kq::api::describe_configs::{DescribeConfigs, DescribeConfigsRequest, Describ
 use kq::api::list_config_resources::{ListConfigResources, ListConfigResourcesRequest};
 use kq::error::ErrorCode;
 
-/// Kafka's number of the resource type.
+/// Kafka's config resource type for groups.
 const GROUP: i8 = 32;
 const SESSION: &str = "consumer.session.timeout.ms";
 const BEAT: &str = "consumer.heartbeat.interval.ms";
 
-/// Sets (a value) or takes back (`None`) settings of a group: code and message.
+/// Sets (`Some`) or deletes (`None`) configs of a group. Returns the error code and message.
 fn alter(client: &mut Client, group: &str, changes: &[(&str, Option<&str>)]) -> (ErrorCode, String) {
     client.alter_configs(GROUP, group, changes)
 }
 
-/// Value, source and synonyms of one setting of a group; how many it has in all.
+/// Returns the value, source and synonyms of one group config, and the total number of configs.
 fn describe(client: &mut Client, group: &str, name: &str) -> (String, i8, String, usize) {
     let resource =
         DescribeConfigsResource { resource_type: GROUP, resource_name: group.into(), configuration_keys: None };
@@ -60,8 +61,8 @@ fn are_told_changed_and_kept() {
     assert_eq!(describe(&mut client, "g", SESSION), ("50000".to_owned(), 8, own.clone(), 17));
     assert_eq!(describe(&mut client, "h", SESSION).0, "45000");
     assert_eq!(listed(&mut client), ["g"]);
-    assert_eq!(client.consume(&stay("g", "m", epoch)), (ErrorCode::None, epoch, 6_000), "at once");
-    assert_eq!(client.consume(&enter("h", "m", "t")), (ErrorCode::None, epoch, 5_000), "others go on as before");
+    assert_eq!(client.consume(&stay("g", "m", epoch)), (ErrorCode::None, epoch, 6_000), "the change should apply immediately");
+    assert_eq!(client.consume(&enter("h", "m", "t")), (ErrorCode::None, epoch, 5_000), "other groups should be unaffected");
 
     let refused = |client: &mut Client, name, value: &str| alter(client, "g", &[(name, Some(value))]);
     let invalid = |why: &str| (ErrorCode::InvalidConfig, why.to_owned());
@@ -76,14 +77,14 @@ fn are_told_changed_and_kept() {
     assert_eq!(broker.stop(), Some(0));
     let broker = Broker::start(dir.path(), &["group.consumer.max.heartbeat.interval.ms=5500"]);
     let mut client = coordinator(&broker);
-    assert_eq!(describe(&mut client, "g", SESSION), ("50000".to_owned(), 8, own, 17), "a restart changes nothing");
+    assert_eq!(describe(&mut client, "g", SESSION), ("50000".to_owned(), 8, own, 17), "the config should survive a restart");
     assert_eq!(
         client.consume(&stay("g", "m", epoch)),
         (ErrorCode::None, epoch, 5_500),
-        "the broker allows no more by now"
+        "the broker's lower maximum should apply"
     );
 
-    // AlterConfigs names what is left of the group's own settings.
+    // AlterConfigs replaces all of the group's overrides.
     let left = alter_configs::AlterableConfig { name: SESSION.into(), value: Some("47000".into()) };
     let resource =
         alter_configs::AlterConfigsResource { resource_type: GROUP, resource_name: "g".into(), configs: vec![left] };
@@ -112,7 +113,7 @@ fn a_group_is_as_patient_as_it_says() {
     let set = [(SESSION, Some("500")), (BEAT, Some("100"))];
     assert_eq!(alter(&mut client, "hasty", &set), (ErrorCode::None, String::new()));
     assert_eq!(client.consume(&stay("hasty", "m", epoch)), (ErrorCode::None, epoch, 100));
-    eventually("its member is out", || client.consumers("hasty") == 0);
+    eventually("the member's session expires", || client.consumers("hasty") == 0);
     assert_eq!(client.consume(&stay("hasty", "m", epoch)).0, ErrorCode::UnknownMemberId);
     assert_eq!(client.consume(&stay("patient", "m", epoch)).0, ErrorCode::None);
 }

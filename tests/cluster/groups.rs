@@ -1,4 +1,4 @@
-//! Members that mean harm, or are late: the code that Kafka gives them, and nobody else is disturbed.
+//! Hostile and stale group members get the same error codes as from Kafka, and do not affect other members.
 
 use crate::broker::Broker;
 use crate::client::Client;
@@ -9,10 +9,10 @@ use kq::error::ErrorCode;
 use kq::types::Uuid;
 use kq::wire::consumer_protocol::ConsumerProtocolSubscription;
 
-/// Groups do not wait for more members.
+/// Disables the initial rebalance delay.
 const AT_ONCE: &str = "group.initial.rebalance.delay.ms=0";
 
-/// A subscription to `t` that everybody can read.
+/// A well-formed subscription to `t`.
 fn subscription() -> Vec<u8> {
     let said = ConsumerProtocolSubscription { topics: vec!["t".into()], ..Default::default() };
     said.to_bytes(1)
@@ -58,7 +58,7 @@ fn a_classic_member_is_told_what_is_wrong() {
     assert_eq!(client.commit(As("elsewhere", &member, 3), 8, "t", &["a"]), [IllegalGeneration]);
     assert_eq!(client.commit(own, 8, "t", &["a", "b", "there is no third partition"])[2], UnknownTopicOrPartition);
 
-    assert_eq!(client.beat("g", &member, generation), None, "nothing of it has moved the group");
+    assert_eq!(client.beat("g", &member, generation), None, "the rejected requests should not affect the group");
 }
 
 #[test]
@@ -69,7 +69,7 @@ fn subscriptions_that_nobody_can_read() {
     assert_eq!(client.create("t", 1, &[]), 0);
     let (code, epoch, _) = client.consume(&enter("new", "m", "t"));
     assert_eq!(code, ErrorCode::None);
-    // What can be read lets a group move to the new protocol.
+    // A group with well-formed subscriptions can be upgraded to the consumer protocol.
     client.settle("readable", &subscription());
     assert_eq!(client.consume(&enter("readable", "m", "t")).0, ErrorCode::None);
     let before = broker.status("VmRSS");
@@ -77,28 +77,29 @@ fn subscriptions_that_nobody_can_read() {
     let claim = |topics: i32| [&1i16.to_be_bytes()[..], &topics.to_be_bytes()].concat();
     let long_name = [&claim(1)[..], &i16::MAX.to_be_bytes(), b"t"].concat();
     let mut user_data = subscription();
-    // Topics, then the length of the user data.
+    // The topics are followed by the length of the user data.
     let at = user_data.len() - 8;
     user_data[at..at + 4].copy_from_slice(&i32::MAX.to_be_bytes());
     let hostile: [Vec<u8>; 7] =
         [Vec::new(), vec![0xff], vec![0xff; 64], claim(i32::MAX), claim(-1), long_name, user_data];
     for (index, bytes) in hostile.iter().enumerate() {
-        // To a classic group they are bytes: its members know what they mean.
+        // A classic group treats subscriptions as opaque bytes.
         let group = format!("old-{index}");
         let (member, generation) = client.settle(&group, bytes);
         assert_eq!(client.beat(&group, &member, generation), ErrorCode::None);
-        // The broker must read them when a member of the new protocol comes: it is sent away, the group stays.
+        // The broker must parse them when a consumer protocol member joins. That member is rejected and the group is
+        // unchanged.
         assert_eq!(client.consume(&enter(&group, "m", "t")).0, ErrorCode::GroupIdNotFound, "{bytes:?}");
         assert_eq!(client.beat(&group, &member, generation), ErrorCode::None);
         assert_eq!(client.commit(As(&group, &member, generation), 8, "t", &["a"]), [ErrorCode::None]);
-        // And when a member of the old one comes to a group of the new one.
+        // It must also parse them when a classic member joins a consumer group.
         assert_eq!(client.join(&join("new", "", bytes)).0, ErrorCode::UnknownServerError, "{bytes:?}");
     }
     assert_eq!(client.consume(&stay("new", "m", epoch)), (ErrorCode::None, epoch, 5_000));
     assert_eq!(client.consumers("new"), 1);
     let grown = broker.status("VmRSS").saturating_sub(before);
     assert!(grown < 8 * 1024, "{grown} KiB for a few bytes");
-    // One that no record of the group could hold is not let in.
+    // A subscription that is too large for a group metadata record is rejected.
     assert_eq!(client.join(&join("large", "", &[7; 2 << 20])).0, ErrorCode::UnknownServerError);
 }
 
@@ -116,7 +117,7 @@ fn a_member_of_the_new_protocol_is_told_what_is_wrong() {
     let code = |client: &mut Client, request: ConsumerGroupHeartbeatRequest<'_>| client.consume(&request).0;
     assert_eq!(code(&mut client, stay("g", "stranger", epoch)), UnknownMemberId);
     assert_eq!(code(&mut client, stay("g", "stranger", -1)), UnknownMemberId);
-    assert_eq!(code(&mut client, stay("elsewhere", "m", epoch)), UnknownMemberId, "it joins again");
+    assert_eq!(code(&mut client, stay("elsewhere", "m", epoch)), UnknownMemberId, "this error makes the member rejoin");
     assert_eq!(code(&mut client, stay("g", "m", epoch + 1)), FencedMemberEpoch);
     assert_eq!(code(&mut client, stay("g", "m", i32::MAX)), FencedMemberEpoch);
     assert_eq!(code(&mut client, stay("g", "m", -3)), InvalidRequest);
@@ -148,11 +149,11 @@ fn a_member_of_the_new_protocol_is_told_what_is_wrong() {
     assert_eq!(client.commit(As("g", "m", epoch), 9, "t", &["a"]), [None]);
 
     let again = ConsumerGroupHeartbeatRequest { instance_id: Some("i".into()), ..stay("g", "m", epoch) };
-    assert_eq!(client.consume(&again), (None, epoch, 5_000), "nothing of it has moved the group");
+    assert_eq!(client.consume(&again), (None, epoch, 5_000), "the rejected requests should not affect the group");
     assert_eq!(client.consumers("g"), 1);
 }
 
-/// 200 connections with 50 joins each, under way at once; a member of another group is heard of meanwhile.
+/// 200 connections with 50 concurrent joins each, while members of other groups keep sending heartbeats.
 #[test]
 fn ten_thousand_members_join_at_once() {
     const CONNECTIONS: usize = 200;
@@ -188,7 +189,7 @@ fn ten_thousand_members_join_at_once() {
                 });
             }
         }
-        assert_eq!((led, refused), (1, CONNECTIONS * JOINS - room), "one leads, and knows all");
+        assert_eq!((led, refused), (1, CONNECTIONS * JOINS - room), "exactly one leader should receive all members");
         assert_eq!(other.beat("other", &member, generation), ErrorCode::None);
         // Connections have buffers of 64 KiB; a member costs a few KiB at most.
         let bound = (CONNECTIONS * 64 + room * 4 + 16 * 1024) as u64;

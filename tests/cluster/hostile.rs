@@ -1,4 +1,4 @@
-//! Peers that mean harm, or speak something else. None of them costs more than its own connection.
+//! Hostile clients and clients that speak other protocols only affect their own connection.
 
 use crate::broker::{Broker, eventually};
 use crate::client::{batch, closed, fetch, frame, keyed_batch, produce};
@@ -21,7 +21,7 @@ fn frames_of_impossible_length_end_the_connection() {
     for (first, note) in [
         (&1_000_001i32.to_be_bytes(), "a request of 1000001 bytes is not allowed (socket.request.max.bytes = 1000000)"),
         (&(-1i32).to_be_bytes(), "a request of -1 bytes is not allowed"),
-        (b"GET ", "this looks like HTTP; http.listener answers that"),
+        (b"GET ", "this looks like HTTP, which is served on http.listener"),
         (b"\x16\x03\x01\x02", "this looks like TLS; the listener is plaintext"),
     ] {
         let mut stream = broker.connect();
@@ -43,14 +43,15 @@ fn a_claimed_length_reserves_nothing() {
         stream.write_all(&[0; 100]).unwrap();
     }
     eventually("all bytes are read", || broker.metric("kqd_bytes_in_total") == Some(200.0 * 104.0));
-    // Each may hold its 64 KiB buffer, of which one page is touched; 200 claims of 100 MB would be 20 GB.
+    // Each connection may hold a 64 KiB buffer, of which one page is touched. Reserving 100 MB for each would take 20
+    // GB.
     let grown = broker.status("VmRSS").saturating_sub(before);
-    assert!(grown < 16 * 1024, "{grown} KiB for 200 claims");
+    assert!(grown < 16 * 1024, "{grown} KiB for 200 incomplete requests");
     drop(streams);
-    eventually("they are gone", || broker.metric("kqd_connections") == Some(0.0));
+    eventually("the connections are closed", || broker.metric("kqd_connections") == Some(0.0));
 }
 
-/// Requests for the controller go there on a connection that other requests need, and the broker's signs of life.
+/// Forwarded requests share the controller connection with other requests and with the broker's heartbeats.
 #[test]
 fn a_broken_request_for_the_controller_ends_only_its_connection() {
     let dir = scratch("hostile");
@@ -69,11 +70,11 @@ fn a_broken_request_for_the_controller_ends_only_its_connection() {
     }
     for (number, broker) in brokers.iter().enumerate() {
         assert_eq!(broker.client().create(&format!("t{number}"), 1, &[]), 0);
-        assert!(!broker.notes().contains("its connection broke"), "{}", broker.notes());
+        assert!(!broker.notes().contains("it disconnected and did not reconnect"), "{}", broker.notes());
     }
 }
 
-/// A group finds its offsets by the number of partitions.
+/// The partition that holds a group's offsets depends on the partition count.
 #[test]
 fn the_offsets_topic_keeps_its_partitions() {
     let dir = tempfile::tempdir().unwrap();
@@ -108,7 +109,7 @@ fn random_bytes_end_only_their_connection() {
         let mut stream = broker.connect();
         let length = 8 + (random() % 200) as usize;
         let mut bytes: Vec<u8> = (0..length).map(|_| random() as u8).collect();
-        // Every second one gets a good length and a real key, to reach the decoders.
+        // Every other frame gets a valid length and a plausible API key, to reach the decoders.
         if round % 2 == 0 {
             let body = (length - 4) as u32;
             bytes[..4].copy_from_slice(&body.to_be_bytes());
@@ -117,7 +118,7 @@ fn random_bytes_end_only_their_connection() {
             bytes[6] = 0;
             bytes[7] = (random() % 14) as u8;
         }
-        // It may be closed before all is written.
+        // The broker may close the connection before everything is written.
         let _ = stream.write_all(&bytes);
         let _ = stream.shutdown(std::net::Shutdown::Write);
         let _ = stream.read_to_end(&mut Vec::new());
@@ -126,7 +127,7 @@ fn random_bytes_end_only_their_connection() {
     assert_eq!(broker.client().create("t", 1, &[]), 0);
 }
 
-/// The checksum leaves out a batch's own offset, which is the broker's to set.
+/// The checksum does not cover a batch's base offset, which the broker assigns.
 #[test]
 fn whatever_offset_a_batch_claims_it_gets_the_next_one() {
     let dir = tempfile::tempdir().unwrap();
@@ -150,7 +151,7 @@ fn a_trickle_of_bytes_is_no_sign_of_life() {
     stream.set_read_timeout(Some(Duration::from_millis(100))).unwrap();
     stream.write_all(&1000i32.to_be_bytes()).unwrap();
     let ended = loop {
-        assert!(began.elapsed() < Duration::from_secs(15), "still open");
+        assert!(began.elapsed() < Duration::from_secs(15), "the connection is still open");
         if stream.write_all(&[0]).is_err() || matches!(stream.read(&mut [0]), Ok(0)) {
             break began.elapsed();
         }
@@ -164,7 +165,8 @@ fn replies_keep_their_order_whatever_is_asked() {
     let broker = Broker::start(dir.path(), &[]);
     let mut client = broker.client();
     assert_eq!(client.create("t", 1, &[]), 0);
-    // A fetch that waits, appends with and without an answer, all in one write: 200 frames, more than may be under way.
+    // One write with a delayed fetch and produce requests with and without responses. Its 200 frames exceed the
+    // in-flight limit.
     let one = batch(&["v"]);
     let mut bytes = Vec::new();
     let mut expected = Vec::new();
@@ -199,7 +201,7 @@ fn a_client_that_never_reads_is_not_served_on_end() {
     let mut deaf = broker.connect();
     deaf.set_write_timeout(Some(Duration::from_secs(2))).unwrap();
     let request = frame::<Fetch>(6, &fetch("t", 0, 0, 60_000, 0), 1);
-    // Its requests stop being read once enough answers wait.
+    // The broker stops reading requests once enough responses are queued.
     let sent = (0..100_000).take_while(|_| deaf.write_all(&request).is_ok()).count();
     assert!(sent < 100_000, "every request was read");
     let grown = broker.status("VmRSS").saturating_sub(before);
@@ -207,14 +209,14 @@ fn a_client_that_never_reads_is_not_served_on_end() {
     assert_eq!(client.put("t", &["others go on"]).0, 0);
 }
 
-/// A batch of one record with a key, as a compacted topic has to unpack it.
+/// A compressed batch of one keyed record. The broker must decompress it for a compacted topic.
 fn packed(value: &[u8]) -> Vec<u8> {
     let mut builder = Builder::new(Codec::Zstd, None);
     builder.push(0, Some(b"k"), Some(value), &[]);
     builder.finish()
 }
 
-/// A request of some kilobytes that unpacks to a gigabyte held the event loop for all that time.
+/// A request of a few kilobytes that decompresses to a gigabyte must not block the event loop.
 #[test]
 fn others_are_served_while_batches_are_unpacked() {
     let dir = tempfile::tempdir().unwrap();
@@ -225,8 +227,8 @@ fn others_are_served_while_batches_are_unpacked() {
     let mut request = produce("t", 0, 1, &bomb);
     request.topic_data = vec![request.topic_data[0].clone(); 12];
     let asked = hostile.send::<Produce>(7, &request).unwrap();
-    eventually("it is read", || broker.metric("kqd_bytes_in_total") > Some(12.0 * bomb.len() as f64));
-    assert_eq!(other.produce("t", 0, 1, &keyed_batch("k", "v")), (0, 0), "it came later, and is first");
+    eventually("the request is read", || broker.metric("kqd_bytes_in_total") > Some(12.0 * bomb.len() as f64));
+    assert_eq!(other.produce("t", 0, 1, &keyed_batch("k", "v")), (0, 0), "the later request should be appended first");
     let codes = hostile.answer::<Produce, Vec<i16>>(7, asked, |response| {
         response.responses.iter().map(|topic| topic.partition_responses[0].error_code).collect()
     });
@@ -236,7 +238,7 @@ fn others_are_served_while_batches_are_unpacked() {
 #[test]
 fn batches_that_are_unpacked_are_not_overtaken_nor_dropped_when_their_client_leaves() {
     let dir = tempfile::tempdir().unwrap();
-    // Large frames go on only as fast as the core gives the room of those before them back.
+    // Large frames are only read as fast as the core releases the memory of earlier ones.
     let broker = Broker::start(dir.path(), &["queued.max.request.bytes=200000"]);
     let mut client = broker.client();
     assert_eq!(client.create("t", 1, &[("cleanup.policy", "compact")]), 0);
@@ -246,7 +248,7 @@ fn batches_that_are_unpacked_are_not_overtaken_nor_dropped_when_their_client_lea
         frame::<Produce>(7, &produce("t", 0, 0, &batch), n)
     });
     broker.connect().write_all(&frames.collect::<Vec<u8>>()).unwrap();
-    eventually("all are there", || client.offset("t", 0, -1) == 200);
+    eventually("all records are appended", || client.offset("t", 0, -1) == 200);
     assert!(client.read_all("t", 0).into_iter().map(|(_, value)| value).eq(values));
 }
 
@@ -262,7 +264,7 @@ fn what_nodes_ask_of_each_other_is_not_served_to_clients() {
             let mut stream = broker.connect();
             stream.write_all(&request).unwrap();
             assert!(closed(&mut stream), "{name}");
-            broker.wait_for_note(&format!("{name} is for nodes among each other"));
+            broker.wait_for_note(&format!("{name} is an internal API and is not supported on a client listener"));
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Limits on connections, and what many of them cost.
+//! Connection limits, and the resource usage of many connections.
 
 use crate::broker::{Broker, eventually};
 use crate::client::Client;
@@ -31,7 +31,7 @@ fn over_max_connections_per_ip_is_closed() {
     assert_eq!((first.create("a", 1, &[]), second.create("b", 1, &[])), (0, 0));
     assert!(broker.client().is_closed());
     drop(second);
-    eventually("a place is free", || broker.metric("kqd_connections") == Some(1.0));
+    eventually("a connection slot is free", || broker.metric("kqd_connections") == Some(1.0));
     assert_eq!(broker.client().create("c", 1, &[]), 0);
     assert!(broker.metric("kqd_connections_refused_total") >= Some(1.0));
     drop(broker);
@@ -50,7 +50,7 @@ fn idle_connections_are_closed_and_busy_ones_are_not() {
     assert_eq!(waiting.create("t", 1, &[]), 0);
     let mut idle = broker.client();
     let began = Instant::now();
-    // A fetch that the broker itself holds back for longer than that is no idleness.
+    // A connection with a delayed fetch is not idle, even if the fetch outlasts the idle timeout.
     let waiting = std::thread::spawn(move || waiting.fetch("t", 0, 0, 1000, 3000).error);
     assert!(idle.is_closed());
     let lived = began.elapsed();
@@ -79,8 +79,8 @@ fn two_thousand_connections_cost_little_and_leave_nothing() {
         let grown = broker.status("VmRSS").saturating_sub(memory);
         assert!(grown < 8 * 1024 + count * 2, "round {round}: {grown} KiB for {count} idle connections");
         drop(clients);
-        eventually("all are gone", || broker.metric("kqd_connections") == Some(1.0));
-        eventually("their files are closed", || broker.open_files() <= files + 2);
+        eventually("the connections are closed", || broker.metric("kqd_connections") == Some(1.0));
+        eventually("their file descriptors are closed", || broker.open_files() <= files + 2);
     }
     assert_eq!(client.put("t", &["still served"]).0, 0);
 }

@@ -1,4 +1,4 @@
-//! Real kqd processes, real sockets, real files. Every test starts its own broker on free ports.
+//! Tests with real kqd processes, sockets and files. Every test starts its own brokers on free ports.
 
 mod broker;
 mod client;

@@ -1,4 +1,4 @@
-//! What a member of a group says to its coordinator, as one call each.
+//! Helpers for the requests that a group member sends to its coordinator.
 
 use crate::broker::{Broker, eventually};
 use crate::client::Client;
@@ -15,22 +15,22 @@ use kq::api::sync_group::{SyncGroup, SyncGroupRequest, SyncGroupRequestAssignmen
 use kq::error::ErrorCode;
 use kq::wire::consumer_protocol::ConsumerProtocolAssignment;
 
-/// A connection to a coordinator that serves.
+/// Connects to the broker and waits until its group coordinator is ready.
 pub fn coordinator(broker: &Broker) -> Client {
     let mut client = broker.client();
     let request = FindCoordinatorRequest { coordinator_keys: vec!["g".into()], ..Default::default() };
     eventually("there is a coordinator", || {
         client.call::<FindCoordinator, _>(4, &request, |response| response.coordinators[0].error_code == 0)
     });
-    // Every partition of the offsets topic is to be loaded; a stranger is known as one once it is.
+    // Wait for every partition of the offsets topic to load. Only then does an unknown member get UNKNOWN_MEMBER_ID.
     for group in 0..200 {
         let group = format!("g{group}");
-        eventually("its groups are loaded", || client.leave(&group, "stranger") == ErrorCode::UnknownMemberId);
+        eventually("the group's offsets partition is loaded", || client.leave(&group, "stranger") == ErrorCode::UnknownMemberId);
     }
     client
 }
 
-/// A JoinGroup of version 3: it is let in at once.
+/// A JoinGroup request for version 3, which admits a member without a MEMBER_ID_REQUIRED round trip.
 pub fn join<'a>(group: &'a str, member: &'a str, metadata: &'a [u8]) -> JoinGroupRequest<'a> {
     JoinGroupRequest {
         group_id: group.into(),
@@ -43,7 +43,7 @@ pub fn join<'a>(group: &'a str, member: &'a str, metadata: &'a [u8]) -> JoinGrou
     }
 }
 
-/// A first ConsumerGroupHeartbeat.
+/// The ConsumerGroupHeartbeat with which a member joins.
 pub fn enter<'a>(group: &'a str, member: &'a str, topic: &'a str) -> ConsumerGroupHeartbeatRequest<'a> {
     ConsumerGroupHeartbeatRequest {
         group_id: group.into(),
@@ -55,7 +55,7 @@ pub fn enter<'a>(group: &'a str, member: &'a str, topic: &'a str) -> ConsumerGro
     }
 }
 
-/// A later one that only says that the member is there.
+/// A ConsumerGroupHeartbeat that only keeps the session alive.
 pub fn stay<'a>(group: &'a str, member: &'a str, epoch: i32) -> ConsumerGroupHeartbeatRequest<'a> {
     let (group_id, member_id) = (group.into(), member.into());
     ConsumerGroupHeartbeatRequest {
@@ -67,19 +67,19 @@ pub fn stay<'a>(group: &'a str, member: &'a str, epoch: i32) -> ConsumerGroupHea
     }
 }
 
-/// Who commits.
+/// The group ID, member ID and generation or member epoch of an offset commit.
 #[derive(Clone, Copy)]
 pub struct As<'a>(pub &'a str, pub &'a str, pub i32);
 
 impl Client {
-    /// JoinGroup: error code, member id and generation.
+    /// Sends JoinGroup. Returns the error code, member ID and generation.
     pub fn join(&mut self, request: &JoinGroupRequest<'_>) -> (ErrorCode, String, i32) {
         self.call::<JoinGroup, _>(3, request, |response| {
             (ErrorCode::from_code(response.error_code), response.member_id.to_string(), response.generation_id)
         })
     }
 
-    /// SyncGroup, as a leader that gives itself something.
+    /// Sends SyncGroup as a leader that assigns `assignment` to itself.
     pub fn sync(&mut self, group: &str, member: &str, generation: i32, assignment: &[u8]) -> ErrorCode {
         let own = SyncGroupRequestAssignment { member_id: member.into(), assignment: assignment.into() };
         let request = SyncGroupRequest {
@@ -92,7 +92,7 @@ impl Client {
         self.call::<SyncGroup, _>(3, &request, |response| ErrorCode::from_code(response.error_code))
     }
 
-    /// Joins as the only member, and syncs: member id and generation.
+    /// Joins as the only member and syncs. Returns the member ID and generation.
     pub fn settle(&mut self, group: &str, metadata: &[u8]) -> (String, i32) {
         let (code, member, generation) = self.join(&join(group, "", metadata));
         assert_eq!(code, ErrorCode::None);
@@ -101,7 +101,7 @@ impl Client {
         (member, generation)
     }
 
-    /// Heartbeat of the classic protocol.
+    /// Sends a Heartbeat of the classic protocol.
     pub fn beat(&mut self, group: &str, member: &str, generation: i32) -> ErrorCode {
         let request = HeartbeatRequest {
             group_id: group.into(),
@@ -112,13 +112,12 @@ impl Client {
         self.call::<Heartbeat, _>(3, &request, |response| ErrorCode::from_code(response.error_code))
     }
 
-    /// LeaveGroup.
     pub fn leave(&mut self, group: &str, member: &str) -> ErrorCode {
         let request = LeaveGroupRequest { group_id: group.into(), member_id: member.into(), ..Default::default() };
         self.call::<LeaveGroup, _>(2, &request, |response| ErrorCode::from_code(response.error_code))
     }
 
-    /// OffsetCommit of partitions 0, 1, … of a topic, each with its text: one code each.
+    /// Commits offsets for partitions 0, 1, … with `texts` as their metadata. Returns an error code per partition.
     pub fn commit(&mut self, who: As<'_>, version: i16, topic: &str, texts: &[&str]) -> Vec<ErrorCode> {
         let partition = |(index, text): (usize, &&str)| OffsetCommitRequestPartition {
             partition_index: index as i32,
@@ -140,7 +139,7 @@ impl Client {
         })
     }
 
-    /// ConsumerGroupHeartbeat: error code, epoch and interval.
+    /// Sends ConsumerGroupHeartbeat. Returns the error code, member epoch and heartbeat interval.
     pub fn consume(&mut self, request: &ConsumerGroupHeartbeatRequest<'_>) -> (ErrorCode, i32, i32) {
         self.call::<ConsumerGroupHeartbeat, _>(1, request, |response| {
             (ErrorCode::from_code(response.error_code), response.member_epoch, response.heartbeat_interval_ms)

@@ -1,5 +1,5 @@
-//! Nodes of one role each: controllers that agree on the metadata, and brokers that listen to them. Voters come and go, and
-//! a cluster that one node began is found by others.
+//! Clusters with a metadata quorum: dedicated controllers with brokers as observers, voter changes, and nodes that join
+//! a cluster bootstrapped by a single node.
 
 use crate::broker::{Broker, command, eventually, notes};
 use crate::client::Client;
@@ -16,7 +16,7 @@ use std::path::{Path, PathBuf};
 use std::process::Child;
 use std::sync::atomic::{AtomicU32, Ordering};
 
-/// A node of the quorum: its id, and the id of its directory.
+/// A quorum member's node ID and directory ID.
 type Member = (i32, Uuid);
 
 pub fn scratch(name: &str) -> PathBuf {
@@ -26,7 +26,8 @@ pub fn scratch(name: &str) -> PathBuf {
     dir
 }
 
-/// Ports that are free, and that nobody else gets: outgoing connections have theirs from 32768 on, and so has who binds to 0.
+/// Returns free ports below the ephemeral range (from 32768), so that outgoing connections and binds to port 0 cannot
+/// take them.
 pub fn ports<const N: usize>() -> [u16; N] {
     static GIVEN: AtomicU32 = AtomicU32::new(0);
     [(); N].map(|()| {
@@ -40,7 +41,7 @@ pub fn ports<const N: usize>() -> [u16; N] {
     })
 }
 
-/// Starts a node and waits until it serves.
+/// Starts a node and waits until it is ready.
 pub fn start(dir: &Path, id: i32, settings: &[&str]) -> Broker {
     let (dir, id) = (dir.join(format!("node{id}")), format!("node.id={id}"));
     std::fs::create_dir_all(&dir).unwrap();
@@ -48,20 +49,20 @@ pub fn start(dir: &Path, id: i32, settings: &[&str]) -> Broker {
     Broker::start(&dir, &[&[id.as_str()], quick.as_slice(), settings].concat())
 }
 
-/// The setting that names nodes 1 to 3 as voters.
+/// The setting that lists nodes 1 to 3 as voters.
 fn voters_at(at: [u16; 3]) -> String {
     let voters: Vec<String> = (1..).zip(at).map(|(id, port)| format!("{id}@127.0.0.1:{port}")).collect();
     format!("controller.quorum.voters={}", voters.join(","))
 }
 
-/// All of them at once: they need each other.
+/// Starts three nodes concurrently, because none becomes ready without a majority.
 pub fn start_all(dir: &Path, at: [u16; 3]) -> [Broker; 3] {
     let voters = voters_at(at);
     std::thread::scope(|scope| {
         let nodes = [1, 2, 3].map(|id| {
             let listeners = format!("listeners=PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:{}", at[id - 1]);
             let voters = voters.as_str();
-            // A machine that is busy with other tests is no reason to elect somebody else.
+            // Avoids spurious elections on a machine that is busy with other tests.
             let calm = "controller.quorum.fetch.timeout.ms=1500";
             let replicated = ["default.replication.factor=3", "min.insync.replicas=2"];
             scope.spawn(move || start(dir, id as i32, &[&[voters, &listeners, calm], replicated.as_slice()].concat()))
@@ -70,7 +71,7 @@ pub fn start_all(dir: &Path, at: [u16; 3]) -> [Broker; 3] {
     })
 }
 
-/// Who leads, who votes, who listens; `None` while nobody can say.
+/// Returns the leader, voters and observers, or `None` if the quorum cannot be described yet.
 fn quorum(broker: &Broker) -> Option<(i32, Vec<Member>, Vec<Member>)> {
     let partitions = vec![PartitionData { partition_index: 0 }];
     let topics = vec![TopicData { topic_name: "__cluster_metadata".into(), partitions }];
@@ -91,7 +92,7 @@ fn ids(members: &[Member]) -> Vec<i32> {
     members.iter().map(|(id, _)| *id).collect()
 }
 
-/// What `meta.properties` calls a node's directory.
+/// The directory ID in a node's `meta.properties`.
 fn directory(dir: &Path, id: i32) -> Uuid {
     let text = std::fs::read_to_string(dir.join(format!("node{id}/data/meta.properties"))).unwrap();
     let id = text.lines().find_map(|line| line.strip_prefix("directory.id=")).unwrap();
@@ -120,20 +121,20 @@ fn brokers_beside_controllers() {
     let mut client = brokers[0].client();
     assert_eq!(client.create("one", 2, &[]), 0);
     let mut leader = 0;
-    eventually("both brokers listen", || {
+    eventually("both brokers are observers", || {
         let Some((id, voters, observers)) = quorum(&brokers[0]) else { return false };
         leader = id;
         voters == [1, 2, 3].map(|id| (id, directory(&dir, id)))
             && observers == [4, 5].map(|id| (id, directory(&dir, id)))
     });
-    // Whoever decides dies: brokers go on, and find the next one.
+    // The active controller dies. The brokers keep running and find its successor.
     controllers.remove(&leader).unwrap().kill();
-    eventually("another controller makes topics", || matches!(brokers[1].client().create("two", 2, &[]), 0 | 36));
-    eventually("both brokers know of it", || {
+    eventually("another controller creates topics", || matches!(brokers[1].client().create("two", 2, &[]), 0 | 36));
+    eventually("both brokers know the new topic", || {
         brokers.iter().all(|broker| topics(&mut broker.client()) == ["one", "two"])
     });
-    eventually("records are taken", || brokers.iter().any(|broker| broker.client().put("two", &["a", "b"]).0 == 0));
-    // A broker that comes back finds everything with the others.
+    eventually("records are accepted", || brokers.iter().any(|broker| broker.client().put("two", &["a", "b"]).0 == 0));
+    // A restarted broker catches up on the metadata.
     let [first, second] = brokers;
     assert_eq!(first.stop(), Some(0));
     let first = start(&dir, 4, &settings);
@@ -172,27 +173,27 @@ fn a_cluster_that_one_node_began_is_found_by_others() {
         client.call::<AddRaftVoter, _>(1, &request, |response| response.error_code)
     };
     for (id, voters) in [(2, vec![1, 2]), (3, vec![1, 2, 3])] {
-        eventually("it becomes a voter", || add(&mut client, id) == 0);
+        eventually("the node becomes a voter", || add(&mut client, id) == 0);
         let (_, now, _) = quorum(&first).unwrap();
         assert_eq!(ids(&now), voters);
         assert_eq!(add(&mut client, id), 126, "DUPLICATE_VOTER");
     }
-    // Who began the cluster leaves it to the others.
+    // The node that bootstrapped the cluster leaves the quorum.
     let request = RemoveRaftVoterRequest { cluster_id: None, voter_id: 1, voter_directory_id: directory(&dir, 1) };
     let mut client = others[0].client();
     let removed = client.call::<RemoveRaftVoter, _>(0, &request, |response| response.error_code);
-    assert!(matches!(removed, 0 | 7), "done, or not known to be done: {removed}");
-    eventually("the others decide", || {
+    assert!(matches!(removed, 0 | 7), "expected success or REQUEST_TIMED_OUT, got {removed}");
+    eventually("the remaining voters elect a leader", || {
         quorum(&others[0]).is_some_and(|(leader, voters, _)| leader > 1 && ids(&voters) == [2, 3])
     });
     first.kill();
-    eventually("topics are made without it", || matches!(others[1].client().create("late", 1, &[]), 0 | 36));
+    eventually("topics can be created without node 1", || matches!(others[1].client().create("late", 1, &[]), 0 | 36));
     for node in others {
         assert_eq!(node.stop(), Some(0));
     }
 }
 
-/// Every node has a new address, and so say the settings: what the metadata say of the old ones keeps nobody from the others.
+/// Every node has a new address in its configuration. The old addresses in the metadata must not keep the nodes apart.
 #[test]
 fn a_cluster_that_moved_as_a_whole_comes_back() {
     let dir = scratch("moved");
@@ -204,11 +205,12 @@ fn a_cluster_that_moved_as_a_whole_comes_back() {
         }
     });
     let nodes = start_all(&dir, ports());
-    eventually("topics are made", || matches!(nodes[1].client().create("after", 1, &[]), 0 | 36));
-    eventually("all know of both", || nodes.iter().all(|node| topics(&mut node.client()) == ["after", "before"]));
+    eventually("topics can be created", || matches!(nodes[1].client().create("after", 1, &[]), 0 | 36));
+    eventually("all nodes know both topics", || nodes.iter().all(|node| topics(&mut node.client()) == ["after", "before"]));
 }
 
-/// Who asks again elsewhere must not find later that the first request was done after all, to the next topic of that name.
+/// A client may retry on another broker. The abandoned request must not run later and delete a new topic of the same
+/// name.
 #[test]
 fn what_a_client_gave_up_is_not_passed_on_later() {
     let dir = scratch("gave-up");
@@ -218,13 +220,13 @@ fn what_a_client_gave_up_is_not_passed_on_later() {
     let (leader, ..) = quorum(&nodes[0]).unwrap();
     let mut nodes: BTreeMap<i32, Broker> = (1..).zip(nodes).collect();
     let left = nodes.remove(&(leader % 3 + 1)).unwrap();
-    eventually("it knows the topic", || topics(&mut left.client()) == ["t"]);
+    eventually("the node knows the topic", || topics(&mut left.client()) == ["t"]);
     let gone: Vec<i32> = nodes.into_iter().map(|(id, node)| (id, node.kill()).0).collect();
     let mut hasty = left.client();
     let before = left.metric("kqd_bytes_in_total");
     let request = DeleteTopicsRequest { topic_names: vec!["t".into()], timeout_ms: 10_000, ..Default::default() };
     hasty.send::<DeleteTopics>(3, &request).unwrap();
-    eventually("the request is there", || left.metric("kqd_bytes_in_total") > before);
+    eventually("the request is received", || left.metric("kqd_bytes_in_total") > before);
     drop(hasty);
     let voters = voters_at(at);
     let back = gone.iter().map(|id| {
@@ -232,12 +234,12 @@ fn what_a_client_gave_up_is_not_passed_on_later() {
         start(&dir, *id, &[&voters, &listeners])
     });
     let _back: Vec<Broker> = back.collect();
-    eventually("it passes on what it is asked now", || matches!(left.client().create("u", 1, &[]), 0 | 36));
-    eventually("and knows of it", || topics(&mut left.client()).contains(&"u".to_owned()));
+    eventually("the node forwards new requests", || matches!(left.client().create("u", 1, &[]), 0 | 36));
+    eventually("the node knows the new topic", || topics(&mut left.client()).contains(&"u".to_owned()));
     assert_eq!(topics(&mut left.client()), ["t", "u"]);
 }
 
-/// A node that does not serve yet; it ends with the test.
+/// A node that is not ready yet. It is killed when the test ends.
 struct Waiting(Child);
 
 impl Drop for Waiting {
@@ -247,7 +249,8 @@ impl Drop for Waiting {
     }
 }
 
-/// With the mark, the controller would never hear of the crash, and let it lead without what its page cache had.
+/// With a clean shutdown marker, the controller would not learn of the crash, and could elect the broker as leader
+/// although it lost its unflushed data.
 #[test]
 fn rule_12_a_broker_that_crashed_and_is_stopped_before_it_is_let_in_leaves_no_mark_of_a_clean_stop() {
     let dir = scratch("roles-unmarked");
@@ -258,7 +261,7 @@ fn rule_12_a_broker_that_crashed_and_is_stopped_before_it_is_let_in_leaves_no_ma
     let voters = voters_at(at);
     let listeners = format!("listeners=PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:{}", at[0]);
     let mut alone = Waiting(command(&home, &["node.id=1", &voters, &listeners]).spawn().unwrap());
-    eventually("it looks for the others", || notes(&home)[earlier..].contains("cannot reach node"));
+    eventually("the node tries to reach the others", || notes(&home)[earlier..].contains("cannot reach node"));
     kill_process(Pid::from_child(&alone.0), Signal::TERM).unwrap();
     assert!(alone.0.wait().unwrap().success());
     assert!(!home.join("data/.kafka_cleanshutdown").exists());
@@ -273,20 +276,20 @@ fn a_cluster_that_grows_while_it_is_down_is_not_founded_twice() {
     let first = start(&dir, 1, &[&alone, &listeners(1)]);
     assert_eq!(first.client().create("old", 1, &[]), 0);
     assert_eq!(first.stop(), Some(0));
-    // The new ones find nobody, and take it for a new cluster; a moment later the old node is back.
+    // The new nodes reach no other node and assume a new cluster. The old node returns a moment later.
     let voters = voters_at(at);
     let homes = [2, 3].map(|id| dir.join(format!("node{id}")));
     let mut new = [2, 3].map(|id| {
         std::fs::create_dir_all(&homes[id - 2]).unwrap();
-        // They look around for four times as long.
+        // They search for an existing cluster for four times this timeout.
         let slow = "controller.quorum.fetch.timeout.ms=2000".to_owned();
         let settings = [format!("node.id={id}"), voters.clone(), listeners(id), slow];
         Waiting(command(&homes[id - 2], &settings.each_ref().map(String::as_str)).spawn().unwrap())
     });
-    eventually("the new ones look around", || homes.iter().all(|home| notes(home).contains("is starting")));
+    eventually("the new nodes are starting", || homes.iter().all(|home| notes(home).contains("is starting")));
     let first = start(&dir, 1, &[&voters, &listeners(1)]);
-    eventually("the new ones say why they wait", || {
-        homes.iter().all(|home| notes(home).contains("no cluster is founded"))
+    eventually("the new nodes log why they are waiting", || {
+        homes.iter().all(|home| notes(home).contains("cannot form a cluster"))
     });
     assert_eq!(topics(&mut first.client()), ["old"]);
     assert!(new.iter_mut().all(|node| node.0.try_wait().unwrap().is_none()));

@@ -1,4 +1,4 @@
-//! What can be seen from outside: pages, notes, and how little an idle broker does.
+//! Observability: HTTP endpoints, `server.log`, and the wakeups of an idle broker.
 
 use crate::broker::{Broker, eventually};
 use std::io::Write;
@@ -42,7 +42,7 @@ fn server_log_is_rotated() {
     let broker = Broker::start(dir.path(), &["server.log.max.bytes=65536", "server.log.files=2"]);
     let logs = dir.path().join("data-logs");
     for _ in 0..2000 {
-        // Each leaves a line of some 150 bytes.
+        // Each connection logs a line of about 150 bytes.
         broker.connect().write_all(&[255; 4]).unwrap();
     }
     let names = || {
@@ -51,9 +51,9 @@ fn server_log_is_rotated() {
         names.sort();
         names
     };
-    // Two old files and no third, also while another rotation is under way.
-    eventually("old notes have moved on", || names() == ["server.log", "server.log.1", "server.log.2"]);
-    eventually("all connections were seen", || broker.metric("kqd_protocol_errors_total") == Some(2000.0));
+    // Exactly two rotated files, even while another rotation is in progress.
+    eventually("server.log is rotated", || names() == ["server.log", "server.log.1", "server.log.2"]);
+    eventually("all protocol errors are counted", || broker.metric("kqd_protocol_errors_total") == Some(2000.0));
     let names = names();
     assert_eq!(names, ["server.log", "server.log.1", "server.log.2"]);
     for name in names {
@@ -70,5 +70,5 @@ fn an_idle_broker_sleeps() {
     let before = broker.status("voluntary_ctxt_switches");
     std::thread::sleep(Duration::from_secs(2));
     let woken = broker.status("voluntary_ctxt_switches") - before;
-    assert!(woken <= 4, "{woken} times woken in two idle seconds");
+    assert!(woken <= 4, "{woken} wakeups in two idle seconds");
 }

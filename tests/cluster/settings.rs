@@ -1,4 +1,4 @@
-//! Settings, each by its effect.
+//! The observable effect of each broker setting.
 
 use crate::broker::{Broker, eventually};
 use crate::client::{Client, batch, batch_at, fetch, frame, keyed_batch, produce};
@@ -11,7 +11,7 @@ use std::io::Write;
 use std::net::TcpStream;
 use std::path::Path;
 
-/// Starts a broker with settings and hands it and a connection to `look`.
+/// Starts a broker with `settings` and passes it, a client and its directory to `look`.
 fn with(settings: &[&str], look: impl FnOnce(&Broker, &mut Client, &Path)) {
     let dir = tempfile::tempdir().unwrap();
     let broker = Broker::start(dir.path(), settings);
@@ -19,7 +19,7 @@ fn with(settings: &[&str], look: impl FnOnce(&Broker, &mut Client, &Path)) {
     look(&broker, &mut client, dir.path());
 }
 
-/// Asks for a topic as a client does that means to use it: error code and number of partitions.
+/// Sends Metadata with auto-creation allowed. Returns the error code and partition count.
 fn metadata(client: &mut Client, topic: &str) -> (i16, usize) {
     let topics = Some(vec![MetadataRequestTopic { name: Some(topic.into()), ..Default::default() }]);
     let request = MetadataRequest { topics, allow_auto_topic_creation: true, ..Default::default() };
@@ -36,7 +36,7 @@ fn segments(dir: &Path, log: &str) -> usize {
 #[test]
 fn topics_that_make_themselves() {
     with(&["num.partitions=5"], |_, client, _| {
-        eventually("the topic is there", || metadata(client, "made") == (0, 5));
+        eventually("the topic is created", || metadata(client, "made") == (0, 5));
     });
     with(&["auto.create.topics.enable=false"], |_, client, _| {
         assert_eq!(metadata(client, "unmade"), (3, 0));
@@ -64,7 +64,7 @@ fn who_and_where_the_broker_is() {
     let mut child = command.spawn().unwrap();
     let mut line = String::new();
     std::io::BufRead::read_line(&mut std::io::BufReader::new(child.stdout.take().unwrap()), &mut line).unwrap();
-    // The directory is marked while the start goes on: before anything in it changes, not before READY.
+    // meta.properties is written during startup, before any data changes, but possibly after READY.
     let pid = rustix::process::Pid::from_child(&child);
     rustix::process::kill_process(pid, rustix::process::Signal::TERM).unwrap();
     child.wait().unwrap();
@@ -144,7 +144,7 @@ fn compaction_keeps_the_last_record_of_a_key() {
         for (offset, value) in &left[left.len() - 4..] {
             assert!(value.starts_with(&format!("{offset} ")), "offsets never change");
         }
-        eventually("the checkpoint says so", || {
+        eventually("the cleaner checkpoint lists the partition", || {
             std::fs::read_to_string(dir.join("data/cleaner-offset-checkpoint")).is_ok_and(|text| text.contains("t 0 "))
         });
     });
@@ -159,7 +159,7 @@ fn what_producers_may_do() {
     });
     with(&["min.insync.replicas=2"], |_, client, _| {
         assert_eq!(client.create("t", 1, &[]), 0);
-        // As in Kafka no more in-sync replicas are asked for than a partition has replicas: one, on one node.
+        // As in Kafka, min.insync.replicas is capped at the replication factor, which is 1 here.
         assert_eq!(client.put("t", &["v"]).0, 0);
         let mut configs = Vec::new();
         let resource = DescribeConfigsResource {
@@ -203,20 +203,20 @@ fn when_acknowledged_means_on_disk() {
         assert!(syncs(broker, dir) >= before + 5.0);
     });
     with(&["log.flush.interval.messages=9223372036854775807"], |broker, client, dir| {
-        assert!(broker.notes().contains("acknowledged means in the page cache"), "{}", broker.notes());
+        assert!(broker.notes().contains("writes are acknowledged before fsync"), "{}", broker.notes());
         assert_eq!(client.create("t", 1, &[]), 0);
         let before = syncs(broker, dir);
         for _ in 0..5 {
             assert_eq!(client.put("t", &["v"]).0, 0);
         }
-        // The folder of the new log goes to disk in a round of its own, which nobody waits for.
-        assert!(syncs(broker, dir) <= before + 1.0, "the page cache is the promise");
+        // The new partition directory is synced once, in the background.
+        assert!(syncs(broker, dir) <= before + 1.0, "produce requests should not trigger an fsync");
     });
     with(&["log.flush.interval.messages=1000000", "log.flush.interval.ms=200"], |broker, client, dir| {
         assert_eq!(client.create("t", 1, &[]), 0);
         let before = syncs(broker, dir);
         assert_eq!(client.put("t", &["v"]).0, 0);
-        eventually("time has it flushed", || syncs(broker, dir) > before);
+        eventually("the flush interval triggers an fsync", || syncs(broker, dir) > before);
     });
 }
 
@@ -242,13 +242,13 @@ fn what_retention_removes_gives_its_room_back_whatever_the_promise() {
             let names = open.filter_map(|file| std::fs::read_link(file.path()).ok());
             names.filter(|name| name.to_string_lossy().ends_with(" (deleted)")).count()
         };
-        eventually("files that are gone are closed", || held() == 0);
+        eventually("deleted files are closed", || held() == 0);
     });
 }
 
 #[test]
 fn socket_buffers_are_the_users_when_given() {
-    // The listener's window is visible from outside: what is sent and not read stays with the sender.
+    // The send buffer size shows in how many bytes the broker can write to a client that does not read.
     let accepted = |settings: &[&str]| {
         let mut bytes = 0;
         with(settings, |broker, client, _| {
@@ -267,10 +267,10 @@ fn socket_buffers_are_the_users_when_given() {
     };
     let small = accepted(&["socket.send.buffer.bytes=20000"]);
     let tuned = accepted(&[]);
-    assert!(small * 2 <= tuned, "{small} bytes with a small buffer, {tuned} with the kernel's");
+    assert!(small * 2 <= tuned, "{small} bytes with a small buffer, {tuned} with the kernel's default");
 }
 
-/// Threads of the broker that carry this name.
+/// The number of broker threads with this name.
 fn threads(broker: &Broker, name: &str) -> usize {
     let tasks = std::fs::read_dir(format!("/proc/{}/task", broker.pid())).unwrap();
     let names = tasks.filter_map(|task| std::fs::read_to_string(task.ok()?.path().join("comm")).ok());
@@ -281,7 +281,7 @@ fn threads(broker: &Broker, name: &str) -> usize {
 fn threads_that_open_logs() {
     for wanted in [1, 3] {
         with(&[&format!("num.recovery.threads.per.data.dir={wanted}")], |broker, client, _| {
-            // A thread is started only while the others are busy, and lingers when the work is done.
+            // A thread is only started while the others are busy, and stays alive for a while after its work is done.
             let mut topics = (0..).map(|number| format!("t{number}"));
             eventually("all threads have started", || {
                 assert_eq!(client.create(&topics.next().unwrap(), 60, &[]), 0);
@@ -299,10 +299,10 @@ fn threads_that_wait_for_the_disk() {
         let batch = batch(&[&"x".repeat(1_500_000)]);
         for partition in 0..6 {
             assert_eq!(client.produce("t", partition, -1, &batch).0, 0);
-            // What is synced may leave the page cache: the next reads are cold, and six of them come at once.
+            // Drop the segment from the page cache, so that the six concurrent reads below are cold.
             let segment = dir.join(format!("data/t-{partition}/00000000000000000000.log"));
             let segment = std::fs::File::open(segment).unwrap();
-            // Nothing of it may be under way to the disk just now.
+            // Pages that are dirty or being written back cannot be dropped.
             segment.sync_all().unwrap();
             rustix::fs::fadvise(&segment, 0, None, rustix::fs::Advice::DontNeed).unwrap();
         }
@@ -318,7 +318,7 @@ fn threads_that_wait_for_the_disk() {
 
 #[test]
 fn requests_that_are_taken_at_a_time() {
-    // Frames that come together are appended together, but no more of them than may be queued.
+    // Requests that arrive together are appended in one write, up to `queued.max.requests` of them.
     const FRAMES: i32 = 40;
     let writes = |settings: &[&str]| {
         let mut writes = 0.0;
@@ -346,10 +346,10 @@ fn bytes_that_large_requests_take() {
         let waits = || broker.metric("kqd_requests_crowded_total").unwrap();
         let large = frame::<Produce>(7, &produce("t", 0, -1, &batch(&[&"x".repeat(1_000_000)])), 1);
         let half = large.len() / 2;
-        // The first takes all the room there is, and is slow.
+        // The first request takes the whole memory pool and arrives slowly.
         let mut slow = TcpStream::connect(broker.address).unwrap();
         slow.write_all(&large[..half]).unwrap();
-        eventually("half of it is there", || broker.metric("kqd_bytes_in_total").unwrap() > half as f64);
+        eventually("half of the request is received", || broker.metric("kqd_bytes_in_total").unwrap() > half as f64);
         let mut others: Vec<TcpStream> = (0..3).map(|_| TcpStream::connect(broker.address).unwrap()).collect();
         let senders: Vec<_> = others
             .drain(..)
@@ -361,17 +361,17 @@ fn bytes_that_large_requests_take() {
                 })
             })
             .collect();
-        eventually("the others wait", || waits() >= 3.0);
+        eventually("the other requests are waiting for memory", || waits() >= 3.0);
         assert_eq!(client.put("t", &["small ones are served"]), (0, 0));
         slow.write_all(&large[half..]).unwrap();
         assert!(!Client::new(slow).receive().unwrap().is_empty());
         senders.into_iter().for_each(|sender| sender.join().unwrap());
         assert_eq!(client.put("t", &["after them"]), (0, 5));
-        // One that does not go on loses its room to who waits.
+        // A stalled request loses its memory to a waiting one.
         let mut stalled = TcpStream::connect(broker.address).unwrap();
         let before = broker.metric("kqd_bytes_in_total").unwrap();
         stalled.write_all(&large[..half]).unwrap();
-        eventually("half of it is there", || broker.metric("kqd_bytes_in_total").unwrap() - before > half as f64 - 1.0);
+        eventually("half of the request is received", || broker.metric("kqd_bytes_in_total").unwrap() - before > half as f64 - 1.0);
         let mut patient = TcpStream::connect(broker.address).unwrap();
         patient.write_all(&large).unwrap();
         assert!(!Client::new(patient).receive().unwrap().is_empty());

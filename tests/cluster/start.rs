@@ -1,4 +1,4 @@
-//! Starting, stopping, and not starting.
+//! Startup, shutdown and startup failures.
 
 use crate::broker::{Broker, command, eventually, notes, refused};
 use crate::client::fetch;
@@ -33,7 +33,7 @@ fn a_clean_stop_and_a_start_keep_everything() {
         "kqd 0.1.0 is starting: node 1, cluster ",
         &format!("data is in {}: no logs yet", data.display()),
         &format!("data is in {}: 2 logs, cleanly stopped", data.display()),
-        "acknowledged means on disk (log.flush.interval.messages = 1",
+        "writes are acknowledged after fsync (log.flush.interval.messages = 1",
         "serving clients at PLAINTEXT://127.0.0.1:",
         "stopped cleanly",
     ] {
@@ -41,7 +41,7 @@ fn a_clean_stop_and_a_start_keep_everything() {
     }
 }
 
-/// Consumers ask again as soon as they are answered: each wait would begin another one.
+/// Consumers fetch again as soon as they get a response, so there is always another delayed fetch.
 #[test]
 fn a_stop_does_not_wait_for_clients_that_go_on_asking() {
     let dir = tempfile::tempdir().unwrap();
@@ -65,7 +65,7 @@ fn a_stop_does_not_wait_for_clients_that_go_on_asking() {
     readers.into_iter().for_each(|reader| reader.join().unwrap());
 }
 
-/// A keeper passes on the signal that its broker got as well.
+/// A supervisor forwards a signal that its broker has also received directly.
 #[test]
 fn a_signal_that_comes_twice_at_once_is_one() {
     let dir = tempfile::tempdir().unwrap();
@@ -73,7 +73,7 @@ fn a_signal_that_comes_twice_at_once_is_one() {
     assert_eq!(broker.client().create("t", 1, &[]), 0);
     kill_process(broker.pid(), Signal::TERM).unwrap();
     std::thread::sleep(Duration::from_millis(2));
-    // It may be gone by now.
+    // The process may have exited already.
     let _ = kill_process(broker.pid(), Signal::TERM);
     assert_eq!(broker.wait(), Some(0));
     assert!(dir.path().join("data/.kafka_cleanshutdown").exists());
@@ -118,7 +118,7 @@ fn what_cannot_be_used_is_one_clear_line() {
     std::fs::write(&file, "").unwrap();
     let (code, why) = refused(command(dir.path(), &[&format!("log.dirs={}/data", file.display())]));
     assert_eq!(code, Some(1));
-    assert!(why.starts_with(&format!("kqd: cannot make the log directory {}/data: ", file.display())), "{why}");
+    assert!(why.starts_with(&format!("kqd: cannot create the log directory {}/data: ", file.display())), "{why}");
     let (code, why) = refused(command(dir.path(), &["num.partitions=many"]));
     assert_eq!(code, Some(2));
     assert_eq!(why.lines().count(), 1, "{why}");
@@ -166,7 +166,7 @@ fn a_second_signal_stops_at_once() {
     broker.client().create("t", 1, &[]);
     let pid = broker.pid();
     kill_process(pid, Signal::TERM).unwrap();
-    // The process may be gone already: then there was nothing left to cut short.
+    // The process may have exited already, leaving no shutdown to interrupt.
     let _ = kill_process(pid, Signal::INT);
     let code = broker.wait();
     assert!(matches!(code, Some(0 | 1)), "{code:?}");
@@ -178,13 +178,13 @@ fn listening_on_localhost_answers_both_families() {
     let broker = Broker::start(dir.path(), &["listeners=PLAINTEXT://localhost:0"]);
     assert!(broker.ready_line.starts_with("READY PLAINTEXT://localhost:"), "{}", broker.ready_line);
     assert_eq!(broker.client().create("t", 1, &[]), 0);
-    // A machine without IPv6 has nothing to answer there.
+    // Skip the IPv6 check on machines without IPv6.
     if TcpListener::bind("[::1]:0").is_ok() {
         std::net::TcpStream::connect(("::1", broker.address.port())).unwrap();
     }
 }
 
-/// A pager that waits, a log driver that hangs: the broker goes on, and hears who ends it.
+/// With a blocked stderr (a waiting pager, a hung log driver), the broker keeps serving and still handles signals.
 #[test]
 fn a_stderr_that_nobody_reads_stops_nothing() {
     let dir = tempfile::tempdir().unwrap();
@@ -196,12 +196,12 @@ fn a_stderr_that_nobody_reads_stops_nothing() {
     for _ in 0..1_000 {
         broker.connect().write_all(b"GET / HTTP/1.1\r\n\r\n").unwrap();
     }
-    eventually("more was said than a pipe holds", || broker.notes().len() > 100_000);
+    eventually("the log output exceeds the pipe buffer", || broker.notes().len() > 100_000);
     assert_eq!(broker.client().create("t", 1, &[]), 0);
     assert_eq!(broker.stop(), Some(0));
 }
 
-/// A terminal that is closed ends the broker in good order, unless it was started to outlive that.
+/// SIGHUP shuts the broker down cleanly, unless it was started with the signal ignored.
 #[test]
 fn a_hangup_is_a_stop() {
     let dir = tempfile::tempdir().unwrap();

@@ -1,4 +1,4 @@
-//! Produced batches are validated record by record, and retention goes by what the records say.
+//! Produced batches are validated record by record, and retention uses the records' timestamps.
 
 use crate::broker::{Broker, eventually};
 use crate::client::batch_at;

@@ -1,5 +1,5 @@
-//! Three brokers around a real ZooKeeper (Debian's package): they form a cluster by themselves, controllers die, sleep and
-//! wake, ZooKeeper itself is restarted, and nothing that was acknowledged is lost.
+//! Three brokers with a real ZooKeeper (Debian's package). They form a cluster, and no acknowledged record is lost when
+//! controllers are killed or paused, or ZooKeeper is restarted.
 
 use crate::broker::{Broker, command, notes, refused};
 use crate::client::{batch, fetch, frame, produce};
@@ -23,13 +23,12 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 const JAR: &str = "/usr/share/java/zookeeper.jar";
-/// A controller that ZooKeeper does not hear for so long is replaced, in milliseconds.
+/// The ZooKeeper session timeout, after which an unresponsive controller is replaced.
 const SESSION_MS: u64 = 1_500;
-/// Whatever happens, the cluster works again within this.
+/// The cluster must recover from any fault within this time.
 const PATIENCE: Duration = Duration::from_secs(40);
 const TOPIC: &str = "kept";
 
-/// A ZooKeeper server.
 struct ZooKeeper {
     child: Child,
     port: u16,
@@ -43,7 +42,7 @@ impl ZooKeeper {
         zookeeper
     }
 
-    /// Three that elect a leader among them.
+    /// Starts an ensemble of three servers.
     fn ensemble(dir: &Path) -> [ZooKeeper; 3] {
         let mut members = "initLimit=80\nsyncLimit=20\n".to_owned();
         for id in 1..=3 {
@@ -76,18 +75,18 @@ impl ZooKeeper {
     }
 
     fn wait(&self) {
-        patiently("ZooKeeper answers", || self.says("Mode:"));
+        patiently("ZooKeeper responds", || self.says("Mode:"));
     }
 
     fn says(&self, text: &str) -> bool {
         let Ok(mut stream) = TcpStream::connect(("127.0.0.1", self.port)) else { return false };
-        // One that is still starting may take the question and never answer.
+        // A server that is still starting may accept the command and never respond.
         stream.set_read_timeout(Some(Duration::from_millis(300))).unwrap();
         let mut answer = String::new();
         stream.write_all(b"srvr").is_ok() && stream.read_to_string(&mut answer).is_ok() && answer.contains(text)
     }
 
-    /// kill -9, and another start after a while.
+    /// Kills the server with SIGKILL and starts it again after `down`.
     fn restart(&mut self, down: Duration) {
         self.child.kill().unwrap();
         self.child.wait().unwrap();
@@ -108,7 +107,7 @@ fn run(dir: &Path) -> Child {
         "org.apache.zookeeper.server.quorum.QuorumPeerMain",
     ]);
     command.arg(dir.join("zoo.cfg")).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
-    command.spawn().expect("java runs ZooKeeper")
+    command.spawn().expect("start ZooKeeper with java")
 }
 
 impl Drop for ZooKeeper {
@@ -118,13 +117,13 @@ impl Drop for ZooKeeper {
     }
 }
 
-/// The brokers, by id from 1 on.
+/// Three brokers, with IDs from 1.
 struct Cluster {
     connect: String,
     session_ms: u64,
     dir: PathBuf,
     brokers: Vec<Option<Broker>>,
-    /// One that is stopped by a signal, and is not asked.
+    /// The broker that is paused by SIGSTOP. No requests are sent to it.
     asleep: Option<usize>,
     /// Records that were acknowledged.
     acked: BTreeSet<String>,
@@ -155,7 +154,7 @@ impl Cluster {
         let (id_line, session) = (format!("node.id={id}"), format!("zookeeper.session.timeout.ms={}", self.session_ms));
         let patience = "zookeeper.connection.timeout.ms=20000";
         let replicas = "min.insync.replicas=2";
-        // So that who starts reads a snapshot, and what came after it.
+        // Makes a starting broker load a snapshot and the records after it.
         let snapshots = "metadata.log.max.record.bytes.between.snapshots=1000";
         let settings =
             [&id_line, &self.connect, &session, patience, replicas, snapshots, "broker.session.timeout.ms=4000"];
@@ -180,7 +179,8 @@ impl Cluster {
         self.asleep != Some(id) && self.brokers[id - 1].is_some()
     }
 
-    /// Who says to be the controller, as the others know it, leaving one out.
+    /// The controller that all running brokers agree on. Broker `but` is neither queried nor accepted as the
+    /// controller.
     fn controller(&self, but: Option<usize>) -> Option<usize> {
         let topics = vec![TopicData {
             topic_name: "__cluster_metadata".into(),
@@ -192,7 +192,7 @@ impl Cluster {
             .filter_map(|(_, address)| {
                 ask::<DescribeQuorum, _>(address, 2, &request, |response| {
                     let words = response.error_message.as_deref().unwrap_or_default();
-                    assert!(words.contains("The metadata are in ZooKeeper at 127.0.0.1:"), "{words}");
+                    assert!(words.contains("The metadata is stored in ZooKeeper at 127.0.0.1:"), "{words}");
                     response.topics[0].partitions[0].leader_id
                 })
             })
@@ -203,14 +203,14 @@ impl Cluster {
 
     fn wait_for_controller(&self, but: Option<usize>) -> usize {
         let mut found = None;
-        patiently("a controller", || {
+        patiently("a controller is elected", || {
             found = self.controller(but);
             found.is_some()
         });
         found.unwrap()
     }
 
-    /// How many brokers serve, as one of them says.
+    /// The number of live brokers according to broker `asked`.
     fn serving(&self, asked: usize) -> usize {
         let request = MetadataRequest { topics: Some(Vec::new()), ..Default::default() };
         ask::<Metadata, _>(self.broker(asked).address, 9, &request, |response| response.brokers.len()).unwrap_or(0)
@@ -220,16 +220,16 @@ impl Cluster {
         let topic =
             CreatableTopic { name: name.into(), num_partitions: 2, replication_factor: 3, ..Default::default() };
         let request = CreateTopicsRequest { topics: vec![topic], timeout_ms: 10_000, ..Default::default() };
-        patiently(&format!("topic {name}"), || {
+        patiently(&format!("topic {name} is created"), || {
             let code = ask::<CreateTopics, _>(self.broker(asked).address, 4, &request, |response| {
                 response.topics[0].error_code
             });
-            // It may be there already though its answer was lost.
+            // The topic may already exist if an earlier response was lost.
             matches!(code, Some(0 | 36))
         });
     }
 
-    /// Who leads a partition, and how many are in sync, as anybody who runs says.
+    /// A partition's leader and ISR size, according to any running broker.
     fn leader(&self, partition: i32) -> Option<(usize, usize)> {
         let request = MetadataRequest { topics: None, ..Default::default() };
         self.addresses().into_iter().find_map(|(_, address)| {
@@ -242,7 +242,7 @@ impl Cluster {
         })
     }
 
-    /// Appends records until so many more are acknowledged.
+    /// Produces records until `more` additional ones are acknowledged.
     fn put(&mut self, more: usize) {
         let wanted = self.acked.len() + more;
         let deadline = Instant::now() + PATIENCE;
@@ -309,7 +309,7 @@ impl Cluster {
     }
 }
 
-/// Sends one request and reads its answer; `None` where that does not work out.
+/// Sends one request on a new connection and reads the response. Returns `None` on an I/O error or timeout.
 fn ask<A: Api, T>(
     address: SocketAddr,
     version: i16,
@@ -332,7 +332,7 @@ fn ask<A: Api, T>(
 fn patiently(what: &str, mut holds: impl FnMut() -> bool) {
     let deadline = Instant::now() + PATIENCE;
     while !holds() {
-        assert!(Instant::now() < deadline, "never happened: {what}");
+        assert!(Instant::now() < deadline, "timed out waiting until {what}");
         std::thread::sleep(Duration::from_millis(50));
     }
 }
@@ -342,9 +342,9 @@ fn brokers_of_one_ensemble_are_a_cluster_that_outlives_its_controllers() {
     let dir = tempfile::tempdir().unwrap();
     let mut zookeeper = ZooKeeper::start(dir.path());
     let mut cluster = Cluster::new(dir.path(), zookeeper.connect());
-    patiently("three brokers", || (1..=3).all(|id| cluster.serving(id) == 3));
+    patiently("three brokers are live", || (1..=3).all(|id| cluster.serving(id) == 3));
     let first = cluster.wait_for_controller(None);
-    // Any broker takes what is for the controller.
+    // Any broker forwards requests to the controller.
     let other = first % 3 + 1;
     cluster.create(other, TOPIC);
     cluster.put(20);
@@ -355,16 +355,16 @@ fn brokers_of_one_ensemble_are_a_cluster_that_outlives_its_controllers() {
     let second = cluster.wait_for_controller(Some(first));
     assert_ne!(second, first);
     cluster.start(first);
-    patiently("three brokers again", || cluster.serving(second) == 3);
+    patiently("three brokers are live after the restart", || cluster.serving(second) == 3);
     cluster.create(first, "made-later");
 
-    // ZooKeeper is away for longer than a session.
+    // ZooKeeper is down for longer than the session timeout.
     zookeeper.restart(Duration::from_millis(2 * SESSION_MS));
     cluster.put(20);
     let third = cluster.wait_for_controller(None);
     cluster.create(third % 3 + 1, "made-after-zookeeper");
 
-    // The controller sleeps for longer than its session, wakes, and is no controller any more.
+    // The controller is paused for longer than its session timeout, and is no longer the controller when it resumes.
     let pid = cluster.broker(third).pid();
     kill_process(pid, Signal::STOP).unwrap();
     cluster.asleep = Some(third);
@@ -373,22 +373,22 @@ fn brokers_of_one_ensemble_are_a_cluster_that_outlives_its_controllers() {
     kill_process(pid, Signal::CONT).unwrap();
     cluster.asleep = None;
     let fourth = cluster.wait_for_controller(None);
-    patiently("three brokers once more", || (1..=3).all(|id| cluster.serving(id) == 3));
+    patiently("three brokers are live after the pause", || (1..=3).all(|id| cluster.serving(id) == 3));
     cluster.create(third, "made-at-last");
     cluster.put(20);
     patiently("all replicas are in sync", || (0..2).all(|at| cluster.leader(at).is_some_and(|(_, isr)| isr == 3)));
     cluster.check();
 
-    // A stop in good order hands the controllership on, and everything is there after a restart of all.
+    // A clean shutdown hands over the controller role, and all records survive a restart of the whole cluster.
     let notes_of = |cluster: &Cluster, id: usize| notes(&cluster.dir.join(format!("node-{id}")));
-    assert!(notes_of(&cluster, fourth).contains("this node is the controller, epoch"));
+    assert!(notes_of(&cluster, fourth).contains("elected controller in ZooKeeper with epoch"));
     assert_eq!(cluster.brokers[fourth - 1].take().unwrap().stop(), Some(0));
     cluster.wait_for_controller(Some(fourth));
     for id in (1..=3).filter(|id| *id != fourth) {
         assert_eq!(cluster.brokers[id - 1].take().unwrap().stop(), Some(0));
     }
     (1..=3).for_each(|id| cluster.start(id));
-    patiently("three brokers after all", || (1..=3).all(|id| cluster.serving(id) == 3));
+    patiently("three brokers are live after the full restart", || (1..=3).all(|id| cluster.serving(id) == 3));
     cluster.put(10);
     cluster.check();
 }
@@ -404,7 +404,7 @@ fn the_leader_of_an_ensemble_of_three_dies_and_then_again_together_with_the_cont
     for round in 0..2 {
         let controller = cluster.wait_for_controller(None);
         let mut leader = None;
-        patiently("a leader of the ensemble", || {
+        patiently("the ensemble has a leader", || {
             leader = servers.iter().position(|server| server.says("Mode: leader"));
             leader.is_some()
         });
@@ -420,15 +420,15 @@ fn the_leader_of_an_ensemble_of_three_dies_and_then_again_together_with_the_cont
     cluster.check();
 }
 
-/// The ensemble is away for longer than the library waits. Where it comes back it keeps every session, and whose controller's
-/// place is, for a whole timeout: nobody else could be controller meanwhile.
+/// ZooKeeper is down for longer than the client library waits. After its restart it keeps every session and ephemeral
+/// node for a full session timeout, so no other broker could become the controller during that time.
 #[test]
 fn the_controller_goes_on_with_its_session_after_an_outage() {
     const LONG_MS: u64 = 5_000;
     let dir = tempfile::tempdir().unwrap();
     let mut zookeeper = ZooKeeper::start(dir.path());
     let mut cluster = Cluster::with_session(dir.path(), zookeeper.connect(), LONG_MS);
-    patiently("three brokers", || (1..=3).all(|id| cluster.serving(id) == 3));
+    patiently("three brokers are live", || (1..=3).all(|id| cluster.serving(id) == 3));
     let controller = cluster.wait_for_controller(None);
     cluster.create(controller, TOPIC);
     cluster.put(5);
@@ -436,7 +436,7 @@ fn the_controller_goes_on_with_its_session_after_an_outage() {
     cluster.create(controller % 3 + 1, "made-after-the-outage");
     assert_eq!(cluster.wait_for_controller(None), controller);
     let notes = notes(&dir.path().join(format!("node-{controller}")));
-    assert!(!notes.contains("epoch 2 in ZooKeeper"), "it is the same term: {notes}");
+    assert!(!notes.contains("in ZooKeeper with epoch 2"), "the controller epoch should not change: {notes}");
     cluster.put(5);
     cluster.check();
 }
@@ -448,19 +448,19 @@ fn directories_and_ensembles_that_do_not_belong_together_are_refused() {
     let (one, two) = (dir.path().join("one"), dir.path().join("two"));
     let connect = zookeeper.connect();
     assert_eq!(Broker::run(command(&one, &["node.id=1", &connect]), &one).stop(), Some(0));
-    // Not without the ensemble.
+    // The directory cannot be used without ZooKeeper.
     let (code, why) = refused(command(&one, &["node.id=1"]));
-    assert!(code == Some(1) && why.contains("zookeeper.connect is missing"), "{why}");
-    // Nor with another part of it.
+    assert!(code == Some(1) && why.contains("(hint: set zookeeper.connect)"), "{why}");
+    // It cannot be used with a different chroot either.
     let elsewhere = format!("zookeeper.connect=127.0.0.1:{}/other", zookeeper.port);
     let (code, why) = refused(command(&one, &["node.id=1", &elsewhere]));
-    assert!(code == Some(1) && why.contains("keeps no cluster there"), "{why}");
-    // Nor does a node with metadata of its own move there.
+    assert!(code == Some(1) && why.contains("this ZooKeeper path holds no cluster"), "{why}");
+    // A node with its own metadata log cannot switch to ZooKeeper.
     assert_eq!(Broker::run(command(&two, &["node.id=2"]), &two).stop(), Some(0));
     let (code, why) = refused(command(&two, &["node.id=2", &connect]));
-    assert!(code == Some(1) && why.contains("belong to another one"), "{why}");
+    assert!(code == Some(1) && why.contains("belong to another cluster"), "{why}");
     let nobody = ["node.id=3", "zookeeper.connect=127.0.0.1:1", "zookeeper.connection.timeout.ms=300"];
     let (code, why) = refused(command(&dir.path().join("three"), &nobody));
-    assert!(code == Some(1) && why.contains("does not answer within 300 ms"), "{why}");
+    assert!(code == Some(1) && why.contains("did not respond within 300 ms"), "{why}");
     assert_eq!(Broker::run(command(&one, &["node.id=1", &connect]), &one).stop(), Some(0));
 }
