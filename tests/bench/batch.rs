@@ -1,4 +1,4 @@
-//! The check that every produced batch goes through: its header, its checksum.
+//! Header and checksum validation of a produced batch.
 
 use crate::{SIZES, filled};
 use divan::counter::BytesCount;

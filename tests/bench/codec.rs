@@ -1,4 +1,4 @@
-//! Bytes in, values out, and the way back: what Produce and Fetch cost before anybody looks at them.
+//! Decoding and encoding of Produce and Fetch messages.
 
 use crate::{SIZES, filled};
 use divan::{Bencher, black_box};
@@ -9,7 +9,7 @@ use kq::api::produce::{
 };
 use kq::wire::{Message, Records, Writer};
 
-/// The last versions that name topics, as most clients send them.
+/// The last versions that identify topics by name, as most clients do.
 const PRODUCE_VERSION: i16 = 12;
 const FETCH_VERSION: i16 = 12;
 

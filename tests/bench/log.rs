@@ -1,4 +1,4 @@
-//! Finding an offset in a log: the segment, its index, the batch.
+//! Offset lookup in a log: segment, index entry and batch.
 
 use crate::filled;
 use divan::{Bencher, black_box};
@@ -8,7 +8,7 @@ use kq::log::{AppendBatch, Log, LogConfig};
 use kq::types::{LogId, Uuid};
 use std::sync::Arc;
 
-/// A log of so many batches of one record, in segments of 64 KiB.
+/// Builds a log of `batches` single-record batches in 64 KiB segments.
 fn log(batches: i64) -> Log<MemoryDisk> {
     let name = LogName { topic: "orders".into(), topic_id: Uuid([1; 16]), partition: 0 };
     let config = LogConfig { segment_bytes: 64 << 10, ..LogConfig::default() };
@@ -25,7 +25,7 @@ fn locate_offset(bencher: Bencher<'_, '_>, batches: i64) {
     let mut log = log(batches);
     let mut offset = 0;
     bencher.bench_local(|| {
-        // Far from the one before, and none twice in a row.
+        // A prime stride keeps consecutive lookups far apart.
         offset = (offset + 7_919) % batches;
         let read =
             Read { log: LogId(1), offset, upto: batches, max_bytes: 1 << 10, at_least_one: true, skip_empty: false };

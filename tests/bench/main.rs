@@ -1,5 +1,6 @@
-//! Microbenchmarks of what every request goes through: codec, batch check, `Node::step`, index lookup.
-//! `cargo bench --bench micro`, or `cargo bench --bench micro -- codec` for some.
+//! Microbenchmarks of the request path: codec, batch validation, `Node::step` and index lookup.
+//!
+//! Run `cargo bench --bench micro`, or `cargo bench --bench micro -- codec` for a subset.
 
 #![allow(clippy::disallowed_methods, reason = "divan reads the clock")]
 
@@ -14,7 +15,7 @@ fn main() {
     divan::main();
 }
 
-/// A batch of so many records of so many bytes.
+/// Builds a batch of `records` records with `bytes` bytes each.
 fn filled(records: usize, bytes: usize) -> Vec<u8> {
     let mut builder = Builder::new(Codec::None, None);
     let value = vec![0x5a; bytes];
@@ -22,5 +23,5 @@ fn filled(records: usize, bytes: usize) -> Vec<u8> {
     builder.finish()
 }
 
-/// Records and bytes of each: a tiny request, a default batch, a large one.
+/// Record count and record size of a tiny, a default and a large batch.
 const SIZES: [(usize, usize); 3] = [(1, 100), (16, 1024), (1000, 1024)];

@@ -1,4 +1,4 @@
-//! `Node::step`: one produce request from its frame to its reply, and the append in between.
+//! `Node::step` for one Produce request, from frame to reply, including the append.
 
 use crate::filled;
 use divan::{Bencher, black_box};
@@ -19,7 +19,7 @@ const NOW: Millis = 1;
 const CONN: ConnId = ConnId(1);
 const PRODUCE_VERSION: i16 = 12;
 
-/// A node whose storage does at once what it is asked.
+/// A node whose storage effects complete immediately.
 struct Bench {
     node: Node,
     peer: Peer,
@@ -38,7 +38,7 @@ fn frame<'m, M: Message<'m>>(message: &M, version: i16) -> Vec<u8> {
 }
 
 impl Bench {
-    /// A node with one topic of so many partitions.
+    /// Creates a node with one topic.
     fn new(partitions: i32) -> Bench {
         let text = format!("node.id=1\nlog.flush.interval.messages={}\n", i64::MAX);
         let (settings, _) = BrokerSettings::load(&parse_properties(&text).expect("properties")).expect("settings");
@@ -60,7 +60,7 @@ impl Bench {
             ..Default::default()
         };
         bench.frame(&frame(&CreateTopicsRequest { topics: vec![topic], ..Default::default() }, 5));
-        assert!(bench.node.is_ready() && bench.replies == 1, "the topic is not there");
+        assert!(bench.node.is_ready() && bench.replies == 1, "the topic was not created");
         bench
     }
 
@@ -119,6 +119,6 @@ fn produce_to_one_of(bencher: Bencher<'_, '_>, partitions: i32) {
         turn = (turn + 1) % frames.len();
         let before = bench.replies;
         bench.frame(black_box(&frames[turn]));
-        assert_eq!(bench.replies, before + 1, "every request has its reply");
+        assert_eq!(bench.replies, before + 1, "every request gets a reply");
     });
 }

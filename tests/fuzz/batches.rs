@@ -1,15 +1,15 @@
-//! Hostile record batches: nothing panics, and unpacking stays within the room it was given.
+//! Malformed record batches must not cause a panic or exceed the decompression limit.
 
 use crate::counting;
 use crate::damage::{Dice, damage};
 use crate::lines::unhex;
 use kq::record::{Codec, batches, check, crc, decode, records::recompress};
 
-/// Damaged batches per run.
+/// Mutated batches per run.
 const ROUNDS: usize = 20_000;
-/// What a batch may unpack to.
+/// Maximum decompressed size of a batch.
 const UNPACKED_BYTES_MAX: usize = 1 << 16;
-/// What unpacking may take beside that: the codecs' windows and tables.
+/// Additional memory allowed for the codecs' windows and tables.
 const CODEC_BYTES_MAX: usize = 1 << 20;
 
 /// The golden batches, each in every codec.
@@ -18,7 +18,7 @@ fn golden() -> Vec<Vec<u8>> {
     let written = lines.map(|line| unhex(line.split(' ').nth(1).unwrap_or_default()).expect("bytes in hex"));
     written
         .flat_map(|batch| {
-            Codec::ALL.map(|codec| recompress(&batch, codec, None, &mut { 1 << 20 }).expect("it unpacks"))
+            Codec::ALL.map(|codec| recompress(&batch, codec, None, &mut { 1 << 20 }).expect("the batch decompresses"))
         })
         .collect()
 }
@@ -32,7 +32,7 @@ fn damaged_batches() {
         let mut bytes = golden[dice.below(golden.len())].clone();
         let other = &golden[dice.below(golden.len())];
         damage(&mut dice, &mut bytes, other);
-        // Most of the time with a checksum and a length that are right again, so that the damage gets past the door.
+        // Usually repair the length and checksum, so that the mutation gets past header validation.
         if dice.below(4) > 0 && bytes.len() > 61 {
             let length = bytes.len() as i32 - 12;
             bytes[8..12].copy_from_slice(&length.to_be_bytes());
@@ -53,5 +53,5 @@ fn damaged_batches() {
         );
         readable += usize::from(read.is_ok());
     }
-    assert!(readable > ROUNDS / 100, "only {readable} damaged batches were readable: the damage is too crude");
+    assert!(readable > ROUNDS / 100, "only {readable} mutated batches were readable: the mutations are too destructive");
 }

@@ -1,5 +1,5 @@
-//! An allocator that knows the most that one thread held at once.
-#![allow(unsafe_code)] // a global allocator cannot be written without
+//! A global allocator that tracks each thread's peak memory use.
+#![allow(unsafe_code)] // `GlobalAlloc` is an unsafe trait.
 
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
@@ -18,20 +18,20 @@ fn grow(bytes: usize) {
 }
 
 fn shrink(bytes: usize) {
-    // What another thread has allocated may be freed here: never below nothing.
+    // Saturate, because this thread may free memory that another thread allocated.
     LIVE.set(LIVE.get().saturating_sub(bytes));
 }
 
-// SAFETY: every call goes to the system's allocator as it came.
+// SAFETY: every call is forwarded unchanged to the system allocator.
 unsafe impl GlobalAlloc for Counting {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         grow(layout.size());
-        // SAFETY: the caller's promise is passed on.
+        // SAFETY: the caller upholds the contract of `alloc`.
         unsafe { System.alloc(layout) }
     }
     unsafe fn dealloc(&self, at: *mut u8, layout: Layout) {
         shrink(layout.size());
-        // SAFETY: the caller's promise is passed on.
+        // SAFETY: the caller upholds the contract of `dealloc`.
         unsafe { System.dealloc(at, layout) }
     }
 }
@@ -39,7 +39,7 @@ unsafe impl GlobalAlloc for Counting {
 #[global_allocator]
 static COUNTING: Counting = Counting;
 
-/// What `work` returns, and the most bytes that it held at once.
+/// Returns the result of `work` and its peak memory use in bytes.
 pub fn peak<T>(work: impl FnOnce() -> T) -> (T, usize) {
     let before = LIVE.get();
     PEAK.set(before);

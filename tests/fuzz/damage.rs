@@ -1,6 +1,6 @@
-//! Damage to frames, the same on every run. Shared with `tests/golden`.
+//! Deterministic mutation of frames. Shared with `tests/golden`.
 
-/// A source of numbers that only its seed decides (splitmix64).
+/// A seeded random number generator (splitmix64).
 pub struct Dice(u64);
 
 impl Dice {
@@ -15,18 +15,18 @@ impl Dice {
         z ^ (z >> 31)
     }
 
-    /// A number below `end`; 0 where `end` is 0.
+    /// Returns a number below `end`, or 0 if `end` is 0.
     pub fn below(&mut self, end: usize) -> usize {
         (self.roll() % end.max(1) as u64) as usize
     }
 }
 
-/// Bytes that lengths, varints and signs turn on.
+/// Boundary bytes for lengths, varints and signs.
 const SHARP: [u8; 8] = [0x00, 0x01, 0x02, 0x7f, 0x80, 0x81, 0xfe, 0xff];
-/// Lengths that hostile peers claim.
+/// Boundary values for length fields.
 const CLAIMS: [i32; 8] = [-2, -1, 0, 1, 0xffff, 0x00ff_ffff, i32::MAX - 1, i32::MAX];
 
-/// Does one to four harms to `bytes`, some of them with pieces of `other`.
+/// Applies one to four mutations to `bytes`. Some splice in parts of `other`.
 pub fn damage(dice: &mut Dice, bytes: &mut Vec<u8>, other: &[u8]) {
     for _ in 0..=dice.below(4) {
         let at = dice.below(bytes.len());

@@ -1,5 +1,5 @@
-//! Hostile members and damaged records of groups: nothing panics, memory stays within what was sent, and nobody else's
-//! group suffers.
+//! Hostile group members and corrupt group records must not cause a panic, use memory out of proportion to the input,
+//! or affect other groups.
 
 use crate::counting;
 use crate::damage::{Dice, damage};
@@ -11,9 +11,9 @@ use kq::record::{Builder, Codec};
 use kq::types::{Millis, TopicId, Uuid};
 use std::time::{Duration, Instant};
 
-/// Damaged logs per run.
+/// Mutated inputs per run.
 const ROUNDS: usize = 2_000;
-/// What a member may cost beside what it has sent, in bytes.
+/// Maximum memory overhead per member, in bytes, in addition to its metadata.
 const MEMBER_BYTES_MAX: usize = 4096;
 
 struct NoTopics;
@@ -36,7 +36,7 @@ impl Topics for NoTopics {
     }
 }
 
-/// A shard, and what surrounds it.
+/// A shard with its settings, its clock and the records it has written.
 struct Told {
     shard: Shard,
     settings: GroupSettings,
@@ -71,11 +71,11 @@ impl Told {
         self.work(|shard, cx, _| shard.wake(cx))
     }
 
-    /// One member alone in a group: its id.
+    /// Creates a stable group with one member and returns the member id.
     fn lonely(&mut self, group: &str) -> String {
         self.submit(group, join("", b"\0\0"));
         let replies = self.wake(self.now + 10_000);
-        let Some((_, Reply::Join(joined))) = replies.into_iter().next() else { panic!("no join is answered") };
+        let Some((_, Reply::Join(joined))) = replies.into_iter().next() else { panic!("no JoinGroup response") };
         assert_eq!(joined.code, ErrorCode::None);
         let sync = Sync { who: who(&joined.member_id, 1), assignments: Vec::new(), ..Sync::default() };
         let replies = self.submit(group, Command::Sync(sync));
@@ -117,7 +117,7 @@ fn code_of(replies: &[(u64, Reply)]) -> ErrorCode {
 }
 
 #[test]
-#[allow(clippy::disallowed_methods, reason = "how long it takes is what is asked")]
+#[allow(clippy::disallowed_methods, reason = "the test checks the elapsed time")]
 fn ten_thousand_members_join_one_group() {
     for (settings, room) in [("", 10_000), ("group.max.size=100", 100)] {
         let mut told = Told::with(settings);
@@ -137,9 +137,10 @@ fn ten_thousand_members_join_one_group() {
         });
         assert_eq!(refused, 10_000 - room);
         assert!(peak <= room * (metadata.len() + MEMBER_BYTES_MAX) + (1 << 20), "{peak} bytes for {room} members");
-        // The others do not notice.
+        // Other groups are unaffected.
         assert_eq!(code_of(&told.submit("other", Command::Heartbeat(who(&other, 1)))), ErrorCode::None);
-        // Time ends the join phase, longer and longer while members come; everybody is answered, one of them leads.
+        // The join phase is extended while members arrive. When it ends, every member gets a response and exactly one
+        // is the leader.
         let mut joined = Vec::new();
         while let Some(at) = told.shard.deadline().filter(|_| joined.len() < room) {
             let now = at.max(told.now);
@@ -166,7 +167,7 @@ fn ids_that_nobody_comes_back_with_are_forgotten() {
         told.wake(at);
     }
     assert_eq!(asks(&mut told), ErrorCode::MemberIdRequired);
-    assert_eq!(told.shard.deadline(), Some(told.now + 30_000), "one id is left to forget");
+    assert_eq!(told.shard.deadline(), Some(told.now + 30_000), "one pending member id is left to expire");
 }
 
 #[test]
@@ -185,14 +186,14 @@ fn hostile_subscriptions_are_the_members_own_affair() {
             request.protocols.push(("range".to_owned(), metadata.clone()));
             told.submit(&group, Command::Join(request));
             let replies = told.wake(told.now + 10_000);
-            let Some((_, Reply::Join(joined))) = replies.first() else { panic!("no answer") };
-            // The leader assigns hostile bytes, and to somebody who is not there.
+            let Some((_, Reply::Join(joined))) = replies.first() else { panic!("no JoinGroup response") };
+            // The leader sends malformed assignments, one of them for an unknown member.
             let assignments =
                 vec![(joined.member_id.clone(), metadata.clone()), ("nobody".to_owned(), metadata.clone())];
             let sync = Sync { who: who(&joined.member_id, 1), assignments, ..Sync::default() };
             let replies = told.submit(&group, Command::Sync(sync));
             let [(_, Reply::Sync(synced))] = &replies[..] else { panic!("{replies:?}") };
-            assert_eq!(synced.assignment, metadata, "what the leader gives is not looked at");
+            assert_eq!(synced.assignment, metadata, "the assignment is passed through unchanged");
             told.submit(&group, Command::Describe);
             told.work(|shard, cx, _| shard.expire(cx));
             told.submit("other", Command::Heartbeat(who(&other, 1)));
@@ -207,25 +208,25 @@ fn who_is_wrong_is_told_how() {
     let mut told = Told::with("offset.metadata.max.bytes=10");
     let id = told.lonely("g");
     let cases = [
-        ("metadata that no record can hold", join("", &vec![0; 2 << 20]), ErrorCode::UnknownServerError),
+        ("metadata too large for a record", join("", &vec![0; 2 << 20]), ErrorCode::UnknownServerError),
         ("an unknown member joins", join("who?", b""), ErrorCode::UnknownMemberId),
-        ("an unknown member's heart", Command::Heartbeat(who("who?", 1)), ErrorCode::UnknownMemberId),
-        ("a stale generation's heart", Command::Heartbeat(who(&id, 0)), ErrorCode::IllegalGeneration),
-        ("a future generation's heart", Command::Heartbeat(who(&id, 2)), ErrorCode::IllegalGeneration),
+        ("heartbeat from an unknown member", Command::Heartbeat(who("who?", 1)), ErrorCode::UnknownMemberId),
+        ("heartbeat with a stale generation", Command::Heartbeat(who(&id, 0)), ErrorCode::IllegalGeneration),
+        ("heartbeat with a future generation", Command::Heartbeat(who(&id, 2)), ErrorCode::IllegalGeneration),
         ("an unknown member commits", commit(who("who?", 1), 5, ""), ErrorCode::UnknownMemberId),
         ("a stale generation commits", commit(who(&id, 0), 5, ""), ErrorCode::IllegalGeneration),
-        ("nobody commits into a living group", commit(who("", -1), 5, ""), ErrorCode::UnknownMemberId),
-        ("too long a text", commit(who(&id, 1), 5, "12345678901"), ErrorCode::OffsetMetadataTooLarge),
+        ("a non-member commits to an active group", commit(who("", -1), 5, ""), ErrorCode::UnknownMemberId),
+        ("offset metadata too long", commit(who(&id, 1), 5, "12345678901"), ErrorCode::OffsetMetadataTooLarge),
         ("a stale generation syncs", sync(&id, 0), ErrorCode::IllegalGeneration),
         ("an unknown member syncs", sync("who?", 1), ErrorCode::UnknownMemberId),
-        ("deleting a group that lives", Command::Delete, ErrorCode::NonEmptyGroup),
-        ("and all is well", Command::Heartbeat(who(&id, 1)), ErrorCode::None),
-        ("and the text fits", commit(who(&id, 1), 5, "1234567890"), ErrorCode::None),
+        ("deleting an active group", Command::Delete, ErrorCode::NonEmptyGroup),
+        ("a valid heartbeat", Command::Heartbeat(who(&id, 1)), ErrorCode::None),
+        ("offset metadata at the limit", commit(who(&id, 1), 5, "1234567890"), ErrorCode::None),
     ];
     for (what, command, code) in cases {
         assert_eq!(code_of(&told.submit("g", command)), code, "{what}");
     }
-    // Somebody else comes: until the leader has joined again and assigned, there is nothing to sync or to commit into.
+    // A second member joins. Syncs and commits are rejected until the leader has rejoined and sent an assignment.
     told.submit("g", join("", b"\0\0"));
     assert_eq!(code_of(&told.submit("g", sync(&id, 1))), ErrorCode::RebalanceInProgress);
     assert_eq!(code_of(&told.submit("g", Command::Heartbeat(who(&id, 1)))), ErrorCode::RebalanceInProgress);
@@ -239,7 +240,7 @@ fn sync(member_id: &str, generation: i32) -> Command {
     Command::Sync(Sync { who: who(member_id, generation), ..Sync::default() })
 }
 
-/// A log of groups and offsets, each record in a batch of its own where `apart`, else all in one.
+/// Encodes group and offset records as a log: one batch per record if `apart`, otherwise a single batch.
 fn log(records: &[(Vec<u8>, Option<Vec<u8>>)], apart: bool) -> Vec<u8> {
     let batch = |records: &[(Vec<u8>, Option<Vec<u8>>)]| {
         let mut builder = Builder::new(Codec::None, None);
@@ -259,7 +260,7 @@ fn damaged_records_of_groups_are_left_out_and_counted() {
     let mut dice = Dice::new(0x6b71_0004);
     let mut skipped = 0;
     for round in 0..ROUNDS {
-        // Damaged copies between the good ones: the last word on each key is a good one, or that of another key.
+        // Insert mutated copies among the valid records, so that the last record for each original key is still valid.
         let mut records = good.clone();
         for _ in 0..=dice.below(3) {
             let (mut key, mut value) = good[dice.below(good.len())].clone();
@@ -277,7 +278,7 @@ fn damaged_records_of_groups_are_left_out_and_counted() {
         assert!(peak <= 64 * bytes.len() + (1 << 16), "round {round}: {peak} bytes of memory for {}", bytes.len());
         assert_eq!(loaded.skipped > 0, loaded.first.is_some());
         skipped += loaded.skipped;
-        // Nothing of the rest is lost.
+        // The valid records are all loaded.
         let mut told = Told { shard, settings: told.settings.clone(), now: 2000, token: 0, records: Vec::new() };
         for group in ["a", "c"] {
             let replies = told.submit(group, Command::Describe);
@@ -291,7 +292,7 @@ fn damaged_records_of_groups_are_left_out_and_counted() {
             told.wake(at);
         }
     }
-    assert!(skipped > ROUNDS as u64 / 4, "only {skipped} records could not be read: the damage is too mild");
+    assert!(skipped > ROUNDS as u64 / 4, "only {skipped} records were unreadable: the mutations are too mild");
 }
 
 #[test]
@@ -303,7 +304,7 @@ fn a_batch_that_does_not_unpack_costs_only_itself() {
     let mut bytes = log(&good[..1], true);
     let at = bytes.len();
     bytes.extend(log(&good[..1], true));
-    // The codec of the second batch is one that there is not.
+    // Give the second batch an unknown compression codec.
     bytes[at + 22] |= 7;
     bytes.extend(log(&good[1..], true));
     let mut shard = Shard::default();

@@ -1,5 +1,5 @@
-//! Hostile bytes through the codec, and into what reads them: nothing panics, nothing takes more memory than the frame earns, and what can be read
-//! is written to bytes that read the same again.
+//! Fuzzes the codec and the code that uses it. No input may cause a panic or use memory out of proportion to its
+//! length, and every message that decodes must survive a round trip.
 
 mod batches;
 mod counting;
@@ -13,14 +13,14 @@ use kq::api::TABLE;
 use kq::wire::{Message, Writer};
 use lines::{Job, Kind, LISTS, lines, recode, with_type};
 
-/// Damaged frames per run.
+/// Mutated frames per run.
 const ROUNDS: usize = 300_000;
-/// How many bytes of memory a frame's values may take for each byte of the frame.
+/// Maximum bytes of memory that decoding may use per byte of the frame.
 const MEMORY_PER_BYTE_MAX: usize = 64;
-/// And beside that, whatever its length.
+/// Additional memory allowed regardless of the frame's length.
 const MEMORY_BASE_MAX: usize = 4096;
 
-/// Reads, and says how much memory that took at its peak; writes what was read.
+/// Decodes a message. Returns the peak memory use and the re-encoded bytes.
 struct Read<'a>(&'a [u8], i16);
 
 impl<'a> Job<'a> for Read<'a> {
@@ -36,9 +36,9 @@ impl<'a> Job<'a> for Read<'a> {
     }
 }
 
-/// Reads a frame, made of `origin`, as one message; whether it could be read.
+/// Checks a frame derived from `origin`. Returns whether it decodes.
 fn check(origin: &str, kind: Kind, key: i16, version: i16, bytes: &[u8]) -> bool {
-    let at = || format!("key {key} v{version} {kind:?}, made of {origin}: {bytes:02x?}");
+    let at = || format!("key {key} v{version} {kind:?}, derived from {origin}: {bytes:02x?}");
     let written = match with_type(kind, key, Read(bytes, version)) {
         Some((peak, written)) => {
             let most = MEMORY_BASE_MAX + MEMORY_PER_BYTE_MAX * bytes.len();
@@ -63,13 +63,13 @@ fn damaged_frames() {
         let mut bytes = line.bytes.clone();
         let other = &lines[dice.below(lines.len())];
         damage(&mut dice, &mut bytes, &other.bytes);
-        // Now and then as a version that the frame is not of, served or not.
+        // Occasionally decode with a random version, which may be unsupported.
         let version = if dice.below(8) == 0 { dice.below(22) as i16 - 1 } else { line.version };
         readable += usize::from(check(line.instance, line.kind, line.key, version, &bytes));
     }
     assert!(
         readable > ROUNDS / 20,
-        "only {readable} damaged frames were readable: the damage is too crude to find anything"
+        "only {readable} mutated frames were readable: the mutations are too destructive"
     );
 }
 

@@ -1,13 +1,14 @@
-//! Our codec beside the `kafka-protocol` crate's, which others wrote from the same schemas.
+//! Compares kq's codec with the `kafka-protocol` crate, an independent implementation of the same schemas.
 //!
-//! That crate believes the array lengths that a frame claims, so it is only fed what our codec has read and written.
+//! That crate trusts the array lengths in a frame, so it only gets valid frames: golden ones, or ones that kq has
+//! re-encoded.
 
 use crate::damage::{Dice, damage};
 use crate::lines::{Kind, Line, lines, recode};
 use bytes::{Bytes, BytesMut};
 use kafka_protocol::messages::{ApiKey, RequestKind, ResponseKind};
 
-/// What the crate makes of a message; `None` where it does not have it.
+/// Decodes and re-encodes a message with the crate. Returns `None` if the crate does not support it.
 fn theirs(line: &Line, bytes: &[u8]) -> Option<Result<Vec<u8>, String>> {
     let key = ApiKey::try_from(line.key).ok()?;
     let versions = key.valid_versions();
@@ -24,7 +25,7 @@ fn theirs(line: &Line, bytes: &[u8]) -> Option<Result<Vec<u8>, String>> {
         Kind::Record | Kind::Header | Kind::Protocol | Kind::OffsetsKey | Kind::OffsetsValue => return None,
     };
     Some(match recoded {
-        // The crate's range of a key is request's and response's taken together; each has its own beside that.
+        // `valid_versions` covers both the request and the response. Each may support fewer versions.
         Err(error) if format!("{error:#}").contains("specified version not supported by this message type") => {
             return None;
         }
@@ -68,5 +69,5 @@ fn what_we_read_from_damaged_frames_the_crate_reads_too() {
         assert_eq!(theirs.as_ref(), Ok(&ours), "round {round}: key {} v{} {:?}", line.key, line.version, line.kind);
         compared += 1;
     }
-    assert!(compared > 5_000, "only {compared} damaged frames were readable");
+    assert!(compared > 5_000, "only {compared} mutated frames were readable");
 }

@@ -1,4 +1,4 @@
-//! The golden lines, and the way of a line's bytes through our codec. Shared with `tests/fuzz`.
+//! Parses the golden lines and round-trips their bytes through kq's codec. Shared with `tests/fuzz`.
 
 use kq::api::{self, Api, Visitor};
 use kq::wire::consumer_protocol::{ConsumerProtocolAssignment, ConsumerProtocolSubscription};
@@ -6,16 +6,16 @@ use kq::wire::header::{RequestHeader, decode_response, encode_response};
 use kq::wire::{Message, Reader, WireError, Writer};
 use std::marker::PhantomData;
 
-/// What a line holds the bytes of.
+/// The kind of message in a golden line.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Kind {
     Request,
     Response,
-    /// A record of the metadata log; the key is its type.
+    /// A metadata log record. The key is its type.
     Record,
-    /// Key 0 is the header of a request, key 1 that of a response.
+    /// Key 0 is a request header, key 1 a response header.
     Header,
-    /// What members of a classic group tell each other: key 0 is a subscription, key 1 an assignment.
+    /// The classic consumer protocol: key 0 is a subscription, key 1 an assignment.
     Protocol,
     /// The key of a record in `__consumer_offsets`; the key here is its type.
     OffsetsKey,
@@ -34,7 +34,7 @@ impl Kind {
         Kind::OffsetsValue,
     ];
 
-    /// Its name in the files.
+    /// The name used in the golden files.
     pub fn name(self) -> &'static str {
         match self {
             Kind::Request => "request",
@@ -48,22 +48,22 @@ impl Kind {
     }
 }
 
-/// One message as Apache Kafka writes it.
+/// One message as encoded by Apache Kafka.
 #[derive(Debug)]
 pub struct Line {
     pub key: i16,
     pub version: i16,
     pub kind: Kind,
-    /// How the message was filled.
+    /// How the fields were filled, such as `default`, `min` or `random1`.
     pub instance: &'static str,
     pub bytes: Vec<u8>,
 }
 
-/// All of `messages.txt`.
+/// Parses `messages.txt`.
 pub fn lines() -> Vec<Line> {
     include_str!("messages.txt")
         .lines()
-        .map(|text| parse(text).unwrap_or_else(|| panic!("not a line: {text}")))
+        .map(|text| parse(text).unwrap_or_else(|| panic!("malformed golden line: {text}")))
         .collect()
 }
 
@@ -75,18 +75,18 @@ fn parse(text: &'static str) -> Option<Line> {
     Some(Line { key: key.parse().ok()?, version: version.parse().ok()?, kind, instance, bytes })
 }
 
-/// Bytes from their hex digits.
+/// Decodes a hex string.
 pub fn unhex(hex: &str) -> Option<Vec<u8>> {
     (0..hex.len()).step_by(2).map(|at| u8::from_str_radix(hex.get(at..at + 2)?, 16).ok()).collect()
 }
 
-/// Something to do with one message type, whichever it is.
+/// An operation that is generic over the message type.
 pub trait Job<'a> {
     type Output;
     fn run<M: Message<'a>>(self) -> Self::Output;
 }
 
-/// Does `job` with the message type of a kind (but a header) and key; `None` when there is none.
+/// Runs `job` with the message type for `kind` and `key`. Returns `None` for headers and unknown keys.
 pub fn with_type<'a, J: Job<'a>>(kind: Kind, key: i16, job: J) -> Option<J::Output> {
     struct Request<'a, J>(J, PhantomData<&'a ()>);
     impl<'a, J: Job<'a>> Visitor for Request<'a, J> {
@@ -113,7 +113,7 @@ pub fn with_type<'a, J: Job<'a>>(kind: Kind, key: i16, job: J) -> Option<J::Outp
     }
 }
 
-/// The keys of what members of a classic group tell each other.
+/// The keys of the classic consumer protocol's messages.
 pub const PROTOCOLS: &[i16] = &[
     <ConsumerProtocolSubscription<'static> as Message<'static>>::KEY,
     <ConsumerProtocolAssignment<'static> as Message<'static>>::KEY,
@@ -146,7 +146,7 @@ macro_rules! records {
 }
 
 records! {
-    /// The keys of the records of the metadata log that are declared.
+    /// The metadata record types that kq declares.
     RECORDS, with_record, kq::meta::record:
     RegisterBrokerRecord<'a>,
     UnregisterBrokerRecord,
@@ -161,7 +161,7 @@ records! {
 }
 
 records! {
-    /// The types of the records in `__consumer_offsets` whose keys are declared for consumer groups (KIP-848).
+    /// The `__consumer_offsets` key types that kq declares for consumer groups (KIP-848).
     OFFSETS_KEYS, with_offsets_key, kq::group::consumer::record:
     ConsumerGroupMetadataKey<'a>,
     ConsumerGroupPartitionMetadataKey<'a>,
@@ -173,7 +173,7 @@ records! {
 }
 
 records! {
-    /// The same of their values: type 4 is only ever deleted.
+    /// The corresponding value types. Type 4 is only written as a tombstone.
     OFFSETS_VALUES, with_offsets_value, kq::group::consumer::record:
     ConsumerGroupMetadataValue,
     ConsumerGroupMemberMetadataValue<'a>,
@@ -183,7 +183,7 @@ records! {
     ConsumerGroupRegularExpressionValue<'a>,
 }
 
-/// The kinds of messages that stand in no table, each with the keys that are declared.
+/// The message kinds that are not in the API table, each with its declared keys.
 pub const LISTS: [(Kind, &[i16]); 4] = [
     (Kind::Record, RECORDS),
     (Kind::Protocol, PROTOCOLS),
@@ -191,7 +191,7 @@ pub const LISTS: [(Kind, &[i16]); 4] = [
     (Kind::OffsetsValue, OFFSETS_VALUES),
 ];
 
-/// Reads `bytes` as that message and writes what was read; `None` for a message that we do not have.
+/// Decodes and re-encodes `bytes`. Returns `None` if kq does not declare the message.
 pub fn recode(kind: Kind, key: i16, version: i16, bytes: &[u8]) -> Option<Result<Vec<u8>, WireError>> {
     struct Recode<'a>(&'a [u8], i16);
     impl<'a> Job<'a> for Recode<'a> {

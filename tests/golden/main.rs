@@ -1,6 +1,6 @@
-//! Our codec against Apache Kafka's: the same fields, the same bytes, for every key and version that is served.
+//! Checks that kq's codec has the same fields and bytes as Apache Kafka's, for every supported key and version.
 
-#![allow(clippy::disallowed_methods, reason = "it runs Kafka's own code and reads what that made")]
+#![allow(clippy::disallowed_methods, reason = "the tests run Kafka's code and read its output")]
 
 #[path = "../fuzz/damage.rs"]
 mod damage;
@@ -74,7 +74,7 @@ fn our_defaults_are_kafkas() {
     }
     let defaults = lines().into_iter().filter(|line| line.instance == "default" && line.kind != Kind::Header);
     for line in defaults {
-        let ours = with_type(line.kind, line.key, Default(line.version)).expect("there is such a message");
+        let ours = with_type(line.kind, line.key, Default(line.version)).expect("the message is declared");
         assert_eq!(hex(&ours), hex(&line.bytes), "key {} v{} {:?}", line.key, line.version, line.kind);
     }
 }
@@ -84,7 +84,7 @@ fn every_truncation_is_an_error() {
     for line in lines().iter().filter(|line| line.instance == "random1" || line.instance == "min") {
         for end in 0..line.bytes.len() {
             let cut = recode(line.kind, line.key, line.version, &line.bytes[..end]);
-            assert!(matches!(cut, Some(Err(_))), "key {} v{} {:?} cut at {end}", line.key, line.version, line.kind);
+            assert!(matches!(cut, Some(Err(_))), "key {} v{} {:?} truncated at {end}", line.key, line.version, line.kind);
         }
     }
 }

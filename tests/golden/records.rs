@@ -1,4 +1,5 @@
-//! Record batches both ways: `records.txt` is what Apache Kafka writes, and Kafka reads what we compress.
+//! Record batch compatibility in both directions: `records.txt` is written by Apache Kafka, and Kafka reads the batches
+//! that kq compresses.
 
 use crate::lines::unhex;
 use crate::stale::{golden_java, kafka};
@@ -9,7 +10,7 @@ use std::fmt::Write as _;
 use std::io::Write as _;
 use std::process::{Command, Stdio};
 
-/// The most bytes that a batch of `records.txt` unpacks to.
+/// Maximum decompressed size of a batch in `records.txt`.
 const UNPACKED_BYTES_MAX: usize = 1 << 20;
 
 #[test]
@@ -18,7 +19,7 @@ fn the_committed_batches_are_what_kafka_writes() {
     let output = java.arg("write").output().expect("java runs");
     let fresh = golden_java(output);
     let kept = include_str!("records.txt");
-    assert!(fresh == kept, "tests/golden/records.txt is stale; GoldenRecords.java says how it is made");
+    assert!(fresh == kept, "tests/golden/records.txt is stale; see GoldenRecords.java for how to regenerate it");
 }
 
 #[test]
@@ -31,13 +32,13 @@ fn kafka_reads_every_codec_that_we_write() {
             if let Some(batch) = line.strip_prefix("batch ") {
                 let (name, hex) = batch.split_once(' ').expect("a name and bytes");
                 let bytes = unhex(hex).expect("bytes in hex");
-                was = kq::record::check(&bytes).and_then(|header| header.codec()).expect("a good batch").to_string();
-                let ours = recompress(&bytes, codec, None, &mut { UNPACKED_BYTES_MAX }).expect("it unpacks");
+                was = kq::record::check(&bytes).and_then(|header| header.codec()).expect("a valid batch").to_string();
+                let ours = recompress(&bytes, codec, None, &mut { UNPACKED_BYTES_MAX }).expect("the batch decompresses");
                 writeln!(sent, "batch {name}-as-{codec} {}", crate::hex(&ours)).expect("memory");
                 writeln!(wanted, "batch {name}-as-{codec}").expect("memory");
                 first = true;
             } else if line.starts_with("  ") {
-                // A batch's first line tells its header, the codec among it; the others are its records.
+                // The first line of a batch describes its header, including the codec. The other lines are its records.
                 let line =
                     if first { line.replacen(&format!(" {was} "), &format!(" {codec} "), 1) } else { line.into() };
                 writeln!(wanted, "{line}").expect("memory");
@@ -48,12 +49,12 @@ fn kafka_reads_every_codec_that_we_write() {
     let read = told(java, sent);
     assert!(wanted.lines().count() > 100, "records.txt has batches");
     for (ours, kafkas) in wanted.lines().zip(read.lines()) {
-        assert_eq!(ours, kafkas, "Kafka reads something else");
+        assert_eq!(ours, kafkas, "Kafka decoded different content");
     }
     assert_eq!(wanted.lines().count(), read.lines().count());
 }
 
-/// Our snapshots have several batches of each producer: Kafka goes by the latest.
+/// kq's snapshots hold several batches per producer. Kafka uses the latest.
 #[test]
 fn kafka_loads_our_producer_snapshots() {
     let Some(java) = kafka("GoldenRecords.java") else { return };
@@ -71,7 +72,7 @@ fn kafka_loads_our_producer_snapshots() {
     assert_eq!(read, "snapshot seven\n  7/3 sequence 60..69 up to 616\n  8/3 sequence 6..6 up to 608\n");
 }
 
-/// What Kafka's classes read in these lines.
+/// Decodes `lines` with Kafka's classes and returns their output.
 fn told(mut java: Command, lines: String) -> String {
     let mut child = java
         .arg("read")
@@ -82,7 +83,7 @@ fn told(mut java: Command, lines: String) -> String {
         .expect("java runs");
     let mut stdin = child.stdin.take().expect("a pipe");
     let feeder = std::thread::spawn(move || stdin.write_all(lines.as_bytes()));
-    let read = golden_java(child.wait_with_output().expect("java ends"));
-    feeder.join().expect("no panic").expect("java takes all of it");
+    let read = golden_java(child.wait_with_output().expect("java exits"));
+    feeder.join().expect("no panic").expect("java reads all input");
     read
 }

@@ -1,14 +1,15 @@
-//! Our declarations against Apache Kafka's schemas: every field's name, type, versions, nulls, tag and default.
+//! Compares kq's message declarations with Apache Kafka's schemas: the name, type, versions, nullability, tag and
+//! default of every field.
 
 use crate::lines::{Job, Kind, LISTS, with_type};
 use kq::api::TABLE;
 use kq::wire::{FieldInfo, Message, StructInfo};
 
 const KAFKAS: &str = include_str!("schema.txt");
-/// What ends the title of a message whose last version Kafka has declared and does not serve.
+/// Suffix of the title line of a message whose latest version Kafka declares but does not serve.
 const UNSTABLE: &str = " latest unstable";
 
-/// Writes a declaration in the form of `schema.txt`.
+/// Formats a declaration as in `schema.txt`.
 pub struct Describe(pub Kind);
 
 impl<'a> Job<'a> for Describe {
@@ -27,7 +28,7 @@ impl<'a> Job<'a> for Describe {
 }
 
 fn fields(out: &mut String, info: &StructInfo, depth: usize) {
-    // Tagged fields of our own are nothing to Kafka.
+    // Skip kq's own tagged fields, which are not in Kafka's schemas.
     for field in (info.fields)().into_iter().filter(|field| !(field.name.starts_with("kq_") && field.tag.is_some())) {
         let name = field.name.trim_start_matches("r#");
         *out += &format!("{}{name} {} {}", "  ".repeat(depth), kafka_type(&field), range(field.versions));
@@ -52,7 +53,7 @@ fn compact(text: &str) -> String {
     text.chars().filter(|c| !c.is_whitespace()).collect()
 }
 
-/// `Option` stands for Kafka's nulls, so it is only understood where the field may be null.
+/// Maps a Rust type to Kafka's. `Option` is only accepted for nullable fields.
 fn kafka_type(field: &FieldInfo) -> String {
     let ty = compact(field.ty);
     let plain = match (field.nullable, ty.strip_prefix("Option<").and_then(|t| t.strip_suffix('>'))) {
@@ -110,7 +111,7 @@ fn default(field: &FieldInfo) -> String {
     .to_owned()
 }
 
-/// `schema.txt`, a string per message.
+/// Splits `schema.txt` into one string per message.
 fn kafkas() -> Vec<String> {
     let mut messages: Vec<String> = Vec::new();
     for line in KAFKAS.lines() {
@@ -130,7 +131,7 @@ fn every_declaration_is_kafkas() {
     let listed = LISTS.iter().flat_map(|(kind, keys)| keys.iter().map(|key| (*kind, *key)));
     let mut wrong = String::new();
     for (kind, key) in requests.chain(responses).chain(listed) {
-        let ours = with_type(kind, key, Describe(kind)).expect("it is in the table");
+        let ours = with_type(kind, key, Describe(kind)).expect("the key is declared");
         let head: String = ours.split(' ').take(2).map(|word| format!("{word} ")).collect();
         let Some(kafka) = theirs.iter().find(|message| message.starts_with(&head)) else {
             wrong += &format!("Kafka's schema of {head}is not in schema.txt: {}\n", crate::stale::HINT);
@@ -145,12 +146,12 @@ fn every_declaration_is_kafkas() {
             }
         }
         if let Some(missing) = kafka.lines().nth(ours.lines().count()) {
-            wrong += &format!("{title}\n  lacks {}\n", missing.trim());
+            wrong += &format!("{title}\n  missing: {}\n", missing.trim());
         }
     }
     assert!(
         wrong.is_empty(),
-        "declarations in src/api, src/meta/record.rs and src/wire that are not Kafka's:\n{wrong}"
+        "declarations in src/api, src/meta/record.rs and src/wire differ from Kafka's:\n{wrong}"
     );
 }
 
@@ -160,11 +161,11 @@ fn every_version_that_kafka_serves_is_served() {
         let title = format!("request {} {}Request versions ", row.key, row.name);
         let theirs = KAFKAS.lines().find_map(|line| line.strip_prefix(&title)).expect("schema.txt has every key");
         let range = theirs.split(' ').next().unwrap_or_default();
-        let (first, last) = range.split_once('-').expect("two ends");
+        let (first, last) = range.split_once('-').expect("a version range");
         let unstable = i16::from(theirs.ends_with(UNSTABLE));
         let (first, last) =
             (first.parse::<i16>().expect("a number"), last.parse::<i16>().expect("a number") - unstable);
-        assert_eq!(row.served, (first, last), "{}: the versions served are not those of Apache Kafka", row.name);
+        assert_eq!(row.served, (first, last), "{}: the supported versions differ from Apache Kafka's", row.name);
     }
 }
 
@@ -182,6 +183,6 @@ fn nothing_is_kept_of_keys_that_are_gone() {
                 None => TABLE.iter().any(|row| row.key == key),
             },
         };
-        assert!(known, "schema.txt has {kind} {key}, which kq does not have: {}", crate::stale::HINT);
+        assert!(known, "schema.txt has {kind} {key}, which kq does not declare: {}", crate::stale::HINT);
     }
 }

@@ -1,4 +1,5 @@
-//! `messages.txt` and `schema.txt` are made by Apache Kafka's own classes; with its jars at hand they are made again.
+//! Checks that `messages.txt` and `schema.txt` are up to date, by regenerating them with Apache Kafka's classes if its
+//! jars are available.
 
 use crate::lines::{Job, LISTS, with_type};
 use kq::api::TABLE;
@@ -6,7 +7,7 @@ use kq::wire::Message;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
-/// What to do when the files do not match.
+/// How to regenerate the golden files.
 pub const HINT: &str = "run: UPDATE_EXPECT=1 KAFKA_JARS=<folder of Apache Kafka's jars> cargo test --test golden";
 
 struct Name;
@@ -18,7 +19,7 @@ impl<'a> Job<'a> for Name {
     }
 }
 
-/// What `Golden.java` shall print: `kind:key:Name:first:last`.
+/// The messages for `Golden.java` to generate, as `kind:key:Name:first:last`.
 fn wanted() -> Vec<String> {
     let mut wanted = vec!["header:0:RequestHeader:1:2".to_owned(), "header:1:ResponseHeader:0:1".to_owned()];
     for row in TABLE {
@@ -28,17 +29,18 @@ fn wanted() -> Vec<String> {
     }
     for (kind, keys) in LISTS {
         for key in keys {
-            let name = with_type(kind, *key, Name).expect("it is in the list");
+            let name = with_type(kind, *key, Name).expect("the key is declared");
             wanted.push(format!("{}:{key}:{name}:0:{}", kind.name(), i16::MAX));
         }
     }
     wanted
 }
 
-/// `java` with Kafka's jars and a program of this folder; `None` (and a word about it) where there are no jars.
+/// Returns a `java` command that runs `program` from this directory with Kafka's jars. Prints a notice and returns
+/// `None` if `KAFKA_JARS` is not set.
 pub fn kafka(program: &str) -> Option<Command> {
     let Some(jars) = std::env::var_os("KAFKA_JARS") else {
-        eprintln!("KAFKA_JARS is not set: the committed files are taken as they are");
+        eprintln!("KAFKA_JARS is not set: skipping the comparison with Kafka's classes");
         return None;
     };
     let mut java = Command::new("java");
@@ -46,10 +48,10 @@ pub fn kafka(program: &str) -> Option<Command> {
     Some(java)
 }
 
-/// What a program printed.
+/// Asserts that a Java program succeeded and returns its stdout.
 pub fn golden_java(output: Output) -> String {
     assert!(output.status.success(), "java failed:\n{}", String::from_utf8_lossy(&output.stderr));
-    String::from_utf8(output.stdout).expect("it prints text")
+    String::from_utf8(output.stdout).expect("the output is UTF-8")
 }
 
 fn here() -> PathBuf {
@@ -60,14 +62,14 @@ fn here() -> PathBuf {
 fn the_committed_files_are_what_kafka_says() {
     let Some(mut java) = kafka("Golden.java") else { return };
     let made = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join("golden");
-    std::fs::create_dir_all(&made).expect("the folder for made files");
+    std::fs::create_dir_all(&made).expect("create the output directory");
     golden_java(java.arg(&made).args(wanted()).output().expect("java must be installed where KAFKA_JARS is set"));
     for name in ["messages.txt", "schema.txt"] {
-        let fresh = std::fs::read(made.join(name)).expect("Golden.java wrote it");
+        let fresh = std::fs::read(made.join(name)).expect("Golden.java wrote the file");
         if std::env::var_os("UPDATE_EXPECT").is_some() {
             std::fs::write(here().join(name), &fresh).expect("the committed file can be written");
         }
-        let kept = std::fs::read(here().join(name)).expect("the committed file is there");
+        let kept = std::fs::read(here().join(name)).expect("the committed file exists");
         assert!(kept == fresh, "tests/golden/{name} is stale; {HINT}");
     }
 }

@@ -1,5 +1,4 @@
-//! A host between the brokers: what they say to each other goes by it, takes its time there, and now and then the
-//! connection breaks.
+//! A proxy host for inter-broker traffic. It adds latency and occasionally resets connections.
 
 use crate::host::{CONTROLLER_PORT, PORT};
 use crate::net::{self, BRIDGE, address};
@@ -11,20 +10,20 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 static USED: AtomicU32 = AtomicU32::new(0);
 
-/// The host; brokers are beside each other again when it goes.
+/// The proxy host. Dropping it restores the direct routes between brokers.
 pub struct Between {
     proxy: Child,
     netns: String,
     brokers: i32,
 }
 
-/// What brokers say to each other goes by a host of its own from now on, which takes its time and breaks connections:
-/// it is sent there as if the other broker were behind it, and answered in its name.
+/// Routes inter-broker traffic through a transparent proxy on a separate host. The proxy replies from the address of
+/// the destination broker.
 ///
 /// # Errors
-/// What the machine lacks.
+/// Fails if the machine lacks a required tool or permission.
 pub fn put_between(brokers: i32, dir: &Path) -> Result<Between, String> {
-    // Never the same twice: what knew the last one looks for it for a while.
+    // Never reuse an address, because peers cache the previous proxy's for a while.
     let number = USED.fetch_add(1, Ordering::Relaxed);
     let (netns, port, own) =
         (format!("between{number}"), format!("portx{number}"), format!("10.77.0.{}", 200 + number));
@@ -35,14 +34,15 @@ pub fn put_between(brokers: i32, dir: &Path) -> Result<Between, String> {
     run("ip", &["-n", netns, "addr", "add", &format!("{own}/24"), "dev", "eth0"])?;
     run("ip", &["-n", netns, "link", "set", "dev", "eth0", "up"])?;
     run("ip", &["-n", netns, "link", "set", "dev", "lo", "up"])?;
-    // The brokers' addresses are local here, but nobody on the bridge is told, and what comes from one is no lie.
+    // The brokers' addresses are local on this host. It must not answer ARP requests for them, and must accept packets
+    // from them.
     for (name, value) in [("arp_ignore", 1), ("accept_local", 1), ("rp_filter", 0)] {
         for device in ["all", "eth0"] {
             let set = format!("echo {value} >/proc/sys/net/ipv4/conf/{device}/{name}");
             run("ip", &["netns", "exec", netns, "sh", "-c", &set])?;
         }
     }
-    // What the proxy sends on, and its answers in their name, leave this host.
+    // Forwarded packets, and replies sent from a broker's address, must leave this host.
     run("ip", &["-n", netns, "rule", "add", "pref", "10", "lookup", "local"])?;
     run("ip", &["-n", netns, "rule", "add", "pref", "1", "fwmark", "7", "lookup", "main"])?;
     run("ip", &["-n", netns, "rule", "del", "pref", "0"])?;

@@ -1,4 +1,4 @@
-//! Rows that need more than clients of the oracle's topic: moves of leaders and replicas, other topics, other groups.
+//! Rows that need additional workloads: leader elections, reassignments, other topics and more group members.
 
 use crate::chance::Chance;
 use crate::fault::{Fault, Role};
@@ -26,13 +26,13 @@ use std::time::{Duration, Instant};
 
 const SECOND: Duration = Duration::from_secs(1);
 const PATIENCE: Duration = Duration::from_secs(2);
-/// What a topic of many partitions may take until all are led again.
+/// Time limit for all partitions of the wide topics to get a new leader.
 const WIDE_LIMIT: Duration = Duration::from_secs(10);
 const WIDE_TOPICS: usize = 3;
 const WIDE_PARTITIONS: i32 = 1000;
 
 impl Stage {
-    /// Asks for new replicas, and does not wait.
+    /// Starts a reassignment without waiting for it to complete.
     pub fn reassign(&self, topic: &str, partition: i32, replicas: &[i32]) {
         let part = ReassignablePartition { partition_index: partition, replicas: Some(replicas.to_vec()) };
         let request = AlterPartitionReassignmentsRequest {
@@ -53,7 +53,7 @@ impl Stage {
         }
     }
 
-    /// Gives leadership to the first replica.
+    /// Triggers a preferred leader election.
     pub fn elect(&self, topic: &str, partition: i32) {
         let parts = vec![TopicPartitions { topic: topic.into(), partitions: vec![partition] }];
         let request = ElectLeadersRequest { election_type: 0, topic_partitions: Some(parts), timeout_ms: 10_000 };
@@ -71,11 +71,11 @@ impl Stage {
             matches!(ErrorCode::from_code(code), ErrorCode::None | ErrorCode::UnknownTopicOrPartition)
         });
         if !gone {
-            self.history.wrong(format!("topic {topic} cannot be deleted"));
+            self.history.wrong(format!("cannot delete topic {topic}"));
         }
     }
 
-    /// The replicas of a partition as some broker knows them.
+    /// Returns a partition's replicas according to the first broker that responds.
     pub fn replicas(&self, topic: &str, partition: i32) -> Vec<i32> {
         let found = (1..=BROKERS).find_map(|broker| self.view(broker, topic).ok());
         let found = found.and_then(|cluster| cluster.topics.get(topic)?.partitions.get(partition as usize).cloned());
@@ -83,8 +83,8 @@ impl Stage {
     }
 }
 
-/// The next of the in-sync replicas becomes the leader, ten times a second (KIP-279). Another topic is written with `acks=1`
-/// meanwhile: it may lose records, and its replicas must agree on which.
+/// Rotates leadership through the ISR ten times a second (KIP-279). A second topic is written with `acks=1`: it may
+/// lose records, but its replicas must not diverge.
 pub fn transfers(stage: &mut Stage, chance: &mut Chance, time: Duration) {
     const HASTY: &str = "hasty";
     if let Err(why) = stage.create(HASTY, PARTITIONS) {
@@ -117,16 +117,16 @@ pub fn transfers(stage: &mut Stage, chance: &mut Chance, time: Duration) {
     });
 }
 
-/// The coordinator dies, again and again; members come and go.
+/// Repeatedly kills the group coordinator while members join and leave.
 pub fn coordinators(stage: &mut Stage, chance: &mut Chance, time: Duration) {
     let mut turn = 0;
     rounds(time, |round| {
-        // Further members for a while, so that partitions move.
+        // Temporary members cause rebalances.
         let guests = 1 + chance.below(20) as usize;
         stage.invite(guests, Duration::from_millis(2000 + chance.below(4000)));
         if let Ok(link) = member::coordinator(member::GROUP, BROKERS, &mut turn) {
             let id = link.broker;
-            stage.note(&format!("round {round}: broker {id} coordinates, and dies; {guests} guests"));
+            stage.note(&format!("round {round}: killing the coordinator, broker {id}; {guests} temporary members"));
             stage.host(id).kill();
             stage.wait(Duration::from_millis(500 + chance.below(3000)));
         }
@@ -135,7 +135,7 @@ pub fn coordinators(stage: &mut Stage, chance: &mut Chance, time: Duration) {
     });
 }
 
-/// Replicas move away and back while brokers die; a topic is deleted and made again under the same name.
+/// Reassigns partitions while brokers fail. Each round also deletes and recreates a topic under the same name.
 pub fn moves(stage: &mut Stage, chance: &mut Chance, time: Duration) {
     let sets: [&[i32]; 4] = [&[1, 2], &[2, 3], &[3, 1], &[2, 3, 1]];
     rounds(time, |round| {
@@ -144,7 +144,7 @@ pub fn moves(stage: &mut Stage, chance: &mut Chance, time: Duration) {
         }
         let name = "again";
         let made = stage.create(name, 1);
-        let text = format!("life {round}");
+        let text = format!("incarnation {round}");
         if let Err(why) = made.and_then(|()| put(name, -1, &text)) {
             stage.history.wrong(format!("topic {name}: {why}"));
         }
@@ -158,8 +158,8 @@ pub fn moves(stage: &mut Stage, chance: &mut Chance, time: Duration) {
         stage.heal(15 * SECOND);
         match read_all(name, 0, BROKERS) {
             Ok(all) if all == [(0, text.clone().into_bytes())] => {}
-            Ok(all) => stage.history.wrong(format!("topic {name} in its {text} has {all:?}")),
-            Err(why) => stage.history.wrong(format!("topic {name} in its {text}: {why}")),
+            Ok(all) => stage.history.wrong(format!("topic {name}, {text}, contains {all:?}")),
+            Err(why) => stage.history.wrong(format!("topic {name}, {text}: {why}")),
         }
         stage.delete(name);
         stage.note(&format!("round {round}: replicas of partition 0 are {:?}", stage.replicas(TOPIC, 0)));
@@ -169,7 +169,7 @@ pub fn moves(stage: &mut Stage, chance: &mut Chance, time: Duration) {
     }
 }
 
-/// One record, until it is acknowledged.
+/// Produces one record, retrying until it is acknowledged.
 fn put(topic: &str, acks: i16, text: &str) -> Result<(), String> {
     let mut builder = Builder::new(Codec::None, None);
     builder.push(0, None, Some(text.as_bytes()), &[]);
@@ -200,7 +200,7 @@ fn produce(link: &mut Link, topic: &str, acks: i16, batch: &[u8]) -> Result<(), 
     }
 }
 
-/// A follower that cannot keep up leaves the in-sync set once, and comes back once it can.
+/// A follower that cannot keep up leaves the ISR once, and rejoins when it has caught up.
 pub fn narrow(stage: &mut Stage, _: &mut Chance, time: Duration) {
     let topic = "bulk";
     if let Err(why) = stage.create(topic, 1) {
@@ -208,12 +208,12 @@ pub fn narrow(stage: &mut Stage, _: &mut Chance, time: Duration) {
     }
     let leader = until_led(topic);
     let slow = stage.other(leader);
-    stage.note(&format!("broker {leader} leads {topic}, broker {slow} hears 5 MB/s"));
+    stage.note(&format!("broker {leader} leads {topic}, broker {slow} is throttled to 5 MB/s"));
     stage.host(slow).slow_down("40mbit");
     let (writing, over) = (AtomicBool::new(true), AtomicBool::new(false));
     let (history, hosts) = (stage.history.clone(), &mut stage.hosts);
     let (changes, sent) = std::thread::scope(|scope| {
-        // About twice what the slow link carries.
+        // About twice the bandwidth of the throttled link.
         let bulk = scope.spawn(|| saturate(topic, Duration::from_millis(40), &writing));
         let census = scope.spawn(|| census(topic, 0, &history, &over));
         std::thread::sleep(time);
@@ -229,21 +229,21 @@ pub fn narrow(stage: &mut Stage, _: &mut Chance, time: Duration) {
         over.store(true, Ordering::Relaxed);
         (census.join().unwrap_or_default(), bulk.join().unwrap_or_default())
     });
-    stage.note(&format!("{} MB written, in-sync sets {changes:?}", sent >> 20));
-    // It leaves, and comes back: one more of each is chance, anything beyond is a swing.
+    stage.note(&format!("{} MB written, ISR sizes {changes:?}", sent >> 20));
+    // One shrink and one expansion are expected. A second pair is tolerated; more is flapping.
     if changes.len() > 4 || changes.last() != Some(&3) {
-        stage.history.wrong(format!("the in-sync set does not shrink and grow once: {changes:?}"));
+        stage.history.wrong(format!("the ISR did not shrink and expand once: {changes:?}"));
     }
 }
 
-/// How many are in sync, whenever that changes.
+/// Polls the ISR until `over` is set and returns its size after each change.
 pub fn census(topic: &str, partition: i32, history: &History, over: &AtomicBool) -> Vec<usize> {
     let (mut changes, mut last) = (Vec::new(), 3);
     while !over.load(Ordering::Relaxed) {
         let view = (1..=BROKERS).find_map(|broker| ask(&mut Link::open(broker, PATIENCE).ok()?, topic).ok());
         let isr = view.and_then(|view| Some(view.topics.get(topic)?.partitions.get(partition as usize)?.isr.len()));
         if let Some(isr) = isr.filter(|isr| *isr != last) {
-            eprintln!("  {:7.3} s  {isr} of {topic}-{partition} in sync", history.clock());
+            eprintln!("  {:7.3} s  {isr} replicas of {topic}-{partition} in sync", history.clock());
             changes.push(isr);
             last = isr;
         }
@@ -263,7 +263,7 @@ fn until_led(topic: &str) -> i32 {
     found
 }
 
-/// Writes half a megabyte after the other, with `pace` between them; how many bytes were taken.
+/// Produces 512 KiB batches, `pace` apart. Returns the number of bytes acknowledged.
 pub fn saturate(topic: &str, pace: Duration, writing: &AtomicBool) -> usize {
     let mut builder = Builder::new(Codec::None, None);
     for _ in 0..8 {
@@ -278,13 +278,13 @@ pub fn saturate(topic: &str, pace: Duration, writing: &AtomicBool) -> usize {
             sent += batch.len();
             std::thread::sleep(pace);
         }
-        // It was refused: not at once again.
+        // Back off after an error.
         std::thread::sleep(Duration::from_millis(20));
     }
     sent
 }
 
-/// Many partitions: all are led again soon after their broker's death, and in sync after its return.
+/// With many partitions, all get a new leader soon after a broker dies, and are in sync again after it returns.
 pub fn wide(stage: &mut Stage, _: &mut Chance, time: Duration) {
     let names: Vec<String> = (0..WIDE_TOPICS).map(|index| format!("wide-{index}")).collect();
     for name in &names {
@@ -292,7 +292,7 @@ pub fn wide(stage: &mut Stage, _: &mut Chance, time: Duration) {
         if let Err(why) = stage.create(name, WIDE_PARTITIONS) {
             return stage.history.wrong(why);
         }
-        stage.note(&format!("{name} made in {:.1?}", began.elapsed()));
+        stage.note(&format!("{name} created in {:.1?}", began.elapsed()));
     }
     let all = |stage: &Stage, broker: i32, holds: &dyn Fn(&Partition) -> bool| {
         names.iter().all(|name| {
@@ -303,27 +303,27 @@ pub fn wide(stage: &mut Stage, _: &mut Chance, time: Duration) {
         })
     };
     if !until(2 * HEAL_PATIENCE, || all(stage, 1, &|part| part.isr.len() == 3)) {
-        return stage.history.wrong("3,000 partitions never were in sync");
+        return stage.history.wrong("the 3,000 partitions never got in sync");
     }
     stage.note("all in sync");
     rounds(time, |round| {
         let id = round as i32 % BROKERS + 1;
         let other = stage.other(id);
-        stage.note(&format!("broker {id} dies"));
+        stage.note(&format!("killing broker {id}"));
         stage.host(id).kill();
         let began = Instant::now();
         let led =
             until(2 * HEAL_PATIENCE, || all(stage, other, &|part| part.leader.is_some_and(|leader| leader != id)));
         let took = began.elapsed();
-        stage.note(&format!("all led again after {took:.1?}"));
+        stage.note(&format!("all partitions have a leader after {took:.1?}"));
         if !led || took > WIDE_LIMIT {
-            stage.history.wrong(format!("3,000 partitions were led again after {took:.1?}, at most {WIDE_LIMIT:?}"));
+            stage.history.wrong(format!("failover of 3,000 partitions took {took:.1?}, the limit is {WIDE_LIMIT:?}"));
         }
         stage.recover(5 * SECOND);
         stage.heal(10 * SECOND);
         let began = Instant::now();
         if !until(2 * HEAL_PATIENCE, || all(stage, other, &|part| part.isr.len() == 3)) {
-            stage.history.wrong("3,000 partitions did not come in sync again within a minute");
+            stage.history.wrong("the 3,000 partitions were not back in sync within a minute");
         }
         stage.note(&format!("all in sync again after {:.1?}", began.elapsed()));
     });

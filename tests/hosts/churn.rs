@@ -1,5 +1,5 @@
-//! Topics are made and deleted, a hundred a second, through one broker after the other. What was confirmed holds for whoever
-//! asks next: a topic that was made cannot be made, and one that was deleted cannot be deleted.
+//! Creates and deletes a hundred topics a second, rotating through the brokers. A confirmed change must be visible to
+//! later requests: a topic cannot be created twice or deleted twice.
 
 use crate::history::History;
 use crate::link::any;
@@ -12,25 +12,25 @@ use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
 const PATIENCE: Duration = Duration::from_secs(2);
-/// Who make and delete topics side by side.
+/// Number of concurrent admin clients.
 const OPERATORS: u32 = 20;
-/// Each changes something in this time; what a fault held up is made up for.
+/// Target interval between one client's changes. A client catches up after a fault has delayed it.
 const CHANGE: Duration = Duration::from_millis(200);
-/// After a round that was late, or got no answer.
+/// Pause after a round that was late or got no response.
 const PAUSE_MIN: Duration = Duration::from_millis(5);
-/// A change is asked after when so many others of its operator have followed it: faults come in between.
+/// A change is verified after this many later changes by the same client, so that faults can occur in between.
 const LATER: usize = 3;
 
 pub fn run(history: &History, time: Duration) {
     let changes: u32 = std::thread::scope(|scope| {
         let operators: Vec<_> = (0..OPERATORS).map(|id| scope.spawn(move || operate(id, history, time))).collect();
-        operators.into_iter().map(|operator| operator.join().expect("an operator")).sum()
+        operators.into_iter().map(|operator| operator.join().expect("an admin client panicked")).sum()
     });
     let rate = f64::from(changes) / time.as_secs_f64();
-    eprintln!("  {:7.3} s  {changes} topics made or deleted, {rate:.0} a second", history.clock());
+    eprintln!("  {:7.3} s  {changes} topics created or deleted, {rate:.0} per second", history.clock());
 }
 
-/// How many changes were confirmed.
+/// Runs one admin client and returns the number of confirmed changes.
 fn operate(id: u32, history: &History, time: Duration) -> u32 {
     let (mut made, mut deleted, mut changes) = (VecDeque::new(), VecDeque::new(), 0);
     let began = Instant::now();
@@ -44,8 +44,8 @@ fn operate(id: u32, history: &History, time: Duration) -> u32 {
             && let Some(name) = made.pop_front()
         {
             match create(round + 1, &name) {
-                Some(ErrorCode::None) => history.wrong(format!("topic {name} was made twice")),
-                // Without an answer the request may be on its way still.
+                Some(ErrorCode::None) => history.wrong(format!("topic {name} was created twice")),
+                // Delete only after a response. Otherwise the create request may still be in flight.
                 Some(_) if delete(round + 1, &name) == Some(ErrorCode::None) => {
                     deleted.push_back(name);
                     changes += 1;
@@ -62,12 +62,12 @@ fn operate(id: u32, history: &History, time: Duration) -> u32 {
         std::thread::sleep((CHANGE * changes).saturating_sub(began.elapsed()).max(PAUSE_MIN));
     });
     if deleted.is_empty() {
-        history.wrong("no topic was made and deleted");
+        history.wrong("no topic was created and deleted");
     }
     changes
 }
 
-/// `None` without an answer.
+/// Returns `None` if there is no response.
 fn create(turn: usize, name: &str) -> Option<ErrorCode> {
     let topic = CreatableTopic { name: name.into(), num_partitions: 1, replication_factor: 2, ..Default::default() };
     let request = CreateTopicsRequest { topics: vec![topic], timeout_ms: 10_000, ..Default::default() };

@@ -1,9 +1,9 @@
-//! What brokers leave on their disks: replicas of one partition are the same bytes (I7).
+//! Checks that the replicas of a partition are byte-identical on disk (I7).
 
 use kq::record::batch::batches;
 use std::path::{Path, PathBuf};
 
-/// The batches of one replica, one after the other, as they are on disk.
+/// Concatenates the batches in a replica's segments.
 fn batches_of(dir: &Path) -> Result<Vec<u8>, String> {
     let failed = |error: std::io::Error| format!("{}: {error}", dir.display());
     let mut segments = Vec::new();
@@ -22,13 +22,13 @@ fn batches_of(dir: &Path) -> Result<Vec<u8>, String> {
             all.extend_from_slice(batch.map_err(|error| format!("{}: {error}", segment.display()))?.1);
         }
         if !walk.rest().is_empty() {
-            return Err(format!("{}: {} bytes that are no batch", segment.display(), walk.rest().len()));
+            return Err(format!("{}: {} trailing bytes are not a complete batch", segment.display(), walk.rest().len()));
         }
     }
     Ok(all)
 }
 
-/// Compares the replicas of a partition in the log directories of all brokers; what is wrong.
+/// Compares a partition's replicas in the log directories of all brokers. Returns the violations.
 pub fn compare(brokers: &[Vec<PathBuf>], topic: &str, partition: i32) -> Vec<String> {
     let mut wrong = Vec::new();
     let mut first: Option<(PathBuf, Vec<u8>)> = None;
@@ -36,7 +36,7 @@ pub fn compare(brokers: &[Vec<PathBuf>], topic: &str, partition: i32) -> Vec<Str
         let folders: Vec<PathBuf> = dirs.iter().map(|dir| dir.join(format!("{topic}-{partition}"))).collect();
         let there: Vec<&PathBuf> = folders.iter().filter(|folder| folder.exists()).collect();
         let &[disk] = there.as_slice() else {
-            wrong.push(format!("I7: {topic}-{partition} is there {} times in {dirs:?}", there.len()));
+            wrong.push(format!("I7: {topic}-{partition} exists {} times in {dirs:?}", there.len()));
             continue;
         };
         let own = match batches_of(disk) {

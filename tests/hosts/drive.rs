@@ -1,15 +1,15 @@
-//! A disk that can fail: a small ext4 on a loop device, whose file is the disk's plates. What the file system has not
-//! written to it when the power goes is lost, as on a real machine: kqd, the kernel and its page cache are the real ones.
+//! A disk that can fail: a small ext4 file system on a loop device. A power cut loses everything that has not been
+//! written to the backing file, as on a real machine. kqd, the kernel and the page cache are real.
 //!
-//! A drive whose file lies on another drive fails with that one: while the other is frozen, nothing gets to this disk and
-//! syncs wait; when the other is dead, writes and syncs fail with EIO.
+//! A drive whose backing file is on another drive fails with that drive. While the lower drive is frozen, writes and
+//! syncs block. After it is shut down, they fail with EIO.
 
 use crate::private::run;
 use rustix::ioctl::{Opcode, Setter, ioctl};
 use std::fs::File;
 use std::path::{Path, PathBuf};
 
-/// `EXT4_IOC_SHUTDOWN`, and its argument for "not even the journal is written".
+/// `EXT4_IOC_SHUTDOWN`, and its flag for not flushing the journal.
 const SHUTDOWN: Opcode = 0x8004_587d;
 const NO_LOG_FLUSH: u32 = 2;
 const FREEZE: Opcode = 0xc004_5877;
@@ -17,64 +17,63 @@ const THAW: Opcode = 0xc004_5878;
 
 /// A mounted disk.
 pub struct Drive {
-    /// Its file.
+    /// The backing file.
     plates: PathBuf,
-    /// Where it is mounted.
+    /// The mount point.
     pub at: PathBuf,
     is_mounted: bool,
 }
 
 impl Drive {
-    /// A new and empty disk, mounted at `at`; its file lies beside other files in `shelf`.
+    /// Creates an empty disk with its backing file in `shelf`, and mounts it at `at`.
     ///
     /// # Errors
-    /// What the machine lacks.
+    /// Fails if the machine lacks a required tool or permission.
     pub fn new(shelf: &Path, at: &Path, megabytes: u64) -> Result<Drive, String> {
         let name = at.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
         let plates = shelf.join(format!("{name}.disk"));
         let sized = File::create(&plates).and_then(|file| file.set_len(megabytes << 20));
         sized.and_then(|()| std::fs::create_dir_all(at)).map_err(|error| format!("{}: {error}", plates.display()))?;
-        // No blocks that only root may use: root is who fills it.
+        // Reserve no blocks for root, because the tests fill the disk as root.
         run("mkfs.ext4", &["-q", "-F", "-m", "0", &plates.display().to_string()])?;
         let mut drive = Drive { plates, at: at.to_owned(), is_mounted: false };
         drive.mount()?;
         Ok(drive)
     }
 
-    /// From now on nothing gets to the disk any more. Who uses it sees errors, if it is left the time.
+    /// Shuts the file system down without flushing. Further I/O fails.
     pub fn cut_power(&self) {
         self.control::<SHUTDOWN>(NO_LOG_FLUSH);
     }
 
-    /// Nothing gets to the disk until [`Drive::thaw`]: it waits.
+    /// Blocks all writes until [`Drive::thaw`].
     pub fn freeze(&self) {
         self.control::<FREEZE>(0);
     }
 
-    /// It works again.
+    /// Unblocks writes.
     pub fn thaw(&self) {
         self.control::<THAW>(0);
     }
 
-    /// What is free on it, in bytes.
     pub fn free_bytes(&self) -> u64 {
         rustix::fs::statvfs(&self.at).map_or(0, |space| space.f_bavail * space.f_frsize)
     }
 
-    /// The machine is on again: the disk has what had got to it.
+    /// Mounts the disk, with the data that reached its backing file.
     ///
     /// # Errors
-    /// When it cannot be read.
+    /// Fails if the file system cannot be mounted.
     pub fn mount(&mut self) -> Result<(), String> {
         run("mount", &["-o", "loop", &self.plates.display().to_string(), &self.at.display().to_string()])?;
         self.is_mounted = true;
         Ok(())
     }
 
-    /// The machine is off. Nobody may have a file open on it.
+    /// Unmounts the disk.
     ///
     /// # Errors
-    /// When somebody has.
+    /// Fails if a file on it is still open.
     pub fn unmount(&mut self) -> Result<(), String> {
         if std::mem::take(&mut self.is_mounted) {
             run("umount", &[&self.at.display().to_string()])?;
@@ -84,10 +83,10 @@ impl Drive {
 
     fn control<const CODE: Opcode>(&self, argument: u32) {
         let root = File::open(&self.at).expect("a mounted disk");
-        #[allow(unsafe_code, reason = "the standard library has no way to take a file system down")]
-        // SAFETY: each of the three codes reads one int, and writes nothing.
+        #[allow(unsafe_code, reason = "the standard library cannot shut down or freeze a file system")]
+        // SAFETY: each of the three ioctls reads one int and writes nothing.
         unsafe {
-            ioctl(&root, Setter::<CODE, u32>::new(argument)).expect("a disk that obeys");
+            ioctl(&root, Setter::<CODE, u32>::new(argument)).expect("the ioctl succeeds");
         }
     }
 }

@@ -1,43 +1,43 @@
-//! The faults, each in a few words of a stage's own.
+//! Fault types and their injection.
 
 use crate::chance::Chance;
 use crate::member;
 use crate::stage::{BROKERS, PARTITIONS, Stage};
 use std::time::Duration;
 
-/// Whom a fault meets.
+/// The target of a fault.
 #[derive(Clone, Copy, Debug)]
 pub enum Role {
     /// The leader of this partition.
     Leader(i32),
-    /// The neighbour of this partition's leader.
+    /// The broker whose id follows that of this partition's leader.
     Follower(i32),
     Controller,
-    /// That of the oracle's group.
+    /// The coordinator of the oracle's consumer group.
     Coordinator,
 }
 
-/// What happens.
+/// A fault to inject.
 #[derive(Clone, Copy, Debug)]
 pub enum Fault {
     Kill(Role),
     KillAll,
     Pause(Role),
-    /// It and the two others do not hear each other.
+    /// Drops traffic between the target and the other brokers in both directions.
     Isolate(Role),
-    /// It hears the others, and is not heard.
+    /// Drops traffic from the target to the other brokers.
     Mute(Role),
-    /// It is heard, and hears nobody.
+    /// Drops traffic from the other brokers to the target.
     Deafen(Role),
-    /// It and its neighbour do not hear each other; both hear the third.
+    /// Drops traffic between the target and the next broker. Both still reach the third.
     Bridge(Role),
-    /// It hears no faster than 5 MB/s.
+    /// Limits the target's inbound traffic to 5 MB/s.
     Slow(Role),
-    /// A clean stop, and a start.
+    /// A clean shutdown followed by a start.
     Restart(Role),
 }
 
-/// A fault by chance.
+/// Picks a random fault.
 pub fn any(chance: &mut Chance) -> Fault {
     let partition = chance.below(PARTITIONS as u64) as i32;
     let role = *chance.pick(&[Role::Leader(partition), Role::Follower(partition), Role::Controller]);
@@ -55,7 +55,7 @@ pub fn any(chance: &mut Chance) -> Fault {
 }
 
 impl Stage {
-    /// The broker that a fault meets.
+    /// Returns the broker that currently has `role`.
     pub fn who(&self, role: Role) -> i32 {
         match role {
             Role::Leader(partition) => self.leader(partition),
@@ -65,7 +65,7 @@ impl Stage {
         }
     }
 
-    /// Makes a fault, and returns at once; [`Stage::heal`] ends it.
+    /// Injects a fault, which lasts until [`Stage::heal`].
     pub fn make(&mut self, fault: Fault) {
         let id = match fault {
             Fault::KillAll => 0,
@@ -90,7 +90,7 @@ impl Stage {
         }
     }
 
-    /// Nothing goes between two hosts.
+    /// Drops traffic between two hosts in both directions.
     pub fn cut_both(&mut self, one: i32, other: i32) {
         self.host(one).cut(other);
         self.host(other).cut(one);
@@ -103,7 +103,7 @@ impl Stage {
         self.start(id);
     }
 
-    /// A clean stop and a start, until it serves.
+    /// Restarts a broker cleanly and waits until it is ready.
     pub fn restart(&mut self, id: i32) {
         self.stop_and_start(id);
         let ready = crate::stage::until(crate::stage::HEAL_PATIENCE, || self.hosts[id as usize - 1].is_ready());

@@ -1,5 +1,5 @@
-//! Producers that nobody here wrote: librdkafka and Apache Kafka's Java client, unmodified, with their own settings.
-//! Each writes numbers to a topic of its own, and says of each what became of it.
+//! External producers: unmodified librdkafka and Apache Kafka's Java client, with their default settings. Each writes
+//! numbers to its own topic and reports the result of every record.
 
 use crate::history::History;
 use crate::host::PORT;
@@ -13,22 +13,22 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
-/// Records that each sends in a second.
+/// Records per second for each producer.
 const RATE: &str = "200";
-/// VerifiableProducer tries everything once, unless told otherwise: these are the Java client's own defaults.
+/// VerifiableProducer disables retries by default. These settings restore the Java client's defaults.
 const JAVA_DEFAULTS: &str = "retries=2147483647\nenable.idempotence=true\n";
 
-/// It is to be at work soon, and to leave the processors to others.
+/// JVM flags for a fast start and low CPU use.
 const JAVA: [&str; 3] = ["-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"];
 
-/// Who produces.
+/// The client library.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
     Librdkafka,
     Java,
 }
 
-/// One of them at work.
+/// A running external producer.
 pub struct Foreign {
     kind: Kind,
     child: Child,
@@ -36,7 +36,6 @@ pub struct Foreign {
 }
 
 impl Kind {
-    /// Its topic.
     pub fn topic(self) -> &'static str {
         match self {
             Kind::Librdkafka => "librdkafka",
@@ -44,7 +43,7 @@ impl Kind {
         }
     }
 
-    /// What must be set for it.
+    /// The environment variable that locates the client.
     pub fn needs(self) -> &'static str {
         match self {
             Kind::Librdkafka => "KQ_PYTHON",
@@ -54,7 +53,7 @@ impl Kind {
 }
 
 impl Foreign {
-    /// Starts it; none when this machine does not have it, or it is not said where.
+    /// Starts the producer. Returns `None` if it is not installed or its environment variable is not set.
     pub fn start(kind: Kind, dir: &Path) -> Option<Foreign> {
         let place = std::env::var(kind.needs()).ok()?;
         let brokers: Vec<String> = (1..=BROKERS).map(|id| format!("{}:{PORT}", address(id))).collect();
@@ -88,12 +87,12 @@ impl Foreign {
         Some(Foreign { kind, child: command.spawn().ok()?, said })
     }
 
-    /// Whether a record of it was acknowledged.
+    /// Whether at least one record has been acknowledged.
     pub fn is_at_work(&self) -> bool {
         std::fs::read_to_string(&self.said).is_ok_and(|said| said.contains("producer_send_success"))
     }
 
-    /// Ends it: what it has begun is finished first.
+    /// Stops the producer and waits for it to finish its in-flight records.
     pub fn stop(mut self, history: &History) -> (Kind, PathBuf) {
         drop(self.child.stdin.take());
         if self.kind == Kind::Java {
@@ -103,7 +102,7 @@ impl Foreign {
             );
         }
         if !until(Duration::from_secs(40), || matches!(self.child.try_wait(), Ok(Some(_)))) {
-            history.wrong(format!("{:?} does not come to an end", self.kind));
+            history.wrong(format!("{:?} did not exit", self.kind));
         }
         (self.kind, self.said.clone())
     }
@@ -116,7 +115,7 @@ impl Drop for Foreign {
     }
 }
 
-/// A field of a flat line of JSON.
+/// Extracts a field from a line of flat JSON.
 fn field<'a>(line: &'a str, name: &str) -> Option<&'a str> {
     let at = line.find(&format!("\"{name}\":"))? + name.len() + 3;
     let rest = &line[at..];
@@ -124,8 +123,9 @@ fn field<'a>(line: &'a str, name: &str) -> Option<&'a str> {
     Some(rest[..end].trim_matches('"'))
 }
 
-/// What it was told must be so: every number where it was told to be (I1, I2), once (I3), in order (I5); nothing failed
-/// for good, and nothing made it raise its epoch. How many were acknowledged, and how many of these are lost.
+/// Checks that every acknowledged number is at its reported offset (I1, I2), appears once (I3) and is in order (I5),
+/// that no send failed permanently, and that the producer never bumped its epoch. Returns the numbers of acknowledged
+/// and of lost records.
 pub fn judge(kind: Kind, said: &Path, partitions: i32, history: &History) -> (usize, usize) {
     let text = std::fs::read_to_string(said).unwrap_or_default();
     let mut acks: Vec<(u64, i32, i64)> = Vec::new();
@@ -146,11 +146,11 @@ pub fn judge(kind: Kind, said: &Path, partitions: i32, history: &History) -> (us
         }
     }
     if epoch > 0 {
-        // Whether a duplicate comes of it is luck.
-        history.wrong(format!("I3: {kind:?} raised its epoch {epoch} times: no broker knows what it sent again then"));
+        // An epoch bump can cause duplicates, so it is a violation even if none occurred.
+        history.wrong(format!("I3: {kind:?} bumped its epoch {epoch} times, so brokers could not deduplicate its retries"));
     }
     if let Some(first) = failed.first() {
-        history.wrong(format!("{kind:?} gave up {} records, the first: {first}", failed.len()));
+        history.wrong(format!("{kind:?} failed to send {} records, the first: {first}", failed.len()));
     }
     let mut found: BTreeMap<(i32, i64), u64> = BTreeMap::new();
     let mut places: BTreeMap<u64, (i32, i64)> = BTreeMap::new();
@@ -177,7 +177,7 @@ pub fn judge(kind: Kind, said: &Path, partitions: i32, history: &History) -> (us
     }
     let mut lost = 0;
     for (number, partition, offset) in &acks {
-        // Of what is sent again the broker may only know that it is there.
+        // For a retried batch, the broker may confirm the write without knowing its offset.
         let is_there = match offset {
             -1 => places.get(number).is_some_and(|(there, _)| there == partition),
             _ => found.get(&(*partition, *offset)) == Some(number),
@@ -186,12 +186,12 @@ pub fn judge(kind: Kind, said: &Path, partitions: i32, history: &History) -> (us
             lost += 1;
             if lost == 1 {
                 let there = places.get(number);
-                history.wrong(format!("I1: {kind:?}: {number}, told to be at {partition}-{offset}, is at {there:?}"));
+                history.wrong(format!("I1: {kind:?}: {number} was acknowledged at {partition}-{offset}, but is at {there:?}"));
             }
         }
     }
     if acks.is_empty() {
-        history.wrong(format!("{kind:?} got nothing acknowledged, see {}", said.display()));
+        history.wrong(format!("{kind:?} had no record acknowledged, see {}", said.display()));
     }
     (acks.len(), lost)
 }

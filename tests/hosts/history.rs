@@ -1,14 +1,14 @@
-//! What clients saw, in one place, and what must hold of it at every moment.
+//! The shared history of client observations, and the invariants that are checked as it grows.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-/// So much of each kind is told of one run.
+/// Maximum number of violations of each kind reported per run.
 const WRONG_MAX: usize = 10;
 
-/// Who wrote a record, and its number with that writer in that partition.
+/// Identifies a record by its writer and that writer's record number in the partition.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct Mark {
     pub writer: u32,
@@ -16,12 +16,12 @@ pub struct Mark {
 }
 
 impl Mark {
-    /// The record's value: the mark, and something to carry.
+    /// Returns the record value: the id followed by padding.
     pub fn value(self) -> String {
         format!("{}:{}:{}", self.writer, self.number, "x".repeat(self.number as usize % 200))
     }
 
-    /// The mark of a value; none when the oracle's clients did not write it.
+    /// Parses a record value. Returns `None` if the oracle's writers did not produce it.
     pub fn of(value: &[u8]) -> Option<Mark> {
         let text = std::str::from_utf8(value).ok()?;
         let mut words = text.split(':');
@@ -34,50 +34,50 @@ impl Mark {
 #[derive(Clone, Copy, Debug)]
 pub struct Ack {
     pub mark: Mark,
-    /// Not known when a repeat was answered as a duplicate of old.
+    /// `None` if a retry was acknowledged as a duplicate without an offset.
     pub offset: Option<i64>,
 }
 
-/// What a writer sends at once.
+/// A record batch sent by a writer.
 pub struct Batch {
     pub made: Instant,
     pub numbers: std::ops::Range<u64>,
     pub bytes: Vec<u8>,
 }
 
-/// `I1` of `1.234 s: I1: …`, or the like.
+/// Extracts the kind of a violation, such as `I1:` from `1.234 s: I1: …`.
 fn kind(what: &str) -> &str {
     what.split(' ').nth(2).unwrap_or_default()
 }
 
-/// What is known of one partition.
+/// The observations for one partition.
 #[derive(Default)]
 pub struct Seen {
     pub acks: Vec<Ack>,
-    /// Offset to what was read there.
+    /// The record read at each offset.
     pub read: BTreeMap<i64, Mark>,
-    /// Epoch to who led.
+    /// The leader of each leader epoch.
     pub leaders: BTreeMap<i32, i32>,
-    /// The largest latest offset that was told, and in which leader's epoch.
+    /// The highest end offset reported, and the leader epoch that came with it.
     pub latest: (i64, i32),
     /// The largest offset whose commit was acknowledged.
     pub committed: i64,
-    /// Which member of the group works on it, and until when it may without a further heartbeat.
+    /// The group member that owns the partition, and when its ownership expires without another heartbeat.
     pub owner: Option<(usize, Instant)>,
     pub last_ack: Option<Instant>,
-    /// When the batch that was acknowledged last was made.
+    /// Creation time of the newest acknowledged batch.
     pub fresh: Option<Instant>,
     pub longest_gap: Duration,
 }
 
-/// Everything seen.
+/// All observations of one run.
 pub struct History {
     partitions: Vec<Mutex<Seen>>,
     wrong: Mutex<Vec<String>>,
     errors: Mutex<BTreeMap<String, u64>>,
-    /// Writers finish what they have begun, and end.
+    /// Tells writers to finish their in-flight batches and exit.
     pub enough: AtomicBool,
-    /// Everybody ends.
+    /// Tells all clients to exit.
     pub over: AtomicBool,
     began: Instant,
 }
@@ -110,12 +110,12 @@ impl History {
         self.over.load(Ordering::Relaxed)
     }
 
-    /// Seconds since the beginning.
+    /// Seconds since the run started.
     pub fn clock(&self) -> f64 {
         self.began.elapsed().as_secs_f64()
     }
 
-    /// Something that must not be.
+    /// Records a violation.
     pub fn wrong(&self, what: impl Into<String>) {
         let what = format!("{:.3} s: {}", self.clock(), what.into());
         let mut wrong = self.wrong.lock().unwrap_or_else(PoisonError::into_inner);
@@ -130,7 +130,7 @@ impl History {
         self.wrong.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// An error that a client overcame.
+    /// Counts an error that a client recovered from.
     pub fn overcome(&self, who: &str, what: &str) {
         let mut errors = self.errors.lock().unwrap_or_else(PoisonError::into_inner);
         *errors.entry(format!("{who}: {what}")).or_default() += 1;
@@ -150,7 +150,7 @@ impl History {
         (0..self.partitions()).map(|partition| self.of(partition).longest_gap).max().unwrap_or_default()
     }
 
-    /// A batch was acknowledged.
+    /// Records an acknowledged batch.
     pub fn acked(&self, partition: i32, writer: u32, batch: &Batch, base: Option<i64>) {
         let mut seen = self.of(partition);
         seen.fresh = seen.fresh.max(Some(batch.made));
@@ -166,17 +166,17 @@ impl History {
         seen.acks.extend(acks);
     }
 
-    /// A record was read: one value per offset, for ever (I2).
+    /// Records a read, and checks that the value at an offset never changes (I2).
     pub fn read(&self, partition: i32, offset: i64, value: &[u8]) {
         let Some(mark) = Mark::of(value) else {
-            return self.wrong(format!("I2: partition {partition} has a strange record at {offset}"));
+            return self.wrong(format!("I2: partition {partition} has an unknown record at {offset}"));
         };
         if let Some(before) = self.of(partition).read.insert(offset, mark).filter(|before| *before != mark) {
             self.wrong(format!("I2: partition {partition} had {before:?} at {offset}, and has {mark:?} now"));
         }
     }
 
-    /// Somebody says who leads in which epoch: never two (I8).
+    /// Records a reported leader, and checks that no epoch has two (I8).
     pub fn led(&self, partition: i32, epoch: i32, leader: i32) {
         if let Some(other) = self.of(partition).leaders.insert(epoch, leader).filter(|other| *other != leader) {
             self.wrong(format!("I8: partition {partition} has two leaders of epoch {epoch}: {other} and {leader}"));

@@ -1,5 +1,5 @@
-//! A host: a network namespace on a bridge, a data directory, and the kqd that runs there. Links between hosts can be
-//! cut in either direction: packets are lost without a word, as in a real partition.
+//! A test host: a network namespace on a bridge, a data directory and a kqd process. Links between hosts can be cut in
+//! either direction, which drops packets silently, as in a real network partition.
 
 use crate::drive::Drive;
 use crate::net::{address, netns};
@@ -10,19 +10,19 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
-/// The port of clients, and that of the controller.
+/// The client port and the controller port.
 pub const PORT: u16 = 9092;
 pub const CONTROLLER_PORT: u16 = 9093;
 const DATA: &str = "data";
 const FAKETIME: &str = "/usr/lib/x86_64-linux-gnu/faketime/libfaketime.so.1";
-/// Nobody has this address: what is sent there is lost.
+/// An unused MAC address. Packets sent to it are dropped.
 const NOWHERE: &str = "02:00:00:00:00:ff";
 
 /// One host and its broker.
 pub struct Host {
-    /// The broker's id, from 1.
+    /// The broker id, starting at 1.
     pub id: i32,
-    /// Everything the broker writes.
+    /// The directory for all of the broker's files.
     pub dir: PathBuf,
     child: Option<Child>,
     starts: u32,
@@ -30,12 +30,12 @@ pub struct Host {
     cut: Vec<i32>,
     slow: bool,
     clock: Option<PathBuf>,
-    /// Its own disks: the one that brokers use first, then that on which it lies.
+    /// The host's own disks: first the one the broker uses, then the one that holds its backing file, if any.
     pub drives: Vec<Drive>,
 }
 
 impl Host {
-    /// A host that is wired already, with its directory, and no broker yet.
+    /// Creates the host's directory. The host must already be connected to the bridge.
     pub fn new(id: i32, dir: &Path) -> Host {
         let dir = dir.join(format!("host{id}"));
         std::fs::create_dir_all(&dir).expect("a directory for the host");
@@ -52,9 +52,9 @@ impl Host {
         }
     }
 
-    /// Starts its broker, and does not wait.
+    /// Starts the broker without waiting for it to be ready.
     pub fn start(&mut self, brokers: i32, settings: &[String]) {
-        assert!(self.child.is_none(), "broker {} runs already", self.id);
+        assert!(self.child.is_none(), "broker {} is already running", self.id);
         self.starts += 1;
         let voters: Vec<String> = (1..=brokers).map(|id| format!("{id}@{}:{CONTROLLER_PORT}", address(id))).collect();
         let own = address(self.id);
@@ -75,9 +75,9 @@ impl Host {
         for setting in all.iter().chain(settings) {
             command.args(["--override", setting]);
         }
-        let out = File::create(self.said()).expect("a file for the broker's words");
+        let out = File::create(self.said()).expect("a file for the broker's stdout");
         let log =
-            File::options().create(true).append(true).open(self.dir.join("kqd.log")).expect("a file for its notes");
+            File::options().create(true).append(true).open(self.dir.join("kqd.log")).expect("a file for the broker's log");
         if let Some(clock) = &self.clock {
             command.env("LD_PRELOAD", FAKETIME).env("FAKETIME_TIMESTAMP_FILE", clock);
             command.env("FAKETIME_NO_CACHE", "1").env("FAKETIME_DONT_FAKE_MONOTONIC", "1");
@@ -86,25 +86,25 @@ impl Host {
         self.child = Some(command.spawn().expect("a broker"));
     }
 
-    /// Where its broker keeps logs.
+    /// The broker's `log.dirs`.
     pub fn log_dirs(&self) -> Vec<PathBuf> {
         let second = self.drives.first().map(|drive| drive.at.clone()).filter(|at| !at.ends_with(DATA));
         [self.dir.join(DATA)].into_iter().chain(second).collect()
     }
 
-    /// Its data will be on a disk of its own.
+    /// Puts the log directory on a dedicated disk.
     ///
     /// # Errors
-    /// What the machine lacks.
+    /// Fails if the machine lacks a required tool or permission.
     pub fn give_disk(&mut self, megabytes: u64) -> Result<(), String> {
         self.drives = vec![Drive::new(&self.dir, &self.dir.join(DATA), megabytes)?];
         Ok(())
     }
 
-    /// It gets a second log directory, on a disk that lies on another.
+    /// Adds a second log directory, on a disk whose backing file is on another disk.
     ///
     /// # Errors
-    /// What the machine lacks.
+    /// Fails if the machine lacks a required tool or permission.
     pub fn give_second_disk(&mut self, megabytes: u64) -> Result<(), String> {
         let shelf = Drive::new(&self.dir, &self.dir.join("shelf"), megabytes * 2)?;
         let second = Drive::new(&shelf.at, &self.dir.join("more"), megabytes)?;
@@ -112,32 +112,32 @@ impl Host {
         Ok(())
     }
 
-    /// The power goes, and comes back; the broker does not start by itself.
+    /// Simulates a power cut and remounts the disks. Does not restart the broker.
     ///
     /// # Errors
-    /// When the disk does not come back.
+    /// Fails if a disk cannot be remounted.
     pub fn cut_power(&mut self) -> Result<(), String> {
-        // All at once: it must not see its disk fail, nor sync anything more.
+        // Pause first, so that the broker neither sees its disk fail nor syncs more data.
         self.pause();
         self.drives.iter().for_each(Drive::cut_power);
         self.kill();
         self.renew_disks()
     }
 
-    /// Its disks work again, with what had got to them; the broker must be down.
+    /// Remounts the disks, with the data that had reached them. The broker must be down.
     ///
     /// # Errors
-    /// When they do not.
+    /// Fails if a disk cannot be remounted.
     pub fn renew_disks(&mut self) -> Result<(), String> {
-        // One lies on the next.
+        // Order matters: each disk's backing file is on the next disk.
         self.drives.iter_mut().try_for_each(Drive::unmount)?;
         self.drives.iter_mut().rev().try_for_each(Drive::mount)
     }
 
-    /// From its next start on, its clock can be set.
+    /// Makes the broker's clock adjustable from its next start.
     ///
     /// # Errors
-    /// What the machine lacks.
+    /// Fails if libfaketime is not installed.
     pub fn give_clock(&mut self) -> Result<(), String> {
         if !Path::new(FAKETIME).exists() {
             return Err(format!("missing: {FAKETIME} (Debian package libfaketime)"));
@@ -147,10 +147,10 @@ impl Host {
         Ok(())
     }
 
-    /// Its wall clock is so many seconds off, from now on.
+    /// Sets the offset of the broker's wall clock, in seconds.
     pub fn set_clock(&mut self, offset: &str) {
         if let Some(clock) = &self.clock {
-            // Never half a file.
+            // Replace the file atomically.
             let next = clock.with_extension("next");
             std::fs::write(&next, offset).and_then(|()| std::fs::rename(&next, clock)).expect("a clock");
         }
@@ -160,7 +160,7 @@ impl Host {
         self.dir.join(format!("ready-{}", self.starts))
     }
 
-    /// Whether it has said that clients may come.
+    /// Whether the broker has printed its `READY` line.
     pub fn is_ready(&self) -> bool {
         self.child.is_some() && std::fs::read_to_string(self.said()).is_ok_and(|said| said.starts_with("READY"))
     }
@@ -175,14 +175,14 @@ impl Host {
         self.paused
     }
 
-    /// How it ended by itself, if it did: it never should.
+    /// Returns the exit status if the broker has exited unexpectedly.
     pub fn ended(&mut self) -> Option<ExitStatus> {
         let ended = self.child.as_mut()?.try_wait().ok()??;
         self.child = None;
         Some(ended)
     }
 
-    /// Ends it as a crash would.
+    /// Kills the broker with SIGKILL.
     pub fn kill(&mut self) {
         if let Some(mut child) = self.child.take() {
             let _ = child.kill();
@@ -191,10 +191,10 @@ impl Host {
         self.paused = false;
     }
 
-    /// Asks it to stop cleanly, and waits.
+    /// Sends SIGTERM and waits for the broker to exit.
     ///
     /// # Errors
-    /// When it does not, or does not say 0.
+    /// Fails on a timeout or a non-zero exit status.
     pub fn stop(&mut self, patience: Duration) -> Result<(), String> {
         self.signal(Signal::TERM);
         let Some(child) = &mut self.child else { return Ok(()) };
@@ -231,39 +231,39 @@ impl Host {
         }
     }
 
-    /// What it sends to `other` is lost from now on.
+    /// Drops all packets from this host to `other`.
     pub fn cut(&mut self, other: i32) {
         let to = address(other);
         let args =
             ["-n", &netns(self.id), "neigh", "replace", &to, "lladdr", NOWHERE, "dev", "eth0", "nud", "permanent"];
-        run("ip", &args).expect("a cut");
+        run("ip", &args).expect("cut the link");
         if !self.cut.contains(&other) {
             self.cut.push(other);
         }
     }
 
-    /// What is sent to it comes no faster than this.
+    /// Limits inbound traffic to `rate`.
     pub fn slow_down(&mut self, rate: &str) {
         let port = format!("port{}", self.id);
         let args = ["qdisc", "replace", "dev", &port, "root", "tbf", "rate", rate];
-        run("tc", &[args.as_slice(), &["burst", "128kb", "latency", "300ms"]].concat()).expect("a slow link");
+        run("tc", &[args.as_slice(), &["burst", "128kb", "latency", "300ms"]].concat()).expect("throttle the link");
         self.slow = true;
     }
 
-    /// Its network works again.
+    /// Restores cut and throttled links.
     pub fn heal(&mut self) {
         for other in std::mem::take(&mut self.cut) {
-            run("ip", &["-n", &netns(self.id), "neigh", "del", &address(other), "dev", "eth0"]).expect("a healed link");
+            run("ip", &["-n", &netns(self.id), "neigh", "del", &address(other), "dev", "eth0"]).expect("restore the link");
         }
         if std::mem::take(&mut self.slow) {
-            run("tc", &["qdisc", "del", "dev", &format!("port{}", self.id), "root"]).expect("a fast link");
+            run("tc", &["qdisc", "del", "dev", &format!("port{}", self.id), "root"]).expect("remove the throttle");
         }
     }
 
-    /// Its disk is empty: everything it knew is gone.
+    /// Deletes the data directory, as if the disk had been replaced.
     pub fn wipe(&mut self) {
-        assert!(self.child.is_none(), "a running broker keeps its disk");
-        std::fs::remove_dir_all(self.dir.join("data")).expect("an empty disk");
+        assert!(self.child.is_none(), "cannot wipe the disk of a running broker");
+        std::fs::remove_dir_all(self.dir.join("data")).expect("delete the data directory");
     }
 }
 

@@ -1,4 +1,4 @@
-//! A connection to one broker, as a client has it: negotiated, blocking, with a time limit on every answer.
+//! A blocking client connection to one broker, with version negotiation and a timeout for every response.
 
 use crate::host::PORT;
 use crate::net::address;
@@ -8,19 +8,18 @@ use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
-/// Why nothing came back. What was asked may have happened all the same.
+/// Why no response arrived. The request may still have taken effect.
 pub type Trouble = String;
 
-/// The connection.
 pub struct Link {
-    /// Whom it leads to.
+    /// The broker id.
     pub broker: i32,
     stream: TcpStream,
     connection: Connection,
 }
 
 impl Link {
-    /// Connects and negotiates.
+    /// Connects and negotiates API versions.
     pub fn open(broker: i32, patience: Duration) -> Result<Link, Trouble> {
         let to: SocketAddr = format!("{}:{PORT}", address(broker)).parse().expect("an address");
         let stream = TcpStream::connect_timeout(&to, patience).map_err(|error| error.to_string())?;
@@ -39,19 +38,19 @@ impl Link {
         }
     }
 
-    /// Sends a request, at most in this version; its answer is due after those before it.
+    /// Sends a request, using at most `version_max`. Responses arrive in request order.
     pub fn send<A: Api>(&mut self, request: &A::Request<'_>, version_max: i16) -> Result<(), Trouble> {
         let frame = self.connection.request_up_to::<A>(request, version_max).map_err(|error| error.to_string())?;
         self.write(&frame)
     }
 
-    /// The oldest answer that is due.
+    /// Receives the response to the oldest pending request.
     pub fn receive<A: Api>(&mut self) -> Result<Answer<A>, Trouble> {
         let frame = self.frame()?;
         self.connection.answer::<A>(frame).map_err(|error| error.to_string())
     }
 
-    /// Asks, and waits for the answer.
+    /// Sends a request and waits for its response.
     pub fn call<A: Api>(&mut self, request: &A::Request<'_>, version_max: i16) -> Result<Answer<A>, Trouble> {
         self.send::<A>(request, version_max)?;
         self.receive::<A>()
@@ -70,7 +69,7 @@ impl Link {
     }
 }
 
-/// A connection to some broker out of `brokers`, by a number that changes: nobody is asked twice in a row.
+/// Connects to the first reachable broker. `turn` selects the first one to try, so that callers can rotate.
 pub fn any(brokers: i32, turn: u32, patience: Duration) -> Result<Link, Trouble> {
     let mut trouble = String::new();
     for step in 0..brokers {

@@ -1,10 +1,16 @@
-//! Faults on hosts: three kqd, each in a network namespace of its own, lose processes and links while clients write and
-//! read; what the clients saw must hold.
+//! Fault injection on real hosts. Three kqd run in separate network namespaces and suffer process and link failures
+//! while clients produce and consume. The clients' observations must satisfy the invariants.
 //!
-//! Without settings, four runs of 45 s with faults by chance. `KQ_FAULT_ROWS=1,3` takes rows of the fault matrix (`mixed`
-//! is chance, `all` every row), `KQ_FAULT_RUNS` so many runs of each, `KQ_FAULT_SECONDS` so long, `KQ_FAULT_SEED` from this seed on,
-//! `KQ_FAULT_AT_ONCE` so many at a time. The table of what came out goes to stdout, the stories to stderr. Exit 0: nothing was
-//! wrong; 1: something was, or the machine lacks something.
+//! The default is four runs of 45 s with random faults. Environment variables change that:
+//!
+//! - `KQ_FAULT_ROWS=1,3`: rows of the fault matrix (`mixed` for random faults, `all` for every row)
+//! - `KQ_FAULT_RUNS`: runs per row
+//! - `KQ_FAULT_SECONDS`: duration of a run
+//! - `KQ_FAULT_SEED`: the first seed
+//! - `KQ_FAULT_AT_ONCE`: concurrent runs
+//!
+//! The result table goes to stdout and the event logs to stderr. The exit code is 1 if there was a violation or a
+//! prerequisite is missing, otherwise 0.
 
 mod between;
 mod burden;
@@ -43,10 +49,10 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-/// Where a run writes down what it came to.
+/// The file to which a run writes its result.
 const VERDICT: &str = "verdict";
 
-/// The rows in which acknowledged records may go.
+/// The rows that are expected to lose acknowledged records.
 const LOSES: [&str; 2] = ["6u", "8o"];
 
 struct Plan {
@@ -78,7 +84,7 @@ impl Run {
 }
 
 fn main() -> ExitCode {
-    // What a list of tests would be asked for: this is one.
+    // Test runners use `--list` to enumerate tests. The whole suite counts as one.
     if std::env::args().any(|argument| argument == "--list") {
         println!("hosts: test");
         return ExitCode::SUCCESS;
@@ -123,14 +129,14 @@ fn plan() -> Result<Plan, String> {
     })
 }
 
-/// Inside: lives through one run, and writes down what it came to.
+/// Executes one run inside the namespaces and writes its result file.
 fn perform(dir: &Path, task: &str) -> Result<(), String> {
-    let run = Run::from_text(task).ok_or_else(|| format!("no run: {task}"))?;
+    let run = Run::from_text(task).ok_or_else(|| format!("invalid run: {task}"))?;
     net::bridge()?;
     for id in 1..=BROKERS {
         net::wire(id)?;
     }
-    // Every second run librdkafka, every second Java; one of four is the oracle's alone.
+    // librdkafka and the Java client each take part in half of the runs. One run in four uses neither.
     let foreign = match run.seed % 4 {
         0 => &[][..],
         1 => &[Kind::Librdkafka],
@@ -142,7 +148,7 @@ fn perform(dir: &Path, task: &str) -> Result<(), String> {
     std::fs::write(dir.join(VERDICT), verdict.to_text()).map_err(|error| error.to_string())
 }
 
-/// Lives through all runs, some at a time: each of them mostly waits. Tells of each when it is over.
+/// Executes all runs, several at a time because each mostly waits. Reports each run when it ends.
 fn perform_all(plan: &Plan) -> Result<bool, String> {
     private::check()?;
     let interrupted = private::interrupted()?;
@@ -166,7 +172,7 @@ fn perform_all(plan: &Plan) -> Result<bool, String> {
             });
         }
     });
-    // Where something was wrong, its files are left.
+    // This fails if a failed run has kept its files.
     let _ = std::fs::remove_dir(&home);
     let mut table = vec![
         "| row | fault | runs | acknowledged | lost | wrong | longest gap | slowest recovery |".to_owned(),
@@ -189,15 +195,15 @@ fn outside(run: Run, home: &Path, interrupted: &AtomicBool) -> Verdict {
     let ended = ended.and_then(|story| private::enter(&dir, &run.to_text(), story.into(), interrupted));
     let story = std::fs::read_to_string(dir.join("story")).unwrap_or_default();
     let verdict = std::fs::read_to_string(dir.join(VERDICT)).ok().as_deref().and_then(Verdict::from_text);
-    let verdict = verdict.unwrap_or_else(|| Verdict::none(ended.err().unwrap_or_else(|| "no verdict".to_owned())));
-    // In one piece: others may speak, too.
+    let verdict = verdict.unwrap_or_else(|| Verdict::none(ended.err().unwrap_or_else(|| "the run wrote no result".to_owned())));
+    // Print in one piece, so that the output of concurrent runs does not interleave.
     let mut told = format!("row {}: {}, {seconds} s, seed {seed}\n{story}", row.number, row.name);
     if verdict.wrong.is_empty() || interrupted.load(Ordering::Relaxed) {
         let _ = std::fs::remove_dir_all(&dir);
     } else {
         let again = format!("KQ_FAULT_ROWS={} KQ_FAULT_SEED={seed} KQ_FAULT_RUNS=1", row.number);
         let wrong = verdict.wrong.len();
-        told += &format!("  {wrong} wrong; again: {again}; files in {}\n", dir.display());
+        told += &format!("  {wrong} violations; to repeat: {again}; files in {}\n", dir.display());
     }
     eprint!("{told}");
     verdict
@@ -206,7 +212,7 @@ fn outside(run: Run, home: &Path, interrupted: &AtomicBool) -> Verdict {
 fn one(row: &Row, dir: &Path, seed: u64, time: Duration, foreign: &[Kind]) -> Result<Verdict, String> {
     let mut stage = Stage::open(dir, row, foreign)?;
     let mut chance = Chance::new(seed);
-    stage.note("all brokers serve");
+    stage.note("all brokers are ready");
     (row.script)(&mut stage, &mut chance, time);
     let errors = stage.history.clone();
     let mut verdict = stage.close();
@@ -214,7 +220,7 @@ fn one(row: &Row, dir: &Path, seed: u64, time: Duration, foreign: &[Kind]) -> Re
         verdict = allow_loss(verdict);
     }
     for (error, count) in errors.errors() {
-        eprintln!("  overcome: {count} × {error}");
+        eprintln!("  recovered from: {count} × {error}");
     }
     eprintln!(
         "  {} acknowledged, {} lost, longest gap {:.1?}, slowest recovery {:.1?}",
@@ -223,11 +229,11 @@ fn one(row: &Row, dir: &Path, seed: u64, time: Duration, foreign: &[Kind]) -> Re
     Ok(verdict)
 }
 
-/// Loss is what this row is about: it must have been seen, and the replicas must agree all the same.
+/// For rows that lose data on purpose: the loss must be detected, and the replicas must still agree.
 fn allow_loss(mut verdict: Verdict) -> Verdict {
     verdict.wrong.retain(|what| what.contains("I7") || what.contains("I8"));
     if verdict.lost == 0 {
-        verdict.wrong.push("nothing was lost, or the oracle did not see it".to_owned());
+        verdict.wrong.push("no records were lost, or the oracle did not detect the loss".to_owned());
     }
     verdict
 }

@@ -1,5 +1,5 @@
-//! A member of a consumer group (KIP-848): heartbeats, reads what it is given, commits how far it came, gives back what
-//! it is told to.
+//! A consumer group member (KIP-848). It sends heartbeats, consumes its assigned partitions, commits offsets and
+//! releases revoked partitions.
 
 use crate::history::History;
 use crate::link::{Link, any};
@@ -16,15 +16,15 @@ use kq::types::TopicId;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-/// The group.
 pub const GROUP: &str = "readers";
-/// Who has not heard from its coordinator for so long owns nothing; the coordinator waits longer.
+/// A member releases its partitions after this long without a successful heartbeat. The coordinator's timeout is
+/// longer.
 const SESSION: Duration = Duration::from_millis(4500);
-/// The coordinator's side of it.
+/// The coordinator's session timeout.
 pub const SESSION_TIMEOUT_MS: u32 = 6000;
 const HEARTBEAT: Duration = Duration::from_millis(300);
 const PATIENCE: Duration = Duration::from_millis(1500);
-/// The epoch of who leaves.
+/// The member epoch that leaves the group.
 const LEAVING: i32 = -1;
 
 struct Member<'a> {
@@ -37,12 +37,12 @@ struct Member<'a> {
     coordinator: Option<Link>,
     heard: Instant,
     topic: TopicId,
-    /// Partition to where it goes on; not known before the committed offset is.
+    /// The position in each owned partition, or `None` until the committed offset has been fetched.
     owned: BTreeMap<i32, Option<i64>>,
     links: BTreeMap<i32, Link>,
 }
 
-/// Takes part until it is over, or for `time`, and leaves then.
+/// Runs a member until the run ends, or until `time` has elapsed, in which case it leaves the group.
 pub fn take_part(index: usize, brokers: i32, history: &History, time: Duration) {
     let end = Instant::now() + time;
     let mut member = Member {
@@ -75,7 +75,7 @@ pub fn take_part(index: usize, brokers: i32, history: &History, time: Duration) 
     }
 }
 
-/// A connection to the group's coordinator.
+/// Connects to the group's coordinator.
 pub fn coordinator(group: &str, brokers: i32, turn: &mut u32) -> Result<Link, String> {
     *turn = turn.wrapping_add(1);
     let mut link = any(brokers, *turn, PATIENCE)?;
@@ -89,7 +89,7 @@ pub fn coordinator(group: &str, brokers: i32, turn: &mut u32) -> Result<Link, St
     }
 }
 
-/// What the group has committed for every partition; -1 where nothing.
+/// Fetches the group's committed offset for every partition, or -1 if there is none.
 pub fn committed(link: &mut Link, partitions: i32, who: Option<(&str, i32)>) -> Result<Vec<i64>, String> {
     let topics = vec![OffsetFetchRequestTopics {
         name: TOPIC.into(),
@@ -195,7 +195,7 @@ impl Member<'_> {
         Ok(())
     }
 
-    /// No partition has two owners (I10).
+    /// Takes ownership of a partition, and checks that it has no other owner (I10).
     fn own(&mut self, partition: i32) {
         if self.owned.contains_key(&partition) {
             return;
@@ -234,14 +234,14 @@ impl Member<'_> {
             let (offset, known) = (offsets[*partition as usize].max(0), known[*partition as usize]);
             if offset < known {
                 self.history
-                    .wrong(format!("I6: {offset} is committed for partition {partition}, it was {known} before"));
+                    .wrong(format!("I6: the committed offset of partition {partition} went back from {known} to {offset}"));
             }
             position.get_or_insert(offset);
         }
         Ok(())
     }
 
-    /// Reads a little; whether something came.
+    /// Fetches once. Returns whether the position advanced.
     fn read(&mut self, partition: i32) -> bool {
         let Some(Some(offset)) = self.owned.get(&partition).copied() else { return false };
         if !self.links.contains_key(&partition) {

@@ -1,28 +1,26 @@
-//! The network of the hosts: a namespace each, wired to one bridge.
+//! The test network: one namespace per host, connected to one bridge.
 
 use crate::private::run;
 
-/// The bridge's name.
 pub const BRIDGE: &str = "kqbridge";
 
-/// Where host `id` is; they count from 1.
+/// The IP address of host `id`. Ids start at 1.
 pub fn address(id: i32) -> String {
     format!("10.77.0.{}", 101 + id)
 }
 
-/// The name of its namespace.
 pub fn netns(id: i32) -> String {
     format!("host{id}")
 }
 
-/// Makes the bridge; this program is reachable on it, too.
+/// Creates the bridge and gives the test process an address on it.
 pub fn bridge() -> Result<(), String> {
     run("ip", &["link", "add", "name", BRIDGE, "type", "bridge"])?;
     run("ip", &["addr", "add", "10.77.0.1/24", "dev", BRIDGE])?;
     run("ip", &["link", "set", "dev", BRIDGE, "up"])
 }
 
-/// Wires a host to the bridge.
+/// Creates a host's namespace and connects it to the bridge.
 pub fn wire(id: i32) -> Result<(), String> {
     let (netns, veth, own) = (netns(id), format!("port{id}"), format!("{}/24", address(id)));
     run("ip", &["netns", "add", &netns])?;

@@ -1,5 +1,5 @@
-//! The whole test runs in namespaces of its own: no other interface is in sight, names and mounts are private, and the
-//! kernel takes everything back when the first process in there ends, however it ends.
+//! Runs the whole test in private namespaces. No other network interface is visible, names and mounts are private, and
+//! the kernel releases everything when the first process inside exits for any reason.
 
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 use std::path::{Path, PathBuf};
@@ -8,30 +8,31 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-/// Says to the process inside where the brokers' files go.
+/// Environment variable that passes the working directory to the inner process.
 const INSIDE: &str = "KQ_HOSTS_INSIDE";
-/// Says to it what to do there.
+/// Environment variable that passes the task to the inner process.
 const TASK: &str = "KQ_HOSTS_TASK";
-/// Further namespaces, and none of it outlives the process inside.
+/// Flags that create the namespaces and make sure that nothing in them outlives the inner process.
 const UNSHARE: [&str; 5] = ["--net", "--mount", "--pid", "--fork", "--kill-child"];
 
-/// In the process inside: gets ready, and tells where files go and what is to be done.
+/// In the inner process, sets up the namespaces and returns the working directory and the task. Returns `None` in the
+/// outer process.
 ///
 /// # Errors
-/// What the machine lacks.
+/// Fails if the machine lacks a required tool or permission.
 pub fn task() -> Result<Option<(PathBuf, String)>, String> {
     let (Some(dir), Ok(task)) = (std::env::var_os(INSIDE), std::env::var(TASK)) else { return Ok(None) };
     run("mount", &["-t", "tmpfs", "tmpfs", "/run"])?;
-    // `ip netns exec` copies the mounts: what is unmounted here must be gone there, too.
+    // `ip netns exec` copies the mounts, and unmounts must propagate to the copies.
     run("mount", &["--make-rshared", "/"])?;
     run("ip", &["link", "set", "lo", "up"])?;
     Ok(Some((dir.into(), task)))
 }
 
-/// Whether this machine can do what is asked of it.
+/// Checks that this machine can create the namespaces.
 ///
 /// # Errors
-/// What it lacks.
+/// Names the missing tool or permission.
 pub fn check() -> Result<(), String> {
     for (program, package) in [("unshare", "util-linux"), ("ip", "iproute2"), ("tc", "iproute2")] {
         find(program).ok_or(format!("missing: {program} (Debian package {package})"))?;
@@ -42,17 +43,17 @@ pub fn check() -> Result<(), String> {
     if !tried.status.success() {
         let why = String::from_utf8_lossy(&tried.stderr);
         return Err(format!(
-            "missing: the right to make network namespaces (root, or user namespaces): {}",
+            "missing: permission to create network namespaces (root, or user namespaces): {}",
             why.trim()
         ));
     }
     Ok(())
 }
 
-/// Set by a signal that asks this process to end.
+/// Returns a flag that SIGHUP, SIGINT and SIGTERM set.
 ///
 /// # Errors
-/// What the system says.
+/// Fails if a signal handler cannot be registered.
 pub fn interrupted() -> Result<Arc<AtomicBool>, String> {
     let flag = Arc::new(AtomicBool::new(false));
     for signal in [SIGHUP, SIGINT, SIGTERM] {
@@ -61,10 +62,10 @@ pub fn interrupted() -> Result<Arc<AtomicBool>, String> {
     Ok(flag)
 }
 
-/// Runs this program inside with a task, and `dir` for its files. It is killed when `interrupted` is set.
+/// Runs this program in new namespaces with `task` and the working directory `dir`. Kills it when `interrupted` is set.
 ///
 /// # Errors
-/// What went wrong with it.
+/// Fails if the process cannot be started or does not exit successfully.
 pub fn enter(dir: &Path, task: &str, stderr: Stdio, interrupted: &AtomicBool) -> Result<(), String> {
     let program = std::env::current_exe().map_err(|error| error.to_string())?;
     let mut inside = unshare()
@@ -81,13 +82,13 @@ pub fn enter(dir: &Path, task: &str, stderr: Stdio, interrupted: &AtomicBool) ->
         }
         match inside.try_wait().map_err(|error| error.to_string())? {
             Some(status) if status.success() => return Ok(()),
-            Some(status) => return Err(format!("the process inside ended with {status}")),
+            Some(status) => return Err(format!("the inner process exited with {status}")),
             None => std::thread::sleep(Duration::from_millis(50)),
         }
     }
 }
 
-/// The namespaces go with this process, too.
+/// `--pdeathsig` also ends the namespaces when this process dies.
 fn unshare() -> Command {
     let mut command = Command::new("setpriv");
     command.env("PATH", path()).args(["--pdeathsig", "KILL", "unshare"]).args(UNSHARE).arg("--mount-proc");
@@ -97,7 +98,7 @@ fn unshare() -> Command {
     command
 }
 
-/// Where programs are, those for administrators as well.
+/// `PATH` with the `sbin` directories appended.
 pub fn path() -> String {
     format!("{}:/usr/sbin:/sbin", std::env::var("PATH").unwrap_or_default())
 }
@@ -109,7 +110,7 @@ fn find(program: &str) -> Option<()> {
 /// Runs a command that must succeed.
 ///
 /// # Errors
-/// What it said.
+/// Returns the command line and its stderr.
 pub fn run(program: &str, args: &[&str]) -> Result<(), String> {
     let output = Command::new(program).args(args).env("PATH", path()).stdin(Stdio::null()).output();
     let output = output.map_err(|error| format!("{program}: {error}"))?;

@@ -1,5 +1,5 @@
-//! The row of the metadata quorum: it loses a node, or two of three, or a disk; a voter leaves it and comes again; and topics
-//! are made all the time. None of them is lost, and the quorum is whole in the end.
+//! The metadata quorum row. While topics are being created, the quorum loses one node, two nodes or a disk, or a voter
+//! is removed and added again. No topic may be lost, and every node must be a voter at the end.
 
 use crate::chance::Chance;
 use crate::fault::{Fault, Role};
@@ -15,14 +15,14 @@ use std::time::Duration;
 const SECOND: Duration = Duration::from_secs(1);
 const TIMEOUT_MS: i32 = 1_000;
 
-/// A node of the quorum, as the controller knows it.
+/// A quorum node as reported by the controller.
 struct Member {
     id: i32,
     directory: Uuid,
     listener: Option<(String, String, u16)>,
 }
 
-/// Topics that are made on the way.
+/// Topics created during the run, which must all exist at the end.
 #[derive(Default)]
 struct Lasting {
     made: Vec<String>,
@@ -55,10 +55,10 @@ pub fn quorum(stage: &mut Stage, chance: &mut Chance, time: Duration) {
                 replace_disk(stage, id);
                 lasting.go_on(stage);
                 if chance.below(2) == 0 {
-                    // What is not there must not be counted on.
+                    // The quorum must not count on the log that the wiped node has lost.
                     stage.start(id);
                     stage.wait(Duration::from_millis(50 + chance.below(400)));
-                    stage.note(&format!("broker {controller} dies"));
+                    stage.note(&format!("killing broker {controller}"));
                     stage.host(controller).kill();
                     stage.wait(Duration::from_millis(chance.below(3000)));
                 }
@@ -69,7 +69,7 @@ pub fn quorum(stage: &mut Stage, chance: &mut Chance, time: Duration) {
             }
             _ => {
                 for id in [controller, stage.other(controller)] {
-                    stage.note(&format!("broker {id} dies"));
+                    stage.note(&format!("killing broker {id}"));
                     stage.host(id).kill();
                 }
                 stage.wait(Duration::from_millis(500 + chance.below(3000)));
@@ -83,21 +83,21 @@ pub fn quorum(stage: &mut Stage, chance: &mut Chance, time: Duration) {
     for broker in 1..=BROKERS {
         let lost: Vec<&String> = lasting.made.iter().filter(|name| !knows(stage, broker, name)).collect();
         if !lost.is_empty() {
-            stage.history.wrong(format!("broker {broker} does not know topics that were confirmed: {lost:?}"));
+            stage.history.wrong(format!("broker {broker} is missing confirmed topics: {lost:?}"));
         }
     }
-    stage.note(&format!("{} topics made", lasting.made.len()));
+    stage.note(&format!("{} topics created", lasting.made.len()));
 }
 
 fn replace_disk(stage: &mut Stage, id: i32) {
-    stage.note(&format!("broker {id} dies, and comes back with an empty disk"));
+    stage.note(&format!("killing broker {id} and wiping its disk"));
     stage.host(id).kill();
     stage.host(id).wipe();
 }
 
-/// A voter only listens for a while.
+/// Removes a voter, and adds it again after some time as an observer.
 fn leave_and_come(stage: &mut Stage, lasting: &mut Lasting, id: i32) {
-    stage.note(&format!("node {id} votes no more"));
+    stage.note(&format!("removing voter {id}"));
     let removed = until(HEAL_PATIENCE, || {
         let request = RemoveRaftVoterRequest { cluster_id: None, voter_id: id, voter_directory_id: Uuid::ZERO };
         let code =
@@ -105,7 +105,7 @@ fn leave_and_come(stage: &mut Stage, lasting: &mut Lasting, id: i32) {
         matches!(code.map(ErrorCode::from_code), Some(ErrorCode::None | ErrorCode::VoterNotFound))
     });
     lasting.go_on(stage);
-    stage.note(&format!("node {id} votes again"));
+    stage.note(&format!("adding voter {id} again"));
     let mut state = String::new();
     let added = until(HEAL_PATIENCE, || {
         let (_, observers) = members(stage);
@@ -130,25 +130,25 @@ fn leave_and_come(stage: &mut Stage, lasting: &mut Lasting, id: i32) {
         })
     });
     if !removed || !added {
-        stage.history.wrong(format!("node {id} did not leave the quorum and come again: {state}"));
+        stage.history.wrong(format!("cannot remove voter {id} and add it again: {state}"));
     }
 }
 
-/// Every node votes, once.
+/// Waits until every node is in the voter set exactly once.
 fn await_all_votes(stage: &Stage) {
     let mut voters = Vec::new();
     let whole = until(HEAL_PATIENCE, || {
         let (all, observers) = members(stage);
         voters = all.into_iter().map(|member| member.id).collect();
-        // Who only listens has a new disk, and its old one is still in the set.
+        // An observer is a node with a new disk whose old directory id is still in the voter set.
         observers.is_empty() && voters == (1..=BROKERS).collect::<Vec<_>>()
     });
     if !whole {
-        stage.history.wrong(format!("the voters of the quorum are {voters:?}"));
+        stage.history.wrong(format!("unexpected voter set {voters:?}"));
     }
 }
 
-/// Voters by id, and observers.
+/// Returns the voters, sorted by id, and the observers.
 fn members(stage: &Stage) -> (Vec<Member>, Vec<Member>) {
     let partitions = vec![PartitionData { partition_index: 0 }];
     let topics = vec![TopicData { topic_name: "__cluster_metadata".into(), partitions }];

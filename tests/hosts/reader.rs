@@ -1,5 +1,4 @@
-//! Consumers without a group: one a partition follows its end while writers write; and one that reads everything once
-//! more at the end.
+//! Consumers without a group. One per partition tails the log during the run, and one rereads everything at the end.
 
 use crate::history::History;
 use crate::link::Link;
@@ -13,19 +12,19 @@ use kq::record::records;
 use kq::wire::Records;
 use std::time::{Duration, Instant};
 
-/// With versions up to this, topics go by name.
+/// The last version that identifies topics by name.
 pub const FETCH_VERSION: i16 = 12;
 const RECORDS_BYTES_MAX: usize = 64 << 20;
 
-/// What one fetch brought.
+/// The result of one fetch.
 pub struct Fetched {
     /// Offset and value.
     pub records: Vec<(i64, Vec<u8>)>,
-    /// Where to go on.
+    /// The next offset to fetch.
     pub next: i64,
 }
 
-/// Fetches once; an error is told as the code's name.
+/// Fetches once. An error has a code and a description.
 pub fn fetch(
     link: &mut Link,
     topic: &str,
@@ -46,7 +45,7 @@ pub fn fetch(
     let answer = link.call::<Fetch>(&request, FETCH_VERSION).map_err(lost)?;
     let response = answer.read().map_err(|error| lost(error.to_string()))?;
     let Some(part) = response.responses.first().and_then(|topic| topic.partitions.first()) else {
-        return Err(lost(format!("a fetch without a partition, error {}", response.error_code)));
+        return Err(lost(format!("Fetch response without a partition, error {}", response.error_code)));
     };
     let code = ErrorCode::from_code(part.error_code);
     if !code.is_none() {
@@ -69,7 +68,7 @@ pub fn fetch(
     Ok(fetched)
 }
 
-/// The latest offset that consumers may see, and the epoch of the leader who says so.
+/// Returns the latest offset visible to consumers, and its leader epoch.
 pub fn latest(link: &mut Link, topic: &str, partition: i32) -> Result<(i64, i32), String> {
     let part = ListOffsetsPartition { partition_index: partition, current_leader_epoch: -1, timestamp: -1 };
     let topics = vec![ListOffsetsTopic { name: topic.into(), partitions: vec![part] }];
@@ -83,7 +82,7 @@ pub fn latest(link: &mut Link, topic: &str, partition: i32) -> Result<(i64, i32)
     }
 }
 
-/// Follows a partition until it is over, and tells the history what comes.
+/// Tails a partition until the run ends, and adds the records to the history.
 pub fn follow(partition: i32, brokers: i32, history: &History) {
     let (mut turn, mut offset) = (partition as u32, 0);
     let patience = Duration::from_secs(2);
@@ -103,12 +102,12 @@ fn follow_on(link: &mut Link, partition: i32, offset: &mut i64, history: &Histor
         let (known, newest) = history.of(partition).latest;
         let (latest, epoch) = latest(link, TOPIC, partition)?;
         if epoch < newest {
-            // It slept, and has not heard yet that another one leads: clients know by the epoch.
-            return Err(format!("told by the leader of an earlier epoch: {}", link.broker));
+            // A paused broker may not know yet that it was replaced as leader. Clients detect this by the epoch.
+            return Err(format!("stale leader epoch from broker {}", link.broker));
         }
         if latest < known {
             history.wrong(format!(
-                "I6: broker {} says partition {partition} ends at {latest}, it was {known} before",
+                "I6: broker {} reports end offset {latest} for partition {partition}, down from {known}",
                 link.broker
             ));
         } else {
@@ -119,7 +118,7 @@ fn follow_on(link: &mut Link, partition: i32, offset: &mut i64, history: &Histor
             Err((code, why)) => {
                 if verdict(code) == Verdict::Fail || code == ErrorCode::CorruptMessage {
                     history.wrong(format!(
-                        "I6: broker {} says {why} at offset {offset} of partition {partition}",
+                        "I6: broker {} returned {why} at offset {offset} of partition {partition}",
                         link.broker
                     ));
                 }
@@ -134,10 +133,10 @@ fn follow_on(link: &mut Link, partition: i32, offset: &mut i64, history: &Histor
     Ok(())
 }
 
-/// Reads the beginning of a partition, whatever its end may be.
+/// Fetches the first records of a partition.
 ///
 /// # Errors
-/// When that is not possible within a while.
+/// Fails if that does not succeed within 20 s.
 pub fn read_first(topic: &str, partition: i32, brokers: i32) -> Result<(), String> {
     let (deadline, patience) = (Instant::now() + Duration::from_secs(20), Duration::from_secs(3));
     let mut turn = 0;
@@ -148,16 +147,16 @@ pub fn read_first(topic: &str, partition: i32, brokers: i32) -> Result<(), Strin
         match fetched {
             Ok(fetched) if !fetched.records.is_empty() => return Ok(()),
             Err(why) if Instant::now() > deadline => return Err(why),
-            Ok(_) if Instant::now() > deadline => return Err("nothing comes".to_owned()),
+            Ok(_) if Instant::now() > deadline => return Err("no records returned".to_owned()),
             _ => std::thread::sleep(Duration::from_millis(100)),
         }
     }
 }
 
-/// Reads a whole partition once more, from its start to its end now.
+/// Reads a partition from its start to its current end.
 ///
 /// # Errors
-/// When that is not possible within a while.
+/// Fails if that does not succeed within 20 s.
 pub fn read_all(topic: &str, partition: i32, brokers: i32) -> Result<Vec<(i64, Vec<u8>)>, String> {
     let deadline = Instant::now() + Duration::from_secs(20);
     let mut turn = 0;
@@ -166,7 +165,7 @@ pub fn read_all(topic: &str, partition: i32, brokers: i32) -> Result<Vec<(i64, V
         match outcome {
             Ok(all) => return Ok(all),
             Err(why) if Instant::now() > deadline => {
-                return Err(format!("partition {partition} cannot be read: {why}"));
+                return Err(format!("cannot read partition {partition}: {why}"));
             }
             Err(_) => std::thread::sleep(Duration::from_millis(100)),
         }
@@ -181,7 +180,7 @@ fn read_once(topic: &str, partition: i32, brokers: i32, turn: &mut u32) -> Resul
     while offset < end {
         let fetched = fetch(&mut link, topic, partition, offset, 500).map_err(|(_, why)| why)?;
         if fetched.next == offset {
-            return Err(format!("nothing comes at {offset} of {end}"));
+            return Err(format!("no records at offset {offset}, below the end offset {end}"));
         }
         offset = fetched.next;
         all.extend(fetched.records);

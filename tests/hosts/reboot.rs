@@ -1,6 +1,6 @@
-//! The row of KIP-903: a follower catches up, its leader asks the controller to let it into the in-sync set, and the follower
-//! starts anew before the controller hears that. What it had fetched in its earlier life says nothing of this one. The network
-//! holds the request back; after each such race brokers die and come back by chance.
+//! The KIP-903 row. A follower catches up, its leader sends AlterPartition to add it to the ISR, and the follower
+//! restarts before the controller receives the request. A fetch from the follower's previous broker epoch must not
+//! count. A cut link delays the request. After each race, a random broker is killed and restarted.
 
 use crate::chance::Chance;
 use crate::link::Link;
@@ -23,14 +23,14 @@ pub fn reboots(stage: &mut Stage, chance: &mut Chance, time: Duration) {
         begun += 1;
         match race.run(stage) {
             Ok(End::Refused) => ended += 1,
-            Ok(End::Void) => stage.note("the leader was not heard for too long, and is replaced"),
+            Ok(End::Void) => stage.note("the leader was unreachable for too long and was replaced"),
             Err(why) => stage.history.wrong(why),
         }
         race.join();
         stage.heal(HEAL_PATIENCE);
         stage.settle();
         let id = *chance.pick(&[leader, follower]);
-        stage.note(&format!("broker {id} dies and comes back, three times"));
+        stage.note(&format!("killing and restarting broker {id} three times"));
         for _ in 0..3 {
             stage.host(id).kill();
             stage.start(id);
@@ -39,9 +39,9 @@ pub fn reboots(stage: &mut Stage, chance: &mut Chance, time: Duration) {
         stage.recover(5 * SECOND);
         stage.settle();
     });
-    stage.note(&format!("{ended} of {begun} races were run to their end"));
+    stage.note(&format!("{ended} of {begun} races completed"));
     if ended == 0 {
-        stage.history.wrong("no race was run to its end");
+        stage.history.wrong("no race completed");
     }
 }
 
@@ -53,9 +53,9 @@ struct Race {
 }
 
 enum End {
-    /// The leader goes on without the follower.
+    /// The leader continues without the follower in the ISR.
     Refused,
-    /// Nodes give a silent connection up after 4 s. On a busy machine that may be before the follower is back.
+    /// Nodes close a silent connection after 4 s. On a busy machine, that can happen before the follower is back.
     Void,
 }
 
@@ -68,32 +68,33 @@ impl Race {
             let view = stage.view(broker, TOPIC).ok().filter(|view| view.brokers.len() == BROKERS as usize)?;
             view.topics.get(TOPIC)?.partitions.get(partition as usize).cloned()
         };
-        wait_for("the first replica leads", || told_by(stage, leader).is_some_and(|it| it.leader == Some(leader)))?;
+        wait_for("the preferred replica is the leader", || told_by(stage, leader).is_some_and(|it| it.leader == Some(leader)))?;
 
-        stage.note(&format!("broker {follower} starts anew, apart from broker {leader}, which leads {partition}"));
+        stage.note(&format!("broker {follower} restarts, cut off from broker {leader}, the leader of partition {partition}"));
         self.reboot_apart(stage)?;
         let is_out = || told_by(stage, leader).is_some_and(|it| !it.isr.contains(&follower));
-        wait_for("the leader knows that the follower is back, and not in sync", is_out)?;
+        wait_for("the leader sees the follower as live but out of the ISR", is_out)?;
 
-        stage.note(&format!("broker {follower} catches up; controller {controller} does not hear broker {leader}"));
+        stage.note(&format!("broker {follower} catches up; packets from broker {leader} to controller {controller} are dropped"));
         stage.host(leader).cut(controller);
         self.join();
         wait_for("the follower catches up", || self.log_bytes(stage, follower) == self.log_bytes(stage, leader))?;
-        // Its next fetch tells the leader.
+        // The leader learns this from the follower's next fetch.
         stage.wait(SECOND / 5);
 
-        stage.note(&format!("broker {follower} starts anew, apart again; then broker {leader} is heard"));
+        stage.note(&format!("broker {follower} restarts, cut off again; then the link from broker {leader} is restored"));
         self.reboot_apart(stage)?;
         stage.host(leader).heal();
         let since = Instant::now();
-        wait_for("records are taken again", || stage.history.of(partition).fresh.is_some_and(|made| made > since))
+        wait_for("writes resume", || stage.history.of(partition).fresh.is_some_and(|made| made > since))
             .or_else(|why| self.verdict().and(Err(why)))?;
-        // Each connection sends again what it has kept in its own time.
+        // Each TCP connection retransmits on its own timer.
         stage.wait(SECOND);
         self.verdict()
     }
 
-    /// One request of a leader is under way at a time: it may be about any of its partitions, whichever had caught up first.
+    /// Checks all of the leader's partitions. A leader has one AlterPartition request in flight at a time, and it may
+    /// be for whichever partition caught up first.
     fn verdict(&self) -> Result<End, String> {
         let Race { partition, controller, leader, follower } = *self;
         let view = ask_all(&mut Link::open(controller, HEAL_PATIENCE)?)?;
@@ -101,7 +102,7 @@ impl Race {
             if let Some(it) = topic.partitions.iter().find(|it| it.leader == Some(leader) && it.isr.contains(&follower))
             {
                 return Err(format!(
-                    "broker {follower} is in sync with {name}-{} by an earlier life's fetch",
+                    "broker {follower} joined the ISR of {name}-{} based on a fetch from before its restart",
                     it.index
                 ));
             }
@@ -110,15 +111,16 @@ impl Race {
         Ok(if raced.is_some_and(|it| it.leader == Some(leader)) { End::Refused } else { End::Void })
     }
 
-    /// kill -9 and a start of the follower, which has no way to the leader: it hears that at once, and waits for nothing.
+    /// Kills and restarts the follower without a route to the leader. Its connections fail immediately instead of
+    /// timing out.
     fn reboot_apart(&self, stage: &mut Stage) -> Result<(), String> {
         stage.host(self.follower).kill();
         self.route("add")?;
         stage.start(self.follower);
-        wait_for("the follower serves", || stage.host(self.follower).is_ready())
+        wait_for("the follower is ready", || stage.host(self.follower).is_ready())
     }
 
-    /// The follower has a way to the leader, if it had none.
+    /// Restores the follower's route to the leader.
     fn join(&self) {
         let _ = self.route("del");
     }
@@ -127,7 +129,7 @@ impl Race {
         run("ip", &["-n", &netns(self.follower), "route", verb, "unreachable", &address(self.leader)]).map(drop)
     }
 
-    /// The size of a replica's segments.
+    /// The total size of a replica's segments.
     fn log_bytes(&self, stage: &Stage, broker: i32) -> u64 {
         let dir = stage.hosts[broker as usize - 1].log_dirs()[0].join(format!("{TOPIC}-{}", self.partition));
         let files = std::fs::read_dir(dir).into_iter().flatten().flatten();
@@ -137,5 +139,5 @@ impl Race {
 }
 
 fn wait_for(what: &str, holds: impl FnMut() -> bool) -> Result<(), String> {
-    if until(HEAL_PATIENCE, holds) { Ok(()) } else { Err(format!("not within {HEAL_PATIENCE:?}: {what}")) }
+    if until(HEAL_PATIENCE, holds) { Ok(()) } else { Err(format!("timed out after {HEAL_PATIENCE:?} waiting until {what}")) }
 }

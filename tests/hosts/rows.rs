@@ -1,4 +1,4 @@
-//! The rows of the fault matrix, each as a script on a stage.
+//! The rows of the fault matrix and their scripts.
 
 use crate::burden::{coordinators, moves, narrow, transfers, wide};
 use crate::chance::Chance;
@@ -12,45 +12,42 @@ use crate::stage::{BROKERS, HEAL_PATIENCE, PARTITIONS, Stage, until};
 use crate::writer::TOPIC;
 use std::time::{Duration, Instant};
 
-/// A row: its number in the matrix, its name, settings beside the usual ones, and what happens.
+/// A row of the fault matrix. `settings` are applied on top of the common broker settings.
 pub struct Row {
     pub number: &'static str,
     pub name: &'static str,
     pub settings: &'static [&'static str],
-    /// What the hosts have beside a plain network and a true clock.
     pub hosts: Hosts,
     pub script: fn(&mut Stage, &mut Chance, Duration),
 }
 
-/// What hosts may have.
+/// Special host features that a row needs.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct Hosts {
-    /// What brokers say to each other goes through `proxy.py`.
+    /// Inter-broker traffic goes through `proxy.py`.
     pub far: bool,
-    /// Clocks that can be set (libfaketime).
+    /// Adjustable clocks (libfaketime).
     pub own_clocks: bool,
-    /// Where their data is.
     pub disk: Disk,
 }
 
-/// A host's disk.
+/// Where a host stores its data.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Disk {
-    /// That of this machine.
+    /// The test machine's own file system.
     Shared,
-    /// One of its own, of so many megabytes.
+    /// A dedicated disk with this size in MiB.
     Own(u64),
-    /// A second log directory on one of its own, of so many megabytes, which lies on another.
+    /// A second log directory on a dedicated disk with this size in MiB, whose backing file is on another disk.
     Second(u64),
 }
 
 const PLAIN: Hosts = Hosts { far: false, own_clocks: false, disk: Disk::Shared };
-/// What a row writes fits.
+/// Large enough for everything that a row writes.
 const ROOMY: Disk = Disk::Own(1024);
-/// Acknowledged means in the page cache, as in Kafka.
+/// Acknowledge writes from the page cache without syncing, as Kafka does.
 const PAGE_CACHE: &str = "log.flush.interval.messages=9223372036854775807";
 
-/// All of them.
 pub const ROWS: &[Row] = &[
     Row { number: "mixed", name: "1 to 3 faults by chance", settings: &[], hosts: PLAIN, script: mixed },
     Row {
@@ -122,7 +119,7 @@ pub const ROWS: &[Row] = &[
     Row {
         number: "10",
         name: "a follower starts anew between its fetch and its leader's AlterPartition",
-        // The leader is not heard for a while, and nobody is to give up on it.
+        // The leader is unreachable for a while and must not time out.
         settings: &[
             "broker.session.timeout.ms=60000",
             "replica.lag.time.max.ms=60000",
@@ -141,7 +138,7 @@ pub const ROWS: &[Row] = &[
     Row {
         number: "12l",
         name: "the disk of one leader is full, the others go on",
-        // Nobody may have to wait until the full one counts as slow.
+        // Recovery must not depend on the full broker exceeding the lag limit.
         settings: &["replica.lag.time.max.ms=30000"],
         hosts: Hosts { disk: Disk::Own(160), ..PLAIN },
         script: one_full_disk,
@@ -163,7 +160,7 @@ pub const ROWS: &[Row] = &[
     Row {
         number: "16",
         name: "200 ms ± 100 between brokers, connections break",
-        // Votes that take 600 ms want more patience than 500.
+        // A vote can take 600 ms, more than the default timeout of 500 ms.
         settings: &["controller.quorum.fetch.timeout.ms=3000"],
         hosts: Hosts { far: true, ..PLAIN },
         script: far,
@@ -193,7 +190,7 @@ pub const ROWS: &[Row] = &[
     Row {
         number: "25",
         name: "clocks jump an hour, back and forth",
-        // A little more than clocks are ever apart: what goes, goes too early.
+        // Slightly above the largest clock difference, so any deletion by retention is premature.
         settings: &["log.retention.hours=26", "log.retention.check.interval.ms=500", "log.segment.bytes=1048576"],
         hosts: Hosts { own_clocks: true, ..PLAIN },
         script: clocks,
@@ -203,7 +200,7 @@ pub const ROWS: &[Row] = &[
 
 const SECOND: Duration = Duration::from_secs(1);
 
-/// One round after the other, until the time is over.
+/// Calls `round` at least once, and repeats until `time` has elapsed.
 pub fn rounds(time: Duration, mut round: impl FnMut(usize)) {
     let end = Instant::now() + time;
     let mut number = 0;
@@ -236,7 +233,7 @@ fn kills(stage: &mut Stage, chance: &mut Chance, time: Duration) {
         };
         stage.make(fault);
         if round % 4 < 3 {
-            // Two of three go on.
+            // The other two brokers continue.
             stage.recover(limit * SECOND);
         }
         stage.wait(Duration::from_millis(chance.below(2000)));
@@ -249,7 +246,8 @@ fn pauses(stage: &mut Stage, chance: &mut Chance, time: Duration) {
     rounds(time, |round| {
         let partition = chance.below(PARTITIONS as u64) as i32;
         let roles = [Role::Leader(partition), Role::Controller, Role::Coordinator];
-        // Each one for longer than a session; then one for less, and one for longer than clients wait. A run of 60 s has all.
+        // Pause each role for longer than the session timeout. Then pause one for less, and one for longer than the
+        // client timeouts. A 60 s run covers all five.
         let (role, pause) = match round % 5 {
             3 => (*chance.pick(&roles), 2),
             4 => (*chance.pick(&roles), 60),
@@ -262,7 +260,7 @@ fn pauses(stage: &mut Stage, chance: &mut Chance, time: Duration) {
     });
 }
 
-/// The two others go on, and so does everybody after the heal.
+/// The other two brokers must continue during the fault, and all three after it heals.
 fn cut(stage: &mut Stage, fault: Fault, chance: &mut Chance) {
     stage.make(fault);
     stage.recover(12 * SECOND);
@@ -296,23 +294,23 @@ fn bridge(stage: &mut Stage, chance: &mut Chance, time: Duration) {
     });
 }
 
-/// Two replicas each: one dies and leaves the in-sync set, the other one goes on alone (with min.insync.replicas=1) and
-/// dies; the first one comes back. It must not lead, unless that is allowed.
+/// With two replicas, one dies and leaves the ISR. The other continues alone (`min.insync.replicas=1`) and then dies.
+/// The first returns, and must not become leader unless unclean elections are enabled.
 fn jepsen_2013(stage: &mut Stage, _: &mut Chance, time: Duration) {
     for (partition, replicas) in (0..PARTITIONS).zip([[1, 2], [2, 3], [3, 1]]) {
         stage.reassign(TOPIC, partition, &replicas);
     }
     let few = until(HEAL_PATIENCE, || (0..PARTITIONS).all(|partition| stage.replicas(TOPIC, partition).len() == 2));
     if !few {
-        return stage.history.wrong("the replicas did not become two each");
+        return stage.history.wrong("the reassignment to two replicas did not complete");
     }
     rounds(time, |_| {
         let last = stage.leader(0);
         let first = stage.replicas(TOPIC, 0).into_iter().find(|id| *id != last).unwrap_or(1);
-        stage.note(&format!("broker {first} dies; broker {last} leads alone"));
+        stage.note(&format!("killing broker {first}; broker {last} is the last ISR member"));
         stage.host(first).kill();
         stage.wait(3 * SECOND);
-        stage.note(&format!("broker {last} dies, broker {first} comes back"));
+        stage.note(&format!("killing broker {last} and restarting broker {first}"));
         stage.host(last).kill();
         stage.start(first);
         stage.wait(4 * SECOND);
@@ -324,7 +322,7 @@ fn jepsen_2013(stage: &mut Stage, _: &mut Chance, time: Duration) {
     }
 }
 
-/// Brokers that are far from each other die and come back.
+/// Kills and restarts brokers that are connected by high-latency links.
 fn far(stage: &mut Stage, chance: &mut Chance, time: Duration) {
     rounds(time, |round| {
         stage.recover(10 * SECOND);
@@ -337,12 +335,12 @@ fn far(stage: &mut Stage, chance: &mut Chance, time: Duration) {
     });
 }
 
-/// One clock after the other jumps, in either direction, every few seconds.
+/// Every few seconds, a random broker's clock jumps forward or backward.
 fn clocks(stage: &mut Stage, chance: &mut Chance, time: Duration) {
     rounds(time, |round| {
         let id = 1 + chance.below(BROKERS as u64) as i32;
         let offset = *chance.pick(&["+3600", "-3600", "+0", "+86400"]);
-        stage.note(&format!("the clock of broker {id} is {offset} s off"));
+        stage.note(&format!("the clock of broker {id} is off by {offset} s"));
         stage.host(id).set_clock(offset);
         stage.wait(Duration::from_millis(1000 + chance.below(4000)));
         stage.recover(10 * SECOND);

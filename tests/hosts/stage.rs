@@ -1,4 +1,4 @@
-//! The stage of one run: three hosts with brokers, the oracle's clients at work, and the verdict at the end.
+//! The environment of one run: three broker hosts, the oracle's clients and the final checks.
 
 use crate::between::{Between, put_between};
 use crate::foreign::{self, Foreign, Kind};
@@ -21,19 +21,19 @@ use std::sync::atomic::Ordering;
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-/// Brokers of a cluster.
+/// Number of brokers in the cluster.
 pub const BROKERS: i32 = 3;
-/// Partitions of the oracle's topic.
+/// Number of partitions in the oracle's topic.
 pub const PARTITIONS: i32 = 3;
 const WRITERS: u32 = 2;
 const MEMBERS: usize = 3;
-/// Everything heals within this, or never.
+/// A cluster that has not recovered within this time counts as stuck.
 pub const HEAL_PATIENCE: Duration = Duration::from_secs(30);
 const PATIENCE: Duration = Duration::from_secs(2);
-/// Who has a role may be unknown during a fault.
+/// Timeout for finding a leader or the controller, which may not exist during a fault.
 const ROLE_PATIENCE: Duration = Duration::from_secs(3);
 
-/// A run.
+/// The cluster and the clients of one run.
 pub struct Stage {
     pub hosts: Vec<Host>,
     pub history: Arc<History>,
@@ -41,13 +41,13 @@ pub struct Stage {
     threads: Vec<JoinHandle<()>>,
     foreign: Vec<Foreign>,
     between: Option<Between>,
-    /// Topics whose replicas must be the same in the end.
+    /// Topics whose replicas must be identical at the end.
     pub compared: Vec<&'static str>,
-    /// The longest time from a heal until every partition took a record.
+    /// The longest recovery time, until every partition accepted a record.
     pub slowest_recovery: Duration,
 }
 
-/// What a run came to.
+/// The result of a run.
 pub struct Verdict {
     pub acknowledged: usize,
     pub lost: usize,
@@ -57,7 +57,7 @@ pub struct Verdict {
 }
 
 impl Verdict {
-    /// The figures in one line, and a line for each thing that was wrong.
+    /// Serializes the figures on one line, followed by one line per violation.
     pub fn to_text(&self) -> String {
         let (gap, recovery) = (self.longest_gap.as_millis(), self.slowest_recovery.as_millis());
         let figures = format!("{} {} {gap} {recovery}", self.acknowledged, self.lost);
@@ -78,7 +78,7 @@ impl Verdict {
         })
     }
 
-    /// Of a run that never began.
+    /// The result of a run that could not start.
     pub fn none(why: String) -> Verdict {
         eprintln!("  WRONG {why}");
         let (longest_gap, slowest_recovery) = (Duration::ZERO, Duration::ZERO);
@@ -94,7 +94,7 @@ fn settings() -> Vec<String> {
         "offsets.topic.replication.factor=3",
         "offsets.topic.num.partitions=6",
         "auto.create.topics.enable=false",
-        // As in a cluster that is meant to fail over fast; the lag also so that a run of seconds sees replicas leave.
+        // Tuned for fast failover. The short lag limit also lets replicas leave the ISR within a short run.
         "broker.session.timeout.ms=4000",
         "broker.heartbeat.interval.ms=500",
         "replica.lag.time.max.ms=4000",
@@ -110,7 +110,7 @@ fn settings() -> Vec<String> {
     .collect()
 }
 
-/// Waits until something holds, and looks every 20 ms.
+/// Polls `holds` every 20 ms. Returns `false` on a timeout.
 pub fn until(patience: Duration, mut holds: impl FnMut() -> bool) -> bool {
     let deadline = Instant::now() + patience;
     while !holds() {
@@ -123,10 +123,10 @@ pub fn until(patience: Duration, mut holds: impl FnMut() -> bool) -> bool {
 }
 
 impl Stage {
-    /// Starts brokers, makes the topic, and sets the clients to work.
+    /// Starts the brokers, creates the topic and starts the clients.
     ///
     /// # Errors
-    /// When the cluster does not come up: no fault has been made yet.
+    /// Fails if the cluster does not come up. No fault has been injected at that point.
     pub fn open(dir: &Path, row: &Row, foreign: &[Kind]) -> Result<Stage, String> {
         let mut settings = settings();
         settings.extend(row.settings.iter().map(|setting| (*setting).to_owned()));
@@ -158,7 +158,7 @@ impl Stage {
             stage.start(id);
         }
         if !until(HEAL_PATIENCE, || stage.hosts.iter().all(Host::is_ready)) {
-            return Err("the brokers do not come up".into());
+            return Err("the brokers did not become ready".into());
         }
         stage.create(TOPIC, PARTITIONS)?;
         stage.put_to_work();
@@ -166,15 +166,15 @@ impl Stage {
             stage.create(kind.topic(), PARTITIONS)?;
             match Foreign::start(*kind, dir) {
                 Some(at_work) => stage.foreign.push(at_work),
-                None => stage.note(&format!("without {kind:?}: {} does not say where it is", kind.needs())),
+                None => stage.note(&format!("skipping {kind:?}: {} is unset or invalid", kind.needs())),
             }
         }
         if !until(HEAL_PATIENCE, || (0..PARTITIONS).all(|partition| !stage.history.of(partition).acks.is_empty())) {
-            return Err("no record is acknowledged".into());
+            return Err("no record was acknowledged".into());
         }
-        // A JVM on a busy machine would miss the first faults.
+        // On a busy machine, a JVM would otherwise miss the first faults.
         if !until(4 * HEAL_PATIENCE, || stage.foreign.iter().all(Foreign::is_at_work)) {
-            return Err("no record of librdkafka or of the Java client is acknowledged".into());
+            return Err("librdkafka or the Java client had no record acknowledged".into());
         }
         Ok(stage)
     }
@@ -196,7 +196,7 @@ impl Stage {
         }
     }
 
-    /// Further members of the group, for a while.
+    /// Adds temporary group members.
     pub fn invite(&mut self, guests: usize, time: Duration) {
         for _ in 0..guests {
             let index = self.threads.len();
@@ -204,13 +204,13 @@ impl Stage {
         }
     }
 
-    /// Sets one more client to work; the end of the run waits for it.
+    /// Runs another client on its own thread, which is joined at the end of the run.
     pub fn employ(&mut self, work: impl FnOnce(&History) + Send + 'static) {
         let history = Arc::clone(&self.history);
         self.threads.push(std::thread::spawn(move || work(&history)));
     }
 
-    /// Says what happens, with the time.
+    /// Logs an event with the elapsed time.
     pub fn note(&self, what: &str) {
         eprintln!("  {:7.3} s  {:6} acked  {what}", self.history.clock(), self.history.acknowledged());
     }
@@ -225,7 +225,7 @@ impl Stage {
         self.host(id).start(BROKERS, &settings);
     }
 
-    /// Asks any broker; tries for a while.
+    /// Sends a request to any broker, with retries.
     pub fn call<A: Api>(&self, request: &A::Request<'_>, version: i16) -> Result<Answer<A>, String> {
         self.call_for::<A>(request, version, HEAL_PATIENCE)
     }
@@ -242,7 +242,7 @@ impl Stage {
         }
     }
 
-    /// Makes a topic.
+    /// Creates a topic.
     pub fn create(&self, name: &str, partitions: i32) -> Result<(), String> {
         let topic = CreatableTopic {
             name: name.into(),
@@ -259,10 +259,10 @@ impl Stage {
                 .map_or(ErrorCode::UnknownServerError, |response| ErrorCode::from_code(response.topics[0].error_code));
             matches!(code, ErrorCode::None | ErrorCode::TopicAlreadyExists)
         });
-        if made { Ok(()) } else { Err(format!("topic {name} cannot be made: {code}")) }
+        if made { Ok(()) } else { Err(format!("cannot create topic {name}: {code}")) }
     }
 
-    /// Who leads a partition, as whoever answers first says; somebody when nobody knows.
+    /// Returns a partition's leader according to the first broker that responds, or broker 1 if it is unknown.
     pub fn leader(&self, partition: i32) -> i32 {
         let (mut turn, mut found) = (0, 1);
         until(ROLE_PATIENCE, || {
@@ -274,7 +274,7 @@ impl Stage {
         found
     }
 
-    /// Who leads the metadata quorum; somebody when nobody knows.
+    /// Returns the leader of the metadata quorum, or broker 1 if it is unknown.
     pub fn controller(&self) -> i32 {
         let part = PartitionData { partition_index: 0 };
         let topics = vec![TopicData { topic_name: "__cluster_metadata".into(), partitions: vec![part] }];
@@ -290,32 +290,32 @@ impl Stage {
         found.max(1)
     }
 
-    /// One that is not `id`: its neighbour.
+    /// Returns the broker id after `id`, wrapping around.
     pub fn other(&self, id: i32) -> i32 {
         id % BROKERS + 1
     }
 
-    /// What one broker says of a topic.
+    /// Fetches a topic's metadata from one broker.
     pub fn view(&self, broker: i32, topic: &str) -> Result<Cluster, String> {
         ask(&mut Link::open(broker, PATIENCE)?, topic)
     }
 
-    /// Nobody ended by itself.
+    /// Checks that no broker has exited unexpectedly.
     pub fn check_alive(&mut self) {
         for host in &mut self.hosts {
             if let Some(status) = host.ended() {
-                self.history.wrong(format!("broker {} ended by itself: {status}, see {}", host.id, host.dir.display()));
+                self.history.wrong(format!("broker {} exited unexpectedly: {status}, see {}", host.id, host.dir.display()));
             }
         }
     }
 
-    /// Lets a fault last.
+    /// Sleeps, then checks for unexpected broker exits.
     pub fn wait(&mut self, time: Duration) {
         std::thread::sleep(time);
         self.check_alive();
     }
 
-    /// Everything works again: links, paused and dead brokers. Waits until every partition takes records (I9).
+    /// Restores links, resumes paused brokers and restarts dead ones. Waits until every partition accepts writes (I9).
     pub fn heal(&mut self, limit: Duration) {
         self.note("heal");
         for id in 1..=BROKERS {
@@ -331,7 +331,7 @@ impl Stage {
         self.recover(limit);
     }
 
-    /// Waits until every partition has taken a record that it had not before.
+    /// Waits until every partition has acknowledged a batch created after this call.
     pub fn recover(&mut self, limit: Duration) {
         let since = Instant::now();
         let fresh = |partition| self.history.of(partition).fresh.is_some_and(|made| made > since);
@@ -340,20 +340,20 @@ impl Stage {
         self.slowest_recovery = self.slowest_recovery.max(took);
         if !recovered || took > limit {
             let silent: Vec<i32> = (0..PARTITIONS).filter(|partition| !fresh(*partition)).collect();
-            self.history.wrong(format!("I9: writes resumed after {took:.1?}, at most {limit:?} (silent: {silent:?})"));
+            self.history.wrong(format!("I9: recovery took {took:.1?}, the limit is {limit:?} (stalled partitions: {silent:?})"));
         }
         self.note(&format!("writes resumed after {took:.2?}"));
         self.check_alive();
     }
 
-    /// Waits until every broker knows all replicas in sync.
+    /// Waits until every broker reports a full ISR for every partition.
     pub fn settle(&mut self) {
         let since = Instant::now();
         let mut state = String::new();
         let settled = until(HEAL_PATIENCE, || {
             (1..=BROKERS).all(|broker| {
                 let view = self.view(broker, TOPIC);
-                state = format!("broker {broker} says {view:?}");
+                state = format!("broker {broker} reports {view:?}");
                 view.is_ok_and(|cluster| {
                     let parts = cluster.topics.get(TOPIC).map_or(&[][..], |topic| &topic.partitions);
                     parts.len() == PARTITIONS as usize && parts.iter().all(|part| part.isr.len() == 3)
@@ -367,7 +367,7 @@ impl Stage {
         }
     }
 
-    /// Ends the run and judges it.
+    /// Ends the run and performs the final checks.
     pub fn close(mut self) -> Verdict {
         self.heal(HEAL_PATIENCE);
         self.settle();
@@ -423,7 +423,7 @@ impl Stage {
         }
     }
 
-    /// Every partition has one owner, who commits its end (I10).
+    /// Waits until every partition has an owner and its end offset is committed (I10).
     fn group_comes_to_the_end(&self) -> Result<(), String> {
         let mut turn = 0;
         let mut state = String::new();
@@ -436,17 +436,17 @@ impl Stage {
                 .collect();
             let offsets = member::coordinator(member::GROUP, BROKERS, &mut turn)
                 .and_then(|mut link| member::committed(&mut link, PARTITIONS, None));
-            state = format!("committed {offsets:?}, ends {ends:?}");
+            state = format!("committed offsets {offsets:?}, end offsets {ends:?}");
             let owned = (0..PARTITIONS).all(|partition| self.history.of(partition).owner.is_some());
             owned && ends.is_some() && ends == offsets.ok()
         });
-        if done { Ok(()) } else { Err(format!("I10: the group has not come to the end: {state}")) }
+        if done { Ok(()) } else { Err(format!("I10: the group did not reach the end offsets: {state}")) }
     }
 }
 
 impl Drop for Stage {
     fn drop(&mut self) {
-        // Whoever still works meets nobody any more.
+        // Stop any clients that are still running.
         self.history.over.store(true, Ordering::Relaxed);
         self.between = None;
     }

@@ -1,5 +1,5 @@
-//! The verdict on one partition, from everything that clients saw and one more reading of it all: what was acknowledged
-//! is there (I1), where it was told to be (I2), once (I3), and in its writer's order (I5).
+//! Final checks of one partition, against the client history and a full reread. Every acknowledged record must be
+//! present (I1), at its acknowledged offset (I2), exactly once (I3), and in its writer's order (I5).
 
 use crate::history::{History, Mark};
 use crate::reader::read_all;
@@ -7,10 +7,10 @@ use crate::stage::BROKERS;
 use crate::writer::TOPIC;
 use std::collections::BTreeMap;
 
-/// How many told each kind of trouble.
+/// Maximum number of violations reported per partition.
 const TOLD_MAX: usize = 3;
 
-/// Judges; how many acknowledged records are lost.
+/// Checks a partition and returns the number of acknowledged records that were lost.
 pub fn judge(partition: i32, history: &History) -> usize {
     let all = match read_all(TOPIC, partition, BROKERS) {
         Ok(all) => all,
@@ -32,14 +32,14 @@ pub fn judge(partition: i32, history: &History) -> usize {
         history.read(partition, *offset, value);
         let Some(mark) = Mark::of(value) else { continue };
         if *offset != at {
-            tell(format!("I2: partition {partition} goes on at offset {offset} after {at} records"));
+            tell(format!("I2: partition {partition} continues at offset {offset} after {at} records"));
         }
         if let Some(before) = found.insert(mark, *offset) {
             tell(format!("I3: partition {partition} has {mark:?} at {before} and again at {offset}"));
         }
         let expected = next.insert(mark.writer, mark.number + 1).unwrap_or(0);
         if expected != mark.number {
-            tell(format!("I5: partition {partition} has {mark:?} at {offset}, where number {expected} was due"));
+            tell(format!("I5: partition {partition} has {mark:?} at {offset}, expected number {expected}"));
         }
     }
     let seen = history.of(partition);
@@ -53,19 +53,20 @@ pub fn judge(partition: i32, history: &History) -> usize {
                 tell(format!("I1: partition {partition} has lost {:?}, acknowledged at {:?}", ack.mark, ack.offset));
             }
             Some(offset) if ack.offset.is_some_and(|told| told != *offset) => {
-                tell(format!("I2: partition {partition} has {:?} at {offset}, told was {:?}", ack.mark, ack.offset));
+                tell(format!("I2: partition {partition} has {:?} at {offset}, but it was acknowledged at {:?}", ack.mark, ack.offset));
             }
             Some(_) => {}
         }
     }
     for (offset, mark) in &read {
         if found.get(mark) != Some(offset) {
-            tell(format!("I1: partition {partition} showed {mark:?} at {offset} to a reader, and has lost it"));
+            tell(format!("I1: partition {partition} has lost {mark:?}, which a consumer read at {offset}"));
         }
     }
     let end = all.len() as i64;
     if latest > end || committed > end {
-        tell(format!("I6: partition {partition} ends at {end}; told was {latest}, committed {committed}"));
+        tell(format!("I6: partition {partition} ends at {end}, but end offset {latest} was reported and {committed} \
+             was committed"));
     }
     lost
 }

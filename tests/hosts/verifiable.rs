@@ -1,6 +1,7 @@
-//! What Apache Kafka's VerifiableProducer says, and is no fault of a broker's.
+//! Errors from Apache Kafka's VerifiableProducer that are not caused by a broker.
 
-/// Whether an error is that of its own end: told to stop, it closes its client under the thread that sends, before or during a send.
+/// Whether an error comes from the producer's own shutdown, which closes the client before or during a send on another
+/// thread.
 pub fn is_its_end(error: &str) -> bool {
     ["after producer has been closed", "Producer closed while send in progress"].iter().any(|end| error.contains(end))
 }

@@ -1,4 +1,4 @@
-//! Somebody who asks every broker, again and again, who leads: never two in one epoch (I8).
+//! Polls every broker for partition leaders, and checks that no epoch has two (I8).
 
 use crate::history::History;
 use crate::link::Link;
@@ -7,12 +7,12 @@ use kq::api::metadata::{Metadata, MetadataRequest, MetadataRequestTopic};
 use kq::client::Cluster;
 use std::time::Duration;
 
-/// What a broker says of a topic; `None` when it does not answer in time.
+/// Fetches the metadata of one topic.
 pub fn ask(link: &mut Link, topic: &str) -> Result<Cluster, String> {
     metadata(link, Some(vec![MetadataRequestTopic { name: Some(topic.into()), ..Default::default() }]))
 }
 
-/// The same of all topics.
+/// Fetches the metadata of all topics.
 pub fn ask_all(link: &mut Link) -> Result<Cluster, String> {
     metadata(link, None)
 }
@@ -25,7 +25,7 @@ fn metadata(link: &mut Link, topics: Option<Vec<MetadataRequestTopic<'_>>>) -> R
     Ok(cluster)
 }
 
-/// Asks one broker until it is over.
+/// Polls one broker until the run ends.
 pub fn watch(broker: i32, history: &History) {
     let mut link = None;
     while !history.is_over() {

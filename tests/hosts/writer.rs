@@ -1,4 +1,5 @@
-//! An idempotent producer with acks=all: five batches in flight, each repeated as it is until it is acknowledged.
+//! An idempotent producer with acks=all and five batches in flight. Each batch is retried unchanged until it is
+//! acknowledged.
 
 use crate::history::{Batch, History, Mark};
 use crate::link::{Link, any};
@@ -13,24 +14,24 @@ use kq::wire::Records;
 use std::collections::VecDeque;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-/// The topic of the oracle.
+/// The oracle's topic.
 pub const TOPIC: &str = "oracle";
 const IN_FLIGHT_MAX: usize = 5;
-/// A batch that meets nothing but this error for so long will never be taken: what was before it is lost.
+/// If a batch keeps failing with OUT_OF_ORDER_SEQUENCE_NUMBER for this long, the broker has lost the batches before it.
 const GAP_PATIENCE: Duration = Duration::from_secs(15);
-/// With versions up to these, topics go by name.
+/// Versions that identify topics by name.
 pub const PRODUCE_VERSION: i16 = 12;
 pub const METADATA_VERSION: i16 = 9;
 
-/// How a writer works.
+/// The configuration of a writer.
 #[derive(Clone, Copy)]
 pub struct Style {
     pub writer: u32,
     pub partition: i32,
     pub brokers: i32,
-    /// How long it waits for an answer: some keep waiting for a broker that sleeps.
+    /// The response timeout. Some writers keep waiting for a paused broker.
     pub patience: Duration,
-    /// Between batches.
+    /// The pause between batches.
     pub pace: Duration,
 }
 
@@ -42,11 +43,11 @@ struct Writer<'a> {
     next: u64,
     turn: u32,
     gap_since: Option<Instant>,
-    /// Something is acknowledged.
+    /// At least one batch has been acknowledged.
     is_known: bool,
 }
 
-/// Writes until it is enough and everything is acknowledged, or over.
+/// Produces until asked to stop and all batches are acknowledged, or until the run ends.
 pub fn write(style: Style, history: &History) {
     let mut writer = Writer {
         style,
@@ -73,7 +74,7 @@ pub fn write(style: Style, history: &History) {
     }
 }
 
-/// The broker that leads a partition.
+/// Returns the leader of a partition.
 pub fn leader(topic: &str, partition: i32, brokers: i32, turn: &mut u32, patience: Duration) -> Result<i32, String> {
     *turn = turn.wrapping_add(1);
     let mut link = any(brokers, *turn, patience)?;
@@ -86,8 +87,8 @@ pub fn leader(topic: &str, partition: i32, brokers: i32, turn: &mut u32, patienc
 }
 
 impl Writer<'_> {
-    /// The first batch goes alone: of a producer that it does not know a broker takes any sequence (KIP-360), so the
-    /// second would be taken where the first was refused.
+    /// The first batch is sent alone. A broker accepts any sequence from an unknown producer (KIP-360), so it could
+    /// accept the second batch after rejecting the first.
     fn in_flight_max(&self) -> usize {
         if self.is_known { IN_FLIGHT_MAX } else { 1 }
     }
@@ -135,7 +136,7 @@ impl Writer<'_> {
             let value = Mark { writer: self.style.writer, number }.value();
             builder.push(now, None, Some(value.as_bytes()), &[]);
         }
-        builder.set_producer(self.producer.0, self.producer.1, i32::try_from(first).expect("a short test"));
+        builder.set_producer(self.producer.0, self.producer.1, i32::try_from(first).expect("the sequence fits in an i32"));
         Batch { made: Instant::now(), numbers: first..self.next, bytes: builder.finish() }
     }
 
@@ -146,7 +147,7 @@ impl Writer<'_> {
         let Style { writer, partition, .. } = self.style;
         match ErrorCode::from_code(part.error_code) {
             ErrorCode::None | ErrorCode::DuplicateSequenceNumber => {
-                let batch = self.window.pop_front().expect("an answer to a request");
+                let batch = self.window.pop_front().expect("a batch in flight");
                 let known = part.error_code == 0 && part.base_offset >= 0;
                 self.history.acked(partition, writer, &batch, known.then_some(part.base_offset));
                 (self.gap_since, self.is_known) = (None, true);
@@ -157,7 +158,8 @@ impl Writer<'_> {
                 if since.elapsed() > GAP_PATIENCE {
                     let head = &self.window[0].numbers;
                     self.history.wrong(format!(
-                        "I1: broker {} has forgotten what writer {writer} wrote to partition {partition} before {head:?}",
+                        "I1: broker {} has lost the records that writer {writer} wrote to partition {partition} \
+                         before {head:?}",
                         link.broker
                     ));
                     self.gap_since = None;
@@ -166,7 +168,7 @@ impl Writer<'_> {
             }
             code => {
                 if verdict(code) == Verdict::Fail || code == ErrorCode::CorruptMessage {
-                    self.history.wrong(format!("writer {writer} was told {code} by broker {}", link.broker));
+                    self.history.wrong(format!("writer {writer} got {code} from broker {}", link.broker));
                 }
                 Err(code.to_string())
             }

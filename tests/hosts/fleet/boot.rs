@@ -1,4 +1,4 @@
-//! Hosts without systemd that lose their power: with a real cron there, kqd comes back with its host when that was wanted.
+//! Reboots of hosts without systemd: after `kq cluster enable`, a real cron starts kqd at boot.
 
 use crate::Story;
 use crate::cluster::{pids, topology};
@@ -15,24 +15,24 @@ fn by_cron(stage: &mut Stage) {
     stage.write("cluster.toml", &text.replace("[global]\n", "[global]\nuser = \"kqd\"\n"));
     stage.kq(&["cluster", "deploy", "--start"]).ends_with(0);
 
-    let said = stage.kq(&["cluster", "enable"]).ends_with(5).says("cron is installed there and does not run");
+    let said = stage.kq(&["cluster", "enable"]).ends_with(5).says("cron is installed but not running");
     said.says("3 of 3 hosts failed: kq1, kq2, kq3");
     for machine in &stage.machines {
         let starts = machine.path("/etc/rc.local");
-        write(&starts, "#!/bin/sh\ncron\n").expect("what the host starts");
+        write(&starts, "#!/bin/sh\ncron\n").expect("write rc.local");
         set_permissions(&starts, Permissions::from_mode(0o755)).expect("a program");
         on(stage, &machine.name, "echo '# mine' | crontab - && /etc/rc.local");
     }
     stage.kq(&["cluster", "enable", "--dry-run"]).ends_with(0).says("to do");
     stage.kq(&["cluster", "enable"]).ends_with(0).says("by cron");
-    stage.kq(&["cluster", "enable"]).ends_with(0).says("so it is");
+    stage.kq(&["cluster", "enable"]).ends_with(0).says("already configured");
 
     let before = pids(stage);
     stage.machines[1].reboot();
-    // Only a look: nobody here starts anything.
+    // This command only observes. It does not start kqd.
     let healthy = ["cluster", "health", "-C", "prod", "--exit-when-healthy", "--timeout", "30s"];
     let said = stage.kq(&healthy).ends_with(0);
-    println!("  healthy {:.1?} after the host was there again", said.took);
+    println!("  healthy {:.1?} after the reboot", said.took);
     let after = pids(stage);
     assert!(after[1] > 0 && after[0] == before[0] && after[2] == before[2], "{before:?} {after:?}");
     on(stage, "kq2", "test $(ps -o user= -C kqd) = kqd");

@@ -1,4 +1,4 @@
-//! `kq cluster check`: hosts with something wrong, found, repaired where that is safe, and looked at again.
+//! `kq cluster check`: finds problems on hosts, fixes them where that is safe, and checks again.
 
 use crate::Story;
 use crate::cluster::topology;
@@ -9,7 +9,7 @@ use std::process::{Child, Command, Stdio};
 
 pub const STORIES: &[Story] = &[("check_finds", 3, finds), ("check_fixes", 2, fixes)];
 
-/// Ends when the story does.
+/// Kills the child process on drop.
 struct Ended(Child);
 
 impl Drop for Ended {
@@ -19,7 +19,7 @@ impl Drop for Ended {
     }
 }
 
-/// Node, check and result, value: of all that is not as it should be.
+/// Returns the node, name and value of every failed check.
 fn wrong(said: &Said) -> Vec<(String, String, String)> {
     let document: serde_json::Value = serde_json::from_str(&said.stdout).expect("JSON");
     let rows = document["data"].as_array().expect("rows").clone();
@@ -30,22 +30,22 @@ fn wrong(said: &Said) -> Vec<(String, String, String)> {
 
 fn finds(stage: &mut Stage) {
     topology(stage);
-    // Bare hosts: folders are missing, which deploy makes; clocks are one and the same.
+    // Fresh hosts pass: deploy creates the missing directories, and all hosts share one clock.
     let well = stage.kq(&["cluster", "check", "-o", "json"]).ends_with(0);
     assert_eq!(wrong(&well), []);
-    let shown = stage.kq(&["cluster", "check"]).ends_with(0).says("NODE").says("checks pass");
+    let shown = stage.kq(&["cluster", "check"]).ends_with(0).says("NODE").says("checks passed");
     println!("{}{}  took {:?}", shown.stdout, shown.stderr, shown.took);
 
-    // Somebody else has the port; a firewall; a directory of another node; a disk that cannot be written.
+    // Set up a port that is in use, a blocked route, and a data directory that belongs to another node.
     let mut busy = Command::new("ip");
     let listen = "import socket,time; s = socket.create_server(('', 9092)); time.sleep(600)";
     busy.args(["netns", "exec", &netns(1), "python3", "-c", listen]).env("PATH", crate::private::path());
-    let _busy = Ended(busy.stdin(Stdio::null()).spawn().expect("a program that listens"));
-    run("ip", &["-n", &netns(3), "route", "add", "blackhole", &address(2)]).expect("no way from kq3 to kq2");
+    let _busy = Ended(busy.stdin(Stdio::null()).spawn().expect("start the listener"));
+    run("ip", &["-n", &netns(3), "route", "add", "blackhole", &address(2)]).expect("block the route from kq3 to kq2");
     let data = stage.machines[2].path("/var/lib/kq");
     std::fs::create_dir_all(&data).expect("a directory");
     let owner = "version=1\ncluster.id=9xQzz8zqQyqVxNRmB2XKcA\nnode.id=7\n";
-    std::fs::write(data.join("meta.properties"), owner).expect("whose it is");
+    std::fs::write(data.join("meta.properties"), owner).expect("meta.properties");
     while std::net::TcpStream::connect((address(1), 9092)).is_err() {
         std::thread::sleep(std::time::Duration::from_millis(20));
     }
@@ -56,18 +56,18 @@ fn finds(stage: &mut Stage) {
         assert!(found, "no `{node}: {check}: {value}` in {wrong:#?}");
     };
     has("kq1", "port 9092 is free", "");
-    has("kq2", "port 9092 is reached", "not from kq3");
+    has("kq2", "port 9092 is reachable", "not from kq3");
     has("kq3", "owner of /var/lib/kq", "node 7 of 9xQzz8zqQyqVxNRmB2XKcA");
     stage.kq(&["cluster", "check", "--category", "time"]).ends_with(0);
 
-    // One host that cannot be reached does not hide the others.
-    std::fs::write(stage.machines[1].path("/root/.ssh/authorized_keys"), "").expect("nobody may log in");
+    // An unreachable host does not hide the results of the others.
+    std::fs::write(stage.machines[1].path("/root/.ssh/authorized_keys"), "").expect("clear authorized_keys");
     stage.forget_connections();
     let said = stage.kq(&["cluster", "check", "--connect-timeout", "2s"]).ends_with(4);
     said.says("owner of /var/lib/kq").says("cannot reach kq2 over ssh");
 }
 
-/// Only what belongs to the test's own machines is changed here: folders, and a setting that each network has for itself.
+/// Only fixes state that is private to the test machines: directories, and a sysctl that is per network namespace.
 fn fixes(stage: &mut Stage) {
     topology(stage);
     stage.kq(&["xcall", "echo 128 >/proc/sys/net/core/somaxconn"]).ends_with(0);
@@ -76,7 +76,7 @@ fn fixes(stage: &mut Stage) {
     println!("{}", before.stdout);
     let fixed = stage.kq(&[&some[..], &["--fix"]].concat()).ends_with(0);
     let fixed =
-        fixed.says("kq2: net.core.somaxconn was warn, now pass").says("kq1: user and folders was warn, now pass");
+        fixed.says("kq2: net.core.somaxconn was warn, now pass").says("kq1: user and directories was warn, now pass");
     println!("{}{}", fixed.stdout, fixed.stderr);
     for machine in &stage.machines {
         assert!(machine.path("/var/lib/kq").is_dir());

@@ -1,4 +1,4 @@
-//! A cluster's life: from bare hosts to one that serves, through restarts under load, to bare hosts again.
+//! The cluster lifecycle: deployment on fresh hosts, restarts under load, and removal.
 
 use crate::Story;
 use crate::net::address;
@@ -9,15 +9,16 @@ use std::process::Stdio;
 
 pub const STORIES: &[Story] = &[("cluster_life", 3, life), ("cluster_apply", 3, apply)];
 
-/// Records that are written while all brokers are restarted, and how many in a second.
+/// The number of records produced during the rolling restart, and the rate per second.
 const RECORDS: usize = 100_000;
 const RATE: &str = "10000";
 
-/// Writes a topology of all machines. Names of hosts mean nothing to the one who operates them: addresses are told.
+/// Writes a topology with all machines. It includes their addresses, because the operator's machine cannot resolve
+/// their hostnames.
 pub fn topology(stage: &Stage) {
     let hosts: Vec<&str> = stage.machines.iter().map(|machine| machine.name.as_str()).collect();
     stage.kq(&["cluster", "init", "--name", "prod", "--hosts", &hosts.join(",")]).ends_with(0);
-    let mut text = std::fs::read_to_string(stage.home.join("cluster.toml")).expect("what init wrote");
+    let mut text = std::fs::read_to_string(stage.home.join("cluster.toml")).expect("the generated topology");
     for machine in &stage.machines {
         let host = format!("host = \"{}\"\n", machine.name);
         text = text.replace(&host, &format!("{host}address = \"{}\"\n", address(machine.id)));
@@ -25,7 +26,7 @@ pub fn topology(stage: &Stage) {
     stage.write("cluster.toml", &text);
 }
 
-/// The process ids of kqd, host by host; 0 where it does not run.
+/// Returns the pid of kqd on each host, or 0 if it is not running.
 pub fn pids(stage: &Stage) -> Vec<i64> {
     let said = stage.kq(&["ps", "-o", "json"]).ends_with(0);
     let document: serde_json::Value = serde_json::from_str(&said.stdout).expect("JSON");
@@ -33,7 +34,7 @@ pub fn pids(stage: &Stage) -> Vec<i64> {
     rows.iter().map(|row| row["pid"].as_i64().unwrap_or(0)).collect()
 }
 
-/// One command from bare hosts to a healthy cluster; all brokers restarted while somebody writes; stop, start, and the end.
+/// Deploys and starts with one command, does a rolling restart under load, then stops, starts and destroys the cluster.
 fn life(stage: &mut Stage) {
     topology(stage);
     stage.kq(&["cluster", "validate"]).ends_with(0).says("cluster prod on kq1, kq2, kq3");
@@ -58,7 +59,7 @@ fn life(stage: &mut Stage) {
     println!("{}  rolling restart: {:?}", rolled.stderr, rolled.took);
     let after = pids(stage);
     assert!(before.iter().zip(&after).all(|(old, new)| old != new && *new > 0), "{before:?} {after:?}");
-    let produced = producer.wait_with_output().expect("its end");
+    let produced = producer.wait_with_output().expect("the process exits");
     let said = String::from_utf8_lossy(&produced.stderr).into_owned();
     assert!(produced.status.success() && said.contains("100000 produced, 0 failed"), "{said}");
     check_records(stage);
@@ -74,30 +75,30 @@ fn life(stage: &mut Stage) {
     stage.kq(&["audit"]).ends_with(0).says("restart cluster prod, one host at a time");
 
     stage.kq(&["cluster", "destroy"]).ends_with(2).says("--yes-name prod");
-    stage.kq(&["cluster", "destroy", "--yes-name", "test"]).ends_with(2).says("the cluster's name is prod");
+    stage.kq(&["cluster", "destroy", "--yes-name", "test"]).ends_with(2).says("the cluster name is prod");
     let notes = stage.machines[0].path("/var/lib/kq/notes-1");
-    std::fs::create_dir(&notes).expect("somebody's folder");
-    stage.kq(&["cluster", "destroy", "--yes-name", "prod"]).ends_with(0).says("left there: /var/lib/kq");
+    std::fs::create_dir(&notes).expect("an unrelated directory");
+    stage.kq(&["cluster", "destroy", "--yes-name", "prod"]).ends_with(0).says("kept /var/lib/kq");
     let folder = notes.parent().expect("the data directory");
     std::fs::remove_dir(&notes).and_then(|()| std::fs::remove_dir(folder)).expect("nothing else is left");
     for path in ["/opt/kq", "/var/lib/kq", "/var/log/kq"] {
-        assert!(stage.machines.iter().all(|machine| !machine.path(path).exists()), "{path} is left");
+        assert!(stage.machines.iter().all(|machine| !machine.path(path).exists()), "{path} was not removed");
     }
 }
 
-/// Every number is there; a batch that was sent again may be there twice.
+/// Checks that every number was written. A retried batch may appear twice.
 fn check_records(stage: &Stage) {
     let read = stage.kq(&["console-consumer", "-C", "prod", "-t", "load", "--from-beginning", "-e"]).ends_with(0);
     let numbers: BTreeSet<usize> = read.stdout.lines().filter_map(|line| line.parse().ok()).collect();
     assert!(numbers.iter().copied().eq(0..RECORDS), "{} of {RECORDS}", numbers.len());
-    println!("  {RECORDS} records are there, {} of them twice", read.stdout.lines().count() - RECORDS);
+    println!("  {RECORDS} records found, {} duplicates", read.stdout.lines().count() - RECORDS);
 }
 
-/// What differs is written, and only the broker that it concerns is restarted.
+/// `apply` writes configuration changes and restarts only the affected broker.
 fn apply(stage: &mut Stage) {
     topology(stage);
     stage.kq(&["cluster", "deploy", "--start"]).ends_with(0);
-    stage.kq(&["cluster", "apply"]).ends_with(0).says("nothing changed for it");
+    stage.kq(&["cluster", "apply"]).ends_with(0).says("no restart needed");
     let before = pids(stage);
     let text = std::fs::read_to_string(stage.home.join("cluster.toml")).expect("the topology");
     let changed = text.replace("id = 2\n", "id = 2\nserver = { \"log.retention.hours\" = 72 }\n");
@@ -111,32 +112,32 @@ fn apply(stage: &mut Stage) {
     let after = pids(stage);
     let same: Vec<bool> = before.iter().zip(&after).map(|(old, new)| old == new).collect();
     assert_eq!(same, [true, false, true], "{before:?} {after:?}");
-    // A kqd that crashes comes back by itself.
+    // A crashed kqd is restarted automatically.
     let crashed = stage.machines[2].signal("bin/kqd --config", rustix::process::Signal::KILL);
     assert_eq!(crashed, 1);
     stage.kq(&["cluster", "start"]).ends_with(0);
     assert_ne!(pids(stage)[2], after[2]);
-    // One that was stopped does not.
+    // A stopped kqd stays stopped.
     stage.kq(&["cluster", "stop", "-N", "kq3"]).ends_with(0);
-    stage.kq(&["cluster", "apply"]).ends_with(0).says("it does not run, and stays so");
-    // Unless kq stopped it only to start it again, and was broken off.
-    std::fs::write(stage.machines[2].path("/opt/kq/config/restarting"), "").expect("a mark");
+    stage.kq(&["cluster", "apply"]).ends_with(0).says("not running; left stopped");
+    // The exception is a kqd that was stopped by an interrupted restart.
+    std::fs::write(stage.machines[2].path("/opt/kq/config/restarting"), "").expect("the restart marker");
     stage.kq(&["cluster", "apply"]).ends_with(0);
     assert_ne!(pids(stage)[2], 0);
     stage.kq(&["cluster", "status"]).ends_with(0).says("healthy");
-    // Another cluster in the same folders would be the end of this one.
+    // A second cluster must not use the same directories.
     let text = std::fs::read_to_string(stage.home.join("cluster.toml")).expect("the topology");
     let other = text.replace("name = \"prod\"", "name = \"staging\"");
     assert_ne!(text, other);
     stage.write("staging.toml", &other);
     for verb in [&["deploy"][..], &["stop"], &["destroy", "--yes-name", "staging"]] {
         let said = stage.kq(&[&["cluster"], verb, &["--topology", "staging.toml"]].concat()).ends_with(3);
-        said.says("/opt/kq has cluster prod, not staging");
+        said.says("/opt/kq belongs to cluster prod, not staging");
     }
-    // A cluster that was started is known by its name.
-    std::fs::remove_file(stage.home.join("staging.toml")).expect("the other one");
+    // Once started, a cluster can be selected by name.
+    std::fs::remove_file(stage.home.join("staging.toml")).expect("remove staging.toml");
     std::fs::rename(stage.home.join("cluster.toml"), stage.home.join("prod.toml")).expect("a file");
-    stage.kq(&["cluster", "status"]).ends_with(2).says("there is no cluster.toml here");
+    stage.kq(&["cluster", "status"]).ends_with(2).says("there is no cluster.toml in the current directory");
     stage.kq(&["cluster", "start", "--topology", "prod.toml"]).ends_with(0);
     stage.kq(&["cluster", "status", "-C", "prod"]).ends_with(0).says("healthy");
 }

@@ -1,4 +1,4 @@
-//! `kq dist`: what hosts have afterwards, and what they have when it is stopped half way.
+//! `kq dist`: the files on the hosts after complete and interrupted copies.
 
 use crate::Story;
 use crate::private::run;
@@ -24,7 +24,7 @@ pub const STORIES: &[Story] = &[
     ("bench_dist", 3, speed),
 ];
 
-/// What is copied: a file system of the user's own, where hosts have an empty folder.
+/// The source directory: a tmpfs on the operator's machine, and an empty directory on the hosts.
 const HERE: &str = "/mnt";
 
 fn room() {
@@ -32,7 +32,7 @@ fn room() {
     run("mount", &["-t", "tmpfs", "-o", "size=4g", "tmpfs", HERE]).expect("a file system");
 }
 
-/// The user's ssh, for what is no matter of kq.
+/// An ssh command with the user's configuration, for use without kq.
 fn ssh(stage: &Stage) -> Command {
     let mut ssh = stage.command("ssh");
     ssh.arg("-F").arg(stage.home.join("ssh_config")).args(["-o", "StrictHostKeyChecking=accept-new"]);
@@ -44,7 +44,7 @@ fn number(stdout: &str, host: usize, column: usize) -> u64 {
     line.split('\t').nth(column).and_then(|cell| cell.parse().ok()).unwrap_or_else(|| panic!("{stdout}"))
 }
 
-/// A tree goes to three hosts, is changed here in every way, and goes there again.
+/// Copies a tree to three hosts, changes it locally in various ways, and copies it again.
 fn same_tree(stage: &mut Stage) {
     room();
     let (files, bytes) =
@@ -61,18 +61,18 @@ fn same_tree(stage: &mut Stage) {
     let first = dist(stage, &[]);
     all(stage);
     let again = dist(stage, &[]);
-    println!("  {files} files, {} MiB: {:?}, and {:?} when nothing had changed", bytes >> 20, first.took, again.took);
+    println!("  {files} files, {} MiB: {:?}, and {:?} with no changes", bytes >> 20, first.took, again.took);
     assert_eq!((number(&again.stdout, 0, 1), number(&again.stdout, 0, 5)), (0, 0), "{}", again.stdout);
 
-    // One byte put in near the front, and some at the end.
+    // Insert one byte near the start and append a few.
     let mut content = fs::read(&big).expect("the big file");
     content.insert(1000, b'x');
     content.extend_from_slice(b"the end");
     fs::write(&big, &content).expect("the big file");
-    fs::remove_dir_all(here.join("000/part 1")).expect("a folder less");
-    fs::write(here.join("000/part 2/new"), "new").expect("a file more");
+    fs::remove_dir_all(here.join("000/part 1")).expect("remove the directory");
+    fs::write(here.join("000/part 2/new"), "new").expect("a new file");
     fs::set_permissions(here.join("000/part 3/file-301"), fs::Permissions::from_mode(0o4711)).expect("another mode");
-    File::open(here.join("000/part 3/file-302")).and_then(|f| f.set_modified(std::time::UNIX_EPOCH)).expect("a time");
+    File::open(here.join("000/part 3/file-302")).and_then(|f| f.set_modified(std::time::UNIX_EPOCH)).expect("set the mtime");
     let host = stage.machines[0].path("/mnt/tree");
     let plan = dist(stage, &["--delete", "--dry-run"]).says("kq2  delete /mnt/tree/000/part 1");
     assert!(host.join("000/part 1").exists() && !host.join("000/part 2/new").exists(), "a dry run changes nothing");
@@ -80,20 +80,20 @@ fn same_tree(stage: &mut Stage) {
     all(stage);
     assert_eq!(number(&plan.stdout, 2, 3), 1);
     assert_eq!(number(&done.stdout, 2, 3), 1);
-    assert!(number(&done.stdout, 0, 5) < 100_000, "only blocks that changed go over: {}", done.stdout);
+    assert!(number(&done.stdout, 0, 5) < 100_000, "only changed blocks are sent: {}", done.stdout);
 
-    // The same size and time hide a change from all but --checksum.
+    // Only --checksum detects a change that keeps the size and mtime.
     let path = here.join("000/part 4/file-401");
     let (mut content, time) =
         (fs::read(&path).expect("a file"), fs::metadata(&path).and_then(|m| m.modified()).unwrap());
     content[0] ^= 1;
-    fs::write(&path, content).and_then(|()| File::open(&path)?.set_modified(time)).expect("a change in secret");
+    fs::write(&path, content).and_then(|()| File::open(&path)?.set_modified(time)).expect("change the file and restore its mtime");
     assert_eq!(number(&dist(stage, &[]).stdout, 0, 1), 0);
     assert_eq!(number(&dist(stage, &["--checksum"]).stdout, 0, 1), 1);
     all(stage);
 }
 
-/// Whatever a name consists of, it is the same there; relative paths and links above a path are xsync's.
+/// Unusual file names are preserved. Relative paths and symlinks in parent directories are resolved as xsync does.
 fn names(stage: &mut Stage) {
     room();
     let here = Path::new("/mnt/names");
@@ -110,10 +110,10 @@ fn names(stage: &mut Stage) {
     stage.kq(&["dist", "link/one", "--to", &format!("/srv/{odd}"), "-N", "kq1"]).ends_with(0);
     assert_eq!(stage.machines[0].read(&format!("/srv/{odd}/one")), "1");
     stage.kq(&["dist", "link/one", "-N", "kq1"]).ends_with(0);
-    assert_eq!(stage.machines[0].read("/mnt/names/one"), "1", "the real place, not the link's");
+    assert_eq!(stage.machines[0].read("/mnt/names/one"), "1", "the symlink is resolved");
 }
 
-/// Sparse files stay sparse, kinds may change, what is no file is left out, differences can be seen.
+/// Sparse files stay sparse, file types may change, special files are skipped, and --diff shows differences.
 fn kinds(stage: &mut Stage) {
     room();
     let (here, there) = (Path::new("/mnt/kinds"), stage.machines[0].path("/mnt/kinds"));
@@ -124,17 +124,17 @@ fn kinds(stage: &mut Stage) {
     fs::write(here.join("conf"), "a=1\nb=two\n").expect("a file");
     let mut sparse = File::create(here.join("sparse")).expect("a file");
     sparse.write_all(b"begin").and_then(|()| sparse.set_len(3 << 30)).expect("a hole");
-    fs::create_dir_all(there.join("was a folder/deep")).expect("a folder there");
-    fs::write(there.join("was a file"), "old").expect("a file there");
-    fs::write(there.join("conf"), "a=1\nb=2\n").expect("a file there");
-    symlink("/etc/passwd", there.join("was a link")).expect("a link there");
+    fs::create_dir_all(there.join("was a folder/deep")).expect("a remote directory");
+    fs::write(there.join("was a file"), "old").expect("a remote file");
+    fs::write(there.join("conf"), "a=1\nb=2\n").expect("a remote file");
+    symlink("/etc/passwd", there.join("was a link")).expect("a remote symlink");
     run("mkfifo", &["/mnt/pipe"]).expect("a pipe");
 
     let dist = ["dist", "/mnt/kinds", "/mnt/pipe", "-N", "kq1", "--diff"];
-    let said = stage.kq(&dist).ends_with(1).says("a folder is where /mnt/kinds/was a folder should go");
-    let said = said.says("left out 1 that are no files").says("-b=2\n+b=two\n");
+    let said = stage.kq(&dist).ends_with(1).says("cannot write /mnt/kinds/was a folder: a directory is in the way");
+    let said = said.says("skipped 1 special files").says("-b=2\n+b=two\n");
     assert!(said.took < HANG, "{:?}", said.took);
-    assert!(there.join("was a folder/deep").is_dir(), "nothing is deleted unasked");
+    assert!(there.join("was a folder/deep").is_dir(), "nothing is deleted without --delete");
     stage.kq(&[&dist[..], &["--delete"]].concat()).ends_with(0);
     let meta = there.join("sparse").metadata().expect("the sparse file");
     assert!(meta.len() == 3 << 30 && meta.blocks() < 100, "{} blocks", meta.blocks());
@@ -144,21 +144,21 @@ fn kinds(stage: &mut Stage) {
     stage.kq(&["dist", "/mnt/kinds", "-N", "kq1"]).ends_with(0);
     tree::same(here, &there);
 
-    // What cannot be copied is not missing here, and what is named twice is there once.
+    // --delete keeps a remote file whose local counterpart was skipped. A path that is given twice is copied once.
     for pipe in [here.join("pipe"), there.join("pipe")] {
         run("mkfifo", &[&pipe.to_string_lossy()]).expect("a pipe");
     }
     stage.kq(&["dist", "--delete", "/mnt/kinds", "/mnt/kinds/was a file", "-N", "kq1"]).ends_with(0);
     for folder in [here, &there] {
-        let copied = fs::metadata(folder).and_then(|meta| meta.modified()).expect("the folder's time");
+        let copied = fs::metadata(folder).and_then(|meta| meta.modified()).expect("the directory's mtime");
         fs::remove_file(folder.join("pipe")).expect("the pipe is still there");
-        File::open(folder).and_then(|folder| folder.set_modified(copied)).expect("its time, as it was copied");
+        File::open(folder).and_then(|folder| folder.set_modified(copied)).expect("restore the mtime");
     }
     tree::same(here, &there);
     assert!(fs::read_to_string("/etc/passwd").expect("ours").contains("root"), "links are replaced, not followed");
 }
 
-/// No room, no right to write, a file that never rests, paths that are none: what is said, and what is left there.
+/// Errors and remote state for a full disk, missing permissions, a constantly changing file and invalid paths.
 fn trouble(stage: &mut Stage) {
     room();
     let on = |host: &str, command: &str| {
@@ -171,12 +171,12 @@ fn trouble(stage: &mut Stage) {
     fs::write("/mnt/some/big", tree::noise(12 << 20, 5)).expect("a file");
     on("kq1", "mkdir /small && mount -t tmpfs -o size=8m tmpfs /small");
     let dist = ["dist", "/mnt/some", "-N", "kq1,kq2", "--to", "/small"];
-    let said = stage.kq(&dist).ends_with(1).says("do not fit into /small").says("free space there");
-    assert!(said.stdout.contains("kq2"), "the other host is served: {}", said.stdout);
+    let said = stage.kq(&dist).ends_with(1).says("not enough space in /small").says("free some space on the host");
+    assert!(said.stdout.contains("kq2"), "the other host succeeds: {}", said.stdout);
     assert_eq!(names("/small"), "");
 
-    // The room ends where no look before could tell.
-    fs::remove_dir_all("/mnt/some").expect("a folder less");
+    // Run out of inodes, which the free-space check cannot predict.
+    fs::remove_dir_all("/mnt/some").expect("remove the directory");
     tree::make(Path::new("/mnt/some"), 300, 300 << 10);
     on(
         "kq1",
@@ -184,11 +184,11 @@ fn trouble(stage: &mut Stage) {
     );
     stage.kq(&dist).ends_with(1).says("No space left on device").says("1 of 2 hosts failed: kq1");
     assert_eq!(names("/small/some/x"), "/small/some/x\n");
-    assert!(!names("-R /small").contains("partial"), "nothing half is left: {}", names("-R /small"));
+    assert!(!names("-R /small").contains("partial"), "no partial files remain: {}", names("-R /small"));
     on("kq1", "mount -o remount,ro /small");
-    stage.kq(&dist).ends_with(1).says("Read-only file system").says("mounted read-only there");
+    stage.kq(&dist).ends_with(1).says("Read-only file system").says("the file system is mounted read-only");
 
-    // A file that is written to without pause.
+    // A file that is written continuously.
     let mut restless = OpenOptions::new().create(true).append(true).open("/mnt/some/restless").expect("a file");
     restless.write_all(&vec![0; 4 << 20]).expect("room");
     let (stop, stopped) = std::sync::mpsc::channel::<()>();
@@ -200,14 +200,14 @@ fn trouble(stage: &mut Stage) {
     let said = stage.kq(&["dist", "/mnt/some", "-N", "kq2"]);
     stop.send(()).expect("the writer");
     writer.join().expect("the writer");
-    said.ends_with(1).says("cannot read /mnt/some/restless").says("it changed while it was read");
-    assert!(!stage.machines[1].path("/mnt/some/restless").exists(), "nothing half");
+    said.ends_with(1).says("cannot read /mnt/some/restless").says("it changed while it was being read");
+    assert!(!stage.machines[1].path("/mnt/some/restless").exists(), "no partial file remains");
     stage.kq(&["dist", "/mnt/some", "-N", "kq2"]).ends_with(0);
     tree::same(Path::new("/mnt/some"), &stage.machines[1].path("/mnt/some"));
 
-    // Not everybody may read everything.
+    // A file that the user may not read.
     fs::write("/mnt/some/secret", "for root").expect("a file");
-    fs::set_permissions("/mnt/some/secret", fs::Permissions::from_mode(0o600)).expect("its mode");
+    fs::set_permissions("/mnt/some/secret", fs::Permissions::from_mode(0o600)).expect("set permissions");
     let user = Path::new("/mnt/user");
     fs::create_dir(user).expect("a home");
     fs::copy(stage.home.join("key"), user.join("key")).expect("a key");
@@ -224,11 +224,11 @@ fn trouble(stage: &mut Stage) {
     assert!(!stage.machines[1].path("/mnt/some/secret").exists());
 
     stage.kq(&["dist", "/mnt/none", "-N", "kq1"]).ends_with(2).says("/mnt/none cannot be copied");
-    stage.kq(&["dist", "/", "-N", "kq1"]).ends_with(2).says("name folders below it");
-    stage.kq(&["dist", "/mnt/some", "--to", "here", "-N", "kq1"]).ends_with(2).says("name a place below /, in full");
+    stage.kq(&["dist", "/", "-N", "kq1"]).ends_with(2).says("specify directories under / instead");
+    stage.kq(&["dist", "/mnt/some", "--to", "here", "-N", "kq1"]).ends_with(2).says("the destination must be an absolute path below /");
 }
 
-/// kq and its agent are killed while a file is replaced: the old one is whole, and the next copy clears up.
+/// Kills kq, then its agent, while a file is being replaced. The old file stays intact, and the next copy cleans up.
 fn killed(stage: &mut Stage) {
     room();
     let (here, there) = (Path::new("/mnt/some"), stage.machines[0].path("/mnt/some"));
@@ -257,21 +257,21 @@ fn killed(stage: &mut Stage) {
     let mut kq = slowly();
     until("the copy begins", &|| partial() == 1);
     kq.kill().and_then(|()| kq.wait()).expect("kq killed");
-    until("the agent clears up after itself", &|| partial() == 0);
-    assert!(fs::read(there.join("big")).expect("a file") == old, "the old file is whole");
+    until("the agent removes its partial file", &|| partial() == 0);
+    assert!(fs::read(there.join("big")).expect("a file") == old, "the old file is intact");
 
     let kq = slowly();
     until("the copy begins", &|| partial() == 1);
     assert!(stage.machines[0].signal("--agent", Signal::KILL) > 0);
-    let said = kq.wait_with_output().expect("kq's end");
+    let said = kq.wait_with_output().expect("kq exits");
     let text = String::from_utf8_lossy(&said.stderr);
-    assert!(said.status.code() == Some(4) && text.contains("kq's helper on kq1 ended"), "{:?} {text}", said.status);
-    assert!(fs::read(there.join("big")).expect("a file") == old && partial() == 1, "nobody could clear up");
+    assert!(said.status.code() == Some(4) && text.contains("the kq agent on kq1 exited"), "{:?} {text}", said.status);
+    assert!(fs::read(there.join("big")).expect("a file") == old && partial() == 1, "the old file and the partial file remain");
     stage.kq(&["dist", "/mnt/some", "-N", "kq1"]).ends_with(0);
     tree::same(here, &there);
 }
 
-/// What goes over the wire in a second, to all hosts together, is what was allowed: also when one of them needs nothing more.
+/// --bwlimit applies to the total rate across all hosts, even if one of them finishes early.
 fn limit(stage: &mut Stage) {
     const MIB: f64 = (1 << 20) as f64;
     room();
@@ -279,7 +279,7 @@ fn limit(stage: &mut Stage) {
     (1..=3).for_each(|name| fs::write(format!("/mnt/some/{name}"), tree::noise(3 << 20, name)).expect("a file"));
     stage.kq(&["dist", "/mnt/some/1", "/mnt/some/2", "-N", "kq1"]).ends_with(0);
     stage.kq(&["ps", "-N", "kq2"]).ends_with(0);
-    // What the bridge sends into the hosts' cables, in MiB.
+    // MiB sent from the bridge to the hosts.
     let got = || {
         let table = fs::read_to_string("/proc/net/dev").expect("counters");
         let ports = table.lines().filter_map(|line| line.trim().strip_prefix("port"));
@@ -293,19 +293,19 @@ fn limit(stage: &mut Stage) {
         std::thread::sleep(Duration::from_millis(1));
     }
     let (began, mut seconds) = (Instant::now(), Vec::new());
-    while kq.try_wait().expect("its state").is_none() {
+    while kq.try_wait().expect("the process status").is_none() {
         std::thread::sleep(Duration::from_millis(10));
         if began.elapsed() >= Duration::from_secs(seconds.len() as u64 + 1) {
             seconds.push(got() - before);
         }
     }
     let rate = (got() - before) / began.elapsed().as_secs_f64();
-    println!("  allowed 4 MiB/s, was {rate:.2}; in all after each second: {seconds:.1?}");
+    println!("  limit 4 MiB/s, measured {rate:.2}; cumulative MiB after each second: {seconds:.1?}");
     assert!((2.5..=4.6).contains(&rate), "{rate}");
     assert!((1..).zip(&seconds).all(|(second, sent)| *sent <= 4.6 * f64::from(second) + 0.5), "{seconds:?}");
 }
 
-/// Without paths: the release, `current`, and a configuration for each host.
+/// Without paths, `kq dist` copies the release, the `current` symlink and each host's configuration.
 fn release(stage: &mut Stage) {
     let version = |version: &str| {
         let bin = stage.home.join("kq/releases").join(version).join("bin");
@@ -322,7 +322,7 @@ fn release(stage: &mut Stage) {
     dist(&["--dry-run"]).ends_with(0);
     assert!(!stage.machines[0].path("/srv/kq").exists(), "a dry run changes nothing");
     let first = dist(&[]).ends_with(0);
-    assert_eq!(number(&first.stdout, 2, 1), 5, "three of the release, the configuration, current: {}", first.stdout);
+    assert_eq!(number(&first.stdout, 2, 1), 5, "three release entries, the configuration and `current`: {}", first.stdout);
     assert_eq!(number(&dist(&[]).ends_with(0).stdout, 2, 1), 0);
     dist(&["--release", "0.9.0", "-N", "id=2"]).ends_with(0);
     for (machine, version) in stage.machines.iter().zip(["0.8.0", "0.9.0", "0.8.0"]) {
@@ -333,7 +333,7 @@ fn release(stage: &mut Stage) {
         assert!(releases.into_iter().all(|entry| !entry.file_name().to_string_lossy().contains("partial")));
     }
     dist(&["--release", "7.7.7"]).ends_with(1).says("7.7.7 is not installed").says("0.9.0, 0.8.0");
-    fs::remove_dir_all(stage.home.join("kq")).expect("no release here");
+    fs::remove_dir_all(stage.home.join("kq")).expect("remove the local releases");
     dist(&[]).ends_with(1).says("no release is installed").says("kq install");
     let before = stage.machines[2].read("/srv/kq/config/server.properties");
     stage.write("cluster.toml", &format!("{topology}rack = \"b\"\n"));
@@ -343,7 +343,7 @@ fn release(stage: &mut Stage) {
     assert!(stage.machines[2].read("/srv/kq/config/server.properties").contains("broker.rack=b"));
 }
 
-/// Brokers' data, here or there, and excluded paths are neither copied, overwritten nor deleted.
+/// Local and remote broker data directories, and excluded paths, are never copied, overwritten or deleted.
 fn data_directories(stage: &mut Stage) {
     room();
     let (here, there) = (Path::new("/mnt/kafka"), stage.machines[0].path("/mnt/kafka"));
@@ -372,7 +372,7 @@ fn speed(stage: &mut Stage) {
     room();
     let release = Path::new("/mnt/release/bin");
     fs::create_dir_all(release).expect("a folder");
-    // Programs, as releases consist of: as many as it takes.
+    // Use real executable content, as in a release, repeated to reach the size.
     let program = fs::read(env!("CARGO_BIN_EXE_kq")).expect("kq");
     let size = 100 << 20;
     for name in 0..3 {

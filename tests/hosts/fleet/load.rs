@@ -1,5 +1,5 @@
-//! Producers that nobody here wrote, at work while hosts change: librdkafka and Apache Kafka's Java client. Each tells of
-//! every record what became of it.
+//! External producers that run while the hosts change: librdkafka and Apache Kafka's Java client. Each reports the
+//! result of every record.
 
 use crate::stage::Stage;
 use crate::verifiable::is_its_end;
@@ -9,10 +9,10 @@ use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-/// Records that each sends in a second.
+/// Records per second for each producer.
 const RATE: &str = "500";
 
-/// One of them.
+/// A running producer.
 pub struct Load {
     topic: &'static str,
     child: Child,
@@ -20,13 +20,13 @@ pub struct Load {
 }
 
 impl Load {
-    /// Starts both, each with a topic of its own, and waits until they are heard.
+    /// Starts both producers, each with its own topic, and waits for their first acknowledgements.
     pub fn start(stage: &Stage, bootstrap: &str) -> [Load; 2] {
         let place =
-            |name: &str| std::env::var(name).unwrap_or_else(|_| panic!("{name} is not set: tests/run does that"));
+            |name: &str| std::env::var(name).unwrap_or_else(|_| panic!("{name} is not set: use tests/run, which sets it"));
         let script = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/hosts/librdkafka.py");
         let (python, jars) = (place("KQ_PYTHON"), format!("{}/*", place("KAFKA_JARS")));
-        // VerifiableProducer tries everything once, unless told otherwise: these are the Java client's own defaults.
+        // VerifiableProducer disables retries by default. These settings restore the Java client's defaults.
         stage.write("java.properties", "retries=2147483647\nenable.idempotence=true\n");
         let mut librdkafka = stage.command(&python);
         librdkafka.args([script, bootstrap, "librdkafka", RATE]);
@@ -46,7 +46,7 @@ impl Load {
         for load in &loads {
             let deadline = Instant::now() + Duration::from_secs(60);
             while load.acknowledged().is_empty() {
-                assert!(Instant::now() < deadline, "{} gets nothing acknowledged: {}", load.topic, load.words());
+                assert!(Instant::now() < deadline, "{} had no record acknowledged: {}", load.topic, load.words());
                 std::thread::sleep(Duration::from_millis(50));
             }
         }
@@ -71,20 +71,20 @@ impl Load {
         lines.filter(|line| line["name"] == name).collect()
     }
 
-    /// The numbers that were told to be written.
+    /// Returns the numbers that were acknowledged.
     fn acknowledged(&self) -> Vec<u64> {
         let lines = self.lines("producer_send_success");
         lines.iter().filter_map(|line| line["value"].as_str()?.parse().ok()).collect()
     }
 
-    /// Ends it, and holds what it was told against what is there: no error, nothing lost, nothing twice.
+    /// Stops the producer and checks that there were no errors, lost records or duplicates.
     pub fn check(mut self, stage: &Stage) {
         drop(self.child.stdin.take());
         if self.topic == "java" {
             let pid = rustix::process::Pid::from_child(&self.child);
             rustix::process::kill_process(pid, rustix::process::Signal::TERM).expect("a signal");
         }
-        self.child.wait().expect("its end");
+        self.child.wait().expect("the process exits");
         let mut errors = self.lines("producer_send_error");
         errors.retain(|line| !line["message"].as_str().is_some_and(is_its_end));
         assert!(errors.is_empty(), "{}: {} errors, the first: {}", self.topic, errors.len(), errors[0]);
@@ -97,7 +97,7 @@ impl Load {
         let acknowledged = self.acknowledged();
         let lost = acknowledged.iter().filter(|number| !found.contains_key(number)).count();
         let twice = found.values().filter(|count| **count > 1).count();
-        println!("  {}: {} acknowledged, {lost} lost, {twice} twice, 0 errors", self.topic, acknowledged.len());
+        println!("  {}: {} acknowledged, {lost} lost, {twice} duplicated, 0 errors", self.topic, acknowledged.len());
         assert_eq!((lost, twice), (0, 0), "{}", self.topic);
     }
 }

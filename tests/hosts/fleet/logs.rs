@@ -1,4 +1,4 @@
-//! `kq logs`: what kqd's own writer notes on several hosts, as one stream.
+//! `kq logs`: merges the logs that kqd's logger writes on several hosts into one stream.
 
 use crate::Story;
 use crate::stage::Stage;
@@ -11,7 +11,7 @@ use std::time::Duration;
 
 pub const STORIES: &[Story] = &[("logs_merged", 3, merged), ("logs_followed", 3, followed)];
 
-/// Each host's notes, in files so small that they are rotated all the time.
+/// Returns one logger per host, with files small enough to rotate constantly.
 fn writers(stage: &Stage) -> Vec<Notes> {
     let writer = |machine: &crate::machine::Machine| {
         let dir = machine.path("/var/log/kq");
@@ -23,7 +23,7 @@ fn writers(stage: &Stage) -> Vec<Notes> {
     stage.machines.iter().map(writer).collect()
 }
 
-/// Notes number `from` to `to`, on one host after the other.
+/// Logs the messages numbered `from..to`, round-robin across the hosts.
 fn write(notes: &mut [Notes], from: usize, to: usize) {
     for n in from..to {
         let level = if n.is_multiple_of(50) { Level::Warn } else { Level::Info };
@@ -33,7 +33,7 @@ fn write(notes: &mut [Notes], from: usize, to: usize) {
     }
 }
 
-/// Host and number of a line.
+/// Parses the host number and the message number of a line.
 fn read(line: &str) -> (usize, usize) {
     let (host, note) = line.split_once(" | ").expect("a prefix");
     let number = note.split_once(" note ").and_then(|(_, rest)| rest.split(' ').next()?.parse().ok());
@@ -58,8 +58,8 @@ fn merged(stage: &mut Stage) {
     let by_host: Vec<usize> = said(&["-n", "2", "--merge", "none"]).stdout.lines().map(|line| read(line).0).collect();
     assert_eq!(by_host, [1, 1, 2, 2, 3, 3]);
 
-    std::fs::remove_dir_all(stage.machines[0].path("/var/log/kq")).expect("no log");
-    let said = said(&["-n", "1"]).ends_with(1).says("there is no /var/log/kq/server.log").says("has kqd run there?");
+    std::fs::remove_dir_all(stage.machines[0].path("/var/log/kq")).expect("remove the log directory");
+    let said = said(&["-n", "1"]).ends_with(1).says("/var/log/kq/server.log does not exist").says("check that kqd has been started on this host");
     assert_eq!(said.stdout.lines().count(), 2, "{}", said.stdout);
     stage.machines[1].signal("sshd", Signal::KILL);
     stage.forget_connections();
@@ -67,32 +67,32 @@ fn merged(stage: &mut Stage) {
     assert_eq!(numbers(&said.stdout), [599]);
 }
 
-/// Through many rotations, and through a connection that breaks.
+/// Follows the logs across many rotations and a broken connection.
 fn followed(stage: &mut Stage) {
     let mut notes = writers(stage);
     write(&mut notes, 0, 30);
     let mut command = stage.command(env!("CARGO_BIN_EXE_kq"));
     command.args(["logs", "-f", "-n", "1", "-N", "kq[1-3]"]);
     let mut kq = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("kq");
-    let mut lines = BufReader::new(kq.stdout.take().expect("its output")).lines().map(|line| line.expect("text"));
+    let mut lines = BufReader::new(kq.stdout.take().expect("stdout is piped")).lines().map(|line| line.expect("text"));
     let mut next = |count: usize| lines.by_ref().take(count).map(|line| read(&line)).collect::<Vec<_>>();
     assert_eq!(next(3).iter().map(|line| line.1).collect::<Vec<_>>(), [27, 28, 29]);
     write(&mut notes, 30, 330);
     assert_eq!(next(300).iter().map(|line| line.1).collect::<Vec<_>>(), (30..330).collect::<Vec<_>>());
 
-    assert!(stage.machines[1].signal("root@notty", Signal::KILL) > 0, "no session of sshd");
+    assert!(stage.machines[1].signal("root@notty", Signal::KILL) > 0, "no sshd session found");
     write(&mut notes, 330, 930);
     let mut seen = next(600);
-    // What is new on others is not held for the host that is gone; each host's own order stays.
+    // Lines from other hosts are not held back for the disconnected host, so only the order per host is checked.
     seen.sort_by_key(|line| line.0);
     let own = |host: usize| (330..930).filter(move |n| n % 3 == host).map(move |n| (host + 1, n));
     assert_eq!(seen, (0..3).flat_map(own).collect::<Vec<_>>());
-    kq.kill().expect("its end");
-    let said = std::io::read_to_string(kq.stderr.take().expect("its story")).expect("text");
-    kq.wait().expect("its end");
-    assert!(said.contains("kq2 is lost") && said.contains("kq2 is back"), "{said}");
-    // Nobody is left over there.
+    kq.kill().expect("the process exits");
+    let said = std::io::read_to_string(kq.stderr.take().expect("stderr is piped")).expect("text");
+    kq.wait().expect("the process exits");
+    assert!(said.contains("lost connection to kq2") && said.contains("reconnected to kq2"), "{said}");
+    // No agent is left running on the hosts.
     std::thread::sleep(Duration::from_secs(2));
     let left: usize = stage.machines.iter().map(|machine| machine.processes("--agent").len()).sum();
-    assert_eq!(left, 0, "agents that talk to nobody");
+    assert_eq!(left, 0, "orphaned agents");
 }

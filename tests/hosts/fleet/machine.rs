@@ -1,4 +1,4 @@
-//! One machine: this one's files under a layer of its own that takes what is written, its own processes, and sshd.
+//! A test machine: a writable overlay of the local root file system, its own PID namespace, and sshd.
 
 use crate::net::{address, netns, wire};
 use crate::private::run;
@@ -10,7 +10,8 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-/// What runs in there first: its own name and process table, what it starts by itself, then sshd.
+/// The machine's init script. It sets the hostname, mounts `/proc` and the other special file systems, runs `rc.local`
+/// and starts sshd.
 const BOOT: &str = r#"
 hostname "$1"
 mount -t proc proc "$2/proc" && mount --rbind /dev "$2/dev" && mount -t tmpfs tmpfs "$2/run" && mkdir "$2/run/sshd"
@@ -20,13 +21,13 @@ exec chroot "$2" /usr/sbin/sshd -D -e -h /etc/ssh/kq_host_key -o UsePAM=no -o Pe
   -o MaxStartups=200 -o PidFile=none -o AuthorizedKeysFile=.ssh/authorized_keys -o StrictModes=no
 "#;
 
-/// A machine that runs.
+/// A running machine.
 pub struct Machine {
-    /// From 1.
+    /// Starts at 1.
     pub id: i32,
     /// `kq1`, `kq2`, …
     pub name: String,
-    /// Its root directory, seen from outside.
+    /// The machine's root directory, as seen from outside.
     pub root: PathBuf,
     dir: PathBuf,
     log: fs::File,
@@ -34,23 +35,23 @@ pub struct Machine {
 }
 
 impl Machine {
-    /// Boots it. The public key in `key.pub` beside its directory may log in as root.
+    /// Boots a machine. The public key `key.pub` in `home` may log in as root.
     pub fn boot(home: &Path, id: i32, count: i32) -> Machine {
         let name = format!("kq{id}");
         let dir = home.join(&name);
         let root = dir.join("root");
         wire(id).expect("a network");
         fs::create_dir_all(&dir).expect("a directory");
-        run("mount", &["-t", "tmpfs", "tmpfs", &text(&dir)]).expect("room for what it writes");
+        run("mount", &["-t", "tmpfs", "tmpfs", &text(&dir)]).expect("a tmpfs for the overlay");
         for part in ["upper", "work", "root"] {
             fs::create_dir(dir.join(part)).expect("a layer");
         }
         let layers = format!("lowerdir=/,upperdir={0}/upper,workdir={0}/work", text(&dir));
-        run("mount", &["-t", "overlay", "overlay", "-o", &layers, &text(&root)]).expect("a root of its own");
+        run("mount", &["-t", "overlay", "overlay", "-o", &layers, &text(&root)]).expect("mount the overlay");
         let hosts: String = (1..=count).map(|id| format!("{} kq{id}\n", address(id))).collect();
         fs::write(root.join("etc/hosts"), format!("127.0.0.1 localhost\n{hosts}")).expect("names");
         fs::write(root.join("etc/hostname"), &name).expect("a name");
-        // A user's home as on a new machine: nothing of the one that runs the tests.
+        // Give root a clean home directory, without the files of the user who runs the tests.
         let ssh = root.join("root/.ssh");
         let _ = fs::remove_dir_all(root.join("root/.cache"));
         for file in [".bashrc", ".bash_profile", ".bash_login", ".profile"] {
@@ -58,54 +59,54 @@ impl Machine {
         }
         let _ = fs::remove_dir_all(&ssh);
         fs::create_dir_all(&ssh).expect("a home");
-        fs::copy(home.join("key.pub"), ssh.join("authorized_keys")).expect("who may log in");
+        fs::copy(home.join("key.pub"), ssh.join("authorized_keys")).expect("write authorized_keys");
         fs::create_dir_all(root.join("etc/ssh")).expect("sshd's directory");
         fs::copy(home.join("host_key"), root.join("etc/ssh/kq_host_key")).expect("the host's key");
-        fs::set_permissions(root.join("etc/ssh/kq_host_key"), fs::Permissions::from_mode(0o600)).expect("its mode");
+        fs::set_permissions(root.join("etc/ssh/kq_host_key"), fs::Permissions::from_mode(0o600)).expect("set permissions");
         let log = fs::File::create(home.join(format!("{name}.sshd.log"))).expect("a log");
         let sshd = first_process(id, &name, &root, &log);
         Machine { id, name, root, dir, log, sshd }
     }
 
-    /// The power goes and comes back: every process ends at once, disks keep what they have, and it boots again.
+    /// Simulates a power cycle: kills all processes, keeps the files and boots again.
     pub fn reboot(&mut self) {
         let ours = self.table();
         let _ = self.sshd.kill();
         let _ = self.sshd.wait();
         let deadline = Instant::now() + Duration::from_secs(10);
         while !in_table(&ours).is_empty() {
-            assert!(Instant::now() < deadline, "{} does not end", self.name);
+            assert!(Instant::now() < deadline, "{} did not shut down", self.name);
             std::thread::sleep(Duration::from_millis(5));
         }
         self.sshd = first_process(self.id, &self.name, &self.root, &self.log);
         self.wait_for_sshd();
     }
 
-    /// Waits until one can log in.
+    /// Waits until sshd accepts connections.
     pub fn wait_for_sshd(&self) {
         let deadline = Instant::now() + Duration::from_secs(10);
         while std::net::TcpStream::connect((address(self.id), 22)).is_err() {
-            assert!(Instant::now() < deadline, "sshd of {} does not answer", self.name);
+            assert!(Instant::now() < deadline, "sshd on {} does not accept connections", self.name);
             std::thread::sleep(Duration::from_millis(20));
         }
     }
 
-    /// What tells its processes from those of others.
+    /// Identifies the machine's PID namespace.
     fn table(&self) -> Option<PathBuf> {
         fs::read_link(format!("/proc/{}/ns/pid_for_children", self.sshd.id())).ok()
     }
 
-    /// A path on the machine, seen from outside.
+    /// Maps a path on the machine to its path outside.
     pub fn path(&self, path: &str) -> PathBuf {
         self.root.join(path.trim_start_matches('/'))
     }
 
-    /// What a file there says; empty when there is none.
+    /// Reads a file on the machine. Returns an empty string if it does not exist.
     pub fn read(&self, path: &str) -> String {
         fs::read_to_string(self.path(path)).unwrap_or_default()
     }
 
-    /// The processes of the machine whose command line has `part`, by their ids outside.
+    /// Returns the outside pids of the machine's processes whose command line contains `part`.
     pub fn processes(&self, part: &str) -> Vec<Pid> {
         let line = |pid: &Pid| fs::read(format!("/proc/{}/cmdline", pid.as_raw_nonzero())).unwrap_or_default();
         let mut found = in_table(&self.table());
@@ -113,7 +114,7 @@ impl Machine {
         found
     }
 
-    /// Sends a signal to the processes of the machine whose command line has `part`; says how many there were.
+    /// Signals the machine's processes whose command line contains `part`, and returns their count.
     pub fn signal(&self, part: &str, signal: Signal) -> usize {
         let found = self.processes(part);
         for pid in &found {
@@ -134,7 +135,7 @@ impl Drop for Machine {
     }
 }
 
-/// Boots a machine whose files are in place.
+/// Starts the init process of a machine whose files are in place.
 fn first_process(id: i32, name: &str, root: &Path, log: &fs::File) -> Child {
     let log = || log.try_clone().expect("a log");
     let mut sshd = Command::new("ip");
@@ -148,7 +149,7 @@ fn first_process(id: i32, name: &str, root: &Path, log: &fs::File) -> Child {
     sshd.spawn().expect("a machine")
 }
 
-/// All processes of a process table. Those that have ended and were not asked for it have no command line any more.
+/// Lists the processes in a PID namespace. Zombies, which have an empty command line, are skipped.
 fn in_table(table: &Option<PathBuf>) -> Vec<Pid> {
     let processes = fs::read_dir("/proc").expect("processes").flatten();
     let processes = processes.filter(|process| {

@@ -1,8 +1,9 @@
-//! `kq` and whole machines: each test host has a network address, a name, a process table and a writable root of its own,
-//! and a real sshd. Stories go from bare hosts to what a user would see; each has hosts that nobody else has used.
+//! End-to-end tests of `kq` on whole machines. Each test host has its own network address, hostname, PID namespace and
+//! writable root, and runs a real sshd. Each story (test scenario) starts from fresh hosts and checks what a user would
+//! see.
 //!
-//! Words after `--` choose stories by a part of their name; those named `bench_…` measure speed and run only when asked
-//! for. `KQ_FLEET_KEEP=1` keeps the files of a story that failed.
+//! Arguments after `--` select stories by a substring of their name. Stories named `bench_…` measure speed and run only
+//! on request. `KQ_FLEET_KEEP=1` keeps the files of a failed story.
 
 #[path = "../net.rs"]
 mod net;
@@ -37,10 +38,10 @@ use std::process::{ExitCode, Stdio};
 use std::sync::atomic::Ordering;
 use std::time::Instant;
 
-/// A story: so many hosts, and what happens there.
+/// A test scenario: its name, number of hosts and body.
 type Story = (&'static str, u8, fn(&mut Stage));
 
-/// All of them, by file.
+/// All stories, grouped by file.
 const STORIES: &[&[Story]] = &[
     // The longest first.
     upgrade::STORIES,
@@ -78,7 +79,7 @@ fn main() -> ExitCode {
     }
 }
 
-/// Stories that hold a clock against what they do, or stop what others need: they are told when the others are done.
+/// Stories that depend on timing or would disturb others. They run alone, after all the others.
 const ALONE: &[&str] = &[
     "bench_dist",
     "bench_xcall",
@@ -98,13 +99,13 @@ fn is_wanted(name: &str, words: &[&str]) -> bool {
     words.is_empty() || words.iter().any(|word| name.contains(word))
 }
 
-/// Two processes inside share the stories; files are kept when they show what was wrong.
+/// Runs the stories in two inner processes, and keeps the files after a failure.
 fn outside(words: &str) -> Result<(), String> {
     private::check()?;
     let chosen: Vec<&str> = words.split_whitespace().collect();
     let all = || STORIES.iter().flat_map(|file| file.iter());
     if !all().any(|(name, ..)| is_wanted(name, &chosen)) {
-        return Err(format!("no story is called {words}"));
+        return Err(format!("no story matches {words}"));
     }
     let interrupted = private::interrupted()?;
     let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("fleet-{}", std::process::id()));
@@ -120,7 +121,7 @@ fn outside(words: &str) -> Result<(), String> {
     if ended.is_ok() || interrupted.load(Ordering::Relaxed) {
         let _ = std::fs::remove_dir_all(&dir);
     } else {
-        // Nothing in there: nothing to show.
+        // This only succeeds if the directory is empty.
         let _ = std::fs::remove_dir(&dir);
     }
     ended
@@ -128,7 +129,7 @@ fn outside(words: &str) -> Result<(), String> {
 
 fn perform(dir: &Path, words: &[&str]) -> ExitCode {
     let (task, words) = words.split_first().expect("a task");
-    // Whoever makes the file tells the story.
+    // The process that creates the marker file runs the story.
     let is_mine = |name: &str| {
         ALONE.contains(&name) == (*task == "alone")
             && is_wanted(name, words)

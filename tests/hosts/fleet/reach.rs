@@ -1,4 +1,4 @@
-//! Hosts that can be reached, and those that cannot: what is said, and with which exit code.
+//! Messages and exit codes for reachable and unreachable hosts.
 
 use crate::Story;
 use crate::stage::{HANG, Stage};
@@ -6,22 +6,22 @@ use rustix::process::Signal;
 
 pub const STORIES: &[Story] = &[("reach_ps", 3, ps), ("reach_trouble", 3, trouble)];
 
-/// Bare hosts get kq's agent by themselves; the second time it is there.
+/// kq uploads its agent to fresh hosts automatically, and reuses it the second time.
 fn ps(stage: &mut Stage) {
     let first = stage.kq(&["ps", "-N", "kq[1-3]", "-o", "tsv"]).ends_with(0);
     assert_eq!(first.stdout.lines().count(), 3, "{}", first.stdout);
     let again = stage.kq(&["ps", "-N", "kq[1-3]", "-o", "tsv"]).ends_with(0);
     assert_eq!(first.stdout, again.stdout);
-    println!("  ps: {:?} with the agent sent, {:?} the second time", first.took, again.took);
+    println!("  ps: {:?} with the agent upload, {:?} the second time", first.took, again.took);
     let agents = std::fs::read_dir(stage.machines[0].path("/root/.cache/kq")).expect("a cache").count();
-    assert_eq!(agents, 1, "one agent and nothing half");
+    assert_eq!(agents, 1, "one agent and no partial files");
 }
 
-/// One bad host does not hide the others.
+/// A failing host does not hide the results of the others.
 fn trouble(stage: &mut Stage) {
     let hosts = ["ps", "-N", "kq[1-3],nowhere", "--connect-timeout", "1s"];
     stage.machines[1].signal("sshd", Signal::STOP);
-    std::fs::write(stage.machines[2].path("/root/.ssh/authorized_keys"), "").expect("nobody may log in");
+    std::fs::write(stage.machines[2].path("/root/.ssh/authorized_keys"), "").expect("clear authorized_keys");
     let said = stage.kq(&hosts).ends_with(4);
     assert!(said.stdout.contains("kq1"), "{}{}", said.stdout, said.stderr);
     let said = said.says("cannot reach kq3 over ssh").says("Permission denied").says("ssh-copy-id");
@@ -30,13 +30,13 @@ fn trouble(stage: &mut Stage) {
     assert!(said.took < HANG, "{:?}", said.took);
     stage.machines[1].signal("sshd", Signal::CONT);
     stage.kq(&["ps", "-N", "kq2"]).ends_with(0);
-    // Under its name answers somebody with another key than the known one.
+    // The host presents a key that differs from the one in known_hosts.
     let other = std::fs::read_to_string(stage.home.join("key.pub")).expect("a key");
     stage.write("known_hosts", &format!("{} {other}", crate::net::address(2)));
     stage.forget_connections();
     let said = stage.kq(&["ps", "-N", "kq2"]).ends_with(4).says("cannot reach kq2 over ssh");
-    said.says("the host's key is not the known one").says("ssh-keygen -R");
-    // Who wants hosts known before they are used gets that.
+    said.says("the host key is unknown or has changed").says("ssh-keygen -R");
+    // kq respects the user's StrictHostKeyChecking setting.
     stage.write("known_hosts", "");
     stage.forget_connections();
     let config = std::fs::read_to_string(stage.home.join("ssh_config")).expect("an ssh configuration");

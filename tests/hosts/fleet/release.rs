@@ -1,4 +1,4 @@
-//! Releases on the operator's machine: packed, fetched, verified, installed whole or not at all.
+//! Releases on the operator's machine: packing, download, verification and atomic installation.
 
 use crate::Story;
 use crate::server::{Server, certificate};
@@ -13,10 +13,10 @@ use std::time::{Duration, Instant};
 pub const STORIES: &[Story] =
     &[("release_install", 0, install), ("release_download", 0, download), ("release_refused", 0, refused)];
 
-/// The release that kq's own source makes.
+/// The version of this build.
 pub const OWN: &str = env!("CARGO_PKG_VERSION");
 
-/// A version for the second release: the next after [`OWN`], with as many letters.
+/// The version of the second release: the minor version after [`OWN`]. Both must have the same length.
 pub fn next() -> String {
     let minor = OWN.split('.').nth(1).expect("a minor version").parse::<u32>().expect("a number");
     OWN.replacen(&format!(".{minor}."), &format!(".{}.", minor + 1), 1)
@@ -28,17 +28,17 @@ pub fn pack(stage: &Stage) -> PathBuf {
     stage.home.join("mirror").join(archive(OWN))
 }
 
-/// The name of a release's archive.
+/// The file name of a release archive.
 fn archive(version: &str) -> String {
     format!("kq-{version}-{}-{}.tar.gz", std::env::consts::ARCH, std::env::consts::OS)
 }
 
-/// Packs a second release: the same programs, in which another version is written. They say so themselves.
+/// Packs a second release, by patching the version string in copies of the same binaries.
 pub fn pack_next(stage: &Stage) {
     let (dir, next) = (stage.home.join("next"), next());
     fs::create_dir_all(&dir).expect("a directory");
     let own = Path::new(env!("CARGO_BIN_EXE_kq"));
-    // Compilers put the beginning of a short text into the program as a number of eight bytes.
+    // The compiler may inline the first eight bytes of a short string as an integer constant.
     let (short, short_next) = (&format!("kqd {OWN}")[..8], &format!("kqd {next}")[..8]);
     let quoted = |text: &str| text.replace('.', "\\.");
     let script = format!("s/{}/{short_next}/g; s/{}/{next}/g", quoted(short), quoted(OWN));
@@ -60,7 +60,7 @@ fn run(program: &str, args: &[&str]) {
     crate::private::run(program, args).expect(program);
 }
 
-/// What is left of installations that did not get to their end.
+/// Lists the files left by interrupted installations.
 fn partial(stage: &Stage) -> Vec<String> {
     let mut found = Vec::new();
     for dir in ["kq/releases", "kq/downloads"] {
@@ -71,12 +71,12 @@ fn partial(stage: &Stage) -> Vec<String> {
     found
 }
 
-/// From a file, from a directory, once more, another one, and away.
+/// Installs from a file and from a directory, reinstalls, installs a second release and uninstalls.
 fn install(stage: &mut Stage) {
     let path = pack(stage);
     let first = fs::read(&path).expect("an archive");
     pack(stage);
-    assert!(first == fs::read(&path).expect("an archive"), "the same programs give the same bytes");
+    assert!(first == fs::read(&path).expect("an archive"), "packing is reproducible");
     let file = path.to_str().expect("a path");
     let said = stage.kq(&["install", "--from-file", file]).ends_with(0).says("installed");
     println!("  {} bytes, installed in {:?}", first.len(), said.took);
@@ -84,7 +84,7 @@ fn install(stage: &mut Stage) {
     stage
         .kq(&["install", &next(), "--from-file", file])
         .ends_with(1)
-        .says("a release is installed under its own name only");
+        .says("a release can only be installed under its own version");
     let current = stage.home.join("kq/current");
     let said = stage.command(current.join("bin/kq").to_str().expect("a path")).arg("version").output().expect("kq");
     assert!(String::from_utf8_lossy(&said.stdout).contains(OWN));
@@ -95,10 +95,10 @@ fn install(stage: &mut Stage) {
         .kq(&["install", "--list", "--mirror", "mirror", "-o", "tsv"])
         .ends_with(0)
         .says(&format!("{}\tfalse", next()));
-    stage.kq(&["install", "--mirror", "mirror"]).ends_with(0).says(&format!("{OWN} stays active"));
+    stage.kq(&["install", "--mirror", "mirror"]).ends_with(0).says(&format!("{OWN} is still the active release"));
     stage.kq(&["install", &next(), "--mirror", "mirror", "--use"]).ends_with(0).says("already there");
-    stage.kq(&["install", "9.9.9", "--mirror", "mirror"]).ends_with(1).says(&format!("it has: {}, {OWN}", next()));
-    stage.kq(&["install"]).ends_with(2).says("--from-file FILE, or --mirror");
+    stage.kq(&["install", "9.9.9", "--mirror", "mirror"]).ends_with(1).says(&format!("available releases: {}, {OWN}", next()));
+    stage.kq(&["install"]).ends_with(2).says("--from-file FILE or --mirror");
     let rows = stage.kq(&["releases", "-o", "tsv"]).ends_with(0).stdout;
     let rows: Vec<Vec<&str>> = rows.lines().map(|line| line.split('\t').take(2).collect()).collect();
     assert_eq!(rows, [[next().as_str(), "true"], [OWN, "false"]]);
@@ -106,13 +106,13 @@ fn install(stage: &mut Stage) {
     stage.kq(&["uninstall", &next(), "-y"]).ends_with(0);
     stage.kq(&["uninstall", &next()]).ends_with(1).says("is not installed");
 
-    // Killed in the middle: nothing half is there, and the next one does not mind.
+    // An installation that is killed leaves no visible release and does not block the next one.
     stage.kq(&["uninstall", OWN]).ends_with(0);
     let mut killed = stage.command(env!("CARGO_BIN_EXE_kq"));
     let mut killed = killed.args(["install", "--from-file", file]).stderr(Stdio::null()).spawn().expect("kq");
     until(|| stage.home.join(format!("kq/releases/{OWN}.partial/bin/kqd")).exists());
-    killed.kill().expect("an end");
-    killed.wait().expect("its end");
+    killed.kill().expect("kill the process");
+    killed.wait().expect("the process exits");
     assert_eq!(partial(stage), [format!("{OWN}.partial")]);
     assert_eq!(stage.kq(&["releases", "-o", "tsv"]).ends_with(0).stdout, "");
     stage.kq(&["install", "--from-file", file]).ends_with(0).says("installed");
@@ -124,12 +124,12 @@ fn install(stage: &mut Stage) {
 fn until(done: impl Fn() -> bool) {
     let deadline = Instant::now() + Duration::from_secs(30);
     while !done() {
-        assert!(Instant::now() < deadline, "nothing happens");
+        assert!(Instant::now() < deadline, "timed out");
         std::thread::sleep(Duration::from_millis(1));
     }
 }
 
-/// Over a line that breaks: what came is not sent again, in one run and in the next.
+/// An interrupted download resumes where it stopped, both within a run and in the next run.
 fn download(stage: &mut Stage) {
     let size = fs::metadata(pack(stage)).expect("an archive").len() as usize;
     let server = Server::of(stage.home.join("mirror"));
@@ -143,46 +143,47 @@ fn download(stage: &mut Stage) {
 
     stage.kq(&["uninstall", OWN, "-y"]).ends_with(0);
     server.breaks.lock().expect("a lock").extend([third, 0, 0, 0, 0]);
-    stage.kq(&install).ends_with(4).says(&format!("it goes on after the {third} bytes that are here"));
+    stage.kq(&install).ends_with(4).says(&format!("resume after the {third} bytes already downloaded"));
     assert_eq!(begins(), [0, third, third, third, third]);
     stage.kq(&install).ends_with(0).says("installed");
     assert_eq!(begins(), [third]);
 
     over_tls(stage, third);
 
-    // What the mirror has under the name is something else.
+    // The archive on the mirror is corrupt.
     stage.kq(&["uninstall", OWN, "-y"]).ends_with(0);
     let path = stage.home.join("mirror").join(archive(OWN));
     let mut content = fs::read(&path).expect("an archive");
     content[size / 2] ^= 1;
     fs::write(&path, content).expect("an archive");
     for mirror in ["mirror", &server.url] {
-        stage.kq(&["install", "--mirror", mirror]).ends_with(1).says("is not what SHA256SUMS there says");
+        stage.kq(&["install", "--mirror", mirror]).ends_with(1).says("does not match its checksum in SHA256SUMS");
     }
-    stage.kq(&["install", "--from-file", path.to_str().expect("a path")]).ends_with(1).says("get it again");
+    stage.kq(&["install", "--from-file", path.to_str().expect("a path")]).ends_with(1).says("download it again");
     assert_eq!(partial(stage), [""; 0]);
     stage.kq(&["install", "--mirror", "http://127.0.0.1:1"]).ends_with(4).says("Connection refused");
     stage.kq(&["install", "--mirror", &format!("{}/nowhere", server.url)]).ends_with(1).says("404");
 }
 
-/// The same behind a certificate: only whom the user trusts is asked for anything.
+/// Downloads over TLS. No request is sent to a server with an untrusted certificate.
 fn over_tls(stage: &Stage, third: usize) {
     let server = Server::over_tls(stage.home.join("mirror"), &certificate(&stage.home));
     let install = ["install", "--mirror", server.url.as_str()];
     stage.kq(&["uninstall", OWN, "-y"]).ends_with(0);
-    let said = stage.kq(&install).ends_with(1).says("the server's certificate is not trusted here");
+    let said = stage.kq(&install).ends_with(1).says("the server's certificate is not trusted");
     said.says("UnknownIssuer").says("SSL_CERT_FILE");
     let trusting = |args: &[&str]| stage.kq_with("SSL_CERT_FILE", stage.home.join("ca.pem"), args);
     let other = server.url.replace("127.0.0.1", "localhost");
     let said = trusting(&["install", "--mirror", &other]).ends_with(1);
-    said.says("the server's certificate is not trusted here").says("not valid for name");
-    assert!(server.asked.lock().expect("a lock").is_empty(), "nothing was asked for");
+    said.says("the server's certificate is not trusted").says("not valid for name");
+    assert!(server.asked.lock().expect("a lock").is_empty(), "no archive was requested");
     server.breaks.lock().expect("a lock").extend([third, third]);
     trusting(&install).ends_with(0).says("installed");
     assert_eq!(*server.asked.lock().expect("a lock"), [0, third, 2 * third]);
 }
 
-/// The archive with its manifest changed; signed anew, with the user's own key, when that is wanted.
+/// Copies the archive, replacing `from` with `to` in its paths and manifest. If `sign` is set, signs it again with the
+/// user's key.
 fn altered(stage: &Stage, from: &str, to: &str, sign: bool) -> String {
     let path = stage.home.join("mirror").join(archive(OWN));
     let mut old = tar::Archive::new(flate2::read::GzDecoder::new(fs::File::open(path).expect("an archive")));
@@ -208,7 +209,7 @@ fn altered(stage: &Stage, from: &str, to: &str, sign: bool) -> String {
     path.to_string_lossy().into_owned()
 }
 
-/// As kq signs.
+/// Signs `text` in kq's signature format.
 fn signature(stage: &Stage, text: &str) -> String {
     let hex = |bytes: &[u8]| bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
     let seed = fs::read_to_string(stage.home.join("config/release.key")).expect("a key");
@@ -217,14 +218,14 @@ fn signature(stage: &Stage, text: &str) -> String {
     format!("{} {}\n", hex(key.verifying_key().as_bytes()), hex(&key.sign(text.as_bytes()).to_bytes()))
 }
 
-/// Signed by somebody else, changed by somebody else, for another machine.
+/// Rejects releases that have an untrusted signer, were tampered with, or are for another architecture.
 fn refused(stage: &mut Stage) {
     let path = pack(stage);
     let file = path.to_str().expect("a path");
     let elsewhere = |args: &[&str]| stage.kq_with("KQ_CONFIG_HOME", stage.home.join("elsewhere"), args);
     let key = stage.kq(&["release", "key"]).ends_with(0).stdout.trim().to_owned();
     let said =
-        elsewhere(&["install", "--from-file", file]).ends_with(1).says("signed by a key that is not trusted here");
+        elsewhere(&["install", "--from-file", file]).ends_with(1).says("signed by an untrusted key");
     let said = said.says(&format!("kq release trust {key}"));
     assert_eq!(said.stdout, "");
     elsewhere(&["release", "trust", &key]).ends_with(0);
@@ -232,10 +233,10 @@ fn refused(stage: &mut Stage) {
     stage.kq(&["uninstall", OWN, "-y"]).ends_with(0);
 
     let changed = altered(stage, "# bytes ", "# bytes 1", false);
-    stage.kq(&["install", "--from-file", &changed]).ends_with(1).says("the signature is not that of this release");
+    stage.kq(&["install", "--from-file", &changed]).ends_with(1).says("the signature does not match this release");
     let other = altered(stage, std::env::consts::ARCH, "pdp11", true);
-    stage.kq(&["install", "--from-file", &other]).ends_with(1).says("is for pdp11-linux, and this machine is");
+    stage.kq(&["install", "--from-file", &other]).ends_with(1).says("is built for pdp11-linux, but this machine is");
     let liar = altered(stage, OWN, &next(), true);
-    stage.kq(&["install", "--from-file", &liar]).ends_with(1).says(&format!("its broker says it is kqd {OWN}"));
+    stage.kq(&["install", "--from-file", &liar]).ends_with(1).says(&format!("its broker reports version kqd {OWN}"));
     assert_eq!(fs::read_dir(stage.home.join("kq/releases")).expect("a directory").count(), 0);
 }

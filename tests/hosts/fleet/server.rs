@@ -1,5 +1,4 @@
-//! A web server that can break connections off: a mirror on a bad line, with TLS or without. It sends the files of a
-//! directory, from the byte that is asked for.
+//! An HTTP or HTTPS mirror that can drop connections. It serves the files of a directory and supports range requests.
 
 use crate::private::run;
 use rustls::pki_types::pem::PemObject;
@@ -13,13 +12,13 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::thread;
 
-/// It serves until the test ends.
+/// The server runs until the test process exits.
 pub struct Server {
-    /// Where it is.
     pub url: String,
-    /// How many bytes of an archive the next connections bring; those after them bring all.
+    /// The number of archive bytes to send before dropping each of the next connections. Later connections are not
+    /// dropped.
     pub breaks: Arc<Mutex<VecDeque<usize>>>,
-    /// From which byte on archives were asked for.
+    /// The start offset of each archive request.
     pub asked: Arc<Mutex<Vec<usize>>>,
 }
 
@@ -29,8 +28,8 @@ impl Server {
         Server::with(dir, None)
     }
 
-    /// The same over TLS, with what [`certificate`] made.
-    #[allow(deprecated, reason = "as kq itself")]
+    /// Serves a directory over TLS, with a certificate from [`certificate`].
+    #[allow(deprecated, reason = "kq uses the same API")]
     pub fn over_tls(dir: PathBuf, certificate: &Path) -> Server {
         let chain = CertificateDer::pem_file_iter(certificate).expect("a certificate");
         let chain = chain.collect::<Result<Vec<_>, _>>().expect("a certificate");
@@ -49,7 +48,7 @@ impl Server {
         let (breaks, asked) = (Arc::clone(&server.breaks), Arc::clone(&server.asked));
         thread::spawn(move || {
             for stream in listener.incoming().flatten() {
-                // Who hangs up has what they wanted.
+                // Ignore errors, because clients may disconnect early.
                 let _ = match &tls {
                     None => answer(stream, &dir, &breaks, &asked),
                     Some(tls) => {
@@ -63,7 +62,8 @@ impl Server {
     }
 }
 
-/// An authority of the test's own in `ca.pem`, and a certificate of it for 127.0.0.1, beside its key: its path.
+/// Creates a test CA in `ca.pem` and a certificate for 127.0.0.1, with its key next to it. Returns the certificate's
+/// path.
 pub fn certificate(dir: &Path) -> PathBuf {
     let script = r#"cd "$1" && new="-newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes"
       openssl req -x509 $new -keyout ca.key -out ca.pem -days 2 -subj "/CN=authority of the test" &&

@@ -1,4 +1,4 @@
-//! What a story has: machines, and a user with `kq`, an ssh configuration and a home of their own.
+//! The environment of a story: machines, and a user with `kq`, an ssh configuration and a home directory.
 
 use crate::machine::Machine;
 use crate::net::address;
@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-/// A command that takes longer hangs. Speed is for the `bench_` stories.
+/// A command that takes longer counts as hung. Only the `bench_` stories measure speed.
 pub const HANG: Duration = Duration::from_secs(60);
 
 /// The machines and the user of one story.
@@ -22,20 +22,17 @@ pub struct Stage {
     pub machines: Vec<Machine>,
 }
 
-/// How a command went.
+/// The result of a command.
 pub struct Said {
-    /// Its exit code; -1 when a signal ended it.
+    /// The exit code, or -1 if a signal killed the command.
     pub code: i32,
-    /// Standard output.
     pub stdout: String,
-    /// Standard error.
     pub stderr: String,
-    /// How long it took.
     pub took: Duration,
 }
 
 impl Said {
-    /// Runs a command to its end.
+    /// Runs a command to completion.
     pub fn by(command: &mut Command) -> Said {
         let began = Instant::now();
         let output = command.output().expect("a command");
@@ -47,14 +44,14 @@ impl Said {
         }
     }
 
-    /// Fails the story unless the command ended with this code.
+    /// Asserts that the command exited with `code`.
     #[track_caller]
     pub fn ends_with(self, code: i32) -> Said {
         assert_eq!(self.code, code, "\nstdout:\n{}\nstderr:\n{}", self.stdout, self.stderr);
         self
     }
 
-    /// Fails the story unless both of the command's streams together have this text.
+    /// Asserts that stdout or stderr contains `text`.
     #[track_caller]
     pub fn says(self, text: &str) -> Said {
         let all = format!("{}{}", self.stdout, self.stderr);
@@ -64,7 +61,7 @@ impl Said {
 }
 
 impl Stage {
-    /// Boots so many machines, and waits until their sshd answers.
+    /// Boots `count` machines and waits for their sshd.
     pub fn up(home: &Path, count: u8) -> Stage {
         fs::create_dir_all(home).expect("a home");
         for key in ["key", "host_key"] {
@@ -77,7 +74,7 @@ impl Stage {
         for machine in &machines {
             let _ = writeln!(config, "Host {}\n  HostName {}", machine.name, address(machine.id));
         }
-        // Older ssh reckons for 150 ms to agree on a key that also withstands quantum computers; newer has a quick way.
+        // Avoid the post-quantum key exchange, which takes 150 ms in older versions of ssh.
         let _ = writeln!(
             config,
             "Host *\n  User root\n  IdentityFile {0}/key\n  IdentitiesOnly yes\n  UserKnownHostsFile {0}/known_hosts\n  \
@@ -85,7 +82,7 @@ impl Stage {
             home.display()
         );
         fs::write(home.join("ssh_config"), config).expect("an ssh configuration");
-        // Short, as sockets want it, and in nobody else's sight: the test has a /run of its own.
+        // Socket paths must be short. The test has a private /run.
         let sockets = Path::new("/run").join(home.file_name().expect("a name"));
         fs::create_dir(&sockets).expect("a directory for sockets");
         let stage = Stage { home: home.to_owned(), sockets, machines };
@@ -93,7 +90,7 @@ impl Stage {
         stage
     }
 
-    /// A program as the user would run it, in the user's home.
+    /// Builds a command that runs with the user's environment, in the user's home directory.
     pub fn command(&self, program: &str) -> Command {
         let mut command = Command::new(program);
         command
@@ -109,17 +106,17 @@ impl Stage {
         command
     }
 
-    /// Runs `kq` to its end.
+    /// Runs `kq` to completion.
     pub fn kq(&self, args: &[&str]) -> Said {
         Said::by(self.command(env!("CARGO_BIN_EXE_kq")).args(args))
     }
 
-    /// The same with an environment variable.
+    /// Runs `kq` with an additional environment variable.
     pub fn kq_with(&self, name: &str, value: impl AsRef<OsStr>, args: &[&str]) -> Said {
         Said::by(self.command(env!("CARGO_BIN_EXE_kq")).env(name, value).args(args))
     }
 
-    /// Ends the master connections that `kq` has left.
+    /// Closes the ssh master connections that `kq` has left open.
     pub fn forget_connections(&self) {
         for entry in fs::read_dir(self.sockets.join("kq")).into_iter().flatten().flatten() {
             let socket = entry.path().join("master");
@@ -138,7 +135,7 @@ impl Stage {
 
 impl Drop for Stage {
     fn drop(&mut self) {
-        // They would outlive the story.
+        // The master connections would otherwise outlive the story.
         self.forget_connections();
         self.machines.clear();
         if !std::thread::panicking() || std::env::var_os("KQ_FLEET_KEEP").is_none() {

@@ -1,4 +1,4 @@
-//! Hosts where nobody logs in as root: an ordinary user who may use sudo without a password, as on rented machines.
+//! Hosts without root login, as is common in the cloud: an ordinary user has passwordless sudo.
 
 use crate::Story;
 use crate::cluster::topology;
@@ -14,10 +14,10 @@ const USER: &str = "operator";
 const ID: u32 = 1500;
 const HOME: &str = "/srv/operator";
 
-/// Gives the machine the user, with the key that root had.
+/// Creates the user and moves root's authorized key to it.
 fn add_user(machine: &Machine) {
     let add = |file: &str, line: String| {
-        let mut file = OpenOptions::new().append(true).open(machine.path(file)).expect("a table of users");
+        let mut file = OpenOptions::new().append(true).open(machine.path(file)).expect("a user database file");
         writeln!(file, "{line}").expect("a user");
     };
     add("/etc/passwd", format!("{USER}:x:{ID}:{ID}::{HOME}:/bin/sh"));
@@ -27,29 +27,29 @@ fn add_user(machine: &Machine) {
     fs::create_dir_all(&ssh).expect("a home");
     fs::rename(machine.path("/root/.ssh/authorized_keys"), ssh.join("authorized_keys")).expect("a key");
     for path in [machine.path(HOME), ssh.clone(), ssh.join("authorized_keys")] {
-        chown(path, Some(ID), Some(ID)).expect("the user's own");
+        chown(path, Some(ID), Some(ID)).expect("change the owner");
     }
     fs::create_dir_all(machine.path("/etc/sudoers.d")).expect("sudo");
     let rule = machine.path("/etc/sudoers.d/operator");
     fs::write(&rule, format!("{USER} ALL=(ALL) NOPASSWD: ALL\n")).expect("a rule");
-    fs::set_permissions(rule, Permissions::from_mode(0o440)).expect("its mode");
+    fs::set_permissions(rule, Permissions::from_mode(0o440)).expect("set permissions");
 }
 
-/// The same commands as for root, the same cluster; without the right to use sudo, a word about it.
+/// Deploys with the same commands as root would use. Without sudo rights, the error mentions sudo.
 fn deploy(stage: &mut Stage) {
     stage.machines.iter().for_each(add_user);
     let config = fs::read_to_string(stage.home.join("ssh_config")).expect("an ssh configuration");
     stage.write("ssh_config", &config.replace("User root", &format!("User {USER}")));
     topology(stage);
     let said = stage.kq(&["cluster", "deploy"]);
-    assert_ne!(said.code, 0, "without systemd kqd is the one's who logs in, and /opt is not");
-    said.says("/opt/kq cannot be written");
+    assert_ne!(said.code, 0, "without systemd, kqd runs as the login user, who cannot write to /opt");
+    said.says("cannot write to /opt/kq");
     let text = fs::read_to_string(stage.home.join("cluster.toml")).expect("a topology");
     assert!(text.contains("[global]\n"), "{text}");
-    // A folder that others use as well does not become kqd's.
+    // kq does not take ownership of a shared directory.
     let own = text.replace("[global]\n", "[global]\nuser = \"kq\"\n");
     stage.write("cluster.toml", &own.replace("\"/var/log/kq\"", "\"/var/log\""));
-    stage.kq(&["cluster", "deploy"]).ends_with(3).says("/var/log cannot be kq's: there is more in it");
+    stage.kq(&["cluster", "deploy"]).ends_with(3).says("cannot make kq the owner of /var/log: it contains files that do not belong to kq");
     stage.kq(&["xcall", "-N", "kq1", "stat -c %U /var/log"]).ends_with(0).says("kq1 | root");
     stage.write("cluster.toml", &own);
     stage.kq(&["xcall", "--", "id", "-un"]).ends_with(0).says(USER);
@@ -64,7 +64,7 @@ fn deploy(stage: &mut Stage) {
     stage.kq(&["audit"]).ends_with(0).says("distribute the configuration to cluster prod");
     stage.kq(&["cluster", "stop"]).ends_with(0);
 
-    fs::remove_file(stage.machines[1].path("/etc/sudoers.d/operator")).expect("a rule less");
+    fs::remove_file(stage.machines[1].path("/etc/sudoers.d/operator")).expect("remove the sudo rule");
     let said = stage.kq(&["cluster", "start"]);
     assert_ne!(said.code, 0);
     said.says("sudo").says("kq2");

@@ -1,5 +1,5 @@
-//! A host that systemd runs: kqd is a unit there. The machine's own first process is sshd, so systemd is the first of a
-//! process table below it, with the same files and network: that is what `systemctl` on the machine talks to.
+//! kqd as a systemd unit. The machine's PID 1 is sshd, so systemd runs as PID 1 of a nested PID namespace with the same
+//! files and network. `systemctl` on the machine talks to that instance.
 
 use crate::Story;
 use crate::cluster::pids;
@@ -10,8 +10,8 @@ use std::time::{Duration, Instant};
 
 pub const STORIES: &[Story] = &[("cluster_systemd", 1, systemd)];
 
-/// A second sshd, as a unit, so that one can log in to where systemd is the first process. Control groups and devices of
-/// its own, the kernel's settings out of reach, then systemd with what the host starts: of this machine's own services none.
+/// Starts systemd with its own cgroups and devices, read-only sysctls, and the local machine's services masked. A
+/// second sshd runs as a unit, to allow logins into systemd's namespace.
 const BOOT: &str = r#"
 set -e
 units=/etc/systemd/system
@@ -35,17 +35,17 @@ exec unshare --mount --pid --cgroup --ipc --fork --kill-child sh -ec '
 '
 "#;
 
-/// What the machine is called by way of the second sshd.
+/// The ssh alias of the second sshd.
 const HOST: &str = "unit1";
 
-/// Lets systemd run the host, and waits until it has started what it should.
+/// Starts systemd and waits for `multi-user.target`.
 fn boot(stage: &Stage) -> Child {
     let mut boot = ssh(stage, "kq1", BOOT).stdin(Stdio::null()).stdout(Stdio::null()).spawn().expect("ssh");
     let deadline = Instant::now() + Duration::from_secs(60);
     let is_up = || ssh(stage, HOST, "systemctl is-active multi-user.target").output().expect("ssh").status.success();
     while !is_up() {
-        assert!(boot.try_wait().expect("its state").is_none(), "systemd cannot run here: it needs control groups");
-        assert!(Instant::now() < deadline, "systemd does not come up");
+        assert!(boot.try_wait().expect("the process status").is_none(), "systemd cannot run here: it needs control groups");
+        assert!(Instant::now() < deadline, "systemd did not start");
         std::thread::sleep(Duration::from_millis(100));
     }
     boot
@@ -70,14 +70,14 @@ fn systemd(stage: &mut Stage) {
     let second = pids(stage);
     assert_ne!(before, second);
     let healthy = ["cluster", "health", "-C", "prod", "--exit-when-healthy", "--timeout", "30s"];
-    // systemd by itself starts one that crashed.
+    // systemd restarts a crashed kqd.
     on(stage, HOST, "kill -9 $(pidof kqd)");
     stage.kq(&healthy).ends_with(0);
     assert!(pids(stage)[0] > 0 && second != pids(stage));
     stage.kq(&["cluster", "status"]).ends_with(0).says("healthy");
     stage.kq(&["logs", "-n", "1000"]).ends_with(0).says("unit1 | ");
 
-    // The power goes and comes back.
+    // Power-cycle the host.
     let _ = (first.kill(), first.wait());
     stage.machines[0].reboot();
     stage.forget_connections();
@@ -87,9 +87,9 @@ fn systemd(stage: &mut Stage) {
 
     stage.kq(&["cluster", "stop"]).ends_with(0);
     on(stage, HOST, "! systemctl is-active kqd");
-    // A program that systemd cannot run is told of, and not tried again and again.
+    // If systemd cannot execute kqd, kq reports it and there is no restart loop.
     on(stage, HOST, "cp /opt/kq/current/bin/kqd /root/kqd && echo >/opt/kq/current/bin/kqd");
-    stage.kq(&["cluster", "start"]).ends_with(5).says("kqd ended instead of serving").says("systemd says: exit-code");
+    stage.kq(&["cluster", "start"]).ends_with(5).says("kqd exited during startup").says("systemd reports exit-code");
     on(stage, HOST, "! systemctl is-active kqd");
     stage.kq(&["cluster", "disable"]).ends_with(0);
     stage.kq(&["cluster", "destroy", "--yes-name", "prod"]).ends_with(0);

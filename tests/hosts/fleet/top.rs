@@ -1,4 +1,4 @@
-//! `kq top` where it reaches the brokers' hosts: their own figures join what the protocol tells.
+//! `kq top` with ssh access to the brokers' hosts, which adds broker metrics to the data from the Kafka protocol.
 
 use crate::Story;
 use crate::cluster::topology;
@@ -28,7 +28,7 @@ fn with_hosts(stage: &mut Stage) {
     ["in_bytes_s", "out_bytes_s", "requests_s", "connections", "size_bytes"]
         .iter()
         .for_each(|name| positive(&broker[*name]));
-    producer.kill().expect("its end");
-    producer.wait().expect("its end");
+    producer.kill().expect("the process exits");
+    producer.wait().expect("the process exits");
     stage.kq(&["top"]).ends_with(2).says("--once");
 }

@@ -1,4 +1,4 @@
-//! Trees of files: made, and compared byte for byte.
+//! Generates file trees and compares them byte for byte.
 
 use std::ffi::OsStr;
 use std::fs::{self, File, FileTimes, Permissions};
@@ -8,7 +8,7 @@ use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
-/// Bytes that do not compress, the same for the same seed.
+/// Returns incompressible bytes determined by `seed`.
 pub fn noise(length: usize, seed: u64) -> Vec<u8> {
     let mut state = seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1;
     let mut out = Vec::with_capacity(length + 8);
@@ -22,8 +22,8 @@ pub fn noise(length: usize, seed: u64) -> Vec<u8> {
     out
 }
 
-/// Makes a tree of so many files with so many bytes in all, in folders of a hundred; some executable, some read-only,
-/// each with a time of its own, and a symlink in every folder.
+/// Creates `files` files with about `bytes` bytes in total. Each directory has a hundred files and a symlink.
+/// Permissions vary, and every file has a different mtime.
 pub fn make(root: &Path, files: usize, bytes: usize) {
     let text = "log.retention.hours=168\n".repeat(1 << 16);
     for number in 0..files {
@@ -33,20 +33,20 @@ pub fn make(root: &Path, files: usize, bytes: usize) {
             symlink("../../000", folder.join("link")).expect("a link");
         }
         let path = folder.join(format!("file-{number}"));
-        // Sizes differ widely around their mean, and half of the content is text.
+        // Sizes vary widely around the mean, and half of the content is text.
         let size = bytes / files * (number % 7) / 3;
         let mut file = File::create(&path).expect("a file");
         let half = (size / 2).min(text.len());
         file.write_all(&text.as_bytes()[..half]).expect("room");
         file.write_all(&noise(size - half, number as u64)).expect("room");
         let time = SystemTime::UNIX_EPOCH + Duration::new(1_600_000_000 + number as u64 * 977, number as u32 * 13);
-        file.set_times(FileTimes::new().set_modified(time)).expect("a time");
+        file.set_times(FileTimes::new().set_modified(time)).expect("set the mtime");
         let mode = [0o644, 0o755, 0o400, 0o600][number % 4];
         file.set_permissions(Permissions::from_mode(mode)).expect("a mode");
     }
 }
 
-/// All that is below a path, with the path itself.
+/// Lists `root` and everything below it, as relative paths.
 fn walk(root: &Path) -> Vec<PathBuf> {
     let (mut found, mut open) = (Vec::new(), vec![root.to_owned()]);
     while let Some(path) = open.pop() {
@@ -59,12 +59,12 @@ fn walk(root: &Path) -> Vec<PathBuf> {
     found
 }
 
-/// Fails unless both trees have the same names, kinds, permissions, times and contents.
+/// Asserts that both trees have the same names, file types, permissions, mtimes and contents.
 #[track_caller]
 pub fn same(here: &Path, there: &Path) {
     let (names, others) = (walk(here), walk(there));
     let only = |a: &[PathBuf], b: &[PathBuf]| a.iter().find(|name| b.binary_search(name).is_err()).cloned();
-    assert_eq!((only(&names, &others), only(&others, &names)), (None, None), "names that only one side has");
+    assert_eq!((only(&names, &others), only(&others, &names)), (None, None), "names that exist on only one side");
     for name in names {
         let (a, b) = if name.as_os_str().is_empty() {
             (here.into(), there.into())
@@ -83,7 +83,7 @@ pub fn same(here: &Path, there: &Path) {
     }
 }
 
-/// Names that a shell, a terminal or a careless program would trip over.
+/// File names that are likely to break a shell, a terminal or a careless program.
 pub fn strange_names() -> Vec<PathBuf> {
     let names: [&[u8]; 16] = [
         b"a b",

@@ -1,4 +1,4 @@
-//! What goes wrong with hosts while a cluster is put there: each with its exit code, its reason, and the way on.
+//! Host failures during cluster operations: the exit code, the error message and the recovery for each.
 
 use crate::Story;
 use crate::cluster::{pids, topology};
@@ -15,7 +15,7 @@ pub const STORIES: &[Story] = &[
     ("cluster_hangs", 3, hangs),
 ];
 
-/// A shell text on a machine, as root.
+/// Runs a shell command on a machine as root.
 pub fn on(stage: &Stage, host: &str, shell: &str) {
     let said = ssh(stage, host, shell).output().expect("ssh");
     assert!(said.status.success(), "{host}: {shell}: {}", String::from_utf8_lossy(&said.stderr));
@@ -32,17 +32,17 @@ fn unfit_hosts(stage: &mut Stage) {
     topology(stage);
     let deploy = ["cluster", "deploy", "--start"];
 
-    // A program for another kind of machine is of no use there.
+    // The host has a different CPU architecture.
     let uname = stage.machines[1].path("/usr/local/bin/uname");
-    std::fs::write(&uname, "#!/bin/sh\necho aarch64\n").expect("another machine");
+    std::fs::write(&uname, "#!/bin/sh\necho aarch64\n").expect("a fake uname");
     std::fs::set_permissions(&uname, std::fs::Permissions::from_mode(0o755)).expect("a program");
-    stage.kq(&deploy).ends_with(3).says("kq2 is a machine of kind aarch64").says("1 of 3 hosts failed: kq2");
-    std::fs::remove_file(&uname).expect("the machine as it was");
+    stage.kq(&deploy).ends_with(3).says("kq2 has architecture aarch64").says("1 of 3 hosts failed: kq2");
+    std::fs::remove_file(&uname).expect("remove the fake uname");
 
     let mut other = ssh(stage, "kq3", "exec python3 -m http.server 9092").stdout(Stdio::null()).spawn().expect("ssh");
     let deadline = Instant::now() + Duration::from_secs(10);
     while std::net::TcpStream::connect((crate::net::address(3), 9092)).is_err() {
-        assert!(Instant::now() < deadline, "the other server does not begin");
+        assert!(Instant::now() < deadline, "the other server did not start");
         std::thread::sleep(Duration::from_millis(20));
     }
     stage
@@ -50,29 +50,29 @@ fn unfit_hosts(stage: &mut Stage) {
         .ends_with(3)
         .says("kq3: Check that kqd can run there failed: port 9092 is in use by pid")
         .says("(python3)");
-    assert!(!stage.machines[0].path("/opt/kq").exists(), "nobody was touched");
+    assert!(!stage.machines[0].path("/opt/kq").exists(), "no host was changed");
     assert_eq!(stage.machines[2].signal("http.server 9092", Signal::KILL), 1);
     let _ = other.wait();
 
     on(stage, "kq1", "mount -t tmpfs -o ro tmpfs /opt");
-    stage.kq(&deploy).ends_with(3).says("/opt/kq cannot be written").says("Read-only file system");
+    stage.kq(&deploy).ends_with(3).says("cannot write to /opt/kq").says("Read-only file system");
     on(stage, "kq1", "umount /opt && mount -t tmpfs -o size=2m tmpfs /opt");
-    stage.kq(&deploy).ends_with(1).says("do not fit into /opt/kq/releases").says("kq resume");
-    // Somebody makes room, and the run goes on.
+    stage.kq(&deploy).ends_with(1).says("not enough space in /opt/kq/releases").says("kq resume");
+    // The run resumes after space is freed.
     on(stage, "kq1", "mount -o remount,size=500m /opt");
-    stage.kq(&["resume"]).ends_with(0).says("going on with run").says("next: kq topic create");
+    stage.kq(&["resume"]).ends_with(0).says("resuming run").says("next: kq topic create");
 
-    // Half a release is none, and is made whole.
+    // An incomplete release cannot be started, and deploy repairs it.
     stage.kq(&["cluster", "stop"]).ends_with(0);
     let releases = stage.machines[1].path("/opt/kq/releases");
     let release = std::fs::read_dir(releases).expect("releases").next().expect("one").expect("a folder").path();
-    std::fs::remove_file(release.join("bin/kqd")).expect("half of a release");
-    stage.kq(&["cluster", "start"]).ends_with(1).says("there is no whole release").says("kq cluster deploy");
-    // Nobody serves alone, however few are seen to at a time.
+    std::fs::remove_file(release.join("bin/kqd")).expect("remove kqd from the release");
+    stage.kq(&["cluster", "start"]).ends_with(1).says("the release or the configuration is missing").says("kq cluster deploy");
+    // No node becomes ready alone, so the start must also work with a concurrency of 1.
     stage.kq(&[&deploy[..], &["-c", "1"]].concat()).ends_with(0).says("1 files,");
 }
 
-/// Starts a run and waits until its journal has so many lines about hosts.
+/// Starts a run and waits until it has added `lines` step entries to the journal.
 fn begin(stage: &Stage, args: &[&str], lines: usize) -> Child {
     let runs = stage.home.join("config/runs");
     let count = || {
@@ -85,28 +85,28 @@ fn begin(stage: &Stage, args: &[&str], lines: usize) -> Child {
     let child = command.args(args).stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("kq");
     let deadline = Instant::now() + Duration::from_secs(60);
     while count() < before + lines {
-        assert!(Instant::now() < deadline, "{args:?} does not get so far");
+        assert!(Instant::now() < deadline, "{args:?} did not make enough progress");
         std::thread::sleep(Duration::from_millis(1));
     }
     child
 }
 
 fn kill(mut child: Child) {
-    child.kill().expect("a run that is under way");
+    child.kill().expect("kill the run");
     let _ = child.wait();
 }
 
-/// kq is killed in each step, a connection breaks: the run goes on where it was.
+/// A run resumes where it stopped, after kq is killed in each step and after a broken connection.
 fn resume(stage: &mut Stage) {
     topology(stage);
-    // Three lines a step: killed in the one after.
+    // Each step writes three journal entries, so kq is killed in the following step.
     kill(begin(stage, &["cluster", "deploy", "--start"], 1));
     for _ in 0..5 {
         kill(begin(stage, &["resume"], 6));
     }
     stage.kq(&["audit"]).ends_with(0).says("broken off");
     stage.kq(&["resume"]).ends_with(0).says("next: kq topic create");
-    stage.kq(&["resume"]).ends_with(2).says("the last run got to its end");
+    stage.kq(&["resume"]).ends_with(2).says("the last run is already complete");
     let before = pids(stage);
     assert!(before.iter().all(|pid| *pid > 0), "{before:?}");
 
@@ -116,58 +116,59 @@ fn resume(stage: &mut Stage) {
     assert!((1..3).contains(&restarted), "{before:?} {between:?}");
     stage.kq(&["resume"]).ends_with(0);
     let after = pids(stage);
-    let first = (0..3).find(|at| between[*at] != 0 && between[*at] != before[*at]).expect("the first");
-    assert_eq!(after[first], between[first], "nobody is restarted twice");
+    let first = (0..3).find(|at| between[*at] != 0 && between[*at] != before[*at]).expect("the first restarted broker");
+    assert_eq!(after[first], between[first], "no broker is restarted twice");
     assert!(before.iter().zip(&after).all(|(old, new)| old != new), "{before:?} {after:?}");
 
-    // The connections to one host break.
+    // Break the ssh connections.
     let mut run = begin(stage, &["cluster", "restart", "--rolling"], 1);
     assert!(stage.machines.iter().map(|machine| machine.signal("sshd: root", Signal::KILL)).sum::<usize>() > 0);
-    assert_eq!(run.wait().expect("its end").code(), Some(4));
+    assert_eq!(run.wait().expect("the process exits").code(), Some(4));
     stage.kq(&["resume"]).ends_with(0);
     stage.kq(&["cluster", "status"]).ends_with(0).says("healthy");
 }
 
-/// The second one is told who is at work, and gets the hosts when the first one is gone.
+/// A second operator sees who holds the lock, and can take it once the first is gone.
 fn two_operators(stage: &mut Stage) {
     topology(stage);
     stage.kq(&["cluster", "deploy", "--start"]).ends_with(0);
     stage.kq(&["topic", "create", "-C", "prod", "orders", "-p", "3"]).ends_with(0);
     stage.kq(&["cluster", "stop", "-N", "kq3"]).ends_with(0);
-    // With one replica missing, nobody else may go: the run waits for that.
+    // With one replica down, no other broker may stop, so the run waits.
     let late = stage.kq(&["cluster", "restart", "--rolling", "-N", "kq1", "--wait", "1s"]).ends_with(124);
-    late.says("/probe/pre-restart still says no after 1s").says("min.insync.replicas");
+    late.says("/probe/pre-restart still fails after 1s").says("min.insync.replicas");
     let text = std::fs::read_to_string(stage.home.join("cluster.toml")).expect("the topology");
     stage.write("cluster.toml", &text.replace("[server]\n", "[server]\n\"log.retention.hours\" = 72\n"));
     let first = begin(stage, &["cluster", "apply", "-N", "kq1"], 3);
     stage
         .kq(&["cluster", "stop", "-N", "kq1"])
         .ends_with(3)
-        .says("is at work on cluster prod: bring cluster prod in line");
-    // Whoever is at work is not broken off.
+        .says("holds the lock on cluster prod: update cluster prod to match");
+    // A run in progress is not reported as interrupted and cannot be resumed.
     let runs = stage.kq(&["audit", "-o", "json"]).ends_with(0);
     let runs: serde_json::Value = serde_json::from_str(&runs.stdout).expect("JSON");
     let running = runs["data"].as_array().and_then(|runs| runs.iter().find(|run| run["result"] == "running"));
-    let running = running.and_then(|run| run["run"].as_str()).expect("a run that is going on");
-    stage.kq(&["resume", running]).ends_with(3).says("is still going on: bring cluster prod in line");
+    let running = running.and_then(|run| run["run"].as_str()).expect("a run in progress");
+    stage.kq(&["resume", running]).ends_with(3).says("is still in progress: update cluster prod to match");
     kill(first);
     stage.kq(&["cluster", "stop"]).ends_with(0);
 }
 
-/// Hosts that stop in the very moment when an upgrade looks at them, each in another way: every wait has an end, and says
-/// for whom and what it was.
+/// Hosts hang in different ways while an upgrade inspects them. Every wait must time out and name the host and the
+/// operation.
 fn hangs(stage: &mut Stage) {
     topology(stage);
     stage.kq(&["cluster", "deploy", "--start"]).ends_with(0);
     let upgrade = ["cluster", "upgrade", crate::release::OWN, "-y", "--connect-timeout", "1s", "--wait", "2s"];
 
-    // kqd lets everybody in and says nothing. The upgrade has nothing to do, and must find out that this host is not well.
+    // kqd accepts connections but never responds. The upgrade has nothing to change, but must detect the unhealthy
+    // host.
     stage.machines[1].signal("bin/kqd --config", Signal::STOP);
     let said = stage.kq(&upgrade).ends_with(124).says("Plan: ").says("kq2: Restart kqd").says("post-restart");
     println!("  a kqd that hangs: {:?}", said.took);
     stage.machines[1].signal("bin/kqd --config", Signal::CONT);
 
-    // On one host everything of sshd stops, on another kq's own helper, both before they have answered.
+    // Pause all sshd processes on one host and the kq agent on another, before either has responded.
     let mut command = stage.command(env!("CARGO_BIN_EXE_kq"));
     let began = Instant::now();
     let kq = command.args(upgrade).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("kq");
@@ -175,12 +176,12 @@ fn hangs(stage: &mut Stage) {
         assert!(began.elapsed() < HANG, "the agent did not start");
     }
     stage.machines[1].signal("sshd", Signal::STOP);
-    let said = kq.wait_with_output().expect("its end");
+    let said = kq.wait_with_output().expect("the process exits");
     let text = String::from_utf8_lossy(&said.stderr);
     println!("  hosts that hang: {:?}\n{text}", began.elapsed());
     assert_eq!(said.status.code(), Some(4), "{text}");
-    // One of the two may have said all that was asked of it just before.
-    let hangs = |host: &str| text.contains(&format!("{host} does not answer any more: asked for "));
+    // One of the two may have answered all requests just before it was paused.
+    let hangs = |host: &str| text.contains(&format!("{host} stopped responding: no reply to the "));
     assert!(hangs("kq2") || hangs("kq3"), "{text}");
     assert!(began.elapsed() < HANG, "{:?}", began.elapsed());
     stage.machines[1].signal("sshd", Signal::CONT);

@@ -1,4 +1,4 @@
-//! A cluster goes to another release and back, while others write to it; and what happens when something breaks there.
+//! Cluster upgrade and rollback, under load and with failures.
 
 use crate::Story;
 use crate::cluster::{pids, topology};
@@ -13,7 +13,7 @@ use std::process::Stdio;
 
 pub const STORIES: &[Story] = &[("upgrade_load", 3, load), ("upgrade_stops", 3, stops), ("upgrade_killed", 3, killed)];
 
-/// A cluster that runs the first of two releases that are installed here.
+/// Installs two releases locally and starts a cluster with the first.
 fn running(stage: &Stage) {
     pack(stage);
     pack_next(stage);
@@ -23,13 +23,13 @@ fn running(stage: &Stage) {
     stage.kq(&["cluster", "deploy", OWN, "--start"]).ends_with(0);
 }
 
-/// What runs on each host, by the word of the running broker itself.
+/// Returns the version that the running broker reports on each host.
 fn versions(stage: &Stage) -> Vec<String> {
     let said = stage.kq(&["ps", "-o", "tsv"]).ends_with(0);
     said.stdout.lines().map(|line| line.split('\t').nth(2).unwrap_or_default().to_owned()).collect()
 }
 
-/// There and back under load: nobody hears of it.
+/// Upgrades and rolls back under load, without producer errors.
 fn load(stage: &mut Stage) {
     running(stage);
     let bootstrap: Vec<String> = (1..=3).map(|id| format!("{}:9092", address(id))).collect();
@@ -41,52 +41,52 @@ fn load(stage: &mut Stage) {
     let said = stage.kq(&["cluster", "upgrade", &next, "--canary", "3", "-y"]).ends_with(0);
     println!("{}  upgrade: {:?}", said.stderr, said.took);
     assert_eq!(versions(stage), [next.as_str(), &next, &next]);
-    stage.kq(&["cluster", "upgrade", &next]).ends_with(0).says("is of this release");
+    stage.kq(&["cluster", "upgrade", &next]).ends_with(0).says("already running this release");
     let said = stage.kq(&["cluster", "rollback", "-y"]).ends_with(0);
     println!("{}  rollback: {:?}", said.stderr, said.took);
     assert_eq!(versions(stage), [OWN, OWN, OWN]);
-    stage.kq(&["cluster", "rollback"]).ends_with(1).says("there is no older release that all hosts have");
+    stage.kq(&["cluster", "rollback"]).ends_with(1).says("no older release is installed on all hosts");
     loads.into_iter().for_each(|load| load.check(stage));
 }
 
-/// The first host that does not come back is the last that is touched.
+/// The upgrade stops at the first host that does not come back.
 fn stops(stage: &mut Stage) {
     running(stage);
     let (before, next) = (pids(stage), next());
-    // Its directory is another broker's, which kqd finds out when it starts.
+    // Assign the data directory to another broker, so that kqd fails at startup.
     let owner = stage.machines[1].path("/var/lib/kq/meta.properties");
-    let sound = fs::read_to_string(&owner).expect("whose it is");
-    fs::write(&owner, sound.replace("node.id=2", "node.id=7")).expect("another owner");
+    let sound = fs::read_to_string(&owner).expect("meta.properties");
+    fs::write(&owner, sound.replace("node.id=2", "node.id=7")).expect("change the node id");
     let upgrade = ["cluster", "upgrade", &next, "--canary", "2", "-y"];
-    let said = stage.kq(&upgrade).ends_with(5).says("kqd ended instead of serving").says("server.log ends with");
+    let said = stage.kq(&upgrade).ends_with(5).says("kqd exited during startup").says("server.log ends with");
     println!("{}", said.stderr);
     let after = pids(stage);
     assert_eq!([after[0], after[1], after[2]], [before[0], 0, before[2]]);
-    // Back to where it was: the others have nothing to do with it.
-    fs::write(&owner, &sound).expect("the owner");
+    // The rollback does not touch the other hosts.
+    fs::write(&owner, &sound).expect("restore the node id");
     stage.kq(&["cluster", "rollback", "-y"]).ends_with(0);
     assert_eq!(versions(stage), [OWN, OWN, OWN]);
     assert_eq!([pids(stage)[0], pids(stage)[2]], [before[0], before[2]]);
-    // Had it been broken off, it would have gone on to the same release, not to one that is older still.
+    // The journal records the target version, so that a resumed rollback does not go back a further release.
     let runs = stage.kq(&["audit", "-o", "json"]).ends_with(0);
     let runs: serde_json::Value = serde_json::from_str(&runs.stdout).expect("JSON");
     let last = runs["data"].as_array().and_then(|runs| runs.last()).expect("a run");
     assert_eq!(last["command"], serde_json::json!(["cluster", "rollback", "-y", OWN]));
-    // A release that is not whole is found out before anything is stopped.
+    // A damaged release is detected before any broker is stopped.
     let program = stage.machines[2].path(&format!("/opt/kq/releases/{next}/bin/kqd"));
     fs::write(program, "cut").expect("damage");
     let before = pids(stage);
-    stage.kq(&["cluster", "rollback", &next, "-y"]).ends_with(3).says("is not whole");
+    stage.kq(&["cluster", "rollback", &next, "-y"]).ends_with(3).says("is damaged");
     assert_eq!(pids(stage), before);
-    // The upgrade puts it there anew.
+    // The upgrade copies the release again.
     stage.kq(&upgrade).ends_with(0);
     assert_eq!(versions(stage), [next.as_str(), &next, &next]);
     hooks(stage);
-    stage.kq(&["cluster", "rollback", OWN, "--offline", "-y"]).ends_with(0).says("nobody served meanwhile");
+    stage.kq(&["cluster", "rollback", OWN, "--offline", "-y"]).ends_with(0).says("all hosts at once, with downtime");
     assert_eq!(versions(stage), [OWN, OWN, OWN]);
 }
 
-/// The operator's own programs are told of each host in turn, and may keep a restart from it.
+/// Hooks run for each host in turn, and a failing pre-hook prevents the restart.
 fn hooks(stage: &Stage) {
     let hook = |name: &str, then: &str| {
         stage.write(name, &format!("#!/bin/sh\necho \"{name} $KQ_HOST $KQ_NODE $KQ_CLUSTER_NAME\" >>told\n{then}\n"));
@@ -99,35 +99,34 @@ fn hooks(stage: &Stage) {
     stage.kq(&[&restart[..], &["before"]].concat()).ends_with(0);
     let before = pids(stage);
     stage.kq(&[&restart[..], &["never"]].concat()).ends_with(5).says("not on a Friday");
-    stage.kq(&[&restart[..], &["nowhere"]].concat()).ends_with(1).says("nowhere cannot be run");
+    stage.kq(&[&restart[..], &["nowhere"]].concat()).ends_with(1).says("cannot run nowhere");
     assert_eq!(pids(stage), before);
-    let told = fs::read_to_string(stage.home.join("told")).expect("what they wrote");
+    let told = fs::read_to_string(stage.home.join("told")).expect("the hooks' output");
     assert_eq!(told, "before kq1 1 prod\nafter kq1 1 prod\nnever kq1 1 prod\n");
-    // One that did not go well is run again by the run that goes on, without another restart.
+    // `kq resume` reruns a failed post-hook without another restart.
     hook("moody", "[ -e calm ] || { touch calm; exit 1; }");
     let restart = ["cluster", "restart", "--rolling", "-N", "kq1", "--post-hook", "moody"];
     stage.kq(&restart).ends_with(5).says("moody failed");
     let before = pids(stage);
     stage.kq(&["resume"]).ends_with(0);
     assert_eq!(pids(stage), before);
-    let told = fs::read_to_string(stage.home.join("told")).expect("what they wrote");
+    let told = fs::read_to_string(stage.home.join("told")).expect("the hooks' output");
     assert!(told.ends_with("moody kq1 1 prod\nmoody kq1 1 prod\n"), "{told}");
 }
 
-/// Runs kq and kills it when it has said so many lines about steps and hosts. The last of them; `None` when it came to its end
-/// before.
+/// Runs kq and kills it after `lines` progress lines. Returns the last of them, or `None` if kq finished earlier.
 fn killed_after(stage: &Stage, lines: usize, args: &[&str]) -> Option<String> {
     let mut kq = stage.command(env!("CARGO_BIN_EXE_kq"));
     let mut kq = kq.args(args).stderr(Stdio::piped()).spawn().expect("kq");
-    let said = BufReader::new(kq.stderr.take().expect("its story")).lines().map_while(Result::ok);
+    let said = BufReader::new(kq.stderr.take().expect("stderr is piped")).lines().map_while(Result::ok);
     let said: Vec<String> = said.filter(|line| line.starts_with(['+', ' '])).take(lines).collect();
-    kq.kill().expect("an end");
-    kq.wait().expect("its end");
+    kq.kill().expect("kill the process");
+    kq.wait().expect("the process exits");
     said.into_iter().nth(lines - 1)
 }
 
-/// kq is killed after each line that it says, half of them said by the run that goes on after another kill: it always ends where
-/// it would have.
+/// Kills kq after each progress line in turn, half of the time during a resumed run. The final state must always be
+/// that of an uninterrupted upgrade.
 fn killed(stage: &mut Stage) {
     running(stage);
     let releases = [next(), OWN.to_owned()];
@@ -136,9 +135,9 @@ fn killed(stage: &mut Stage) {
         let Some(first) = killed_after(stage, lines, &["cluster", "upgrade", wanted, "-y"]) else { return };
         if let Some(second) = killed_after(stage, lines + 1, &["resume"]) {
             let resumed = stage.kq(&["resume"]);
-            // The kill may have come after its last word.
+            // The run may have completed just before the kill.
             let resumed = match resumed.code {
-                2 => resumed.says("the last run got to its end"),
+                2 => resumed.says("the last run is already complete"),
                 _ => resumed.ends_with(0),
             };
             println!("  killed after `{}` and `{}`, resumed in {:?}", first.trim(), second.trim(), resumed.took);

@@ -1,4 +1,4 @@
-//! `kq xcall`: one command on all hosts.
+//! `kq xcall`: runs one command on all hosts.
 
 use crate::Story;
 use crate::stage::{HANG, Stage};
@@ -15,10 +15,10 @@ pub const STORIES: &[Story] = &[
     ("bench_xcall", 3, fast),
 ];
 
-/// What is typed arrives as it is: one word for a shell, several as they are.
+/// A single argument is run by a shell. Multiple arguments are passed verbatim.
 fn words(stage: &mut Stage) {
     let shell = stage.kq(&["xcall", "echo $((1 + 2)); echo oops >&2"]).ends_with(2);
-    assert!(shell.stderr.contains("there is no cluster.toml here"), "{}", shell.stderr);
+    assert!(shell.stderr.contains("there is no cluster.toml in the current directory"), "{}", shell.stderr);
     let shell = stage.kq(&["xcall", "-N", "kq1,kq2", "echo $((1 + 2)); echo oops >&2"]).ends_with(0);
     let mut lines: Vec<&str> = shell.stdout.lines().collect();
     lines.sort_unstable();
@@ -30,7 +30,7 @@ fn words(stage: &mut Stage) {
     let said = stage.kq(&["xcall", "-N", "kq1", "--no-prefix", "--", "printf", "<%s>\n", odd, "", "-n"]).ends_with(0);
     assert_eq!(said.stdout, format!("<{odd}>\n<>\n<-n>\n"));
 
-    // Without a newline at the end, and as root where the user is root already.
+    // Output without a trailing newline, and --sudo when the user is already root.
     let said = stage.kq(&["xcall", "-N", "kq1", "--sudo", "printf %s \"$(id -un)\""]).ends_with(0);
     assert_eq!(said.stdout, "kq1 | root\n");
 
@@ -44,12 +44,12 @@ fn words(stage: &mut Stage) {
     let file = |name: &str| std::fs::read_to_string(stage.home.join("said").join(name)).expect("a file");
     assert_eq!((file("kq2.out").as_str(), file("kq2.err").as_str()), ("one\nzwei\nthree\n", ""));
 
-    // A megabyte in one piece, and nothing lost.
+    // A megabyte of output arrives complete.
     let said = stage.kq(&["xcall", "-N", "kq1", "--no-prefix", "seq 200000"]).ends_with(0);
     assert!(said.stdout.lines().eq((1..=200_000).map(|n| n.to_string())), "{} lines", said.stdout.lines().count());
 }
 
-/// Each host's end is told; the gravest decides the exit code.
+/// Each host's result is reported, and the most severe one determines the exit code.
 fn outcomes(stage: &mut Stage) {
     let code = "[ $(hostname) = kq1 ] || exit 3";
     let said = stage.kq(&["xcall", "-N", "kq[1-3]", code]).ends_with(5);
@@ -65,9 +65,9 @@ fn outcomes(stage: &mut Stage) {
     let said = stage.kq(&["xcall", "-N", "kq1", "--local-first", "[ $(hostname) = kq1 ] || exit 3"]).ends_with(5);
     assert!(said.stderr.contains("local: exit 3") && !said.stderr.contains("kq1:"), "{}", said.stderr);
 
-    // A host that hangs, behind a live connection and before one; a host that lets nobody in.
+    // One host hangs, first without and then with an open connection. Another rejects the login.
     stage.machines[1].signal("sshd", Signal::STOP);
-    std::fs::write(stage.machines[2].path("/root/.ssh/authorized_keys"), "").expect("nobody may log in");
+    std::fs::write(stage.machines[2].path("/root/.ssh/authorized_keys"), "").expect("clear authorized_keys");
     stage.forget_connections();
     let hosts = ["xcall", "-N", "kq[1-3],nowhere", "--connect-timeout", "1s", code];
     let said = stage.kq(&hosts).ends_with(4).says("1 ok, 3 unreachable (kq2,kq3,nowhere)").says("kq3 ");
@@ -77,16 +77,16 @@ fn outcomes(stage: &mut Stage) {
     stage.kq(&["xcall", "-N", "kq2", "true"]).ends_with(0);
     stage.machines[1].signal("sshd", Signal::STOP);
     let said = stage.kq(&["xcall", "-N", "kq2", "--connect-timeout", "1s", "true"]).ends_with(4);
-    said.says("kq2 does not answer within 1s");
+    said.says("kq2 did not respond within 1s");
     stage.machines[1].signal("sshd", Signal::CONT);
 }
 
-/// However kq ends, the command over there ends, too, and what it has started.
+/// However kq exits, the remote command and its children are terminated.
 fn ends(stage: &mut Stage) {
     let gone = |stage: &Stage, what: &str| {
         let began = Instant::now();
         while stage.machines.iter().any(|machine| !machine.processes(what).is_empty()) {
-            assert!(began.elapsed() < HANG, "{what} runs on");
+            assert!(began.elapsed() < HANG, "{what} is still running");
             std::thread::sleep(Duration::from_millis(20));
         }
     };
@@ -94,7 +94,7 @@ fn ends(stage: &mut Stage) {
     let said = said.ends_with(124).says("kq1 | begin").says("0 ok, 2 timed out (kq1,kq2)");
     assert!(said.took < HANG && !said.stdout.contains("end"), "{:?} {}", said.took, said.stdout);
     gone(stage, "sleep 4321");
-    // One that does not want to.
+    // A command that ignores SIGTERM.
     stage.kq(&["xcall", "-N", "kq1", "--timeout", "1s", "trap '' TERM; sleep 4322; sleep 4322"]).ends_with(124);
     gone(stage, "sleep 4322");
 
@@ -102,16 +102,16 @@ fn ends(stage: &mut Stage) {
         let mut command = stage.command(env!("CARGO_BIN_EXE_kq"));
         command.args(["xcall", "-N", "kq[1-2]", "echo up; sleep 4323 & wait"]);
         let mut kq = command.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().expect("kq");
-        let mut lines = BufReader::new(kq.stdout.take().expect("its output")).lines();
+        let mut lines = BufReader::new(kq.stdout.take().expect("stdout is piped")).lines();
         for _ in 0..2 {
-            lines.next().expect("a line, at once").expect("text");
+            lines.next().expect("a line of streamed output").expect("text");
         }
         rustix::process::kill_process(rustix::process::Pid::from_child(&kq), signal).expect("a signal");
-        assert_eq!(kq.wait().expect("its end").code(), code);
+        assert_eq!(kq.wait().expect("the process exits").code(), code);
         gone(stage, "sleep 4323");
     }
 
-    // What is left in the background on purpose lives on, and is not waited for.
+    // A process deliberately left in the background keeps running, and kq does not wait for it.
     let said = stage.kq(&["xcall", "-N", "kq1", "sleep 4324 &"]).ends_with(0);
     assert!(said.took < HANG, "{:?}", said.took);
     assert_eq!(stage.machines[0].signal("sleep 4324", Signal::KILL), 1);
@@ -120,7 +120,7 @@ fn ends(stage: &mut Stage) {
     assert!(stage.machines.iter().all(|machine| machine.signal("sleep 4325", Signal::KILL) == 1));
 }
 
-/// How long a call takes when nothing is known of the hosts, and when connections live.
+/// Measures the latency of a call with new and with reused ssh connections.
 fn fast(stage: &mut Stage) {
     let median = |stage: &Stage, forget: bool| {
         let mut times: Vec<Duration> = (0..9)
@@ -138,11 +138,11 @@ fn fast(stage: &mut Stage) {
     println!("  xcall true on three hosts, median and best: cold {cold:?}, live {live:?}");
 }
 
-/// Fifty hosts: one machine with fifty ports of sshd, which costs what is measured here as much as fifty machines would.
+/// Measures kq's memory use with fifty hosts, simulated by fifty sshd ports on one machine.
 fn many(stage: &mut Stage) {
     const HOSTS: usize = 50;
     let ports: Vec<u16> = (0..HOSTS as u16).map(|n| 2_200 + n).collect();
-    // One sshd has room for 16 sockets.
+    // One sshd can listen on at most 16 sockets.
     let sshds = ports.chunks(10).map(|ports| {
         let options: String = ports.iter().map(|port| format!(" -o Port={port}")).collect();
         format!(
@@ -160,13 +160,13 @@ fn many(stage: &mut Stage) {
     let mut kq = command.stdout(Stdio::piped()).spawn().expect("kq");
     let status = std::path::PathBuf::from(format!("/proc/{}/status", kq.id()));
     let mut peak_kib = 0;
-    while kq.try_wait().expect("its state").is_none() {
+    while kq.try_wait().expect("the process status").is_none() {
         let text = std::fs::read_to_string(&status).unwrap_or_default();
         let peak = text.lines().find_map(|line| line.strip_prefix("VmHWM:")?.split_whitespace().next()?.parse().ok());
         peak_kib = peak.unwrap_or(0).max(peak_kib);
         std::thread::sleep(Duration::from_millis(5));
     }
-    let said = std::io::read_to_string(kq.stdout.take().expect("its output")).expect("text");
+    let said = std::io::read_to_string(kq.stdout.take().expect("stdout is piped")).expect("text");
     assert_eq!(said, "here\n".repeat(HOSTS));
     assert!((1..=100).contains(&(peak_kib / 1024)), "kq used {peak_kib} KiB");
 }
