@@ -29,9 +29,7 @@ pub enum Input<'a> {
         bytes: &'a [u8],
     },
     /// The connection has closed. Nothing more may be sent on it.
-    Disconnected {
-        conn: ConnId,
-    },
+    Disconnected { conn: ConnId },
     /// Completes [`Effect::Open`], [`Effect::Truncate`], [`Effect::Restart`] or [`Effect::Settle`].
     Opened {
         log: LogId,
@@ -226,14 +224,9 @@ pub enum Effect<'a> {
         generation: u32,
     },
     /// Delete a log and its files.
-    Delete {
-        log: LogId,
-    },
+    Delete { log: LogId },
     /// Change a log's settings, effective immediately.
-    Configure {
-        log: LogId,
-        config: Arc<crate::log::LogConfig>,
-    },
+    Configure { log: LogId, config: Arc<crate::log::LogConfig> },
     /// Append one batch. Completed by [`Input::Appended`].
     Append {
         log: LogId,
@@ -246,10 +239,7 @@ pub enum Effect<'a> {
         batch: Cow<'a, [u8]>,
     },
     /// Flush all appended data to disk, batched with other pending flushes. Completed by [`Input::Synced`].
-    Sync {
-        log: LogId,
-        generation: u32,
-    },
+    Sync { log: LogId, generation: u32 },
     /// Durably advance the log start offset to `start` (DeleteRecords). Completed by [`Input::Trimmed`].
     Trim {
         log: LogId,
@@ -283,9 +273,7 @@ pub enum Effect<'a> {
         epochs: Vec<(Epoch, Offset)>,
     },
     /// Replace the high watermark checkpoint with these entries. Has no completion.
-    SaveHighWatermarks {
-        offsets: Vec<(LogId, Offset)>,
-    },
+    SaveHighWatermarks { offsets: Vec<(LogId, Offset)> },
     /// Durably remove all records at or above `to`. Completed by [`Input::Opened`] with the remaining state.
     Truncate {
         log: LogId,
@@ -327,19 +315,14 @@ pub enum Effect<'a> {
         question: Question,
     },
     /// Write a log message to `server.log`.
-    Note {
-        level: Level,
-        message: String,
-    },
+    Note { level: Level, message: String },
     /// Dynamic broker configuration has changed. The daemon must apply the settings that it uses.
     Settings {
         /// All broker settings.
         settings: Arc<crate::config::BrokerSettings>,
     },
     /// A fatal error: log the reason and exit.
-    Fatal {
-        reason: String,
-    },
+    Fatal { reason: String },
     /// All requests received before [`Input::Stop`] are answered. The daemon may close the logs and exit.
     Stopped,
 }

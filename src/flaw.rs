@@ -23,6 +23,10 @@ pub enum Flaw {
     DamageUntold,
     /// A broker that acknowledged from its page cache stays eligible to lead after a crash (as before KIP-966).
     UncleanStopTrusted,
+    /// The recovery point checkpoint covers records that are not synced yet.
+    CheckpointBeforeSync,
+    /// A future log replaces the current one before its files are synced.
+    FutureLogNotSynced,
 }
 
 impl Flaw {

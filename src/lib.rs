@@ -8,7 +8,7 @@
 //!  6  node  client                           entry points
 //!  5  api                                    wire <-> domain; the only layer that sees API versions
 //!  4  broker  parked                         wiring
-//!  3  replica  group  txn  meta  security    state machines; siblings never import each other
+//!  3  replica  group  txn  meta  security  storage    state machines; siblings never import each other
 //!  2  log  event                             storage over Disk; the Input and Effect enums
 //!  1  wire  record  config                   formats
 //!  0  types  error  flaw
@@ -28,5 +28,6 @@ pub mod node;
 pub mod parked;
 pub mod record;
 pub mod replica;
+pub mod storage;
 pub mod types;
 pub mod wire;

@@ -92,6 +92,9 @@ impl fmt::Debug for Uuid {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct LogId(pub u32);
 
+/// The ID of the metadata log.
+pub const META_LOG: LogId = LogId(0);
+
 /// A client connection id, assigned by the daemon and never reused within a process.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct ConnId(pub u64);

@@ -13,7 +13,8 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 pub fn parse_duration(text: &str) -> Result<Duration, String> {
     let unit_at = text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len());
     let (number, unit) = text.split_at(unit_at);
-    let number: f64 = number.parse().map_err(|_| format!("`{text}` is not a valid duration: use 30s, 500ms, 2m, 1h or 7d"))?;
+    let number: f64 =
+        number.parse().map_err(|_| format!("`{text}` is not a valid duration: use 30s, 500ms, 2m, 1h or 7d"))?;
     let seconds = match unit.trim() {
         "ms" => number / 1_000.0,
         "" | "s" => number,

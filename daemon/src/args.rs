@@ -2,115 +2,79 @@
 //! key=value`).
 
 use crate::input;
+use clap::Parser;
 use kq::config::{BrokerSettings, ConfigError, Entry, load, parse_toml, provider};
 use std::ffi::OsString;
 use std::path::PathBuf;
 
-/// The `--help` text.
-pub const HELP: &str = "\
-kqd: a Kafka-compatible broker
+const AFTER_HELP: &str = "SIGTERM and SIGINT start a clean shutdown; a second signal exits immediately.
+Exit codes: 0 stopped cleanly, 1 startup or runtime failure, 2 invalid usage or configuration.";
 
-Usage: kqd [OPTIONS] [FILE]
-
-  FILE                     configuration file; same as --config
-  --config FILE            server.toml or a Kafka server.properties; without a file, the defaults apply
-  --override KEY=VALUE     override one setting from the file; may be repeated
-  --data-dir DIR           short for --override log.dirs=DIR
-  --check-config           report all configuration problems and exit without touching ports or directories
-  --ready                  print one line to stdout when the broker accepts clients:
-                           READY NAME://HOST:PORT[,NAME://HOST:PORT...] http=HOST:PORT (or http=off)
-  --quiet                  log to server.log only, not to stderr
-  --debug                  include DEBUG messages in the log
-  --accept-damaged-metadata
-                           start even if the metadata log has lost flushed records; logs of topics missing
-                           from the remaining metadata are set aside
-  --accept-lost-logs       recreate partitions as empty if their only replica was in a lost log directory
-  --exit-with-parent       shut down (as on SIGTERM) when the parent process exits
-  --version                print the version
-  --help                   print this help
-
-SIGTERM and SIGINT start a clean shutdown; a second signal exits immediately.
-Exit codes: 0 stopped cleanly, 1 startup or runtime failure, 2 invalid usage or configuration.
-";
-
-/// Parsed command-line options.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+/// A Kafka-compatible broker
+#[derive(Clone, Debug, Default, PartialEq, Eq, Parser)]
+#[command(name = "kqd", version, after_help = AFTER_HELP, no_binary_name = true, args_override_self = true)]
 pub struct Options {
-    pub config: Option<PathBuf>,
-    /// Key-value pairs that override the configuration file.
+    /// Configuration file; same as --config
+    #[arg(value_name = "FILE")]
+    file: Option<PathBuf>,
+    /// server.toml or a Kafka server.properties; without a file, the defaults apply
+    #[arg(long = "config", value_name = "FILE", allow_hyphen_values = true)]
+    config_flags: Vec<PathBuf>,
+    /// Override one setting of the file; may be repeated
+    #[arg(long = "override", value_name = "KEY=VALUE", value_parser = parse_override)]
     pub overrides: Vec<(String, String)>,
-    /// Check the configuration instead of running.
+    /// Short for --override log.dirs=DIR
+    #[arg(long, value_name = "DIR", allow_hyphen_values = true)]
+    data_dir: Option<String>,
+    /// Report all configuration problems and exit, without touching ports or directories
+    #[arg(long)]
     pub check_config: bool,
-    /// Print the `READY` line when the broker accepts clients.
+    /// Print one line to stdout when the broker accepts clients: READY NAME://HOST:PORT[,...] http=HOST:PORT (or
+    /// http=off)
+    #[arg(long = "ready")]
     pub ready_line: bool,
-    /// Write only startup errors to stderr.
+    /// Log to server.log only, not to stderr
+    #[arg(long)]
     pub quiet: bool,
-    /// Log debug messages.
+    /// Include DEBUG messages in the log, also those of Raft and the ZooKeeper client
+    #[arg(long)]
     pub debug: bool,
-    /// Start with the remainder of a damaged metadata log.
+    /// Start even if the metadata log has lost flushed records; logs of topics that the remaining metadata does not
+    /// have are set aside
+    #[arg(long)]
     pub accept_damaged_metadata: bool,
-    /// Recreate logs from lost directories as empty.
+    /// Recreate partitions as empty if their only replica was in a lost log directory
+    #[arg(long)]
     pub accept_lost_logs: bool,
-    /// Shut down when the parent process exits.
+    /// Shut down, as on SIGTERM, when the parent process exits
+    #[arg(long)]
     pub exit_with_parent: bool,
+    /// The file given in either way.
+    #[arg(skip)]
+    pub config: Option<PathBuf>,
 }
 
-/// The action selected on the command line.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Command {
-    /// Run the broker.
-    Run(Options),
-    /// Print the text and exit.
-    Print(String),
-}
-
-/// Parses the arguments, excluding the program name.
-///
-/// # Errors
-/// Returns a one-line usage error for stderr.
-pub fn parse(args: impl IntoIterator<Item = OsString>) -> Result<Command, String> {
-    let mut options = Options::default();
-    let mut args = args.into_iter();
-    while let Some(arg) = args.next() {
-        let text = arg.to_str().unwrap_or("");
-        let (flag, inline) = match text.split_once('=') {
-            Some((flag, value)) if flag.starts_with("--") => (flag, Some(OsString::from(value))),
-            _ => (text, None),
-        };
-        let mut value = || inline.clone().or_else(|| args.next()).ok_or_else(|| format!("{flag} needs a value"));
-        match flag {
-            "--help" | "-h" => return Ok(Command::Print(HELP.to_owned())),
-            "--version" | "-V" => return Ok(Command::Print(format!("kqd {}\n", env!("CARGO_PKG_VERSION")))),
-            "--config" => set_config(&mut options, value()?.into())?,
-            "--override" => options.overrides.push(pair(value()?)?),
-            "--data-dir" => {
-                let dir = value()?.into_string().map_err(|_| "--data-dir must be UTF-8".to_owned())?;
-                options.overrides.push(("log.dirs".to_owned(), dir));
-            }
-            "--check-config" => options.check_config = true,
-            "--ready" => options.ready_line = true,
-            "--quiet" => options.quiet = true,
-            "--debug" => options.debug = true,
-            "--accept-damaged-metadata" => options.accept_damaged_metadata = true,
-            "--accept-lost-logs" => options.accept_lost_logs = true,
-            "--exit-with-parent" => options.exit_with_parent = true,
-            _ if text.starts_with('-') && text.len() > 1 => return Err(format!("unknown option {text}")),
-            _ => set_config(&mut options, arg.into())?,
-        }
+/// Parses the arguments, excluding the program name. `--help` and `--version` are returned as errors, as clap does.
+pub fn parse(args: impl IntoIterator<Item = OsString>) -> Result<Options, clap::Error> {
+    let mut command = crate::command();
+    let matches = command.try_get_matches_from_mut(args)?;
+    let mut options = <Options as clap::FromArgMatches>::from_arg_matches(&matches)?;
+    let mut files = options.file.iter().chain(&options.config_flags);
+    options.config = files.next().cloned();
+    if let (Some(first), Some(second)) = (&options.config, files.next()) {
+        let message = format!("more than one configuration file: {} and {}", first.display(), second.display());
+        return Err(command.error(clap::error::ErrorKind::ArgumentConflict, message));
     }
-    Ok(Command::Run(options))
-}
-
-fn set_config(options: &mut Options, file: PathBuf) -> Result<(), String> {
-    match options.config.replace(file) {
-        None => Ok(()),
-        Some(first) => Err(format!("more than one configuration file given (the first is {})", first.display())),
+    if let (Some(dir), Some(index)) = (options.data_dir.take(), matches.index_of("data_dir")) {
+        // It counts as an override at its position, so that the last one wins.
+        let position = matches.indices_of("overrides").into_iter().flatten().filter(|other| *other < index).count();
+        options.overrides.insert(position, ("log.dirs".to_owned(), dir));
     }
+    Ok(options)
 }
 
-fn pair(value: OsString) -> Result<(String, String), String> {
-    let text = value.into_string().map_err(|_| "--override must be UTF-8".to_owned())?;
-    let (key, value) = text.split_once('=').ok_or_else(|| format!("--override {text}: expected KEY=VALUE"))?;
+fn parse_override(text: &str) -> Result<(String, String), &'static str> {
+    let (key, value) = text.split_once('=').ok_or("expected KEY=VALUE")?;
     Ok((key.trim().to_owned(), value.trim().to_owned()))
 }
 
@@ -176,10 +140,7 @@ mod tests {
     use super::*;
 
     fn run(args: &[&str]) -> Result<Options, String> {
-        match parse(args.iter().map(OsString::from))? {
-            Command::Run(options) => Ok(options),
-            Command::Print(text) => Err(text),
-        }
+        parse(args.iter().map(OsString::from)).map_err(|error| error.to_string())
     }
 
     #[test]
@@ -190,10 +151,17 @@ mod tests {
         assert!(options.ready_line && !options.quiet);
         assert_eq!(run(&["--config=a.toml"]).unwrap().config, Some("a.toml".into()));
         assert_eq!(run(&["--data-dir", "/d"]).unwrap().overrides, [("log.dirs".into(), "/d".into())]);
-        assert_eq!(run(&["--override"]), Err("--override needs a value".into()));
-        assert_eq!(run(&["--override", "a"]), Err("--override a: expected KEY=VALUE".into()));
-        assert_eq!(run(&["--wat"]), Err("unknown option --wat".into()));
-        assert_eq!(run(&["a", "--config", "b"]), Err("more than one configuration file given (the first is a)".into()));
+        let dirs = |args| run(args).unwrap().overrides.into_iter().map(|(_, dir)| dir).collect::<Vec<_>>();
+        assert_eq!(dirs(&["--data-dir", "/a", "--override", "log.dirs=/b"]), ["/a", "/b"]);
+        assert_eq!(dirs(&["--override", "log.dirs=/b", "--data-dir", "/a", "--quiet", "--quiet"]), ["/b", "/a"]);
+        for (args, message) in [
+            (&["--override"][..], "a value is required for '--override <KEY=VALUE>'"),
+            (&["--override", "a"], "expected KEY=VALUE"),
+            (&["--wat"], "unexpected argument '--wat'"),
+            (&["a", "--config", "b"], "more than one configuration file: a and b"),
+        ] {
+            assert!(run(args).unwrap_err().contains(message), "{:?}", run(args));
+        }
         assert_eq!(run(&["--version"]), Err(format!("kqd {}\n", env!("CARGO_PKG_VERSION"))));
     }
 

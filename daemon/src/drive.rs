@@ -12,15 +12,15 @@ mod room;
 
 use crate::buffers::Buffers;
 use crate::clock::Clock;
+use crate::completion::Completion;
 use crate::inbound::{Inbound, Next, ReadEnd};
 use crate::links::index_of;
 use crate::outbound::WriteEnd;
 use crate::pages::Pages;
 use crate::peers::NODE_FRAME_BYTES_MAX;
 use crate::shell::Shell;
-use crate::store::Done;
 use crate::timers::Timer;
-use kq::event::{Effect, Input, Level};
+use kq::event::{Effect, Input};
 use kq::node::Node;
 use kq::types::{ConnId, Millis};
 use rustix::event::Timespec;
@@ -84,7 +84,7 @@ pub struct Drive {
     gone: Vec<ConnId>,
     stage: Vec<Staged>,
     staged_bytes: usize,
-    mail: Vec<Done>,
+    mail: Vec<Completion>,
 }
 
 /// Outcome of staging a connection's frames.
@@ -173,7 +173,7 @@ impl Drive {
                     on_ready(&mut self.shell);
                 }
             }
-            self.shell.notes.set_level(self.node.log_level());
+            crate::note::set_level(self.node.log_level());
             self.settle();
             if let Some(end) = self.end()? {
                 return Ok(end);
@@ -182,7 +182,7 @@ impl Drive {
             self.wait()?;
             self.shell.new_pass(self.clock.now());
             self.node.set_wall_clock(self.clock.wall());
-            self.shell.store.clock = self.clock.of_records();
+            self.shell.storage.set_record_clock(self.clock.of_records());
             self.take_events()?;
             self.fire_timers();
             self.receive();
@@ -197,7 +197,7 @@ impl Drive {
     /// Whether the logs may be marked as cleanly shut down. A node that restarted after a crash and never became ready
     /// (for example, without a quorum) must not write a marker that hides the crash.
     pub fn has_begun(&self) -> bool {
-        self.shell.ready || (self.node.is_whole() && self.shell.store.was_clean())
+        self.shell.storage.may_close_cleanly(self.node.is_whole())
     }
 
     /// Returns the executor, so that the caller can close the logs.
@@ -220,7 +220,8 @@ impl Drive {
     fn wait(&mut self) -> Result<(), String> {
         let now = self.clock.now();
         let timeout = if self.resumed.is_empty() {
-            let next = [self.node.deadline(), self.shell.timers.next(), self.peers_next()];
+            let next =
+                [self.node.deadline(), self.shell.storage.deadline(), self.shell.timers.next(), self.peers_next()];
             let next = next.into_iter().flatten().min();
             // Wait at least 1 ms, so that a deadline that the last tick did not advance cannot make the loop spin.
             next.map(|at| at.saturating_sub(now).max(i64::from(at <= now)))
@@ -290,7 +291,7 @@ impl Drive {
         self.signals_seen += 1;
         if self.signals_seen == 1 {
             self.signalled = Some(Instant::now());
-            self.shell.notes.info("stopping: received a signal; finishing requests in progress");
+            tracing::info!("stopping: received a signal; finishing requests in progress");
             self.step(Input::Stop);
         }
     }
@@ -315,13 +316,11 @@ impl Drive {
                 Timer::Accept => self.shell.accept_paused = false,
                 Timer::Room => self.clear_room(),
                 Timer::Http(number) => self.pages.remove(number),
-                Timer::Checkpoint => self.shell.checkpoint(),
-                Timer::Chores => {
-                    let mut inputs = Vec::new();
-                    self.shell.sweep(&mut inputs);
-                    self.step_all(inputs);
-                }
             }
+        }
+        if self.shell.storage.deadline().is_some_and(|at| at <= self.shell.now) {
+            self.shell.storage.tick(self.shell.now);
+            self.shell.perform(&mut self.node, Vec::new());
         }
     }
 
@@ -336,7 +335,7 @@ impl Drive {
         } else if due > now {
             self.shell.timers.add(due, Timer::Idle(id));
         } else {
-            self.shell.notes.write(Level::Debug, &format!("closed a connection that was idle for {idle_ms} ms"));
+            tracing::debug!("closed a connection that was idle for {idle_ms} ms");
             self.gone.push(id);
         }
     }
@@ -422,7 +421,7 @@ impl Drive {
                     link.closing = true;
                     inbound.release(&mut self.buffers);
                     self.shell.metrics.protocol_errors += 1;
-                    self.shell.notes.warn(&message);
+                    tracing::warn!("{message}");
                     self.shell.links.touch(id);
                     break;
                 }
@@ -499,7 +498,6 @@ impl Drive {
         if self.shell.links.is_empty() {
             self.buffers.shrink();
         }
-        self.shell.note_from_store();
     }
 
     fn flush(&mut self, id: ConnId) {
@@ -525,7 +523,7 @@ impl Drive {
                     shell.warm(id, file, position, length);
                 }
                 WriteEnd::Broken(why) => {
-                    shell.notes.write(Level::Debug, &format!("closed a connection: {why}"));
+                    tracing::debug!("closed a connection: {why}");
                     self.gone.push(id);
                     return;
                 }

@@ -17,9 +17,9 @@ mod args;
 mod buffers;
 mod clock;
 mod cluster_id;
+mod completion;
 mod disk;
 mod drive;
-mod flusher;
 mod helpers;
 mod histogram;
 mod http;
@@ -36,7 +36,6 @@ mod peers;
 mod probes;
 mod shell;
 mod start;
-mod store;
 mod timers;
 mod zookeeper;
 
@@ -48,14 +47,10 @@ use std::process::ExitCode;
 /// Runs kqd with the given arguments (excluding the program name) and returns its exit code.
 pub fn main(args: impl IntoIterator<Item = OsString>) -> ExitCode {
     let options = match args::parse(args) {
-        Ok(args::Command::Run(options)) => options,
-        Ok(args::Command::Print(text)) => {
-            let _ = std::io::stdout().write_all(text.as_bytes());
-            return ExitCode::SUCCESS;
-        }
-        Err(why) => {
-            eprintln!("kqd: {why} (hint: kqd --help)");
-            return ExitCode::from(2);
+        Ok(options) => options,
+        Err(error) => {
+            let _ = error.print();
+            return if error.use_stderr() { ExitCode::from(2) } else { ExitCode::SUCCESS };
         }
     };
     let loaded = match args::settings(&options) {
@@ -85,4 +80,9 @@ pub fn main(args: impl IntoIterator<Item = OsString>) -> ExitCode {
             ExitCode::FAILURE
         }
     }
+}
+
+/// The command line of kqd, for generating its man page and shell completions.
+pub fn command() -> clap::Command {
+    <args::Options as clap::CommandFactory>::command()
 }

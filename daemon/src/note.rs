@@ -1,4 +1,7 @@
-//! Logging to `server.log`: one line per message, rotated by size into at most `keep + 1` files of `max_bytes` each.
+//! The `tracing` subscriber of kqd. It writes one line per event to `server.log`, which is rotated by size, and to stderr.
+//!
+//! Events of libraries (Raft, the ZooKeeper client) are logged at DEBUG with their target, whatever their own level:
+//! kqd reports the conditions that an operator must act on itself.
 
 use crate::clock::wall_us;
 use kq::event::Level;
@@ -7,6 +10,87 @@ use std::fmt::Write as _;
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU8, Ordering};
+use std::sync::{Mutex, PoisonError};
+use tracing::field::{Field, Visit};
+use tracing::subscriber::Interest;
+use tracing::{Event, Metadata, Subscriber};
+use tracing_subscriber::layer::{Context, Layer, SubscriberExt};
+
+static LOGGER: Mutex<Option<Notes>> = Mutex::new(None);
+/// The lowest level that is logged, as the discriminant of [`Level`].
+static LEVEL: AtomicU8 = AtomicU8::new(Level::Info as u8);
+
+/// Sends the events of this process to `logger`.
+pub(crate) fn install(logger: Notes) {
+    set_level(logger.level.unwrap_or(Level::Info));
+    *LOGGER.lock().unwrap_or_else(PoisonError::into_inner) = Some(logger.with_debug());
+    // A program that embeds kqd may have its own subscriber, which then gets the events.
+    let _ = tracing::subscriber::set_global_default(tracing_subscriber::registry().with(ServerLog));
+}
+
+pub(crate) fn set_level(level: Level) {
+    LEVEL.store(level as u8, Ordering::Relaxed);
+}
+
+/// Logs an event of the core.
+pub(crate) fn emit(level: Level, message: &str) {
+    match level {
+        Level::Debug => tracing::debug!("{message}"),
+        Level::Info => tracing::info!("{message}"),
+        Level::Warn => tracing::warn!("{message}"),
+        Level::Error => tracing::error!("{message}"),
+    }
+}
+
+struct ServerLog;
+
+fn is_own(metadata: &Metadata<'_>) -> bool {
+    metadata.target().split("::").next() == Some("kqd")
+}
+
+fn level_of(metadata: &Metadata<'_>) -> Option<Level> {
+    Some(match *metadata.level() {
+        tracing::Level::TRACE => return None,
+        tracing::Level::ERROR if is_own(metadata) => Level::Error,
+        tracing::Level::WARN if is_own(metadata) => Level::Warn,
+        tracing::Level::INFO if is_own(metadata) => Level::Info,
+        _ => Level::Debug,
+    })
+}
+
+impl<S: Subscriber> Layer<S> for ServerLog {
+    /// The level can change at run time, so no decision is cached.
+    fn register_callsite(&self, _: &'static Metadata<'static>) -> Interest {
+        Interest::sometimes()
+    }
+
+    fn enabled(&self, metadata: &Metadata<'_>, _: Context<'_, S>) -> bool {
+        !metadata.is_span() && level_of(metadata).is_some_and(|level| level as u8 >= LEVEL.load(Ordering::Relaxed))
+    }
+
+    fn on_event(&self, event: &Event<'_>, _: Context<'_, S>) {
+        let metadata = event.metadata();
+        let mut text = EventText(if is_own(metadata) { String::new() } else { format!("{}: ", metadata.target()) });
+        event.record(&mut text);
+        let mut logger = LOGGER.lock().unwrap_or_else(PoisonError::into_inner);
+        if let (Some(logger), Some(level)) = (logger.as_mut(), level_of(metadata)) {
+            logger.write(level, &text.0);
+        }
+    }
+}
+
+/// The message of an event, followed by its other fields as `name=value`.
+struct EventText(String);
+
+impl Visit for EventText {
+    fn record_debug(&mut self, field: &Field, value: &dyn std::fmt::Debug) {
+        let _ = match field.name() {
+            "message" => write!(self.0, "{value:?}"),
+            name => write!(self.0, " {name}={value:?}"),
+        };
+    }
+}
 
 /// Writes log messages to a rotating file and optionally to stderr.
 #[derive(Debug, Default)]
@@ -155,18 +239,7 @@ fn numbered(path: &Path, n: usize) -> PathBuf {
 
 /// Appends `2026-01-02T03:04:05.678Z`.
 fn stamp(out: &mut String, ms: i64) {
-    let (days, ms) = (ms.div_euclid(86_400_000), ms.rem_euclid(86_400_000));
-    // Converts days to a civil date, using 400-year eras that begin on 1 March.
-    let shifted = days + 719_468;
-    let (era, day_of_era) = (shifted.div_euclid(146_097), shifted.rem_euclid(146_097));
-    let year_of_era = (day_of_era - day_of_era / 1460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
-    let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-    let shifted_month = (5 * day_of_year + 2) / 153;
-    let day = day_of_year - (153 * shifted_month + 2) / 5 + 1;
-    let month = if shifted_month < 10 { shifted_month + 3 } else { shifted_month - 9 };
-    let year = year_of_era + era * 400 + i64::from(month <= 2);
-    let (hour, minute, second) = (ms / 3_600_000, ms / 60_000 % 60, ms / 1000 % 60);
-    let _ = write!(out, "{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{:03}Z", ms % 1000);
+    let _ = write!(out, "{:.3}", jiff::Timestamp::from_millisecond(ms).unwrap_or_default());
 }
 
 #[cfg(test)]

@@ -314,7 +314,9 @@ fn send_file(socket: &OwnedFd, part: &mut FilePart) -> Result<u64, SendError> {
     let wanted = part.left.min(WRITE_BYTES_MAX).min(part.warm_to - part.position) as usize;
     match rustix::fs::sendfile(socket, part.file.as_fd(), Some(&mut position), wanted) {
         // The file ended early, so the frame cannot reach its announced length.
-        Ok(0) => Err(SendError::Broken(format!("segment file {} is shorter than expected", part.file.path().display()))),
+        Ok(0) => {
+            Err(SendError::Broken(format!("segment file {} is shorter than expected", part.file.path().display())))
+        }
         Ok(n) => {
             part.position += n as u64;
             part.left -= n as u64;

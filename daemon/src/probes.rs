@@ -2,57 +2,38 @@
 
 use crate::pages::Answer;
 use kq::broker::{AfterRestart, BeforeRestart, Places};
-use std::fmt::Write as _;
+use serde_json::{Value, json};
 
 /// `/probe/pre-restart`: whether this broker can be stopped safely.
 pub fn pre_restart(found: &BeforeRestart) -> Answer {
-    let body = format!(
-        "\"leaders\":{},\"unavailable\":{},\"under_min_isr\":{},\"single_replica\":{}",
-        found.leaders,
-        places(&found.unavailable),
-        places(&found.under_min_isr),
-        places(&found.single_replica)
-    );
-    answer(found.broker, &found.reasons, &body)
+    let details = [
+        ("leaders", json!(found.leaders)),
+        ("unavailable", places(&found.unavailable)),
+        ("under_min_isr", places(&found.under_min_isr)),
+        ("single_replica", places(&found.single_replica)),
+    ];
+    answer(found.broker, &found.reasons, &details)
 }
 
 /// `/probe/post-restart`: whether this broker has caught up, so that the next one can be stopped.
 pub fn post_restart(found: &AfterRestart) -> Answer {
-    let in_sync = found.replicas - found.out_of_sync.count;
-    let out_of_sync = places(&found.out_of_sync);
-    let body = format!("\"replicas\":{},\"in_sync\":{in_sync},\"out_of_sync\":{out_of_sync}", found.replicas);
-    answer(found.broker, &found.reasons, &body)
+    let details = [
+        ("replicas", json!(found.replicas)),
+        ("in_sync", json!(found.replicas - found.out_of_sync.count)),
+        ("out_of_sync", places(&found.out_of_sync)),
+    ];
+    answer(found.broker, &found.reasons, &details)
 }
 
-fn answer(broker: i32, reasons: &[String], body: &str) -> Answer {
+fn answer(broker: i32, reasons: &[String], details: &[(&str, Value)]) -> Answer {
     let ok = reasons.is_empty();
-    let status = if ok { "200 OK" } else { "503 Service Unavailable" };
-    let reasons = list(reasons);
-    (status, "application/json", format!("{{\"broker\":{broker},\"ok\":{ok},\"reasons\":{reasons},{body}}}\n"))
+    let mut body = json!({ "broker": broker, "ok": ok, "reasons": reasons });
+    details.iter().for_each(|(name, value)| body[name] = value.clone());
+    (if ok { "200 OK" } else { "503 Service Unavailable" }, "application/json", format!("{body}\n"))
 }
 
-fn places(places: &Places) -> String {
-    format!("{{\"count\":{},\"partitions\":{}}}", places.count, list(&places.names))
-}
-
-fn list(texts: &[String]) -> String {
-    let texts: Vec<String> = texts.iter().map(|text| quoted(text)).collect();
-    format!("[{}]", texts.join(","))
-}
-
-fn quoted(text: &str) -> String {
-    let mut quoted = String::from("\"");
-    for c in text.chars() {
-        match c {
-            '"' | '\\' => quoted.extend(['\\', c]),
-            c if c.is_control() => {
-                let _ = write!(quoted, "\\u{:04x}", u32::from(c));
-            }
-            c => quoted.push(c),
-        }
-    }
-    quoted.push('"');
-    quoted
+fn places(places: &Places) -> Value {
+    json!({ "count": places.count, "partitions": places.names })
 }
 
 #[cfg(test)]
@@ -74,7 +55,7 @@ mod tests {
     fn a_broker_that_has_to_catch_up() {
         let out_of_sync = Places { count: 1, names: vec!["t-0".into()] };
         let found = AfterRestart { broker: 1, replicas: 3, out_of_sync, reasons: vec!["a \"b\"\n".into()] };
-        let body = r#"{"broker":1,"ok":false,"reasons":["a \"b\"\u000a"],"replicas":3,"in_sync":2,"out_of_sync":{"count":1,"partitions":["t-0"]}}"#;
+        let body = r#"{"broker":1,"ok":false,"reasons":["a \"b\"\n"],"replicas":3,"in_sync":2,"out_of_sync":{"count":1,"partitions":["t-0"]}}"#;
         assert_eq!(post_restart(&found), ("503 Service Unavailable", "application/json", format!("{body}\n")));
     }
 }

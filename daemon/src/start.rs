@@ -2,17 +2,18 @@
 
 use crate::args::{Loaded, Options};
 use crate::cluster_id::{is_signalled, of_new_node};
+use crate::disk::{self, LogDirs, StorageWorkers};
 use crate::drive::{Drive, End, ListenSocket, ONE_SHUTDOWN};
 use crate::listen::{SocketSizes, bind_all};
 use crate::mailbox::Mailbox;
-use crate::note::Notes;
+use crate::note::{self, Notes};
 use crate::shell::Shell;
-use crate::store::{self, LogDir, Store};
 use crate::zookeeper;
 use kq::broker::Endpoint;
 use kq::config::{BrokerSettings, Listener};
 use kq::event::Level;
 use kq::node::{Node, NodeConfig};
+use kq::storage::{LogDir, LogManager};
 use kq::types::Uuid;
 use rustix::process::{Resource, Rlimit, Signal, getrlimit, set_parent_process_death_signal, setrlimit};
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM, SIGXFSZ};
@@ -50,10 +51,8 @@ pub fn run(options: &Options, loaded: Loaded, on_ready: impl FnOnce(&Addresses))
     let seed = [random.number()?, random.number()?];
     // Open the directories before the ports, so that a second kqd on the same data reports that conflict.
     let mailbox = Mailbox::new().map_err(|e| format!("cannot set up the event loop: {e}"))?;
-    let id = |settings: &BrokerSettings, known, new_id: &mut dyn FnMut() -> Result<Uuid, String>| {
-        cluster_id(settings, &signals, known, new_id)
-    };
-    let (dirs, identity) = match store::open_all(&settings, &mailbox, id, || random.id()) {
+    let id = |known, new_id: &mut dyn FnMut() -> Result<Uuid, String>| cluster_id(&settings, &signals, known, new_id);
+    let dirs = match disk::open_all(&settings, id, || random.id()) {
         // Nothing has been changed yet, so this is a clean stop.
         Err(why) if is_signalled(&signals) => {
             eprintln!("kqd: {why}");
@@ -61,30 +60,29 @@ pub fn run(options: &Options, loaded: Loaded, on_ready: impl FnOnce(&Addresses))
         }
         opened => opened?,
     };
-    let mut notes = open_notes(options, &settings)?;
+    note::install(open_notes(options, &settings)?);
     let mut warnings = loaded.warnings;
     let outcome = bind(&settings, &mut warnings);
     let (sockets, endpoints, addresses) = match outcome {
         Ok(bound) => bound,
         Err(why) => {
-            notes.error(&format!("cannot start: {why}"));
-            dirs.iter().for_each(LogDir::let_go);
+            tracing::error!("cannot start: {why}");
+            dirs.loaded.iter().for_each(LogDir::abandon);
             return Err(why);
         }
     };
-    introduce(&mut notes, &settings, &loaded.notes, &dirs, &identity);
-    warnings.iter().for_each(|warning| notes.warn(warning));
-    let config = NodeConfig { settings: Arc::clone(&settings), cluster_id: identity.cluster_id, endpoints, seed };
-    let unusable: Vec<PathBuf> = identity.unusable.into_iter().map(|(path, _)| path).collect();
+    introduce(&settings, &loaded.notes, &dirs);
+    warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
+    let LogDirs { cluster_id, loaded, ids, unusable, locks: _locks } = dirs;
     let is_incomplete = !unusable.is_empty();
-    let mut store = Store::new(dirs, unusable, mailbox.clone());
     let resolve = |dir: &String| std::fs::canonicalize(dir).unwrap_or_else(|_| dir.into());
-    store.real_paths = settings.log_dirs.iter().map(resolve).collect();
-    let real_paths = store.real_paths.iter().map(|path| path.display().to_string()).collect();
-    let shell = Shell::new(store, mailbox, settings, notes);
-    let mut node = Node::new(config);
-    node.set_log_dirs(identity.log_dirs);
-    node.set_real_paths(real_paths);
+    let real_paths: Vec<PathBuf> = settings.log_dirs.iter().map(resolve).collect();
+    let mut node = Node::new(NodeConfig { settings: Arc::clone(&settings), cluster_id, endpoints, seed });
+    node.set_log_dirs(ids);
+    node.set_real_paths(real_paths.iter().map(|path| path.display().to_string()).collect());
+    let workers = StorageWorkers::start(loaded.len(), &settings, &mailbox)?;
+    let storage = LogManager::new(loaded, unusable.into_iter().map(|(path, _)| path).collect(), real_paths, &settings);
+    let shell = Shell::new(storage, workers, mailbox, settings);
     node.set_log_level(if options.debug { Level::Debug } else { Level::Info });
     if is_incomplete {
         node.lacks_log_dirs();
@@ -98,18 +96,13 @@ pub fn run(options: &Options, loaded: Loaded, on_ready: impl FnOnce(&Addresses))
     let mut drive = Drive::new(node, shell, sockets, signals)?;
     let end = drive.run(|shell| {
         if options.accept_damaged_metadata {
-            // Stray logs may belong to topics lost from the metadata. A new topic of the same name would replace them.
-            shell.store.set_strays_aside().iter().for_each(|note| shell.notes.warn(note));
+            shell.storage.rename_unopened_logs();
         }
-        shell.store.know_topics();
-        for stray in shell.store.strays() {
-            shell
-                .notes
-                .warn(&format!("{stray} belongs to no topic and is ignored (hint: delete it if it is not needed)"));
-        }
+        shell.storage.metadata_caught_up();
+        shell.start_storage_jobs();
         let http = addresses.http.as_deref().unwrap_or("off");
         let whom = if shell.settings.listeners.is_empty() { "the quorum" } else { "clients" };
-        shell.notes.info(&format!("serving {whom} at {}; http at {http}", addresses.listeners.join(", ")));
+        tracing::info!("serving {whom} at {}; http at {http}", addresses.listeners.join(", "));
         on_ready(&addresses);
     });
     let has_begun = drive.has_begun();
@@ -121,7 +114,7 @@ pub fn run(options: &Options, loaded: Loaded, on_ready: impl FnOnce(&Addresses))
     }
     match end {
         Ok(End::Stopped) if !has_begun => {
-            shell.notes.warn("stopped while the logs were being opened: the next start will check them");
+            tracing::warn!("stopped while the logs were being opened: the next start will check them");
             Ok(())
         }
         Ok(End::Stopped) => {
@@ -131,20 +124,19 @@ pub fn run(options: &Options, loaded: Loaded, on_ready: impl FnOnce(&Addresses))
                 closing.store(true, Ordering::SeqCst);
             });
             drop(later);
-            let mut notes = std::mem::take(&mut shell.notes);
-            let closed = shell.store.close();
+            let closed = shell.close_logs();
             match &closed {
-                Ok(()) => notes.info("stopped cleanly: everything is on disk"),
-                Err(why) => notes.error(&format!("stopped, but not cleanly: {why}")),
+                Ok(()) => tracing::info!("stopped cleanly: everything is on disk"),
+                Err(why) => tracing::error!("stopped, but not cleanly: {why}"),
             }
             closed
         }
         Ok(End::Killed) => {
-            shell.notes.warn("stopped immediately by a second signal: the next start will check the logs");
+            tracing::warn!("stopped immediately by a second signal: the next start will check the logs");
             Err("stopped immediately by a second signal".into())
         }
         Err(why) => {
-            shell.notes.error(&format!("fatal error: {why}"));
+            tracing::error!("fatal error: {why}");
             Err(why)
         }
     }
@@ -260,8 +252,9 @@ fn bind(settings: &BrokerSettings, warnings: &mut Vec<String>) -> Result<Binding
             }
             // Kafka configuration files do not set this port, so several brokers on one machine all get the default.
             Err(why) if settings.static_values.get("http.listener").is_none() => {
-                warnings
-                    .push(format!("health checks and metrics are disabled: {why} (hint: set http.listener to a free port)"));
+                warnings.push(format!(
+                    "health checks and metrics are disabled: {why} (hint: set http.listener to a free port)"
+                ));
             }
             Err(why) => return Err(format!("http.listener: {why}")),
         }
@@ -287,41 +280,38 @@ fn reachable(host: &str, in_cluster: bool) -> String {
     if in_cluster || (name.as_str(), 0).to_socket_addrs().is_ok() { name } else { "localhost".into() }
 }
 
-fn introduce(
-    notes: &mut Notes,
-    settings: &BrokerSettings,
-    config_notes: &[String],
-    dirs: &[store::LogDir],
-    identity: &store::Identity,
-) {
-    notes.info(&format!(
+fn introduce(settings: &BrokerSettings, config_notes: &[String], dirs: &LogDirs) {
+    tracing::info!(
         "kqd {} is starting: node {}, cluster {}, pid {}",
         env!("CARGO_PKG_VERSION"),
         settings.node_id,
-        identity.cluster_id,
+        dirs.cluster_id,
         std::process::id()
-    ));
+    );
     for line in config_notes {
-        notes.write(Level::Info, line);
+        tracing::info!("{line}");
     }
-    for dir in dirs {
-        let state = match (dir.found.len(), dir.clean) {
+    for dir in &dirs.loaded {
+        let state = match (dir.partitions().len(), dir.was_clean()) {
             (0, _) => "no logs yet".to_owned(),
             (n, true) => format!("{n} logs, cleanly stopped"),
             (n, false) => format!("{n} logs, not cleanly stopped: running recovery"),
         };
-        notes.info(&format!("data is in {}: {state}", dir.path.display()));
+        tracing::info!("data is in {}: {state}", dir.path().display());
     }
-    for (path, why) in &identity.unusable {
-        notes.error(&format!("log directory {} and its partitions are offline until restart: {why}", path.display()));
+    for (path, why) in &dirs.unusable {
+        tracing::error!("log directory {} and its partitions are offline until restart: {why}", path.display());
     }
-    notes.info(match settings.acknowledged_is_on_disk() {
-        true => "writes are acknowledged after fsync (log.flush.interval.messages = 1, with group commit)",
-        false => {
-            "writes are acknowledged before fsync and may be lost in a power failure (set \
+    tracing::info!(
+        "{}",
+        match settings.acknowledged_is_on_disk() {
+            true => "writes are acknowledged after fsync (log.flush.interval.messages = 1, with group commit)",
+            false => {
+                "writes are acknowledged before fsync and may be lost in a power failure (set \
              log.flush.interval.messages = 1 to prevent this)"
+            }
         }
-    });
+    );
 }
 
 /// Reads random bytes from `/dev/urandom`.

@@ -20,10 +20,6 @@ pub enum Timer {
     Room,
     /// Close an HTTP connection that has reached its time limit.
     Http(u64),
-    /// Write the recovery points.
-    Checkpoint,
-    /// Remove the files of deleted segments, or retry checkpoints that failed on a full disk.
-    Chores,
 }
 
 /// Pending timers, earliest first.
@@ -66,7 +62,7 @@ mod tests {
     #[test]
     fn closed_connections_are_forgotten() {
         let mut timers = Timers::default();
-        timers.add(1, Timer::Checkpoint);
+        timers.add(1, Timer::Room);
         (0..FORGET_MIN as u64 + 1).for_each(|i| timers.add(5, Timer::Idle(ConnId(i))));
         timers.forget(1, |id| id == ConnId(7));
         assert_eq!(timers.0.len(), FORGET_MIN + 2);
@@ -78,9 +74,9 @@ mod tests {
     fn soonest_first() {
         let mut timers = Timers::default();
         timers.add(20, Timer::Accept);
-        timers.add(10, Timer::Checkpoint);
+        timers.add(10, Timer::Room);
         assert_eq!((timers.next(), timers.take(9)), (Some(10), None));
-        assert_eq!(timers.take(30), Some(Timer::Checkpoint));
+        assert_eq!(timers.take(30), Some(Timer::Room));
         assert_eq!(timers.take(30), Some(Timer::Accept));
         assert_eq!(timers.take(30), None);
     }

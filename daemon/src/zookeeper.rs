@@ -3,12 +3,12 @@
 //!
 //! Requests are sent in order. An expired session is replaced by a new one, and requests made in between are dropped.
 
+use crate::completion::Completion;
 use crate::mailbox::Mailbox;
-use crate::store::Done;
 use futures::future::{AbortHandle, Abortable};
 use futures::stream::{FuturesUnordered, StreamExt};
 use kq::config::ZooKeeperSettings;
-use kq::event::{Ask, Change, EnsembleFault, Found, Heard, Level, Life};
+use kq::event::{Ask, Change, EnsembleFault, Found, Heard, Life};
 use kq::meta::ensemble::{CLUSTER_ID, cluster_id_node, cluster_id_of};
 use kq::types::Uuid;
 use std::collections::BTreeMap;
@@ -50,12 +50,12 @@ enum Order {
 /// Handle to the ZooKeeper thread, which starts on the first request.
 pub struct ZooKeeper {
     settings: ZooKeeperSettings,
-    mailbox: Mailbox<Done>,
+    mailbox: Mailbox<Completion>,
     orders: Option<UnboundedSender<Order>>,
 }
 
 impl ZooKeeper {
-    pub fn new(settings: ZooKeeperSettings, mailbox: Mailbox<Done>) -> ZooKeeper {
+    pub fn new(settings: ZooKeeperSettings, mailbox: Mailbox<Completion>) -> ZooKeeper {
         ZooKeeper { settings, mailbox, orders: None }
     }
 
@@ -213,7 +213,7 @@ fn runtime() -> Result<Runtime, String> {
         .map_err(|e| format!("cannot set up the connection to ZooKeeper: {e}"))
 }
 
-fn start(settings: ZooKeeperSettings, mailbox: Mailbox<Done>) -> Result<UnboundedSender<Order>, String> {
+fn start(settings: ZooKeeperSettings, mailbox: Mailbox<Completion>) -> Result<UnboundedSender<Order>, String> {
     let (sender, mut orders) = unbounded_channel();
     let runtime = runtime()?;
     thread::Builder::new()
@@ -225,8 +225,8 @@ fn start(settings: ZooKeeperSettings, mailbox: Mailbox<Done>) -> Result<Unbounde
             })) {
                 drop(panic);
                 let message = "cannot parse a response from ZooKeeper: starting a new session".to_owned();
-                mailbox.post(Done::Note { level: Level::Error, message });
-                mailbox.post(Done::Ensemble(Heard::Expired));
+                tracing::error!("{message}");
+                mailbox.post(Completion::ZooKeeper(Heard::Expired));
                 thread::sleep(AGAIN);
             }
         })
@@ -266,8 +266,7 @@ async fn close(client: Client) {
 }
 
 /// Runs one session after another until the close command arrives.
-async fn serve(settings: &ZooKeeperSettings, orders: &mut UnboundedReceiver<Order>, mailbox: &Mailbox<Done>) {
-    let note = |level, message: String| mailbox.post(Done::Note { level, message });
+async fn serve(settings: &ZooKeeperSettings, orders: &mut UnboundedReceiver<Order>, mailbox: &Mailbox<Completion>) {
     let connect = settings.connect();
     let mut said = String::new();
     let mut former: Option<SessionInfo> = None;
@@ -284,14 +283,14 @@ async fn serve(settings: &ZooKeeperSettings, orders: &mut UnboundedReceiver<Orde
             Err(Error::SessionExpired) if former.is_some() => {
                 // The server has confirmed the expiry.
                 former = None;
-                note(Level::Warn, format!("ZooKeeper at {connect}: the session expired"));
-                mailbox.post(Done::Ensemble(Heard::Expired));
+                tracing::warn!("ZooKeeper at {connect}: the session expired");
+                mailbox.post(Completion::ZooKeeper(Heard::Expired));
                 continue;
             }
             Err(error) => {
                 let message = format!("ZooKeeper at {connect} cannot be reached: {error}; trying again");
                 if message != said {
-                    note(Level::Warn, message.clone());
+                    tracing::warn!("{message}");
                     said = message;
                 }
                 tokio::time::sleep(AGAIN).await;
@@ -300,7 +299,7 @@ async fn serve(settings: &ZooKeeperSettings, orders: &mut UnboundedReceiver<Orde
         };
         said.clear();
         let timeout = client.session_timeout().as_millis();
-        note(Level::Info, format!("ZooKeeper at {connect}: session {} established, timeout {timeout} ms", client.session_id()));
+        tracing::info!("ZooKeeper at {connect}: session {} established, timeout {timeout} ms", client.session_id());
         match hold(&client, orders, mailbox).await {
             Some(done) => {
                 close(client).await;
@@ -311,12 +310,12 @@ async fn serve(settings: &ZooKeeperSettings, orders: &mut UnboundedReceiver<Orde
                 // Only the client library has expired the session. A restarted ensemble keeps every session and its
                 // ephemeral znodes for another full timeout, so try to resume it.
                 former = Some(client.session().clone());
-                mailbox.post(Done::Ensemble(Heard::Silence));
+                mailbox.post(Completion::ZooKeeper(Heard::Silence));
             }
             None => {
                 former = None;
-                note(Level::Warn, format!("ZooKeeper at {connect}: session {} ended", client.session_id()));
-                mailbox.post(Done::Ensemble(Heard::Expired));
+                tracing::warn!("ZooKeeper at {connect}: session {} ended", client.session_id());
+                mailbox.post(Completion::ZooKeeper(Heard::Expired));
             }
         }
     }
@@ -346,9 +345,9 @@ struct Answer {
 async fn hold(
     client: &Client,
     orders: &mut UnboundedReceiver<Order>,
-    mailbox: &Mailbox<Done>,
+    mailbox: &Mailbox<Completion>,
 ) -> Option<mpsc::Sender<()>> {
-    let heard = |heard: Heard| mailbox.post(Done::Ensemble(heard));
+    let heard = |heard: Heard| mailbox.post(Completion::ZooKeeper(heard));
     let session = Heard::Session { id: client.session_id().0 };
     let mut state: StateWatcher = client.state_watcher();
     let mut answers: FuturesUnordered<Later<'_, Answer>> = FuturesUnordered::new();

@@ -61,7 +61,10 @@ pub(super) fn handle(
     let (internal, topics): (Vec<_>, Vec<_>) = request.topics.into_iter().partition(|topic| is_internal(&topic.name));
     // A group's partition depends on its id and the partition count.
     let refused = internal.into_iter().map(|topic| {
-        let message = format!("Cannot add partitions to internal topic {}: groups would lose their committed offsets.", topic.name);
+        let message = format!(
+            "Cannot add partitions to internal topic {}: groups would lose their committed offsets.",
+            topic.name
+        );
         (topic.name.into_owned(), Err(Refusal::new(ErrorCode::InvalidPartitions, message)))
     });
     let refused: Vec<(String, Result<(), Refusal>)> = refused.collect();

@@ -103,8 +103,9 @@ pub(super) fn handle(
     at.extend(status.observers.into_iter().filter_map(|observer| Some((observer.node, observer.address?))));
     let nodes = at.into_iter().map(node).collect();
     let ensemble = cluster.zookeeper.as_ref();
-    let error_message = ensemble
-        .map(|at| format!("The metadata is stored in ZooKeeper at {}, not in a controller quorum.", at.connect()).into());
+    let error_message = ensemble.map(|at| {
+        format!("The metadata is stored in ZooKeeper at {}, not in a controller quorum.", at.connect()).into()
+    });
     let response = DescribeQuorumResponse { error_message, topics, nodes, ..Default::default() };
     broker.reply(cx.to, &response, out);
 }

@@ -77,7 +77,9 @@ fn try_dispatch<'a>(
     let shared = broker.settings.is_shared_with_nodes(frame.peer.listener);
     match for_nodes {
         true if !row.is_for_nodes() => return Err(format!("{} is not supported on a controller listener", row.name)),
-        false if !row.is_for_clients() && !shared => return Err(format!("{} is an internal API and is not supported on a client listener", row.name)),
+        false if !row.is_for_clients() && !shared => {
+            return Err(format!("{} is an internal API and is not supported on a client listener", row.name));
+        }
         _ => {}
     }
     let of_node = for_nodes || (shared && broker.is_spoken_on(frame.conn));

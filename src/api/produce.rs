@@ -381,7 +381,10 @@ fn append<'a>(
     let demands = inspect::demands(&settings, &header, (earliest, latest));
     if finding.is_none() && demands.need_codec(&header) {
         hosted.leader_mut()?.refused_for_now(now, &bytes);
-        return Err(Refused::new(ErrorCode::RequestTimedOut, "too many batches are waiting for decompression; retry the request"));
+        return Err(Refused::new(
+            ErrorCode::RequestTimedOut,
+            "too many batches are waiting for decompression; retry the request",
+        ));
     }
     let finding = finding.unwrap_or_else(|| demands.meet(&bytes, &mut 0));
     let (bytes, header) = prepare(latest, &settings, bytes, header, finding)?;
@@ -444,7 +447,8 @@ fn prepare<'a>(
         Err(Unfit::Unreadable(error)) => return Err(error.into()),
         Err(Unfit::TooLarge(bytes)) => return Err(too_large(bytes, settings)),
         Err(Unfit::Keyless(records)) => {
-            let refused = Refused::new(ErrorCode::InvalidRecord, "a compacted topic cannot accept records without a key");
+            let refused =
+                Refused::new(ErrorCode::InvalidRecord, "a compacted topic cannot accept records without a key");
             return Err(Refused { records, ..refused });
         }
         Err(Unfit::Timestamps(records)) => {

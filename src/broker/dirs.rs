@@ -84,6 +84,11 @@ impl Dirs {
         !self.accepted && !self.ids.is_empty() && directory::is_known(directory) && !self.ids.contains(&directory)
     }
 
+    /// Whether a configured directory is unusable, or one that the previous run had is missing.
+    pub fn is_any_missing(&self, previous: &[Uuid]) -> bool {
+        (self.incomplete && !self.accepted) || previous.iter().any(|id| self.misses(*id))
+    }
+
     pub fn deadline(&self) -> Option<Millis> {
         (!self.untold.is_empty() && !self.telling && self.not_before > 0).then_some(self.not_before)
     }

@@ -96,14 +96,19 @@ impl Broker {
         let (start, end, leader) = (follower.start(), follower.end(), follower.leader);
         let high_watermark = follower.high_watermark();
         let (kept, message) = match cut {
-            Cut::From(to) => {
-                (to, format!("{name}: truncating offsets {to} to {end}, which diverge from the log of the leader, \
-                     node {leader}"))
-            }
+            Cut::From(to) => (
+                to,
+                format!(
+                    "{name}: truncating offsets {to} to {end}, which diverge from the log of the leader, \
+                     node {leader}"
+                ),
+            ),
             Cut::All(at) => (
                 start,
-                format!("{name}: discarding offsets {start} to {end} and restarting the log at {at} to match the \
-                     leader, node {leader}"),
+                format!(
+                    "{name}: discarding offsets {start} to {end} and restarting the log at {at} to match the \
+                     leader, node {leader}"
+                ),
             ),
         };
         // Committed records are removed only after an unclean election, or if the leader has deleted them.

@@ -213,7 +213,8 @@ impl Broker {
             if let Some(meta::Reply::Topics(results)) = reply {
                 for (name, refusal) in results.into_iter().filter_map(|(name, result)| Some((name, result.err()?))) {
                     if refusal.code != ErrorCode::TopicAlreadyExists {
-                        let message = format!("cannot create {name}: {}; consumer groups are unavailable", refusal.message);
+                        let message =
+                            format!("cannot create {name}: {}; consumer groups are unavailable", refusal.message);
                         out.push(Effect::Note { level: Level::Error, message });
                     }
                 }

@@ -102,8 +102,12 @@ impl Broker {
         let generation = self.generations;
         let log = LogId(self.hosted.len() as u32);
         let home = self.dirs.home(known.directory(self.node));
+        // A crash can leave the recorded directory out of date, so at startup any missing directory may hold the log.
+        let last_dirs = self.image.broker(self.node).map_or(&[][..], |broker| &broker.log_dirs);
+        let may_be_missing =
+            self.dirs.misses(known.directory(self.node)) || (!self.is_whole() && self.dirs.is_any_missing(last_dirs));
         // No other replica has the data.
-        let must_exist = known.copies() == 1 && self.dirs.misses(known.directory(self.node));
+        let must_exist = known.copies() == 1 && may_be_missing;
         let config = Arc::new(partition::log_config(&settings, self.settings.producer_id_expiration_ms));
         let mut hosted = Hosted::new(name.clone(), generation, settings, lead_after);
         hosted.must_exist = must_exist;

@@ -70,9 +70,7 @@ enum Leaving {
         silent_at: Millis,
     },
     /// Quorum leadership is being transferred.
-    HandingOver {
-        until: Millis,
-    },
+    HandingOver { until: Millis },
     /// All movable leaderships have moved, or the wait has timed out.
     Left,
 }
@@ -189,7 +187,8 @@ impl Broker {
         let voters = self.quorum_status().map_or_else(Vec::new, |status| status.voters);
         let there = voters.iter().filter(|voter| !self.membership.lost.contains(&voter.node)).count();
         if there <= voters.len() / 2 {
-            let message = "a majority of the quorum is unreachable; shutting down without moving partition leadership".to_owned();
+            let message =
+                "a majority of the quorum is unreachable; shutting down without moving partition leadership".to_owned();
             out.push(Effect::Note { level: Level::Info, message });
             self.membership.leaving = Leaving::Left;
             self.drop_errands(out);

@@ -232,8 +232,7 @@ impl Broker {
             let reason = format!("the metadata log is offline: {}", fault.message);
             return out.push(Effect::Fatal { reason });
         }
-        let message =
-            format!("the metadata log is offline: {}; topics cannot be changed until restart", fault.message);
+        let message = format!("the metadata log is offline: {}; topics cannot be changed until restart", fault.message);
         out.push(Effect::Note { level: Level::Error, message });
         self.meta.fault = Some(fault);
         self.leave_quorum(out);

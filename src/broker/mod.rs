@@ -57,7 +57,7 @@ use quorum::Metadata;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-pub const META_LOG: LogId = LogId(0);
+pub use crate::types::META_LOG;
 
 /// The destination and encoding of a response.
 #[derive(Clone, Copy, Debug)]

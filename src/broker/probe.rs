@@ -253,7 +253,11 @@ mod tests {
         isr(&mut broker, 1, &[2, 3]);
         let after = broker.after_restart();
         assert_eq!(after.out_of_sync.names, ["t-1"]);
-        assert!(after.reasons.contains(&"1 of 2 partitions are not in sync on this broker".to_owned()), "{:?}", after.reasons);
+        assert!(
+            after.reasons.contains(&"1 of 2 partitions are not in sync on this broker".to_owned()),
+            "{:?}",
+            after.reasons
+        );
     }
 
     #[test]

@@ -68,7 +68,9 @@ impl fmt::Display for ClientError {
             ClientError::OutOfOrder { expected: Some(expected), got } => {
                 write!(f, "received a response with correlation id {got}, expected {expected}")
             }
-            ClientError::OutOfOrder { expected: None, got } => write!(f, "unexpected response with correlation id {got}"),
+            ClientError::OutOfOrder { expected: None, got } => {
+                write!(f, "unexpected response with correlation id {got}")
+            }
             ClientError::FrameLength(n) => {
                 write!(f, "invalid frame length {n}: the port does not appear to be a Kafka listener")
             }

@@ -52,7 +52,9 @@ fn an_old_broker_is_asked_again_at_its_version() {
     let mut frame = Writer::new();
     encode_response(&mut frame, 18, 0, false);
     refusal.write(&mut frame, 0);
-    let Handshake::Again(again) = connection.negotiated(frame.into_bytes()).unwrap() else { panic!("expected a retry") };
+    let Handshake::Again(again) = connection.negotiated(frame.into_bytes()).unwrap() else {
+        panic!("expected a retry")
+    };
     assert_eq!(RequestHeader::peek(&again[4..]), Ok((18, 2, 1)));
     let body = ApiVersionsResponse { api_keys: vec![key(18, 0, 2), key(3, 0, 1)], ..Default::default() };
     assert_eq!(connection.negotiated(answer::<ApiVersions>(1, 2, &body)), Ok(Handshake::Ready));

@@ -282,8 +282,9 @@ pub fn check(name: &str, value: &str) -> Result<String, ConfigError> {
 /// Fails on a malformed address or an empty list.
 pub fn parse_servers(text: &str) -> Result<Vec<(String, u16)>, ConfigError> {
     const KAFKA_PORT: u16 = 9092;
-    let invalid =
-        |item, why| ConfigError::invalid("bootstrap.servers", item, why).hint("use a comma-separated list of HOST:PORT");
+    let invalid = |item, why| {
+        ConfigError::invalid("bootstrap.servers", item, why).hint("use a comma-separated list of HOST:PORT")
+    };
     let server = |item| {
         let address = str::split_once(item, "://").map_or(item, |(_, address)| address);
         let has_port = address.contains(':') && !address.ends_with(']');

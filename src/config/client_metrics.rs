@@ -8,8 +8,14 @@ use std::collections::BTreeMap;
 const UNUSED: &str = "client metrics are not collected";
 
 const ROWS: &[Setting] = &[
-    Setting::new("interval.ms", Kind::Int, Some("300000"), Rule::Between(100, 3_600_000), "Interval between metric pushes.")
-        .accepted(UNUSED),
+    Setting::new(
+        "interval.ms",
+        Kind::Int,
+        Some("300000"),
+        Rule::Between(100, 3_600_000),
+        "Interval between metric pushes.",
+    )
+    .accepted(UNUSED),
     Setting::new("match", Kind::List, Some(""), Rule::Any, "Client filters, as NAME=PATTERN pairs.").accepted(UNUSED),
     Setting::new("metrics", Kind::List, Some(""), Rule::Any, "Prefixes of metric names, or *.").accepted(UNUSED),
 ];

@@ -327,10 +327,8 @@ impl ClusterSettings {
     fn check_no_quorum(&self, voters: &str) -> Result<(), ConfigError> {
         match self.voters.is_empty() {
             true => Ok(()),
-            false => {
-                Err(ConfigError::invalid(VOTERS, voters, "It cannot be combined with zookeeper.connect")
-                    .hint(format!("keep either {VOTERS} or zookeeper.connect")))
-            }
+            false => Err(ConfigError::invalid(VOTERS, voters, "It cannot be combined with zookeeper.connect")
+                .hint(format!("keep either {VOTERS} or zookeeper.connect"))),
         }
     }
 

@@ -118,9 +118,10 @@ pub fn parse_toml(text: &str) -> Result<Vec<Entry>, ConfigError> {
     let table = DeTable::parse(text).map_err(|error| {
         let failed = ConfigError::new(format!("invalid TOML: {}", excerpt(error.message())));
         let failed = match error.message().contains("duplicate key") || error.message().contains("extend") {
-            true => failed
-                .hint("if one name is a prefix of another, put the longer one in quotes: \"max.connections.per.ip\" \
-                     = 10"),
+            true => failed.hint(
+                "if one name is a prefix of another, put the longer one in quotes: \"max.connections.per.ip\" \
+                     = 10",
+            ),
             false => failed,
         };
         match error.span() {

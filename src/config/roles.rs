@@ -98,9 +98,9 @@ impl ClusterSettings {
             )));
         }
         if !self.roles.broker && self.controller_listeners.is_empty() {
-            return Err(ConfigError::invalid(ROLES, raw(ROLES), "Brokers cannot find this controller").hint(
-                format!("set {VOTERS}={node_id}@host:port or {SERVERS}=host:port, with the same value on every node"),
-            ));
+            return Err(ConfigError::invalid(ROLES, raw(ROLES), "Brokers cannot find this controller").hint(format!(
+                "set {VOTERS}={node_id}@host:port or {SERVERS}=host:port, with the same value on every node"
+            )));
         }
         Ok(())
     }

@@ -16,19 +16,13 @@ pub enum CompressionType {
     /// Stores batches uncompressed.
     Uncompressed,
     /// gzip, from level 1 (fastest) to 9 (smallest), or -1 for the default level.
-    Gzip {
-        level: i32,
-    },
+    Gzip { level: i32 },
     /// snappy, which has no levels.
     Snappy,
     /// lz4, from level 1 to 17.
-    Lz4 {
-        level: i32,
-    },
+    Lz4 { level: i32 },
     /// zstd, from level -131072 (fastest) to 22 (smallest).
-    Zstd {
-        level: i32,
-    },
+    Zstd { level: i32 },
 }
 
 /// The source of record timestamps.

@@ -33,9 +33,8 @@ impl ZooKeeperSettings {
         for name in ["zookeeper.ssl.client.enable", "zookeeper.set.acl"] {
             if raw(name).eq_ignore_ascii_case("true") {
                 let why = "kq supports only plain text connections to ZooKeeper, without ACLs";
-                return Err(
-                    ConfigError::invalid(name, raw(name), why).hint("use a network that only trusted machines can reach")
-                );
+                return Err(ConfigError::invalid(name, raw(name), why)
+                    .hint("use a network that only trusted machines can reach"));
             }
         }
         let bad = |why: String| ConfigError::invalid(CONNECT, given, why).hint("write host1:2181,host2:2181/chroot");

@@ -60,9 +60,7 @@ pub enum Change {
         version: i32,
     },
     /// Delete a znode that has no children.
-    Remove {
-        path: String,
-    },
+    Remove { path: String },
 }
 
 /// The lifetime of a znode.
@@ -78,9 +76,7 @@ pub enum Life {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Heard {
     /// Connected, with a new session or a resumed one.
-    Session {
-        id: i64,
-    },
+    Session { id: i64 },
     /// Disconnected. Pending requests may or may not have been executed, and the session may or may not have expired.
     Silence,
     /// The session has expired, and its ephemeral znodes are deleted.
@@ -92,9 +88,7 @@ pub enum Heard {
         result: Result<Found, EnsembleFault>,
     },
     /// A watched znode was created, changed or deleted.
-    Changed {
-        path: String,
-    },
+    Changed { path: String },
 }
 
 /// A successful response from ZooKeeper.

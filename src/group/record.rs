@@ -161,7 +161,10 @@ pub fn decode_value<'m, M: Message<'m>>(bytes: &'m [u8]) -> Result<M, BadRecord>
     let mut reader = Reader::new(bytes);
     let version = reader.i16()?;
     if !(M::VERSIONS.0..=M::VERSIONS.1).contains(&version) {
-        return Err(BadRecord(format!("{} has unsupported version {version}, possibly written by a newer broker", M::NAME)));
+        return Err(BadRecord(format!(
+            "{} has unsupported version {version}, possibly written by a newer broker",
+            M::NAME
+        )));
     }
     Ok(M::read(&bytes[reader.position()..], version)?)
 }

@@ -202,7 +202,7 @@ impl<D: Disk> Log<D> {
             self.open_files.retain(|(base, _)| !output.covers.contains(base));
         }
         self.disk.sync_dir(&self.dir)?;
-        Ok(before - self.sizes_bytes)
+        Ok(before.saturating_sub(self.sizes_bytes))
     }
 
     /// Removes the files of outputs that were not installed.
@@ -306,8 +306,10 @@ impl<D: Disk> CompactionPlan<D> {
                 let records = match decode(batch, DECODED_BYTES_MAX) {
                     Ok(records) => records,
                     Err(why) => {
-                        made.notes
-                            .push(format!("{}: cannot compact the batch at offset {}: {why}", self.dir, head.base_offset));
+                        made.notes.push(format!(
+                            "{}: cannot compact the batch at offset {}: {why}",
+                            self.dir, head.base_offset
+                        ));
                         continue;
                     }
                 };

@@ -68,6 +68,33 @@ pub trait Disk: Clone + Send + 'static {
     fn remove_dir(&self, path: &str) -> DiskResult<()>;
     /// Makes a directory's entries durable.
     fn sync_dir(&self, path: &str) -> DiskResult<()>;
+
+    fn is_dir(&self, path: &str) -> bool {
+        self.list(path).is_ok()
+    }
+
+    /// Syncs the whole file system, and returns whether that put everything on disk. `false` says nothing about this
+    /// directory, because `syncfs` also reports other programs' write errors: sync each file then.
+    fn try_sync_file_system(&self) -> bool {
+        false
+    }
+
+    /// The size of the file system, if the disk knows it.
+    fn space(&self) -> DiskResult<Option<DiskSpace>> {
+        Ok(None)
+    }
+
+    /// A monotonic microsecond counter for timing syncs. It is constant on a disk whose operations take no time.
+    fn elapsed_us(&self) -> u64 {
+        0
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct DiskSpace {
+    pub total_bytes: u64,
+    /// Free space that this process may use.
+    pub usable_bytes: u64,
 }
 
 /// An open file.
@@ -94,4 +121,13 @@ pub trait DiskFile: Clone + Send + 'static {
     fn set_len(&self, bytes: u64) -> DiskResult<()>;
     /// Makes the contents and length durable.
     fn sync(&self) -> DiskResult<()>;
+
+    /// Hint: start writing dirty pages, so that a following sync has less to do.
+    fn start_writeback(&self) {}
+
+    /// Hint: drop the clean pages from the page cache, so that the next read comes from the disk.
+    fn drop_cache(&self) {}
+
+    /// Hint: allocate space for the first `bytes` bytes without changing the length.
+    fn reserve(&self, _bytes: u64) {}
 }

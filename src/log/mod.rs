@@ -100,7 +100,7 @@ pub use aside::{give_way, move_away, quarantine, take_back};
 pub use compact::{Compacted, CompactionPlan};
 pub use config::LogConfig;
 pub use cut::Cut;
-pub use disk::{Disk, DiskError, DiskErrorKind, DiskFile, DiskResult};
+pub use disk::{Disk, DiskError, DiskErrorKind, DiskFile, DiskResult, DiskSpace};
 pub use epochs::{SavedEpochs, StagedEpochs};
 pub use names::{
     EPOCHS_FILE, METADATA_FILE, aside_dir_name, is_aside_dir, is_deleted_dir, is_stray_dir, parse_dir_name,

@@ -129,7 +129,10 @@ impl<D: Disk> Log<D> {
         }
         log.start = log.start.max(how.log_start);
         if log.start > log.end {
-            found.notes.push(format!("{dir}: log end offset {} is below log start offset {}: truncating the whole log", log.end, log.start));
+            found.notes.push(format!(
+                "{dir}: log end offset {} is below log start offset {}: truncating the whole log",
+                log.end, log.start
+            ));
             log.restart_at(log.start, now)?;
         }
         log.recovery_point = if found.scanned { how.recovery_point.min(log.end) } else { log.end };

@@ -7,6 +7,7 @@
 use super::disk::{Disk, DiskErrorKind, DiskFile, DiskResult};
 use super::names::{EPOCHS_FILE, METADATA_FILE, SNAPSHOT, future_dir_name, parse_file_name};
 use crate::event::LogName;
+use crate::flaw::Flaw;
 use std::collections::BTreeMap;
 
 /// Size of the copy buffer.
@@ -81,7 +82,9 @@ impl<D: Disk> Transfer<D> {
                 self.to.remove(&path)?;
                 continue;
             }
-            self.to.open(&path)?.sync()?;
+            if !Flaw::FutureLogNotSynced.is_planted() {
+                self.to.open(&path)?.sync()?;
+            }
         }
         self.to.sync_dir(&self.future)?;
         // A crash may have left an earlier copy.

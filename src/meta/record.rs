@@ -364,8 +364,10 @@ impl Record {
         let key = r.uvarint().map_err(bad)?;
         let version = r.uvarint().map_err(bad)?;
         if frame != FRAME_VERSION || version > RECORD_VERSION_MAX {
-            return Err(BadRecord(format!("unsupported frame version {frame} or record version {version} (it may \
-                 have been written by a newer kqd)")));
+            return Err(BadRecord(format!(
+                "unsupported frame version {frame} or record version {version} (it may \
+                 have been written by a newer kqd)"
+            )));
         }
         let (body, version) = (&bytes[r.position()..], version as i16);
         Ok(match key {
@@ -398,7 +400,9 @@ impl Record {
                 let ClearElrRecord { topic_name } = ClearElrRecord::read(body, version).map_err(bad)?;
                 Record::ClearElr(ClearElrRecord { topic_name: topic_name.into_owned().into() })
             }
-            other => return Err(BadRecord(format!("unknown record type {other} (it may have been written by a newer kqd)"))),
+            other => {
+                return Err(BadRecord(format!("unknown record type {other} (it may have been written by a newer kqd)")));
+            }
         })
     }
 }

@@ -81,8 +81,11 @@ impl fmt::Display for RecordError {
             }
             RecordError::BadLength(n) => write!(f, "record batch has an invalid length of {n} bytes"),
             RecordError::TrailingBytes(n) => {
-                write!(f, "{n} bytes after the end of the record batch; a request may contain only one batch per \
-                     partition")
+                write!(
+                    f,
+                    "{n} bytes after the end of the record batch; a request may contain only one batch per \
+                     partition"
+                )
             }
             RecordError::BadMagic(magic) => write!(f, "record batch of format v{magic}; only v2 is supported"),
             RecordError::BadCrc { stored, computed } => {

@@ -32,8 +32,7 @@ fn place(name: &str) -> PathBuf {
 fn start(mut command: Command, is_ready: fn(&str) -> bool) -> (Child, String) {
     let (sender, receiver) = channel();
     std::thread::spawn(move || {
-        let mut child =
-            command.stdin(Stdio::null()).stdout(Stdio::piped()).spawn().expect("spawn the broker");
+        let mut child = command.stdin(Stdio::null()).stdout(Stdio::piped()).spawn().expect("spawn the broker");
         let stdout = child.stdout.take().expect("piped stdout");
         let mut child = Some(child);
         for line in BufReader::new(stdout).lines().map_while(Result::ok) {

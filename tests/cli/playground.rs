@@ -235,7 +235,10 @@ fn partitions_move_and_a_broker_leaves() {
     // A dry run changes nothing, and the exported plan restores the original assignment.
     let before = scratch(home).join("before.json").display().to_string();
     let (code, plan, story) = said(home, &format!("topic move orders --brokers 1,2,3 --export {before} -o tsv"));
-    assert_eq!((code, story.as_str()), (Some(0), "dry run: nothing was changed; add -y (or --execute) to run the plan\n"));
+    assert_eq!(
+        (code, story.as_str()),
+        (Some(0), "dry run: nothing was changed; add -y (or --execute) to run the plan\n")
+    );
     assert!(plan.contains("\tplanned\n") && !plan.contains("moved"), "{plan}");
     assert_eq!(replicas(home, "orders"), [(1, 3), (2, 3), (3, 3), (4, 3)]);
     let moved = run(home, "topic move orders --brokers 1,2,3 -y --wait --timeout 60s -o tsv");

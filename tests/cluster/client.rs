@@ -180,7 +180,11 @@ impl Client {
             if offset >= fetched.high_watermark {
                 return all;
             }
-            assert!(offset > before, "{topic}-{partition}: no progress at offset {offset}, below the high watermark {}", fetched.high_watermark);
+            assert!(
+                offset > before,
+                "{topic}-{partition}: no progress at offset {offset}, below the high watermark {}",
+                fetched.high_watermark
+            );
         }
     }
 

@@ -60,7 +60,9 @@ fn a_node_alone_does_not_forget_topics_for_damaged_metadata() {
     assert_eq!(client.create("second", 1, &[]), 0, "the topic should be unknown");
     assert!(client.read_all("second", 0).is_empty());
     let mut folders = std::fs::read_dir(dir.path().join("data")).unwrap().map(|entry| entry.unwrap().path());
-    let aside = folders.find(|path| path.to_string_lossy().ends_with("-stray")).expect("the old partition directory should be renamed to *-stray");
+    let aside = folders
+        .find(|path| path.to_string_lossy().ends_with("-stray"))
+        .expect("the old partition directory should be renamed to *-stray");
     assert!(std::fs::metadata(aside.join(format!("{:020}.log", 0))).unwrap().len() > 0);
     assert_eq!(broker.stop(), Some(0));
     let broker = Broker::start(dir.path(), &[]);
@@ -118,7 +120,11 @@ fn a_replica_whose_folder_is_gone_does_not_lead_the_others_to_nothing() {
         std::fs::remove_dir_all(dir.join(format!("node{gone}/data/{TOPIC}-0"))).unwrap();
         brokers = start_all(&dir, at);
         let read = when_whole(&brokers).client().read_all(TOPIC, 0);
-        assert_eq!(read.into_iter().map(|(_, value)| value).collect::<Vec<_>>(), sent, "node {gone} had lost its replica");
+        assert_eq!(
+            read.into_iter().map(|(_, value)| value).collect::<Vec<_>>(),
+            sent,
+            "node {gone} had lost its replica"
+        );
         brokers[gone - 1].wait_for_note("the directory is missing, but was flushed up to offset");
     }
 }

@@ -98,7 +98,9 @@ fn a_move_that_finds_no_room_takes_none() {
     prlimit(Some(broker.pid()), Resource::Fsize, limit(None)).unwrap();
     assert_eq!(client.put("t", &["small"]), (0, 4));
     assert_eq!(carry(&mut client, &dirs.all[1 - from], 0), 0);
-    eventually("the replica is only in the target directory", || dirs.holds(1 - from, "t-0") && !dirs.holds(from, "t-0"));
+    eventually("the replica is only in the target directory", || {
+        dirs.holds(1 - from, "t-0") && !dirs.holds(from, "t-0")
+    });
     eventually("the moved replica is readable", || client.fetch("t", 0, 0, 1000, 0).error == 0);
     assert_eq!(client.read_all("t", 0).len(), 5);
 }
@@ -199,6 +201,8 @@ fn what_was_on_a_disk_that_is_not_mounted_is_not_begun_anew() {
     let mut accepting = command(dirs.room.path(), &[&dirs.setting()]);
     accepting.arg("--accept-lost-logs");
     let broker = Broker::run(accepting, dirs.room.path());
-    eventually("the partition is recreated empty", || broker.client().produce("t", partition, -1, &of(partition)) == (0, 0));
+    eventually("the partition is recreated empty", || {
+        broker.client().produce("t", partition, -1, &of(partition)) == (0, 0)
+    });
     assert_eq!(broker.stop(), Some(0));
 }

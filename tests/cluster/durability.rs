@@ -180,7 +180,10 @@ fn who_is_behind_does_not_wait_for_more() {
         client.call::<Fetch, _>(6, &request, |response| assert_eq!(response.responses[0].partitions[0].error_code, 0));
         began.elapsed()
     };
-    assert!(ask(&mut client, 0, 15_000) < Duration::from_secs(10), "the fetch waited although more than max_bytes was available");
+    assert!(
+        ask(&mut client, 0, 15_000) < Duration::from_secs(10),
+        "the fetch waited although more than max_bytes was available"
+    );
     // The broker uses its own clock, in whole milliseconds.
     assert!(ask(&mut client, 8, 300) >= Duration::from_millis(290), "a fetch near the log end should wait");
 }

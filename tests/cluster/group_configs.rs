@@ -61,8 +61,16 @@ fn are_told_changed_and_kept() {
     assert_eq!(describe(&mut client, "g", SESSION), ("50000".to_owned(), 8, own.clone(), 17));
     assert_eq!(describe(&mut client, "h", SESSION).0, "45000");
     assert_eq!(listed(&mut client), ["g"]);
-    assert_eq!(client.consume(&stay("g", "m", epoch)), (ErrorCode::None, epoch, 6_000), "the change should apply immediately");
-    assert_eq!(client.consume(&enter("h", "m", "t")), (ErrorCode::None, epoch, 5_000), "other groups should be unaffected");
+    assert_eq!(
+        client.consume(&stay("g", "m", epoch)),
+        (ErrorCode::None, epoch, 6_000),
+        "the change should apply immediately"
+    );
+    assert_eq!(
+        client.consume(&enter("h", "m", "t")),
+        (ErrorCode::None, epoch, 5_000),
+        "other groups should be unaffected"
+    );
 
     let refused = |client: &mut Client, name, value: &str| alter(client, "g", &[(name, Some(value))]);
     let invalid = |why: &str| (ErrorCode::InvalidConfig, why.to_owned());
@@ -77,7 +85,11 @@ fn are_told_changed_and_kept() {
     assert_eq!(broker.stop(), Some(0));
     let broker = Broker::start(dir.path(), &["group.consumer.max.heartbeat.interval.ms=5500"]);
     let mut client = coordinator(&broker);
-    assert_eq!(describe(&mut client, "g", SESSION), ("50000".to_owned(), 8, own, 17), "the config should survive a restart");
+    assert_eq!(
+        describe(&mut client, "g", SESSION),
+        ("50000".to_owned(), 8, own, 17),
+        "the config should survive a restart"
+    );
     assert_eq!(
         client.consume(&stay("g", "m", epoch)),
         (ErrorCode::None, epoch, 5_500),

@@ -25,7 +25,9 @@ pub fn coordinator(broker: &Broker) -> Client {
     // Wait for every partition of the offsets topic to load. Only then does an unknown member get UNKNOWN_MEMBER_ID.
     for group in 0..200 {
         let group = format!("g{group}");
-        eventually("the group's offsets partition is loaded", || client.leave(&group, "stranger") == ErrorCode::UnknownMemberId);
+        eventually("the group's offsets partition is loaded", || {
+            client.leave(&group, "stranger") == ErrorCode::UnknownMemberId
+        });
     }
     client
 }

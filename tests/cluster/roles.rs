@@ -206,7 +206,9 @@ fn a_cluster_that_moved_as_a_whole_comes_back() {
     });
     let nodes = start_all(&dir, ports());
     eventually("topics can be created", || matches!(nodes[1].client().create("after", 1, &[]), 0 | 36));
-    eventually("all nodes know both topics", || nodes.iter().all(|node| topics(&mut node.client()) == ["after", "before"]));
+    eventually("all nodes know both topics", || {
+        nodes.iter().all(|node| topics(&mut node.client()) == ["after", "before"])
+    });
 }
 
 /// A client may retry on another broker. The abandoned request must not run later and delete a new topic of the same

@@ -371,7 +371,9 @@ fn bytes_that_large_requests_take() {
         let mut stalled = TcpStream::connect(broker.address).unwrap();
         let before = broker.metric("kqd_bytes_in_total").unwrap();
         stalled.write_all(&large[..half]).unwrap();
-        eventually("half of the request is received", || broker.metric("kqd_bytes_in_total").unwrap() - before > half as f64 - 1.0);
+        eventually("half of the request is received", || {
+            broker.metric("kqd_bytes_in_total").unwrap() - before > half as f64 - 1.0
+        });
         let mut patient = TcpStream::connect(broker.address).unwrap();
         patient.write_all(&large).unwrap();
         assert!(!Client::new(patient).receive().unwrap().is_empty());

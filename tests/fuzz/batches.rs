@@ -53,5 +53,8 @@ fn damaged_batches() {
         );
         readable += usize::from(read.is_ok());
     }
-    assert!(readable > ROUNDS / 100, "only {readable} mutated batches were readable: the mutations are too destructive");
+    assert!(
+        readable > ROUNDS / 100,
+        "only {readable} mutated batches were readable: the mutations are too destructive"
+    );
 }

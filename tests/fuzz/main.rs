@@ -67,10 +67,7 @@ fn damaged_frames() {
         let version = if dice.below(8) == 0 { dice.below(22) as i16 - 1 } else { line.version };
         readable += usize::from(check(line.instance, line.kind, line.key, version, &bytes));
     }
-    assert!(
-        readable > ROUNDS / 20,
-        "only {readable} mutated frames were readable: the mutations are too destructive"
-    );
+    assert!(readable > ROUNDS / 20, "only {readable} mutated frames were readable: the mutations are too destructive");
 }
 
 #[test]

@@ -84,7 +84,13 @@ fn every_truncation_is_an_error() {
     for line in lines().iter().filter(|line| line.instance == "random1" || line.instance == "min") {
         for end in 0..line.bytes.len() {
             let cut = recode(line.kind, line.key, line.version, &line.bytes[..end]);
-            assert!(matches!(cut, Some(Err(_))), "key {} v{} {:?} truncated at {end}", line.key, line.version, line.kind);
+            assert!(
+                matches!(cut, Some(Err(_))),
+                "key {} v{} {:?} truncated at {end}",
+                line.key,
+                line.version,
+                line.kind
+            );
         }
     }
 }

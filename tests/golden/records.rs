@@ -33,7 +33,8 @@ fn kafka_reads_every_codec_that_we_write() {
                 let (name, hex) = batch.split_once(' ').expect("a name and bytes");
                 let bytes = unhex(hex).expect("bytes in hex");
                 was = kq::record::check(&bytes).and_then(|header| header.codec()).expect("a valid batch").to_string();
-                let ours = recompress(&bytes, codec, None, &mut { UNPACKED_BYTES_MAX }).expect("the batch decompresses");
+                let ours =
+                    recompress(&bytes, codec, None, &mut { UNPACKED_BYTES_MAX }).expect("the batch decompresses");
                 writeln!(sent, "batch {name}-as-{codec} {}", crate::hex(&ours)).expect("memory");
                 writeln!(wanted, "batch {name}-as-{codec}").expect("memory");
                 first = true;

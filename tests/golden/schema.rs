@@ -149,10 +149,7 @@ fn every_declaration_is_kafkas() {
             wrong += &format!("{title}\n  missing: {}\n", missing.trim());
         }
     }
-    assert!(
-        wrong.is_empty(),
-        "declarations in src/api, src/meta/record.rs and src/wire differ from Kafka's:\n{wrong}"
-    );
+    assert!(wrong.is_empty(), "declarations in src/api, src/meta/record.rs and src/wire differ from Kafka's:\n{wrong}");
 }
 
 #[test]

@@ -22,7 +22,11 @@ fn batches_of(dir: &Path) -> Result<Vec<u8>, String> {
             all.extend_from_slice(batch.map_err(|error| format!("{}: {error}", segment.display()))?.1);
         }
         if !walk.rest().is_empty() {
-            return Err(format!("{}: {} trailing bytes are not a complete batch", segment.display(), walk.rest().len()));
+            return Err(format!(
+                "{}: {} trailing bytes are not a complete batch",
+                segment.display(),
+                walk.rest().len()
+            ));
         }
     }
     Ok(all)

@@ -187,7 +187,9 @@ pub fn bad_directory(stage: &mut Stage, _: &mut Chance, time: Duration) {
         stage.recover(5 * SECOND);
         let served = Link::open(id, PATIENCE).and_then(|mut link| latest(&mut link, TOPIC, partition));
         if let Ok((end, _)) = served {
-            stage.history.wrong(format!("I12: broker {id} reports end offset {end} for partition {partition} on its failed disk"));
+            stage.history.wrong(format!(
+                "I12: broker {id} reports end offset {end} for partition {partition} on its failed disk"
+            ));
         }
         let elsewhere = (0..PARTITIONS).filter(|other| !lies_on_second_disk(stage, id, *other)).count();
         stage.note(&format!("broker {id} still has {elsewhere} of {PARTITIONS} partitions"));

@@ -147,7 +147,9 @@ pub fn judge(kind: Kind, said: &Path, partitions: i32, history: &History) -> (us
     }
     if epoch > 0 {
         // An epoch bump can cause duplicates, so it is a violation even if none occurred.
-        history.wrong(format!("I3: {kind:?} bumped its epoch {epoch} times, so brokers could not deduplicate its retries"));
+        history.wrong(format!(
+            "I3: {kind:?} bumped its epoch {epoch} times, so brokers could not deduplicate its retries"
+        ));
     }
     if let Some(first) = failed.first() {
         history.wrong(format!("{kind:?} failed to send {} records, the first: {first}", failed.len()));
@@ -186,7 +188,9 @@ pub fn judge(kind: Kind, said: &Path, partitions: i32, history: &History) -> (us
             lost += 1;
             if lost == 1 {
                 let there = places.get(number);
-                history.wrong(format!("I1: {kind:?}: {number} was acknowledged at {partition}-{offset}, but is at {there:?}"));
+                history.wrong(format!(
+                    "I1: {kind:?}: {number} was acknowledged at {partition}-{offset}, but is at {there:?}"
+                ));
             }
         }
     }

@@ -76,8 +76,11 @@ impl Host {
             command.args(["--override", setting]);
         }
         let out = File::create(self.said()).expect("a file for the broker's stdout");
-        let log =
-            File::options().create(true).append(true).open(self.dir.join("kqd.log")).expect("a file for the broker's log");
+        let log = File::options()
+            .create(true)
+            .append(true)
+            .open(self.dir.join("kqd.log"))
+            .expect("a file for the broker's log");
         if let Some(clock) = &self.clock {
             command.env("LD_PRELOAD", FAKETIME).env("FAKETIME_TIMESTAMP_FILE", clock);
             command.env("FAKETIME_NO_CACHE", "1").env("FAKETIME_DONT_FAKE_MONOTONIC", "1");
@@ -253,7 +256,8 @@ impl Host {
     /// Restores cut and throttled links.
     pub fn heal(&mut self) {
         for other in std::mem::take(&mut self.cut) {
-            run("ip", &["-n", &netns(self.id), "neigh", "del", &address(other), "dev", "eth0"]).expect("restore the link");
+            run("ip", &["-n", &netns(self.id), "neigh", "del", &address(other), "dev", "eth0"])
+                .expect("restore the link");
         }
         if std::mem::take(&mut self.slow) {
             run("tc", &["qdisc", "del", "dev", &format!("port{}", self.id), "root"]).expect("remove the throttle");

@@ -195,7 +195,8 @@ fn outside(run: Run, home: &Path, interrupted: &AtomicBool) -> Verdict {
     let ended = ended.and_then(|story| private::enter(&dir, &run.to_text(), story.into(), interrupted));
     let story = std::fs::read_to_string(dir.join("story")).unwrap_or_default();
     let verdict = std::fs::read_to_string(dir.join(VERDICT)).ok().as_deref().and_then(Verdict::from_text);
-    let verdict = verdict.unwrap_or_else(|| Verdict::none(ended.err().unwrap_or_else(|| "the run wrote no result".to_owned())));
+    let verdict =
+        verdict.unwrap_or_else(|| Verdict::none(ended.err().unwrap_or_else(|| "the run wrote no result".to_owned())));
     // Print in one piece, so that the output of concurrent runs does not interleave.
     let mut told = format!("row {}: {}, {seconds} s, seed {seed}\n{story}", row.number, row.name);
     if verdict.wrong.is_empty() || interrupted.load(Ordering::Relaxed) {

@@ -233,8 +233,9 @@ impl Member<'_> {
         for (partition, position) in &mut self.owned {
             let (offset, known) = (offsets[*partition as usize].max(0), known[*partition as usize]);
             if offset < known {
-                self.history
-                    .wrong(format!("I6: the committed offset of partition {partition} went back from {known} to {offset}"));
+                self.history.wrong(format!(
+                    "I6: the committed offset of partition {partition} went back from {known} to {offset}"
+                ));
             }
             position.get_or_insert(offset);
         }

@@ -68,21 +68,29 @@ impl Race {
             let view = stage.view(broker, TOPIC).ok().filter(|view| view.brokers.len() == BROKERS as usize)?;
             view.topics.get(TOPIC)?.partitions.get(partition as usize).cloned()
         };
-        wait_for("the preferred replica is the leader", || told_by(stage, leader).is_some_and(|it| it.leader == Some(leader)))?;
+        wait_for("the preferred replica is the leader", || {
+            told_by(stage, leader).is_some_and(|it| it.leader == Some(leader))
+        })?;
 
-        stage.note(&format!("broker {follower} restarts, cut off from broker {leader}, the leader of partition {partition}"));
+        stage.note(&format!(
+            "broker {follower} restarts, cut off from broker {leader}, the leader of partition {partition}"
+        ));
         self.reboot_apart(stage)?;
         let is_out = || told_by(stage, leader).is_some_and(|it| !it.isr.contains(&follower));
         wait_for("the leader sees the follower as live but out of the ISR", is_out)?;
 
-        stage.note(&format!("broker {follower} catches up; packets from broker {leader} to controller {controller} are dropped"));
+        stage.note(&format!(
+            "broker {follower} catches up; packets from broker {leader} to controller {controller} are dropped"
+        ));
         stage.host(leader).cut(controller);
         self.join();
         wait_for("the follower catches up", || self.log_bytes(stage, follower) == self.log_bytes(stage, leader))?;
         // The leader learns this from the follower's next fetch.
         stage.wait(SECOND / 5);
 
-        stage.note(&format!("broker {follower} restarts, cut off again; then the link from broker {leader} is restored"));
+        stage.note(&format!(
+            "broker {follower} restarts, cut off again; then the link from broker {leader} is restored"
+        ));
         self.reboot_apart(stage)?;
         stage.host(leader).heal();
         let since = Instant::now();
@@ -139,5 +147,9 @@ impl Race {
 }
 
 fn wait_for(what: &str, holds: impl FnMut() -> bool) -> Result<(), String> {
-    if until(HEAL_PATIENCE, holds) { Ok(()) } else { Err(format!("timed out after {HEAL_PATIENCE:?} waiting until {what}")) }
+    if until(HEAL_PATIENCE, holds) {
+        Ok(())
+    } else {
+        Err(format!("timed out after {HEAL_PATIENCE:?} waiting until {what}"))
+    }
 }

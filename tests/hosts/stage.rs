@@ -304,7 +304,11 @@ impl Stage {
     pub fn check_alive(&mut self) {
         for host in &mut self.hosts {
             if let Some(status) = host.ended() {
-                self.history.wrong(format!("broker {} exited unexpectedly: {status}, see {}", host.id, host.dir.display()));
+                self.history.wrong(format!(
+                    "broker {} exited unexpectedly: {status}, see {}",
+                    host.id,
+                    host.dir.display()
+                ));
             }
         }
     }
@@ -340,7 +344,9 @@ impl Stage {
         self.slowest_recovery = self.slowest_recovery.max(took);
         if !recovered || took > limit {
             let silent: Vec<i32> = (0..PARTITIONS).filter(|partition| !fresh(*partition)).collect();
-            self.history.wrong(format!("I9: recovery took {took:.1?}, the limit is {limit:?} (stalled partitions: {silent:?})"));
+            self.history.wrong(format!(
+                "I9: recovery took {took:.1?}, the limit is {limit:?} (stalled partitions: {silent:?})"
+            ));
         }
         self.note(&format!("writes resumed after {took:.2?}"));
         self.check_alive();

@@ -53,7 +53,10 @@ pub fn judge(partition: i32, history: &History) -> usize {
                 tell(format!("I1: partition {partition} has lost {:?}, acknowledged at {:?}", ack.mark, ack.offset));
             }
             Some(offset) if ack.offset.is_some_and(|told| told != *offset) => {
-                tell(format!("I2: partition {partition} has {:?} at {offset}, but it was acknowledged at {:?}", ack.mark, ack.offset));
+                tell(format!(
+                    "I2: partition {partition} has {:?} at {offset}, but it was acknowledged at {:?}",
+                    ack.mark, ack.offset
+                ));
             }
             Some(_) => {}
         }
@@ -65,8 +68,10 @@ pub fn judge(partition: i32, history: &History) -> usize {
     }
     let end = all.len() as i64;
     if latest > end || committed > end {
-        tell(format!("I6: partition {partition} ends at {end}, but end offset {latest} was reported and {committed} \
-             was committed"));
+        tell(format!(
+            "I6: partition {partition} ends at {end}, but end offset {latest} was reported and {committed} \
+             was committed"
+        ));
     }
     lost
 }

@@ -136,7 +136,11 @@ impl Writer<'_> {
             let value = Mark { writer: self.style.writer, number }.value();
             builder.push(now, None, Some(value.as_bytes()), &[]);
         }
-        builder.set_producer(self.producer.0, self.producer.1, i32::try_from(first).expect("the sequence fits in an i32"));
+        builder.set_producer(
+            self.producer.0,
+            self.producer.1,
+            i32::try_from(first).expect("the sequence fits in an i32"),
+        );
         Batch { made: Instant::now(), numbers: first..self.next, bytes: builder.finish() }
     }
 

@@ -3,14 +3,14 @@
 //! beside a seed tells how, as in `KQ_FLAW=LateAnswerTaken KQ_LATE_ANSWER_SEED=0`.
 
 use crate::world::Telling;
-use crate::{CLUSTER, EARLIER_FETCH, Kind, LATE_ANSWER, attempt, number};
+use crate::{CLUSTER, DATA, EARLIER_FETCH, Kind, LATE_ANSWER, attempt, number};
 use kq::flaw::{Flaw, Planted};
 
 /// Worlds within which each flaw shows.
 const SEEDS_MAX: u64 = 1_000;
 
 /// All of them.
-const FLAWS: [Flaw; 8] = [
+const FLAWS: [Flaw; 10] = [
     Flaw::OldEpochResumed,
     Flaw::EarlierFetchCounted,
     Flaw::JoiningNotCounted,
@@ -19,6 +19,8 @@ const FLAWS: [Flaw; 8] = [
     Flaw::TooFewCommit,
     Flaw::DamageUntold,
     Flaw::UncleanStopTrusted,
+    Flaw::CheckpointBeforeSync,
+    Flaw::FutureLogNotSynced,
 ];
 
 /// The flaw that `KQ_FLAW` names, for the story of a seed.
@@ -86,4 +88,14 @@ fn flaw_damage_untold() {
 #[test]
 fn flaw_unclean_stop_trusted() {
     is_noticed(Flaw::UncleanStopTrusted, CLUSTER);
+}
+
+#[test]
+fn flaw_checkpoint_before_sync() {
+    is_noticed(Flaw::CheckpointBeforeSync, DATA);
+}
+
+#[test]
+fn flaw_future_log_not_synced() {
+    is_noticed(Flaw::FutureLogNotSynced, DATA);
 }

@@ -20,7 +20,7 @@ mod member;
 mod oracle;
 mod producer;
 mod quorum;
-mod store;
+mod storage;
 mod world;
 
 /// A world is made of many small things: with the system's allocator it takes a quarter longer.

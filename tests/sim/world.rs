@@ -14,7 +14,7 @@ use crate::consumer::Consumer;
 use crate::member::Member;
 use crate::oracle::{Cleanup, Oracle, Promise};
 use crate::producer::Producer;
-use crate::store::{Done, Job, Pending, Store};
+use crate::storage::{Storage, StorageEvent};
 use kq::api::produce::ProduceResponse;
 use kq::broker::Endpoint;
 use kq::config::{BrokerSettings, parse_properties};
@@ -32,6 +32,8 @@ const EVENTS_MAX: u64 = 200_000;
 const PATIENCE_MS: Millis = 20_000;
 /// How often recovery points are written, in milliseconds.
 const CHECKPOINT_MS: Millis = 60;
+/// The longest pause between two moves of a replica to another log directory.
+const MOVE_PAUSE_MS: Millis = 80;
 
 enum Someone {
     Producer(Producer),
@@ -70,9 +72,8 @@ enum Event {
     Frame { client: usize, conn: u64, slot: u64, bytes: Vec<u8> },
     Reply { client: usize, conn: u64, bytes: Vec<u8> },
     Wake { client: usize, conn: u64 },
-    Done(Done),
-    Job(usize, Job),
-    Checkpoint,
+    Storage(StorageEvent),
+    MoveReplica,
     Capacity(Option<u64>),
     Connect(usize),
     Gone(u64),
@@ -103,7 +104,7 @@ pub struct World {
     shape: Chance,
     now: Millis,
     node: Node,
-    store: Option<Store>,
+    store: Option<Storage>,
     disks: Vec<MemoryDisk>,
     events: BTreeMap<(Millis, u64), Event>,
     event_count: u64,
@@ -119,9 +120,8 @@ pub struct World {
     metadata_hurt: bool,
     /// A log could not be opened.
     log_closed: bool,
-    done_at: Millis,
-    job_at: Vec<Millis>,
-    pending: Vec<Pending>,
+    /// The second disk is not mounted in this run of the node.
+    unmounted: bool,
     summary: Summary,
     /// The broker's settings.
     settings: String,
@@ -147,11 +147,13 @@ pub enum Telling {
 const SETTINGS: &str = "node.id=1\nauto.create.topics.enable=false\nlog.retention.check.interval.ms=50\n\
     metadata.log.max.record.bytes.between.snapshots=1000\n";
 
-fn new_node(settings: &str, chance: &mut Chance) -> Node {
-    let entries = parse_properties(settings).expect("properties");
-    let (settings, _) = BrokerSettings::load(&entries).expect("settings");
+fn parse_settings(text: &str) -> Arc<BrokerSettings> {
+    Arc::new(BrokerSettings::load(&parse_properties(text).expect("properties")).expect("settings").0)
+}
+
+fn new_node(settings: Arc<BrokerSettings>, chance: &mut Chance) -> Node {
     Node::new(NodeConfig {
-        settings: Arc::new(settings),
+        settings,
         cluster_id: Uuid([7; 16]),
         endpoints: vec![Endpoint { host: "localhost".to_owned(), port: 9092 }],
         seed: [chance.bits(), chance.bits()],
@@ -195,8 +197,7 @@ impl World {
         clients: Vec<(Someone, Option<Conn>)>,
         settings: String,
     ) -> World {
-        let node = new_node(&settings, &mut chance);
-        let job_at = vec![0; disks.len()];
+        let node = new_node(parse_settings(&settings), &mut chance);
         World {
             chance,
             shape,
@@ -215,9 +216,7 @@ impl World {
             hurt: false,
             metadata_hurt: false,
             log_closed: false,
-            done_at: 0,
-            job_at,
-            pending: Vec::new(),
+            unmounted: false,
             summary: Summary::default(),
             settings,
             silent: false,
@@ -256,7 +255,7 @@ impl World {
     }
 
     fn is_hurt_or_frozen(&self) -> bool {
-        self.is_frozen() || self.store.as_ref().is_none_or(Store::is_hurt)
+        self.is_frozen() || self.store.as_ref().is_none_or(Storage::has_offline_dir)
     }
 
     fn at(&mut self, time: Millis, event: Event) {
@@ -293,19 +292,13 @@ impl World {
 
     /// The pass's appends are written.
     fn flush_appends(&mut self) {
-        let pending = std::mem::take(&mut self.pending);
         if let Some(store) = &mut self.store {
-            store.append(self.now, pending);
+            store.end_pass(self.now);
         }
         self.after_step();
     }
 
     fn happen(&mut self, event: Event) {
-        if let Event::Done(done) = &event {
-            self.oracle.tell(|| format!("{} {done:?}", self.now));
-            // A log that could not be opened, for want of space, stays closed until the next start.
-            self.log_closed |= matches!(done, Done::Opened { result: Err(_), .. });
-        }
         match event {
             Event::Frame { client, conn, slot, bytes } => {
                 if self.clients[client].1.as_ref().is_some_and(|c| c.id == conn) {
@@ -315,27 +308,24 @@ impl World {
             }
             Event::Reply { client, conn, bytes } => self.call(client, conn, |client, cx| client.reply(cx, &bytes)),
             Event::Wake { client, conn } => self.call(client, conn, |client, cx| client.act(cx)),
-            Event::Done(done) => {
-                // Completions come in order: what was synced before is answered by now.
-                self.hurt |= matches!(done, Done::DirFailed { .. });
-                self.step(done.into_input())
-            }
-            Event::Job(dir, job) => {
+            Event::Storage(event) => {
+                self.flush_appends();
                 if let Some(store) = &mut self.store {
-                    store.run(self.now, dir, job);
+                    store.handle(self.now, event, &mut self.chance);
                 }
                 self.after_step();
             }
-            Event::Checkpoint => {
-                if let Some(store) = &mut self.store {
-                    if self.node.is_ready() {
-                        store.know_topics();
-                    }
-                    store.checkpoint();
+            Event::MoveReplica if self.busy => {
+                if let Some(bytes) = self.store.as_ref().and_then(|store| store.move_request(&mut self.chance)) {
+                    self.next_conn += 1;
+                    let peer = Peer { listener: 0, host: "127.0.0.1".to_owned() };
+                    self.step(Input::Frame { conn: ConnId(self.next_conn), slot: 0, peer: &peer, bytes: &bytes });
+                    self.at(self.now + 1, Event::Gone(self.next_conn));
                 }
-                self.after_step();
-                self.at(self.now + CHECKPOINT_MS * self.pace, Event::Checkpoint);
+                let next = self.now + 1 + self.chance.below(MOVE_PAUSE_MS * self.pace);
+                self.at(next, Event::MoveReplica);
             }
+            Event::MoveReplica => {}
             Event::Connect(client) => self.connect(client),
             Event::Gone(conn) => self.step(Input::Disconnected { conn: ConnId(conn) }),
             Event::Capacity(bytes) => self.disks.iter().for_each(|disk| disk.set_capacity(bytes)),
@@ -359,12 +349,8 @@ impl World {
         for effect in effects {
             let Some(store) = &mut self.store else { return };
             self.oracle.tell(|| format!("{}   {}", self.now, brief(&effect)));
-            match store.perform(self.now, effect) {
+            match store.submit(self.now, effect) {
                 None => {}
-                Some(Effect::Append { log, generation, base_offset, epoch, batch }) => {
-                    let bytes = batch.into_owned();
-                    self.pending.push(Pending { log, generation, base_offset, epoch, bytes });
-                }
                 Some(Effect::Reply { conn, slot, chunks, .. }) => self.replied(conn.0, slot, chunks),
                 Some(Effect::Stopped) => self.stopped = true,
                 Some(Effect::Fatal { .. }) => self.metadata_hurt = true,
@@ -381,27 +367,36 @@ impl World {
         }
     }
 
-    /// Sends completions and jobs on their ways.
+    /// Delivers storage's inputs to the node, and schedules its jobs.
     fn after_step(&mut self) {
         loop {
             let Some(store) = &mut self.store else { return };
-            let (done, jobs) = (std::mem::take(&mut store.done), std::mem::take(&mut store.jobs));
-            if done.is_empty() && jobs.is_empty() {
+            store.set_ready(self.node.is_ready());
+            store.take_log_events().for_each(|line| self.oracle.tell(|| format!("{} {line}", self.now)));
+            let inputs = store.take_inputs();
+            for (at, event) in store.schedule(self.now, 0, &mut self.chance) {
+                self.at(at, Event::Storage(event));
+            }
+            if inputs.is_empty() {
                 return;
             }
-            for (dir, job) in jobs {
-                self.job_at[dir] = self.job_at[dir].max(self.now + self.chance.below(6));
-                self.at(self.job_at[dir], Event::Job(dir, job));
-            }
-            for done in done {
-                if done.comes_at_once() {
-                    let mut effects = Vec::new();
-                    self.node.step(self.now, done.into_input(), &mut effects);
-                    self.perform(effects);
-                } else {
-                    self.done_at = self.done_at.max(self.now + self.chance.below(4));
-                    self.at(self.done_at, Event::Done(done));
+            for input in inputs {
+                self.oracle.tell(|| format!("{} {input:?}", self.now));
+                match &input {
+                    // A log that could not be opened, for lack of space, stays closed until the next start.
+                    Input::Opened { result: Err(_), .. } => self.log_closed = true,
+                    Input::Opened { log, result: Ok(opened), .. } if opened.damaged => {
+                        self.oracle.violated(format!("{log:?} lacks records below its recovery point"));
+                    }
+                    Input::DirFailed { .. } => self.hurt = true,
+                    _ => {}
                 }
+                let mut effects = Vec::new();
+                self.node.step(self.now, input, &mut effects);
+                self.perform(effects);
+            }
+            if let Some(store) = &mut self.store {
+                store.end_pass(self.now);
             }
         }
     }

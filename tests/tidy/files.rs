@@ -7,12 +7,13 @@ use std::collections::BTreeSet;
 const LINES_MAX: usize = 600;
 
 /// What the user finds at the top, and what tools force.
-const TOP_LEVEL: [&str; 13] = [
+const TOP_LEVEL: [&str; 14] = [
     "CHANGELOG.md",
     "Cargo.lock",
     "Cargo.toml",
     "LICENSE",
     "README.md",
+    "README.zh-CN.md",
     "cli",
     "completions",
     "config",

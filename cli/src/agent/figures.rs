@@ -27,7 +27,9 @@ impl Ask for Figures {
     type Answer = Counts;
 
     fn answer(self, _: &mut Link) -> Result<Counts, Failure> {
-        let silent = || Failure::new("METRICS", "cannot read kqd's /metrics endpoint").hint("`kq ps` shows whether kqd is running");
+        let silent = || {
+            Failure::new("METRICS", "cannot read kqd's /metrics endpoint").hint("`kq ps` shows whether kqd is running")
+        };
         let (name, port) = http::settings(&self.0)?.http_listener.ok_or_else(silent)?;
         let (status, text) = http::get(&(http::local(&name).to_owned(), port), "/metrics").ok_or_else(silent)?;
         if status == 200 { Ok(counts(&text)) } else { Err(silent()) }

@@ -67,7 +67,8 @@ impl Link {
         self.input.read_exact(&mut head[1..])?;
         let length = u32::from_be_bytes([head[1], head[2], head[3], head[4]]) as usize;
         if head[0] != kind || length > PARCEL_MAX {
-            let why = format!("invalid frame of kind {} with {length} bytes (expected kind {})", head[0], char::from(kind));
+            let why =
+                format!("invalid frame of kind {} with {length} bytes (expected kind {})", head[0], char::from(kind));
             return Err(io::Error::new(io::ErrorKind::InvalidData, why));
         }
         buffer.clear();

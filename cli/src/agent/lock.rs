@@ -148,7 +148,11 @@ mod tests {
         let resumed = Holder { since_ms: 1, ..by("a@x") };
         assert_eq!(take(&path, &resumed).unwrap(), None, "a resumed run takes over its own lock");
         give_back(&path, &by("a@x")).unwrap();
-        assert_eq!(take(&path, &by("b@y")).unwrap(), Some(resumed), "the earlier attempt cannot release the resumed run's lock");
+        assert_eq!(
+            take(&path, &by("b@y")).unwrap(),
+            Some(resumed),
+            "the earlier attempt cannot release the resumed run's lock"
+        );
         assert_eq!(take(&path, &by("a@x")).unwrap(), None);
         give_back(&path, &by("a@x")).unwrap();
         assert_eq!(take(&path, &by("b@y")).unwrap(), None);

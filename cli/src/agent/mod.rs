@@ -63,9 +63,8 @@ pub fn main() -> ExitCode {
 
 fn answer(name: &str, question: Value, link: &mut Link) -> Result<Value, Failure> {
     fn one<A: Ask>(question: Value, link: &mut Link) -> Result<Value, Failure> {
-        let garbled = |error: serde_json::Error| {
-            Failure::new("AGENT", format!("malformed {} request", A::NAME)).because(error)
-        };
+        let garbled =
+            |error: serde_json::Error| Failure::new("AGENT", format!("malformed {} request", A::NAME)).because(error);
         let question: A = serde_json::from_value(question).map_err(garbled)?;
         serde_json::to_value(question.answer(link)?).map_err(garbled)
     }

@@ -205,7 +205,9 @@ fn copy(ui: &mut Ui, args: &Args, cargo: &Cargo, targets: &[Target], record: Opt
     Failure::of_hosts(ui, failures, targets.len())?;
     match troubles.len() {
         0 => Ok(()),
-        count => Err(Failure::new("FILE", format!("{count} local path(s) could not be read; everything else was copied"))),
+        count => {
+            Err(Failure::new("FILE", format!("{count} local path(s) could not be read; everything else was copied")))
+        }
     }
 }
 
@@ -244,7 +246,9 @@ impl Args {
                 }
             };
             let Some(name) = from.file_name() else {
-                return Err(Failure::usage("cannot copy the root directory").hint("specify directories under / instead"));
+                return Err(
+                    Failure::usage("cannot copy the root directory").hint("specify directories under / instead")
+                );
             };
             let to = self.to.as_ref().map_or_else(|| from.clone(), |to| to.join(name));
             if let Some(other) = items.iter().find(|item| item.to == to && item.from != from) {
@@ -298,8 +302,9 @@ impl Cargo {
             if let Some(other) = running.filter(|other| *other != version.to_string()) {
                 let message =
                     format!("the host runs kqd {other}, which would be replaced by the active local release {version}");
-                return Err(Failure { kind: Kind::Preflight, ..Failure::new("RUNNING", message) }
-                    .hint(format!("run `kq install --use {other}` first, or pass `--release {version}` to replace it")));
+                return Err(Failure { kind: Kind::Preflight, ..Failure::new("RUNNING", message) }.hint(format!(
+                    "run `kq install --use {other}` first, or pass `--release {version}` to replace it"
+                )));
             }
         }
         let mut outcome = match version {

@@ -247,7 +247,8 @@ pub fn round_trip(kafka: &mut Kafka, topic: &str) -> Result<i64, Failure> {
     let answer = link.receive::<Produce>(deadline)?;
     let response = answer.read()?;
     let result = response.responses.first().and_then(|topic| topic.partition_responses.first());
-    let result = result.ok_or_else(|| Failure::new("BAD_ANSWER", "the broker's response does not include the partition"))?;
+    let result =
+        result.ok_or_else(|| Failure::new("BAD_ANSWER", "the broker's response does not include the partition"))?;
     let code = ErrorCode::from_code(result.error_code);
     if !code.is_none() {
         return Err(Failure::answered(

@@ -93,7 +93,11 @@ pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
     };
     let row = Row { result, active: home.current().as_ref() == Some(&version), path: home.release(&version), version };
     if !row.active {
-        ui.note(format!("{} is still the active release; to switch, run `kq install {} --use`", active(&home), row.version));
+        ui.note(format!(
+            "{} is still the active release; to switch, run `kq install {} --use`",
+            active(&home),
+            row.version
+        ));
     }
     ui.rows(COLUMNS, &[row])
 }

@@ -70,8 +70,11 @@ pub fn wait(
             break;
         }
         if deadline.is_some_and(|deadline| Instant::now() >= deadline) {
-            let mut failure = Failure::timed_out(format!("{left} of {} partitions are still being reassigned", wanted.len()));
-            failure.hint = Some("the reassignments continue: `kq topic move --status` shows them, and --cancel cancels them".into());
+            let mut failure =
+                Failure::timed_out(format!("{left} of {} partitions are still being reassigned", wanted.len()));
+            failure.hint = Some(
+                "the reassignments continue: `kq topic move --status` shows them, and --cancel cancels them".into(),
+            );
             return Err(failure);
         }
         std::thread::sleep(LOOK_EVERY);

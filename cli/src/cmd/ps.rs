@@ -28,9 +28,13 @@ struct Row {
 
 const COLUMNS: &[Column<Row>] = &[
     Column::new("host", "string: ssh host name", |r| json!(r.host)),
-    Column::new("pid", "integer or null: process id; null if kqd is not running", |r| json!(r.daemon.as_ref().map(|d| d.pid))),
+    Column::new("pid", "integer or null: process id; null if kqd is not running", |r| {
+        json!(r.daemon.as_ref().map(|d| d.pid))
+    }),
     Column::new("version", "string", |r| json!(r.daemon.as_ref().map(|d| &d.version))),
-    Column::new("uptime_s", "integer: seconds since the process started", |r| json!(r.daemon.as_ref().map(|d| d.uptime_s))),
+    Column::new("uptime_s", "integer: seconds since the process started", |r| {
+        json!(r.daemon.as_ref().map(|d| d.uptime_s))
+    }),
     Column::new("memory_mib", "number: resident memory", |r| {
         json!(r.daemon.as_ref().map(|d| (d.memory_bytes as f64 / 104_857.6).round() / 10.0))
     }),

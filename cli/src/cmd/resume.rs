@@ -35,11 +35,13 @@ fn find(ui: &Ui, args: &Args) -> Result<(Cli, Ctx), Failure> {
         Some(id) => Run::load(id)?,
         // Never pick an older run, because later runs may have reversed it.
         None => Run::all().into_iter().rfind(|run| !run.live).filter(|run| !run.is_done()).ok_or_else(|| {
-            Failure::usage("the last run is already complete").hint("list all runs with `kq audit`, then continue one with `kq resume ID`")
+            Failure::usage("the last run is already complete")
+                .hint("list all runs with `kq audit`, then continue one with `kq resume ID`")
         })?,
     };
     if run.is_done() {
-        return Err(Failure::usage(format!("run {} is already complete", run.began.id)).hint("run the command again to start a new run"));
+        return Err(Failure::usage(format!("run {} is already complete", run.began.id))
+            .hint("run the command again to start a new run"));
     }
     if run.live {
         return Err(run.is_going_on());
@@ -51,13 +53,16 @@ fn find(ui: &Ui, args: &Args) -> Result<(Cli, Ctx), Failure> {
             .hint("run the same command again; completed steps are skipped"));
     }
     std::env::set_current_dir(&began.directory).map_err(|error| {
-        Failure::new("RESUME", format!("cannot change to the run's working directory {}", began.directory.display())).because(error)
+        Failure::new("RESUME", format!("cannot change to the run's working directory {}", began.directory.display()))
+            .because(error)
     })?;
     if !words.iter().any(|word| word == "--topology" || word.starts_with("--topology=")) {
         words.extend(["--topology".to_owned(), began.topology.to_string_lossy().into_owned()]);
     }
     ui.note(format!("resuming run {}: kq {}", began.id, began.argv.join(" ")));
     let cli = Cli::try_parse_from(std::iter::once("kq".to_owned()).chain(words));
-    let cli = cli.map_err(|error| Failure::usage(format!("run {} was started by a different version of kq: {error}", began.id)))?;
+    let cli = cli.map_err(|error| {
+        Failure::usage(format!("run {} was started by a different version of kq: {error}", began.id))
+    })?;
     Ok((cli, Ctx { resumes: Some(began.id) }))
 }

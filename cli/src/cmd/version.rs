@@ -31,10 +31,14 @@ pub fn run(ui: &mut Ui) -> Result<(), Failure> {
     let (os, arch) = (std::env::consts::OS, std::env::consts::ARCH);
     let speaks = kq::api::TABLE.len();
     match ui.format() {
-        Format::Json | Format::Yaml => ui.document(json!({ "version": version, "os": os, "arch": arch, "apis": speaks })),
+        Format::Json | Format::Yaml => {
+            ui.document(json!({ "version": version, "os": os, "arch": arch, "apis": speaks }))
+        }
         Format::Tsv => ui.text(&format!("{version}\t{os}\t{arch}\n")),
-        Format::Schema => ui.text("version  string: kq's version\nos       string\narch     string\napis     \
-             integer: number of supported Kafka APIs\n"),
+        Format::Schema => ui.text(
+            "version  string: kq's version\nos       string\narch     string\napis     \
+             integer: number of supported Kafka APIs\n",
+        ),
         Format::Table | Format::Wide => ui.text(&format!("kq {version} ({arch} {os})\n")),
     }
 }

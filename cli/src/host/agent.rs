@@ -111,8 +111,10 @@ impl Agent {
         if own != machine {
             let message = format!("{} has architecture {machine}, but this kq is built for {own}", self.host.name());
             return Err(Failure { kind: Kind::Preflight, ..Failure::new("ARCHITECTURE", message) }
-                .hint("run kq from a machine with that architecture, or install a matching release on the host \
-                     manually")
+                .hint(
+                    "run kq from a machine with that architecture, or install a matching release on the host \
+                     manually",
+                )
                 .on(self.host.name()));
         }
         let packed = packed()?;
@@ -183,9 +185,8 @@ impl Agent {
         let failure = Failure::new("AGENT", format!("the kq agent on {name} exited")).because(why).on(name);
         match ended {
             Some(Ended::Code(_)) => failure.hint(format!("check that the home directory on {name} has free space")),
-            _ => {
-                Failure { kind: Kind::Unreachable, ..failure }.hint(format!("the connection was lost; check with `ssh {name} true`"))
-            }
+            _ => Failure { kind: Kind::Unreachable, ..failure }
+                .hint(format!("the connection was lost; check with `ssh {name} true`")),
         }
     }
 }

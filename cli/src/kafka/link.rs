@@ -216,7 +216,8 @@ impl Link {
         let failure =
             Failure::new(DISCONNECTED, format!("{} closed the connection without responding to {what}", self.address));
         match what {
-            "ApiVersions" => failure.hint("the port may require TLS or SASL, or may not be a Kafka listener; run `kq doctor` to diagnose"),
+            "ApiVersions" => failure
+                .hint("the port may require TLS or SASL, or may not be a Kafka listener; run `kq doctor` to diagnose"),
             _ => failure.hint("check the broker's log"),
         }
     }

@@ -275,7 +275,8 @@ impl Kafka {
         let found = self.cluster.topics.get(name);
         found.filter(|topic| topic.error.is_none()).ok_or_else(|| {
             let code = found.map_or(ErrorCode::UnknownTopicOrPartition, |topic| topic.error);
-            Failure::answered(code, format!("topic {name}"), None).hint("run `kq topic list` to see the existing topics")
+            Failure::answered(code, format!("topic {name}"), None)
+                .hint("run `kq topic list` to see the existing topics")
         })
     }
 
@@ -293,9 +294,10 @@ impl Kafka {
             if !waits || !self.pause(&mut retry) {
                 let mut failure = Failure::answered(code, what, None);
                 if code == ErrorCode::UnknownTopicOrPartition {
-                    failure =
-                        failure.hint(format!("create it with `kq topic create {name}`, or run `kq topic list` to \
-                             see the existing topics"));
+                    failure = failure.hint(format!(
+                        "create it with `kq topic create {name}`, or run `kq topic list` to \
+                             see the existing topics"
+                    ));
                 } else if waits {
                     failure.kind = Kind::TimedOut;
                 }
@@ -391,7 +393,8 @@ impl Kafka {
         }
         failure.hint.get_or_insert_with(|| {
             "start a broker with `kq playground`, or specify one with -b HOST:PORT; run `kq doctor` to check \
-             connectivity".into()
+             connectivity"
+                .into()
         });
         Err(failure)
     }

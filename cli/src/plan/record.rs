@@ -104,7 +104,8 @@ impl Record {
         self.journal.write(&Entry::Ended { at_ms: now_ms(), failure: result.as_ref().err().cloned() })?;
         result.map_err(|mut failure| {
             let resume = format!("`kq resume {}`", self.journal.id);
-            let hint = failure.hint.take().map_or(format!("continue with {resume}"), |hint| format!("{hint}; then {resume}"));
+            let hint =
+                failure.hint.take().map_or(format!("continue with {resume}"), |hint| format!("{hint}; then {resume}"));
             failure.hint(hint)
         })
     }

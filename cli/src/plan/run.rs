@@ -28,9 +28,7 @@ pub struct Order<'a> {
 const OUTCOMES: &[Column<Outcome>] = &[
     Column::new("step", "string: the title of the step", |o| json!(o.step)),
     Column::new("host", "string: the ssh destination", |o| json!(o.host)),
-    Column::new("result", "string: done, already (nothing to do), failed, or due (--dry-run)", |o| {
-        json!(o.result)
-    }),
+    Column::new("result", "string: done, already (nothing to do), failed, or due (--dry-run)", |o| json!(o.result)),
     Column::new("detail", "string: a description of the result", |o| json!(o.detail)),
     Column::new("took_ms", "integer: duration in milliseconds", |o| json!(o.took_ms)),
 ];

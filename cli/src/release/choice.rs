@@ -36,8 +36,9 @@ impl Release {
         if let Some(None) = broken {
             return Ok(Release { version: version.to_string(), dir, temporary: false });
         }
-        let why =
-            broken.flatten().map_or("its MANIFEST is missing".to_owned(), |file| format!("{file} is missing or modified"));
+        let why = broken
+            .flatten()
+            .map_or("its MANIFEST is missing".to_owned(), |file| format!("{file} is missing or modified"));
         Err(Failure::new("RELEASE", format!("release {version} in {} is damaged", dir.display()))
             .because(why)
             .hint(format!("`kq uninstall {version}`, then `kq install {version}`")))

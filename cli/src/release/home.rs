@@ -141,7 +141,9 @@ impl Home {
         let installed: Vec<&str> = installed.iter().map(Version::as_str).collect();
         let hint = match installed.is_empty() {
             true => format!("install it with `kq install {version}`"),
-            false => format!("installed releases: {}; install this one with `kq install {version}`", installed.join(", ")),
+            false => {
+                format!("installed releases: {}; install this one with `kq install {version}`", installed.join(", "))
+            }
         };
         Failure::new("NOT_INSTALLED", format!("{version} is not installed in {}", self.dir.display())).hint(hint)
     }

@@ -28,7 +28,10 @@ impl FromStr for Key {
     fn from_str(text: &str) -> Result<Key, Failure> {
         let bytes = unhex(text).and_then(|bytes| <[u8; 32]>::try_from(bytes).ok());
         bytes.filter(|bytes| VerifyingKey::from_bytes(bytes).is_ok_and(|key| !key.is_weak())).map(Key).ok_or_else(
-            || Failure::usage(format!("`{}` is not a valid public key", text.escape_debug())).hint("`kq release key` prints one"),
+            || {
+                Failure::usage(format!("`{}` is not a valid public key", text.escape_debug()))
+                    .hint("`kq release key` prints one")
+            },
         )
     }
 }
@@ -116,11 +119,10 @@ impl Keys {
         if self.trusted()?.iter().any(|(trusted, _)| *trusted == key) {
             return Ok(key);
         }
-        Err(Failure::new("UNKNOWN_KEY", format!("the release is signed by an untrusted key: {key}"))
-            .hint(format!(
-                "compare it with `kq release key` on the machine that packed the release, then run `kq release \
+        Err(Failure::new("UNKNOWN_KEY", format!("the release is signed by an untrusted key: {key}")).hint(format!(
+            "compare it with `kq release key` on the machine that packed the release, then run `kq release \
                  trust {key}`"
-            )))
+        )))
     }
 
     /// The trusted keys, each with its comment.

@@ -75,7 +75,8 @@ impl Manifest {
         let bytes = told("bytes", 4)?.parse().map_err(|_| wrong(4, "invalid size"))?;
         let mut files = BTreeMap::new();
         for (line, number) in lines {
-            let (sum, path) = line.split_once("  ").ok_or_else(|| wrong(number, "expected a SHA-256 checksum and a path"))?;
+            let (sum, path) =
+                line.split_once("  ").ok_or_else(|| wrong(number, "expected a SHA-256 checksum and a path"))?;
             if sum.len() != 64 || !sum.bytes().all(|b| b.is_ascii_digit() || (b'a'..=b'f').contains(&b)) {
                 return Err(wrong(number, "invalid SHA-256 checksum"));
             }

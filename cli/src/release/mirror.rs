@@ -57,7 +57,8 @@ impl Mirror {
     pub fn find(flag: Option<&str>) -> Result<Mirror, Failure> {
         let named = flag.map(str::to_owned).or_else(|| std::env::var("KQ_MIRROR").ok()).filter(|text| !text.is_empty());
         named.map(|text| Mirror::new(&text)).ok_or_else(|| {
-            Failure::usage("no release source was given").hint("use --from-file FILE or --mirror DIR-or-URL, or set KQ_MIRROR")
+            Failure::usage("no release source was given")
+                .hint("use --from-file FILE or --mirror DIR-or-URL, or set KQ_MIRROR")
         })
     }
 

@@ -73,8 +73,10 @@ pub fn unpack(
         (Some(true), Some(None)) => return Ok((manifest, Outcome::Already)),
         (Some(false), Some(None)) => {
             let message = format!("a different build of {} is installed in {}", manifest.version, home.dir().display());
-            return Err(Failure::new("EXISTS", message)
-                .hint(format!("an installed release is never overwritten; run `kq uninstall {}` first", manifest.version)));
+            return Err(Failure::new("EXISTS", message).hint(format!(
+                "an installed release is never overwritten; run `kq uninstall {}` first",
+                manifest.version
+            )));
         }
         _ => {}
     }
@@ -171,10 +173,13 @@ fn fits(manifest: &Manifest, wanted: &Wanted) -> Result<(), Failure> {
         return Err(Failure::new("VERSION", message).hint("a release can only be installed under its own version"));
     }
     if manifest.target != wanted.target {
-        let message =
-            format!("release {} is built for {}, but this machine is {}", manifest.version, manifest.target, wanted.target);
-        return Err(Failure::new("ARCHITECTURE", message)
-            .hint(format!("use kq-{}-{}.tar.gz", manifest.version, wanted.target)));
+        let message = format!(
+            "release {} is built for {}, but this machine is {}",
+            manifest.version, manifest.target, wanted.target
+        );
+        return Err(
+            Failure::new("ARCHITECTURE", message).hint(format!("use kq-{}-{}.tar.gz", manifest.version, wanted.target))
+        );
     }
     Ok(())
 }
@@ -198,7 +203,10 @@ fn files<R: Read>(
         }
         bytes = bytes.saturating_add(entry.size());
         if bytes > manifest.bytes {
-            return Err(lies(format!("{name} takes the total size over the {} bytes declared in the manifest", manifest.bytes)));
+            return Err(lies(format!(
+                "{name} takes the total size over the {} bytes declared in the manifest",
+                manifest.bytes
+            )));
         }
         let path = to.join(name);
         for dir in path.ancestors().skip(1).take_while(|dir| *dir != to).collect::<Vec<_>>().into_iter().rev() {

@@ -40,7 +40,8 @@ impl FromStr for Version {
         let sound = text.len() <= LENGTH_MAX && text.starts_with(|c: char| c.is_ascii_digit());
         match sound && text.chars().all(allowed) && !text.ends_with(".partial") {
             true => Ok(Version(text.to_owned())),
-            false => Err(Failure::usage(format!("`{}` is not a valid version", text.escape_debug())).hint("use a version such as 0.4.0")),
+            false => Err(Failure::usage(format!("`{}` is not a valid version", text.escape_debug()))
+                .hint("use a version such as 0.4.0")),
         }
     }
 }

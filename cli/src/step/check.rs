@@ -59,9 +59,10 @@ impl Step for IsRelease {
         };
         let wanted = &self.0;
         let message = format!("release {other} is active, but cluster.toml specifies {wanted}");
-        Err(Failure { kind: Kind::Preflight, ..Failure::new("RELEASE", message) }
-            .hint(format!("use `kq cluster upgrade {wanted}` for a rolling upgrade, or set the version to {other} \
-                 in cluster.toml")))
+        Err(Failure { kind: Kind::Preflight, ..Failure::new("RELEASE", message) }.hint(format!(
+            "use `kq cluster upgrade {wanted}` for a rolling upgrade, or set the version to {other} \
+                 in cluster.toml"
+        )))
     }
 
     fn apply(&self, _: &mut Site<'_>) -> Result<String, Failure> {

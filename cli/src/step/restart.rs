@@ -89,7 +89,8 @@ impl Restart {
                 return Ok(());
             }
             if began.elapsed() > self.within.max(PATIENCE) {
-                let message = format!("stopping this node would leave {there} of {all} controllers, which is not a majority");
+                let message =
+                    format!("stopping this node would leave {there} of {all} controllers, which is not a majority");
                 let failure = Failure { kind: Kind::TimedOut, ..Failure::new("PROBE", message) };
                 return Err(failure.hint("`kq cluster status` shows which controllers are down; start them first"));
             }

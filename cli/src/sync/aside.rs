@@ -24,9 +24,8 @@ impl Aside {
         match folder.try_lock() {
             Err(TryLockError::WouldBlock) => {
                 let message = format!("another installation into {} is in progress", above.display());
-                return Err(
-                    Failure::new("LOCKED", message).hint("try again when it has finished; check with `kq ps` and `ps aux`")
-                );
+                return Err(Failure::new("LOCKED", message)
+                    .hint("try again when it has finished; check with `kq ps` and `ps aux`"));
             }
             Err(TryLockError::Error(error)) => return Err(io_failure(above, &error)),
             Ok(()) => {}

@@ -46,7 +46,8 @@ impl Taking {
                     continue;
                 }
                 Op::Show(number) => {
-                    let entry = entries.get(number as usize).ok_or_else(|| garbled(&"the file is not in the listing"))?;
+                    let entry =
+                        entries.get(number as usize).ok_or_else(|| garbled(&"the file is not in the listing"))?;
                     let short = fs::symlink_metadata(&entry.path)
                         .is_ok_and(|meta| meta.is_file() && meta.len() <= PIECE_BYTES as u64);
                     link.send(&if short { fs::read(&entry.path).unwrap_or_default() } else { Vec::new() })?;

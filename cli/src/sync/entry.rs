@@ -32,7 +32,11 @@ pub enum Kind {
     /// A symlink and its target.
     Link(PathBuf),
     /// A file of `size` bytes that needs `stored` bytes on disk. `sum` is only set when comparing by checksum.
-    File { size: u64, stored: u64, sum: Option<Sum> },
+    File {
+        size: u64,
+        stored: u64,
+        sum: Option<Sum>,
+    },
 }
 
 /// Permissions and modification time.

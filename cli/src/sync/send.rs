@@ -116,7 +116,10 @@ impl Sender<'_> {
 
     fn file(&mut self, link: &mut Link, number: u32, from: &Path, entry: &Entry, blocks: bool) -> io::Result<()> {
         if !matches!(entry.kind, Kind::File { .. }) {
-            return Err(io::Error::new(io::ErrorKind::InvalidData, "the host requested the content of an entry that is not a file"));
+            return Err(io::Error::new(
+                io::ErrorKind::InvalidData,
+                "the host requested the content of an entry that is not a file",
+            ));
         }
         for _ in 0..READS_MAX {
             // The path may have become a FIFO, and opening it must not block.

@@ -184,7 +184,9 @@ impl Source {
         let failure = Failure::new("FILE", format!("cannot read {}", path.display())).because(error);
         let hint = match error.kind() {
             io::ErrorKind::PermissionDenied => "run as a user who can read it; everything else was copied",
-            io::ErrorKind::ResourceBusy => "try again when the file is not being written; the hosts keep their existing copy",
+            io::ErrorKind::ResourceBusy => {
+                "try again when the file is not being written; the hosts keep their existing copy"
+            }
             _ => "everything else was copied",
         };
         let mut troubles = self.troubles.lock().unwrap_or_else(PoisonError::into_inner);

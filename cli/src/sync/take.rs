@@ -194,7 +194,8 @@ impl Taking {
                 State::Differs { new: false, lack }
             }
             State::Blocked => {
-                let failure = Failure::new("FILE", format!("cannot write {}: a directory is in the way", entry.path.display()));
+                let failure =
+                    Failure::new("FILE", format!("cannot write {}: a directory is in the way", entry.path.display()));
                 self.tell(failure.hint("remove it on the host, or use --delete"));
                 State::Blocked
             }

@@ -110,7 +110,8 @@ pub fn read(path: &Path, text: &str) -> Result<Topology, Failure> {
         return Err(source.wrong(line, "a cluster name may only contain letters, digits, `-`, `_` and `.`"));
     }
     if let Some(id) = file.cluster.id.filter(|id| id.get_ref() != "auto") {
-        let what = format!("cannot set the cluster id to `{}`: the nodes generate it on their first start", id.get_ref());
+        let what =
+            format!("cannot set the cluster id to `{}`: the nodes generate it on their first start", id.get_ref());
         return Err(source.wrong(source.line(id.span().start), what).hint("set id = \"auto\", or remove the line"));
     }
     let global = file.global;
@@ -171,7 +172,9 @@ fn check_places(source: &Source<'_>, topology: &Topology, lines: &[usize]) -> Re
         for (_, port) in node.ports() {
             if let Some(first) = taken.insert((&node.address, port), *line) {
                 let what = format!("{}:{port} is already used by the node on line {first}", node.address);
-                return Err(source.wrong(*line, what).hint("use one node per machine: nodes on the same machine would fail together"));
+                return Err(source
+                    .wrong(*line, what)
+                    .hint("use one node per machine: nodes on the same machine would fail together"));
             }
         }
     }
@@ -216,7 +219,8 @@ fn node(
     };
     if port == controller_port {
         let at = table.port.as_ref().or(table.controller_port.as_ref()).map_or(line, |p| source.line(p.span().start));
-        let what = format!("port {port} is both the client port and the controller port of node {}", table.id.get_ref());
+        let what =
+            format!("port {port} is both the client port and the controller port of node {}", table.id.get_ref());
         return Err(source.wrong(at, what).hint("port and controller_port must differ"));
     }
     let mut settings = shared.to_vec();
@@ -282,7 +286,9 @@ fn entries(source: &Source<'_>, settings: &Settings) -> Result<Vec<Entry>, Failu
             return Err(source.wrong(line, format!("{key} is set by {by}")).hint("remove this setting"));
         }
         let value = text(value.get_ref()).ok_or_else(|| {
-            source.wrong(line, format!("{key} has an unsupported value type")).hint("setting names that contain dots must be quoted")
+            source
+                .wrong(line, format!("{key} has an unsupported value type"))
+                .hint("setting names that contain dots must be quoted")
         })?;
         entries.push(Entry { line, key: key.clone(), value });
     }

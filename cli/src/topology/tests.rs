@@ -127,7 +127,11 @@ fn hosts_are_chosen_by_name_range_id_and_role() {
         chosen.map(|chosen| chosen.into_iter().map(|t| t.host).collect::<Vec<_>>().join(" ")).map_err(|f| f.message)
     };
     assert_eq!(choose(&[], &[], None).unwrap(), "kq1 admin@kq2 kq3");
-    assert_eq!(choose(&["kq[1-3]"], &["kq3"], None).unwrap(), "kq1 kq2", "kq2 is not in the topology, so it is used as an ssh destination");
+    assert_eq!(
+        choose(&["kq[1-3]"], &["kq3"], None).unwrap(),
+        "kq1 kq2",
+        "kq2 is not in the topology, so it is used as an ssh destination"
+    );
     assert_eq!(choose(&["id=2", "kq1"], &[], None).unwrap(), "kq1 admin@kq2");
     assert_eq!(choose(&["web[08-10,12]"], &[], None).unwrap(), "web08 web09 web10 web12");
     assert_eq!(choose(&[], &["id=1"], Some(Role::Broker)).unwrap(), "admin@kq2 kq3");

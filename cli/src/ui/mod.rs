@@ -299,7 +299,9 @@ impl Ui {
         }
         eprint!("{} ", printable(question));
         let mut line = String::new();
-        io::stdin().read_line(&mut line).map_err(|error| Failure::usage("cancelled: cannot read the answer").because(error))?;
+        io::stdin()
+            .read_line(&mut line)
+            .map_err(|error| Failure::usage("cancelled: cannot read the answer").because(error))?;
         Ok(line.trim().to_owned())
     }
 

@@ -6,7 +6,7 @@ use crate::links::index_of;
 use crate::peers::watch_for_silence;
 use crate::timers::Timer;
 use kq::config::BrokerSettings;
-use kq::event::{Level, Peer};
+use kq::event::Peer;
 use rustix::event::epoll::{self, EventData, EventFlags};
 use rustix::fd::{AsRawFd, OwnedFd};
 use rustix::io::Errno;
@@ -64,7 +64,7 @@ impl Drive {
             if let Err(e) = changed
                 && !matches!(e, Errno::EXIST | Errno::NOENT)
             {
-                shell.notes.error(&format!("cannot update the epoll registration of a listener: {e}"));
+                tracing::error!("cannot update the epoll registration of a listener: {e}");
             }
         }
     }
@@ -108,7 +108,7 @@ impl Drive {
         if !shell.settings.is_for_nodes(listener) && !shell.links.admits(ip, &shell.settings) {
             shell.metrics.connections_refused += 1;
             let message = format!("refused a connection from {ip}: max.connections.per.ip reached");
-            shell.notes.write(Level::Debug, &message);
+            tracing::debug!("{message}");
             return;
         }
         // Both are best effort: TCP_NODELAY lowers latency, and keepalive detects dead clients.
@@ -124,7 +124,7 @@ impl Drive {
         let Some(link) = shell.links.get(id) else { return };
         let data = EventData::new_u64(id.0);
         if let Err(e) = epoll::add(&self.epoll, &link.out.socket, data, link.interest) {
-            shell.notes.error(&format!("cannot register a connection from {ip} with epoll: {e}"));
+            tracing::error!("cannot register a connection from {ip} with epoll: {e}");
             shell.links.remove(id);
             return;
         }

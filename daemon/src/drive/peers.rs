@@ -1,9 +1,9 @@
 //! Event loop handling of connections to other nodes ([`crate::peers`]): epoll events, responses and disconnects.
 
 use super::{Drive, PEER};
+use crate::completion::Completion;
 use crate::peers::{Around, Received};
 use crate::shell::Shell;
-use crate::store::Done;
 use kq::event::{Input, Lane};
 use kq::types::{Millis, NodeId};
 use rustix::event::epoll::EventFlags;
@@ -20,7 +20,7 @@ impl Drive {
             let Drive { shell, epoll, congestion, .. } = self;
             with_around(shell, epoll, congestion.as_deref(), |peers, now, around| peers.settle(now, around));
             for (level, note) in shell.peers.take_notes() {
-                shell.notes.write(level, &note);
+                crate::note::emit(level, &note);
             }
             let lost = shell.peers.take_lost();
             if lost.is_empty() {
@@ -82,7 +82,7 @@ fn with_around<T>(
         resolvers.run(move || {
             let found = (host.as_str(), port).to_socket_addrs().map(Iterator::collect);
             let found = found.map_err(|e| format!("cannot resolve {host}: {e}"));
-            mailbox.post(Done::Resolved { node, lane, host, found });
+            mailbox.post(Completion::Resolved { node, lane, host, found });
         });
     };
     then(peers, *now, &Around { epoll, token: PEER, settings, congestion, resolve: &resolve })

@@ -49,11 +49,11 @@ impl Drive {
             let Some(link) = self.shell.links.at(index) else { continue };
             // A connection that is muted by a quota or by its in-flight requests is not stalled.
             if !link.wanted(now).is_empty() && link.last_active.saturating_add(STALLED_MS) <= now {
-                self.shell.notes.warn(&format!(
+                tracing::warn!(
                     "closed a connection from {}: its large request stalled for {STALLED_MS} ms while other \
                      requests were waiting for memory (queued.max.request.bytes)",
                     inbound.peer.host
-                ));
+                );
                 self.gone.push(link.id);
             }
         }

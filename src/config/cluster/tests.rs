@@ -50,7 +50,9 @@ fn the_listener_of_brokers() {
     let index = |more: &str| load(&format!("{listeners}{more}")).map(|(s, _)| s.cluster.inter_broker_listener);
     assert_eq!(index(""), Ok(1));
     assert_eq!(index("inter.broker.listener.name=a"), Ok(0));
-    assert!(index("inter.broker.listener.name=CONTROLLER").expect_err("unknown").contains("listeners are A, PLAINTEXT"));
+    assert!(
+        index("inter.broker.listener.name=CONTROLLER").expect_err("unknown").contains("listeners are A, PLAINTEXT")
+    );
 }
 
 #[test]
@@ -63,7 +65,9 @@ fn what_could_not_become_a_cluster_says_why() {
     let listeners = |text: &str| why(&format!("listeners={text}"));
     assert!(listeners("PLAINTEXT://10.0.0.1:9092").contains("add CONTROLLER://10.0.0.1:9093"));
     assert!(listeners("PLAINTEXT://10.0.0.1:9092,CONTROLLER://:9094").contains("use the same port for both"));
-    assert!(listeners("PLAINTEXT://10.0.0.1:9092,CONTROLLER://127.0.0.1:9093").contains("accepts only local connections"));
+    assert!(
+        listeners("PLAINTEXT://10.0.0.1:9092,CONTROLLER://127.0.0.1:9093").contains("accepts only local connections")
+    );
     let told = listeners("PLAINTEXT://127.0.0.1:9092,CONTROLLER://:9093");
     assert!(told.contains("advertised.listeners") && told.contains("from kq2 they cannot reach 127.0.0.1"), "{told}");
     let behind =

@@ -89,7 +89,9 @@ impl Shard {
 
     /// JoinGroup to a consumer group.
     pub(super) fn join_mixed(&mut self, cx: &Cx<'_>, id: &GroupId, request: Join, all: &mut Outcome) -> Reply {
-        let Some(Group::Consumer(group)) = self.groups.get_mut(id) else { unreachable!("the caller checked the group type") };
+        let Some(Group::Consumer(group)) = self.groups.get_mut(id) else {
+            unreachable!("the caller checked the group type")
+        };
         match group.join(cx, &request) {
             Err(refusal) => Joined::refused(refusal.code, ""),
             Ok(decision) => Reply::Join(Box::new(self.take(cx, id, decision, all))),
@@ -98,7 +100,9 @@ impl Shard {
 
     /// SyncGroup to a consumer group.
     pub(super) fn sync_mixed(&mut self, cx: &Cx<'_>, id: &GroupId, request: Sync, all: &mut Outcome) -> Reply {
-        let Some(Group::Consumer(group)) = self.groups.get_mut(id) else { unreachable!("the caller checked the group type") };
+        let Some(Group::Consumer(group)) = self.groups.get_mut(id) else {
+            unreachable!("the caller checked the group type")
+        };
         match group.sync(cx, &request) {
             Err(refusal) => Reply::Refused(refusal),
             Ok(decision) => self.take(cx, id, decision, all),
@@ -107,7 +111,9 @@ impl Shard {
 
     /// Classic protocol Heartbeat to a consumer group.
     pub(super) fn heartbeat_mixed(&mut self, cx: &Cx<'_>, id: &GroupId, who: Identity, all: &mut Outcome) -> Reply {
-        let Some(Group::Consumer(group)) = self.groups.get_mut(id) else { unreachable!("the caller checked the group type") };
+        let Some(Group::Consumer(group)) = self.groups.get_mut(id) else {
+            unreachable!("the caller checked the group type")
+        };
         match group.classic_heartbeat(cx, &who) {
             Err(refusal) => Reply::Refused(refusal),
             Ok(decision) => self.take(cx, id, decision, all).into(),
@@ -116,7 +122,9 @@ impl Shard {
 
     /// LeaveGroup to a consumer group.
     pub(super) fn leave_mixed(&mut self, cx: &Cx<'_>, id: &GroupId, leavers: &[Leaver], all: &mut Outcome) -> Reply {
-        let Some(Group::Consumer(group)) = self.groups.get_mut(id) else { unreachable!("the caller checked the group type") };
+        let Some(Group::Consumer(group)) = self.groups.get_mut(id) else {
+            unreachable!("the caller checked the group type")
+        };
         let decision = group.leave(cx, leavers);
         Reply::Leave(self.take(cx, id, decision, all))
     }

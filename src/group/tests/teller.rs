@@ -116,7 +116,8 @@ impl Teller {
         let outcome = decide(&mut self.shard, &cx);
         for record in &outcome.records {
             let (key, value) = record.encode();
-            let read = Record::decode(&key, value.as_deref()).expect("the record decodes").expect("the record type is known");
+            let read =
+                Record::decode(&key, value.as_deref()).expect("the record decodes").expect("the record type is known");
             assert_eq!(&read, record, "the record must round-trip");
             let line = self.record(record);
             writeln!(self.out, "record {line}").unwrap();
@@ -136,7 +137,8 @@ impl Teller {
         assert!(self.asked.is_empty(), "requests are still pending: {:?}", self.asked);
         self.shard = Shard::default();
         for (written_at, key, value) in &self.log {
-            let record = Record::decode(key, value.as_deref()).expect("the record decodes").expect("the record type is known");
+            let record =
+                Record::decode(key, value.as_deref()).expect("the record decodes").expect("the record type is known");
             self.shard.load(&record, *written_at);
         }
         self.decide(|shard, cx| shard.loaded(cx));

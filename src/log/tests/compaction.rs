@@ -167,7 +167,10 @@ fn rule_21_a_crash_at_any_step_of_the_swap_is_harmless() {
                 assert_eq!(latest_in_log(&mut model), expected, "seed {seed}, crash at change {n}");
                 for offset in 0..end {
                     let bytes = read(&mut model.log, offset, end, 1).unwrap();
-                    assert!(BatchHeader::peek(&bytes).unwrap().next_offset() > offset, "the index points to the wrong batch");
+                    assert!(
+                        BatchHeader::peek(&bytes).unwrap().next_offset() > offset,
+                        "the index points to the wrong batch"
+                    );
                 }
             }
             compact(&mut model).unwrap();

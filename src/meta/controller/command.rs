@@ -219,11 +219,7 @@ pub enum Command {
         parts: Vec<IsrChange>,
     },
     /// Assign replicas to log directories of their broker (KIP-858).
-    AssignDirectories {
-        broker: NodeId,
-        epoch: i64,
-        replicas: Vec<Placing>,
-    },
+    AssignDirectories { broker: NodeId, epoch: i64, replicas: Vec<Placing> },
     /// Elect leaders.
     ElectLeaders {
         election: Election,

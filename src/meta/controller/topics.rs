@@ -32,7 +32,10 @@ impl Controller {
         for topic in topics {
             let name = topic.name.clone();
             let result = if !names.insert(name.clone()) {
-                Err(Refusal::new(ErrorCode::InvalidRequest, format!("Topic '{name}' appears more than once in this request.")))
+                Err(Refusal::new(
+                    ErrorCode::InvalidRequest,
+                    format!("Topic '{name}' appears more than once in this request."),
+                ))
             } else if names.len() > TOPICS_PER_REQUEST_MAX {
                 let message = "Excessively large number of topics per request.".to_owned();
                 Err(Refusal::new(ErrorCode::PolicyViolation, message))

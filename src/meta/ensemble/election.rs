@@ -117,7 +117,10 @@ impl Ensemble {
         let Some(session) = self.session else { return };
         let before = std::str::from_utf8(epoch).ok().and_then(|text| text.trim().parse::<i32>().ok());
         let Some(term) = before.and_then(|before| before.checked_add(1)) else {
-            self.note(Level::Error, &format!("cannot elect a controller: {} in ZooKeeper does not contain a valid number", text::EPOCH));
+            self.note(
+                Level::Error,
+                &format!("cannot elect a controller: {} in ZooKeeper does not contain a valid number", text::EPOCH),
+            );
             return self.look_again_later();
         };
         let version_after = version.wrapping_add(1);

@@ -88,13 +88,17 @@ impl Ensemble {
     fn take_piece(&mut self, bytes: &[u8]) {
         let index = self.known + 1;
         let Some(piece) = Piece::decode(bytes) else {
-            return self.breaks(&format!("{} cannot be read (it may have been written by a newer kqd)", text::log_path(index)));
+            return self.breaks(&format!(
+                "{} cannot be read (it may have been written by a newer kqd)",
+                text::log_path(index)
+            ));
         };
         let before = self.begun.take();
         let mut data = match before {
             Some((term, data)) if piece.began_before && term == piece.term => data,
             _ if piece.began_before => {
-                return self.breaks(&format!("{} continues an entry whose first chunk is missing", text::log_path(index)));
+                return self
+                    .breaks(&format!("{} continues an entry whose first chunk is missing", text::log_path(index)));
             }
             // Any partial entry is dropped: the controller that started it is gone.
             _ => Vec::new(),

@@ -131,7 +131,10 @@ impl Ensemble {
         let Found::Node { data, .. } = found else { return self.look_again_later() };
         match Pointer::decode(&data).filter(|pointer| pointer.pieces <= PIECES_MAX) {
             Some(pointer) => self.pointer = pointer,
-            None => return self.breaks(&format!("{} cannot be read (it may have been written by a newer kqd)", text::SNAPSHOT)),
+            None => {
+                return self
+                    .breaks(&format!("{} cannot be read (it may have been written by a newer kqd)", text::SNAPSHOT));
+            }
         }
         if self.known == 0 && self.pointer.index > 0 {
             return self.read_snapshot();

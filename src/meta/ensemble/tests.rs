@@ -62,7 +62,12 @@ impl World {
             seat.confirmed = seat.confirmed.max(ready.confirmed);
             if let Some(snapshot) = ready.snapshot {
                 assert!(snapshot.index > seat.applied);
-                assert_eq!(self.states.get(&snapshot.index), Some(&snapshot.data), "snapshot at index {}", snapshot.index);
+                assert_eq!(
+                    self.states.get(&snapshot.index),
+                    Some(&snapshot.data),
+                    "snapshot at index {}",
+                    snapshot.index
+                );
                 (seat.applied, seat.state) = (snapshot.index, snapshot.data);
             }
             for entry in ready.committed {

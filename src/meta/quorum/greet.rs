@@ -119,7 +119,8 @@ impl Quorum {
         if (known.empty || was_there) && self.config.founders.contains(&node) {
             founding.others.insert(node, known);
         } else if !known.empty {
-            let message = "joining an existing cluster: this node has no metadata and will fetch it from the other nodes";
+            let message =
+                "joining an existing cluster: this node has no metadata and will fetch it from the other nodes";
             self.notes.push((Level::Info, message.to_owned()));
             self.founding = None;
             self.voters = known.voters;

@@ -143,7 +143,11 @@ pub(super) fn decode(content: &[u8]) -> Result<Content, BadRecord> {
                         all.base = Base { index: 1, term: 1, ..Base::default() };
                     }
                 }
-                _ => return Err(BadRecord::new("the metadata log mixes record formats (it may have been written by a newer kqd)")),
+                _ => {
+                    return Err(BadRecord::new(
+                        "the metadata log mixes record formats (it may have been written by a newer kqd)",
+                    ));
+                }
             }
         }
     }
@@ -240,7 +244,9 @@ impl<'a> JournalRecord<'a> {
                 Ok(JournalRecord::Promises { term, vote, commit, voters })
             }
             ELSEWHERE => Ok(JournalRecord::Elsewhere),
-            other => Err(BadRecord::new(format!("unknown journal record type {other} (it may have been written by a newer kqd)"))),
+            other => Err(BadRecord::new(format!(
+                "unknown journal record type {other} (it may have been written by a newer kqd)"
+            ))),
         }
     }
 }

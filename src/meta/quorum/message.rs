@@ -183,7 +183,8 @@ impl Codec {
         match kind {
             RAFT => Ok(Told::Raft(raft(&bytes[r.position()..])?)),
             OFFER => {
-                let size = usize::try_from(r.i64().map_err(bad)?).map_err(|_| BadMessage::new("negative snapshot size"))?;
+                let size =
+                    usize::try_from(r.i64().map_err(bad)?).map_err(|_| BadMessage::new("negative snapshot size"))?;
                 Ok(Told::Offer { size, message: raft(&bytes[r.position()..])? })
             }
             WANT | PIECE => {

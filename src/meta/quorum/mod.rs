@@ -21,6 +21,7 @@ mod message;
 mod open;
 mod patience;
 mod pieces;
+mod raft_logging;
 mod ready;
 mod store;
 mod voters;

@@ -29,9 +29,7 @@ impl Quorum {
     pub fn open(config: QuorumConfig, now: Millis, journal: &[u8]) -> Result<(Quorum, Restored), BadRecord> {
         let mut content = journal::decode(journal)?;
         if content.elsewhere {
-            return Err(BadRecord::new(
-                "this cluster's metadata is stored in ZooKeeper (hint: set zookeeper.connect)",
-            ));
+            return Err(BadRecord::new("this cluster's metadata is stored in ZooKeeper (hint: set zookeeper.connect)"));
         }
         let own = founder(config.node);
         let is_new = content.base.voters.is_empty() && !content.old;
@@ -170,6 +168,6 @@ pub(super) fn raft_node(config: &QuorumConfig, peer: Peer, applied: Index, store
         pre_vote: true,
         ..Config::default()
     };
-    let logger = slog::Logger::root(slog::Discard, slog::o!());
+    let logger = slog::Logger::root(super::raft_logging::ToTracing, slog::o!());
     RawNode::new(&raft, store, &logger).expect("a valid configuration and store")
 }

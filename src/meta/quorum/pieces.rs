@@ -48,7 +48,10 @@ impl Quorum {
     pub(super) fn hear_offer(&mut self, size: usize, mut message: Message) -> Result<(), BadMessage> {
         let first = std::mem::take(&mut message.mut_snapshot().data).to_vec();
         if size > SNAPSHOT_BYTES_MAX || first.len() >= size {
-            return Err(BadMessage::new(format!("invalid snapshot size: {size} bytes with a first chunk of {} bytes", first.len())));
+            return Err(BadMessage::new(format!(
+                "invalid snapshot size: {size} bytes with a first chunk of {} bytes",
+                first.len()
+            )));
         }
         let last = self.node.raft.raft_log.last_index();
         check(&message, self.peer, last, Index::MAX)?;

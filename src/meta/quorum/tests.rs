@@ -56,7 +56,11 @@ fn a_quorum_of_one_leads_at_once_and_waits_for_nothing() {
     // The first entry, the proposal and the vote are one write. Nothing is committed until it is on disk.
     let ready = q.ready(0).expect("a write");
     let write = ready.journal.expect("a write");
-    assert_eq!((write.count, write.replaces_all, ready.committed.len()), (4, false, 0), "the write includes the voter set");
+    assert_eq!(
+        (write.count, write.replaces_all, ready.committed.len()),
+        (4, false, 0),
+        "the write includes the voter set"
+    );
     assert_eq!(q.ready(0), None);
     journal.extend(write.batch);
     q.persisted(write.mark);
@@ -288,7 +292,11 @@ fn a_majority_founds_a_cluster_after_a_while_and_the_third_comes_later() {
     assert!(group.run(1_000, |group| group.quorum(1).votes()), "{:?}", group.quorum(2).status());
     assert!(group.run(1_000, |group| group.voters(2) == THREE), "node 1's unused initial voter is removed");
     assert!(group.largest < 2 * pieces::PIECE_BYTES, "a message of {} bytes", group.largest);
-    assert_eq!(group.applied[&1].iter().map(Vec::len).max(), Some(5 * pieces::PIECE_BYTES / 2), "the whole snapshot arrives");
+    assert_eq!(
+        group.applied[&1].iter().map(Vec::len).max(),
+        Some(5 * pieces::PIECE_BYTES / 2),
+        "the whole snapshot arrives"
+    );
 }
 
 /// Node 3 has acknowledged an entry that node 2 lacks. Then its disk is replaced while node 1 is down, so 2 and 3 would
@@ -367,7 +375,10 @@ fn voters_come_and_go() {
     let leader = group.leader().expect("a new leader");
     assert_eq!(group.voters(leader), [2, 3, 4]);
     group.quorum(leader).propose(b"more".to_vec()).expect("the node is the leader");
-    assert!(group.run(200, |group| group.applied[&1].contains(&b"more".to_vec())), "the removed voter continues as an observer");
+    assert!(
+        group.run(200, |group| group.applied[&1].contains(&b"more".to_vec())),
+        "the removed voter continues as an observer"
+    );
     let next = if leader == 4 { 3 } else { 4 };
     assert_eq!(group.quorum(leader).transfer_to(next), Ok(()));
     assert!(group.run(60, |group| group.leader() == Some(next)));

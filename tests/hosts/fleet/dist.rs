@@ -72,7 +72,9 @@ fn same_tree(stage: &mut Stage) {
     fs::remove_dir_all(here.join("000/part 1")).expect("remove the directory");
     fs::write(here.join("000/part 2/new"), "new").expect("a new file");
     fs::set_permissions(here.join("000/part 3/file-301"), fs::Permissions::from_mode(0o4711)).expect("another mode");
-    File::open(here.join("000/part 3/file-302")).and_then(|f| f.set_modified(std::time::UNIX_EPOCH)).expect("set the mtime");
+    File::open(here.join("000/part 3/file-302"))
+        .and_then(|f| f.set_modified(std::time::UNIX_EPOCH))
+        .expect("set the mtime");
     let host = stage.machines[0].path("/mnt/tree");
     let plan = dist(stage, &["--delete", "--dry-run"]).says("kq2  delete /mnt/tree/000/part 1");
     assert!(host.join("000/part 1").exists() && !host.join("000/part 2/new").exists(), "a dry run changes nothing");
@@ -87,7 +89,9 @@ fn same_tree(stage: &mut Stage) {
     let (mut content, time) =
         (fs::read(&path).expect("a file"), fs::metadata(&path).and_then(|m| m.modified()).unwrap());
     content[0] ^= 1;
-    fs::write(&path, content).and_then(|()| File::open(&path)?.set_modified(time)).expect("change the file and restore its mtime");
+    fs::write(&path, content)
+        .and_then(|()| File::open(&path)?.set_modified(time))
+        .expect("change the file and restore its mtime");
     assert_eq!(number(&dist(stage, &[]).stdout, 0, 1), 0);
     assert_eq!(number(&dist(stage, &["--checksum"]).stdout, 0, 1), 1);
     all(stage);
@@ -225,7 +229,10 @@ fn trouble(stage: &mut Stage) {
 
     stage.kq(&["dist", "/mnt/none", "-N", "kq1"]).ends_with(2).says("/mnt/none cannot be copied");
     stage.kq(&["dist", "/", "-N", "kq1"]).ends_with(2).says("specify directories under / instead");
-    stage.kq(&["dist", "/mnt/some", "--to", "here", "-N", "kq1"]).ends_with(2).says("the destination must be an absolute path below /");
+    stage
+        .kq(&["dist", "/mnt/some", "--to", "here", "-N", "kq1"])
+        .ends_with(2)
+        .says("the destination must be an absolute path below /");
 }
 
 /// Kills kq, then its agent, while a file is being replaced. The old file stays intact, and the next copy cleans up.
@@ -266,7 +273,10 @@ fn killed(stage: &mut Stage) {
     let said = kq.wait_with_output().expect("kq exits");
     let text = String::from_utf8_lossy(&said.stderr);
     assert!(said.status.code() == Some(4) && text.contains("the kq agent on kq1 exited"), "{:?} {text}", said.status);
-    assert!(fs::read(there.join("big")).expect("a file") == old && partial() == 1, "the old file and the partial file remain");
+    assert!(
+        fs::read(there.join("big")).expect("a file") == old && partial() == 1,
+        "the old file and the partial file remain"
+    );
     stage.kq(&["dist", "/mnt/some", "-N", "kq1"]).ends_with(0);
     tree::same(here, &there);
 }
@@ -322,7 +332,12 @@ fn release(stage: &mut Stage) {
     dist(&["--dry-run"]).ends_with(0);
     assert!(!stage.machines[0].path("/srv/kq").exists(), "a dry run changes nothing");
     let first = dist(&[]).ends_with(0);
-    assert_eq!(number(&first.stdout, 2, 1), 5, "three release entries, the configuration and `current`: {}", first.stdout);
+    assert_eq!(
+        number(&first.stdout, 2, 1),
+        5,
+        "three release entries, the configuration and `current`: {}",
+        first.stdout
+    );
     assert_eq!(number(&dist(&[]).ends_with(0).stdout, 2, 1), 0);
     dist(&["--release", "0.9.0", "-N", "id=2"]).ends_with(0);
     for (machine, version) in stage.machines.iter().zip(["0.8.0", "0.9.0", "0.8.0"]) {

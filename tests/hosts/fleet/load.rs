@@ -22,8 +22,9 @@ pub struct Load {
 impl Load {
     /// Starts both producers, each with its own topic, and waits for their first acknowledgements.
     pub fn start(stage: &Stage, bootstrap: &str) -> [Load; 2] {
-        let place =
-            |name: &str| std::env::var(name).unwrap_or_else(|_| panic!("{name} is not set: use tests/run, which sets it"));
+        let place = |name: &str| {
+            std::env::var(name).unwrap_or_else(|_| panic!("{name} is not set: use tests/run, which sets it"))
+        };
         let script = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/hosts/librdkafka.py");
         let (python, jars) = (place("KQ_PYTHON"), format!("{}/*", place("KAFKA_JARS")));
         // VerifiableProducer disables retries by default. These settings restore the Java client's defaults.

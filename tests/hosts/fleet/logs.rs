@@ -59,7 +59,10 @@ fn merged(stage: &mut Stage) {
     assert_eq!(by_host, [1, 1, 2, 2, 3, 3]);
 
     std::fs::remove_dir_all(stage.machines[0].path("/var/log/kq")).expect("remove the log directory");
-    let said = said(&["-n", "1"]).ends_with(1).says("/var/log/kq/server.log does not exist").says("check that kqd has been started on this host");
+    let said = said(&["-n", "1"])
+        .ends_with(1)
+        .says("/var/log/kq/server.log does not exist")
+        .says("check that kqd has been started on this host");
     assert_eq!(said.stdout.lines().count(), 2, "{}", said.stdout);
     stage.machines[1].signal("sshd", Signal::KILL);
     stage.forget_connections();

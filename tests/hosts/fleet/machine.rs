@@ -62,7 +62,8 @@ impl Machine {
         fs::copy(home.join("key.pub"), ssh.join("authorized_keys")).expect("write authorized_keys");
         fs::create_dir_all(root.join("etc/ssh")).expect("sshd's directory");
         fs::copy(home.join("host_key"), root.join("etc/ssh/kq_host_key")).expect("the host's key");
-        fs::set_permissions(root.join("etc/ssh/kq_host_key"), fs::Permissions::from_mode(0o600)).expect("set permissions");
+        fs::set_permissions(root.join("etc/ssh/kq_host_key"), fs::Permissions::from_mode(0o600))
+            .expect("set permissions");
         let log = fs::File::create(home.join(format!("{name}.sshd.log"))).expect("a log");
         let sshd = first_process(id, &name, &root, &log);
         Machine { id, name, root, dir, log, sshd }

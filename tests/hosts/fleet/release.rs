@@ -97,7 +97,10 @@ fn install(stage: &mut Stage) {
         .says(&format!("{}\tfalse", next()));
     stage.kq(&["install", "--mirror", "mirror"]).ends_with(0).says(&format!("{OWN} is still the active release"));
     stage.kq(&["install", &next(), "--mirror", "mirror", "--use"]).ends_with(0).says("already there");
-    stage.kq(&["install", "9.9.9", "--mirror", "mirror"]).ends_with(1).says(&format!("available releases: {}, {OWN}", next()));
+    stage
+        .kq(&["install", "9.9.9", "--mirror", "mirror"])
+        .ends_with(1)
+        .says(&format!("available releases: {}, {OWN}", next()));
     stage.kq(&["install"]).ends_with(2).says("--from-file FILE or --mirror");
     let rows = stage.kq(&["releases", "-o", "tsv"]).ends_with(0).stdout;
     let rows: Vec<Vec<&str>> = rows.lines().map(|line| line.split('\t').take(2).collect()).collect();
@@ -224,8 +227,7 @@ fn refused(stage: &mut Stage) {
     let file = path.to_str().expect("a path");
     let elsewhere = |args: &[&str]| stage.kq_with("KQ_CONFIG_HOME", stage.home.join("elsewhere"), args);
     let key = stage.kq(&["release", "key"]).ends_with(0).stdout.trim().to_owned();
-    let said =
-        elsewhere(&["install", "--from-file", file]).ends_with(1).says("signed by an untrusted key");
+    let said = elsewhere(&["install", "--from-file", file]).ends_with(1).says("signed by an untrusted key");
     let said = said.says(&format!("kq release trust {key}"));
     assert_eq!(said.stdout, "");
     elsewhere(&["release", "trust", &key]).ends_with(0);

@@ -49,7 +49,10 @@ fn deploy(stage: &mut Stage) {
     // kq does not take ownership of a shared directory.
     let own = text.replace("[global]\n", "[global]\nuser = \"kq\"\n");
     stage.write("cluster.toml", &own.replace("\"/var/log/kq\"", "\"/var/log\""));
-    stage.kq(&["cluster", "deploy"]).ends_with(3).says("cannot make kq the owner of /var/log: it contains files that do not belong to kq");
+    stage
+        .kq(&["cluster", "deploy"])
+        .ends_with(3)
+        .says("cannot make kq the owner of /var/log: it contains files that do not belong to kq");
     stage.kq(&["xcall", "-N", "kq1", "stat -c %U /var/log"]).ends_with(0).says("kq1 | root");
     stage.write("cluster.toml", &own);
     stage.kq(&["xcall", "--", "id", "-un"]).ends_with(0).says(USER);

@@ -44,7 +44,10 @@ fn boot(stage: &Stage) -> Child {
     let deadline = Instant::now() + Duration::from_secs(60);
     let is_up = || ssh(stage, HOST, "systemctl is-active multi-user.target").output().expect("ssh").status.success();
     while !is_up() {
-        assert!(boot.try_wait().expect("the process status").is_none(), "systemd cannot run here: it needs control groups");
+        assert!(
+            boot.try_wait().expect("the process status").is_none(),
+            "systemd cannot run here: it needs control groups"
+        );
         assert!(Instant::now() < deadline, "systemd did not start");
         std::thread::sleep(Duration::from_millis(100));
     }

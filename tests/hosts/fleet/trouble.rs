@@ -67,7 +67,11 @@ fn unfit_hosts(stage: &mut Stage) {
     let releases = stage.machines[1].path("/opt/kq/releases");
     let release = std::fs::read_dir(releases).expect("releases").next().expect("one").expect("a folder").path();
     std::fs::remove_file(release.join("bin/kqd")).expect("remove kqd from the release");
-    stage.kq(&["cluster", "start"]).ends_with(1).says("the release or the configuration is missing").says("kq cluster deploy");
+    stage
+        .kq(&["cluster", "start"])
+        .ends_with(1)
+        .says("the release or the configuration is missing")
+        .says("kq cluster deploy");
     // No node becomes ready alone, so the start must also work with a concurrency of 1.
     stage.kq(&[&deploy[..], &["-c", "1"]].concat()).ends_with(0).says("1 files,");
 }

@@ -4,11 +4,11 @@ use super::net::{Parcel, Way};
 use super::witness::First;
 use super::{Cluster, Event};
 use crate::chance::Chance;
-use crate::store::{Done, Job, Pending, Store};
+use crate::storage::{Storage, StorageEvent};
 use crate::world::brief;
 use kq::broker::Endpoint;
 use kq::config::{BrokerSettings, parse_properties};
-use kq::event::{Effect, Input, Lane, Question};
+use kq::event::{Effect, Input, Lane, Peer, Question};
 use kq::log::checkpoint::{RECOVERY_POINTS, read_offsets};
 use kq::log::memory::MemoryDisk;
 use kq::node::{Node, NodeConfig};
@@ -23,6 +23,8 @@ pub const DATA_PORT: u16 = 9092;
 pub const CONTROLLER_PORT: u16 = 9093;
 /// How often recovery points are written, in milliseconds.
 const CHECKPOINT_MS: Millis = 60;
+/// The longest pause between two moves of a replica to another log directory.
+const MOVE_PAUSE_MS: Millis = 150;
 /// The request that changes in-sync sets.
 const ALTER_PARTITION: i16 = 56;
 /// A node that was asked to stop and has not done so after this is killed, in milliseconds.
@@ -68,6 +70,8 @@ pub struct Host {
     pub loses_disks: Option<usize>,
     /// After its next stop, some of what was on its disks is not what it was.
     pub is_damaged: bool,
+    /// It starts next without its second disk.
+    pub loses_mount: bool,
     /// A disk was full, or made to fail, in this life: the process may give up.
     pub has_bad_disk: bool,
     /// Grows with every end.
@@ -81,7 +85,7 @@ pub struct Process {
     /// The node.
     pub node: Node,
     /// Its logs.
-    pub store: Store,
+    pub store: Storage,
     /// Asked to stop.
     pub stopping: bool,
     /// Connections that it has made.
@@ -92,9 +96,6 @@ pub struct Process {
     pub lost_at: BTreeMap<(NodeId, Lane), Millis>,
     /// Logs that were open in a directory when the node was told that it failed.
     failed: Vec<LogId>,
-    pending: Vec<Pending>,
-    done_at: Millis,
-    job_at: Vec<Millis>,
     /// When its node wants to be called, by its own clock; `None` since it was called.
     deadline: Option<Option<Millis>>,
 }
@@ -112,6 +113,7 @@ impl Host {
             paused_until: 0,
             loses_disks: None,
             is_damaged: false,
+            loses_mount: false,
             has_bad_disk: false,
             life: 0,
             settings: None,
@@ -198,7 +200,7 @@ impl Cluster {
         });
         self.hosts[h].settings = Some(known.clone());
         let mut node = Node::new(NodeConfig {
-            settings: known,
+            settings: known.clone(),
             cluster_id: Uuid([7; 16]),
             endpoints: match self.hosts[h].role {
                 Role::Controller => Vec::new(),
@@ -206,9 +208,18 @@ impl Cluster {
             },
             seed: [self.chance.bits(), self.chance.bits()],
         });
-        node.set_log_dirs(self.hosts[h].disk_ids.clone());
+        let mounted = if std::mem::take(&mut self.hosts[h].loses_mount) { 1 } else { self.hosts[h].disks.len() };
+        node.set_log_dirs(self.hosts[h].disk_ids[..mounted].to_vec());
+        if mounted < self.hosts[h].disks.len() {
+            node.lacks_log_dirs();
+            self.hosts[h].has_bad_disk = true;
+            // The operator mounts the disk and restarts the node.
+            let restart_at = self.now + 1 + self.chance.below(self.temper.fault_ms);
+            self.at(restart_at, Event::StopLate { host: h, life: self.hosts[h].life });
+        }
         let mut shape = self.shape.clone();
-        let mut store = Store::open(self.hosts[h].disks.clone(), &mut shape).expect("disks that work");
+        let mut store =
+            Storage::open(&self.hosts[h].disks[..mounted], &known, CHECKPOINT_MS, &mut shape).expect("disks that work");
         store.written = Some(Vec::new());
         let host = &mut self.hosts[h];
         host.process = Some(Process {
@@ -219,9 +230,6 @@ impl Cluster {
             addresses: BTreeMap::new(),
             lost_at: BTreeMap::new(),
             failed: Vec::new(),
-            pending: Vec::new(),
-            done_at: 0,
-            job_at: vec![0; host.disks.len()],
             deadline: None,
         });
         self.oracle.tell(|| format!("{} n{id} starts", self.now));
@@ -232,7 +240,9 @@ impl Cluster {
         self.perform(h, effects);
         self.after_step(h);
         let life = self.hosts[h].life;
-        self.at(self.now + CHECKPOINT_MS, Event::Checkpoint { host: h, life });
+        if self.temper.moves_between_dirs {
+            self.at(self.now + 20, Event::MoveReplica { host: h, life });
+        }
     }
 
     /// With whom the quorum begins: controllers where there are some, else everybody.
@@ -251,11 +261,9 @@ impl Cluster {
         self.summary.crashes += 1;
         self.oracle.tell(|| format!("{} n{} ends: {ending:?}, for {down_ms} ms", self.now, h + 1));
         let had_bad_disk = std::mem::take(&mut self.hosts[h].has_bad_disk);
-        // The daemon leaves no mark of a clean stop that would hide a crash from the controller (`Drive::has_begun`). Where
-        // acknowledged means on disk, the cluster has to bear even that.
-        let may_hide_a_crash = self.temper.page_cache && !process.node.is_ready();
-        if ending == Ending::Clean && !may_hide_a_crash {
-            assert!(process.store.close().is_ok() || had_bad_disk, "disks that work");
+        if ending == Ending::Clean {
+            let closed = process.store.close(self.now + self.hosts[h].skew_ms, process.node.is_whole());
+            assert!(closed.is_ok() || had_bad_disk, "{closed:?}");
         }
         for disk in 0..self.hosts[h].disks.len() {
             let disk = &mut self.hosts[h].disks[disk];
@@ -337,23 +345,12 @@ impl Cluster {
                     brief(&effect)
                 ));
             }
-            // What was located in this pass must be there until it is over.
-            if let Effect::Retain { log, generation, upto, tombstones } = effect {
-                let life = self.hosts[h].life;
-                let effect = Effect::Retain { log, generation, upto, tombstones };
-                self.at(self.now, Event::Retain { host: h, life, effect });
-                continue;
-            }
             if let Effect::Restart { log, start: 1.., .. } = &effect
                 && let Some(place) = process.store.place(*log)
             {
                 self.witness.begins_late(h, place);
             }
-            match process.store.perform(now, effect) {
-                Some(Effect::Append { log, generation, base_offset, epoch, batch }) => {
-                    let bytes = batch.into_owned();
-                    process.pending.push(Pending { log, generation, base_offset, epoch, bytes });
-                }
+            match process.store.submit(now, effect) {
                 Some(Effect::Reply { conn, slot, chunks, .. }) => self.replied(h, conn.0, slot, chunks),
                 Some(Effect::Close { conn, reason }) => self.close(h, conn.0, &reason),
                 Some(Effect::Peer { node, lane, address }) => match address {
@@ -395,10 +392,35 @@ impl Cluster {
     pub(super) fn flush(&mut self, h: usize) {
         let now = self.now + self.hosts[h].skew_ms;
         let Some(process) = &mut self.hosts[h].process else { return };
-        if !process.pending.is_empty() {
-            let pending = std::mem::take(&mut process.pending);
-            process.store.append(now, pending);
+        process.store.end_pass(now);
+        self.after_step(h);
+    }
+
+    /// Delivers storage's inputs to the node, and schedules its jobs.
+    fn after_step(&mut self, h: usize) {
+        loop {
+            let Host { process: Some(process), life, skew_ms, .. } = &mut self.hosts[h] else { return };
+            let (life, now) = (*life, self.now + *skew_ms);
+            process.store.set_ready(process.node.is_ready());
+            process
+                .store
+                .take_log_events()
+                .for_each(|line| self.oracle.tell(|| format!("{} n{} {line}", self.now, h + 1)));
+            let inputs = process.store.take_inputs();
             let written = process.store.written.replace(Vec::new()).unwrap_or_default();
+            let events = process.store.schedule(self.now, *skew_ms, &mut self.chance);
+            let (is_done, mut effects, mut failed) = (inputs.is_empty(), Vec::new(), Vec::new());
+            for input in inputs {
+                self.oracle.tell(|| format!("{} n{} {input:?}", self.now, h + 1));
+                if let Input::DirFailed { dir } = input {
+                    failed.extend(process.store.partitions_in(dir));
+                }
+                process.node.step(now, input, &mut effects);
+                process.deadline = None;
+            }
+            for (at, event) in events {
+                self.at(at, Event::Storage { host: h, life, event });
+            }
             for batch in written {
                 match self.witness.wrote(h, &batch) {
                     Ok(First::InEpoch) => self.omen(h),
@@ -406,90 +428,39 @@ impl Cluster {
                     Err(what) => self.oracle.violated(what),
                 }
             }
-        }
-        self.after_step(h);
-    }
-
-    /// Sends completions and jobs on their ways.
-    fn after_step(&mut self, h: usize) {
-        loop {
-            let life = self.hosts[h].life;
-            let Some(process) = &mut self.hosts[h].process else { return };
-            let (done, jobs) = (std::mem::take(&mut process.store.done), std::mem::take(&mut process.store.jobs));
-            if done.is_empty() && jobs.is_empty() {
+            if is_done {
                 return;
             }
-            let mut coming = Vec::new();
-            for (dir, job) in jobs {
-                let at = process.job_at[dir].max(self.now + self.chance.below(6));
-                process.job_at[dir] = at;
-                coming.push((at, Event::Job { host: h, life, dir, job }));
-            }
-            let mut answers = Vec::new();
-            for done in done {
-                if done.comes_at_once() {
-                    answers.push(done);
-                } else {
-                    process.done_at = process.done_at.max(self.now + self.chance.below(4));
-                    coming.push((process.done_at, Event::Done { host: h, life, done }));
-                }
-            }
-            for (at, event) in coming {
-                self.at(at, event);
-            }
-            for answer in answers {
-                let host = &mut self.hosts[h];
-                let Some(process) = &mut host.process else { return };
-                let mut effects = Vec::new();
-                process.node.step(self.now + host.skew_ms, answer.into_input(), &mut effects);
-                process.deadline = None;
-                self.perform(h, effects);
+            self.perform(h, effects);
+            if let Some(process) = &mut self.hosts[h].process {
+                process.failed.extend(failed);
+                process.store.end_pass(now);
             }
         }
     }
 
-    pub(super) fn done(&mut self, h: usize, life: u64, done: Done) {
-        if self.hosts[h].life == life {
-            self.oracle.tell(|| format!("{} n{} {done:?}", self.now, h + 1));
-            let failed = if let Done::DirFailed { dir } = done { Some(dir) } else { None };
-            self.step(h, done.into_input());
-            if let Some((dir, process)) = failed.zip(self.hosts[h].process.as_mut()) {
-                process.failed.extend(process.store.partitions_in(dir));
-            }
-        }
-    }
-
-    pub(super) fn job(&mut self, h: usize, life: u64, dir: usize, job: Job) {
-        let now = self.now + self.hosts[h].skew_ms;
-        if self.hosts[h].life == life
-            && let Some(process) = &mut self.hosts[h].process
-        {
-            process.store.run(now, dir, job);
+    pub(super) fn storage_event(&mut self, h: usize, life: u64, event: StorageEvent) {
+        // As in the daemon, results and timers are handled between passes.
+        self.flush(h);
+        let host = &mut self.hosts[h];
+        if let Some(process) = host.process.as_mut().filter(|_| host.life == life) {
+            process.store.handle(self.now + host.skew_ms, event, &mut self.chance);
             self.after_step(h);
         }
     }
 
-    pub(super) fn retain(&mut self, h: usize, life: u64, effect: Effect<'_>) {
-        let now = self.now + self.hosts[h].skew_ms;
-        if self.hosts[h].life == life
-            && let Some(process) = &mut self.hosts[h].process
-        {
-            process.store.perform(now, effect);
-            self.after_step(h);
+    /// Asks a broker to move one of its replicas to another log directory.
+    pub(super) fn move_replica(&mut self, h: usize, life: u64) {
+        let host = &self.hosts[h];
+        let Some(process) = host.process.as_ref().filter(|_| host.life == life && !self.calm) else { return };
+        if let Some((listener, bytes)) = host.listener(DATA_PORT).zip(process.store.move_request(&mut self.chance)) {
+            self.next_conn += 1;
+            let (conn, peer) = (self.next_conn, Peer { listener, host: "operator".to_owned() });
+            self.step(h, Input::Frame { conn: ConnId(conn), slot: 0, peer: &peer, bytes: &bytes });
+            self.at(self.now + 1, Event::Gone { host: h, life, conn });
         }
-    }
-
-    pub(super) fn checkpoint(&mut self, h: usize, life: u64) {
-        if self.hosts[h].life == life
-            && let Some(process) = &mut self.hosts[h].process
-        {
-            if process.node.is_ready() {
-                process.store.know_topics();
-            }
-            process.store.checkpoint();
-            self.after_step(h);
-            self.at(self.now + CHECKPOINT_MS, Event::Checkpoint { host: h, life });
-        }
+        let next = self.now + 1 + self.chance.below(MOVE_PAUSE_MS);
+        self.at(next, Event::MoveReplica { host: h, life });
     }
 
     /// Sends a frame on a lane, over a new connection where there is none.

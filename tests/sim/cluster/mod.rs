@@ -23,13 +23,13 @@ use crate::client::Topic;
 use crate::consumer::Consumer;
 use crate::oracle::{Cleanup, Oracle, Promise};
 use crate::producer::Producer;
-use crate::store::{Done, Job};
+use crate::storage::StorageEvent;
 use crate::world::{Summary, Telling};
 use committer::Committer;
 use elector::Elector;
 use ensemble::Keeper;
 use host::{Host, Role};
-use kq::event::{Ask, Effect, Heard, Input};
+use kq::event::{Ask, Heard, Input};
 use kq::types::Millis;
 use mover::Mover;
 use net::{Conn, Parcel, Roads, Way};
@@ -63,10 +63,8 @@ enum Event {
     Wake { seat: usize, conn: u64 },
     Impatient { seat: usize, conn: u64, asked: u64 },
     Seek { seat: usize },
-    Done { host: usize, life: u64, done: Done },
-    Job { host: usize, life: u64, dir: usize, job: Job },
-    Checkpoint { host: usize, life: u64 },
-    Retain { host: usize, life: u64, effect: Effect<'static> },
+    Storage { host: usize, life: u64, event: StorageEvent },
+    MoveReplica { host: usize, life: u64 },
     Gone { host: usize, life: u64, conn: u64 },
     Start { host: usize },
     StopLate { host: usize, life: u64 },
@@ -350,10 +348,8 @@ impl Cluster {
     fn sleeps_until(&self, event: &Event) -> Option<Millis> {
         let host = match event {
             Event::Arrive { conn, way, .. } | Event::Release { conn, way } => self.conns.get(conn)?.host_at(*way)?,
-            Event::Done { host, .. }
-            | Event::Job { host, .. }
-            | Event::Checkpoint { host, .. }
-            | Event::Retain { host, .. }
+            Event::Storage { host, .. }
+            | Event::MoveReplica { host, .. }
             | Event::Gone { host, .. }
             | Event::Line { host, .. }
             | Event::Heard { host, .. } => *host,
@@ -370,10 +366,8 @@ impl Cluster {
             Event::Wake { seat, conn } => self.wake(seat, conn),
             Event::Impatient { seat, conn, asked } => self.impatient(seat, conn, asked),
             Event::Seek { seat } => self.seek(seat),
-            Event::Done { host, life, done } => self.done(host, life, done),
-            Event::Job { host, life, dir, job } => self.job(host, life, dir, job),
-            Event::Checkpoint { host, life } => self.checkpoint(host, life),
-            Event::Retain { host, life, effect } => self.retain(host, life, effect),
+            Event::Storage { host, life, event } => self.storage_event(host, life, event),
+            Event::MoveReplica { host, life } => self.move_replica(host, life),
             Event::Gone { host, life, conn } => self.gone(host, life, conn),
             Event::Start { host } => self.start(host),
             Event::StopLate { host, life } => self.stop_late(host, life),

@@ -21,6 +21,8 @@ pub struct Temper {
     /// Acknowledged means in the page cache, as in Kafka. With two in sync that bears one broker which loses its power: the first
     /// does, again and again, and the others only sleep.
     pub page_cache: bool,
+    /// Replicas move between log directories.
+    pub moves_between_dirs: bool,
 }
 
 const CALM: Temper = Temper {
@@ -31,6 +33,7 @@ const CALM: Temper = Temper {
     files_differ: false,
     bad_disks: false,
     page_cache: false,
+    moves_between_dirs: false,
 };
 
 impl Temper {
@@ -51,6 +54,7 @@ impl Temper {
             deletes_records: kind == 2,
             bad_disks: kind == 3,
             page_cache: kind == 4,
+            moves_between_dirs: seed / 160 % 2 == 1,
             ..temper
         }
     }

@@ -56,6 +56,10 @@ impl Cluster {
             14 => self.chase(),
             15 => self.damage_a_node(h, down_ms),
             16 | 17 => self.end(h, Ending::Kill, down_ms),
+            18 if self.hosts[h].disks.len() > 1 => {
+                self.hosts[h].loses_mount = true;
+                self.end(h, Ending::Kill, down_ms);
+            }
             _ => self.spoil_a_disk(h, down_ms),
         }
         let mut wait_ms = 1 + self.chance.below(self.temper.pause_ms);

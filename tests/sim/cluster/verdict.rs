@@ -5,7 +5,7 @@ use super::host::Ending;
 use super::seat::Someone;
 use super::witness::{compare, compare_keys, from};
 use super::{Cluster, Event};
-use crate::store::Content;
+use crate::storage::Content;
 use kq::group::OFFSETS_TOPIC;
 use kq::types::Millis;
 use std::collections::BTreeMap;
@@ -24,6 +24,7 @@ impl Cluster {
     pub(super) fn finish(&mut self) {
         (self.busy, self.calm) = (true, true);
         self.heal_all();
+        self.hosts.iter_mut().for_each(|host| host.loses_mount = false);
         let awake = self.hosts.iter().map(|host| host.paused_until).max();
         self.advance(awake.unwrap_or(0));
         if self.hosts.iter().any(|host| host.has_bad_disk) {

@@ -3,7 +3,7 @@
 
 use super::observer::{News, Said, news};
 use crate::oracle::Place;
-use crate::store::{Content, Written};
+use crate::storage::{Content, Written};
 use kq::api::metadata::MetadataResponse;
 use kq::group::OFFSETS_TOPIC;
 use kq::meta::METADATA_TOPIC;

@@ -1,12 +1,13 @@
 //! The lives of the node: each begins with a start and ends with a crash or a clean stop; the last one is for reading
 //! everything that is left.
 
-use super::{CHECKPOINT_MS, Event, PATIENCE_MS, Someone, Summary, Telling, World, new_node};
+use super::{CHECKPOINT_MS, Event, PATIENCE_MS, Someone, Summary, Telling, World, new_node, parse_settings};
 use crate::oracle::Promise;
-use crate::store::Store;
+use crate::storage::Storage;
 use kq::event::Input;
 use kq::log::DiskErrorKind;
-use kq::types::Millis;
+use kq::log::memory::MemoryDisk;
+use kq::types::{Millis, Uuid};
 
 /// How a life ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,11 +38,13 @@ impl World {
         self.oracle.tells = telling == Telling::Story;
         let lives = 1 + self.chance.below(4);
         for life in 0..lives {
+            self.unmounted = life > 0 && !self.unmounted && self.disks.len() > 1 && self.chance.one_in(8);
             self.live(life + 1 == lives);
             if let Some(what) = self.oracle.violation.take() {
                 return Err(what);
             }
         }
+        self.unmounted = false;
         finish(&mut self);
         let oracle = &mut self.oracle;
         match oracle.violation.take() {
@@ -130,9 +133,23 @@ impl World {
     /// Starts the node and waits until it serves; false when it crashed before.
     pub(super) fn start(&mut self) -> bool {
         let mut shape = self.shape.clone();
-        self.node = new_node(&self.settings, &mut self.chance);
+        let settings = parse_settings(&self.settings);
+        self.node = new_node(settings.clone(), &mut self.chance);
+        let mut disks = self.disks.clone();
+        let mut ids: Vec<Uuid> = (1..=disks.len()).map(|dir| Uuid([dir as u8; 16])).collect();
+        if self.unmounted && self.chance.one_in(2) {
+            // The mount point is an empty directory, which looks like a new disk. It takes no data here, because the
+            // real disk would hide that data later.
+            (disks[1], ids[1]) = (MemoryDisk::new(), Uuid([0xee; 16]));
+            disks[1].set_capacity(Some(0));
+        } else if self.unmounted {
+            disks.truncate(1);
+            ids.truncate(1);
+            self.node.lacks_log_dirs();
+        }
+        self.node.set_log_dirs(ids);
         (self.stopped, self.hurt, self.metadata_hurt, self.log_closed) = (false, false, false, false);
-        let Ok(store) = Store::open(self.disks.clone(), &mut shape) else {
+        let Ok(store) = Storage::open(&disks, &settings, CHECKPOINT_MS * self.pace, &mut shape) else {
             assert!(self.is_hurt_or_frozen(), "the checkpoints cannot be read");
             return false;
         };
@@ -148,7 +165,9 @@ impl World {
         self.node.start(&mut effects);
         self.perform(effects);
         self.after_step();
-        self.at(self.now + CHECKPOINT_MS * self.pace, Event::Checkpoint);
+        if !self.unmounted && self.chance.one_in(2) {
+            self.at(self.now + 20, Event::MoveReplica);
+        }
         let limit = self.now + PATIENCE_MS;
         while !self.node.is_ready() {
             if !self.pass(limit) {
@@ -203,7 +222,7 @@ impl World {
 
     /// The node dies.
     pub(super) fn end(&mut self, ending: Ending) {
-        let mut hurt = self.store.as_ref().is_some_and(Store::is_hurt);
+        let mut hurt = self.store.as_ref().is_some_and(Storage::has_offline_dir);
         if ending == Ending::Clean {
             hurt |= self.stop();
         }
@@ -212,8 +231,6 @@ impl World {
         // After a failed sync the page cache promises nothing any more.
         let lossy = ending == Ending::PowerCut || hurt;
         self.events.clear();
-        self.pending.clear();
-        (self.done_at, self.job_at) = (0, vec![0; self.disks.len()]);
         self.store = None;
         for i in 0..self.disks.len() {
             let disk = &self.disks[i];
@@ -251,13 +268,13 @@ impl World {
             self.oracle.violated("the node does not stop".to_owned());
         }
         // A disk that fails now leaves no mark of a clean stop behind.
-        let closed = self.store.take().map(Store::close);
+        let closed = self.store.take().map(|store| store.close(self.now, self.node.is_whole()));
         self.oracle.tell(|| format!("{} closed: {closed:?}", self.now));
         !matches!(closed, Some(Ok(())))
     }
 
     /// Whether something is out of service that only a start brings back.
     pub(super) fn is_excused(&self) -> bool {
-        self.metadata_hurt || self.log_closed
+        self.metadata_hurt || self.log_closed || self.unmounted
     }
 }

@@ -83,6 +83,7 @@ impl World {
         let place = self.places.get_mut(&id).expect("a node of this world");
         place.lives += 1;
         place.stopped = false;
+        place.disk.open(&settings);
         let mut node = Node::new(NodeConfig {
             settings: Arc::new(settings),
             cluster_id: Uuid([1; 16]),
@@ -251,7 +252,7 @@ impl World {
     fn perform(&mut self, id: NodeId, effects: Vec<Effect<'_>>) {
         for effect in effects {
             let place = self.places.get_mut(&id).expect("a node of this world");
-            let Some(effect) = place.disk.perform(effect) else { continue };
+            let Some(effect) = place.disk.perform(self.now, effect) else { continue };
             match effect {
                 Effect::Reply { conn, slot, chunks, .. } => {
                     let bytes = place.disk.bytes_of(&chunks);

@@ -145,7 +145,10 @@ fn is_ours_alone(place: &Place, folder: &Path, uid: u32) -> Result<(), Failure> 
         && let Some(other) = stranger(place, folder).map_err(failed)?
     {
         let (folder, user) = (folder.display(), place.user.as_deref().unwrap_or_default());
-        let message = format!("cannot make {user} the owner of {folder}: it contains files that do not belong to kq, such as {}", other.display());
+        let message = format!(
+            "cannot make {user} the owner of {folder}: it contains files that do not belong to kq, such as {}",
+            other.display()
+        );
         return Err(Failure { kind: Kind::Preflight, ..Failure::new("FOLDER", message) }
             .hint(format!("use a subdirectory in the topology, such as {folder}/kq")));
     }
@@ -184,7 +187,8 @@ pub fn ids(user: &str) -> Option<(u32, u32)> {
 /// The uid and gid of the cluster's user, if that is not the agent's user.
 pub fn other_user(place: &Place) -> io::Result<Option<(u32, u32)>> {
     let Some(user) = &place.user else { return Ok(None) };
-    let ids = ids(user).ok_or_else(|| io::Error::new(io::ErrorKind::NotFound, format!("user {user} does not exist")))?;
+    let ids =
+        ids(user).ok_or_else(|| io::Error::new(io::ErrorKind::NotFound, format!("user {user} does not exist")))?;
     Ok(Some(ids).filter(|(uid, _)| *uid != rustix::process::getuid().as_raw()))
 }
 

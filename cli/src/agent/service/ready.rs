@@ -150,7 +150,9 @@ impl Ask for Probe {
                 let why = if reasons.is_empty() { "kqd does not respond".to_owned() } else { reasons.join("; ") };
                 let message = format!("kqd's {} still fails after {:?}", self.page, self.within);
                 let failure = Failure { kind: Kind::TimedOut, ..Failure::new("PROBE", message) };
-                return Err(failure.because(why).hint("raise --wait to wait longer; `kq cluster health` shows the state of the cluster"));
+                return Err(failure
+                    .because(why)
+                    .hint("raise --wait to wait longer; `kq cluster health` shows the state of the cluster"));
             }
             sleep(ASK);
         }

@@ -42,8 +42,9 @@ impl Ask for Start {
         }
         match keeper(&place) {
             Some(_) => Ok(()),
-            None => detach(&place)
-                .map_err(|error| Failure::new("START", "cannot start the kqd supervisor").because(error)),
+            None => {
+                detach(&place).map_err(|error| Failure::new("START", "cannot start the kqd supervisor").because(error))
+            }
         }
     }
 }

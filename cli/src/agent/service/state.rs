@@ -113,7 +113,9 @@ fn running(place: &Place, pid: Pid, current: Option<&str>) -> Option<Running> {
     let user = place.user.as_deref().filter(|user| ids(user).is_some_and(|(wanted, _)| Some(wanted) != uid));
     let outdated = match (&release, current) {
         _ if user.is_some() => user.map(|user| format!("it is not running as {user}")),
-        (Some(from), Some(current)) if from != current => Some(format!("it is running {from}, but the active release is {current}")),
+        (Some(from), Some(current)) if from != current => {
+            Some(format!("it is running {from}, but the active release is {current}"))
+        }
         _ if program.is_some_and(|program| program.to_string_lossy().ends_with(" (deleted)")) => {
             Some("its executable was replaced".to_owned())
         }

@@ -67,8 +67,10 @@ impl Ask for Stop {
         let message = format!("kqd is still running after {within:?}");
         let late = Failure { kind: Kind::TimedOut, ..Failure::new("TIMED_OUT", message) };
         if !force {
-            return Err(late.hint("raise --wait to wait longer, or add --force to kill it after the timeout (its \
-                 next start then runs log recovery)"));
+            return Err(late.hint(
+                "raise --wait to wait longer, or add --force to kill it after the timeout (its \
+                 next start then runs log recovery)",
+            ));
         }
         for pid in [keeper(&place), kqd(&place)].into_iter().flatten() {
             let _ = kill_process(pid, Signal::KILL);

@@ -118,9 +118,8 @@ impl Ask for Tail {
             |error: io::Error| Failure::new("LOG", format!("cannot read {}", self.path.display())).because(error);
         link.send_json(&last).map_err(failed)?;
         outcome.map_err(|error| match error.kind() {
-            io::ErrorKind::NotFound => {
-                Failure::new("NO_LOG", format!("{} does not exist", self.path.display())).hint("check that kqd has been started on this host")
-            }
+            io::ErrorKind::NotFound => Failure::new("NO_LOG", format!("{} does not exist", self.path.display()))
+                .hint("check that kqd has been started on this host"),
             _ => failed(error),
         })
     }

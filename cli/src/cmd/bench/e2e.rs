@@ -64,7 +64,10 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let key: TopicPartition = (topic.to_string(), 0);
     let end = kafka.list_offsets(std::slice::from_ref(&key), LATEST)?.remove(&key);
     let Some(Ok((mut next, _))) = end else {
-        return Err(Failure::new("UNKNOWN_OFFSET", format!("topic {topic}: cannot determine the end offset of partition 0")));
+        return Err(Failure::new(
+            "UNKNOWN_OFFSET",
+            format!("topic {topic}: cannot determine the end offset of partition 0"),
+        ));
     };
     let (mut producer, mut consumer) = (kafka.open(leader)?, kafka.open(leader)?);
     let value = payload::text(args.record_size, 11);

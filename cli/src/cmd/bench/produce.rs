@@ -34,12 +34,10 @@ pub enum Spread {
 
 /// Measure producer throughput and latency with pipelined requests over one or more connections
 #[derive(clap::Args, Debug)]
-#[command(
-    after_help = "Examples:\n  \
+#[command(after_help = "Examples:\n  \
         kq bench produce --num-records 1000000 --record-size 100\n  \
         kq bench produce -t orders --connections 16 --in-flight 5 --batch-size 65536 --acks all\n  \
-        kq bench produce --throughput 2000 --records-per-batch 1     # open loop: latency from the scheduled send time"
-)]
+        kq bench produce --throughput 2000 --records-per-batch 1     # open loop: latency from the scheduled send time")]
 pub struct Args {
     #[command(flatten)]
     topic: TopicArgs,

@@ -147,8 +147,11 @@ impl Reading {
             }
         }
         if next == place.next && !bytes.is_empty() {
-            return Err(Failure::new("RECORD_TOO_LARGE", format!("{}: the next batch is larger than the fetch size", what(next)))
-                .hint("raise --fetch-size"));
+            return Err(Failure::new(
+                "RECORD_TOO_LARGE",
+                format!("{}: the next batch is larger than the fetch size", what(next)),
+            )
+            .hint("raise --fetch-size"));
         }
         place.next = next;
         Ok((records, size))

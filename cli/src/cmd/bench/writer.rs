@@ -208,8 +208,9 @@ impl Writing {
         let response = ProduceResponse::read(body, version)?;
         let mut parts = response.responses.iter().flat_map(|topic| &topic.partition_responses);
         let part = parts.find(|part| part.error_code != 0);
-        let part =
-            part.ok_or_else(|| Failure::new("BAD_ANSWER", "the Produce response does not match the requested partitions"))?;
+        let part = part.ok_or_else(|| {
+            Failure::new("BAD_ANSWER", "the Produce response does not match the requested partitions")
+        })?;
         let what = format!("topic {}, partition {}", self.plan.fixed.topic, part.index);
         Ok(Failure::answered(ErrorCode::from_code(part.error_code), what, part.error_message.as_deref()))
     }

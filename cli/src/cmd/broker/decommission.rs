@@ -79,10 +79,12 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         return show(ui, &standing, &leaves, &Results::new(), "moving");
     }
     if !standing.stranded.is_empty() {
-        let what = format!("broker {} has replicas of partitions without a leader: {}", args.id, named(&standing.stranded));
-        return Err(Failure::new("LEADER_NOT_AVAILABLE", what)
-            .hint("start the brokers with the other replicas, or delete these topics; a reassignment needs a leader \
-                 to copy from"));
+        let what =
+            format!("broker {} has replicas of partitions without a leader: {}", args.id, named(&standing.stranded));
+        return Err(Failure::new("LEADER_NOT_AVAILABLE", what).hint(
+            "start the brokers with the other replicas, or delete these topics; a reassignment needs a leader \
+                 to copy from",
+        ));
     }
     if !args.yes {
         let plan = rest(&kafka, &standing, args.id)?;
@@ -99,9 +101,10 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
 /// Plans new replicas for the partitions that are not yet being moved off the broker.
 fn rest(kafka: &Kafka, standing: &Standing, id: i32) -> Result<Assignments, Failure> {
     drain(&standing.goes, id, &moving::sites(kafka)).map_err(|stuck| {
-        Failure::new("INVALID_REPLICATION_FACTOR", format!("no other broker is available for {}", named(&stuck)))
-            .hint("start another broker first, or reduce the replication factor of these partitions: kq topic move \
-                 NAME -p 0:1,2")
+        Failure::new("INVALID_REPLICATION_FACTOR", format!("no other broker is available for {}", named(&stuck))).hint(
+            "start another broker first, or reduce the replication factor of these partitions: kq topic move \
+                 NAME -p 0:1,2",
+        )
     })
 }
 
@@ -237,7 +240,9 @@ fn carry_out(ui: &mut Ui, kafka: &mut Kafka, args: &Args, mut standing: Standing
     kafka.unregister(id)?;
     ui.note(format!("broker {id} was unregistered from the cluster"));
     if quorum::is_voter(kafka, id) {
-        ui.warn(format!("node {id} is down but still a voter in the metadata quorum, so it counts toward the quorum size"));
+        ui.warn(format!(
+            "node {id} is down but still a voter in the metadata quorum, so it counts toward the quorum size"
+        ));
     }
     Ok(())
 }

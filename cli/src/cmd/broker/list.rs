@@ -27,11 +27,9 @@ pub const COLUMNS: &[Column<Row>] = &[
     Column::new("state", "string: up, or fenced (registered but not heartbeating; leads no partitions)", |r| {
         json!(if r.fenced { "fenced" } else { "up" })
     }),
-    Column::wide(
-        "controller",
-        "boolean: reported as the controller (KRaft clusters may report any broker)",
-        |r| json!(r.controller),
-    ),
+    Column::wide("controller", "boolean: reported as the controller (KRaft clusters may report any broker)", |r| {
+        json!(r.controller)
+    }),
 ];
 
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {

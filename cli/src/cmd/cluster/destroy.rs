@@ -11,11 +11,9 @@ use crate::ui::Ui;
 
 /// Stop the cluster and remove it from its hosts, including all data
 #[derive(clap::Args, Debug)]
-#[command(
-    after_help = "Removes the releases, configuration, service, data and server logs. The user account and \
+#[command(after_help = "Removes the releases, configuration, service, data and server logs. The user account and \
          unrelated files are kept.\n\nExamples:\n  kq cluster destroy --dry-run\n  kq cluster destroy --yes-name \
-         prod"
-)]
+         prod")]
 pub struct Args {
     /// Keep the data directories
     #[arg(long)]

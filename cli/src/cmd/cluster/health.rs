@@ -46,7 +46,9 @@ const SUMMARY: &[Column<Health>] = &[
     Column::new("topics", "integer: number of topics, including internal ones", |h| json!(h.topics)),
     Column::new("partitions", "integer: total number of partitions", |h| json!(h.partitions)),
     Column::new("leaderless", "integer: partitions without a leader", |h| json!(h.leaderless)),
-    Column::new("under_min_isr", "integer: partitions below min.insync.replicas, which reject acks=all", |h| json!(h.under_min_isr)),
+    Column::new("under_min_isr", "integer: partitions below min.insync.replicas, which reject acks=all", |h| {
+        json!(h.under_min_isr)
+    }),
     Column::new("under_replicated", "integer: partitions with out-of-sync replicas", |h| json!(h.under_replicated)),
     Column::wide("moving", "integer: partitions being reassigned", |h| json!(h.moving)),
 ];
@@ -60,7 +62,8 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         return show(ui, &[]);
     }
     if args.watch && matches!(ui.format(), Format::Json | Format::Yaml) {
-        return Err(Failure::usage("--watch does not support JSON or YAML output").hint("use -o tsv, or run the command repeatedly"));
+        return Err(Failure::usage("--watch does not support JSON or YAML output")
+            .hint("use -o tsv, or run the command repeatedly"));
     }
     let begin = Instant::now();
     let deadline = args.common.timeout.get().map(|timeout| begin + timeout);

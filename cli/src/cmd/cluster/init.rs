@@ -81,7 +81,9 @@ pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
     written.map_err(|error| {
         let failure = Failure::new("TOPOLOGY", format!("cannot write {}", args.file.display()));
         match error.kind() {
-            ErrorKind::AlreadyExists => failure.because("the file already exists").hint("remove it, or choose another path with --file"),
+            ErrorKind::AlreadyExists => {
+                failure.because("the file already exists").hint("remove it, or choose another path with --file")
+            }
             _ => failure.because(error),
         }
     })?;

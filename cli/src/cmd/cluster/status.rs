@@ -13,10 +13,8 @@ use std::time::Duration;
 
 /// Show each node's state, uptime, release and load
 #[derive(clap::Args, Debug)]
-#[command(
-    after_help = "Exit codes: 0 healthy, 10 a node is down or the cluster is unhealthy, 4 a host is \
-         unreachable.\n\nExample:\n  kq cluster status -o json"
-)]
+#[command(after_help = "Exit codes: 0 healthy, 10 a node is down or the cluster is unhealthy, 4 a host is \
+         unreachable.\n\nExample:\n  kq cluster status -o json")]
 pub struct Args {
     #[command(flatten)]
     hosts: HostArgs,
@@ -95,7 +93,9 @@ const NODES: &[Column<Row>] = &[
         json!(standing.and_then(|s| s.running.as_ref().map_or(s.release.clone(), |running| running.release.clone())))
     }),
     Column::new("leaders", "integer or null: number of partitions led", |r| json!(r.load.map(|load| load.0))),
-    Column::new("urp", "integer or null: number of hosted replicas outside the ISR", |r| json!(r.load.map(|load| load.1))),
+    Column::new("urp", "integer or null: number of hosted replicas outside the ISR", |r| {
+        json!(r.load.map(|load| load.1))
+    }),
     Column::new("disk_percent", "integer or null: disk usage of the first data directory", |r| {
         let disk = r.standing.as_ref().and_then(|s| s.disk).filter(|(size, _)| *size > 0);
         json!(disk.map(|(size, free)| (size - free) * 100 / size))

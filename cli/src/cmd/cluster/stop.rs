@@ -9,10 +9,8 @@ use crate::ui::Ui;
 
 /// Shut down kqd cleanly on the hosts and wait until it exits
 #[derive(clap::Args, Debug)]
-#[command(
-    after_help = "Exit codes: 0 stopped, 4 a host is unreachable, 124 kqd is still running after \
-         --wait.\n\nExamples:\n  kq cluster stop\n  kq cluster stop -N kq2 --wait 30s --force"
-)]
+#[command(after_help = "Exit codes: 0 stopped, 4 a host is unreachable, 124 kqd is still running after \
+         --wait.\n\nExamples:\n  kq cluster stop\n  kq cluster stop -N kq2 --wait 30s --force")]
 pub struct Args {
     /// Kill processes that are still running after --wait
     #[arg(long)]

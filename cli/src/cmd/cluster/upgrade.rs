@@ -36,10 +36,8 @@ pub struct UpgradeArgs {
 
 /// Roll the cluster back to a release that is still on its hosts, one host at a time
 #[derive(clap::Args, Debug)]
-#[command(
-    after_help = "Works like `kq cluster upgrade`, but copies nothing. It can also undo an unfinished \
-         upgrade.\n\nExamples:\n  kq cluster rollback\n  kq cluster rollback 0.3.1"
-)]
+#[command(after_help = "Works like `kq cluster upgrade`, but copies nothing. It can also undo an unfinished \
+         upgrade.\n\nExamples:\n  kq cluster rollback\n  kq cluster rollback 0.3.1")]
 pub struct RollbackArgs {
     /// Release to roll back to [default: the newest release on all hosts that is older than the running one]
     #[arg(value_name = "VERSION")]
@@ -185,8 +183,10 @@ impl RollArgs {
         let ask = !(self.yes || self.fleet.dry_run || ctx.resumes.is_some() || from.is_empty() || ui.wants_schema());
         for seen in seen.iter().filter(|seen| !seen.alone.is_empty()) {
             let (host, count, first) = (&seen.node.host, seen.alone.len(), &seen.alone[0]);
-            ui.warn(format!("{count} partitions (including {first}) have their only replica on {host} and will be \
-                 offline while it restarts"));
+            ui.warn(format!(
+                "{count} partitions (including {first}) have their only replica on {host} and will be \
+                 offline while it restarts"
+            ));
         }
         if ask {
             ui.confirm(&format!("{title}?"))?;
@@ -222,7 +222,10 @@ impl RollArgs {
         self.fleet.carry_out(ui, ctx, &plan)?;
         let named = topology.version.as_deref().filter(|named| *named != version.as_str() && !self.fleet.dry_run);
         if let Some(named) = named {
-            ui.warn(format!("{} still specifies release {named}: set version = \"{version}\"", topology.path.display()));
+            ui.warn(format!(
+                "{} still specifies release {named}: set version = \"{version}\"",
+                topology.path.display()
+            ));
         }
         Ok(())
     }

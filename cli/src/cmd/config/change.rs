@@ -93,8 +93,11 @@ fn change(
     let before = kafka.describe_configs(std::slice::from_ref(entity), Documented::No)?.remove(0)?;
     let find = |name: &str| before.iter().find(|setting: &&Setting| setting.name == name);
     if let Some((_, name, _)) = changes.iter().find(|(_, name, _)| find(name).is_some_and(|s| s.read_only)) {
-        return Err(Failure::new("READ_ONLY", format!("{entity}: {name} cannot be changed while the broker is running"))
-            .hint(format!("set {name} in the broker's configuration file, then restart the broker")));
+        return Err(Failure::new(
+            "READ_ONLY",
+            format!("{entity}: {name} cannot be changed while the broker is running"),
+        )
+        .hint(format!("set {name} in the broker's configuration file, then restart the broker")));
     }
     let set = changes.iter().filter(|change| change.2.is_some()).map(|change| &*change.1);
     kafka.check_names(entity, set.clone())?;

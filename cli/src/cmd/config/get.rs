@@ -28,9 +28,11 @@ const COLUMNS: &[Column<Setting>] = &[
     Column::new("value", "string or null: value; null if sensitive or unset", |s| json!(s.value)),
     Column::new("source", "string: source of the value", |s| json!(s.source.name())),
     Column::wide("default", "string or null: default value, if the broker reports it", |s| json!(s.default)),
-    Column::wide("read_only", "boolean: can only be changed in the broker's configuration file (restart required)", |s| {
-        json!(s.read_only)
-    }),
+    Column::wide(
+        "read_only",
+        "boolean: can only be changed in the broker's configuration file (restart required)",
+        |s| json!(s.read_only),
+    ),
     Column::wide("about", "string or null: description of the setting", |s| json!(s.about)),
 ];
 

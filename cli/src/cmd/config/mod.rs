@@ -60,7 +60,10 @@ impl EntityArgs {
         if let Some(kind) = self.entity {
             return Ok((kind, &self.words));
         }
-        let (first, rest) = self.words.split_first().ok_or_else(|| Failure::usage("missing entity type: expected topic, broker, cluster or group"))?;
+        let (first, rest) = self
+            .words
+            .split_first()
+            .ok_or_else(|| Failure::usage("missing entity type: expected topic, broker, cluster or group"))?;
         let kind = Kind::from_str(first, true).map_err(|_| {
             Failure::usage(format!("unknown entity type `{first}`: expected topic, broker, cluster or group"))
                 .hint(format!("if this is a topic name, use: kq config get topic {first}"))

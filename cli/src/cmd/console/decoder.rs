@@ -40,8 +40,10 @@ impl Decoder {
             "Boolean" => Decoder::Boolean,
             _ => {
                 return Err(Failure::usage(format!("{class}: unsupported deserializer; kq cannot load Java classes"))
-                    .hint("the supported types are String, Bytes, Short, Integer, Long, Float, Double and Boolean; \
-                         use --output hex for others"));
+                    .hint(
+                        "the supported types are String, Bytes, Short, Integer, Long, Float, Double and Boolean; \
+                         use --output hex for others",
+                    ));
             }
         })
     }

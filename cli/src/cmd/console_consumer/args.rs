@@ -162,8 +162,12 @@ impl ConsumerArgs {
             (self.tail.is_some(), "--tail"),
         ] {
             if given {
-                return Err(Failure::usage(format!("{flag} cannot be used with a consumer group, which determines the partitions and offsets"))
-                    .hint(format!("reset the group's offsets with `kq group seek {group}`, or use {flag} without --group")));
+                return Err(Failure::usage(format!(
+                    "{flag} cannot be used with a consumer group, which determines the partitions and offsets"
+                ))
+                .hint(format!(
+                    "reset the group's offsets with `kq group seek {group}`, or use {flag} without --group"
+                )));
             }
         }
         Ok(Some(group.into()))
@@ -208,8 +212,10 @@ impl ConsumerArgs {
             None | Some("DefaultMessageFormatter" | "LoggingMessageFormatter") => {}
             Some("NoOpMessageFormatter") => return Ok(Output::Silent),
             Some(other) => {
-                return Err(Failure::usage(format!("--formatter {other}: unsupported formatter; kq cannot load Java classes"))
-                    .hint("use --output json, -f TEMPLATE, or `kq dump-log` with its decoders"));
+                return Err(Failure::usage(format!(
+                    "--formatter {other}: unsupported formatter; kq cannot load Java classes"
+                ))
+                .hint("use --output json, -f TEMPLATE, or `kq dump-log` with its decoders"));
             }
         }
         if let Some(template) = &self.format {

@@ -151,7 +151,8 @@ impl Grouped {
         }
         let open: Vec<Place> = partitions.iter().filter(|place| !known.contains_key(*place)).cloned().collect();
         if let (true, Some(place)) = (self.refuses_reset, open.first()) {
-            let what = format!("the group has no committed offset for {}-{}, and auto.offset.reset is none", place.0, place.1);
+            let what =
+                format!("the group has no committed offset for {}-{}, and auto.offset.reset is none", place.0, place.1);
             return Err(Failure::new("NO_OFFSET", what).hint("set one with `kq group seek`"));
         }
         let mut places = Places::new(kafka, self.limits.isolation_level);
@@ -224,10 +225,8 @@ impl Grouped {
         }
         self.member.leave(kafka, ui);
         let interrupted = self.interrupted.load(Ordering::Relaxed);
-        committed.map_err(
-            |failure| {
-                if interrupted { failure.hint("the most recently printed records will be read again") } else { failure }
-            },
-        )
+        committed.map_err(|failure| {
+            if interrupted { failure.hint("the most recently printed records will be read again") } else { failure }
+        })
     }
 }

@@ -177,7 +177,11 @@ fn limits(args: &ConsumerArgs, kafka: &Kafka) -> Result<Limits, Failure> {
         (Some(isolation), _) => isolation,
         (None, Some("read_committed")) => Isolation::ReadCommitted,
         (None, None | Some("read_uncommitted")) => Isolation::ReadUncommitted,
-        (None, Some(other)) => return Err(Failure::usage(format!("isolation.level={other}: expected read_committed or read_uncommitted"))),
+        (None, Some(other)) => {
+            return Err(Failure::usage(format!(
+                "isolation.level={other}: expected read_committed or read_uncommitted"
+            )));
+        }
     };
     let idle_ms = args.idle().map_or(i32::MAX, |idle| i32::try_from(idle.as_millis()).unwrap_or(i32::MAX));
     Ok(Limits {

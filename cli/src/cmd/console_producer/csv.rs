@@ -71,7 +71,11 @@ impl Table {
     pub fn parse(&mut self, row: &[u8]) -> Result<Message<'static>, String> {
         let cells = self.cells(row, self.columns.len())?;
         if cells.len() != self.columns.len() {
-            return Err(format!("the row has {} cells, but the header has {} columns", cells.len(), self.columns.len()));
+            return Err(format!(
+                "the row has {} cells, but the header has {} columns",
+                cells.len(),
+                self.columns.len()
+            ));
         }
         let mut message = Message::default();
         for (column, (cell, is_quoted)) in self.columns.iter().zip(cells) {

@@ -224,7 +224,9 @@ fn integer(text: &[u8]) -> Option<i64> {
 /// # Errors
 /// Returns a message that quotes the invalid text.
 pub fn partition(text: &[u8]) -> Result<i32, String> {
-    integer(text).and_then(|number| number.try_into().ok()).ok_or_else(|| format!("invalid partition '{}'", quoted(text)))
+    integer(text)
+        .and_then(|number| number.try_into().ok())
+        .ok_or_else(|| format!("invalid partition '{}'", quoted(text)))
 }
 
 /// Parses a timestamp: milliseconds since the Unix epoch, or ISO 8601.

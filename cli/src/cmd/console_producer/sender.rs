@@ -77,8 +77,9 @@ impl Sender {
                 break;
             }
             if !missing.is_none() && (verdict(missing) == Verdict::Fail || !patient) {
-                return Err(Failure::answered(missing, format!("topic {topic}"), None)
-                    .hint(format!("create it with `kq topic create {topic}`, or list the topics with `kq topic list`")));
+                return Err(Failure::answered(missing, format!("topic {topic}"), None).hint(format!(
+                    "create it with `kq topic create {topic}`, or list the topics with `kq topic list`"
+                )));
             }
             if !kafka.pause(&mut retry) {
                 let code = leaders(kafka, topic).find_map(Result::err).unwrap_or(missing);
@@ -161,9 +162,8 @@ impl Sender {
             self.give_up(
                 ui,
                 1,
-                Failure::new("MESSAGE_TOO_LARGE", format!("a record of {size} bytes exceeds the limit of {max}")).hint(
-                    "increase the limit with -X max.request.size=N; the broker's message.max.bytes also applies",
-                ),
+                Failure::new("MESSAGE_TOO_LARGE", format!("a record of {size} bytes exceeds the limit of {max}"))
+                    .hint("increase the limit with -X max.request.size=N; the broker's message.max.bytes also applies"),
             );
             return Ok(());
         }
@@ -381,7 +381,10 @@ impl Sender {
             let found =
                 response.responses.iter().flat_map(|topic| &topic.partition_responses).find(|p| p.index == index);
             let Some(found) = found else {
-                return Err(Failure::new("BAD_ANSWER", format!("the Produce response is missing {}-{index}", self.topic)));
+                return Err(Failure::new(
+                    "BAD_ANSWER",
+                    format!("the Produce response is missing {}-{index}", self.topic),
+                ));
             };
             let code = ErrorCode::from_code(found.error_code);
             let words = found.record_errors.first().and_then(|e| e.batch_index_error_message.as_deref());

@@ -79,8 +79,10 @@ pub fn dump(ui: &mut Ui, path: &Path, depth: &Depth, complaints: &mut Vec<String
                 Ok(decoded) => {
                     for record in &decoded {
                         let Ok(record) = record else {
-                            complaints
-                                .push(format!("{}: invalid record in the batch at position {position}", path.display()));
+                            complaints.push(format!(
+                                "{}: invalid record in the batch at position {position}",
+                                path.display()
+                            ));
                             break;
                         };
                         if last_offset >= 0 && record.offset != last_offset + 1 {
@@ -90,7 +92,9 @@ pub fn dump(ui: &mut Ui, path: &Path, depth: &Depth, complaints: &mut Vec<String
                         record_line(&header, &record, depth, &mut out);
                     }
                 }
-                Err(error) => complaints.push(format!("{}: invalid batch at position {position}: {error}", path.display())),
+                Err(error) => {
+                    complaints.push(format!("{}: invalid batch at position {position}: {error}", path.display()))
+                }
             }
         }
         ui.bytes(&out)?;

@@ -13,11 +13,9 @@ use std::collections::BTreeMap;
 
 /// Copy committed offsets from one group to another
 #[derive(clap::Args, Debug)]
-#[command(
-    after_help = "Offset metadata and leader epochs are copied too. The target group must have no members. \
+#[command(after_help = "Offset metadata and leader epochs are copied too. The target group must have no members. \
          Overwriting its existing offsets requires confirmation or -y.\n\nExamples:\n  kq group copy billing \
-         billing-test\n  kq group copy billing billing-v2 --topic orders -y"
-)]
+         billing-test\n  kq group copy billing billing-v2 --topic orders -y")]
 pub struct Args {
     /// The group to copy from
     #[arg(value_name = "FROM")]

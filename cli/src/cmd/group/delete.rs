@@ -10,10 +10,8 @@ use serde_json::json;
 
 /// Delete groups and their committed offsets
 #[derive(clap::Args, Debug)]
-#[command(
-    after_help = "A group with members is not deleted. Asks for confirmation; without a terminal, -y is \
-         required.\n\nExamples:\n  kq group delete billing\n  kq group delete -y test-1 test-2"
-)]
+#[command(after_help = "A group with members is not deleted. Asks for confirmation; without a terminal, -y is \
+         required.\n\nExamples:\n  kq group delete billing\n  kq group delete -y test-1 test-2")]
 pub struct Args {
     /// Group ids
     #[arg(required_unless_present = "more", value_name = "GROUP")]

@@ -10,11 +10,9 @@ use serde_json::json;
 
 /// Show the offsets, lag, members or state of groups
 #[derive(clap::Args, Debug)]
-#[command(
-    after_help = "Shows offsets unless --members or --state is given. -o wide adds more details from the \
+#[command(after_help = "Shows offsets unless --members or --state is given. -o wide adds more details from the \
          coordinator.\n\nExamples:\n  kq group describe billing\n  kq group describe billing --members -o wide\n  \
-         kq group describe --only-lag\n  kq group describe --state"
-)]
+         kq group describe --only-lag\n  kq group describe --state")]
 pub struct Args {
     /// Group ids [default: all groups]
     #[arg(value_name = "GROUP")]
@@ -49,7 +47,9 @@ const OFFSETS: &[Column<Line>] = &[
     }),
     Column::new("log_end_offset", "integer or null: the offset after the last record", |l| json!(l.end)),
     Column::new("lag", "integer or null: records left to read", |l| json!(l.lag())),
-    Column::new("consumer_id", "string or null: member that the partition is assigned to", |l| json!(l.member.as_ref().map(|m| &m.id))),
+    Column::new("consumer_id", "string or null: member that the partition is assigned to", |l| {
+        json!(l.member.as_ref().map(|m| &m.id))
+    }),
     Column::new("host", "string or null: host of that member", |l| json!(l.member.as_ref().map(|m| &m.host))),
     Column::new("client_id", "string or null: client.id of that member", |l| {
         json!(l.member.as_ref().map(|m| &m.client_id))
@@ -68,16 +68,18 @@ type InGroup = (String, Member);
 const MEMBERS: &[Column<InGroup>] = &[
     Column::new("group", "string: group id", |(group, _)| json!(group)),
     Column::new("consumer_id", "string: member id", |(_, m)| json!(m.id)),
-    Column::new("group_instance_id", "string or null: group.instance.id of a static member", |(_, m)| json!(m.instance)),
+    Column::new("group_instance_id", "string or null: group.instance.id of a static member", |(_, m)| {
+        json!(m.instance)
+    }),
     Column::new("host", "string: host of the member", |(_, m)| json!(m.host)),
     Column::new("client_id", "string: client.id of the member", |(_, m)| json!(m.client_id)),
     Column::new("partitions", "integer: number of assigned partitions", |(_, m)| json!(m.partitions())),
     Column::wide("epoch", "integer or null: member epoch (consumer protocol only)", |(_, m)| json!(m.epoch)),
     Column::wide("assignment", "object: partitions by topic", |(_, m)| json!(m.assigned)),
-    Column::wide("target", "object or null: target assignment, if it differs from the current one", |(_, m)| json!(m.target)),
-    Column::wide("subscribed", "array: subscribed topics, or the subscription regex", |(_, m)| {
-        json!(m.subscribed)
+    Column::wide("target", "object or null: target assignment, if it differs from the current one", |(_, m)| {
+        json!(m.target)
     }),
+    Column::wide("subscribed", "array: subscribed topics, or the subscription regex", |(_, m)| json!(m.subscribed)),
 ];
 
 const STATE: &[Column<Described>] = &[

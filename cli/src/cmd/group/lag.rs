@@ -28,11 +28,9 @@ enum By {
 
 /// Show consumer group lag; exit with 10 if it exceeds --max-lag
 #[derive(clap::Args, Debug)]
-#[command(
-    after_help = "Partitions without a committed offset have no lag; `kq group describe` lists \
+#[command(after_help = "Partitions without a committed offset have no lag; `kq group describe` lists \
          them.\n\nExamples:\n  kq group lag\n  kq group lag billing --by partition\n  kq group lag billing \
-         --max-lag 1000 || page-someone\n  kq group lag --watch"
-)]
+         --max-lag 1000 || page-someone\n  kq group lag --watch")]
 pub struct Args {
     /// Group ids [default: all groups]
     #[arg(value_name = "GROUP")]
@@ -70,7 +68,9 @@ const GROUPS: &[Column<Sum>] = &[
     Column::new("group", "string: group id", |s| json!(s.group)),
     Column::new("state", "string: Stable, Empty, …", |s| json!(s.state)),
     Column::new("members", "integer: number of members", |s| json!(s.members)),
-    Column::new("partitions", "integer: partitions that are assigned or have a committed offset", |s| json!(s.partitions)),
+    Column::new("partitions", "integer: partitions that are assigned or have a committed offset", |s| {
+        json!(s.partitions)
+    }),
     Column::new("lag", "integer: total lag of all partitions", |s| json!(s.lag)),
     Column::new("max_lag", "integer: largest lag of a single partition", |s| json!(s.most)),
     Column::wide("uncommitted", "integer: partitions without a committed offset or a known log end offset", |s| {
@@ -82,7 +82,9 @@ const TOPICS: &[Column<Sum>] = &[
     Column::new("group", "string: group id", |s| json!(s.group)),
     Column::new("topic", "string: topic name", |s| json!(s.topic)),
     Column::new("members", "integer: number of members that consume the topic", |s| json!(s.members)),
-    Column::new("partitions", "integer: partitions that are assigned or have a committed offset", |s| json!(s.partitions)),
+    Column::new("partitions", "integer: partitions that are assigned or have a committed offset", |s| {
+        json!(s.partitions)
+    }),
     Column::new("lag", "integer: total lag of all partitions", |s| json!(s.lag)),
     Column::new("max_lag", "integer: largest lag of a single partition", |s| json!(s.most)),
     Column::wide("uncommitted", "integer: partitions without a committed offset or a known log end offset", |s| {
@@ -135,7 +137,8 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         return once(ui, &mut kafka, args);
     }
     if matches!(ui.format(), Format::Json | Format::Yaml) {
-        return Err(Failure::usage("--watch does not support JSON or YAML output").hint("use -o tsv, or run the command repeatedly"));
+        return Err(Failure::usage("--watch does not support JSON or YAML output")
+            .hint("use -o tsv, or run the command repeatedly"));
     }
     let interrupted = stop_flag_on(&[SIGINT])?;
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
@@ -176,14 +179,16 @@ fn once(ui: &mut Ui, kafka: &mut Kafka, args: &Args) -> Result<(), Failure> {
     match over.first() {
         None => match dark {
             Some((topic, partition)) => {
-                let message =
-                    format!("the log end offset of topic {topic}, partition {partition} is unknown: its leader is \
-                         unavailable");
+                let message = format!(
+                    "the log end offset of topic {topic}, partition {partition} is unknown: its leader is \
+                         unavailable"
+                );
                 if args.watch {
                     ui.warn(message);
                     return Ok(());
                 }
-                Err(Failure::new("LEADER_NOT_AVAILABLE", message).hint("run `kq cluster health` to see which brokers are down"))
+                Err(Failure::new("LEADER_NOT_AVAILABLE", message)
+                    .hint("run `kq cluster health` to see which brokers are down"))
             }
             None => Ok(()),
         },

@@ -34,7 +34,9 @@ const COLUMNS: &[Column<Listed>] = &[
     Column::new("type", "string: Classic, Consumer, Share or Streams; empty if the broker does not report it", |g| {
         json!(g.kind)
     }),
-    Column::new("protocol", "string: consumer, connect, …; empty for groups that only commit offsets", |g| json!(g.protocol)),
+    Column::new("protocol", "string: consumer, connect, …; empty for groups that only commit offsets", |g| {
+        json!(g.protocol)
+    }),
     Column::new("state", "string: Stable, Empty, …; empty if the broker does not report it", |g| json!(g.state)),
     Column::wide("coordinator", "integer: broker id of the coordinator", |g| json!(g.coordinator)),
 ];

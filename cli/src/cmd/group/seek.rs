@@ -65,9 +65,7 @@ const COLUMNS: &[Column<Row>] = &[
     Column::new("partition", "integer: partition index", |r| json!(r.place.1)),
     Column::new("current_offset", "integer or null: previously committed offset", |r| json!(r.before)),
     Column::new("new_offset", "integer: offset that -y commits", |r| json!(r.after)),
-    Column::new("result", "string: moved, same, planned (without -y), or the Kafka error name", |r| {
-        json!(r.result)
-    }),
+    Column::new("result", "string: moved, same, planned (without -y), or the Kafka error name", |r| json!(r.result)),
 ];
 
 /// Returns the committed offsets of a group that has no members. A group that does not exist has none.

@@ -40,7 +40,8 @@ fn follow(host: &str, reach: Reach, mut question: Tail, events: &SyncSender<Even
     let say = |event| events.send(event).map_err(|_| Deaf);
     let mut lost = false;
     loop {
-        let mut found = || if std::mem::take(&mut lost) { say(Event::Note(format!("reconnected to {host}"))) } else { Ok(()) };
+        let mut found =
+            || if std::mem::take(&mut lost) { say(Event::Note(format!("reconnected to {host}"))) } else { Ok(()) };
         match read(host, reach, &mut question, events, &mut found) {
             Err(Deaf) | Ok(Ok(())) => return,
             Ok(Err(failure)) if question.follow && failure.kind == Kind::Unreachable => {

@@ -248,6 +248,7 @@ fn ports(args: &Args, attempt: u16) -> Result<Vec<(u16, u16)>, Failure> {
     let candidates = (0..u32::from(PORTS / count)).map(|step| (start + step * u32::from(count)) % u32::from(PORTS));
     let mut candidates = candidates.filter_map(|offset| u16::try_from(offset).ok()).map(|offset| PORTS_FROM + offset);
     candidates.find(|first| all_free(*first)).map(row).ok_or_else(|| {
-        Failure::new("PORT", format!("cannot find {count} consecutive free ports")).hint("choose the first port with --port")
+        Failure::new("PORT", format!("cannot find {count} consecutive free ports"))
+            .hint("choose the first port with --port")
     })
 }

@@ -117,7 +117,9 @@ impl Daemon {
 
     /// Returns the exit status if the process has exited.
     pub fn exited(&mut self) -> Result<Option<ExitStatus>, Failure> {
-        self.child.try_wait().map_err(|error| Failure::new("DAEMON", "cannot get the status of the broker process").because(error))
+        self.child
+            .try_wait()
+            .map_err(|error| Failure::new("DAEMON", "cannot get the status of the broker process").because(error))
     }
 
     /// Builds a failure that includes the last lines of stderr.
@@ -128,7 +130,8 @@ impl Daemon {
         let last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
         failure.causes.extend(last.iter().cloned());
         if failure.causes.is_empty() {
-            failure.hint = Some("see server.log next to the data directory; use --data-dir to keep it after exit".into());
+            failure.hint =
+                Some("see server.log next to the data directory; use --data-dir to keep it after exit".into());
         }
         failure
     }

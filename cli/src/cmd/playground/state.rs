@@ -96,8 +96,9 @@ fn order(dir: &Path, id: usize) -> PathBuf {
 /// # Errors
 /// If no playground is running.
 pub fn read() -> Result<Vec<Known>, Failure> {
-    let none =
-        || Failure::new("PLAYGROUND", "no playground is running").hint("start one in another terminal: kq playground -n 3");
+    let none = || {
+        Failure::new("PLAYGROUND", "no playground is running").hint("start one in another terminal: kq playground -n 3")
+    };
     let dir = dir();
     // If the lock is free, the files are stale.
     let lock = File::open(dir.join("lock")).map_err(|_| none())?;

@@ -118,7 +118,11 @@ fn create(ui: &mut Ui, name: &str, servers: Option<String>, settings: &[String])
     profiles.profiles.insert(name.to_string(), profile);
     let current = profiles.current.get_or_insert_with(|| name.to_string()).clone();
     profiles.save()?;
-    let next = if current == name { "it is now the current profile".into() } else { format!("switch to it with `kq profile use {name}`") };
+    let next = if current == name {
+        "it is now the current profile".into()
+    } else {
+        format!("switch to it with `kq profile use {name}`")
+    };
     ui.note(format!("profile {name} written to {}; {next}", path().display()));
     Ok(())
 }
@@ -150,9 +154,8 @@ fn print(ui: &mut Ui, name: Option<String>) -> Result<(), Failure> {
     }
     let profiles = Profiles::load()?;
     let Some(name) = name.or_else(|| profiles.current.clone()) else {
-        return Err(
-            Failure::new("UNKNOWN_PROFILE", "there is no current profile").hint("run `kq profile list` to see the profiles")
-        );
+        return Err(Failure::new("UNKNOWN_PROFILE", "there is no current profile")
+            .hint("run `kq profile list` to see the profiles"));
     };
     let profile = profiles.profiles.get(&name).ok_or_else(|| profiles.unknown(&name))?;
     ui.widen();

@@ -20,10 +20,8 @@ const LISTENS_WITHIN: Duration = Duration::from_secs(3);
 
 /// Promote a running observer controller to a voter
 #[derive(clap::Args, Debug)]
-#[command(
-    after_help = "Start the new controller with controller.quorum.bootstrap.servers first, so that `kq quorum \
-         status` lists it as an observer.\n\nExample:\n  kq quorum add 4"
-)]
+#[command(after_help = "Start the new controller with controller.quorum.bootstrap.servers first, so that `kq quorum \
+         status` lists it as an observer.\n\nExample:\n  kq quorum add 4")]
 pub struct AddArgs {
     /// The controller's node.id
     id: i32,

@@ -55,9 +55,7 @@ const SUMMARY: &[Column<Summary>] = &[
 const MEMBERS: &[Column<Member>] = &[
     Column::new("id", "integer: node id", |m| json!(m.id)),
     Column::new("role", "string: leader, follower, or observer (does not vote)", |m| json!(m.role)),
-    Column::new("log_end", "integer or null: log end offset; null if the leader does not know it", |m| {
-        json!(m.end)
-    }),
+    Column::new("log_end", "integer or null: log end offset; null if the leader does not know it", |m| json!(m.end)),
     Column::new("lag", "integer or null: number of records behind the leader", |m| json!(m.lag)),
     Column::new("address", "string or null: address of the controller listener", |m| {
         json!(m.listener.as_ref().map(|(_, host, port)| format!("{host}:{port}")))

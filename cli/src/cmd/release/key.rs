@@ -17,7 +17,10 @@ pub fn run(ui: &mut Ui) -> Result<(), Failure> {
     let keys = Keys::own();
     let (key, made) = keys.make()?;
     if made {
-        ui.note(format!("created {}: keep it secret, because anyone with this file can sign releases as you", keys.secret_path().display()));
+        ui.note(format!(
+            "created {}: keep it secret, because anyone with this file can sign releases as you",
+            keys.secret_path().display()
+        ));
     }
     ui.text(&format!("{key}\n"))
 }

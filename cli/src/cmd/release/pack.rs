@@ -40,7 +40,8 @@ pub fn run(ui: &mut Ui, tree: &Command, args: &Args) -> Result<(), Failure> {
     if ui.wants_schema() {
         return ui.rows(COLUMNS, &[]);
     }
-    let generated = completion::files(tree).map_err(|error| Failure::new("GENERATE", "cannot generate the man pages").because(error))?;
+    let generated = completion::files(tree)
+        .map_err(|error| Failure::new("GENERATE", "cannot generate the man pages").because(error))?;
     let place = |(path, content): (PathBuf, Vec<u8>)| {
         let path = path.to_string_lossy().into_owned();
         (if path.starts_with("man/") { path } else { format!("completions/{path}") }, content)

@@ -24,11 +24,9 @@ const ONCE: Duration = Duration::from_secs(1);
 
 /// Show live throughput and lag of brokers, topics and groups
 #[derive(clap::Args, Debug)]
-#[command(
-    after_help = "Keys: q quits, s changes the sort order, the arrows scroll. Broker traffic, requests and \
+#[command(after_help = "Keys: q quits, s changes the sort order, the arrows scroll. Broker traffic, requests and \
          connections require a topology (./cluster.toml or --topology) and ssh access to its hosts. Everything \
-         else works with any Kafka cluster.\n\nExamples:\n  kq top\n  kq top --sort lag\n  kq top --once -o json"
-)]
+         else works with any Kafka cluster.\n\nExamples:\n  kq top\n  kq top --sort lag\n  kq top --once -o json")]
 pub struct Args {
     /// Sort by bytes-in, lag or size (largest first), or by name
     #[arg(long, value_enum, default_value_t, value_name = "WHAT", hide_possible_values = true)]
@@ -84,7 +82,8 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     }
     let live = stdout().is_terminal() && ui.is_for_people();
     if !args.once && !live {
-        return Err(Failure::usage("kq top requires a terminal").hint("use --once to print a single sample; it also supports -o json"));
+        return Err(Failure::usage("kq top requires a terminal")
+            .hint("use --once to print a single sample; it also supports -o json"));
     }
     let topology = match Topology::load(args.topology.as_deref(), args.connect.cluster.as_deref()) {
         Ok(topology) => Some(topology),

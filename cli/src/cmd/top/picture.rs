@@ -58,7 +58,9 @@ pub const BROKERS: &[Column<Broker>] = &[
     Column::new("in_bytes_s", "number or null: bytes received per second", |b| rate(b.gauges.map(|g| g[0]))),
     Column::new("out_bytes_s", "number or null: bytes sent per second", |b| rate(b.gauges.map(|g| g[1]))),
     Column::new("requests_s", "number or null: requests handled per second", |b| rate(b.gauges.map(|g| g[2]))),
-    Column::new("connections", "integer or null: number of client connections", |b| json!(b.gauges.map(|g| g[3] as i64))),
+    Column::new("connections", "integer or null: number of client connections", |b| {
+        json!(b.gauges.map(|g| g[3] as i64))
+    }),
 ];
 
 pub const TOPICS: &[Column<Topic>] = &[

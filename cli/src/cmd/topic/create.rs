@@ -58,10 +58,10 @@ struct Row {
 const COLUMNS: &[Column<Row>] = &[
     Column::new("topic", "string: topic name", |r| json!(r.topic)),
     Column::new("partitions", "integer or null: number of partitions", |r| json!(r.partitions)),
-    Column::new("replication_factor", "integer or null: number of replicas per partition", |r| json!(r.replication_factor)),
-    Column::new("result", "string: created, exists, valid (--dry-run), or the Kafka error name", |r| {
-        json!(r.result)
+    Column::new("replication_factor", "integer or null: number of replicas per partition", |r| {
+        json!(r.replication_factor)
     }),
+    Column::new("result", "string: created, exists, valid (--dry-run), or the Kafka error name", |r| json!(r.result)),
     Column::wide("id", "string or null: topic id", |r| json!(r.id)),
 ];
 

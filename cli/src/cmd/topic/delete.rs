@@ -15,11 +15,9 @@ use serde_json::json;
 
 /// Delete topics and all their records
 #[derive(clap::Args, Debug)]
-#[command(
-    after_help = "Names are not treated as patterns. Asks for confirmation; without a terminal, -y is \
+#[command(after_help = "Names are not treated as patterns. Asks for confirmation; without a terminal, -y is \
          required.\n\nExamples:\n  kq topic delete orders\n  kq topic delete -y -r 'test-.*'\n  kq topic delete -y \
-         orders --if-exists"
-)]
+         orders --if-exists")]
 pub struct Args {
     /// Topic names
     #[arg(required_unless_present = "regex", value_name = "NAME")]
@@ -43,11 +41,9 @@ struct Row {
 
 const COLUMNS: &[Column<Row>] = &[
     Column::new("topic", "string: topic name", |r| json!(r.topic)),
-    Column::new(
-        "result",
-        "string: deleted, absent (--if-exists), exists (--dry-run), or the Kafka error name",
-        |r| json!(r.result),
-    ),
+    Column::new("result", "string: deleted, absent (--if-exists), exists (--dry-run), or the Kafka error name", |r| {
+        json!(r.result)
+    }),
 ];
 
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
@@ -131,7 +127,11 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
 
 fn refused(code: ErrorCode, topic: &str) -> Failure {
     let failure = Failure::answered(code, format!("topic {topic}"), None);
-    if code == ErrorCode::UnknownTopicOrPartition { failure.hint("add --if-exists to ignore missing topics") } else { failure }
+    if code == ErrorCode::UnknownTopicOrPartition {
+        failure.hint("add --if-exists to ignore missing topics")
+    } else {
+        failure
+    }
 }
 
 /// Whether the first broker has `delete.topic.enable=false`. Returns false if its settings cannot be read.

@@ -137,7 +137,9 @@ const SUMMARY: &[Column<Described>] = &[
     Column::new("topic", "string: topic name", |d| json!(d.topic.name)),
     Column::new("id", "string: topic id, which never changes", |d| json!(d.topic.id.to_text())),
     Column::new("partitions", "integer: number of partitions", |d| json!(d.topic.partitions.len())),
-    Column::new("replication_factor", "integer: number of replicas of partition 0", |d| json!(replication_factor(&d.topic))),
+    Column::new("replication_factor", "integer: number of replicas of partition 0", |d| {
+        json!(replication_factor(&d.topic))
+    }),
     Column::wide("internal", "boolean: whether this is an internal topic", |d| json!(d.topic.internal)),
     Column::new("durability", "string: what acks=all guarantees: on disk, or in the page cache", |d| {
         json!(d.durability())
@@ -161,13 +163,17 @@ const PARTITIONS: &[Column<Line>] = &[
     }),
     Column::new("replicas", "list of integers: replicas, preferred leader first", |r| json!(r.partition.replicas)),
     Column::new("isr", "list of integers: in-sync replicas", |r| json!(r.partition.isr)),
-    Column::new("elr", "list of integers: replicas outside the ISR that have every acknowledged record (KIP-966)", |r| {
-        json!(r.eligible.elr)
-    }),
+    Column::new(
+        "elr",
+        "list of integers: replicas outside the ISR that have every acknowledged record (KIP-966)",
+        |r| json!(r.eligible.elr),
+    ),
     Column::wide("last_known_elr", "list of integers: last known leader, if no eligible replica is left", |r| {
         json!(r.eligible.last_known)
     }),
-    Column::new("offline", "list of integers: replicas whose broker or log directory is offline", |r| json!(r.partition.offline)),
+    Column::new("offline", "list of integers: replicas whose broker or log directory is offline", |r| {
+        json!(r.partition.offline)
+    }),
     Column::wide("adding", "list of integers: replicas being added by a reassignment", |r| {
         json!(r.moving.as_ref().map_or(&[][..], |moving| &moving.adding))
     }),

@@ -29,11 +29,9 @@ enum Kind {
 
 /// Run a preferred leader election, or an unclean election for partitions without a leader
 #[derive(clap::Args, Debug)]
-#[command(
-    after_help = "An unclean election can lose acknowledged records, so it asks for confirmation; without a \
+#[command(after_help = "An unclean election can lose acknowledged records, so it asks for confirmation; without a \
          terminal, -y is required.\n\nExamples:\n  kq topic elect-leaders\n  kq topic elect-leaders orders -p \
-         0,3\n  kq topic elect-leaders orders --type unclean -y"
-)]
+         0,3\n  kq topic elect-leaders orders --type unclean -y")]
 pub struct Args {
     /// Topic names [default: all topics]
     #[arg(value_name = "NAME")]

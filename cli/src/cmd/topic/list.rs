@@ -36,7 +36,9 @@ struct Row {
 const COLUMNS: &[Column<Row>] = &[
     Column::new("topic", "string: topic name", |r| json!(r.topic.name)),
     Column::new("partitions", "integer: number of partitions", |r| json!(r.topic.partitions.len())),
-    Column::new("replication_factor", "integer: number of replicas of partition 0", |r| json!(replication_factor(&r.topic))),
+    Column::new("replication_factor", "integer: number of replicas of partition 0", |r| {
+        json!(replication_factor(&r.topic))
+    }),
     Column::wide("under_replicated", "integer: partitions with out-of-sync replicas", |r| json!(r.under_replicated)),
     Column::wide("leaderless", "integer: partitions without a leader", |r| {
         json!(r.topic.partitions.iter().filter(|p| p.leader.is_none()).count())
@@ -69,7 +71,8 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let rows: Vec<Row> = kafka.cluster.topics.values().filter(shown).map(row).collect();
     ui.rows(COLUMNS, &rows)?;
     if rows.is_empty() && ui.is_for_people() {
-        let none = if regex.is_some() { "no topic matches" } else { "no topics; create one with `kq topic create NAME`" };
+        let none =
+            if regex.is_some() { "no topic matches" } else { "no topics; create one with `kq topic create NAME`" };
         ui.note(none);
     }
     Ok(())

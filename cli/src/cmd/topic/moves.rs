@@ -179,7 +179,8 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         (Some(_), Some(failure)) => {
             failure.hint = Some(
                 "the reassignments continue and stay throttled: see the throttle with `kq config get`, and remove \
-                 it with `kq config unset`".into(),
+                 it with `kq config unset`"
+                    .into(),
             );
         }
         (None, _) => {}
@@ -284,7 +285,9 @@ fn spread_all(kafka: &Kafka, args: &Args, names: &[String], goes: &Assignments) 
         let mine = goes.iter().filter(|(place, _)| place.0 == *name).map(|(place, to)| (place.clone(), to.clone()));
         let spread = spread(&mine.collect(), &chosen, &mut load).map_err(|most| {
             let (has, many) = (chosen.len(), if chosen.len() == 1 { "broker" } else { "brokers" });
-            Failure::usage(format!("topic {name} has a partition with {most} replicas, which do not fit on {has} {many}"))
+            Failure::usage(format!(
+                "topic {name} has a partition with {most} replicas, which do not fit on {has} {many}"
+            ))
         })?;
         wanted.extend(spread);
     }

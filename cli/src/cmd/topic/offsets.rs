@@ -104,7 +104,9 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         Some("max" | "max-timestamp") => Some(MAX_TIMESTAMP),
         Some(text) => {
             let ms = parse_time(text, now_ms());
-            Some(ms.map_err(|why| Failure::usage(format!("--time: {why}; earliest, latest and max are also accepted")))?)
+            Some(
+                ms.map_err(|why| Failure::usage(format!("--time: {why}; earliest, latest and max are also accepted")))?,
+            )
         }
     };
     if ui.wants_schema() {

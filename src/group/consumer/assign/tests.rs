@@ -86,7 +86,10 @@ fn nothing_can_be_improved(group: &Group, targets: &[Partitions]) {
             let at = usize::from(id.0[0]) - 1;
             for (to, (topics, _)) in group.members.iter().enumerate().filter(|(_, (topics, _))| topics.contains(&at)) {
                 let (large, small) = (size(&targets[from]), size(&targets[to]));
-                assert!(large <= small + 1, "m{from} has {large}, m{to} has {small}, both subscribe to {id}: {topics:?}");
+                assert!(
+                    large <= small + 1,
+                    "m{from} has {large}, m{to} has {small}, both subscribe to {id}: {topics:?}"
+                );
             }
         }
     }

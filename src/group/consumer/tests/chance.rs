@@ -157,7 +157,10 @@ impl World {
         assert!(decision.reply.becomes.is_none(), "downgrades are disabled");
         for record in &decision.records {
             let (key, value) = record.encode("g");
-            let again = record::decode(&key, value.as_deref()).expect("the record decodes").expect("the record type is known").1;
+            let again = record::decode(&key, value.as_deref())
+                .expect("the record decodes")
+                .expect("the record type is known")
+                .1;
             self.group.replay(&again);
             self.log.push((key, value));
         }
@@ -190,7 +193,8 @@ impl World {
     fn restart(&mut self) {
         self.group = ConsumerGroup::new("g");
         for (key, value) in &self.log {
-            let record = record::decode(key, value.as_deref()).expect("the record decodes").expect("the record type is known").1;
+            let record =
+                record::decode(key, value.as_deref()).expect("the record decodes").expect("the record type is known").1;
             self.group.replay(&record);
         }
         self.alarms = self.group.loaded(&Self::cx(self.now, &self.settings, &self.topics)).into_iter().collect();
@@ -352,7 +356,8 @@ impl World {
                     Err(refusal) => self.refused(at, refusal),
                     Ok(Reply::Refused(_)) => self.clients[at].next = Next::Join,
                     Ok(Reply::Sync(reply)) => {
-                        let (_, given) = ConsumerProtocolAssignment::from_bytes(&reply.assignment).expect("the assignment decodes");
+                        let (_, given) =
+                            ConsumerProtocolAssignment::from_bytes(&reply.assignment).expect("the assignment decodes");
                         let given = convert::by_id(convert::assigned(&given), &self.topics);
                         let client = &mut self.clients[at];
                         client.last_answer = self.now;

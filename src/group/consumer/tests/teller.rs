@@ -264,7 +264,10 @@ impl Teller {
                 text += &format!("\n  {id} {}", self.show_bytes(&member.assignment));
             }
             self.say(&text);
-            assert!(decision.records.last().is_some_and(Record::ends_group), "a downgrade must end with the group's tombstone");
+            assert!(
+                decision.records.last().is_some_and(Record::ends_group),
+                "a downgrade must end with the group's tombstone"
+            );
             self.group = counted_from_zero();
         }
     }
@@ -364,7 +367,8 @@ impl Teller {
                 };
                 let text = format!("may read {}", self.show_bytes(&reply.assignment));
                 self.say(&text);
-                let (_, given) = ConsumerProtocolAssignment::from_bytes(&reply.assignment).expect("the assignment decodes");
+                let (_, given) =
+                    ConsumerProtocolAssignment::from_bytes(&reply.assignment).expect("the assignment decodes");
                 let given = convert::by_id(convert::assigned(&given), &self.topics);
                 self.clients.entry(id.to_owned()).or_default().assignment = given;
             }

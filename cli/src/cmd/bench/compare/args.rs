@@ -8,14 +8,12 @@ use std::path::PathBuf;
 
 /// Compare kqd with Apache Kafka on this machine, alternating the same workloads between them
 #[derive(clap::Args, Debug)]
-#[command(
-    after_help = "Examples:\n  \
+#[command(after_help = "Examples:\n  \
         kq bench compare                                  # all rows; takes hours\n  \
         kq bench compare --row tiny --row 16k-16 --rounds 3\n  \
         kq bench compare --brokers 3                      # three-broker clusters\n  \
         kq bench compare --only kqd --row tiny --rounds 1   # a single workload, for profiling\n  \
-        kq bench compare -o json --svg compare.svg > compare.json"
-)]
+        kq bench compare -o json --svg compare.svg > compare.json")]
 pub struct Args {
     /// Run only this row (benchmark); may be repeated [default: all]
     #[arg(long = "row", value_name = "NAME", value_parser = clap::builder::PossibleValuesParser::new(names()))]

@@ -158,7 +158,9 @@ impl Site {
         let mut alive = || match broker.child.0.try_wait() {
             Ok(None) => Ok(()),
             Ok(Some(status)) => Err(Failure::new("BROKER", format!("{kind} exited: {status}"))),
-            Err(error) => Err(Failure::new("BROKER", format!("cannot get the process status of {kind}")).because(error)),
+            Err(error) => {
+                Err(Failure::new("BROKER", format!("cannot get the process status of {kind}")).because(error))
+            }
         };
         let serving = serving::wait(self.address, sign, START_PATIENCE, &bench.stop, &mut alive);
         broker.started = broker.began.elapsed();

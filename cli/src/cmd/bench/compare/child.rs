@@ -63,7 +63,9 @@ pub fn pause(time: Duration, stop: &AtomicBool) -> Result<(), Failure> {
 pub fn wait(child: &mut Child, patience: Duration, stop: &AtomicBool) -> Result<Option<ExitStatus>, Failure> {
     let began = Instant::now();
     loop {
-        let ended = child.try_wait().map_err(|error| Failure::new("CHILD", "cannot get the status of a child process").because(error))?;
+        let ended = child
+            .try_wait()
+            .map_err(|error| Failure::new("CHILD", "cannot get the status of a child process").because(error))?;
         if ended.is_some() {
             return Ok(ended);
         }

@@ -295,7 +295,10 @@ fn fetched(link: &mut Link, group: &str) -> Result<(), Failure> {
         link.send_up_to::<OffsetFetch>(&request, OFFSET_FETCH_VERSION_MAX)?;
         let answer = link.receive::<OffsetFetch>(end)?;
         let response = answer.read()?;
-        let found = response.groups.first().ok_or_else(|| Failure::new("LOAD", "the OffsetFetch response does not contain the group"))?;
+        let found = response
+            .groups
+            .first()
+            .ok_or_else(|| Failure::new("LOAD", "the OffsetFetch response does not contain the group"))?;
         match ErrorCode::from_code(found.error_code) {
             ErrorCode::None => {
                 let offsets: usize = found.topics.iter().map(|topic| topic.partitions.len()).sum();

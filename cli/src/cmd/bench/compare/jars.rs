@@ -51,9 +51,14 @@ impl Jars {
             name.starts_with("kafka_2.") && name.ends_with(&format!("-{VERSION}.jar"))
         };
         if !names.is_ok_and(|mut names| names.any(broker)) {
-            return Err(Failure::new("NO_KAFKA", format!("cannot find the Apache Kafka {VERSION} jars in {}", dir.display()))
-                .hint("download them with `tests/run golden`, set --kafka-jars DIR (or KAFKA_JARS), or skip Kafka \
-                     with --only kqd"));
+            return Err(Failure::new(
+                "NO_KAFKA",
+                format!("cannot find the Apache Kafka {VERSION} jars in {}", dir.display()),
+            )
+            .hint(
+                "download them with `tests/run golden`, set --kafka-jars DIR (or KAFKA_JARS), or skip Kafka \
+                     with --only kqd",
+            ));
         }
         let logging = work.join("log4j2.properties");
         std::fs::write(&logging, LOGGING)

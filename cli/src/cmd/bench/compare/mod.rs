@@ -112,8 +112,9 @@ pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
     }
     // Kafka's sockets can only use the system's default congestion control, so all other sockets use it too.
     let congestion = std::fs::read_to_string("/proc/sys/net/ipv4/tcp_congestion_control").into_iter();
-    let notes: Vec<String> =
-        congestion.map(|name| format!("TCP congestion control: {} on both ends (the system default)", name.trim())).collect();
+    let notes: Vec<String> = congestion
+        .map(|name| format!("TCP congestion control: {} on both ends (the system default)", name.trim()))
+        .collect();
     notes.iter().for_each(|note| ui.note(note));
     let mut outcomes: Vec<Outcome> = Vec::new();
     let mut failures: Vec<Failure> = Vec::new();

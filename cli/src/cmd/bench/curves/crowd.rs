@@ -101,7 +101,9 @@ pub fn introduce(address: SocketAddr, topic: &str, count: u32) -> Result<(), Fai
                 frame.get(error_at..).and_then(|rest| rest.first_chunk::<2>()).map(|code| i16::from_be_bytes(*code));
             match code {
                 Some(0) => {}
-                Some(code) => return Err(Failure::answered(ErrorCode::from_code(code), "first write of a new producer", None)),
+                Some(code) => {
+                    return Err(Failure::answered(ErrorCode::from_code(code), "first write of a new producer", None));
+                }
                 None => return Err(Failure::new("BAD_ANSWER", "truncated Produce response for a new producer")),
             }
         }

@@ -147,7 +147,9 @@ fn disks(sheet: &mut Sheet<'_>, seen: &Seen, node: &Node, cluster: Option<&str>)
         sheet.add(Disk, &format!("mount point of {path}"), Warn.unless(own), value, "not /", fix);
         if let (Some(id), Some(other)) = (disk.node, &disk.cluster) {
             let well = id == node.id && cluster.is_none_or(|cluster| cluster == other);
-            let fix = Fix::ByHand(format!("{path} belongs to another node or cluster: use another directory, or correct the node id"));
+            let fix = Fix::ByHand(format!(
+                "{path} belongs to another node or cluster: use another directory, or correct the node id"
+            ));
             let want = format!("node {} of {}", node.id, cluster.unwrap_or(other));
             sheet.add(
                 Disk,

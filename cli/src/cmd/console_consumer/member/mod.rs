@@ -284,7 +284,9 @@ impl Member {
         };
         match self.ask::<LeaveGroup>(kafka, &request, i16::MAX) {
             Ok(Asked::Answer(_) | Asked::Interrupted) => {}
-            Ok(Asked::Broken(failure)) | Err(failure) => ui.detail(format!("cannot leave the group: {}", failure.message)),
+            Ok(Asked::Broken(failure)) | Err(failure) => {
+                ui.detail(format!("cannot leave the group: {}", failure.message))
+            }
         }
     }
 

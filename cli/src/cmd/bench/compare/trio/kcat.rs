@@ -36,10 +36,10 @@ impl Writer {
         command.args(["-P", "-vvv", "-K:", "-b", bootstrap, "-t", topic]);
         command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::piped());
         let mut child = command.spawn().map_err(|error| {
-            Failure::new("NO_KCAT", "cannot start kcat, which this row uses as its producer")
-                .because(error)
-                .hint("install the Debian package kcat, or select rows that do not need it, such as --row tiny or \
-                     --row create")
+            Failure::new("NO_KCAT", "cannot start kcat, which this row uses as its producer").because(error).hint(
+                "install the Debian package kcat, or select rows that do not need it, such as --row tiny or \
+                     --row create",
+            )
         })?;
         let (acknowledged, ends) = (Arc::new(Mutex::new(Vec::new())), Arc::new(AtomicBool::new(false)));
         if let Some(stderr) = child.stderr.take() {

@@ -80,7 +80,9 @@ fn await_led(bench: &Bench<'_>, fleet: &Fleet, partitions: u32) -> Result<(), Fa
             return Ok(());
         }
         if Instant::now() > end {
-            return Err(Failure::timed_out(format!("not all {partitions} partitions had a leader within {PATIENCE:?}")));
+            return Err(Failure::timed_out(format!(
+                "not all {partitions} partitions had a leader within {PATIENCE:?}"
+            )));
         }
         pause(LOOK, &bench.stop)?;
     }

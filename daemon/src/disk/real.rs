@@ -1,7 +1,7 @@
 //! `RealDisk`: one log directory on a real file system. Every error names the operation and the full path.
 
 use crate::helpers::Helpers;
-use kq::log::{Disk, DiskError, DiskErrorKind, DiskFile, DiskResult, parse_dir_name};
+use kq::log::{Disk, DiskError, DiskErrorKind, DiskFile, DiskResult, DiskSpace};
 use kq::types::Millis;
 use rustix::fd::{AsFd, BorrowedFd, OwnedFd};
 use rustix::fs::{AtFlags, Dir, FileType, Mode, OFlags, openat};
@@ -9,6 +9,7 @@ use rustix::io::{Errno, ReadWriteFlags, retry_on_intr};
 use std::io::{IoSlice, IoSliceMut};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Instant;
 
 /// Linux's limit on the number of buffers in one vectored write.
 const IOV_MAX: usize = 1024;
@@ -26,6 +27,7 @@ pub struct RealDisk {
     reaper: Helpers,
     /// Whether a successful `syncfs` is as good as an `fdatasync` of every file.
     trusts_syncfs: bool,
+    opened: Instant,
 }
 
 /// An open file of a log directory.
@@ -36,7 +38,7 @@ pub struct RealFile {
 }
 
 /// Converts the `errno` of an operation on `path` to a [`DiskError`].
-pub fn fault(errno: Errno, operation: &str, path: &Path) -> DiskError {
+fn fault(errno: Errno, operation: &str, path: &Path) -> DiskError {
     let kind = match errno {
         Errno::NOENT => DiskErrorKind::NotFound,
         Errno::EXIST | Errno::NOTEMPTY => DiskErrorKind::Exists,
@@ -47,14 +49,6 @@ pub fn fault(errno: Errno, operation: &str, path: &Path) -> DiskError {
         _ => DiskErrorKind::Io,
     };
     DiskError { kind, what: format!("cannot {operation} {}: {errno}", path.display()) }
-}
-
-/// Treats `NotFound` as success: a log that was deleted or moved to another directory has no data to lose here.
-///
-/// # Errors
-/// Passes on any other error.
-pub fn unless_gone(done: DiskResult<()>) -> DiskResult<()> {
-    done.or_else(|error| if error.kind == DiskErrorKind::NotFound { Ok(()) } else { Err(error) })
 }
 
 impl RealDisk {
@@ -68,61 +62,7 @@ impl RealDisk {
         let magic = rustix::fs::fstatfs(&dir).map_or(0, |stat| stat.f_type as u32);
         let trusts_syncfs = is_syncfs_reliable(magic, &rustix::system::uname().release().to_string_lossy());
         let (root, reaper) = (Arc::new(root.to_owned()), Helpers::new("kqd-reap", 1));
-        Ok(RealDisk { root, dir: Arc::new(dir), reaper, trusts_syncfs })
-    }
-
-    /// Whether `syncfs` can replace syncing each file.
-    pub fn syncs_as_one(&self) -> bool {
-        self.trusts_syncfs
-    }
-
-    /// Syncs the whole file system and returns whether all data is durable. `syncfs` also reports write errors of other
-    /// programs, so on failure the caller should sync each file and use those results.
-    pub fn try_syncfs(&self) -> bool {
-        self.trusts_syncfs && rustix::fs::syncfs(&*self.dir).is_ok()
-    }
-
-    /// Flushes everything in this directory to disk.
-    ///
-    /// # Errors
-    /// Fails if a file cannot be synced.
-    pub fn sync_file_system(&self) -> DiskResult<()> {
-        if self.try_syncfs() { Ok(()) } else { self.sync_each() }
-    }
-
-    /// Lists the subdirectories that are named like a partition log, skipping regular files with such names.
-    ///
-    /// # Errors
-    /// Fails if the directory cannot be listed.
-    pub fn log_folders(&self) -> DiskResult<Vec<String>> {
-        let mut names = self.list("")?;
-        names.retain(|name| parse_dir_name(name).is_some() && self.is_folder(name));
-        Ok(names)
-    }
-
-    /// Whether `path` is a directory.
-    pub fn is_folder(&self, path: &str) -> bool {
-        let kind =
-            rustix::fs::statat(&*self.dir, path, AtFlags::empty()).map(|stat| FileType::from_raw_mode(stat.st_mode));
-        kind == Ok(FileType::Directory)
-    }
-
-    /// Syncs the files and the directory of every log one by one, ignoring any that are removed concurrently. Files
-    /// outside the logs are synced when they are written.
-    ///
-    /// # Errors
-    /// Fails if a file cannot be synced.
-    pub fn sync_each(&self) -> DiskResult<()> {
-        for name in self.log_folders()? {
-            for file in self.list(&name).unwrap_or_default() {
-                if self.is_folder(&format!("{name}/{file}")) {
-                    continue;
-                }
-                unless_gone(self.open(&format!("{name}/{file}")).and_then(|file| file.sync()))?;
-            }
-            unless_gone(self.sync_dir(&name))?;
-        }
-        self.sync_dir("")
+        Ok(RealDisk { root, dir: Arc::new(dir), reaper, trusts_syncfs, opened: Instant::now() })
     }
 
     fn open_with(&self, path: &str, flags: OFlags, operation: &str) -> DiskResult<RealFile> {
@@ -212,9 +152,28 @@ impl Disk for RealDisk {
         match self.open_dir(path) {
             Ok(dir) => rustix::fs::fsync(&dir).map_err(|e| fault(e, "sync", &self.root.join(path))),
             // Out of file descriptors: `syncfs` does not need a new one.
-            Err(error) if error.kind == DiskErrorKind::Full && self.try_syncfs() => Ok(()),
+            Err(error) if error.kind == DiskErrorKind::Full && self.try_sync_file_system() => Ok(()),
             Err(error) => Err(error),
         }
+    }
+
+    fn is_dir(&self, path: &str) -> bool {
+        let stat = rustix::fs::statat(&*self.dir, path, AtFlags::empty());
+        stat.is_ok_and(|stat| FileType::from_raw_mode(stat.st_mode) == FileType::Directory)
+    }
+
+    fn try_sync_file_system(&self) -> bool {
+        self.trusts_syncfs && rustix::fs::syncfs(&*self.dir).is_ok()
+    }
+
+    fn space(&self) -> DiskResult<Option<DiskSpace>> {
+        let stat = rustix::fs::statvfs(&*self.root).map_err(|e| fault(e, "stat", &self.root))?;
+        let bytes = |blocks: u64| blocks.saturating_mul(stat.f_frsize);
+        Ok(Some(DiskSpace { total_bytes: bytes(stat.f_blocks), usable_bytes: bytes(stat.f_bavail) }))
+    }
+
+    fn elapsed_us(&self) -> u64 {
+        self.opened.elapsed().as_micros() as u64
     }
 }
 
@@ -222,30 +181,6 @@ impl RealFile {
     /// The absolute path at the time the file was opened.
     pub fn path(&self) -> &Path {
         &self.path
-    }
-
-    /// Drops the file's clean pages from the page cache, so that the next read comes from disk.
-    pub fn forget_cached(&self) {
-        // This is only advice. Pages that cannot be dropped are dirty and will still be written.
-        let _ = rustix::fs::fadvise(&*self.fd, 0, None, rustix::fs::Advice::DontNeed);
-    }
-
-    /// Preallocates `bytes` of disk space without changing the file's length.
-    pub fn reserve(&self, bytes: u64) {
-        // If preallocation fails, a full disk affects this file like any other.
-        let _ = rustix::fs::fallocate(&*self.fd, rustix::fs::FallocateFlags::KEEP_SIZE, 0, bytes);
-    }
-
-    /// Starts writing dirty pages without waiting, which shortens the following fdatasync.
-    pub fn start_writeback(&self) {
-        use std::os::fd::AsRawFd;
-        // rustix has no sync_file_range.
-        #[allow(unsafe_code, reason = "one system call on a file descriptor that this handle keeps open")]
-        // SAFETY: the descriptor is open while `self.fd` lives; the call touches no memory of ours.
-        unsafe {
-            // The following fdatasync reports any failure again.
-            let _ = libc::sync_file_range(self.fd.as_raw_fd(), 0, 0, libc::SYNC_FILE_RANGE_WRITE);
-        }
     }
 }
 
@@ -311,6 +246,27 @@ impl DiskFile for RealFile {
     fn sync(&self) -> DiskResult<()> {
         rustix::fs::fdatasync(&*self.fd).map_err(|e| fault(e, "sync", &self.path))
     }
+
+    fn drop_cache(&self) {
+        // This is only advice. Pages that cannot be dropped are dirty and will still be written.
+        let _ = rustix::fs::fadvise(&*self.fd, 0, None, rustix::fs::Advice::DontNeed);
+    }
+
+    fn reserve(&self, bytes: u64) {
+        // If preallocation fails, a full disk affects this file like any other.
+        let _ = rustix::fs::fallocate(&*self.fd, rustix::fs::FallocateFlags::KEEP_SIZE, 0, bytes);
+    }
+
+    fn start_writeback(&self) {
+        use std::os::fd::AsRawFd;
+        // rustix has no sync_file_range.
+        #[allow(unsafe_code, reason = "one system call on a file descriptor that this handle keeps open")]
+        // SAFETY: the descriptor is open while `self.fd` lives; the call touches no memory of ours.
+        unsafe {
+            // The following fdatasync reports any failure again.
+            let _ = libc::sync_file_range(self.fd.as_raw_fd(), 0, 0, libc::SYNC_FILE_RANGE_WRITE);
+        }
+    }
 }
 
 #[cfg(test)]
@@ -348,8 +304,9 @@ mod tests {
         let missing = disk.open("t-0/a").unwrap_err();
         assert_eq!(missing.kind, DiskErrorKind::NotFound);
         assert!(missing.what.contains(&format!("{}/t-0/a", dir.path().display())), "{missing}");
-        disk.sync_file_system().unwrap();
-        RealDisk { trusts_syncfs: false, ..disk.clone() }.sync_file_system().unwrap();
+        assert!(disk.is_dir("t-0") && !disk.is_dir("t-0/b"));
+        assert!(!RealDisk { trusts_syncfs: false, ..disk.clone() }.try_sync_file_system());
+        assert!(disk.space().unwrap().is_some_and(|space| space.usable_bytes <= space.total_bytes));
         disk.remove_dir("t-0").unwrap();
         assert_eq!(disk.list("").unwrap(), [""; 0]);
         assert_eq!(file.read_at(&mut last, 5), Ok(8));

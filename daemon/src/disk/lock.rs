@@ -1,4 +1,4 @@
-//! Taking possession of a log directory: refusing one that another broker wrote, and locking it.
+//! Locks a log directory, and refuses one that Apache Kafka wrote.
 
 use kq::log::checkpoint::{CACHE_TRUSTED, META_PROPERTIES, RECOVERY_POINTS};
 use kq::log::{METADATA_FILE, parse_dir_name};
@@ -14,11 +14,11 @@ use std::path::Path;
 const OWN_META_PREFIX: &str = "#\nversion=1\ncluster.id=";
 
 /// Why a directory is not opened.
-pub(super) enum Refused {
+pub(super) enum OpenError {
     /// The directory cannot be used now; the node may run without it.
     Unusable(String),
     /// The node must not start.
-    Whole(String),
+    Fatal(String),
 }
 
 /// Refuses a directory that Apache Kafka has used, before anything in it is changed. One that Kafka has only formatted
@@ -56,9 +56,9 @@ pub(super) fn refuse_foreign(dir: &Path) -> Result<(), String> {
 
 /// Locks a directory against other brokers. Kafka takes an `fcntl` lock on `.lock`, and kqd 0.1.0 an `flock`; on a local
 /// file system neither sees the other, so both are taken.
-pub(super) fn lock(dir: &Path) -> Result<OwnedFd, Refused> {
+pub(super) fn lock(dir: &Path) -> Result<OwnedFd, OpenError> {
     let path = dir.join(".lock");
-    let unwritable = |e| Refused::Unusable(format!("cannot write to the log directory {}: {e}", dir.display()));
+    let unwritable = |e| OpenError::Unusable(format!("cannot write to the log directory {}: {e}", dir.display()));
     let flags = OFlags::RDWR | OFlags::CREATE | OFlags::CLOEXEC;
     let fd = rustix::fs::open(&path, flags, Mode::from_raw_mode(0o644)).map_err(unwritable)?;
     let exclusive = FlockOperation::NonBlockingLockExclusive;
@@ -81,8 +81,8 @@ pub(super) fn lock(dir: &Path) -> Result<OwnedFd, Refused> {
         Err(Errno::WOULDBLOCK | Errno::ACCESS) => {
             let owner = std::fs::read_to_string(&path).unwrap_or_default();
             let owner = owner.trim().parse::<u32>().map(|pid| format!(" (pid {pid})")).unwrap_or_default();
-            Err(Refused::Whole(format!("the log directory {} is in use by another process{owner}", dir.display())))
+            Err(OpenError::Fatal(format!("the log directory {} is in use by another process{owner}", dir.display())))
         }
-        Err(e) => Err(Refused::Unusable(format!("cannot lock {}: {e}", path.display()))),
+        Err(e) => Err(OpenError::Unusable(format!("cannot lock {}: {e}", path.display()))),
     }
 }

@@ -1,0 +1,27 @@
+//! The results that worker threads post to the event loop.
+
+use crate::disk::RealDisk;
+use kq::event::{Heard, Lane};
+use kq::log::DiskError;
+use kq::storage::JobResult;
+use kq::types::{ConnId, NodeId};
+use std::net::SocketAddr;
+use std::path::PathBuf;
+
+pub enum Completion {
+    Storage(JobResult<RealDisk>),
+    /// The file range that a connection waits for is in the page cache, or cannot be read.
+    Warmed {
+        conn: ConnId,
+        path: PathBuf,
+        failure: Option<DiskError>,
+    },
+    /// The result of looking up another node's hostname.
+    Resolved {
+        node: NodeId,
+        lane: Lane,
+        host: String,
+        found: Result<Vec<SocketAddr>, String>,
+    },
+    ZooKeeper(Heard),
+}

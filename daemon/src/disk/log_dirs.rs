@@ -1,0 +1,142 @@
+//! Opens the log directories: creates missing ones, locks them, and checks that they belong to this node. A node that
+//! has run before starts without an unusable directory (KIP-112), unless it holds the metadata log.
+
+use super::RealDisk;
+use super::lock::{OpenError, lock, refuse_foreign};
+use kq::config::BrokerSettings;
+use kq::log::checkpoint::{
+    CLEANED, HIGH_WATERMARKS, LOG_STARTS, META_PROPERTIES, MetaProperties, RECOVERY_POINTS, read_offsets,
+};
+use kq::log::{Disk, parse_dir_name};
+use kq::meta::METADATA_TOPIC;
+use kq::storage::LogDir;
+use kq::types::Uuid;
+use rustix::fd::OwnedFd;
+use std::path::{Path, PathBuf};
+
+pub struct LogDirs {
+    pub cluster_id: Uuid,
+    /// In the order of `log.dirs`. The first has the metadata log.
+    pub loaded: Vec<LogDir<RealDisk>>,
+    /// The ID of each loaded directory (KIP-858).
+    pub ids: Vec<Uuid>,
+    /// The path of each directory that cannot be used, and the reason.
+    pub unusable: Vec<(PathBuf, String)>,
+    /// The directories stay locked while these are open.
+    pub locks: Vec<OwnedFd>,
+}
+
+struct LockedDir {
+    path: PathBuf,
+    disk: RealDisk,
+    lock: OwnedFd,
+}
+
+/// Generates a random ID.
+type NewId<'a> = &'a mut dyn FnMut() -> Result<Uuid, String>;
+
+/// `cluster_id` is given the cluster that the directories already belong to, if any, and returns the one to use.
+pub fn open_all(
+    settings: &BrokerSettings,
+    cluster_id: impl FnOnce(Option<Uuid>, NewId<'_>) -> Result<Uuid, String>,
+    mut new_id: impl FnMut() -> Result<Uuid, String>,
+) -> Result<LogDirs, String> {
+    let (mut dirs, mut unusable) = (Vec::new(), Vec::new());
+    for path in &settings.log_dirs {
+        refuse_foreign(Path::new(path))?;
+    }
+    for path in settings.log_dirs.iter().map(Path::new) {
+        match open_one(path) {
+            Ok(dir) => dirs.push(dir),
+            Err(OpenError::Unusable(reason)) => unusable.push((path.to_owned(), reason)),
+            Err(OpenError::Fatal(reason)) => return Err(reason),
+        }
+    }
+    let has_run = dirs.iter().any(|dir| dir.disk.open(META_PROPERTIES).is_ok());
+    if let Some((_, reason)) = unusable.first().filter(|_| !has_run) {
+        return Err(reason.clone());
+    }
+    check_metadata_log(&dirs, settings, has_run, unusable.first().map(|(_, reason)| reason))?;
+    let metas = dirs.iter().map(|dir| read_meta(dir, settings)).collect::<Result<Vec<_>, _>>()?;
+    let cluster_id = cluster_id(stored_cluster_id(&dirs, &metas)?, &mut new_id)?;
+    let mut all = LogDirs { cluster_id, loaded: Vec::new(), ids: Vec::new(), unusable, locks: Vec::new() };
+    for (dir, meta) in dirs.into_iter().zip(metas) {
+        let directory_id = meta.as_ref().map_or_else(&mut new_id, |meta| Ok(meta.directory_id))?;
+        let new_meta = MetaProperties { cluster_id: cluster_id.to_text(), node_id: settings.node_id, directory_id };
+        let loaded = LogDir::load(dir.path, dir.disk, meta.is_none().then_some(new_meta));
+        all.loaded.push(loaded.map_err(|error| error.what)?);
+        all.ids.push(directory_id);
+        all.locks.push(dir.lock);
+    }
+    Ok(all)
+}
+
+fn open_one(path: &Path) -> Result<LockedDir, OpenError> {
+    let unusable =
+        |verb: &str, e| OpenError::Unusable(format!("cannot {verb} the log directory {}: {e}", path.display()));
+    std::fs::create_dir_all(path).map_err(|e| unusable("create", e))?;
+    let path = path.canonicalize().map_err(|e| unusable("use", e))?;
+    let lock = lock(&path)?;
+    // A directory that cannot be read is unusable by itself; it does not stop the node.
+    let disk = RealDisk::open_root(&path).and_then(|disk| {
+        disk.list("")?;
+        for name in [RECOVERY_POINTS, LOG_STARTS, CLEANED, HIGH_WATERMARKS] {
+            read_offsets(&disk, name)?;
+        }
+        Ok(disk)
+    });
+    Ok(LockedDir { path, disk: disk.map_err(|error| OpenError::Unusable(error.what))?, lock })
+}
+
+/// Refuses to start without the metadata log: a standalone node would take every partition for a stray.
+fn check_metadata_log(
+    dirs: &[LockedDir],
+    settings: &BrokerSettings,
+    has_run: bool,
+    unusable: Option<&String>,
+) -> Result<(), String> {
+    let metadata = format!("{METADATA_TOPIC}-0");
+    let mut dir_with_logs = None;
+    for dir in dirs {
+        let names = dir.disk.list("").map_err(|error| error.what)?;
+        if names.contains(&metadata) {
+            return Ok(());
+        }
+        dir_with_logs = dir_with_logs.or(names.iter().any(|name| parse_dir_name(name).is_some()).then_some(&dir.path));
+    }
+    match (unusable, dir_with_logs) {
+        (Some(reason), _) => Err(format!("{reason}; the metadata log is there (hint: check the disk)")),
+        (None, Some(path)) if has_run && !settings.cluster.is_cluster() => Err(format!(
+            "{} holds partition logs, but no log directory holds the metadata log (hint: check that every disk is \
+             mounted and listed in log.dirs)",
+            path.display()
+        )),
+        _ => Ok(()),
+    }
+}
+
+fn read_meta(dir: &LockedDir, settings: &BrokerSettings) -> Result<Option<MetaProperties>, String> {
+    let path = dir.path.display();
+    match MetaProperties::read(&dir.disk).map_err(|error| format!("{path}: {}", error.what))? {
+        Some(MetaProperties { node_id, .. }) if node_id != settings.node_id => Err(format!(
+            "the log directory {path} belongs to node {node_id}, but node.id is {} (hint: set node.id = {node_id})",
+            settings.node_id
+        )),
+        meta => Ok(meta),
+    }
+}
+
+/// The one cluster that all formatted directories belong to.
+fn stored_cluster_id(dirs: &[LockedDir], metas: &[Option<MetaProperties>]) -> Result<Option<Uuid>, String> {
+    let mut ids = dirs.iter().zip(metas).filter_map(|(dir, meta)| Some((&dir.path, &meta.as_ref()?.cluster_id)));
+    let Some((path, id)) = ids.next() else { return Ok(None) };
+    if let Some((other_path, other)) = ids.find(|(_, other)| *other != id) {
+        let (path, other_path) = (path.display(), other_path.display());
+        return Err(format!(
+            "the log directories {path} and {other_path} belong to different clusters ({id} and {other})"
+        ));
+    }
+    let file = path.join(META_PROPERTIES);
+    let invalid = || format!("{}: cluster.id {id} is not 22 characters of URL-safe base64", file.display());
+    Uuid::from_text(id).map(Some).ok_or_else(invalid)
+}

@@ -1,0 +1,10 @@
+//! Storage on a real file system: the log directories, their locks, and the threads that run storage jobs.
+
+mod lock;
+mod log_dirs;
+mod real;
+mod workers;
+
+pub use log_dirs::{LogDirs, open_all};
+pub use real::{RealDisk, RealFile};
+pub use workers::StorageWorkers;

@@ -1,0 +1,200 @@
+//! Schedules flush jobs with the checkpoint files that are due, and applies their results.
+
+use super::delete::Removal;
+use super::flush::{FlushJob, FlushResult, Task};
+use super::job::{Work, Worker};
+use super::{Entry, LogManager, checkpoint_key, storage_fault};
+use crate::event::Input;
+use crate::flaw::Flaw;
+use crate::log::checkpoint::{CLEANED, HIGH_WATERMARKS, Offsets, RECOVERY_POINTS};
+use crate::log::{Disk, DiskErrorKind, Log, parse_dir_name};
+use crate::types::{LogId, Millis, Offset};
+use std::sync::Arc;
+
+/// Delay before checkpoints that failed on a full disk are written again.
+const RETRY_MS: Millis = 1_000;
+
+impl<D: Disk> LogManager<D> {
+    /// Starts a flush job for each directory that has tasks or due checkpoints.
+    pub(super) fn start_flushes(&mut self) {
+        for dir in 0..self.dirs.len() {
+            self.queue_due_checkpoints(dir);
+            if !self.dirs[dir].tasks.is_empty() {
+                self.start_flush(dir);
+            }
+        }
+    }
+
+    pub(super) fn start_flush(&mut self, dir: usize) {
+        let state = &mut self.dirs[dir];
+        let job = FlushJob {
+            dir,
+            disk: state.disk.clone(),
+            in_use: Arc::clone(&state.in_use),
+            flusher: Arc::clone(&state.flusher),
+            tasks: std::mem::take(&mut state.tasks),
+        };
+        self.spawn(Worker::Flusher(dir), Work::Flush(job));
+    }
+
+    fn queue_due_checkpoints(&mut self, dir: usize) {
+        let due = std::mem::take(&mut self.dirs[dir].due);
+        // A later topic of the same name must not inherit any checkpoint entry of a deleted one.
+        let has_deletions = !due.deleted.is_empty();
+        let mut tasks = Vec::new();
+        if due.log_starts || has_deletions || !due.advanced_starts.is_empty() {
+            tasks.push(Task::LogStarts { starts: self.log_starts(dir), advanced: due.advanced_starts });
+        }
+        if due.recovery_points || has_deletions {
+            tasks.push(Task::Checkpoint(RECOVERY_POINTS, self.recovery_points(dir)));
+        }
+        if due.cleaner_offsets || has_deletions {
+            tasks.push(Task::Checkpoint(CLEANED, self.cleaner_offsets(dir)));
+        }
+        let state = &mut self.dirs[dir];
+        let before = state.high_watermarks.len();
+        for (topic, partition) in due.deleted.iter().filter_map(|name| parse_dir_name(name)) {
+            state.high_watermarks.remove(&(topic.to_owned(), partition));
+        }
+        if state.high_watermarks.len() < before {
+            tasks.push(Task::Checkpoint(HIGH_WATERMARKS, state.high_watermarks.clone()));
+        }
+        state.tasks.append(&mut tasks);
+        state.tasks.extend(due.deleted.into_iter().map(Task::Release));
+    }
+
+    pub(super) fn flushed(&mut self, now: Millis, result: FlushResult<D>) {
+        let dir = result.dir;
+        let fault = result.failure.as_ref().map(storage_fault);
+        if !result.synced.is_empty() {
+            self.schedule_checkpoint(now);
+        }
+        for (log, generation, end) in result.synced {
+            if let (None, Ok((_, open))) = (&fault, self.open_log(log, generation)) {
+                open.synced(end);
+            }
+            let entry = self.entry(log).filter(|entry| entry.generation == generation);
+            let result = fault.clone().map_or(Ok(()), Err);
+            let input = match entry.and_then(|entry| entry.unsynced_recovery.take()) {
+                Some(opened) => {
+                    self.awaiting_sync -= 1;
+                    Input::Opened { log, generation, result: result.map(|()| *opened) }
+                }
+                None => Input::Synced { log, generation, result: result.map(|()| end) },
+            };
+            self.out.inputs.push(input);
+        }
+        for (name, renamed) in result.renamed {
+            self.renamed_for_deletion(dir, name, renamed);
+        }
+        let start_fault = fault.or_else(|| result.checkpoint_failure.as_ref().map(storage_fault));
+        for &(log, generation, start) in &result.advanced_starts {
+            if let (None, Some(entry)) = (&start_fault, self.entry(log)) {
+                entry.start = entry.start.max(Some(start));
+            }
+            self.out.inputs.push(Input::Trimmed {
+                log,
+                generation,
+                result: start_fault.clone().map_or(Ok(start), Err),
+            });
+        }
+        match (result.failure, &result.checkpoint_failure) {
+            // Unsynced data may be lost whatever the kind of error, even lack of space.
+            (Some(error), _) => self.disk_failed(dir, &error.unsynced()),
+            // A full disk may refuse the checkpoint files. Nothing was acknowledged, so nothing is lost.
+            (None, Some(error)) => {
+                self.dirs[dir].failed.log_starts = true;
+                self.disk_failed(dir, error);
+                if error.kind == DiskErrorKind::Full {
+                    // Free the space of deleted segments at once, so that the retry can succeed.
+                    self.sweep(now, Millis::MAX, Some(dir));
+                    self.dirs[dir].failed.advanced_starts.extend(result.advanced_starts);
+                    self.timers.retry_at.get_or_insert(now + RETRY_MS);
+                }
+            }
+            (None, None) if !result.advanced_starts.is_empty() => self.sweep(now, now, None),
+            (None, None) => {}
+        }
+        for name in result.released {
+            if self.dirs[dir].online && result.checkpoint_failure.is_some() {
+                // The checkpoints still mention the deleted log: after a crash a new log would inherit its entries.
+                self.dirs[dir].failed.deleted.push(name);
+                self.timers.retry_at.get_or_insert(now + RETRY_MS);
+                continue;
+            }
+            if let Some(emptied) = self.emptied.remove(&name) {
+                let removal = Removal::whole(self.dirs[dir].disk.clone(), emptied);
+                self.spawn(Worker::Recovery(dir), Work::Remove(removal));
+            }
+            self.release_name(now, &name);
+        }
+        for (log, outcome) in result.truncated {
+            self.truncated(log, outcome);
+        }
+    }
+
+    pub(super) fn schedule_checkpoint(&mut self, now: Millis) {
+        self.timers.checkpoint_at.get_or_insert(now + self.timers.checkpoint_delay_ms);
+    }
+
+    pub(super) fn checkpoint_recovery_points(&mut self) {
+        for dir in self.dirs.iter_mut().filter(|dir| dir.online) {
+            dir.due.recovery_points = true;
+            dir.due.log_starts |= std::mem::take(&mut dir.failed.log_starts);
+        }
+    }
+
+    pub(super) fn retry_checkpoints(&mut self) {
+        for dir in 0..self.dirs.len() {
+            let mut starts = std::mem::take(&mut self.dirs[dir].failed.advanced_starts);
+            starts.retain(|(log, generation, _)| self.entry(*log).is_some_and(|entry| entry.generation == *generation));
+            let state = &mut self.dirs[dir];
+            state.due.advanced_starts.append(&mut starts);
+            state.due.deleted.append(&mut state.failed.deleted);
+        }
+    }
+
+    /// Replaces the high watermark checkpoints with exactly these offsets.
+    pub(super) fn save_high_watermarks(&mut self, offsets: &[(LogId, Offset)]) {
+        let mut by_dir = vec![Offsets::new(); self.dirs.len()];
+        for (log, offset) in offsets {
+            if let Some(entry) = self.entry(*log) {
+                by_dir[entry.dir].insert(checkpoint_key(&entry.name), *offset);
+            }
+        }
+        for (dir, offsets) in self.dirs.iter_mut().zip(by_dir) {
+            if dir.online && dir.high_watermarks != offsets {
+                dir.high_watermarks.clone_from(&offsets);
+                dir.tasks.push(Task::Checkpoint(HIGH_WATERMARKS, offsets));
+            }
+        }
+    }
+
+    pub(super) fn log_starts(&self, dir: usize) -> Offsets {
+        let start = |entry: &Entry<D>| entry.log.as_ref().map(Log::start).or(entry.start);
+        self.offsets(dir, start).chain(self.dirs[dir].of_unopened(&self.dirs[dir].log_starts)).collect()
+    }
+
+    fn recovery_points(&self, dir: usize) -> Offsets {
+        let point = |entry: &Entry<D>| match &entry.log {
+            Some(log) if Flaw::CheckpointBeforeSync.is_planted() => Some(log.end()),
+            Some(log) => Some(entry.checkpointed_point(log.end(), log.recovery_point())),
+            None => entry.recovery_point,
+        };
+        self.offsets(dir, point).chain(self.dirs[dir].of_unopened(&self.dirs[dir].recovery_points)).collect()
+    }
+
+    fn cleaner_offsets(&self, dir: usize) -> Offsets {
+        let mut offsets = self.dirs[dir].cleaner_offsets.clone();
+        offsets.extend(self.offsets(dir, |entry| entry.log.as_ref().map(Log::cleaned_to)));
+        offsets
+    }
+
+    fn offsets(
+        &self,
+        dir: usize,
+        offset: impl Fn(&Entry<D>) -> Option<Offset>,
+    ) -> impl Iterator<Item = ((String, i32), Offset)> {
+        self.entries_in(dir).filter_map(move |entry| offset(entry).map(|offset| (checkpoint_key(&entry.name), offset)))
+    }
+}

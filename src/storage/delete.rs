@@ -1,0 +1,119 @@
+//! Deleting logs, in an order that survives a crash at any point:
+//!
+//! 1. The flusher renames the log's directory.
+//! 2. Its files are removed, and the checkpoints are rewritten without the log.
+//! 3. The empty directory is removed, and a new log may take the name. Until then, the directory tells the next startup
+//!    that the checkpoint entries are stale.
+
+use super::flush::Task;
+use super::job::{Outcome, Work, Worker};
+use super::recover::is_same_topic;
+use super::{LogManager, checkpoint_key};
+use crate::event::LogName;
+use crate::log::{Disk, DiskErrorKind, DiskResult, move_away, topic_id_of};
+use crate::types::{LogId, Millis};
+
+/// Removes a directory that no log uses. The next startup retries whatever fails.
+pub(super) struct Removal<D: Disk> {
+    disk: D,
+    name: String,
+    keeps_dir: bool,
+}
+
+impl<D: Disk> Removal<D> {
+    pub fn whole(disk: D, name: String) -> Self {
+        Removal { disk, name, keeps_dir: false }
+    }
+
+    pub fn files_only(disk: D, name: String) -> Self {
+        Removal { disk, name, keeps_dir: true }
+    }
+
+    /// Returns warnings.
+    pub fn run(self) -> Vec<String> {
+        if self.keeps_dir {
+            for file in self.disk.list(&self.name).unwrap_or_default() {
+                let _ = self.disk.remove(&format!("{}/{file}", self.name));
+            }
+            return Vec::new();
+        }
+        let failure = self.disk.remove_dir(&self.name).err().filter(|error| error.kind != DiskErrorKind::NotFound);
+        failure.map(|error| error.what).into_iter().collect()
+    }
+}
+
+/// Renames the directory of a deleted log that could not be opened, if it provably belongs to the deleted topic.
+pub(super) struct DiscardJob<D: Disk> {
+    disk: D,
+    dir: usize,
+    name: LogName,
+}
+
+impl<D: Disk> DiscardJob<D> {
+    pub fn run(self) -> Outcome<D> {
+        let name = self.name.dir_name();
+        let renamed = topic_id_of(&self.disk, &name).and_then(|id| {
+            if !id.is_some_and(|id| is_same_topic(id, self.name.topic_id)) {
+                return Ok(None);
+            }
+            let renamed = move_away(&self.disk, &self.name)?;
+            self.disk.sync_dir("").map(|()| Some(renamed))
+        });
+        Outcome::Discarded { dir: self.dir, name, renamed }
+    }
+}
+
+impl<D: Disk> LogManager<D> {
+    pub(super) fn delete(&mut self, log: LogId) {
+        self.abandon_future_log(log);
+        // The log may still be waiting for its name.
+        self.deleting.values_mut().for_each(|waiting| waiting.retain(|request| request.log != log));
+        let Some(entry) = self.entries.get_mut(log.0 as usize).and_then(Option::take) else { return };
+        // In every directory, because the log may have moved.
+        let key = checkpoint_key(&entry.name);
+        self.dirs.iter_mut().for_each(|dir| dir.forget(&key));
+        self.awaiting_sync -= usize::from(entry.unsynced_recovery.is_some());
+        let (dir, name) = (&mut self.dirs[entry.dir], entry.name.dir_name());
+        dir.log_count = dir.log_count.saturating_sub(1);
+        match entry.log {
+            Some(open) => {
+                self.deleting.insert(name.clone(), Vec::new());
+                dir.tasks.push(Task::Delete(name, Box::new(open)));
+            }
+            // The deletion continues when the job is done.
+            None if entry.in_job => _ = self.deleting.insert(name, Vec::new()),
+            None if dir.online => self.discard(entry.dir, entry.name),
+            None => {}
+        }
+    }
+
+    /// Deletes a log that could not be opened.
+    pub(super) fn discard(&mut self, dir: usize, name: LogName) {
+        self.deleting.entry(name.dir_name()).or_default();
+        let job = DiscardJob { disk: self.dirs[dir].disk.clone(), dir, name };
+        self.spawn(Worker::Recovery(dir), Work::Discard(job));
+    }
+
+    pub(super) fn discarded(&mut self, now: Millis, dir: usize, name: &str, renamed: DiskResult<Option<String>>) {
+        match renamed {
+            Ok(Some(renamed)) => return self.renamed_for_deletion(dir, name.to_owned(), renamed),
+            Ok(None) => {}
+            Err(error) => self.disk_failed(dir, &error),
+        }
+        self.release_name(now, name);
+    }
+
+    pub(super) fn renamed_for_deletion(&mut self, dir: usize, name: String, renamed: String) {
+        self.dirs[dir].due.deleted.push(name.clone());
+        self.emptied.insert(name, renamed.clone());
+        let removal = Removal::files_only(self.dirs[dir].disk.clone(), renamed);
+        self.spawn(Worker::Recovery(dir), Work::Remove(removal));
+    }
+
+    /// Opens the logs that waited for the name of a deleted one.
+    pub(super) fn release_name(&mut self, now: Millis, name: &str) {
+        for request in self.deleting.remove(name).unwrap_or_default() {
+            self.open(now, request);
+        }
+    }
+}

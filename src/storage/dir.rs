@@ -1,0 +1,208 @@
+//! One log directory: its checkpoints as loaded at startup, and the work queued for its flusher.
+
+use super::delete::Removal;
+use super::flush::{Flusher, LogOffset, Task};
+use super::ignore_missing;
+use crate::log::checkpoint::{
+    CACHE_TRUSTED, CLEANED, HIGH_WATERMARKS, LOG_STARTS, MetaProperties, Offsets, RECOVERY_POINTS, read_offsets,
+    remove_clean_shutdown, write_clean_shutdown, write_offsets,
+};
+use crate::log::{Disk, DiskFile, DiskResult, is_deleted_dir, parse_dir_name};
+use crate::types::Partition;
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, OnceLock};
+
+/// A loaded log directory.
+pub struct LogDir<D: Disk> {
+    pub(super) path: PathBuf,
+    pub(super) disk: D,
+    /// An IO error takes the directory offline until restart.
+    pub(super) online: bool,
+    /// New logs go elsewhere if possible.
+    pub(super) cordoned: bool,
+    /// The last shutdown was clean.
+    pub(super) was_clean: bool,
+    /// As of startup.
+    pub(super) recovery_points: Offsets,
+    /// As of startup.
+    pub(super) log_starts: Offsets,
+    /// The offset up to which each log is compacted.
+    pub(super) cleaner_offsets: Offsets,
+    /// As last written. Only logs with several replicas have one.
+    pub(super) high_watermarks: Offsets,
+    /// Partition directories found at startup that the node has not opened yet.
+    pub(super) unopened: BTreeSet<String>,
+    pub(super) log_count: usize,
+    /// Deleted logs found at startup.
+    pub(super) leftovers: Vec<Removal<D>>,
+    /// Tasks for the next flush job.
+    pub(super) tasks: Vec<Task<D>>,
+    pub(super) due: DueCheckpoints,
+    /// Checkpoint updates that failed on a full disk.
+    pub(super) failed: DueCheckpoints,
+    pub(super) in_use: Arc<InUseMark>,
+    /// Locked by the running flush job.
+    pub(super) flusher: Arc<Mutex<Flusher>>,
+}
+
+/// Checkpoint files to rewrite with the next flush job: once each, however many logs changed.
+#[derive(Default)]
+pub(super) struct DueCheckpoints {
+    pub recovery_points: bool,
+    pub log_starts: bool,
+    pub cleaner_offsets: bool,
+    /// Log start offsets that the node is told about once they are durable.
+    pub advanced_starts: Vec<LogOffset>,
+    /// Deleted logs that the checkpoints still mention.
+    pub deleted: Vec<String>,
+}
+
+/// The first write to a directory: `meta.properties` if the directory is new, and a sync that makes the removal of the
+/// clean-shutdown file durable. The flusher normally does it long before the event loop needs it.
+pub(super) struct InUseMark {
+    meta: Option<MetaProperties>,
+    result: OnceLock<DiskResult<()>>,
+}
+
+impl InUseMark {
+    /// Writes the mark, or waits for the thread that is writing it.
+    pub fn ensure<D: Disk>(&self, disk: &D) -> DiskResult<()> {
+        let write = || self.meta.as_ref().map_or(Ok(()), |meta| meta.write(disk)).and_then(|()| disk.sync_dir(""));
+        self.result.get_or_init(write).clone()
+    }
+}
+
+impl<D: Disk> LogDir<D> {
+    /// Reads the checkpoints and removes the clean-shutdown file. `new_meta` is written if the directory has no
+    /// `meta.properties` yet.
+    ///
+    /// # Errors
+    /// Any disk error.
+    pub fn load(path: PathBuf, disk: D, new_meta: Option<MetaProperties>) -> DiskResult<Self> {
+        drop_untrusted_cache(&disk)?;
+        let mut recovery_points = read_offsets(&disk, RECOVERY_POINTS)?;
+        let (deleted, names): (Vec<String>, Vec<String>) =
+            disk.list("")?.into_iter().partition(|name| is_deleted_dir(name));
+        // A crash may have interrupted a deletion before the checkpoint was rewritten.
+        let before = recovery_points.len();
+        for (topic, partition) in deleted.iter().filter_map(|name| parse_dir_name(name.rsplit_once('.')?.0)) {
+            if !names.contains(&format!("{topic}-{partition}")) {
+                recovery_points.remove(&(topic.to_owned(), partition));
+            }
+        }
+        let is_current =
+            recovery_points.len() == before || write_offsets(&disk, RECOVERY_POINTS, &recovery_points).is_ok();
+        let remove = if is_current { Removal::whole } else { Removal::files_only };
+        let unopened: BTreeSet<String> = names.into_iter().filter(|name| parse_dir_name(name).is_some()).collect();
+        Ok(LogDir {
+            path,
+            online: true,
+            cordoned: false,
+            recovery_points,
+            log_starts: read_offsets(&disk, LOG_STARTS)?,
+            cleaner_offsets: read_offsets(&disk, CLEANED)?,
+            high_watermarks: read_offsets(&disk, HIGH_WATERMARKS)?,
+            log_count: unopened.len(),
+            unopened,
+            leftovers: deleted.into_iter().map(|name| remove(disk.clone(), name)).collect(),
+            tasks: Vec::new(),
+            due: DueCheckpoints::default(),
+            failed: DueCheckpoints::default(),
+            in_use: Arc::new(InUseMark { meta: new_meta, result: OnceLock::new() }),
+            flusher: Arc::default(),
+            // Last, because from here on the next startup sees a crash.
+            was_clean: remove_clean_shutdown(&disk)?,
+            disk,
+        })
+    }
+
+    pub fn path(&self) -> &Path {
+        &self.path
+    }
+
+    /// Whether the last shutdown was clean.
+    pub fn was_clean(&self) -> bool {
+        self.was_clean
+    }
+
+    /// The names of the partition directories that were found.
+    pub fn partitions(&self) -> &BTreeSet<String> {
+        &self.unopened
+    }
+
+    /// Restores the clean-shutdown file when startup is abandoned before any log was opened.
+    pub fn abandon(&self) {
+        if self.was_clean {
+            // If this fails, the next startup only recovers logs that did not need it.
+            let _ = write_clean_shutdown(&self.disk);
+        }
+    }
+
+    /// Must be called before a log in the directory is changed.
+    pub(super) fn mark_in_use(&self) -> DiskResult<()> {
+        self.in_use.ensure(&self.disk)
+    }
+
+    /// The entries of `offsets` for logs that are not opened yet: a node may stop before it knows its topics.
+    pub(super) fn of_unopened(&self, offsets: &Offsets) -> Offsets {
+        let keys = self.unopened.iter().filter_map(|name| parse_dir_name(name));
+        let keys = keys.map(|(topic, partition)| (topic.to_owned(), partition));
+        keys.filter_map(|key| offsets.get(&key).map(|offset| (key, *offset))).collect()
+    }
+
+    /// Drops a log's checkpoint entries, so that a later log of the same name does not inherit them.
+    pub(super) fn forget(&mut self, key: &(String, Partition)) {
+        self.recovery_points.remove(key);
+        self.log_starts.remove(key);
+        self.cleaner_offsets.remove(key);
+    }
+
+    /// After a failed write, the page cache may hold data that never reached the disk and treat it as clean. Removing
+    /// the marker makes the next startup read from the disk.
+    pub(super) fn take_offline(&mut self) {
+        self.online = false;
+        // This works on a full disk. If it fails, the file system needs a remount, which empties the cache anyway.
+        let _ = self.disk.remove(CACHE_TRUSTED);
+    }
+}
+
+fn drop_untrusted_cache<D: Disk>(disk: &D) -> DiskResult<()> {
+    if disk.open(CACHE_TRUSTED).is_ok() {
+        return Ok(());
+    }
+    for dir in partition_dirs(disk)? {
+        for path in files_in(disk, &dir)? {
+            disk.open(&path)?.drop_cache();
+        }
+    }
+    // Without space for the marker, the next startup drops the cache again.
+    let _ = disk.create(CACHE_TRUSTED);
+    Ok(())
+}
+
+/// Puts everything in a log directory on disk.
+pub(super) fn sync_everything<D: Disk>(disk: &D) -> DiskResult<()> {
+    if disk.try_sync_file_system() { Ok(()) } else { sync_each_log(disk) }
+}
+
+/// Syncs the files and the directory of every log. Files beside the logs are synced when they are written.
+pub(super) fn sync_each_log<D: Disk>(disk: &D) -> DiskResult<()> {
+    for dir in partition_dirs(disk)? {
+        for path in files_in(disk, &dir).unwrap_or_default() {
+            ignore_missing(disk.open(&path).and_then(|file| file.sync()))?;
+        }
+        ignore_missing(disk.sync_dir(&dir))?;
+    }
+    disk.sync_dir("")
+}
+
+fn partition_dirs<D: Disk>(disk: &D) -> DiskResult<Vec<String>> {
+    let mut names = disk.list("")?;
+    names.retain(|name| parse_dir_name(name).is_some() && disk.is_dir(name));
+    Ok(names)
+}
+
+fn files_in<D: Disk>(disk: &D, dir: &str) -> DiskResult<Vec<String>> {
+    Ok(disk.list(dir)?.iter().map(|name| format!("{dir}/{name}")).filter(|path| !disk.is_dir(path)).collect())
+}

@@ -1,0 +1,289 @@
+//! Group commit: one round makes everything that waits in a log directory durable.
+//!
+//! A round syncs data, renames deleted logs, writes checkpoints and truncates logs, in that order. After a failed sync
+//! every later round fails too: Linux reports the error once and then treats the lost pages as clean.
+
+use super::dir::{InUseMark, sync_each_log};
+use super::ignore_missing;
+use super::truncate::TruncatedLog;
+use crate::log::checkpoint::{LOG_STARTS, Offsets, write_offsets};
+use crate::log::{DirtyFiles, Disk, DiskError, DiskErrorKind, DiskFile, DiskResult, Log, StagedEpochs};
+use crate::types::{LogId, Offset};
+use std::sync::{Arc, Mutex, PoisonError};
+
+/// The number of files from which one `syncfs` may be faster than syncing each.
+const SYNCFS_FILES: usize = 16;
+/// The number of rounds after which `syncfs` is timed again although it was slower.
+const RETRY_ROUNDS: u32 = 64;
+
+/// A log, its generation, and an offset in it.
+pub(super) type LogOffset = (LogId, u32, Offset);
+
+pub(super) enum Task<D: Disk> {
+    Sync {
+        log: LogId,
+        generation: u32,
+        dirty: DirtyFiles<D>,
+    },
+    /// Sync every log, because the recovered logs have too many files to keep open.
+    SyncEverything,
+    /// Replace the log start checkpoint, and report the starts in `advanced` as durable.
+    LogStarts {
+        starts: Offsets,
+        advanced: Vec<LogOffset>,
+    },
+    /// Replace another checkpoint file.
+    Checkpoint(&'static str, Offsets),
+    /// Report that the checkpoints no longer mention the deleted log of this name.
+    Release(String),
+    /// Rename a deleted log's directory. The flusher does it so that no sync of the log is in progress.
+    Delete(String, Box<Log<D>>),
+    /// Truncate a log once the checkpoints of this round are written.
+    Truncate(Box<TruncatedLog<D>>),
+}
+
+/// The state that a directory's flusher keeps between rounds.
+#[derive(Default)]
+pub(super) struct Flusher {
+    failure: Option<DiskError>,
+    costs: SyncCosts,
+}
+
+impl Flusher {
+    /// The error of the first round that failed. Waits for a round in progress.
+    pub fn failure(flusher: &Mutex<Flusher>) -> Option<DiskError> {
+        flusher.lock().unwrap_or_else(PoisonError::into_inner).failure.clone()
+    }
+}
+
+pub(super) struct FlushJob<D: Disk> {
+    pub dir: usize,
+    pub disk: D,
+    pub in_use: Arc<InUseMark>,
+    pub flusher: Arc<Mutex<Flusher>>,
+    pub tasks: Vec<Task<D>>,
+}
+
+pub(super) struct FlushResult<D: Disk> {
+    pub dir: usize,
+    pub elapsed_us: u64,
+    /// The offset up to which each log is on disk.
+    pub synced: Vec<LogOffset>,
+    pub advanced_starts: Vec<LogOffset>,
+    pub released: Vec<String>,
+    /// The old and the new name of each deleted log's directory.
+    pub renamed: Vec<(String, String)>,
+    pub truncated: Vec<(Box<TruncatedLog<D>>, DiskResult<()>)>,
+    /// Nothing in this round counts, and the directory goes offline.
+    pub failure: Option<DiskError>,
+    /// Only the checkpoints were not written, so `advanced_starts` and `released` do not count.
+    pub checkpoint_failure: Option<DiskError>,
+}
+
+impl<D: Disk> FlushJob<D> {
+    pub fn merge(&mut self, later: FlushJob<D>) {
+        self.tasks.extend(later.tasks);
+    }
+
+    pub fn run(self) -> FlushResult<D> {
+        let disk = &self.disk;
+        let mut flusher = self.flusher.lock().unwrap_or_else(PoisonError::into_inner);
+        let began = disk.elapsed_us();
+        let mut result = FlushResult {
+            dir: self.dir,
+            elapsed_us: 0,
+            synced: Vec::new(),
+            advanced_starts: Vec::new(),
+            released: Vec::new(),
+            renamed: Vec::new(),
+            truncated: Vec::new(),
+            failure: flusher.failure.clone(),
+            checkpoint_failure: None,
+        };
+        let mut dirty_set = DirtySet { files: Vec::new(), dirs: Vec::new(), epochs: Vec::new(), everything: false };
+        let (mut log_starts, mut checkpoints) = (None, Vec::new());
+        let (mut deletions, mut truncations) = (Vec::new(), Vec::new());
+        for task in self.tasks {
+            match task {
+                Task::Sync { log, generation, dirty } => {
+                    result.synced.push((log, generation, dirty.end));
+                    dirty_set.files.extend(dirty.files);
+                    dirty_set.dirs.extend(dirty.dirs);
+                    dirty_set.epochs.extend(dirty.epochs);
+                }
+                Task::SyncEverything => dirty_set.everything = true,
+                Task::LogStarts { starts, advanced } => {
+                    result.advanced_starts.extend(advanced);
+                    log_starts = Some(starts);
+                }
+                Task::Checkpoint(name, offsets) => {
+                    // The latest version of a file replaces the earlier ones.
+                    checkpoints.retain(|(other, _)| *other != name);
+                    checkpoints.push((name, offsets));
+                }
+                Task::Release(name) => result.released.push(name),
+                Task::Delete(name, log) => deletions.push((name, log)),
+                Task::Truncate(log) => truncations.push(log),
+            }
+        }
+        if result.failure.is_none() {
+            result.failure = self.in_use.ensure(disk).and_then(|()| dirty_set.sync(disk, &mut flusher.costs)).err();
+        }
+        if !deletions.is_empty() {
+            result.rename_deleted(disk, deletions);
+        }
+        if result.failure.is_none() {
+            let starts = log_starts.map(|starts| (LOG_STARTS, starts));
+            let mut files = starts.iter().chain(&checkpoints);
+            result.checkpoint_failure = files.try_for_each(|(name, offsets)| write_offsets(disk, name, offsets)).err();
+        }
+        truncations.into_iter().for_each(|log| result.truncate(log));
+        flusher.failure.clone_from(&result.failure);
+        result.elapsed_us = disk.elapsed_us() - began;
+        result
+    }
+}
+
+impl<D: Disk> FlushResult<D> {
+    /// Renames the directories of deleted logs, and makes that durable with one sync.
+    fn rename_deleted(&mut self, disk: &D, logs: Vec<(String, Box<Log<D>>)>) {
+        let names: Vec<String> = logs.iter().map(|(name, _)| name.clone()).collect();
+        if self.failure.is_none() {
+            let renamed: DiskResult<Vec<_>> =
+                logs.into_iter().map(|(name, log)| Ok((name, log.move_away()?))).collect();
+            match renamed.and_then(|renamed| disk.sync_dir("").map(|()| renamed)) {
+                Ok(renamed) => self.renamed = renamed,
+                Err(error) => self.failure = Some(error),
+            }
+        }
+        if self.failure.is_some() {
+            // The directory goes offline, so nothing has to wait for these names.
+            self.released.extend(names);
+        }
+    }
+
+    fn truncate(&mut self, mut log: Box<TruncatedLog<D>>) {
+        // Without the lowered recovery point, recovery after a crash would trust a half-truncated log.
+        let outcome = match self.failure.as_ref().or(self.checkpoint_failure.as_ref()) {
+            Some(error) => Err(error.clone()),
+            None => log.truncate(),
+        };
+        if let Err(error) = &outcome
+            && error.kind != DiskErrorKind::Full
+        {
+            self.failure.get_or_insert_with(|| error.clone());
+        }
+        self.truncated.push((log, outcome));
+    }
+}
+
+/// The recent cost of each way to sync. `syncfs` also waits for other programs' dirty data on the same file system.
+#[derive(Debug, Default)]
+struct SyncCosts {
+    file_us: u64,
+    file_system_us: u64,
+    rounds: u32,
+}
+
+impl SyncCosts {
+    fn prefers_syncfs(&mut self, files: usize) -> bool {
+        if files < SYNCFS_FILES {
+            return false;
+        }
+        self.rounds = (self.rounds + 1) % RETRY_ROUNDS;
+        self.rounds == 1 || self.file_system_us <= self.file_us * files as u64
+    }
+}
+
+/// Everything that a round has to sync.
+struct DirtySet<D: Disk> {
+    files: Vec<D::File>,
+    dirs: Vec<String>,
+    epochs: Vec<StagedEpochs>,
+    everything: bool,
+}
+
+impl<D: Disk> DirtySet<D> {
+    fn sync(mut self, disk: &D, costs: &mut SyncCosts) -> DiskResult<()> {
+        self.dirs.sort();
+        self.dirs.dedup();
+        let count = self.files.len() + self.dirs.len();
+        let install_epochs = || self.epochs.iter().try_for_each(|epochs| ignore_missing(epochs.put_in_place(disk)));
+        let began = disk.elapsed_us();
+        if (self.everything || costs.prefers_syncfs(count)) && disk.try_sync_file_system() {
+            install_epochs()?;
+            if !self.epochs.is_empty() && !disk.try_sync_file_system() {
+                sync_each_log(disk)?;
+            }
+            costs.file_system_us = disk.elapsed_us() - began;
+            return Ok(());
+        }
+        let began = disk.elapsed_us();
+        if self.files.len() > 1 {
+            self.files.iter().for_each(DiskFile::start_writeback);
+        }
+        self.files.iter().try_for_each(DiskFile::sync)?;
+        if self.everything {
+            sync_each_log(disk)?;
+        }
+        install_epochs()?;
+        self.dirs.iter().try_for_each(|dir| ignore_missing(disk.sync_dir(dir)))?;
+        if self.everything && !self.epochs.is_empty() {
+            // The directories in which the epoch files were renamed are not listed either.
+            sync_each_log(disk)?;
+        }
+        if count > 0 && !self.everything {
+            let us = (disk.elapsed_us() - began) / count as u64;
+            costs.file_us = if costs.file_us == 0 { us } else { (costs.file_us * 7 + us) / 8 };
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::log::memory::MemoryDisk;
+    use crate::storage::LogDir;
+
+    fn round(dir: &LogDir<MemoryDisk>, files: usize, dirs: &[&str]) -> FlushResult<MemoryDisk> {
+        let files = vec![dir.disk.create("f").unwrap(); files];
+        let dirty =
+            DirtyFiles { files, dirs: dirs.iter().map(|dir| (*dir).to_owned()).collect(), epochs: None, end: 7 };
+        let tasks = vec![Task::Sync { log: LogId(1), generation: 2, dirty }];
+        FlushJob { dir: 0, disk: dir.disk.clone(), in_use: dir.in_use.clone(), flusher: dir.flusher.clone(), tasks }
+            .run()
+    }
+
+    #[test]
+    fn many_files_are_synced_the_faster_way() {
+        let mut costs = SyncCosts { file_us: 100, file_system_us: 0, rounds: 0 };
+        assert!(!costs.prefers_syncfs(15));
+        assert!(costs.prefers_syncfs(16));
+        costs.file_system_us = 50_000;
+        assert!(!costs.prefers_syncfs(32));
+        assert!(costs.prefers_syncfs(1000));
+        let tried = (0..RETRY_ROUNDS).filter(|_| costs.prefers_syncfs(32)).count();
+        assert_eq!(tried, 1, "the slower way is timed again now and then");
+    }
+
+    #[test]
+    fn a_failed_sync_is_never_retried_into_a_success() {
+        let dir = LogDir::load("/data".into(), MemoryDisk::new(), None).unwrap();
+        let good = round(&dir, 1, &[""]);
+        assert_eq!((good.synced.as_slice(), good.failure), (&[(LogId(1), 2, 7)][..], None));
+        assert_eq!(round(&dir, 1, &["moved-0"]).failure, None, "a log that moved has nothing to lose here");
+        dir.disk.fail_sync(1);
+        let failure = round(&dir, 1, &[]).failure;
+        assert!(failure.is_some());
+        assert_eq!(round(&dir, 1, &[]).failure, failure);
+    }
+
+    #[test]
+    fn without_a_successful_syncfs_each_file_decides() {
+        let dir = LogDir::load("/data".into(), MemoryDisk::new(), None).unwrap();
+        assert_eq!(round(&dir, SYNCFS_FILES + 1, &[]).failure, None);
+        dir.disk.fail_sync(SYNCFS_FILES as u64 + 1);
+        assert!(round(&dir, SYNCFS_FILES + 1, &[]).failure.is_some());
+    }
+}

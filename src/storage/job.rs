@@ -1,0 +1,123 @@
+//! Storage work that may block, as values that a driver runs on the worker that each one names.
+
+use super::cleaner::CompactJob;
+use super::delete::{DiscardJob, Removal};
+use super::flush::{FlushJob, FlushResult};
+use super::moves::{CopyJob, FutureLog, PromoteJob};
+use super::query::{self, ReadJob};
+use super::recover::{OpenJob, OpenResult};
+use super::strays::StrayScan;
+use super::truncate::TruncatedLog;
+use crate::event::Answer;
+use crate::log::{Compacted, Disk, DiskResult, Transfer};
+use crate::record::inspect::Inspection;
+use crate::types::LogId;
+
+/// The queue that a job belongs to. The numbers are log directory indexes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Worker {
+    /// Group commit. Jobs run one at a time and in order, and queued ones are combined with [`Job::merge`].
+    Flusher(usize),
+    /// Opens, recovers and deletes logs, on `num.recovery.threads.per.data.dir` threads.
+    Recovery(usize),
+    /// Copies logs into the directory, one at a time so that the first ones finish early.
+    Mover(usize),
+    /// Compacts logs, one at a time.
+    Cleaner,
+    /// Reads records for the node, in any order.
+    Reader,
+    /// Validates compressed batches, in any order.
+    Validator,
+}
+
+impl Worker {
+    /// Whether this worker's jobs must have run before [`LogManager::close`](super::LogManager::close).
+    pub fn blocks_shutdown(self) -> bool {
+        matches!(self, Worker::Flusher(_) | Worker::Recovery(_))
+    }
+}
+
+/// A piece of blocking work.
+pub struct Job<D: Disk> {
+    pub(super) worker: Worker,
+    pub(super) work: Work<D>,
+}
+
+pub(super) enum Work<D: Disk> {
+    Flush(FlushJob<D>),
+    Open(Box<OpenJob<D>>),
+    Reload(Box<TruncatedLog<D>>),
+    Copy(Box<CopyJob<D>>),
+    Promote(Box<PromoteJob<D>>),
+    AbandonCopy(Box<Transfer<D>>),
+    Compact(Box<CompactJob<D>>),
+    Discard(DiscardJob<D>),
+    Remove(Removal<D>),
+    ScanStrays(StrayScan<D>),
+    Read(ReadJob<D>),
+    Validate { token: u64, inspection: Inspection },
+}
+
+/// The result of a job, for [`LogManager::complete`](super::LogManager::complete).
+pub struct JobResult<D: Disk>(pub(super) Outcome<D>);
+
+pub(super) enum Outcome<D: Disk> {
+    Opened(Box<OpenResult<D>>),
+    Flushed(FlushResult<D>),
+    Copied(Box<FutureLog<D>>),
+    Compacted { log: LogId, generation: u32, result: DiskResult<Compacted> },
+    Discarded { dir: usize, name: String, renamed: DiskResult<Option<String>> },
+    Answer { token: u64, answer: Answer },
+    Warnings(Vec<String>),
+}
+
+impl<D: Disk> Job<D> {
+    pub fn worker(&self) -> Worker {
+        self.worker
+    }
+
+    /// Adds a later job of the same [`Worker::Flusher`], so that one round of syncs serves both.
+    ///
+    /// # Panics
+    /// If the jobs do not belong to the same flusher.
+    #[must_use]
+    pub fn merge(mut self, later: Job<D>) -> Job<D> {
+        match (&mut self.work, later.work) {
+            (Work::Flush(first), Work::Flush(second)) if self.worker == later.worker => first.merge(second),
+            _ => panic!("only jobs of one flusher can be merged"),
+        }
+        self
+    }
+
+    /// Does the work. May block.
+    pub fn run(self) -> JobResult<D> {
+        JobResult(match self.work {
+            Work::Flush(job) => Outcome::Flushed(job.run()),
+            Work::Open(job) => Outcome::Opened(Box::new(job.run())),
+            Work::Reload(log) => Outcome::Opened(Box::new(log.reload())),
+            Work::Copy(job) => Outcome::Copied(Box::new(job.run())),
+            Work::Promote(job) => Outcome::Opened(Box::new(job.run())),
+            Work::AbandonCopy(copy) => {
+                // The next startup removes whatever is left.
+                let _ = copy.abandon();
+                Outcome::Warnings(Vec::new())
+            }
+            Work::Compact(job) => job.run(),
+            Work::Discard(job) => job.run(),
+            Work::Remove(removal) => Outcome::Warnings(removal.run()),
+            Work::ScanStrays(scan) => Outcome::Warnings(scan.run()),
+            Work::Read(job) => job.run(),
+            Work::Validate { token, inspection } => Outcome::Answer { token, answer: query::validate(inspection) },
+        })
+    }
+}
+
+impl<D: Disk> JobResult<D> {
+    /// For a round of group commit: the directory index and the duration in microseconds.
+    pub fn flush_duration(&self) -> Option<(usize, u64)> {
+        match &self.0 {
+            Outcome::Flushed(result) => Some((result.dir, result.elapsed_us)),
+            _ => None,
+        }
+    }
+}

@@ -1,0 +1,396 @@
+//! [`LogManager`]: all partition logs of a node, across its log directories.
+//!
+//! The manager carries out the node's storage effects. Appends and index lookups, which only touch the page cache, are
+//! done at once. Work that may block is returned as a [`Job`]: the daemon runs jobs on threads, and the simulator runs
+//! them after seeded delays and may crash between any two.
+//!
+//! A driver repeats these steps:
+//!
+//! 1. [`LogManager::submit`] each effect, then [`LogManager::end_pass`].
+//! 2. Drain [`LogManager::output`]: start the jobs, step the node with the inputs, and write the log events.
+//! 3. Pass each job's result to [`LogManager::complete`], and call [`LogManager::tick`] at [`LogManager::deadline`].
+
+mod append;
+mod checkpoint;
+mod cleaner;
+mod delete;
+mod dir;
+mod flush;
+mod job;
+mod moves;
+mod open;
+mod query;
+mod recover;
+mod shutdown;
+mod strays;
+mod truncate;
+
+pub use append::Pass;
+pub use dir::LogDir;
+pub use job::{Job, JobResult, Worker};
+
+use crate::config::BrokerSettings;
+use crate::event::{Effect, Input, Level, LogName, Opened, StorageFault};
+use crate::log::{Cut, Disk, DiskError, DiskErrorKind, DiskResult, Log};
+use crate::types::{FileRange, LogId, Millis, Offset, Partition};
+use job::{Outcome, Work};
+use open::OpenRequest;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+
+/// Default delay from a sync to the checkpoint of the recovery points.
+const CHECKPOINT_DELAY_MS: Millis = 60_000;
+
+/// What the driver has to do next.
+pub struct Output<D: Disk> {
+    /// Completions for the node, in order.
+    pub inputs: Vec<Input<'static>>,
+    /// Blocking work, in order.
+    pub jobs: Vec<Job<D>>,
+    pub log_events: Vec<(Level, String)>,
+}
+
+/// Counters since startup.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct StorageCounters {
+    pub batches_appended: u64,
+    pub append_writes: u64,
+}
+
+/// See the [module documentation](self).
+pub struct LogManager<D: Disk> {
+    dirs: Vec<LogDir<D>>,
+    /// Configured directories that could not be used at startup.
+    unusable_dirs: Vec<PathBuf>,
+    /// The real path of each entry of `log.dirs`, resolved once: a cordoned disk may be one that hangs.
+    real_paths: Vec<PathBuf>,
+    /// Indexed by [`LogId`].
+    entries: Vec<Option<Box<Entry<D>>>>,
+    /// Partition directories that are being deleted, with the open requests that wait for each name.
+    deleting: BTreeMap<String, Vec<OpenRequest>>,
+    /// The emptied directory of each deleted log, by its former name. It is removed once no checkpoint mentions the log.
+    emptied: BTreeMap<String, String>,
+    /// The metadata is at least as new as the logs, so a directory with another topic ID belongs to no live topic.
+    metadata_is_current: bool,
+    /// Number of recovered logs that wait for their first sync.
+    awaiting_sync: usize,
+    /// Logs whose segments a job is reading, for compaction or for a move. A log has one such job at a time.
+    busy: BTreeSet<LogId>,
+    /// When each pending compaction was scheduled.
+    compacting_since: BTreeMap<LogId, Millis>,
+    /// The target directory of each log that is moving.
+    move_targets: BTreeMap<LogId, usize>,
+    /// Future logs that have caught up and wait to be promoted.
+    future_logs: BTreeMap<LogId, moves::FutureLog<D>>,
+    /// Short ranges that were read while they were located in this pass.
+    loaded: Vec<(FileRange, Vec<u8>)>,
+    timers: Timers,
+    compaction_enabled: bool,
+    /// No other node has replicas.
+    is_standalone: bool,
+    /// The clock that record timestamps are compared with. Delays use the monotonic `now` instead.
+    record_clock: Millis,
+    counters: StorageCounters,
+    out: Output<D>,
+}
+
+struct Timers {
+    checkpoint_delay_ms: Millis,
+    checkpoint_at: Option<Millis>,
+    /// When the files of deleted segments may be removed.
+    sweep_at: Option<Millis>,
+    /// When checkpoints that failed on a full disk are written again.
+    retry_at: Option<Millis>,
+}
+
+struct Entry<D: Disk> {
+    generation: u32,
+    name: LogName,
+    dir: usize,
+    log: Option<Log<D>>,
+    /// The checkpointed log start offset. The log is reopened with it, and the checkpoint keeps it meanwhile.
+    start: Option<Offset>,
+    /// The recovery point that the checkpoint keeps while the log is not open, so that an interrupted startup does not
+    /// make the next one scan the whole log.
+    recovery_point: Option<Offset>,
+    /// For a log that lost flushed data: its end offset, and the recovery point that proves the loss. The checkpoint
+    /// keeps that recovery point until the log is written to.
+    missing_range: Option<(Offset, Offset)>,
+    /// The result of recovery, withheld from the node until the recovered data is on disk.
+    unsynced_recovery: Option<Box<Opened>>,
+    /// A job is opening, truncating or promoting the log.
+    in_job: bool,
+    /// The target of a move that starts once the current job is done.
+    deferred_move: Option<usize>,
+}
+
+impl<D: Disk> Entry<D> {
+    /// The recovery point to checkpoint for a log that ends at `end` and is synced up to `synced`.
+    fn checkpointed_point(&self, end: Offset, synced: Offset) -> Offset {
+        self.missing_range.filter(|range| range.0 == end).map_or(synced, |range| range.1)
+    }
+}
+
+impl<D: Disk> LogManager<D> {
+    /// `real_paths` has the canonical path of each entry of `log.dirs`; `unusable_dirs` are those that did not load.
+    pub fn new(
+        dirs: Vec<LogDir<D>>,
+        unusable_dirs: Vec<PathBuf>,
+        real_paths: Vec<PathBuf>,
+        settings: &BrokerSettings,
+    ) -> Self {
+        let mut manager = LogManager {
+            dirs,
+            unusable_dirs,
+            real_paths,
+            entries: Vec::new(),
+            deleting: BTreeMap::new(),
+            emptied: BTreeMap::new(),
+            metadata_is_current: false,
+            awaiting_sync: 0,
+            busy: BTreeSet::new(),
+            compacting_since: BTreeMap::new(),
+            move_targets: BTreeMap::new(),
+            future_logs: BTreeMap::new(),
+            loaded: Vec::new(),
+            timers: Timers {
+                checkpoint_delay_ms: CHECKPOINT_DELAY_MS,
+                checkpoint_at: None,
+                sweep_at: None,
+                retry_at: None,
+            },
+            compaction_enabled: true,
+            is_standalone: !settings.cluster.is_cluster(),
+            record_clock: 0,
+            counters: StorageCounters::default(),
+            out: Output { inputs: Vec::new(), jobs: Vec::new(), log_events: Vec::new() },
+        };
+        manager.configure(settings);
+        for dir in 0..manager.dirs.len() {
+            // An empty round marks the directory as in use. Startup continues meanwhile: reading needs no mark.
+            manager.start_flush(dir);
+            for removal in std::mem::take(&mut manager.dirs[dir].leftovers) {
+                manager.spawn(Worker::Recovery(dir), Work::Remove(removal));
+            }
+        }
+        manager
+    }
+
+    /// Applies the broker settings, at startup and after each change.
+    pub fn configure(&mut self, settings: &BrokerSettings) {
+        self.compaction_enabled = settings.log_cleaner_enable;
+        for dir in &mut self.dirs {
+            let mut entries = settings.log_dirs.iter().zip(&self.real_paths);
+            dir.cordoned = entries.any(|(entry, path)| *path == dir.path && settings.is_cordoned(entry));
+        }
+    }
+
+    /// Sets the delay from a sync to the checkpoint of the recovery points.
+    pub fn set_checkpoint_delay(&mut self, delay_ms: Millis) {
+        self.timers.checkpoint_delay_ms = delay_ms;
+    }
+
+    /// Sets the time that retention and compaction compare record timestamps with.
+    pub fn set_record_clock(&mut self, clock: Millis) {
+        self.record_clock = clock;
+    }
+
+    /// Carries out a storage effect, and returns any other effect. Appends and syncs are collected in `pass`.
+    pub fn submit<'a>(&mut self, now: Millis, effect: Effect<'a>, pass: &mut Pass<'a>) -> Option<Effect<'a>> {
+        match effect {
+            Effect::Append { log, generation, base_offset, epoch, batch } => {
+                pass.appends.push(append::PendingAppend { log, generation, base_offset, epoch, batch });
+            }
+            Effect::Sync { log, generation } => pass.syncs.push((log, generation)),
+            Effect::Ask { token, question } => self.query(token, question),
+            Effect::Settings { ref settings } => {
+                self.configure(settings);
+                return Some(effect);
+            }
+            Effect::Reply { .. }
+            | Effect::Close { .. }
+            | Effect::Again { .. }
+            | Effect::Peer { .. }
+            | Effect::Send { .. }
+            | Effect::Ensemble(_)
+            | Effect::Note { .. }
+            | Effect::Fatal { .. }
+            | Effect::Stopped => return Some(effect),
+            _ => {
+                // Every other operation must see the appends that came before it.
+                self.write_appends(now, pass);
+                return self.change_log(now, effect);
+            }
+        }
+        None
+    }
+
+    fn change_log<'a>(&mut self, now: Millis, effect: Effect<'a>) -> Option<Effect<'a>> {
+        match effect {
+            Effect::Open { log, generation, name, dir, config, replay, must_exist } => {
+                self.open(now, OpenRequest { log, generation, name, dir, config, replay, must_exist });
+            }
+            Effect::Carry { log, generation, dir } => self.start_move(log, generation, dir),
+            Effect::Settle { log, generation } => self.promote_future_log(now, log, generation),
+            Effect::Delete { log } => self.delete(log),
+            Effect::Configure { log, config } => {
+                if let Some(open) = self.entry(log).and_then(|entry| entry.log.as_mut()) {
+                    open.configure(config);
+                }
+            }
+            Effect::Trim { log, generation, start } => self.advance_log_start(log, generation, start),
+            Effect::Retain { log, generation, upto, tombstones } => self.clean(now, log, generation, upto, tombstones),
+            Effect::SaveProducers { log, generation, offset, bytes } => {
+                if let Ok((dir, open)) = self.open_log(log, generation)
+                    && let Err(error) = open.save_producers(offset, &bytes)
+                {
+                    self.disk_failed(dir, &error);
+                }
+            }
+            Effect::SaveEpochs { log, generation, epochs } => {
+                if let Ok((_, open)) = self.open_log(log, generation) {
+                    open.save_epochs(epochs);
+                }
+            }
+            Effect::Truncate { log, generation, to } => self.truncate(now, log, generation, Cut::From(to)),
+            Effect::Restart { log, generation, start } => self.truncate(now, log, generation, Cut::All(start)),
+            Effect::SaveHighWatermarks { offsets } => self.save_high_watermarks(&offsets),
+            other => return Some(other),
+        }
+        None
+    }
+
+    /// Takes the result of a job.
+    pub fn complete(&mut self, now: Millis, result: JobResult<D>) {
+        match result.0 {
+            Outcome::Opened(result) => self.opened(*result),
+            Outcome::Flushed(result) => self.flushed(now, result),
+            Outcome::Copied(future) => self.copied(*future),
+            Outcome::Compacted { log, generation, result } => self.compacted(log, generation, result),
+            Outcome::Discarded { dir, name, renamed } => self.discarded(now, dir, &name, renamed),
+            Outcome::Answer { token, answer } => self.out.inputs.push(Input::Answer { token, answer }),
+            Outcome::Warnings(warnings) => warnings.into_iter().for_each(|warning| self.report(Level::Warn, warning)),
+        }
+        self.start_flushes();
+    }
+
+    /// When [`LogManager::tick`] is due.
+    pub fn deadline(&self) -> Option<Millis> {
+        [self.timers.checkpoint_at, self.timers.sweep_at, self.timers.retry_at].into_iter().flatten().min()
+    }
+
+    /// Writes checkpoints and removes deleted segments, as far as that is due.
+    pub fn tick(&mut self, now: Millis) {
+        if self.timers.checkpoint_at.take_if(|at| *at <= now).is_some() {
+            self.checkpoint_recovery_points();
+        }
+        if self.timers.retry_at.take_if(|at| *at <= now).is_some() {
+            self.retry_checkpoints();
+        }
+        if self.timers.sweep_at.is_some_and(|at| at <= now) {
+            self.sweep(now, now, None);
+        }
+        self.start_flushes();
+    }
+
+    pub fn output(&mut self) -> &mut Output<D> {
+        &mut self.out
+    }
+
+    /// Reports that the driver failed to read a segment file.
+    pub fn read_failed(&mut self, path: &Path, error: &DiskError) {
+        // The last directory of a standalone node stays online: its other records can still be read.
+        let may_fail = !self.is_standalone || self.dirs.iter().filter(|dir| dir.online).count() > 1;
+        if let Some(dir) = self.dirs.iter().position(|dir| path.starts_with(&dir.path)).filter(|_| may_fail) {
+            self.disk_failed(dir, error);
+        }
+    }
+
+    pub fn all_dirs_offline(&self) -> bool {
+        self.dirs.iter().all(|dir| !dir.online)
+    }
+
+    /// The path of each configured directory, and whether it is online.
+    pub fn dir_states(&self) -> impl Iterator<Item = (&Path, bool)> {
+        let loaded = self.dirs.iter().map(|dir| (dir.path.as_path(), dir.online));
+        loaded.chain(self.unusable_dirs.iter().map(|path| (path.as_path(), false)))
+    }
+
+    /// Every open log, with the index of its directory.
+    pub fn logs(&self) -> impl Iterator<Item = (LogId, usize, &Log<D>)> {
+        (0..).zip(&self.entries).filter_map(|(id, entry)| {
+            let entry = entry.as_ref()?;
+            Some((LogId(id), entry.dir, entry.log.as_ref()?))
+        })
+    }
+
+    /// An open log, for reading.
+    pub fn log_mut(&mut self, log: LogId) -> Option<&mut Log<D>> {
+        self.entry(log)?.log.as_mut()
+    }
+
+    pub fn counters(&self) -> StorageCounters {
+        self.counters
+    }
+
+    fn entry(&mut self, log: LogId) -> Option<&mut Entry<D>> {
+        self.entries.get_mut(log.0 as usize)?.as_deref_mut()
+    }
+
+    fn entries_in(&self, dir: usize) -> impl Iterator<Item = &Entry<D>> {
+        self.entries.iter().flatten().map(|entry| &**entry).filter(move |entry| entry.dir == dir)
+    }
+
+    /// A log and its directory, if that generation of it is open and online.
+    fn open_log(&mut self, log: LogId, generation: u32) -> Result<(usize, &mut Log<D>), StorageFault> {
+        let Some(entry) = self.entries.get_mut(log.0 as usize).and_then(Option::as_mut) else {
+            return Err(StorageFault::new("the log was deleted"));
+        };
+        if entry.generation != generation {
+            return Err(StorageFault::new(format!("{} was reopened", entry.name.dir_name())));
+        }
+        let dir = &self.dirs[entry.dir];
+        if !dir.online {
+            return Err(StorageFault::new(format!("log directory {} is offline", dir.path.display())));
+        }
+        match &mut entry.log {
+            Some(open) => Ok((entry.dir, open)),
+            None => Err(StorageFault::new(format!("{} is not open", entry.name.dir_name()))),
+        }
+    }
+
+    /// Logs a disk error. An IO error also takes the directory offline; a full disk does not.
+    fn disk_failed(&mut self, dir: usize, error: &DiskError) {
+        self.report(Level::Error, error.what.clone());
+        if error.kind == DiskErrorKind::Io && self.dirs[dir].online {
+            self.dirs[dir].take_offline();
+            let path = self.dirs[dir].path.display();
+            let message =
+                format!("log directory {path} is offline until restart (hint: check the disk, then restart kqd)");
+            self.report(Level::Error, message);
+            self.out.inputs.push(Input::DirFailed { dir });
+        }
+    }
+
+    fn spawn(&mut self, worker: Worker, work: Work<D>) {
+        self.out.jobs.push(Job { worker, work });
+    }
+
+    fn report(&mut self, level: Level, message: String) {
+        self.out.log_events.push((level, message));
+    }
+}
+
+/// A log's key in the checkpoint files.
+fn checkpoint_key(name: &LogName) -> (String, Partition) {
+    (name.topic.clone(), name.partition)
+}
+
+fn storage_fault(error: &DiskError) -> StorageFault {
+    StorageFault { passes: error.kind == DiskErrorKind::Full, ..StorageFault::new(error.what.clone()) }
+}
+
+/// A log that was deleted or moved to another directory meanwhile has nothing left to sync here.
+fn ignore_missing(result: DiskResult<()>) -> DiskResult<()> {
+    result.or_else(|error| if error.kind == DiskErrorKind::NotFound { Ok(()) } else { Err(error) })
+}

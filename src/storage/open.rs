@@ -1,0 +1,208 @@
+//! Opening logs: chooses the directory, starts the recovery job, and reconciles the checkpoints with its result.
+
+use super::delete::Removal;
+use super::flush::Task;
+use super::job::{Work, Worker};
+use super::recover::{OpenJob, OpenMode, OpenResult};
+use super::{Entry, LogManager, checkpoint_key, storage_fault};
+use crate::event::{Input, Level, LogName, Opened, StorageFault};
+use crate::log::checkpoint::HIGH_WATERMARKS;
+use crate::log::{Disk, Log, LogConfig, Opening, aside_dir_name};
+use crate::types::{LogId, META_LOG, Millis, Offset};
+use std::sync::Arc;
+
+/// The number of recovered logs whose files stay open until their first sync. Beyond it, everything is synced at once.
+const AWAITING_SYNC_MAX: usize = 1024;
+
+/// The fields of [`Effect::Open`](crate::event::Effect::Open).
+pub(super) struct OpenRequest {
+    pub log: LogId,
+    pub generation: u32,
+    pub name: LogName,
+    pub dir: Option<usize>,
+    pub config: Arc<LogConfig>,
+    pub replay: bool,
+    pub must_exist: bool,
+}
+
+impl<D: Disk> LogManager<D> {
+    pub(super) fn open(&mut self, now: Millis, request: OpenRequest) {
+        if let Some(waiting) = self.deleting.get_mut(&request.name.dir_name()) {
+            return waiting.push(request);
+        }
+        let (log, generation) = (request.log, request.generation);
+        let index = log.0 as usize;
+        if self.entries.len() <= index {
+            self.entries.resize_with(index + 1, || None);
+        }
+        let previous = self.entries[index].take();
+        let dir = previous.as_ref().map(|entry| entry.dir).or_else(|| self.choose_dir(&request));
+        if let Some(dir) = dir {
+            let deferred_move = previous.as_ref().and_then(|entry| entry.deferred_move);
+            let (mode, start, recovery_point) = self.open_mode(dir, &request.name, previous);
+            // An offline directory gets the entry too: a checkpoint that is still written there must keep the start.
+            let online = self.dirs[dir].online;
+            self.entries[index] = Some(Box::new(Entry {
+                generation,
+                name: request.name.clone(),
+                dir,
+                log: None,
+                start,
+                recovery_point,
+                missing_range: None,
+                unsynced_recovery: None,
+                in_job: online,
+                deferred_move,
+            }));
+            if online {
+                let (disk, metadata_is_current) = (self.dirs[dir].disk.clone(), self.metadata_is_current);
+                let job = OpenJob { disk, dir, request, mode, now, metadata_is_current };
+                return self.spawn(Worker::Recovery(dir), Work::Open(Box::new(job)));
+            }
+        }
+        let message = match request.must_exist {
+            true => "its log directory is missing (hint: check that every disk is mounted; if the disk is lost, start \
+                     kqd once with --accept-lost-logs to recreate the partition empty)"
+                .to_owned(),
+            false => format!("no log directory is online for {}", request.name.dir_name()),
+        };
+        self.out.inputs.push(Input::Opened { log, generation, result: Err(StorageFault::new(message)) });
+    }
+
+    /// How to open a log, with the log start offset and the recovery point that the checkpoints keep meanwhile.
+    fn open_mode(
+        &self,
+        dir: usize,
+        name: &LogName,
+        mut previous: Option<Box<Entry<D>>>,
+    ) -> (OpenMode<D>, Option<Offset>, Option<Offset>) {
+        if let Some(entry) = &mut previous
+            && let Some(log) = entry.log.take()
+        {
+            // The checkpointed start, because the node must not learn of one that is not durable.
+            let start = entry.start.unwrap_or(0);
+            let expected_end = entry.checkpointed_point(log.end(), 0);
+            let recovery_point = log.recovery_point().max(expected_end);
+            return (OpenMode::Reopen { log: Box::new(log), start, expected_end }, Some(start), Some(recovery_point));
+        }
+        let (state, key) = (&self.dirs[dir], checkpoint_key(name));
+        // After an earlier attempt, what the last shutdown left may no longer be true.
+        let recovery_point = match &previous {
+            Some(entry) => entry.recovery_point,
+            None => state.recovery_points.get(&key).copied(),
+        };
+        let clean = previous.is_none() && recovery_point.is_some() && state.was_clean;
+        let start = previous.and_then(|entry| entry.start).or_else(|| state.log_starts.get(&key).copied());
+        let opening = Opening { clean, recovery_point: recovery_point.unwrap_or(0), log_start: start.unwrap_or(0) };
+        let high_watermark = state.high_watermarks.get(&key).copied().unwrap_or(0);
+        (OpenMode::Recover { opening, high_watermark }, start, recovery_point)
+    }
+
+    /// The directory that holds the log; the one that the metadata names if several do. A new log goes where the
+    /// metadata wants it, or else to the directory with the fewest logs, and to a cordoned one only as a last resort.
+    fn choose_dir(&mut self, request: &OpenRequest) -> Option<usize> {
+        let assigned = request.dir.filter(|dir| *dir < self.dirs.len());
+        let name = request.name.dir_name();
+        if let Some(dir) =
+            assigned.into_iter().chain(0..self.dirs.len()).find(|dir| self.dirs[*dir].unopened.contains(&name))
+        {
+            self.dirs[dir].unopened.remove(&name);
+            return Some(dir);
+        }
+        if !self.metadata_is_current && self.dirs.len() > 1 {
+            let aside = aside_dir_name(&request.name);
+            if let Some(dir) = self.dirs.iter().position(|dir| dir.online && dir.disk.is_dir(&aside)) {
+                return Some(dir);
+            }
+        }
+        if request.must_exist {
+            return None;
+        }
+        let online = (0..self.dirs.len()).filter(|dir| self.dirs[*dir].online);
+        let dir =
+            assigned.or_else(|| online.min_by_key(|dir| (self.dirs[*dir].cordoned, self.dirs[*dir].log_count)))?;
+        self.dirs[dir].log_count += 1;
+        Some(dir)
+    }
+
+    /// A job has opened, truncated or promoted a log.
+    pub(super) fn opened(&mut self, mut done: OpenResult<D>) {
+        let (log, generation, dir) = (done.log, done.generation, done.dir);
+        self.move_targets.remove(&log);
+        done.warnings.drain(..).for_each(|warning| self.report(Level::Warn, warning));
+        if let Some((source, name)) = done.moved_from.take() {
+            let removal = Removal::whole(self.dirs[source].disk.clone(), name);
+            self.spawn(Worker::Recovery(dir), Work::Remove(removal));
+        }
+        let dir_name = done.name.dir_name();
+        if self.deleting.contains_key(&dir_name) {
+            // The log was deleted while the job ran.
+            return match done.result {
+                Ok((open, _)) => self.dirs[dir].tasks.push(Task::Delete(dir_name, Box::new(open))),
+                Err(_) => self.discard(dir, done.name),
+            };
+        }
+        // The checkpoint entries under a restored log's name describe the log that took its place.
+        self.dirs[dir].due.recovery_points |= done.restored;
+        self.dirs[dir].due.log_starts |= done.restored;
+        if let Some(entry) = self.entry(log).filter(|entry| entry.generation == generation) {
+            // After a failed move, this is the source directory again.
+            (entry.in_job, entry.dir) = (false, dir);
+            match done.result {
+                Ok((open, opened)) => self.install(log, generation, dir, open, opened),
+                Err(error) => {
+                    self.disk_failed(dir, &error);
+                    self.out.inputs.push(Input::Opened { log, generation, result: Err(storage_fault(&error)) });
+                }
+            }
+        }
+        self.start_deferred_move(log);
+    }
+
+    fn install(&mut self, log: LogId, generation: u32, dir: usize, mut open: Log<D>, opened: Opened) {
+        let (state, key) = (&mut self.dirs[dir], checkpoint_key(open.name()));
+        let mut had_high_watermark = false;
+        if open.end() == 0 && !opened.damaged {
+            // The checkpoints may have entries of an earlier topic of this name.
+            state.due.recovery_points |= state.recovery_points.get(&key).is_some_and(|point| *point > 0);
+            state.due.cleaner_offsets |= state.cleaner_offsets.remove(&key).is_some_and(|offset| offset > 0);
+            if opened.high_watermark == 0 && state.high_watermarks.remove(&key).is_some_and(|offset| offset > 0) {
+                state.tasks.push(Task::Checkpoint(HIGH_WATERMARKS, state.high_watermarks.clone()));
+                had_high_watermark = true;
+            }
+        }
+        // So may the log start checkpoint, if a crash interrupted the deletion of that topic.
+        state.due.log_starts |= state.log_starts.get(&key).is_some_and(|start| *start > opened.start);
+        let cleaned_to = state.cleaner_offsets.get(&key).copied().unwrap_or(0);
+        open.set_cleaned_to(cleaned_to.min(open.end()));
+        if cleaned_to > open.end() {
+            // The records that replace the lost tail are not compacted.
+            state.cleaner_offsets.insert(key, open.end());
+            state.due.cleaner_offsets = true;
+        }
+        // The node may use the log only once recovered data is on disk and a stale high watermark is gone.
+        let must_wait = had_high_watermark || open.recovery_point() < open.end();
+        self.awaiting_sync += usize::from(must_wait);
+        // A new log is synced too, although nothing waits for it yet.
+        if had_high_watermark || open.is_dirty() {
+            let mut dirty = open.take_dirty();
+            if self.awaiting_sync > AWAITING_SYNC_MAX {
+                (dirty.files, dirty.dirs) = (Vec::new(), Vec::new());
+                state.tasks.push(Task::SyncEverything);
+            }
+            state.tasks.push(Task::Sync { log, generation, dirty });
+        }
+        let Some(entry) = self.entry(log) else { return };
+        let recovery_point = entry.recovery_point.take().unwrap_or(0);
+        entry.missing_range = opened.damaged.then(|| (opened.end, recovery_point.max(opened.end + 1)));
+        (entry.start, entry.log) = (Some(opened.start), Some(open));
+        if must_wait {
+            entry.unsynced_recovery = Some(Box::new(opened));
+        } else {
+            self.out.inputs.push(Input::Opened { log, generation, result: Ok(opened) });
+        }
+        if log == META_LOG {
+            self.reserve_metadata_space();
+        }
+    }
+}

@@ -1,0 +1,151 @@
+//! The job that opens a log: it creates it, recovers it, or reopens it after a failed append.
+
+use super::open::OpenRequest;
+use super::strays::{log_name, stray_warning};
+use crate::event::{LogName, Opened};
+use crate::log::{
+    Disk, DiskFile, DiskResult, Log, Opening, Recovered, exists, give_way, quarantine, stray_dir_name, take_back,
+    topic_id_of,
+};
+use crate::types::{LogId, Millis, Offset, TopicId};
+use std::sync::Arc;
+
+pub(super) enum OpenMode<D: Disk> {
+    /// The log may exist from an earlier run; the checkpoints say how much of it to trust.
+    Recover { opening: Opening, high_watermark: Offset },
+    /// The log was open until an append failed, so its bytes are what this process wrote. It has lost flushed data if
+    /// it ends before `expected_end`.
+    Reopen { log: Box<Log<D>>, start: Offset, expected_end: Offset },
+}
+
+pub(super) struct OpenJob<D: Disk> {
+    pub disk: D,
+    pub dir: usize,
+    pub request: OpenRequest,
+    pub mode: OpenMode<D>,
+    pub now: Millis,
+    pub metadata_is_current: bool,
+}
+
+/// The result of any job that ends with an open log.
+pub(super) struct OpenResult<D: Disk> {
+    pub log: LogId,
+    pub generation: u32,
+    pub name: LogName,
+    pub dir: usize,
+    pub result: DiskResult<(Log<D>, Opened)>,
+    /// The log had been set aside for another topic's, and was restored.
+    pub restored: bool,
+    /// After a move: the source directory, and the name of the old copy that is left to remove.
+    pub moved_from: Option<(usize, String)>,
+    pub warnings: Vec<String>,
+}
+
+impl<D: Disk> OpenResult<D> {
+    pub fn new(log: LogId, generation: u32, name: LogName, dir: usize, result: DiskResult<(Log<D>, Opened)>) -> Self {
+        OpenResult { log, generation, name, dir, result, restored: false, moved_from: None, warnings: Vec::new() }
+    }
+}
+
+/// What the node is told about a log whose contents are all on disk.
+pub(super) fn describe(dir: usize, found: Recovered) -> Opened {
+    let Recovered { start, end, producers, epochs, .. } = found;
+    Opened { dir, start, end, synced: end, producers, epochs, ..Opened::default() }
+}
+
+impl<D: Disk> OpenJob<D> {
+    pub fn run(self) -> OpenResult<D> {
+        let (log, generation, name, dir) =
+            (self.request.log, self.request.generation, self.request.name.clone(), self.dir);
+        let (mut restored, mut warnings) = (false, Vec::new());
+        let result = self.open(&mut restored, &mut warnings);
+        OpenResult { restored, warnings, ..OpenResult::new(log, generation, name, dir, result) }
+    }
+
+    fn open(self, restored: &mut bool, warnings: &mut Vec<String>) -> DiskResult<(Log<D>, Opened)> {
+        let OpenJob { disk, dir, request, mode, now, metadata_is_current } = self;
+        let (name, dir_name) = (&request.name, request.name.dir_name());
+        let mut known_epochs = None;
+        let (mut opening, mut high_watermark) = match mode {
+            OpenMode::Recover { opening, high_watermark } => (opening, high_watermark),
+            OpenMode::Reopen { mut log, start, expected_end } => {
+                // Writes through the old handle must be synced through it, or they would pass for synced.
+                log.sync_all()?;
+                if !request.replay
+                    && let Some(found) = log.go_on(start)?
+                {
+                    log.configure(Arc::clone(&request.config));
+                    return Ok((*log, Opened { damaged: found.end < expected_end, ..describe(dir, found) }));
+                }
+                known_epochs = Some(log.epochs().clone());
+                // The node knows a newer high watermark than the checkpoint.
+                (Opening { clean: true, recovery_point: log.recovery_point().max(expected_end), log_start: start }, 0)
+            }
+        };
+        let mut is_present = exists(&disk, name)?;
+        let is_lost = !is_present && opening.recovery_point > 0;
+        let mut id = if is_present { topic_id_of(&disk, &dir_name)? } else { None };
+        let is_foreign = match id {
+            Some(id) => !is_same_topic(id, name.topic_id),
+            // A power cut lost the ID of a new log before anything in it was acknowledged. It may be a deleted topic's.
+            None => !opening.clean && opening.recovery_point == 0,
+        };
+        if is_present && is_foreign {
+            match id.filter(|_| !metadata_is_current) {
+                Some(id) => give_way(&disk, name, id, (opening, high_watermark))?,
+                None => {
+                    let stray = stray_dir_name(&log_name(&dir_name, id.unwrap_or(TopicId::ZERO)));
+                    warnings.extend(quarantine(&disk, &dir_name, &stray)?.map(|kept| stray_warning(&dir_name, &kept)));
+                }
+            }
+            is_present = false;
+        }
+        if !is_present {
+            let Some(checkpointed) = take_back(&disk, name)? else {
+                if is_lost {
+                    let point = opening.recovery_point;
+                    warnings
+                        .push(format!("{dir_name}: the directory is missing, but was flushed up to offset {point}"));
+                }
+                let log = Log::create(disk, name, Arc::clone(&request.config), now)?;
+                return Ok((log, Opened { dir, damaged: is_lost, ..Opened::default() }));
+            };
+            (*restored, id) = (true, Some(name.topic_id));
+            (opening, high_watermark) = checkpointed;
+        }
+        let unclean = !opening.clean;
+        if unclean {
+            // A write that failed as the process ended may exist only in the page cache, where it counts as written.
+            drop_cached_segments(&disk, &dir_name, opening.recovery_point)?;
+        }
+        let (mut log, mut found) = Log::open_unsynced(disk, name, Arc::clone(&request.config), opening, now)?;
+        if let Some(epochs) = known_epochs {
+            // The flusher may be replacing the epoch file right now, so the old handle's epochs count.
+            found.epochs = log.inherit_epochs(epochs);
+        }
+        if id != Some(name.topic_id) {
+            log.claim()?;
+        }
+        warnings.append(&mut found.notes);
+        let content = if request.replay { log.read_all()? } else { Vec::new() };
+        Ok((log, Opened { high_watermark, unclean, damaged: found.damaged, content, ..describe(dir, found) }))
+    }
+}
+
+/// Drops the segments from offset `from` on out of the page cache.
+fn drop_cached_segments<D: Disk>(disk: &D, dir_name: &str, from: Offset) -> DiskResult<()> {
+    let names = disk.list(dir_name)?;
+    let base = |name: &String| name.strip_suffix(".log").and_then(|digits| digits.parse::<Offset>().ok());
+    let mut segments: Vec<(Offset, &String)> = names.iter().filter_map(|name| Some((base(name)?, name))).collect();
+    segments.sort_unstable();
+    let first = segments.partition_point(|(base, _)| *base <= from).saturating_sub(1);
+    for (_, name) in &segments[first..] {
+        disk.open(&format!("{dir_name}/{name}"))?.drop_cache();
+    }
+    Ok(())
+}
+
+/// Whether two IDs differ by at most one corrupt character in a file. The IDs of two topics differ in dozens of bits.
+pub(super) fn is_same_topic(id: TopicId, other: TopicId) -> bool {
+    id.0.iter().zip(other.0).map(|(a, b)| (a ^ b).count_ones()).sum::<u32>() <= 6
+}

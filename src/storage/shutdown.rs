@@ -1,0 +1,77 @@
+//! Clean shutdown: syncs every log, writes the checkpoints, and leaves the clean-shutdown file.
+
+use super::dir::sync_everything;
+use super::flush::Flusher;
+use super::{LogManager, checkpoint_key};
+use crate::log::checkpoint::{LOG_STARTS, Offsets, RECOVERY_POINTS, write_clean_shutdown, write_offsets};
+use crate::log::{Disk, DiskErrorKind, DiskResult};
+use crate::types::META_LOG;
+
+/// The number of logs from which a directory is synced as a whole.
+const SYNC_TOGETHER_LOGS: usize = 64;
+
+impl<D: Disk> LogManager<D> {
+    /// Whether [`LogManager::close`] may be called. A node that never became ready after a crash or a data loss must
+    /// not leave a clean-shutdown file, which would hide that from the controller.
+    pub fn may_close_cleanly(&self, logs_loaded: bool) -> bool {
+        let is_intact = || self.entries.iter().flatten().all(|entry| entry.missing_range.is_none());
+        self.metadata_is_current || (logs_loaded && self.dirs.iter().all(|dir| dir.was_clean) && is_intact())
+    }
+
+    /// Closes every log. Blocks. Every job whose worker [blocks shutdown](super::Worker::blocks_shutdown) must have
+    /// run; its result may be dropped.
+    ///
+    /// # Errors
+    /// What failed. Those directories get no clean-shutdown file.
+    pub fn close(mut self) -> Result<(), String> {
+        let mut failures = Vec::new();
+        for dir in 0..self.dirs.len() {
+            let flush_failure = Flusher::failure(&self.dirs[dir].flusher);
+            if !self.dirs[dir].online {
+                failures.push(format!("log directory {} is offline", self.dirs[dir].path.display()));
+            } else if let Some(error) = flush_failure.or_else(|| self.close_dir(dir).err()) {
+                if error.kind != DiskErrorKind::Full {
+                    self.dirs[dir].take_offline();
+                }
+                failures.push(error.what);
+            }
+        }
+        if failures.is_empty() { Ok(()) } else { Err(failures.join("; ")) }
+    }
+
+    fn close_dir(&mut self, dir: usize) -> DiskResult<()> {
+        let state = &self.dirs[dir];
+        let disk = state.disk.clone();
+        let together = self.entries_in(dir).count() >= SYNC_TOGETHER_LOGS;
+        let starts = self.log_starts(dir);
+        // The clean-shutdown file vouches for every log that has a recovery point.
+        let mut points = if state.was_clean { state.of_unopened(&state.recovery_points) } else { Offsets::new() };
+        let (mut epochs, mut all_closed) = (Vec::new(), true);
+        for (index, entry) in self.entries.iter_mut().enumerate() {
+            let Some(entry) = entry.as_mut().filter(|entry| entry.dir == dir) else { continue };
+            let Some(mut open) = entry.log.take() else {
+                all_closed = false;
+                points.extend(entry.recovery_point.map(|point| (checkpoint_key(&entry.name), point)));
+                continue;
+            };
+            let end = if together {
+                epochs.extend(open.finish()?.epochs);
+                open.end()
+            } else {
+                open.close()?
+            };
+            // A partition's data loss has been reported to the controller, which settles it.
+            let point = if index == META_LOG.0 as usize { entry.checkpointed_point(end, end) } else { end };
+            points.insert(checkpoint_key(&entry.name), point);
+        }
+        if together {
+            sync_everything(&disk)?;
+            epochs.iter().try_for_each(|staged| staged.put_in_place(&disk))?;
+            sync_everything(&disk)?;
+        }
+        write_offsets(&disk, RECOVERY_POINTS, &points)?;
+        write_offsets(&disk, LOG_STARTS, &starts)?;
+        // A log that was not open was not closed either, so the next startup has to recover it.
+        if all_closed { write_clean_shutdown(&disk) } else { Ok(()) }
+    }
+}

@@ -1,0 +1,94 @@
+//! Truncating a follower's log where it diverges from the leader's.
+//!
+//! The flusher first checkpoints a recovery point at the start of the affected segment, so that recovery after a crash
+//! scans from there, and then truncates. Another job rebuilds the producer state.
+
+use super::flush::Task;
+use super::job::{Work, Worker};
+use super::recover::{OpenResult, describe};
+use super::{LogManager, checkpoint_key, storage_fault};
+use crate::event::{Input, StorageFault};
+use crate::log::{Cut, Disk, DiskResult, Log};
+use crate::types::{LogId, Millis};
+
+/// A log on its way through truncation.
+pub(super) struct TruncatedLog<D: Disk> {
+    log: LogId,
+    generation: u32,
+    dir: usize,
+    open: Log<D>,
+    truncation: Cut,
+    now: Millis,
+}
+
+impl<D: Disk> TruncatedLog<D> {
+    pub fn truncate(&mut self) -> DiskResult<()> {
+        self.open.cut(self.truncation, self.now)
+    }
+
+    pub fn reload(self) -> OpenResult<D> {
+        let TruncatedLog { log, generation, dir, mut open, .. } = self;
+        let name = open.name().clone();
+        OpenResult::new(log, generation, name, dir, open.stand().map(|found| (open, describe(dir, found))))
+    }
+}
+
+impl<D: Disk> LogManager<D> {
+    pub(super) fn truncate(&mut self, now: Millis, log: LogId, generation: u32, truncation: Cut) {
+        let Some(entry) = self.entries.get_mut(log.0 as usize).and_then(Option::as_mut) else { return };
+        (entry.generation, entry.in_job) = (generation, false);
+        let dir = entry.dir;
+        let marked = self.dirs[dir].mark_in_use();
+        let Some(open) = entry.log.take().filter(|_| marked.is_ok() && self.dirs[dir].online) else {
+            let fault = StorageFault::new(format!("cannot truncate {}: the log is not open", entry.name.dir_name()));
+            if let Err(error) = marked {
+                self.disk_failed(dir, &error);
+            }
+            return self.out.inputs.push(Input::Opened { log, generation, result: Err(fault) });
+        };
+        let affected_segment = match truncation {
+            Cut::From(to) => open.segments().map(|(base, _)| base).take_while(|base| *base <= to).last(),
+            Cut::All(_) => None,
+        };
+        entry.recovery_point = affected_segment.map(|base| base.min(open.recovery_point()));
+        entry.in_job = true;
+        self.schedule_checkpoint(now);
+        self.dirs[dir].due.recovery_points = true;
+        self.dirs[dir].tasks.push(Task::Truncate(Box::new(TruncatedLog {
+            log,
+            generation,
+            dir,
+            open,
+            truncation,
+            now,
+        })));
+    }
+
+    pub(super) fn truncated(&mut self, truncated: Box<TruncatedLog<D>>, outcome: DiskResult<()>) {
+        let TruncatedLog { log, generation, dir, ref open, truncation, .. } = *truncated;
+        if let Err(error) = outcome {
+            self.disk_failed(dir, &error);
+            if self.deleting.contains_key(&open.name().dir_name()) {
+                return self.discard(dir, open.name().clone());
+            }
+            if let Some(entry) = self.entry(log).filter(|entry| entry.generation == generation) {
+                entry.in_job = false;
+            }
+            return self.out.inputs.push(Input::Opened { log, generation, result: Err(storage_fault(&error)) });
+        }
+        if let (Some(entry), Cut::All(start)) = (self.entry(log), truncation)
+            && entry.generation == generation
+        {
+            entry.start = Some(start);
+            self.dirs[dir].due.log_starts = true;
+        }
+        let state = &mut self.dirs[dir];
+        if let Some(offset) = state.cleaner_offsets.get_mut(&checkpoint_key(open.name())).filter(|at| **at > open.end())
+        {
+            // The records that replace the tail are not compacted.
+            *offset = open.end();
+            state.due.cleaner_offsets = true;
+        }
+        self.spawn(Worker::Recovery(dir), Work::Reload(truncated));
+    }
+}
