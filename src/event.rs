@@ -5,10 +5,10 @@
 
 mod ensemble;
 
-pub use ensemble::{Ask, Change, EnsembleFault, Found, Heard, Life};
+pub use ensemble::{ZkCreateMode, ZkError, ZkEvent, ZkOp, ZkRequest, ZkResponse};
 
 use crate::error::ErrorCode;
-use crate::record::inspect::{Finding, Inspection};
+use crate::record::inspect::{LogValidator, ValidationResult};
 use crate::record::producer::Producers;
 use crate::types::{ConnId, Epoch, FileRange, LogId, Millis, NodeId, Offset, Partition, TopicId};
 use crate::wire::Chunk;
@@ -36,7 +36,7 @@ pub enum Input<'a> {
         /// The generation from the effect.
         generation: u32,
         /// The state of the log, or the error.
-        result: Result<Opened, StorageFault>,
+        result: Result<Opened, StorageError>,
     },
     /// Completes [`Effect::Append`]: the bytes are in the page cache.
     Appended {
@@ -44,7 +44,7 @@ pub enum Input<'a> {
         /// The generation from the effect.
         generation: u32,
         /// The log end offset after the append, or the error.
-        result: Result<Appended, StorageFault>,
+        result: Result<Appended, StorageError>,
     },
     /// Completes [`Effect::Sync`].
     Synced {
@@ -52,25 +52,25 @@ pub enum Input<'a> {
         /// The generation from the effect.
         generation: u32,
         /// The first offset not known to be on disk, or the error.
-        result: Result<Offset, StorageFault>,
+        result: Result<Offset, StorageError>,
     },
     /// Completes [`Effect::Ask`] with the query result.
     Answer {
         /// The token from the effect.
         token: u64,
-        answer: Answer,
+        answer: QueryResult,
     },
     /// The log start offset has advanced, through retention or a durable [`Effect::Trim`].
     Trimmed {
         log: LogId,
         generation: u32,
         /// The new log start offset, or the error.
-        result: Result<Offset, StorageFault>,
+        result: Result<Offset, StorageError>,
     },
     /// The next response on a peer channel. Responses arrive in the order of their requests ([`Effect::Send`]).
     PeerReply {
         node: NodeId,
-        lane: Lane,
+        lane: PeerChannel,
         /// Header and body, without the length prefix.
         bytes: &'a [u8],
     },
@@ -78,12 +78,12 @@ pub enum Input<'a> {
     /// [`Effect::Send`] reconnects.
     PeerLost {
         node: NodeId,
-        lane: Lane,
+        lane: PeerChannel,
         /// The disconnect reason.
-        loss: Loss,
+        loss: DisconnectReason,
     },
     /// An event from the ZooKeeper ensemble that stores the metadata.
-    Ensemble(Heard),
+    Ensemble(ZkEvent),
     /// Completes [`Effect::Carry`]: the future log has nearly caught up. Copying the rest requires writes to be paused:
     /// see [`Effect::Settle`].
     Carried {
@@ -150,7 +150,7 @@ pub struct Appended {
 
 /// A failed storage operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct StorageFault {
+pub struct StorageError {
     /// The error code for clients.
     pub code: ErrorCode,
     /// The message for the server log.
@@ -159,10 +159,10 @@ pub struct StorageFault {
     pub passes: bool,
 }
 
-impl StorageFault {
+impl StorageError {
     /// A non-retriable error.
     pub fn new(message: impl Into<String>) -> Self {
-        StorageFault { code: ErrorCode::KafkaStorageError, message: message.into(), passes: false }
+        StorageError { code: ErrorCode::KafkaStorageError, message: message.into(), passes: false }
     }
 }
 
@@ -294,7 +294,7 @@ pub enum Effect<'a> {
     /// Set a node's address for a peer channel. `None` removes the address and closes the connection.
     Peer {
         node: NodeId,
-        lane: Lane,
+        lane: PeerChannel,
         /// Host and port.
         address: Option<(String, u16)>,
     },
@@ -302,17 +302,17 @@ pub enum Effect<'a> {
     /// [`Input::PeerReply`] (requests on [`PeerChannel::Quorum`] have no reply) or [`Input::PeerLost`].
     Send {
         node: NodeId,
-        lane: Lane,
+        lane: PeerChannel,
         /// The request frame, without the length prefix.
         frame: Vec<u8>,
     },
     /// A request to the ZooKeeper ensemble that stores the metadata. Completed by [`Input::Ensemble`].
-    Ensemble(Ask),
+    Ensemble(ZkRequest),
     /// Query storage or validate batches. Completed by [`Input::Answer`] with the same token.
     Ask {
         /// Identifies the query.
         token: u64,
-        question: Question,
+        question: StorageQuery,
     },
     /// Write a log message to `server.log`.
     Note { level: Level, message: String },
@@ -338,7 +338,7 @@ pub enum Tombstones {
 
 /// The purpose of a connection to another node. Each channel has its own connection, to avoid head-of-line blocking.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Lane {
+pub enum PeerChannel {
     /// One-way Raft messages of the metadata quorum.
     Quorum,
     /// An observer's long polls of the quorum.
@@ -351,7 +351,7 @@ pub enum Lane {
 
 /// Why a peer channel was lost, and what that implies about the node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Loss {
+pub enum DisconnectReason {
     /// An established connection closed. The network may be at fault.
     Broken,
     /// No connection could be established. The network may be at fault.
@@ -391,7 +391,7 @@ pub enum Level {
 
 /// A storage lookup, or work that is too slow for the event loop.
 #[derive(Clone, Debug)]
-pub enum Question {
+pub enum StorageQuery {
     /// Finds the file ranges for these reads. Returns [`QueryResult::Located`] with one entry per read, in order.
     Locate {
         /// In order of priority.
@@ -417,7 +417,7 @@ pub enum Question {
     /// The usage of all log directories. Returns [`QueryResult::Dirs`].
     Dirs,
     /// Validates record batches. Returns [`QueryResult::Inspected`].
-    Inspect(Inspection),
+    Inspect(LogValidator),
 }
 
 /// A read from one partition's log.
@@ -438,26 +438,26 @@ pub struct Read {
 
 /// The result of a [`StorageQuery`].
 #[derive(Clone, Debug)]
-pub enum Answer {
+pub enum QueryResult {
     /// For [`StorageQuery::Locate`]: a range of whole batches per read; `None` if there is none or the lookup was
     /// skipped.
-    Located(Vec<Result<Option<FileRange>, StorageFault>>),
+    Located(Vec<Result<Option<FileRange>, StorageError>>),
     /// For [`StorageQuery::FindTime`] and [`StorageQuery::MaxTimestamp`]: the record's offset and timestamp.
-    Found(Result<Option<(Offset, Millis)>, StorageFault>),
+    Found(Result<Option<(Offset, Millis)>, StorageError>),
     /// For [`StorageQuery::Content`]: whole batches; empty if there are none in range.
-    Content(Result<Vec<u8>, StorageFault>),
+    Content(Result<Vec<u8>, StorageError>),
     /// For [`StorageQuery::Dirs`].
     Dirs(Vec<DirUse>),
     /// For [`StorageQuery::Inspect`]: the validation results.
-    Inspected(Vec<Finding>),
+    Inspected(Vec<ValidationResult>),
 }
 
 /// Executes [`StorageQuery::Locate`] by calling `locate` for each read.
 pub fn locate_each(
     reads: &[Read],
     max_bytes: u32,
-    mut locate: impl FnMut(&Read) -> Result<Option<FileRange>, StorageFault>,
-) -> Vec<Result<Option<FileRange>, StorageFault>> {
+    mut locate: impl FnMut(&Read) -> Result<Option<FileRange>, StorageError>,
+) -> Vec<Result<Option<FileRange>, StorageError>> {
     let (mut left, mut found_none) = (max_bytes, true);
     let one_is_wanted = reads.iter().any(|read| read.at_least_one);
     let one = |read: &Read| {

@@ -4,7 +4,7 @@ use crate::api;
 use crate::broker::{AfterRestart, BeforeRestart, Broker, Endpoint};
 use crate::config::BrokerSettings;
 use crate::event::{Effect, Input, Level};
-use crate::group::Kept;
+use crate::group::CoordinatorStats;
 use crate::types::{Millis, Uuid};
 use std::sync::Arc;
 
@@ -25,7 +25,7 @@ pub struct NodeConfig {
 #[derive(Debug)]
 pub struct Node {
     broker: Broker,
-    stop: Stop,
+    stop: ShutdownPhase,
 }
 
 /// How long pending requests may wait for other nodes during shutdown, in milliseconds. Those nodes may be down, and
@@ -34,13 +34,13 @@ const DRAIN_MS: Millis = 1_000;
 
 /// Shutdown progress.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Stop {
+enum ShutdownPhase {
     /// No shutdown was requested.
-    No,
+    Running,
     /// Controlled shutdown is moving leaderships to other brokers.
-    Leaves,
+    MovingLeaders,
     /// Pending requests are being completed. A standalone node waits only for its own disk, and has no deadline.
-    Drains {
+    Draining {
         /// When the remaining requests are completed as timed out.
         until: Option<Millis>,
     },
@@ -52,7 +52,7 @@ impl Node {
     /// A node that has not been started.
     pub fn new(config: NodeConfig) -> Self {
         let broker = Broker::new(config.settings, config.cluster_id, config.endpoints, config.seed);
-        Node { broker, stop: Stop::No }
+        Node { broker, stop: ShutdownPhase::Running }
     }
 
     /// Sets the log directory ids, by index, before startup. A broker that restarts with the same ids is assumed to
@@ -77,8 +77,8 @@ impl Node {
     }
 
     /// Records that some configured log directories are unusable. Their partitions stay offline.
-    pub fn lacks_log_dirs(&mut self) {
-        self.broker.lacks_log_dirs();
+    pub fn mark_log_dirs_incomplete(&mut self) {
+        self.broker.mark_log_dirs_incomplete();
     }
 
     /// Allows logs in missing directories to be recreated empty, even without another replica. Call before startup.
@@ -103,14 +103,14 @@ impl Node {
     }
 
     /// Whether all logs are open. The broker may still be fenced.
-    pub fn is_whole(&self) -> bool {
-        self.broker.is_whole()
+    pub fn logs_loaded(&self) -> bool {
+        self.broker.logs_loaded()
     }
 
     /// When [`Input::Tick`] is due, unless another input arrives first.
     pub fn deadline(&self) -> Option<Millis> {
         let drained = match self.stop {
-            Stop::Drains { until } => until,
+            ShutdownPhase::Draining { until } => until,
             _ => None,
         };
         [self.broker.deadline(), drained].into_iter().flatten().min()
@@ -123,7 +123,7 @@ impl Node {
 
     /// Number of delayed requests, for metrics.
     pub fn parked(&self) -> usize {
-        self.broker.parked.len()
+        self.broker.purgatory.len()
     }
 
     /// Number of unclean leader elections by this node as the controller, for metrics.
@@ -132,8 +132,8 @@ impl Node {
     }
 
     /// Bytes held by deferred requests. The daemon subtracts them from its request memory budget.
-    pub fn kept_bytes(&self) -> usize {
-        self.broker.turns.bytes()
+    pub fn deferred_request_bytes(&self) -> usize {
+        self.broker.sequencer.bytes()
     }
 
     /// The impact of stopping this broker, according to its metadata.
@@ -147,8 +147,8 @@ impl Node {
     }
 
     /// Statistics of the group coordinator.
-    pub fn groups_kept(&self) -> Kept {
-        self.broker.groups_kept()
+    pub fn coordinator_stats(&self) -> CoordinatorStats {
+        self.broker.coordinator_stats()
     }
 
     /// Processes one input and appends the resulting effects to `out`, in order.
@@ -160,8 +160,9 @@ impl Node {
             // A standalone node drains without a deadline, so new requests could keep it from ever stopping. The
             // connection closes with the process, and the client retries.
             Input::Frame { conn, slot, .. }
-                if self.stop == (Stop::Drains { until: None }) && !broker.turns.is_next(conn, slot) => {}
-            Input::Frame { .. } if self.stop == Stop::Done => {}
+                if self.stop == (ShutdownPhase::Draining { until: None })
+                    && !broker.sequencer.is_active(conn, slot) => {}
+            Input::Frame { .. } if self.stop == ShutdownPhase::Done => {}
             Input::Frame { conn, slot, peer, bytes } => {
                 let frame = api::Frame { conn, slot, peer, bytes };
                 api::dispatch(broker, now, frame, out);
@@ -170,42 +171,42 @@ impl Node {
             Input::Opened { log, generation, result } => broker.opened(now, log, generation, result, out),
             Input::Appended { log, generation, result } => broker.appended(now, log, generation, result, out),
             Input::Synced { log, generation, result } => broker.synced(now, log, generation, result, out),
-            Input::Answer { token, answer } => broker.answered(token, answer, out),
+            Input::Answer { token, answer } => broker.on_query_result(token, answer, out),
             Input::Trimmed { log, generation, result } => broker.trimmed(log, generation, result, out),
             Input::PeerReply { node, lane, bytes } => api::peer::reply(broker, now, node, lane, bytes, out),
             Input::PeerLost { node, lane, loss } => api::peer::lost(broker, now, node, (lane, loss), out),
-            Input::Ensemble(heard) => broker.ensemble_heard(now, heard, out),
-            Input::Carried { log, generation, dir } => broker.carried(log, generation, dir, out),
+            Input::Ensemble(heard) => broker.on_zookeeper_event(now, heard, out),
+            Input::Carried { log, generation, dir } => broker.on_future_log_caught_up(log, generation, dir, out),
             Input::DirFailed { dir } => broker.dir_failed(dir, out),
             Input::Tick => {}
             Input::Stop => {
-                if self.stop == Stop::No {
-                    self.stop = Stop::Leaves;
-                    broker.leave(now, out);
+                if self.stop == ShutdownPhase::Running {
+                    self.stop = ShutdownPhase::MovingLeaders;
+                    broker.begin_shutdown(now, out);
                 }
             }
         }
         broker.tick(now, out);
         self.stop_if_due(now, out);
         api::peer::pump(&mut self.broker, now, out);
-        self.broker.turns.pass_answered(earlier, out);
+        self.broker.sequencer.release_answered(earlier, out);
     }
 
     fn stop_if_due(&mut self, now: Millis, out: &mut Vec<Effect<'_>>) {
         let broker = &mut self.broker;
-        if self.stop == Stop::Leaves && broker.has_left() {
+        if self.stop == ShutdownPhase::MovingLeaders && broker.is_shutdown_complete() {
             let until = broker.settings.cluster.is_cluster().then(|| now.saturating_add(DRAIN_MS));
-            self.stop = Stop::Drains { until };
+            self.stop = ShutdownPhase::Draining { until };
             broker.drain_fetches(out);
             broker.drain_groups(out);
         }
-        let Stop::Drains { until } = self.stop else { return };
+        let ShutdownPhase::Draining { until } = self.stop else { return };
         let is_late = until.is_some_and(|until| until <= now);
         if is_late {
             broker.drain_all(out);
         }
-        if is_late || (broker.parked.is_empty() && !broker.turns.has_appends() && !broker.is_opening_logs()) {
-            self.stop = Stop::Done;
+        if is_late || (broker.purgatory.is_empty() && !broker.sequencer.has_appends() && !broker.is_opening_logs()) {
+            self.stop = ShutdownPhase::Done;
             broker.save_producers(out);
             out.push(Effect::Stopped);
         }

@@ -3,7 +3,7 @@
 
 use crate::broker::Broker;
 use crate::error::ErrorCode;
-use crate::event::{Answer, Effect};
+use crate::event::{Effect, QueryResult};
 use crate::meta;
 use crate::types::{LogId, Millis};
 use std::collections::{BTreeMap, BTreeSet};
@@ -26,11 +26,11 @@ pub(crate) fn wait_ms(timeout_ms: i32, is_local: bool) -> Millis {
 pub type Token = u64;
 
 /// A callback that continues a delayed request.
-pub type Then<T> = Box<dyn for<'e> FnOnce(&mut Broker, T, &mut Vec<Effect<'e>>) + Send>;
+pub type Callback<T> = Box<dyn for<'e> FnOnce(&mut Broker, T, &mut Vec<Effect<'e>>) + Send>;
 
 /// The status of one partition of a delayed request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Part {
+pub enum PartitionStatus {
     /// Pending. In a callback, this means that the request timed out.
     Open,
     /// Completed successfully.
@@ -40,7 +40,7 @@ pub enum Part {
 
 /// Why a delayed fetch is woken.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Woken {
+pub enum WakeReason {
     /// One of its logs has grown.
     Grown,
     /// The wait is over: respond with the available data.
@@ -51,35 +51,35 @@ pub enum Woken {
 pub enum Waiting {
     /// All parts complete, or the deadline passes.
     All {
-        parts: Vec<Part>,
+        parts: Vec<PartitionStatus>,
         /// Number of pending parts.
         open: usize,
         /// The completion callback.
-        then: Then<Vec<Part>>,
+        then: Callback<Vec<PartitionStatus>>,
     },
     /// Any of these logs grows, or the deadline passes.
     Any {
         logs: Vec<LogId>,
         /// The wakeup callback.
-        then: Then<Woken>,
+        then: Callback<WakeReason>,
     },
     /// The result of a storage query.
-    Answer(Then<Answer>),
+    Answer(Callback<QueryResult>),
     /// A group's reply, or a coordinator error.
-    Group(Then<crate::broker::GroupResult>),
+    Group(Callback<crate::broker::GroupResult>),
     /// The controller's reply; `None` on timeout or if the metadata log is offline.
-    Meta(Then<Option<meta::Reply>>),
+    Meta(Callback<Option<meta::Reply>>),
 }
 
 /// All delayed requests.
 #[derive(Default)]
-pub struct Parked {
+pub struct Purgatory {
     next: Token,
     waiting: BTreeMap<Token, (Waiting, Option<Millis>)>,
     deadlines: BTreeSet<(Millis, Token)>,
 }
 
-impl Parked {
+impl Purgatory {
     /// Number of delayed requests.
     pub fn len(&self) -> usize {
         self.waiting.len()
@@ -114,9 +114,14 @@ impl Parked {
     }
 
     /// Completes one part of a [`Waiting::All`]. Removes and returns the request if that was the last.
-    pub fn settle(&mut self, token: Token, index: usize, part: Part) -> Option<(Vec<Part>, Then<Vec<Part>>)> {
+    pub fn settle(
+        &mut self,
+        token: Token,
+        index: usize,
+        part: PartitionStatus,
+    ) -> Option<(Vec<PartitionStatus>, Callback<Vec<PartitionStatus>>)> {
         let (Waiting::All { parts, open, .. }, _) = self.waiting.get_mut(&token)? else { return None };
-        if parts[index] != Part::Open {
+        if parts[index] != PartitionStatus::Open {
             return None;
         }
         parts[index] = part;
@@ -156,7 +161,7 @@ impl Parked {
     }
 }
 
-impl std::fmt::Debug for Parked {
+impl std::fmt::Debug for Purgatory {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "Parked({} waiting)", self.waiting.len())
     }

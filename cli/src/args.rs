@@ -3,7 +3,7 @@
 
 use crate::failure::Failure;
 use crate::time;
-use crate::ui::{Color, Format, Loudness, Settings, Ui};
+use crate::ui::{Color, Format, Settings, Ui, Verbosity};
 use clap::Args;
 use kq::config::text::Legacy;
 use std::path::{Path, PathBuf};
@@ -43,7 +43,7 @@ impl TimeoutArgs {
 
 /// Verbosity and colour flags.
 #[derive(Args, Clone, Debug, Default)]
-pub struct StoryArgs {
+pub struct VerbosityArgs {
     /// Print progress details; repeat (-vv) to print every request
     #[arg(short = 'v', action = clap::ArgAction::Count, help_heading = "Output", conflicts_with = "quiet")]
     pub verbose: u8,
@@ -63,16 +63,16 @@ pub struct StoryArgs {
     pub color: Color,
 }
 
-impl StoryArgs {
+impl VerbosityArgs {
     /// The UI settings for these flags and the given output format.
     pub fn settings(&self, format: Format) -> Settings {
         let loudness = match (self.quiet, self.verbose) {
-            (true, _) => Loudness::Quiet,
-            (_, 0) => Loudness::Normal,
-            (_, 1) => Loudness::Verbose,
-            _ => Loudness::Chatty,
+            (true, _) => Verbosity::Quiet,
+            (_, 0) => Verbosity::Normal,
+            (_, 1) => Verbosity::Verbose,
+            _ => Verbosity::Trace,
         };
-        Settings { format, color: self.color, loudness }
+        Settings { format, color: self.color, verbosity: loudness }
     }
 }
 
@@ -92,7 +92,7 @@ pub struct OutputArgs {
     )]
     pub format: Format,
     #[command(flatten)]
-    pub story: StoryArgs,
+    pub story: VerbosityArgs,
 }
 
 impl OutputArgs {

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use std::fmt;
 
 /// Code of failures that have already been printed to stderr.
-pub const TOLD: &str = "HOSTS";
+pub const ALREADY_REPORTED: &str = "HOSTS";
 
 /// The category of a failure, which determines the exit code.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -93,12 +93,12 @@ impl Failure {
     }
 
     /// A failure on hosts that the command has already printed. It only affects the exit code and the JSON output.
-    pub fn told(kind: Kind, message: impl Into<String>) -> Self {
-        Failure { kind, ..Failure::new(TOLD, message) }
+    pub fn already_reported(kind: Kind, message: impl Into<String>) -> Self {
+        Failure { kind, ..Failure::new(ALREADY_REPORTED, message) }
     }
 
     /// A failure from the broker's error code for one item, with the broker's error message if it sent one.
-    pub fn answered(code: ErrorCode, what: impl fmt::Display, words: Option<&str>) -> Self {
+    pub fn from_error_code(code: ErrorCode, what: impl fmt::Display, words: Option<&str>) -> Self {
         let message = match words {
             // Only some brokers send a message for this code, and it adds nothing to ours.
             Some(words) if !words.is_empty() && code != ErrorCode::UnknownTopicOrPartition => {
@@ -149,7 +149,7 @@ impl Failure {
             return Err(failures.remove(0));
         }
         failures.iter().for_each(|failure| ui.error(failure));
-        let Some(worst) = failures.iter().rev().max_by_key(|failure| failure.kind.weight()) else { return Ok(()) };
+        let Some(worst) = failures.iter().rev().max_by_key(|failure| failure.kind.severity()) else { return Ok(()) };
         let names = join(failures.iter().filter_map(|failure| failure.host.as_deref()).map(str::to_owned), ", ");
         let message = format!("{} of {of} hosts failed: {names}", failures.len());
         Err(Failure { kind: worst.kind, ..Failure::new(&worst.code, message) })
@@ -177,7 +177,7 @@ impl Failure {
 impl Kind {
     /// When several hosts fail, the most severe kind sets the exit code: unreachable, then a failed remote command,
     /// then anything else.
-    fn weight(self) -> u8 {
+    fn severity(self) -> u8 {
         match self {
             Kind::Unreachable => 2,
             Kind::Remote => 1,

@@ -15,26 +15,26 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 /// The first argument that runs this executable as the supervisor.
-pub const WORD: &str = "--keep";
+pub const FLAG: &str = "--keep";
 /// Prefix of the supervisor's own lines in kqd's stderr file.
-pub const NOTE: &str = "kept: ";
+pub const LINE_PREFIX: &str = "kept: ";
 
 /// The initial and the maximum restart backoff.
-const RESTS: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(30));
+const BACKOFF: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(30));
 /// The backoff is reset after kqd has run for this long.
-const WELL: Duration = Duration::from_secs(60);
+const BACKOFF_RESET: Duration = Duration::from_secs(60);
 /// kqd's exit code for an invalid configuration.
-const WRONG_CONFIG: i32 = 2;
+const EXIT_INVALID_CONFIG: i32 = 2;
 
 /// Supervises kqd until it should no longer be restarted.
 pub fn main(mut words: impl Iterator<Item = OsString>) -> ExitCode {
     let (Some(config), Some(log)) = (words.next(), words.next()) else {
-        eprintln!("{WORD} requires kqd's configuration file and a file for its stderr");
+        eprintln!("{FLAG} requires kqd's configuration file and a file for its stderr");
         return ExitCode::from(2);
     };
     // Start a new session so that signals to the parent's session do not reach the supervisor.
     let _ = setsid();
-    match keep(&config, Path::new(&log)) {
+    match supervise(&config, Path::new(&log)) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             eprintln!("cannot supervise kqd: {error}");
@@ -43,28 +43,28 @@ pub fn main(mut words: impl Iterator<Item = OsString>) -> ExitCode {
     }
 }
 
-fn keep(config: &OsStr, log: &Path) -> io::Result<()> {
+fn supervise(config: &OsStr, log: &Path) -> io::Result<()> {
     let mut signals = Signals::new([SIGTERM, SIGINT, SIGCHLD])?;
     // Use the kqd of the supervisor's own release, even if the active release changes.
     let program = std::env::current_exe()?.with_file_name("kqd");
-    let mut pause = RESTS.0;
+    let mut pause = BACKOFF.0;
     loop {
         let began = Instant::now();
         let words = File::options().create(true).append(true).open(log)?;
         let (status, wanted) = run_once(&program, config, words, &mut signals)?;
-        if wanted || status.success() || status.code() == Some(WRONG_CONFIG) {
+        if wanted || status.success() || status.code() == Some(EXIT_INVALID_CONFIG) {
             return Ok(());
         }
-        if began.elapsed() > WELL {
-            pause = RESTS.0;
+        if began.elapsed() > BACKOFF_RESET {
+            pause = BACKOFF.0;
         }
         let mut words = File::options().create(true).append(true).open(log)?;
         // Keep supervising even if the disk is full.
-        let _ = writeln!(words, "{NOTE}{} kqd exited: {status}; restarting in {pause:?}", format_time(now_ms()));
-        if rest(pause, &mut signals) {
+        let _ = writeln!(words, "{LINE_PREFIX}{} kqd exited: {status}; restarting in {pause:?}", format_time(now_ms()));
+        if sleep_unless_stopped(pause, &mut signals) {
             return Ok(());
         }
-        pause = (pause * 2).min(RESTS.1);
+        pause = (pause * 2).min(BACKOFF.1);
     }
 }
 
@@ -89,7 +89,7 @@ fn run_once(program: &Path, config: &OsStr, words: File, signals: &mut Signals) 
 }
 
 /// Sleeps for `pause`. Returns true as soon as a stop is requested.
-fn rest(pause: Duration, signals: &mut Signals) -> bool {
+fn sleep_unless_stopped(pause: Duration, signals: &mut Signals) -> bool {
     let until = Instant::now() + pause;
     while Instant::now() < until {
         if signals.pending().any(|signal| signal != SIGCHLD) {

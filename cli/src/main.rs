@@ -22,11 +22,11 @@ use clap::Parser;
 use std::process::ExitCode;
 
 /// The first argument that runs this executable as the broker daemon. Used by `kq playground`.
-pub const DAEMON_WORD: &str = "--daemon";
+pub const DAEMON_FLAG: &str = "--daemon";
 
 fn main() -> ExitCode {
     let words: Vec<_> = std::env::args_os().collect();
-    if let Some(code) = cmd::early(&words) {
+    if let Some(code) = cmd::run_before_parsing(&words) {
         return code;
     }
     match cmd::Cli::try_parse_from(&words) {

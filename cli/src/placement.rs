@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 /// A broker that can receive replicas.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Site {
+pub struct CandidateBroker {
     pub id: i32,
     /// `broker.rack`.
     pub rack: Option<String>,
@@ -50,7 +50,7 @@ impl Load {
 }
 
 /// The number of `others` in the same rack as `site`; lower is better. Zero without racks.
-fn neighbours(site: &Site, others: &[i32], sites: &[Site]) -> usize {
+fn same_rack_count(site: &CandidateBroker, others: &[i32], sites: &[CandidateBroker]) -> usize {
     let rack_of = |id: i32| sites.iter().find(|other| other.id == id).and_then(|other| other.rack.as_ref());
     let same = |id: &&i32| site.rack.is_some() && rack_of(**id) == site.rack.as_ref();
     others.iter().filter(same).count()
@@ -62,15 +62,15 @@ fn neighbours(site: &Site, others: &[i32], sites: &[Site]) -> usize {
 ///
 /// # Errors
 /// The partitions for which no replacement exists.
-pub fn drain(all: &Assignments, leaving: i32, sites: &[Site]) -> Result<Assignments, Vec<TopicPartition>> {
+pub fn drain(all: &Assignments, leaving: i32, sites: &[CandidateBroker]) -> Result<Assignments, Vec<TopicPartition>> {
     let mut load = Load::of(all.values());
     let (mut plan, mut stuck) = (Assignments::new(), Vec::new());
     for (place, replicas) in all.iter().filter(|(_, replicas)| replicas.contains(&leaving)) {
         let others: Vec<i32> = replicas.iter().copied().filter(|id| *id != leaving).collect();
         let leads = replicas.first() == Some(&leaving);
-        let cost = |site: &&Site| {
+        let cost = |site: &&CandidateBroker| {
             let preferred = if leads { load.preferred(site.id) } else { 0 };
-            (neighbours(site, &others, sites), load.replicas(site.id) + preferred, site.id)
+            (same_rack_count(site, &others, sites), load.replicas(site.id) + preferred, site.id)
         };
         let free = sites.iter().filter(|site| site.id != leaving && !others.contains(&site.id));
         let Some(chosen) = free.min_by_key(cost) else {
@@ -93,7 +93,7 @@ pub fn drain(all: &Assignments, leaving: i32, sites: &[Site]) -> Result<Assignme
 ///
 /// # Errors
 /// The replication factor, if it exceeds the number of brokers.
-pub fn spread(topic: &Assignments, sites: &[Site], others: &mut Load) -> Result<Assignments, usize> {
+pub fn spread(topic: &Assignments, sites: &[CandidateBroker], others: &mut Load) -> Result<Assignments, usize> {
     let mut plan: Assignments = topic.clone();
     if let Some(most) = topic.values().map(Vec::len).max().filter(|most| *most > sites.len()) {
         return Err(most);
@@ -107,23 +107,23 @@ pub fn spread(topic: &Assignments, sites: &[Site], others: &mut Load) -> Result<
     for (place, replicas) in &mut plan {
         while replicas.len() < topic[place].len() {
             let free = sites.iter().filter(|site| !replicas.contains(&site.id));
-            let cost = |site: &&Site| {
-                (neighbours(site, replicas, sites), load.replicas(site.id), others.replicas(site.id), site.id)
+            let cost = |site: &&CandidateBroker| {
+                (same_rack_count(site, replicas, sites), load.replicas(site.id), others.replicas(site.id), site.id)
             };
             let Some(chosen) = free.min_by_key(cost) else { break };
             *load.replicas.entry(chosen.id).or_default() += 1;
             replicas.push(chosen.id);
         }
     }
-    while level(&mut plan, &mut load, sites) {}
-    even_leaders(&mut plan, others);
+    while rebalance_one(&mut plan, &mut load, sites) {}
+    balance_leaders(&mut plan, others);
     plan.values().for_each(|replicas| others.add(replicas));
     Ok(plan)
 }
 
 /// Moves one replica to a broker that has at least two fewer. Returns false if no such move is possible.
-fn level(plan: &mut Assignments, load: &mut Load, sites: &[Site]) -> bool {
-    let mut by_load: Vec<&Site> = sites.iter().collect();
+fn rebalance_one(plan: &mut Assignments, load: &mut Load, sites: &[CandidateBroker]) -> bool {
+    let mut by_load: Vec<&CandidateBroker> = sites.iter().collect();
     by_load.sort_by_key(|site| (load.replicas(site.id), site.id));
     for few in &by_load {
         for many in by_load.iter().rev() {
@@ -133,7 +133,7 @@ fn level(plan: &mut Assignments, load: &mut Load, sites: &[Site]) -> bool {
             for replicas in plan.values_mut() {
                 let Some(at) = replicas.iter().position(|id| *id == many.id) else { continue };
                 let others: Vec<i32> = replicas.iter().copied().filter(|id| *id != many.id).collect();
-                let worse = neighbours(few, &others, sites) > neighbours(many, &others, sites);
+                let worse = same_rack_count(few, &others, sites) > same_rack_count(many, &others, sites);
                 if replicas.contains(&few.id) || worse {
                     continue;
                 }
@@ -149,7 +149,7 @@ fn level(plan: &mut Assignments, load: &mut Load, sites: &[Site]) -> bool {
 
 /// Changes the preferred leader of a partition if it leads at least two more partitions than another replica does, or
 /// one more and also more in other topics.
-fn even_leaders(plan: &mut Assignments, others: &Load) {
+fn balance_leaders(plan: &mut Assignments, others: &Load) {
     let mut load = Load::of(plan.values());
     loop {
         let mut changed = false;
@@ -176,16 +176,16 @@ fn even_leaders(plan: &mut Assignments, others: &Load) {
 mod tests {
     use super::*;
 
-    fn spread(topic: &Assignments, sites: &[Site]) -> Result<Assignments, usize> {
+    fn spread(topic: &Assignments, sites: &[CandidateBroker]) -> Result<Assignments, usize> {
         super::spread(topic, sites, &mut Load::default())
     }
 
-    fn sites(ids: &[i32]) -> Vec<Site> {
-        ids.iter().map(|id| Site { id: *id, rack: None }).collect()
+    fn sites(ids: &[i32]) -> Vec<CandidateBroker> {
+        ids.iter().map(|id| CandidateBroker { id: *id, rack: None }).collect()
     }
 
-    fn racks(ids: &[(i32, &str)]) -> Vec<Site> {
-        ids.iter().map(|(id, rack)| Site { id: *id, rack: Some((*rack).into()) }).collect()
+    fn racks(ids: &[(i32, &str)]) -> Vec<CandidateBroker> {
+        ids.iter().map(|(id, rack)| CandidateBroker { id: *id, rack: Some((*rack).into()) }).collect()
     }
 
     fn topic(replicas: &[&[i32]]) -> Assignments {

@@ -80,7 +80,7 @@ fn parse_override(text: &str) -> Result<(String, String), &'static str> {
 
 /// A valid configuration.
 #[derive(Debug)]
-pub struct Loaded {
+pub struct LoadedConfig {
     pub settings: BrokerSettings,
     /// Lines to log as warnings.
     pub warnings: Vec<String>,
@@ -92,7 +92,7 @@ pub struct Loaded {
 ///
 /// # Errors
 /// Returns one line per problem, with its location and a suggested fix. Warnings come first.
-pub fn settings(options: &Options) -> Result<Loaded, Vec<String>> {
+pub fn settings(options: &Options) -> Result<LoadedConfig, Vec<String>> {
     let (mut entries, mut place, mut is_toml) = (Vec::new(), String::new(), false);
     if let Some(file) = &options.config {
         place = format!("{}: ", file.display());
@@ -124,7 +124,9 @@ pub fn settings(options: &Options) -> Result<Loaded, Vec<String>> {
         |problems: &[ConfigError]| problems.iter().map(|problem| locate(problem.to_string())).collect::<Vec<_>>();
     let warnings = lines(&report.warnings);
     match report.settings.filter(|_| errors.is_empty()) {
-        Some(settings) => Ok(Loaded { settings, warnings, notes: report.notes.into_iter().map(locate).collect() }),
+        Some(settings) => {
+            Ok(LoadedConfig { settings, warnings, notes: report.notes.into_iter().map(locate).collect() })
+        }
         None => Err(warnings.iter().map(|warning| format!("warning: {warning}")).chain(lines(&errors)).collect()),
     }
 }
@@ -144,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn kafkas_shape_and_ours() {
+    fn parses_kafka_and_kqd_arguments() {
         let options = run(&["server.properties", "--override", "a=b=c", "--override=x = y", "--ready"]).unwrap();
         assert_eq!(options.config, Some("server.properties".into()));
         assert_eq!(options.overrides, [("a".into(), "b=c".into()), ("x".into(), "y".into())]);

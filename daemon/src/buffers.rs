@@ -15,27 +15,33 @@ pub const SPARE_BYTES_MAX: usize = 1024 * 1024;
 
 /// Unused read buffers and the memory budget for large frames.
 #[derive(Debug)]
-pub struct Buffers {
+pub struct BufferPool {
     spare: Vec<Vec<u8>>,
-    room: usize,
-    taken: usize,
+    budget_bytes: usize,
+    reserved_bytes: usize,
     /// Bytes held by requests that the core has deferred. They count against the budget.
-    pub kept: usize,
+    pub deferred_bytes: usize,
     waiting: VecDeque<ConnId>,
 }
 
-impl Default for Buffers {
+impl Default for BufferPool {
     /// A pool with an unlimited budget.
-    fn default() -> Buffers {
-        Buffers::new(-1)
+    fn default() -> BufferPool {
+        BufferPool::new(-1)
     }
 }
 
-impl Buffers {
+impl BufferPool {
     /// Creates a pool whose budget is `queued.max.request.bytes`, or unlimited if that is not positive.
-    pub fn new(bytes_max: i64) -> Buffers {
+    pub fn new(bytes_max: i64) -> BufferPool {
         let room = usize::try_from(bytes_max).ok().filter(|bytes| *bytes > 0).unwrap_or(usize::MAX);
-        Buffers { spare: Vec::new(), room, taken: 0, kept: 0, waiting: VecDeque::new() }
+        BufferPool {
+            spare: Vec::new(),
+            budget_bytes: room,
+            reserved_bytes: 0,
+            deferred_bytes: 0,
+            waiting: VecDeque::new(),
+        }
     }
 
     /// Takes a buffer from the pool, or allocates one.
@@ -56,18 +62,18 @@ impl Buffers {
     }
 
     /// Whether a new frame may reserve memory. Queued connections have priority.
-    pub fn has_room(&self) -> bool {
-        self.taken + self.kept < self.room && self.waiting.is_empty()
+    pub fn can_reserve(&self) -> bool {
+        self.reserved_bytes + self.deferred_bytes < self.budget_bytes && self.waiting.is_empty()
     }
 
     /// Reserves `bytes`, even if that exceeds the budget.
-    pub fn take(&mut self, bytes: usize) {
-        self.taken += bytes;
+    pub fn reserve(&mut self, bytes: usize) {
+        self.reserved_bytes += bytes;
     }
 
     /// Releases a reservation.
     pub fn release(&mut self, bytes: usize) {
-        self.taken -= bytes;
+        self.reserved_bytes -= bytes;
     }
 
     /// Queues a connection until memory is available.
@@ -75,12 +81,12 @@ impl Buffers {
         self.waiting.push_back(id);
     }
 
-    pub fn is_waited_for(&self) -> bool {
+    pub fn has_waiters(&self) -> bool {
         !self.waiting.is_empty()
     }
 
     /// Dequeues the next waiting connection if memory is available.
     pub fn next_waiting(&mut self) -> Option<ConnId> {
-        if self.taken + self.kept < self.room { self.waiting.pop_front() } else { None }
+        if self.reserved_bytes + self.deferred_bytes < self.budget_bytes { self.waiting.pop_front() } else { None }
     }
 }

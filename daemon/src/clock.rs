@@ -47,7 +47,7 @@ impl Clock {
     /// The time used to compute the age of records, in milliseconds since the Unix epoch. It is the earlier of the two
     /// clocks, so that records never expire early. Once the wall clock has been ahead for [`STEADY`], it is used
     /// instead, so that records do expire eventually.
-    pub fn of_records(&self) -> Millis {
+    pub fn retention_time(&self) -> Millis {
         let is_steady = self.ahead_since.is_some_and(|since| self.last.saturating_sub(since) >= STEADY);
         if is_steady { self.wall_us / 1000 } else { self.now_us.min(self.wall_us) / 1000 }
     }
@@ -104,7 +104,7 @@ mod tests {
             clock.last += elapsed;
             clock.wall_us = wall_us;
             clock.advance(elapsed, wall_us);
-            (clock.of_records() - clock.now_us / 1000, clock.of_records() == wall_us / 1000)
+            (clock.retention_time() - clock.now_us / 1000, clock.retention_time() == wall_us / 1000)
         };
         assert!(pass(Duration::from_secs(8), 20 * hour_us).1, "set back by ten hours");
         assert_eq!(pass(Duration::from_secs(8), 60 * hour_us).0, 0, "just set forward");
@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn a_sleep_counts() {
+    fn suspend_time_is_counted() {
         let day_us = 24 * 3_600_000_000;
         let mut clock = Clock { last: since_boot(), now_us: 0, wall_us: 0, ahead_since: None };
         clock.advance(Duration::from_secs(24 * 3600), day_us + 5);

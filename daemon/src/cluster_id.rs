@@ -12,11 +12,11 @@ use std::os::unix::net::UnixStream;
 use std::time::{Duration, Instant};
 
 /// Connect and read timeout for one controller.
-const PATIENCE: Duration = Duration::from_millis(250);
+const REQUEST_TIMEOUT: Duration = Duration::from_millis(250);
 /// Delay between discovery rounds.
-const AGAIN: Duration = Duration::from_millis(50);
+const RETRY_BACKOFF: Duration = Duration::from_millis(50);
 /// How long a founding controller waits for unreachable hosts before it creates a cluster.
-const WAIT_TO_BEGIN: Duration = Duration::from_secs(3);
+const BOOTSTRAP_WAIT: Duration = Duration::from_secs(3);
 /// Overall discovery timeout.
 const WAIT_MAX: Duration = Duration::from_secs(60);
 /// The DescribeCluster endpoint type for controllers.
@@ -27,26 +27,26 @@ const CONTROLLERS: i8 = 2;
 ///
 /// # Errors
 /// Returns a one-line message if no controller responds or a stop signal arrives.
-pub fn of_new_node(
+pub fn discover_cluster_id(
     settings: &BrokerSettings,
     signals: &UnixStream,
     new_id: impl FnOnce() -> Result<Uuid, String>,
 ) -> Result<Uuid, String> {
     let cluster = &settings.cluster;
-    let others = others(cluster);
+    let others = other_controllers(cluster);
     let begins = cluster.founders(settings.node_id).contains(&settings.node_id);
     let since = Instant::now();
     loop {
         let mut silent = false;
         for (host, port) in &others {
-            match ask(host, *port) {
+            match query_controller(host, *port) {
                 Ok(id) => return Ok(id),
-                Err(Nobody::Listens) => {}
-                Err(Nobody::Answers) => silent = true,
+                Err(DiscoveryError::Refused) => {}
+                Err(DiscoveryError::NoResponse) => silent = true,
             }
         }
         // A refused connection means that no controller runs there. An unreachable host may still have a cluster.
-        if begins && (!silent || since.elapsed() >= WAIT_TO_BEGIN) {
+        if begins && (!silent || since.elapsed() >= BOOTSTRAP_WAIT) {
             return cluster.new_cluster_id().map_or_else(new_id, Ok);
         }
         if is_signalled(signals) {
@@ -61,7 +61,7 @@ pub fn of_new_node(
                 WAIT_MAX.as_secs()
             ));
         }
-        std::thread::sleep(AGAIN);
+        std::thread::sleep(RETRY_BACKOFF);
     }
 }
 
@@ -71,31 +71,32 @@ pub fn is_signalled(signals: &UnixStream) -> bool {
 }
 
 /// Addresses of the other controllers.
-fn others(cluster: &ClusterSettings) -> Vec<(String, u16)> {
+fn other_controllers(cluster: &ClusterSettings) -> Vec<(String, u16)> {
     let voters = cluster.voters.iter().map(|voter| (voter.host.clone(), voter.port));
     let all = voters.chain(cluster.bootstrap_servers.iter().cloned());
     all.filter(|address| cluster.controller_address.as_ref() != Some(address)).collect()
 }
 
 /// Why a controller did not return a cluster id.
-enum Nobody {
+enum DiscoveryError {
     /// The host is up, but no process listens on the port.
-    Listens,
+    Refused,
     /// Any other failure.
-    Answers,
+    NoResponse,
 }
 
-fn ask(host: &str, port: u16) -> Result<Uuid, Nobody> {
-    let address = (host, port).to_socket_addrs().ok().and_then(|mut found| found.next()).ok_or(Nobody::Answers)?;
-    let stream = TcpStream::connect_timeout(&address, PATIENCE).map_err(|error| match error.kind() {
-        ErrorKind::ConnectionRefused => Nobody::Listens,
-        _ => Nobody::Answers,
+fn query_controller(host: &str, port: u16) -> Result<Uuid, DiscoveryError> {
+    let address =
+        (host, port).to_socket_addrs().ok().and_then(|mut found| found.next()).ok_or(DiscoveryError::NoResponse)?;
+    let stream = TcpStream::connect_timeout(&address, REQUEST_TIMEOUT).map_err(|error| match error.kind() {
+        ErrorKind::ConnectionRefused => DiscoveryError::Refused,
+        _ => DiscoveryError::NoResponse,
     })?;
-    cluster_of(stream).ok_or(Nobody::Answers)
+    request_cluster_id(stream).ok_or(DiscoveryError::NoResponse)
 }
 
-fn cluster_of(mut stream: TcpStream) -> Option<Uuid> {
-    stream.set_read_timeout(Some(PATIENCE)).ok()?;
+fn request_cluster_id(mut stream: TcpStream) -> Option<Uuid> {
+    stream.set_read_timeout(Some(REQUEST_TIMEOUT)).ok()?;
     let mut connection = Connection::new("kqd", ("kqd", env!("CARGO_PKG_VERSION")));
     let mut hello = connection.negotiate();
     while let Handshake::Again(next) = connection.negotiated(exchange(&mut stream, &hello)?).ok()? {

@@ -1,7 +1,7 @@
 //! The results that worker threads post to the event loop.
 
 use crate::disk::RealDisk;
-use kq::event::{Heard, Lane};
+use kq::event::{PeerChannel, ZkEvent};
 use kq::log::DiskError;
 use kq::storage::JobResult;
 use kq::types::{ConnId, NodeId};
@@ -19,9 +19,9 @@ pub enum Completion {
     /// The result of looking up another node's hostname.
     Resolved {
         node: NodeId,
-        lane: Lane,
+        lane: PeerChannel,
         host: String,
         found: Result<Vec<SocketAddr>, String>,
     },
-    ZooKeeper(Heard),
+    ZooKeeper(ZkEvent),
 }

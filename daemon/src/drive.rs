@@ -10,15 +10,15 @@ mod door;
 mod peers;
 mod room;
 
-use crate::buffers::Buffers;
+use crate::buffers::BufferPool;
 use crate::clock::Clock;
 use crate::completion::Completion;
-use crate::inbound::{Inbound, Next, ReadEnd};
+use crate::inbound::{Inbound, NextFrame, ReadEnd};
 use crate::links::index_of;
 use crate::outbound::WriteEnd;
-use crate::pages::Pages;
+use crate::pages::HttpConnections;
 use crate::peers::NODE_FRAME_BYTES_MAX;
-use crate::shell::Shell;
+use crate::shell::EffectExecutor;
 use crate::timers::Timer;
 use kq::event::{Effect, Input};
 use kq::node::Node;
@@ -38,7 +38,7 @@ const STAGED_BYTES_MAX: usize = 1024 * 1024;
 const EVENTS_MAX: usize = 512;
 
 /// Signals within this interval count as one, because a shutdown may signal both kqd and a parent that forwards it.
-pub const ONE_SHUTDOWN: Duration = Duration::from_secs(1);
+pub const SIGNAL_DEBOUNCE: Duration = Duration::from_secs(1);
 
 /// The two highest bits of an epoll token give the kind of event source. The rest identify the source.
 const KIND: u64 = 3 << 62;
@@ -60,31 +60,31 @@ pub struct ListenSocket {
 }
 
 /// State of the event loop.
-pub struct Drive {
+pub struct EventLoop {
     node: Node,
     clock: Clock,
     epoll: OwnedFd,
     sockets: Vec<ListenSocket>,
     /// Whether each [`ListenerKind`] is accepting connections.
-    open_doors: [bool; 3],
+    accepting: [bool; 3],
     signals: std::os::unix::net::UnixStream,
     signals_seen: usize,
     /// When the first stop signal arrived.
     signalled: Option<Instant>,
     congestion: Option<String>,
-    shell: Shell,
-    pages: Pages,
+    executor: EffectExecutor,
+    pages: HttpConnections,
     inbounds: Vec<Option<Inbound>>,
-    buffers: Buffers,
+    buffers: BufferPool,
     /// Whether a [`Timer::StalledRequests`] is pending.
-    room_watched: bool,
+    stall_check_pending: bool,
     events: Vec<Event>,
     readable: Vec<ConnId>,
     resumed: Vec<ConnId>,
-    gone: Vec<ConnId>,
+    disconnected: Vec<ConnId>,
     stage: Vec<Staged>,
     staged_bytes: usize,
-    mail: Vec<Completion>,
+    completions: Vec<Completion>,
 }
 
 /// Outcome of staging a connection's frames.
@@ -104,51 +104,51 @@ struct Staged {
 
 /// How the loop ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum End {
+pub enum LoopExit {
     /// Clean shutdown: all pending requests were answered.
     Stopped,
     /// A second signal forced an immediate exit.
     Killed,
 }
 
-impl Drive {
+impl EventLoop {
     /// Creates the event loop.
     ///
     /// # Errors
     /// Fails if the epoll instance cannot be set up.
     pub fn new(
         node: Node,
-        shell: Shell,
+        shell: EffectExecutor,
         sockets: Vec<ListenSocket>,
         signals: std::os::unix::net::UnixStream,
-    ) -> Result<Drive, String> {
+    ) -> Result<EventLoop, String> {
         let failed = |e: Errno| format!("cannot set up the event loop: {e}");
         let epoll = epoll::create(CreateFlags::CLOEXEC).map_err(failed)?;
         epoll::add(&epoll, shell.mailbox.fd(), EventData::new_u64(MAILBOX), EventFlags::IN).map_err(failed)?;
         epoll::add(&epoll, &signals, EventData::new_u64(SIGNAL), EventFlags::IN).map_err(failed)?;
-        let buffers = Buffers::new(shell.settings.queued_max_request_bytes);
-        Ok(Drive {
+        let buffers = BufferPool::new(shell.settings.queued_max_request_bytes);
+        Ok(EventLoop {
             node,
             clock: Clock::start(),
             epoll,
             sockets,
-            open_doors: [false; 3],
+            accepting: [false; 3],
             signals,
             signals_seen: 0,
             signalled: None,
             congestion: std::env::var("KQD_TCP_CONGESTION").ok(),
-            shell,
-            pages: Pages::default(),
+            executor: shell,
+            pages: HttpConnections::default(),
             inbounds: Vec::new(),
             buffers,
-            room_watched: false,
+            stall_check_pending: false,
             events: Vec::with_capacity(EVENTS_MAX),
             readable: Vec::new(),
             resumed: Vec::new(),
-            gone: Vec::new(),
+            disconnected: Vec::new(),
             stage: Vec::new(),
             staged_bytes: 0,
-            mail: Vec::new(),
+            completions: Vec::new(),
         })
     }
 
@@ -156,39 +156,39 @@ impl Drive {
     ///
     /// # Errors
     /// Returns the fatal error that ended the loop.
-    pub fn run(&mut self, on_ready: impl FnOnce(&mut Shell)) -> Result<End, String> {
+    pub fn run(&mut self, on_ready: impl FnOnce(&mut EffectExecutor)) -> Result<LoopExit, String> {
         let mut on_ready = Some(on_ready);
-        self.shell.now = self.clock.now();
+        self.executor.now = self.clock.now();
         let mut effects = Vec::new();
         self.node.start(&mut effects);
-        self.shell.perform(&mut self.node, effects);
+        self.executor.perform(&mut self.node, effects);
         loop {
             if on_ready.is_some() && self.node.is_ready() {
-                self.shell.ready = true;
+                self.executor.ready = true;
                 // Listen first: a client may connect as soon as readiness is announced.
-                self.mind_the_door();
-                if self.shell.fatal.is_none()
+                self.update_accept_interest();
+                if self.executor.fatal.is_none()
                     && let Some(on_ready) = on_ready.take()
                 {
-                    on_ready(&mut self.shell);
+                    on_ready(&mut self.executor);
                 }
             }
             crate::note::set_level(self.node.log_level());
-            self.settle();
+            self.flush_connections();
             if let Some(end) = self.end()? {
                 return Ok(end);
             }
-            self.mind_the_door();
+            self.update_accept_interest();
             self.wait()?;
-            self.shell.new_pass(self.clock.now());
+            self.executor.new_pass(self.clock.now());
             self.node.set_wall_clock(self.clock.wall());
-            self.shell.storage.set_record_clock(self.clock.of_records());
-            self.take_events()?;
+            self.executor.storage.set_record_clock(self.clock.retention_time());
+            self.handle_events()?;
             self.fire_timers();
             self.receive();
             self.run_stage();
             self.receive_replies();
-            if self.node.deadline().is_some_and(|at| at <= self.shell.now) {
+            if self.node.deadline().is_some_and(|at| at <= self.executor.now) {
                 self.step(Input::Tick);
             }
         }
@@ -196,32 +196,36 @@ impl Drive {
 
     /// Whether the logs may be marked as cleanly shut down. A node that restarted after a crash and never became ready
     /// (for example, without a quorum) must not write a marker that hides the crash.
-    pub fn has_begun(&self) -> bool {
-        self.shell.storage.may_close_cleanly(self.node.is_whole())
+    pub fn can_mark_clean_shutdown(&self) -> bool {
+        self.executor.storage.may_close_cleanly(self.node.logs_loaded())
     }
 
     /// Returns the executor, so that the caller can close the logs.
-    pub fn into_shell(self) -> Shell {
-        self.shell
+    pub fn into_executor(self) -> EffectExecutor {
+        self.executor
     }
 
-    fn end(&mut self) -> Result<Option<End>, String> {
-        if let Some(why) = self.shell.fatal.take() {
+    fn end(&mut self) -> Result<Option<LoopExit>, String> {
+        if let Some(why) = self.executor.fatal.take() {
             return Err(why);
         }
         if self.signals_seen > 1 {
-            return Ok(Some(End::Killed));
+            return Ok(Some(LoopExit::Killed));
         }
         // A broker that is still opening its logs has no requests to finish.
-        let stopped = self.shell.stopped || (self.signals_seen > 0 && !self.shell.ready);
-        Ok(stopped.then_some(End::Stopped))
+        let stopped = self.executor.stopped || (self.signals_seen > 0 && !self.executor.ready);
+        Ok(stopped.then_some(LoopExit::Stopped))
     }
 
     fn wait(&mut self) -> Result<(), String> {
         let now = self.clock.now();
         let timeout = if self.resumed.is_empty() {
-            let next =
-                [self.node.deadline(), self.shell.storage.deadline(), self.shell.timers.next(), self.peers_next()];
+            let next = [
+                self.node.deadline(),
+                self.executor.storage.deadline(),
+                self.executor.timers.next(),
+                self.peer_deadline(),
+            ];
             let next = next.into_iter().flatten().min();
             // Wait at least 1 ms, so that a deadline that the last tick did not advance cannot make the loop spin.
             next.map(|at| at.saturating_sub(now).max(i64::from(at <= now)))
@@ -236,56 +240,56 @@ impl Drive {
         }
     }
 
-    fn take_events(&mut self) -> Result<(), String> {
+    fn handle_events(&mut self) -> Result<(), String> {
         let events = std::mem::take(&mut self.events);
         for event in &events {
             let (token, flags) = (event.data.u64(), event.flags);
             match token & KIND {
-                KIND_HTTP => self.advance_page(token & !KIND),
+                KIND_HTTP => self.advance_http(token & !KIND),
                 KIND_LISTENER => self.accept((token & !KIND) as usize),
-                KIND_OTHER if token == MAILBOX => self.take_mail(),
-                KIND_OTHER if token & PEER == PEER => self.take_peer_event(token, flags),
-                KIND_OTHER => self.take_signal(),
-                _ => self.take_connection_event(ConnId(token), flags),
+                KIND_OTHER if token == MAILBOX => self.handle_completions(),
+                KIND_OTHER if token & PEER == PEER => self.handle_peer_event(token, flags),
+                KIND_OTHER => self.handle_signal(),
+                _ => self.handle_connection_event(ConnId(token), flags),
             }
         }
         self.events = events;
         Ok(())
     }
 
-    fn take_connection_event(&mut self, id: ConnId, flags: EventFlags) {
-        let Some(link) = self.shell.links.get(id) else { return };
+    fn handle_connection_event(&mut self, id: ConnId, flags: EventFlags) {
+        let Some(link) = self.executor.connections.get(id) else { return };
         if link.interest.contains(EventFlags::IN) {
             if flags.intersects(EventFlags::IN | EventFlags::HUP | EventFlags::ERR) {
                 self.readable.push(id);
             }
         } else if flags.intersects(EventFlags::HUP | EventFlags::ERR) {
             // The client is gone, and no read is pending that would detect it.
-            self.gone.push(id);
+            self.disconnected.push(id);
         }
         if flags.contains(EventFlags::OUT) {
-            self.shell.links.touch(id);
+            self.executor.connections.mark_dirty(id);
         }
     }
 
-    fn take_mail(&mut self) {
-        let mut mail = std::mem::take(&mut self.mail);
-        self.shell.mailbox.take(&mut mail);
+    fn handle_completions(&mut self) {
+        let mut mail = std::mem::take(&mut self.completions);
+        self.executor.mailbox.take(&mut mail);
         let mut inputs = Vec::new();
         for done in mail.drain(..) {
-            self.shell.take_done(done, &mut inputs);
+            self.executor.handle_completion(done, &mut inputs);
         }
-        self.mail = mail;
+        self.completions = mail;
         self.step_all(inputs);
     }
 
-    fn take_signal(&mut self) {
+    fn handle_signal(&mut self) {
         let mut bytes = [0; 16];
         let seen = rustix::io::read(&self.signals, &mut bytes[..]).unwrap_or(0);
         if seen == 0 {
             return;
         }
-        if self.signalled.is_some_and(|at| at.elapsed() < ONE_SHUTDOWN) {
+        if self.signalled.is_some_and(|at| at.elapsed() < SIGNAL_DEBOUNCE) {
             return;
         }
         self.signals_seen += 1;
@@ -303,40 +307,40 @@ impl Drive {
     fn step_all(&mut self, inputs: Vec<Input<'static>>) {
         let mut effects: Vec<Effect<'static>> = Vec::new();
         for input in inputs {
-            self.node.step(self.shell.now, input, &mut effects);
+            self.node.step(self.executor.now, input, &mut effects);
         }
-        self.shell.perform(&mut self.node, effects);
+        self.executor.perform(&mut self.node, effects);
     }
 
     fn fire_timers(&mut self) {
-        while let Some(timer) = self.shell.timers.take(self.shell.now) {
+        while let Some(timer) = self.executor.timers.take(self.executor.now) {
             match timer {
                 Timer::Idle(id) => self.check_idle(id),
-                Timer::Unmute(id) => self.shell.links.touch(id),
-                Timer::Accept => self.shell.accept_paused = false,
-                Timer::Room => self.clear_room(),
+                Timer::Unmute(id) => self.executor.connections.mark_dirty(id),
+                Timer::Accept => self.executor.accept_paused = false,
+                Timer::StalledRequests => self.close_stalled_connections(),
                 Timer::Http(number) => self.pages.remove(number),
             }
         }
-        if self.shell.storage.deadline().is_some_and(|at| at <= self.shell.now) {
-            self.shell.storage.tick(self.shell.now);
-            self.shell.perform(&mut self.node, Vec::new());
+        if self.executor.storage.deadline().is_some_and(|at| at <= self.executor.now) {
+            self.executor.storage.tick(self.executor.now);
+            self.executor.perform(&mut self.node, Vec::new());
         }
     }
 
     fn check_idle(&mut self, id: ConnId) {
-        let (now, idle_ms) = (self.shell.now, self.shell.settings.connections_max_idle_ms);
-        let Some(link) = self.shell.links.get(id) else { return };
+        let (now, idle_ms) = (self.executor.now, self.executor.settings.connections_max_idle_ms);
+        let Some(link) = self.executor.connections.get(id) else { return };
         // A client that is waiting for the broker is not idle.
-        let busy = (link.crowded || link.out.waiting() > 0 && !link.out.has_unsent()) && idle_ms >= 0;
+        let busy = (link.memory_throttled || link.out.waiting() > 0 && !link.out.has_unsent()) && idle_ms >= 0;
         let due = if busy { now + idle_ms.max(1) } else { link.last_active.saturating_add(idle_ms.max(0)) };
         if idle_ms < 0 {
-            self.shell.timers.add(now + 60_000, Timer::Idle(id));
+            self.executor.timers.add(now + 60_000, Timer::Idle(id));
         } else if due > now {
-            self.shell.timers.add(due, Timer::Idle(id));
+            self.executor.timers.add(due, Timer::Idle(id));
         } else {
             tracing::debug!("closed a connection that was idle for {idle_ms} ms");
-            self.gone.push(id);
+            self.disconnected.push(id);
         }
     }
 
@@ -344,28 +348,28 @@ impl Drive {
     fn receive(&mut self) {
         for id in std::mem::take(&mut self.resumed) {
             self.take_frames(id);
-            self.shell.links.touch(id);
+            self.executor.connections.mark_dirty(id);
         }
         let mut readable = std::mem::take(&mut self.readable);
         for id in readable.drain(..) {
-            let now = self.shell.now;
-            let Some(link) = self.shell.links.get(id) else { continue };
-            if !link.takes_frames(now) || link.backlog {
-                self.shell.links.touch(id);
+            let now = self.executor.now;
+            let Some(link) = self.executor.connections.get(id) else { continue };
+            if !link.accepts_requests(now) || link.backlog {
+                self.executor.connections.mark_dirty(id);
                 continue;
             }
             let Some(inbound) = self.inbounds.get_mut(index_of(id)).and_then(Option::as_mut) else { continue };
             let (n, end) = inbound.read(link.out.socket.as_fd(), &mut self.buffers);
             link.received(n, now);
-            self.shell.metrics.bytes_in += n as u64;
+            self.executor.metrics.bytes_in += n as u64;
             self.take_frames(id);
             match end {
                 ReadEnd::Drained | ReadEnd::More => {}
-                ReadEnd::Crowded => self.wait_for_room(id),
+                ReadEnd::MemoryThrottled => self.wait_for_memory(id),
                 ReadEnd::Closed => {
                     // Process the requests it has already sent before the connection is removed.
                     self.run_stage();
-                    self.gone.push(id);
+                    self.disconnected.push(id);
                 }
             }
         }
@@ -379,30 +383,30 @@ impl Drive {
     }
 
     fn stage_frames(&mut self, id: ConnId) -> Stage {
-        let queued_max = usize::try_from(self.shell.settings.queued_max_requests).unwrap_or(1).max(1);
-        let (now, now_us) = (self.shell.now, self.shell.now_us);
+        let queued_max = usize::try_from(self.executor.settings.queued_max_requests).unwrap_or(1).max(1);
+        let (now, now_us) = (self.executor.now, self.executor.now_us);
         let Some(inbound) = self.inbounds.get_mut(index_of(id)).and_then(Option::as_mut) else { return Stage::Open };
-        let Some(link) = self.shell.links.get(id) else { return Stage::Open };
+        let Some(link) = self.executor.connections.get(id) else { return Stage::Open };
         let (mut large, mut took) = (false, false);
         // The limit is meant for clients. It must not block messages between nodes.
-        let settings = &self.shell.settings;
+        let settings = &self.executor.settings;
         let max = match settings.is_for_nodes(inbound.peer.listener) {
             true => settings.socket_request_max_bytes.max(NODE_FRAME_BYTES_MAX),
             false => settings.socket_request_max_bytes,
         };
         link.backlog = false;
         loop {
-            if !link.takes_frames(now) {
+            if !link.accepts_requests(now) {
                 link.backlog = inbound.unread() >= 4;
                 break;
             }
             match inbound.next(max) {
-                Next::Partial => break,
-                Next::Frame(slot, bytes) => {
+                NextFrame::Partial => break,
+                NextFrame::Frame(slot, bytes) => {
                     let key =
                         inbound.bytes(bytes.clone()).first_chunk::<2>().map_or(-1, |key| i16::from_be_bytes(*key));
-                    link.out.expect(slot, key, now_us);
-                    link.is_alive(now);
+                    link.out.reserve_slot(slot, key, now_us);
+                    link.mark_active(now);
                     self.staged_bytes += bytes.len();
                     large |= bytes.len() >= LARGE_FRAME_BYTES;
                     took = true;
@@ -411,7 +415,7 @@ impl Drive {
                         break;
                     }
                 }
-                Next::BadLength(length) => {
+                NextFrame::BadLength(length) => {
                     let hint = hint_for(inbound.rest());
                     let host = &inbound.peer.host;
                     let message = format!(
@@ -420,14 +424,14 @@ impl Drive {
                     );
                     link.closing = true;
                     inbound.release(&mut self.buffers);
-                    self.shell.metrics.protocol_errors += 1;
+                    self.executor.metrics.protocol_errors += 1;
                     tracing::warn!("{message}");
-                    self.shell.links.touch(id);
+                    self.executor.connections.mark_dirty(id);
                     break;
                 }
             }
         }
-        self.shell.links.touch(id);
+        self.executor.connections.mark_dirty(id);
         let full = self.stage.len() >= queued_max;
         if large || self.staged_bytes >= STAGED_BYTES_MAX || full {
             self.run_stage();
@@ -443,7 +447,7 @@ impl Drive {
         if self.stage.is_empty() {
             return;
         }
-        let Drive { node, inbounds, shell, stage, .. } = self;
+        let EventLoop { node, inbounds, executor: shell, stage, .. } = self;
         let mut effects = Vec::with_capacity(stage.len() * 2);
         for staged in stage.iter() {
             let Some(inbound) = inbounds.get(index_of(staged.conn)).and_then(Option::as_ref) else { continue };
@@ -452,7 +456,7 @@ impl Drive {
             node.step(shell.now, input, &mut effects);
         }
         shell.perform(node, effects);
-        self.buffers.kept = self.node.kept_bytes();
+        self.buffers.deferred_bytes = self.node.deferred_request_bytes();
         let mut stage = std::mem::take(&mut self.stage);
         let mut last = None;
         for staged in stage.drain(..) {
@@ -472,19 +476,19 @@ impl Drive {
     }
 
     /// Writes ready responses and removes closed connections, repeating until no more work results.
-    fn settle(&mut self) {
+    fn flush_connections(&mut self) {
         loop {
-            self.settle_peers();
-            self.give_room();
-            while let Some(id) = self.shell.links.next_touched() {
+            self.poll_peers();
+            self.resume_memory_waiters();
+            while let Some(id) = self.executor.connections.next_dirty() {
                 self.flush(id);
             }
-            if self.gone.is_empty() {
+            if self.disconnected.is_empty() {
                 break;
             }
             let mut inputs = Vec::new();
-            for id in std::mem::take(&mut self.gone) {
-                if self.shell.links.remove(id) {
+            for id in std::mem::take(&mut self.disconnected) {
+                if self.executor.connections.remove(id) {
                     if let Some(mut inbound) = self.inbounds[index_of(id)].take() {
                         inbound.release(&mut self.buffers);
                     }
@@ -492,18 +496,18 @@ impl Drive {
                 }
             }
             self.step_all(inputs);
-            let Shell { timers, links, .. } = &mut self.shell;
-            timers.forget(links.len(), |id| links.is_open(id));
+            let EffectExecutor { timers, connections: links, .. } = &mut self.executor;
+            timers.purge_closed(links.len(), |id| links.is_open(id));
         }
-        if self.shell.links.is_empty() {
+        if self.executor.connections.is_empty() {
             self.buffers.shrink();
         }
     }
 
     fn flush(&mut self, id: ConnId) {
-        let shell = &mut self.shell;
+        let shell = &mut self.executor;
         let now = shell.now;
-        let Some(link) = shell.links.get(id) else { return };
+        let Some(link) = shell.connections.get(id) else { return };
         let throttle_ms = link.out.advance();
         if throttle_ms > 0 {
             link.muted_until = now + Millis::from(throttle_ms);
@@ -512,7 +516,7 @@ impl Drive {
         if !link.cold {
             let (sent, end) = link.out.write();
             if sent > 0 {
-                link.is_alive(now);
+                link.mark_active(now);
                 shell.metrics.bytes_out += sent;
             }
             match end {
@@ -524,25 +528,25 @@ impl Drive {
                 }
                 WriteEnd::Broken(why) => {
                     tracing::debug!("closed a connection: {why}");
-                    self.gone.push(id);
+                    self.disconnected.push(id);
                     return;
                 }
             }
         }
-        let Some(link) = self.shell.links.get(id) else { return };
+        let Some(link) = self.executor.connections.get(id) else { return };
         if link.closing && !link.out.has_unsent() {
-            self.gone.push(id);
+            self.disconnected.push(id);
             return;
         }
-        if link.backlog && link.takes_frames(now) {
+        if link.backlog && link.accepts_requests(now) {
             self.resumed.push(id);
         }
-        let wanted = link.wanted(now);
+        let wanted = link.desired_interest(now);
         if wanted != link.interest {
             link.interest = wanted;
             let data = EventData::new_u64(id.0);
             if epoll::modify(&self.epoll, &link.out.socket, data, wanted).is_err() {
-                self.gone.push(id);
+                self.disconnected.push(id);
             }
         }
     }

@@ -12,7 +12,7 @@ type Job = Box<dyn FnOnce() + Send>;
 
 /// A job queue with a bounded number of threads. Clones share the same pool.
 #[derive(Clone)]
-pub struct Helpers {
+pub struct ThreadPool {
     shared: Arc<Shared>,
 }
 
@@ -38,9 +38,9 @@ impl Shared {
     }
 }
 
-impl Helpers {
+impl ThreadPool {
     /// Creates a pool with no threads yet. `name` is the thread name shown by `top -H`.
-    pub fn new(name: &str, threads_max: usize) -> Helpers {
+    pub fn new(name: &str, threads_max: usize) -> ThreadPool {
         let shared = Shared {
             name: name.to_owned(),
             threads_max: AtomicUsize::new(threads_max.max(1)),
@@ -48,11 +48,11 @@ impl Helpers {
             work: Condvar::new(),
             idle: Condvar::new(),
         };
-        Helpers { shared: Arc::new(shared) }
+        ThreadPool { shared: Arc::new(shared) }
     }
 
     /// Changes the thread limit. Existing threads exit only when they become idle.
-    pub fn limit(&self, threads_max: usize) {
+    pub fn set_thread_limit(&self, threads_max: usize) {
         self.shared.threads_max.store(threads_max.max(1), Ordering::Relaxed);
     }
 
@@ -119,13 +119,13 @@ fn work(shared: &Shared) {
 
 #[cfg(test)]
 mod tests {
-    use super::Helpers;
+    use super::ThreadPool;
     use std::sync::Arc;
     use std::sync::atomic::{AtomicUsize, Ordering};
 
     #[test]
     fn every_job_runs_even_after_one_panicked() {
-        let helpers = Helpers::new("test", 3);
+        let helpers = ThreadPool::new("test", 3);
         let count = Arc::new(AtomicUsize::new(0));
         for i in 0..50 {
             let count = Arc::clone(&count);

@@ -16,7 +16,7 @@ const NOT_FOUND: &str = "try /healthz, /readyz, /metrics, /probe/pre-restart or 
 
 /// The requested endpoint.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Page {
+pub enum HttpRoute {
     /// Whether the process is alive.
     Health,
     /// Whether the broker is serving clients.
@@ -44,7 +44,7 @@ pub enum HttpStep {
     /// Wait until the socket is readable.
     Read,
     /// Render the endpoint and pass the result to [`HttpConnection::respond`], along with the method.
-    Answer(Page, Method),
+    Respond(HttpRoute, Method),
     /// Wait until the socket is writable.
     Write,
     /// The connection is finished or has failed.
@@ -103,17 +103,17 @@ impl HttpConnection {
         };
         let path = request.path.unwrap_or("");
         match path.split('?').next().unwrap_or("") {
-            "/healthz" => HttpStep::Answer(Page::Health, method),
-            "/readyz" => HttpStep::Answer(Page::Ready, method),
-            "/metrics" => HttpStep::Answer(Page::Metrics, method),
-            "/probe/pre-restart" => HttpStep::Answer(Page::PreRestart, method),
-            "/probe/post-restart" => HttpStep::Answer(Page::PostRestart, method),
+            "/healthz" => HttpStep::Respond(HttpRoute::Health, method),
+            "/readyz" => HttpStep::Respond(HttpRoute::Ready, method),
+            "/metrics" => HttpStep::Respond(HttpRoute::Metrics, method),
+            "/probe/pre-restart" => HttpStep::Respond(HttpRoute::PreRestart, method),
+            "/probe/post-restart" => HttpStep::Respond(HttpRoute::PostRestart, method),
             _ => self.refuse("404 Not Found", NOT_FOUND),
         }
     }
 
     /// Builds the response and sends as much of it as the socket accepts.
-    pub fn answer(&mut self, status: &str, content_type: &str, body: &str, method: Method) -> HttpStep {
+    pub fn respond(&mut self, status: &str, content_type: &str, body: &str, method: Method) -> HttpStep {
         let head = format!(
             "HTTP/1.1 {status}\r\nContent-Type: {content_type}\r\nContent-Length: {}\r\nConnection: close\r\n\r\n",
             body.len()
@@ -126,7 +126,7 @@ impl HttpConnection {
     }
 
     fn refuse(&mut self, status: &str, body: &str) -> HttpStep {
-        self.answer(status, "text/plain", body, Method::Get)
+        self.respond(status, "text/plain", body, Method::Get)
     }
 
     fn write(&mut self) -> HttpStep {
@@ -154,8 +154,8 @@ mod tests {
         let mut connection = HttpConnection::new(ours.into());
         theirs.write_all(request).unwrap();
         let mut step = connection.advance();
-        if let HttpStep::Answer(page, method) = step {
-            step = connection.answer("200 OK", "text/plain", &format!("{page:?}\n"), method);
+        if let HttpStep::Respond(page, method) = step {
+            step = connection.respond("200 OK", "text/plain", &format!("{page:?}\n"), method);
         }
         assert_eq!(step, HttpStep::Close);
         drop(connection);

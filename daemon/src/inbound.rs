@@ -1,7 +1,7 @@
 //! Buffers a connection's incoming bytes and splits them into frames. Memory is allocated only as bytes arrive, and an
 //! idle connection holds no buffer.
 
-use crate::buffers::{BUFFER_BYTES, Buffers, SPARE_BYTES_MAX};
+use crate::buffers::{BUFFER_BYTES, BufferPool, SPARE_BYTES_MAX};
 use kq::event::Peer;
 use rustix::buffer::spare_capacity;
 use rustix::fd::AsFd;
@@ -20,7 +20,7 @@ pub struct Inbound {
     taken: usize,
     frames: u64,
     /// Bytes of the memory budget reserved for the first frame. `None` if the connection is exempt from the budget.
-    room: Option<usize>,
+    reserved: Option<usize>,
 }
 
 /// Why a read stopped.
@@ -31,14 +31,14 @@ pub enum ReadEnd {
     /// More data may be available. The next pass continues.
     More,
     /// The frame is large and the memory budget is exhausted.
-    Crowded,
+    MemoryThrottled,
     /// The client closed its side, or the connection failed.
     Closed,
 }
 
 /// The next frame of a connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Next {
+pub enum NextFrame {
     /// A complete frame: its slot number and its range in the buffer.
     Frame(u64, Range<usize>),
     /// The frame is incomplete.
@@ -50,20 +50,20 @@ pub enum Next {
 impl Inbound {
     /// Creates the state for a client connection.
     pub fn new(peer: Peer) -> Inbound {
-        Inbound { peer, buffer: Vec::new(), taken: 0, frames: 0, room: Some(0) }
+        Inbound { peer, buffer: Vec::new(), taken: 0, frames: 0, reserved: Some(0) }
     }
 
     /// Like [`Inbound::new`], for a connection with another node, which is exempt from the memory budget.
     pub fn from_node(peer: Peer) -> Inbound {
-        Inbound { room: None, ..Inbound::new(peer) }
+        Inbound { reserved: None, ..Inbound::new(peer) }
     }
 
     /// Reads available data, up to the per-pass limit. Returns the number of bytes read and why reading stopped.
-    pub fn read(&mut self, socket: impl AsFd, buffers: &mut Buffers) -> (usize, ReadEnd) {
+    pub fn read(&mut self, socket: impl AsFd, buffers: &mut BufferPool) -> (usize, ReadEnd) {
         let mut total = 0;
         loop {
-            if !self.make_room(buffers) {
-                return (total, ReadEnd::Crowded);
+            if !self.ensure_capacity(buffers) {
+                return (total, ReadEnd::MemoryThrottled);
             }
             let room = self.buffer.capacity() - self.buffer.len();
             match rustix::io::read(&socket, spare_capacity(&mut self.buffer)) {
@@ -80,7 +80,7 @@ impl Inbound {
                 }
                 Err(Errno::INTR) => {}
                 Err(Errno::AGAIN) => {
-                    self.give_back(buffers);
+                    self.recycle_buffer(buffers);
                     return (total, ReadEnd::Drained);
                 }
                 Err(_) => return (total, ReadEnd::Closed),
@@ -89,19 +89,19 @@ impl Inbound {
     }
 
     /// Returns the next complete frame, if any. Its bytes stay in the buffer until [`Inbound::consume`].
-    pub fn next(&mut self, request_bytes_max: i32) -> Next {
-        let Some(length) = self.claimed() else { return Next::Partial };
+    pub fn next(&mut self, request_bytes_max: i32) -> NextFrame {
+        let Some(length) = self.length_prefix() else { return NextFrame::Partial };
         if length < 0 || length > request_bytes_max {
-            return Next::BadLength(length);
+            return NextFrame::BadLength(length);
         }
         let start = self.taken + 4;
         let end = start + length as usize;
         if self.buffer.len() < end {
-            return Next::Partial;
+            return NextFrame::Partial;
         }
         self.taken = end;
         self.frames += 1;
-        Next::Frame(self.frames - 1, start..end)
+        NextFrame::Frame(self.frames - 1, start..end)
     }
 
     /// The bytes of a frame returned by [`Inbound::next`].
@@ -110,47 +110,47 @@ impl Inbound {
     }
 
     /// Discards the frames returned so far. Returns the buffer to the pool if it is empty.
-    pub fn consume(&mut self, buffers: &mut Buffers) {
+    pub fn consume(&mut self, buffers: &mut BufferPool) {
         if self.taken > 0 {
             self.buffer.drain(..self.taken);
             self.taken = 0;
             self.release(buffers);
         }
-        self.give_back(buffers);
+        self.recycle_buffer(buffers);
         let frame = self.frame_bytes();
         let most = if frame < BUFFER_BYTES { SPARE_BYTES_MAX } else { BUFFER_BYTES };
         // Shrink a grown buffer if the next frame is small or has to wait for memory.
-        if self.buffer.capacity() > most && (frame < BUFFER_BYTES || !self.asks(buffers)) {
+        if self.buffer.capacity() > most && (frame < BUFFER_BYTES || !self.try_reserve(buffers)) {
             self.buffer.shrink_to(BUFFER_BYTES);
         }
     }
 
     /// Reserves memory for the first frame, regardless of the budget.
-    pub fn admit(&mut self, buffers: &mut Buffers) {
+    pub fn reserve(&mut self, buffers: &mut BufferPool) {
         let frame = self.frame_bytes();
-        if let Some(room) = &mut self.room {
-            buffers.take(frame.saturating_sub(*room));
+        if let Some(room) = &mut self.reserved {
+            buffers.reserve(frame.saturating_sub(*room));
             *room = frame.max(*room);
         }
     }
 
     /// Releases the first frame's reservation.
-    pub fn release(&mut self, buffers: &mut Buffers) {
-        if let Some(room) = &mut self.room {
+    pub fn release(&mut self, buffers: &mut BufferPool) {
+        if let Some(room) = &mut self.reserved {
             buffers.release(std::mem::take(room));
         }
     }
 
     /// Whether the first frame holds a reservation.
-    pub fn has_room(&self) -> bool {
-        self.room.is_some_and(|bytes| bytes > 0)
+    pub fn has_reservation(&self) -> bool {
+        self.reserved.is_some_and(|bytes| bytes > 0)
     }
 
     /// Tries to reserve memory for a large frame. Always succeeds for a frame that already holds a reservation.
-    fn asks(&mut self, buffers: &mut Buffers) -> bool {
-        let may = self.room != Some(0) || buffers.has_room();
+    fn try_reserve(&mut self, buffers: &mut BufferPool) -> bool {
+        let may = self.reserved != Some(0) || buffers.can_reserve();
         if may {
-            self.admit(buffers);
+            self.reserve(buffers);
         }
         may
     }
@@ -165,24 +165,24 @@ impl Inbound {
         &self.buffer[self.taken..]
     }
 
-    fn claimed(&self) -> Option<i32> {
+    fn length_prefix(&self) -> Option<i32> {
         let length = self.buffer[self.taken..].first_chunk::<4>()?;
         Some(i32::from_be_bytes(*length))
     }
 
     /// Size of the first frame according to its length prefix, including the prefix.
     fn frame_bytes(&self) -> usize {
-        self.claimed().map_or(0, |length| usize::try_from(length).unwrap_or(0) + 4)
+        self.length_prefix().map_or(0, |length| usize::try_from(length).unwrap_or(0) + 4)
     }
 
     /// Whether the first frame is still incomplete.
     fn wants_more(&self) -> bool {
-        self.claimed().is_some_and(|length| length as usize + 4 > self.unread())
+        self.length_prefix().is_some_and(|length| length as usize + 4 > self.unread())
     }
 
     /// Ensures that the buffer has spare capacity. A full buffer doubles, up to the size of the incoming frame. Returns
     /// false if the frame has to wait for memory.
-    fn make_room(&mut self, buffers: &mut Buffers) -> bool {
+    fn ensure_capacity(&mut self, buffers: &mut BufferPool) -> bool {
         if self.buffer.capacity() == 0 {
             self.buffer = buffers.get();
         }
@@ -190,7 +190,7 @@ impl Inbound {
             return true;
         }
         let frame = self.frame_bytes();
-        if frame > self.buffer.len() && !self.asks(buffers) {
+        if frame > self.buffer.len() && !self.try_reserve(buffers) {
             return false;
         }
         let wanted = frame.clamp(BUFFER_BYTES, self.buffer.len() * 2).max(self.buffer.len() + BUFFER_BYTES / 4);
@@ -198,7 +198,7 @@ impl Inbound {
         true
     }
 
-    fn give_back(&mut self, buffers: &mut Buffers) {
+    fn recycle_buffer(&mut self, buffers: &mut BufferPool) {
         if self.buffer.is_empty() && self.buffer.capacity() > 0 {
             let buffer = std::mem::take(&mut self.buffer);
             buffers.put(buffer);
@@ -213,11 +213,11 @@ mod tests {
     use std::io::Write;
     use std::os::unix::net::UnixStream;
 
-    fn inbound() -> (UnixStream, UnixStream, Inbound, Buffers) {
+    fn inbound() -> (UnixStream, UnixStream, Inbound, BufferPool) {
         let (ours, theirs) = UnixStream::pair().unwrap();
         ours.set_nonblocking(true).unwrap();
         let peer = Peer { listener: 0, host: "127.0.0.1".into() };
-        (ours, theirs, Inbound::new(peer), Buffers::default())
+        (ours, theirs, Inbound::new(peer), BufferPool::default())
     }
 
     #[test]
@@ -225,32 +225,32 @@ mod tests {
         let (ours, mut theirs, mut inbound, mut buffers) = inbound();
         theirs.write_all(&[0, 0, 0, 2, 7, 8, 0, 0, 0, 0, 0, 0, 0]).unwrap();
         assert_eq!(inbound.read(&ours, &mut buffers), (13, ReadEnd::Drained));
-        assert_eq!(inbound.next(100), Next::Frame(0, 4..6));
+        assert_eq!(inbound.next(100), NextFrame::Frame(0, 4..6));
         assert_eq!(inbound.bytes(4..6), [7, 8]);
-        assert_eq!(inbound.next(100), Next::Frame(1, 10..10));
-        assert_eq!(inbound.next(100), Next::Partial);
+        assert_eq!(inbound.next(100), NextFrame::Frame(1, 10..10));
+        assert_eq!(inbound.next(100), NextFrame::Partial);
         inbound.consume(&mut buffers);
         theirs.write_all(&[1, 9]).unwrap();
         drop(theirs);
         assert_eq!(inbound.read(&ours, &mut buffers), (2, ReadEnd::Drained));
-        assert_eq!(inbound.next(100), Next::Frame(2, 4..5));
+        assert_eq!(inbound.next(100), NextFrame::Frame(2, 4..5));
         inbound.consume(&mut buffers);
         assert_eq!(inbound.buffer.capacity(), 0);
         assert_eq!(inbound.read(&ours, &mut buffers).1, ReadEnd::Closed);
     }
 
     #[test]
-    fn a_claim_reserves_nothing() {
+    fn a_length_prefix_allocates_nothing() {
         let (ours, mut theirs, mut inbound, mut buffers) = inbound();
         theirs.write_all(&100_000_000i32.to_be_bytes()).unwrap();
         inbound.read(&ours, &mut buffers);
-        assert_eq!(inbound.next(104_857_600), Next::Partial);
+        assert_eq!(inbound.next(104_857_600), NextFrame::Partial);
         assert!(inbound.buffer.capacity() <= BUFFER_BYTES);
-        assert_eq!(inbound.next(99_999_999), Next::BadLength(100_000_000));
+        assert_eq!(inbound.next(99_999_999), NextFrame::BadLength(100_000_000));
         let (ours, mut theirs, mut inbound, mut buffers) = self::inbound();
         theirs.write_all(&[255; 4]).unwrap();
         inbound.read(&ours, &mut buffers);
-        assert_eq!(inbound.next(100), Next::BadLength(-1));
+        assert_eq!(inbound.next(100), NextFrame::BadLength(-1));
     }
 
     #[test]
@@ -266,7 +266,7 @@ mod tests {
         let frame = loop {
             inbound.read(&ours, &mut buffers);
             assert!(inbound.buffer.capacity() <= (inbound.buffer.len() * 2).max(BUFFER_BYTES));
-            if let Next::Frame(0, frame) = inbound.next(4_000_000) {
+            if let NextFrame::Frame(0, frame) = inbound.next(4_000_000) {
                 break frame;
             }
         };
@@ -277,34 +277,34 @@ mod tests {
     }
 
     #[test]
-    fn a_large_frame_waits_for_room() {
+    fn a_large_frame_waits_for_memory() {
         let frame = [&200_000i32.to_be_bytes()[..], &[5; 200_000]].concat();
         let (ours, mut theirs, mut first, _) = inbound();
-        let mut buffers = Buffers::new(150_000);
+        let mut buffers = BufferPool::new(150_000);
         theirs.write_all(&frame[..100_000]).unwrap();
         assert_eq!(first.read(&ours, &mut buffers), (100_000, ReadEnd::Drained));
 
         // The first frame exceeded the budget, so the second is read only up to the initial buffer size.
         let (other, mut sender, mut second, _) = inbound();
         sender.write_all(&frame[..100_000]).unwrap();
-        assert_eq!(second.read(&other, &mut buffers), (BUFFER_BYTES, ReadEnd::Crowded));
+        assert_eq!(second.read(&other, &mut buffers), (BUFFER_BYTES, ReadEnd::MemoryThrottled));
         buffers.wait(ConnId(2));
-        assert_eq!((second.next(200_000), buffers.next_waiting()), (Next::Partial, None));
+        assert_eq!((second.next(200_000), buffers.next_waiting()), (NextFrame::Partial, None));
 
         theirs.write_all(&frame[100_000..]).unwrap();
-        while first.next(200_000) == Next::Partial {
+        while first.next(200_000) == NextFrame::Partial {
             first.read(&ours, &mut buffers);
         }
         first.consume(&mut buffers);
         // Queued connections have priority over new frames.
-        assert!(!buffers.has_room());
+        assert!(!buffers.can_reserve());
         assert_eq!(buffers.next_waiting(), Some(ConnId(2)));
-        second.admit(&mut buffers);
+        second.reserve(&mut buffers);
         sender.write_all(&frame[100_000..]).unwrap();
-        while second.next(200_000) == Next::Partial {
+        while second.next(200_000) == NextFrame::Partial {
             second.read(&other, &mut buffers);
         }
         second.consume(&mut buffers);
-        assert!(buffers.has_room());
+        assert!(buffers.can_reserve());
     }
 }

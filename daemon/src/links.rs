@@ -15,7 +15,7 @@ const PROGRESS_BYTES: usize = 64 * 1024;
 
 /// The sending half of a connection, and its state.
 #[derive(Debug)]
-pub struct Link {
+pub struct ClientConnection {
     pub id: ConnId,
     /// The client's IP address.
     pub ip: IpAddr,
@@ -30,7 +30,7 @@ pub struct Link {
     /// The buffer holds frames that cannot be processed yet.
     pub backlog: bool,
     /// The next request is large and is waiting for memory.
-    pub crowded: bool,
+    pub memory_throttled: bool,
     /// The next response bytes are being loaded into the page cache.
     pub cold: bool,
     /// Close the connection once the ready responses are sent.
@@ -39,22 +39,22 @@ pub struct Link {
     progress_bytes: usize,
 }
 
-impl Link {
+impl ClientConnection {
     /// Whether more requests from this connection may be processed now.
-    pub fn takes_frames(&self, now: Millis) -> bool {
+    pub fn accepts_requests(&self, now: Millis) -> bool {
         !self.closing && !self.out.is_full() && self.muted_until <= now
     }
 
     /// The events that epoll should watch now.
-    pub fn wanted(&self, now: Millis) -> EventFlags {
+    pub fn desired_interest(&self, now: Millis) -> EventFlags {
         let mut wanted = EventFlags::empty();
-        wanted.set(EventFlags::IN, self.takes_frames(now) && !self.backlog && !self.crowded);
+        wanted.set(EventFlags::IN, self.accepts_requests(now) && !self.backlog && !self.memory_throttled);
         wanted.set(EventFlags::OUT, self.out.has_unsent() && !self.cold);
         wanted
     }
 
     /// Records activity: a frame was received or bytes were sent.
-    pub fn is_alive(&mut self, now: Millis) {
+    pub fn mark_active(&mut self, now: Millis) {
         self.last_active = now;
         self.progress_bytes = 0;
     }
@@ -63,15 +63,15 @@ impl Link {
     pub fn received(&mut self, bytes: usize, now: Millis) {
         self.progress_bytes += bytes;
         if self.progress_bytes >= PROGRESS_BYTES {
-            self.is_alive(now);
+            self.mark_active(now);
         }
     }
 }
 
 /// All accepted connections.
 #[derive(Debug, Default)]
-pub struct Links {
-    table: Vec<Option<Link>>,
+pub struct ClientConnections {
+    table: Vec<Option<ClientConnection>>,
     free: Vec<usize>,
     serial: u64,
     live: usize,
@@ -84,7 +84,7 @@ pub fn index_of(id: ConnId) -> usize {
     (id.0 & ((1 << INDEX_BITS) - 1)) as usize
 }
 
-impl Links {
+impl ClientConnections {
     /// Number of open connections.
     pub fn len(&self) -> usize {
         self.live
@@ -95,7 +95,7 @@ impl Links {
     }
 
     /// Shuts down the write side of every connection. Data that was already sent is still delivered.
-    pub fn hang_up(&self) {
+    pub fn shutdown_writes(&self) {
         for link in self.table.iter().flatten() {
             // This fails only if the client is already gone.
             let _ = rustix::net::shutdown(&link.out.socket, rustix::net::Shutdown::Write);
@@ -103,7 +103,7 @@ impl Links {
     }
 
     /// Whether `max.connections` allows another connection.
-    pub fn has_room(&self, settings: &BrokerSettings) -> bool {
+    pub fn is_below_limit(&self, settings: &BrokerSettings) -> bool {
         i32::try_from(self.live).unwrap_or(i32::MAX) < settings.max_connections && self.live < 1 << INDEX_BITS
     }
 
@@ -121,7 +121,7 @@ impl Links {
         self.serial += 1;
         self.live += 1;
         *self.per_ip.entry(ip).or_default() += 1;
-        let link = Link {
+        let link = ClientConnection {
             id,
             ip,
             out: Outbound::new(socket),
@@ -129,7 +129,7 @@ impl Links {
             last_active: now,
             muted_until: 0,
             backlog: false,
-            crowded: false,
+            memory_throttled: false,
             cold: false,
             closing: false,
             dirty: false,
@@ -144,12 +144,12 @@ impl Links {
     }
 
     /// Returns the connection if it is still open.
-    pub fn get(&mut self, id: ConnId) -> Option<&mut Link> {
+    pub fn get(&mut self, id: ConnId) -> Option<&mut ClientConnection> {
         self.table.get_mut(index_of(id))?.as_mut().filter(|link| link.id == id)
     }
 
     /// Returns the connection at a table index.
-    pub fn at(&self, index: usize) -> Option<&Link> {
+    pub fn at(&self, index: usize) -> Option<&ClientConnection> {
         self.table.get(index)?.as_ref()
     }
 
@@ -176,7 +176,7 @@ impl Links {
     }
 
     /// Schedules the connection to be flushed in this pass, because a response is ready or its state changed.
-    pub fn touch(&mut self, id: ConnId) {
+    pub fn mark_dirty(&mut self, id: ConnId) {
         if let Some(link) = self.table.get_mut(index_of(id)).and_then(Option::as_mut)
             && link.id == id
             && !link.dirty
@@ -187,7 +187,7 @@ impl Links {
     }
 
     /// Takes the next connection that needs flushing.
-    pub fn next_touched(&mut self) -> Option<ConnId> {
+    pub fn next_dirty(&mut self) -> Option<ConnId> {
         let id = self.dirty.pop()?;
         if let Some(link) = self.get(id) {
             link.dirty = false;
@@ -199,7 +199,7 @@ impl Links {
     pub fn close(&mut self, id: ConnId) {
         if let Some(link) = self.get(id) {
             link.closing = true;
-            self.touch(id);
+            self.mark_dirty(id);
         }
     }
 }
@@ -212,17 +212,17 @@ mod tests {
 
     #[test]
     fn ids_are_never_used_twice() {
-        let mut links = Links::default();
+        let mut links = ClientConnections::default();
         let ip = IpAddr::from(Ipv4Addr::LOCALHOST);
         let socket = || UnixStream::pair().unwrap().0.into();
         let first = links.insert(socket(), ip, 0);
-        links.touch(first);
+        links.mark_dirty(first);
         assert!(links.remove(first) && !links.remove(first));
         let second = links.insert(socket(), ip, 0);
         assert_eq!(index_of(first), index_of(second));
         assert!(links.get(first).is_none());
-        links.touch(second);
-        assert_eq!([links.next_touched(), links.next_touched()], [Some(second), Some(first)]);
+        links.mark_dirty(second);
+        assert_eq!([links.next_dirty(), links.next_dirty()], [Some(second), Some(first)]);
         assert_eq!((links.len(), links.per_ip[&ip]), (1, 1));
     }
 }

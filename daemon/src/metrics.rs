@@ -35,7 +35,7 @@ pub struct Metrics {
 
 /// Metrics of one partition log.
 #[derive(Clone, Debug)]
-pub struct LogFigures {
+pub struct LogMetrics {
     pub topic: String,
     pub partition: i32,
     /// Total size of the segments.
@@ -46,7 +46,7 @@ pub struct LogFigures {
 
 /// Values sampled at scrape time.
 #[derive(Debug, Default)]
-pub struct Moment {
+pub struct MetricsSnapshot {
     /// Open client connections.
     pub connections: usize,
     /// Open connections to other nodes.
@@ -58,7 +58,7 @@ pub struct Moment {
     /// When the process started, in seconds since the Unix epoch.
     pub started_seconds: f64,
     /// Metrics of every log.
-    pub logs: Vec<LogFigures>,
+    pub logs: Vec<LogMetrics>,
     /// Log directories, and whether each is online.
     pub dirs: Vec<(String, bool)>,
 }
@@ -85,7 +85,7 @@ impl Metrics {
     }
 
     /// Renders the body of `/metrics`.
-    pub fn render(&self, now: &Moment) -> String {
+    pub fn render(&self, now: &MetricsSnapshot) -> String {
         let mut out = String::new();
         let head = |out: &mut String, name: &str, kind: &str, help: &str| {
             let _ = writeln!(out, "# HELP {name} {help}\n# TYPE {name} {kind}");
@@ -125,7 +125,7 @@ impl Metrics {
         for (path, online) in &now.dirs {
             let _ = writeln!(out, "kqd_log_dir_online{{dir=\"{}\"}} {}", escape(path), u8::from(*online));
         }
-        let mut per_log = |name: &str, help: &str, value: fn(&LogFigures) -> i64| {
+        let mut per_log = |name: &str, help: &str, value: fn(&LogMetrics) -> i64| {
             head(&mut out, name, "gauge", help);
             for log in &now.logs {
                 let (topic, partition) = (escape(&log.topic), log.partition);
@@ -157,9 +157,10 @@ mod tests {
         metrics.answered(0, 150);
         metrics.answered(9999, 1);
         metrics.synced(0, 300);
-        let log = LogFigures { topic: "t".into(), partition: 3, bytes: 70, offsets: (1, 9) };
+        let log = LogMetrics { topic: "t".into(), partition: 3, bytes: 70, offsets: (1, 9) };
         let dirs = vec![("/d\"1".to_owned(), true)];
-        let text = metrics.render(&Moment { connections: 2, logs: vec![log], dirs, ..Moment::default() });
+        let text =
+            metrics.render(&MetricsSnapshot { connections: 2, logs: vec![log], dirs, ..MetricsSnapshot::default() });
         for line in [
             "kqd_requests_total{api=\"Produce\"} 1",
             "kqd_requests_total{api=\"unknown\"} 1",

@@ -17,12 +17,12 @@ use tracing::subscriber::Interest;
 use tracing::{Event, Metadata, Subscriber};
 use tracing_subscriber::layer::{Context, Layer, SubscriberExt};
 
-static LOGGER: Mutex<Option<Notes>> = Mutex::new(None);
+static LOGGER: Mutex<Option<Logger>> = Mutex::new(None);
 /// The lowest level that is logged, as the discriminant of [`Level`].
 static LEVEL: AtomicU8 = AtomicU8::new(Level::Info as u8);
 
 /// Sends the events of this process to `logger`.
-pub(crate) fn install(logger: Notes) {
+pub(crate) fn install(logger: Logger) {
     set_level(logger.level.unwrap_or(Level::Info));
     *LOGGER.lock().unwrap_or_else(PoisonError::into_inner) = Some(logger.with_debug());
     // A program that embeds kqd may have its own subscriber, which then gets the events.
@@ -94,7 +94,7 @@ impl Visit for EventText {
 
 /// Writes log messages to a rotating file and optionally to stderr.
 #[derive(Debug, Default)]
-pub struct Notes {
+pub struct Logger {
     file: Option<LogFile>,
     stderr: bool,
     /// Stderr was not writable last time, so the next write does not wait for it.
@@ -118,20 +118,20 @@ struct LogFile {
     keep: usize,
 }
 
-impl Notes {
+impl Logger {
     /// Creates a logger with no output.
-    pub fn new() -> Notes {
-        Notes::default()
+    pub fn new() -> Logger {
+        Logger::default()
     }
 
     /// Also writes every message to stderr.
-    pub fn to_stderr(mut self) -> Notes {
+    pub fn to_stderr(mut self) -> Logger {
         self.stderr = true;
         self
     }
 
     /// Also writes debug messages.
-    pub fn with_debug(mut self) -> Notes {
+    pub fn with_debug(mut self) -> Logger {
         self.set_level(Level::Debug);
         self
     }
@@ -260,10 +260,10 @@ mod tests {
     }
 
     #[test]
-    fn rotation_keeps_what_it_says() {
+    fn rotation_respects_its_limits() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("server.log");
-        let mut notes = Notes::new();
+        let mut notes = Logger::new();
         notes.open(&path, 1024, 2).unwrap();
         for i in 0..100 {
             notes.info(&format!("note {i}\nof several lines"));

@@ -90,7 +90,7 @@ impl Outbound {
     }
 
     /// Reserves the response slot for a request. Slots are numbered from 0, without gaps.
-    pub fn expect(&mut self, slot: u64, api_key: i16, since_us: u64) {
+    pub fn reserve_slot(&mut self, slot: u64, api_key: i16, since_us: u64) {
         assert_eq!(slot, self.first_slot + self.slots.len() as u64, "frames are expected in order");
         self.slots.push_back(Slot { api_key, since_us, reply: None });
     }
@@ -166,7 +166,7 @@ impl Outbound {
     }
 
     /// Discards all pending output, because a partly sent frame cannot be completed.
-    pub fn give_up(&mut self) {
+    pub fn discard_pending(&mut self) {
         self.first_slot += self.slots.len() as u64;
         self.slots.clear();
         self.queue.clear();
@@ -344,7 +344,7 @@ mod tests {
     #[test]
     fn only_the_ready_prefix_leaves_and_in_order() {
         let (mut out, mut theirs) = outbound();
-        (0..4).for_each(|slot| out.expect(slot, 0, 0));
+        (0..4).for_each(|slot| out.reserve_slot(slot, 0, 0));
         assert!(out.fill(2, vec![Part::Bytes(vec![2])], 0).is_some());
         assert_eq!(out.advance(), 0);
         assert!(!out.has_unsent());
@@ -371,7 +371,7 @@ mod tests {
         let (mut out, mut theirs) = outbound();
         let part = FilePart { file, position: 400, left: 1_000_000, warm_to: 0 };
         for slot in 0..2 {
-            out.expect(slot, 1, 0);
+            out.reserve_slot(slot, 1, 0);
         }
         let head = vec![3; 100_000];
         out.fill(0, vec![Part::Bytes(head.clone()), Part::File(part), Part::Bytes(vec![4])], 0);

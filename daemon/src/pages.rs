@@ -1,28 +1,28 @@
 //! The set of open HTTP connections. Each serves one request.
 
-use crate::http::{HTTP_CONNECTIONS_MAX, HttpConnection, HttpStep, Page};
+use crate::http::{HTTP_CONNECTIONS_MAX, HttpConnection, HttpRoute, HttpStep};
 use rustix::fd::OwnedFd;
 use std::collections::BTreeMap;
 
 /// Status line, content type and body of a response.
-pub type Answer = (&'static str, &'static str, String);
+pub type HttpResponse = (&'static str, &'static str, String);
 
 /// Open HTTP connections by number. Numbers are never reused.
 #[derive(Debug, Default)]
-pub struct Pages {
+pub struct HttpConnections {
     open: BTreeMap<u64, HttpConnection>,
-    numbers: u64,
+    last_number: u64,
 }
 
-impl Pages {
+impl HttpConnections {
     /// Adds a connection. At the limit the oldest one is closed, so that idle connections cannot lock out new requests.
     pub fn insert(&mut self, socket: OwnedFd) -> u64 {
         if self.open.len() >= HTTP_CONNECTIONS_MAX {
             self.open.pop_first();
         }
-        self.numbers += 1;
-        self.open.insert(self.numbers, HttpConnection::new(socket));
-        self.numbers
+        self.last_number += 1;
+        self.open.insert(self.last_number, HttpConnection::new(socket));
+        self.last_number
     }
 
     /// Closes a connection.
@@ -36,16 +36,16 @@ impl Pages {
     }
 
     /// Handles a ready socket, calling `answer` to build the response. Returns true if it must wait to be writable.
-    pub fn advance(&mut self, number: u64, answer: impl FnOnce(Page) -> Answer) -> bool {
+    pub fn advance(&mut self, number: u64, answer: impl FnOnce(HttpRoute) -> HttpResponse) -> bool {
         let Some(connection) = self.open.get_mut(&number) else { return false };
         let mut step = connection.advance();
-        if let HttpStep::Answer(page, method) = step {
+        if let HttpStep::Respond(page, method) = step {
             let (status, content_type, body) = answer(page);
-            step = connection.answer(status, content_type, &body, method);
+            step = connection.respond(status, content_type, &body, method);
         }
         match step {
             HttpStep::Write => true,
-            HttpStep::Read | HttpStep::Answer(..) => false,
+            HttpStep::Read | HttpStep::Respond(..) => false,
             HttpStep::Close => {
                 self.remove(number);
                 false

@@ -1,38 +1,38 @@
 //! JSON responses of the rolling restart probes: 200 if the restart may proceed, or 503 with the reasons to wait.
 
-use crate::pages::Answer;
-use kq::broker::{AfterRestart, BeforeRestart, Places};
+use crate::pages::HttpResponse;
+use kq::broker::{AfterRestart, BeforeRestart, PartitionSample};
 use serde_json::{Value, json};
 
 /// `/probe/pre-restart`: whether this broker can be stopped safely.
-pub fn pre_restart(found: &BeforeRestart) -> Answer {
+pub fn pre_restart(found: &BeforeRestart) -> HttpResponse {
     let details = [
         ("leaders", json!(found.leaders)),
-        ("unavailable", places(&found.unavailable)),
-        ("under_min_isr", places(&found.under_min_isr)),
-        ("single_replica", places(&found.single_replica)),
+        ("unavailable", partitions_json(&found.unavailable)),
+        ("under_min_isr", partitions_json(&found.under_min_isr)),
+        ("single_replica", partitions_json(&found.single_replica)),
     ];
-    answer(found.broker, &found.reasons, &details)
+    probe_response(found.broker, &found.reasons, &details)
 }
 
 /// `/probe/post-restart`: whether this broker has caught up, so that the next one can be stopped.
-pub fn post_restart(found: &AfterRestart) -> Answer {
+pub fn post_restart(found: &AfterRestart) -> HttpResponse {
     let details = [
         ("replicas", json!(found.replicas)),
         ("in_sync", json!(found.replicas - found.out_of_sync.count)),
-        ("out_of_sync", places(&found.out_of_sync)),
+        ("out_of_sync", partitions_json(&found.out_of_sync)),
     ];
-    answer(found.broker, &found.reasons, &details)
+    probe_response(found.broker, &found.reasons, &details)
 }
 
-fn answer(broker: i32, reasons: &[String], details: &[(&str, Value)]) -> Answer {
+fn probe_response(broker: i32, reasons: &[String], details: &[(&str, Value)]) -> HttpResponse {
     let ok = reasons.is_empty();
     let mut body = json!({ "broker": broker, "ok": ok, "reasons": reasons });
     details.iter().for_each(|(name, value)| body[name] = value.clone());
     (if ok { "200 OK" } else { "503 Service Unavailable" }, "application/json", format!("{body}\n"))
 }
 
-fn places(places: &Places) -> Value {
+fn partitions_json(places: &PartitionSample) -> Value {
     json!({ "count": places.count, "partitions": places.names })
 }
 
@@ -53,7 +53,7 @@ mod tests {
 
     #[test]
     fn a_broker_that_has_to_catch_up() {
-        let out_of_sync = Places { count: 1, names: vec!["t-0".into()] };
+        let out_of_sync = PartitionSample { count: 1, names: vec!["t-0".into()] };
         let found = AfterRestart { broker: 1, replicas: 3, out_of_sync, reasons: vec!["a \"b\"\n".into()] };
         let body = r#"{"broker":1,"ok":false,"reasons":["a \"b\"\n"],"replicas":3,"in_sync":2,"out_of_sync":{"count":1,"partitions":["t-0"]}}"#;
         assert_eq!(post_restart(&found), ("503 Service Unavailable", "application/json", format!("{body}\n")));

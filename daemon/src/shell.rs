@@ -3,11 +3,11 @@
 
 use crate::completion::Completion;
 use crate::disk::{RealDisk, RealFile, StorageWorkers};
-use crate::helpers::Helpers;
-use crate::http::Page;
-use crate::links::Links;
+use crate::helpers::ThreadPool;
+use crate::http::HttpRoute;
+use crate::links::ClientConnections;
 use crate::mailbox::Mailbox;
-use crate::metrics::{LogFigures, Metrics, Moment};
+use crate::metrics::{LogMetrics, Metrics, MetricsSnapshot};
 use crate::note;
 use crate::outbound::{FilePart, Part};
 use crate::pages;
@@ -33,9 +33,9 @@ const COPIED_BYTES_MAX: usize = 1024 * 1024;
 const RESOLVERS: usize = 2;
 
 /// All state outside the core that an effect can act on.
-pub struct Shell {
+pub struct EffectExecutor {
     /// Accepted connections.
-    pub links: Links,
+    pub connections: ClientConnections,
     /// Outgoing connections to other nodes.
     pub peers: Peers,
     /// The ZooKeeper client, if metadata is stored there.
@@ -61,20 +61,20 @@ pub struct Shell {
     /// Accepting connections is temporarily paused.
     pub accept_paused: bool,
     /// Threads for blocking hostname lookups.
-    pub resolvers: Helpers,
+    pub resolvers: ThreadPool,
     started: Instant,
     started_seconds: f64,
 }
 
-impl Shell {
+impl EffectExecutor {
     pub fn new(
         storage: LogManager<RealDisk>,
         workers: StorageWorkers,
         mailbox: Mailbox<Completion>,
         settings: Arc<BrokerSettings>,
-    ) -> Shell {
-        Shell {
-            links: Links::default(),
+    ) -> EffectExecutor {
+        EffectExecutor {
+            connections: ClientConnections::default(),
             peers: Peers::default(),
             zookeeper: settings.cluster.zookeeper.clone().map(|at| ZooKeeper::new(at, mailbox.clone())),
             storage,
@@ -89,7 +89,7 @@ impl Shell {
             stopped: false,
             fatal: None,
             accept_paused: false,
-            resolvers: Helpers::new("kqd-names", RESOLVERS),
+            resolvers: ThreadPool::new("kqd-names", RESOLVERS),
             started: Instant::now(),
             started_seconds: crate::clock::wall_us() as f64 / 1e6,
         }
@@ -98,7 +98,7 @@ impl Shell {
     /// Updates the time at the start of a pass.
     pub fn new_pass(&mut self, now: Millis) {
         self.now = now;
-        self.stamp();
+        self.update_now_us();
     }
 
     /// Executes effects, and the effects of their immediate results.
@@ -106,7 +106,7 @@ impl Shell {
         let mut pass = Pass::default();
         let mut redispatched = Vec::new();
         loop {
-            self.stamp();
+            self.update_now_us();
             for effect in effects.drain(..) {
                 let Some(effect) = self.storage.submit(self.now, effect, &mut pass) else { continue };
                 match effect {
@@ -114,14 +114,14 @@ impl Shell {
                     Effect::Close { conn, reason } => {
                         self.metrics.protocol_errors += 1;
                         tracing::warn!("closed a connection: {reason}");
-                        self.links.close(conn);
+                        self.connections.close(conn);
                     }
                     Effect::Again { conn, slot, peer, bytes } => redispatched.push((conn, slot, peer, bytes)),
                     Effect::Note { level, message } => note::emit(level, &message),
-                    Effect::Peer { node, lane, address } => self.peers.direct(self.now, node, lane, address),
+                    Effect::Peer { node, lane, address } => self.peers.set_address(self.now, node, lane, address),
                     Effect::Send { node, lane, frame } => self.peers.send(self.now, node, lane, frame),
                     Effect::Ensemble(request) => {
-                        if let Some(Err(reason)) = self.zookeeper.as_mut().map(|zookeeper| zookeeper.ask(request)) {
+                        if let Some(Err(reason)) = self.zookeeper.as_mut().map(|zookeeper| zookeeper.request(request)) {
                             self.fatal = Some(reason);
                         }
                     }
@@ -177,7 +177,7 @@ impl Shell {
     }
 
     /// Handles a worker thread's result, and adds what the core has to know of it to `inputs`.
-    pub fn take_done(&mut self, completion: Completion, inputs: &mut Vec<Input<'_>>) {
+    pub fn handle_completion(&mut self, completion: Completion, inputs: &mut Vec<Input<'_>>) {
         match completion {
             Completion::Storage(result) => {
                 if let Some((dir, us)) = result.flush_duration() {
@@ -188,19 +188,19 @@ impl Shell {
             Completion::Resolved { node, lane, host, found } => self.peers.resolved(node, lane, &host, found),
             Completion::ZooKeeper(event) => inputs.push(Input::Ensemble(event)),
             Completion::Warmed { conn, failure: None, .. } => {
-                if let Some(link) = self.links.get(conn) {
+                if let Some(link) = self.connections.get(conn) {
                     link.cold = false;
                     link.out.warmed();
                 }
-                self.links.touch(conn);
+                self.connections.mark_dirty(conn);
             }
             Completion::Warmed { conn, path, failure: Some(error) } => {
-                if let Some(link) = self.links.get(conn) {
+                if let Some(link) = self.connections.get(conn) {
                     link.cold = false;
-                    link.out.give_up();
+                    link.out.discard_pending();
                 }
                 tracing::error!("closed a connection: {error}");
-                self.links.close(conn);
+                self.connections.close(conn);
                 self.storage.read_failed(&path, &error);
             }
         }
@@ -239,27 +239,27 @@ impl Shell {
     }
 
     /// Builds the response for an HTTP endpoint.
-    pub fn page(&mut self, page: Page, node: &Node) -> pages::Answer {
+    pub fn http_response(&mut self, page: HttpRoute, node: &Node) -> pages::HttpResponse {
         match page {
-            Page::Health => ("200 OK", "text/plain", "alive\n".into()),
-            Page::Ready if self.ready && !self.stopped => ("200 OK", "text/plain", "ready\n".into()),
-            Page::Ready => ("503 Service Unavailable", "text/plain", "opening the logs, or stopping\n".into()),
-            Page::PreRestart => probes::pre_restart(&node.before_restart()),
-            Page::PostRestart => probes::post_restart(&node.after_restart()),
-            Page::Metrics => {
+            HttpRoute::Health => ("200 OK", "text/plain", "alive\n".into()),
+            HttpRoute::Ready if self.ready && !self.stopped => ("200 OK", "text/plain", "ready\n".into()),
+            HttpRoute::Ready => ("503 Service Unavailable", "text/plain", "opening the logs, or stopping\n".into()),
+            HttpRoute::PreRestart => probes::pre_restart(&node.before_restart()),
+            HttpRoute::PostRestart => probes::post_restart(&node.after_restart()),
+            HttpRoute::Metrics => {
                 let counters = self.storage.counters();
                 self.metrics.batches_appended = counters.batches_appended;
                 self.metrics.append_writes = counters.append_writes;
-                let logs = self.storage.logs().map(|(_, _, log)| LogFigures {
+                let logs = self.storage.logs().map(|(_, _, log)| LogMetrics {
                     topic: log.name().topic.clone(),
                     partition: log.name().partition,
                     bytes: log.size_bytes(),
                     offsets: (log.start(), log.end()),
                 });
                 let dirs = self.storage.dir_states().map(|(path, online)| (path.display().to_string(), online));
-                let moment = Moment {
-                    connections: self.links.len(),
-                    peers: self.peers.open(),
+                let moment = MetricsSnapshot {
+                    connections: self.connections.len(),
+                    peers: self.peers.open_count(),
                     parked: node.parked(),
                     unclean_elections: node.unclean_elections(),
                     started_seconds: self.started_seconds,
@@ -271,14 +271,14 @@ impl Shell {
         }
     }
 
-    fn stamp(&mut self) {
+    fn update_now_us(&mut self) {
         self.now_us = self.started.elapsed().as_micros() as u64;
     }
 
     fn reply(&mut self, conn: ConnId, slot: u64, chunks: Vec<Chunk>, throttle_ms: u32) {
         let mut parts = Vec::with_capacity(chunks.len());
         // Stop copying file data into memory for a client that is not reading its responses.
-        let mut copied = self.links.get(conn).map_or(0, |link| link.out.unsent_bytes());
+        let mut copied = self.connections.get(conn).map_or(0, |link| link.out.unsent_bytes());
         for chunk in chunks {
             match chunk {
                 Chunk::Bytes(bytes) => parts.push(Part::Bytes(bytes)),
@@ -289,18 +289,18 @@ impl Shell {
                     }
                     Err(why) => {
                         tracing::error!("closed a connection: cannot build a fetch response: {why}");
-                        self.links.close(conn);
+                        self.connections.close(conn);
                         return;
                     }
                 },
             }
         }
-        let Some(link) = self.links.get(conn) else { return };
+        let Some(link) = self.connections.get(conn) else { return };
         if let Some(slot) = link.out.fill(slot, parts, throttle_ms) {
             let (key, since) = (slot.api_key, slot.since_us);
             self.metrics.answered(key, self.now_us.saturating_sub(since));
         }
-        self.links.touch(conn);
+        self.connections.mark_dirty(conn);
     }
 
     fn file_part(&mut self, range: &FileRange, may_copy: bool) -> Result<Part, String> {

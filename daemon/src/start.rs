@@ -1,13 +1,13 @@
 //! Broker startup and shutdown.
 
-use crate::args::{Loaded, Options};
-use crate::cluster_id::{is_signalled, of_new_node};
+use crate::args::{LoadedConfig, Options};
+use crate::cluster_id::{discover_cluster_id, is_signalled};
 use crate::disk::{self, LogDirs, StorageWorkers};
-use crate::drive::{Drive, End, ListenSocket, ONE_SHUTDOWN};
+use crate::drive::{EventLoop, ListenSocket, LoopExit, SIGNAL_DEBOUNCE};
 use crate::listen::{SocketSizes, bind_all};
 use crate::mailbox::Mailbox;
-use crate::note::{self, Notes};
-use crate::shell::Shell;
+use crate::note::{self, Logger};
+use crate::shell::EffectExecutor;
 use crate::zookeeper;
 use kq::broker::Endpoint;
 use kq::config::{BrokerSettings, Listener};
@@ -42,7 +42,7 @@ pub struct Addresses {
 ///
 /// # Errors
 /// Returns a one-line message for stderr.
-pub fn run(options: &Options, loaded: Loaded, on_ready: impl FnOnce(&Addresses)) -> Result<(), String> {
+pub fn run(options: &Options, loaded: LoadedConfig, on_ready: impl FnOnce(&Addresses)) -> Result<(), String> {
     let settings = Arc::new(loaded.settings);
     let closing = Arc::new(AtomicBool::new(false));
     let signals = catch_signals(options, &closing).map_err(|e| format!("cannot install signal handlers: {e}"))?;
@@ -60,7 +60,7 @@ pub fn run(options: &Options, loaded: Loaded, on_ready: impl FnOnce(&Addresses))
         }
         opened => opened?,
     };
-    note::install(open_notes(options, &settings)?);
+    note::install(open_logger(options, &settings)?);
     let mut warnings = loaded.warnings;
     let outcome = bind(&settings, &mut warnings);
     let (sockets, endpoints, addresses) = match outcome {
@@ -71,7 +71,7 @@ pub fn run(options: &Options, loaded: Loaded, on_ready: impl FnOnce(&Addresses))
             return Err(why);
         }
     };
-    introduce(&settings, &loaded.notes, &dirs);
+    log_startup(&settings, &loaded.notes, &dirs);
     warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
     let LogDirs { cluster_id, loaded, ids, unusable, locks: _locks } = dirs;
     let is_incomplete = !unusable.is_empty();
@@ -82,10 +82,10 @@ pub fn run(options: &Options, loaded: Loaded, on_ready: impl FnOnce(&Addresses))
     node.set_real_paths(real_paths.iter().map(|path| path.display().to_string()).collect());
     let workers = StorageWorkers::start(loaded.len(), &settings, &mailbox)?;
     let storage = LogManager::new(loaded, unusable.into_iter().map(|(path, _)| path).collect(), real_paths, &settings);
-    let shell = Shell::new(storage, workers, mailbox, settings);
+    let shell = EffectExecutor::new(storage, workers, mailbox, settings);
     node.set_log_level(if options.debug { Level::Debug } else { Level::Info });
     if is_incomplete {
-        node.lacks_log_dirs();
+        node.mark_log_dirs_incomplete();
     }
     if options.accept_damaged_metadata {
         node.accept_damaged_metadata();
@@ -93,7 +93,7 @@ pub fn run(options: &Options, loaded: Loaded, on_ready: impl FnOnce(&Addresses))
     if options.accept_lost_logs {
         node.accept_lost_logs();
     }
-    let mut drive = Drive::new(node, shell, sockets, signals)?;
+    let mut drive = EventLoop::new(node, shell, sockets, signals)?;
     let end = drive.run(|shell| {
         if options.accept_damaged_metadata {
             shell.storage.rename_unopened_logs();
@@ -105,22 +105,22 @@ pub fn run(options: &Options, loaded: Loaded, on_ready: impl FnOnce(&Addresses))
         tracing::info!("serving {whom} at {}; http at {http}", addresses.listeners.join(", "));
         on_ready(&addresses);
     });
-    let has_begun = drive.has_begun();
-    let mut shell = drive.into_shell();
+    let has_begun = drive.can_mark_clean_shutdown();
+    let mut shell = drive.into_executor();
     // Closing the logs may take a while. Disconnect clients first, so that they move to other brokers.
-    shell.links.hang_up();
+    shell.connections.shutdown_writes();
     if let Some(zookeeper) = &mut shell.zookeeper {
         zookeeper.close();
     }
     match end {
-        Ok(End::Stopped) if !has_begun => {
+        Ok(LoopExit::Stopped) if !has_begun => {
             tracing::warn!("stopped while the logs were being opened: the next start will check them");
             Ok(())
         }
-        Ok(End::Stopped) => {
+        Ok(LoopExit::Stopped) => {
             // After this delay, another signal exits immediately.
             let later = thread::Builder::new().spawn(move || {
-                thread::sleep(ONE_SHUTDOWN);
+                thread::sleep(SIGNAL_DEBOUNCE);
                 closing.store(true, Ordering::SeqCst);
             });
             drop(later);
@@ -131,7 +131,7 @@ pub fn run(options: &Options, loaded: Loaded, on_ready: impl FnOnce(&Addresses))
             }
             closed
         }
-        Ok(End::Killed) => {
+        Ok(LoopExit::Killed) => {
             tracing::warn!("stopped immediately by a second signal: the next start will check the logs");
             Err("stopped immediately by a second signal".into())
         }
@@ -153,7 +153,7 @@ fn cluster_id(
     match (&settings.cluster.zookeeper, known) {
         (Some(at), known) => zookeeper::cluster_id(at, known, new_id, || is_signalled(signals)),
         (None, Some(known)) => Ok(known),
-        (None, None) => of_new_node(settings, signals, new_id),
+        (None, None) => discover_cluster_id(settings, signals, new_id),
     }
 }
 
@@ -189,8 +189,8 @@ fn raise_open_files() {
     let _ = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
 }
 
-fn open_notes(options: &Options, settings: &BrokerSettings) -> Result<Notes, String> {
-    let mut notes = Notes::new();
+fn open_logger(options: &Options, settings: &BrokerSettings) -> Result<Logger, String> {
+    let mut notes = Logger::new();
     if !options.quiet {
         notes = notes.to_stderr();
     }
@@ -216,8 +216,8 @@ fn bind(settings: &BrokerSettings, warnings: &mut Vec<String>) -> Result<Binding
     // An open port suggests that the broker is ready, so only bind here. The event loop listens later.
     let sizes = SocketSizes {
         backlog: None,
-        receive: explicit(settings, "socket.receive.buffer.bytes", settings.socket_receive_buffer_bytes),
-        send: explicit(settings, "socket.send.buffer.bytes", settings.socket_send_buffer_bytes),
+        receive: explicit_buffer_size(settings, "socket.receive.buffer.bytes", settings.socket_receive_buffer_bytes),
+        send: explicit_buffer_size(settings, "socket.send.buffer.bytes", settings.socket_send_buffer_bytes),
     };
     let (mut sockets, mut endpoints) = (Vec::new(), Vec::new());
     let mut addresses = Addresses { listeners: Vec::new(), http: None };
@@ -226,7 +226,7 @@ fn bind(settings: &BrokerSettings, warnings: &mut Vec<String>) -> Result<Binding
         sockets.extend(bound.sockets.into_iter().map(|socket| ListenSocket { listener: Some(index), socket, backlog }));
         let told = settings.advertised_listeners.iter().find(|told| told.name == listener.name).unwrap_or(listener);
         let port = if told.port == 0 { bound.port } else { told.port };
-        let told = Listener { host: reachable(&told.host, settings.cluster.is_cluster()), port, ..told.clone() };
+        let told = Listener { host: advertised_host(&told.host, settings.cluster.is_cluster()), port, ..told.clone() };
         addresses.listeners.push(told.url());
         endpoints.push(Endpoint { host: told.host, port });
     }
@@ -263,7 +263,7 @@ fn bind(settings: &BrokerSettings, warnings: &mut Vec<String>) -> Result<Binding
 }
 
 /// Returns a socket buffer size only if the user set it. Kernel autotuning is better than Kafka's default of 100 KiB.
-fn explicit(settings: &BrokerSettings, name: &str, bytes: i32) -> Option<usize> {
+fn explicit_buffer_size(settings: &BrokerSettings, name: &str, bytes: i32) -> Option<usize> {
     settings.static_values.get(name)?;
     usize::try_from(bytes).ok()
 }
@@ -271,7 +271,7 @@ fn explicit(settings: &BrokerSettings, name: &str, bytes: i32) -> Option<usize> 
 /// The host to advertise. A wildcard becomes this machine's hostname, or `localhost` if that does not resolve. A
 /// cluster node always uses its hostname: if it started before DNS did, `localhost` would point other nodes at
 /// themselves.
-fn reachable(host: &str, in_cluster: bool) -> String {
+fn advertised_host(host: &str, in_cluster: bool) -> String {
     let unspecified = host.parse::<IpAddr>().is_ok_and(|ip| ip.is_unspecified());
     if !host.is_empty() && !unspecified {
         return host.to_owned();
@@ -280,7 +280,7 @@ fn reachable(host: &str, in_cluster: bool) -> String {
     if in_cluster || (name.as_str(), 0).to_socket_addrs().is_ok() { name } else { "localhost".into() }
 }
 
-fn introduce(settings: &BrokerSettings, config_notes: &[String], dirs: &LogDirs) {
+fn log_startup(settings: &BrokerSettings, config_notes: &[String], dirs: &LogDirs) {
     tracing::info!(
         "kqd {} is starting: node {}, cluster {}, pid {}",
         env!("CARGO_PKG_VERSION"),

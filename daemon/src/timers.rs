@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
 /// Number of stale timers that is tolerated before they are purged.
-const FORGET_MIN: usize = 4096;
+const PURGE_THRESHOLD: usize = 4096;
 
 /// The action to take when a timer fires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -17,7 +17,7 @@ pub enum Timer {
     /// Resume accepting after running out of file descriptors.
     Accept,
     /// Close stalled connections that hold request memory.
-    Room,
+    StalledRequests,
     /// Close an HTTP connection that has reached its time limit.
     Http(u64),
 }
@@ -32,8 +32,8 @@ impl Timers {
     }
 
     /// Removes the timers of closed connections once enough have accumulated.
-    pub fn forget(&mut self, open: usize, is_open: impl Fn(ConnId) -> bool) {
-        if self.0.len() > 2 * open + FORGET_MIN {
+    pub fn purge_closed(&mut self, open: usize, is_open: impl Fn(ConnId) -> bool) {
+        if self.0.len() > 2 * open + PURGE_THRESHOLD {
             self.0.retain(|Reverse((_, timer))| match timer {
                 Timer::Idle(id) | Timer::Unmute(id) => is_open(*id),
                 _ => true,
@@ -62,11 +62,11 @@ mod tests {
     #[test]
     fn closed_connections_are_forgotten() {
         let mut timers = Timers::default();
-        timers.add(1, Timer::Room);
-        (0..FORGET_MIN as u64 + 1).for_each(|i| timers.add(5, Timer::Idle(ConnId(i))));
-        timers.forget(1, |id| id == ConnId(7));
-        assert_eq!(timers.0.len(), FORGET_MIN + 2);
-        timers.forget(0, |id| id == ConnId(7));
+        timers.add(1, Timer::StalledRequests);
+        (0..PURGE_THRESHOLD as u64 + 1).for_each(|i| timers.add(5, Timer::Idle(ConnId(i))));
+        timers.purge_closed(1, |id| id == ConnId(7));
+        assert_eq!(timers.0.len(), PURGE_THRESHOLD + 2);
+        timers.purge_closed(0, |id| id == ConnId(7));
         assert_eq!(timers.0.len(), 2);
     }
 
@@ -74,9 +74,9 @@ mod tests {
     fn soonest_first() {
         let mut timers = Timers::default();
         timers.add(20, Timer::Accept);
-        timers.add(10, Timer::Room);
+        timers.add(10, Timer::StalledRequests);
         assert_eq!((timers.next(), timers.take(9)), (Some(10), None));
-        assert_eq!(timers.take(30), Some(Timer::Room));
+        assert_eq!(timers.take(30), Some(Timer::StalledRequests));
         assert_eq!(timers.take(30), Some(Timer::Accept));
         assert_eq!(timers.take(30), None);
     }

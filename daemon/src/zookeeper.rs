@@ -8,7 +8,7 @@ use crate::mailbox::Mailbox;
 use futures::future::{AbortHandle, Abortable};
 use futures::stream::{FuturesUnordered, StreamExt};
 use kq::config::ZooKeeperSettings;
-use kq::event::{Ask, Change, EnsembleFault, Found, Heard, Life};
+use kq::event::{ZkCreateMode, ZkError, ZkEvent, ZkOp, ZkRequest, ZkResponse};
 use kq::meta::ensemble::{CLUSTER_ID, cluster_id_node, cluster_id_of};
 use kq::types::Uuid;
 use std::collections::BTreeMap;
@@ -25,24 +25,24 @@ use zookeeper_client::{
 };
 
 /// Delay before retrying a failed connection attempt.
-const AGAIN: Duration = Duration::from_millis(200);
+const RETRY_BACKOFF: Duration = Duration::from_millis(200);
 /// The server list is repeated to this length. The client library backs off for up to 13 s on a short list, but retries
 /// at least every 2 s on one this long.
-const ENTRIES: usize = 32;
+const SERVER_LIST_MIN: usize = 32;
 /// A znode that Apache Kafka creates and kqd never does.
-const KAFKAS: &str = "/brokers/topics";
+const KAFKA_MARKER_PATH: &str = "/brokers/topics";
 /// A znode that only kqd creates.
-const OURS: &str = "/kq";
+const KQ_MARKER_PATH: &str = "/kq";
 /// How long shutdown waits for the session to close, which removes its ephemeral znodes immediately.
-const CLOSE: Duration = Duration::from_secs(1);
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 /// How often the start checks for a signal while it waits for ZooKeeper.
 const SIGNAL_POLL: Duration = Duration::from_millis(50);
 
-const LASTING: CreateOptions<'static> = CreateMode::Persistent.with_acls(Acls::anyone_all());
-const OF_SESSION: CreateOptions<'static> = CreateMode::Ephemeral.with_acls(Acls::anyone_all());
+const PERSISTENT: CreateOptions<'static> = CreateMode::Persistent.with_acls(Acls::anyone_all());
+const EPHEMERAL: CreateOptions<'static> = CreateMode::Ephemeral.with_acls(Acls::anyone_all());
 
-enum Order {
-    Ask(Ask),
+enum ZkCommand {
+    Request(ZkRequest),
     /// Close the session and signal the sender when done.
     Close(mpsc::Sender<()>),
 }
@@ -51,34 +51,34 @@ enum Order {
 pub struct ZooKeeper {
     settings: ZooKeeperSettings,
     mailbox: Mailbox<Completion>,
-    orders: Option<UnboundedSender<Order>>,
+    commands: Option<UnboundedSender<ZkCommand>>,
 }
 
 impl ZooKeeper {
     pub fn new(settings: ZooKeeperSettings, mailbox: Mailbox<Completion>) -> ZooKeeper {
-        ZooKeeper { settings, mailbox, orders: None }
+        ZooKeeper { settings, mailbox, commands: None }
     }
 
     /// Sends a request.
     ///
     /// # Errors
     /// Fails if the thread cannot be started.
-    pub fn ask(&mut self, ask: Ask) -> Result<(), String> {
-        let orders = match &self.orders {
+    pub fn request(&mut self, ask: ZkRequest) -> Result<(), String> {
+        let orders = match &self.commands {
             Some(orders) => orders,
-            None => self.orders.insert(start(self.settings.clone(), self.mailbox.clone())?),
+            None => self.commands.insert(start(self.settings.clone(), self.mailbox.clone())?),
         };
         // The thread exits only on a close command.
-        let _ = orders.send(Order::Ask(ask));
+        let _ = orders.send(ZkCommand::Request(ask));
         Ok(())
     }
 
     /// Closes the session, if there is one.
     pub fn close(&mut self) {
-        if let Some(orders) = self.orders.take() {
+        if let Some(orders) = self.commands.take() {
             let (done, wait) = mpsc::channel();
-            let _ = orders.send(Order::Close(done));
-            let _ = wait.recv_timeout(CLOSE);
+            let _ = orders.send(ZkCommand::Close(done));
+            let _ = wait.recv_timeout(CLOSE_TIMEOUT);
         }
     }
 }
@@ -118,7 +118,7 @@ async fn read_cluster_id(
     let connected = async {
         loop {
             match connect_to(settings, None).await {
-                Err(Error::Timeout | Error::NoHosts | Error::ConnectionLoss) => tokio::time::sleep(AGAIN).await,
+                Err(Error::Timeout | Error::NoHosts | Error::ConnectionLoss) => tokio::time::sleep(RETRY_BACKOFF).await,
                 other => break other,
             }
         }
@@ -143,16 +143,16 @@ async fn read_cluster_id(
 }
 
 /// Why the cluster id could not be read or created.
-enum Why {
-    Ensemble(Error),
+enum ClusterIdError {
+    ZooKeeper(Error),
     Other(String),
 }
 
-impl Why {
+impl ClusterIdError {
     fn unwrap_or_else(self, text: impl FnOnce(Error) -> String) -> String {
         match self {
-            Why::Ensemble(error) => text(error),
-            Why::Other(why) => why,
+            ClusterIdError::ZooKeeper(error) => text(error),
+            ClusterIdError::Other(why) => why,
         }
     }
 }
@@ -161,10 +161,11 @@ async fn find_id(
     client: &Client,
     known: Option<Uuid>,
     new_id: impl FnOnce() -> Result<Uuid, String>,
-) -> Result<Uuid, Why> {
-    let is_there = async |path| client.check_stat(path).await.map(|stat| stat.is_some()).map_err(Why::Ensemble);
-    if is_there(KAFKAS).await? && !is_there(OURS).await? {
-        return Err(Why::Other(
+) -> Result<Uuid, ClusterIdError> {
+    let is_there =
+        async |path| client.check_stat(path).await.map(|stat| stat.is_some()).map_err(ClusterIdError::ZooKeeper);
+    if is_there(KAFKA_MARKER_PATH).await? && !is_there(KQ_MARKER_PATH).await? {
+        return Err(ClusterIdError::Other(
             "this ZooKeeper path holds an Apache Kafka cluster, which kqd cannot join (hint: give kqd its own \
              chroot: zookeeper.connect = HOST:2181/kq)"
                 .to_owned(),
@@ -176,7 +177,7 @@ async fn find_id(
         match client.get_data(CLUSTER_ID).await {
             Ok((json, _)) => {
                 let id = cluster_id_of(&json).ok_or_else(|| {
-                    Why::Other(format!(
+                    ClusterIdError::Other(format!(
                         "{CLUSTER_ID} in ZooKeeper holds no cluster id: {}",
                         String::from_utf8_lossy(&json)
                     ))
@@ -184,23 +185,23 @@ async fn find_id(
                 return Ok(id);
             }
             Err(Error::NoNode) => {}
-            Err(error) => return Err(Why::Ensemble(error)),
+            Err(error) => return Err(ClusterIdError::ZooKeeper(error)),
         }
         if let Some(known) = known {
-            return Err(Why::Other(format!(
+            return Err(ClusterIdError::Other(format!(
                 "this ZooKeeper path holds no cluster, but the log directories belong to cluster {known} (hint: \
                  check zookeeper.connect, including its chroot)"
             )));
         }
         if let Some(new_id) = new_id.take() {
-            made = Some(new_id().map_err(Why::Other)?);
+            made = Some(new_id().map_err(ClusterIdError::Other)?);
         }
         let Some(id) = made else { continue };
         let parent = CLUSTER_ID.rsplit_once('/').map_or("/", |(parent, _)| parent);
         for (path, data) in [(parent, Vec::new()), (CLUSTER_ID, cluster_id_node(id))] {
-            match client.create(path, &data, &LASTING).await {
+            match client.create(path, &data, &PERSISTENT).await {
                 Ok(_) | Err(Error::NodeExists) => {}
-                Err(error) => return Err(Why::Ensemble(error)),
+                Err(error) => return Err(ClusterIdError::ZooKeeper(error)),
             }
         }
     }
@@ -213,7 +214,7 @@ fn runtime() -> Result<Runtime, String> {
         .map_err(|e| format!("cannot set up the connection to ZooKeeper: {e}"))
 }
 
-fn start(settings: ZooKeeperSettings, mailbox: Mailbox<Completion>) -> Result<UnboundedSender<Order>, String> {
+fn start(settings: ZooKeeperSettings, mailbox: Mailbox<Completion>) -> Result<UnboundedSender<ZkCommand>, String> {
     let (sender, mut orders) = unbounded_channel();
     let runtime = runtime()?;
     thread::Builder::new()
@@ -226,8 +227,8 @@ fn start(settings: ZooKeeperSettings, mailbox: Mailbox<Completion>) -> Result<Un
                 drop(panic);
                 let message = "cannot parse a response from ZooKeeper: starting a new session".to_owned();
                 tracing::error!("{message}");
-                mailbox.post(Completion::ZooKeeper(Heard::Expired));
-                thread::sleep(AGAIN);
+                mailbox.post(Completion::ZooKeeper(ZkEvent::Expired));
+                thread::sleep(RETRY_BACKOFF);
             }
         })
         .map_err(|e| format!("cannot start the thread for ZooKeeper: {e}"))?;
@@ -244,7 +245,7 @@ async fn connect_to(settings: &ZooKeeperSettings, former: Option<SessionInfo>) -
     if let Some(former) = former {
         connector = connector.with_session(former);
     }
-    let count = settings.servers.len().max(ENTRIES);
+    let count = settings.servers.len().max(SERVER_LIST_MIN);
     let servers: Vec<&str> = settings.servers.iter().map(String::as_str).cycle().take(count).collect();
     let client = connector.connect(&servers.join(",")).await?;
     if settings.chroot.is_empty() {
@@ -252,7 +253,7 @@ async fn connect_to(settings: &ZooKeeperSettings, former: Option<SessionInfo>) -
     }
     // Check first, because a client without permission to create the chroot may still use it.
     if client.check_stat(&settings.chroot).await?.is_none() {
-        client.mkdir(&settings.chroot, &LASTING).await?;
+        client.mkdir(&settings.chroot, &PERSISTENT).await?;
     }
     client.chroot(settings.chroot.clone()).map_err(|_| Error::BadArguments(&"the chroot is not a valid path"))
 }
@@ -262,18 +263,18 @@ async fn close(client: Client) {
     let mut state = client.state_watcher();
     drop(client);
     let over = async { while !state.changed().await.is_terminated() {} };
-    let _ = tokio::time::timeout(CLOSE, over).await;
+    let _ = tokio::time::timeout(CLOSE_TIMEOUT, over).await;
 }
 
 /// Runs one session after another until the close command arrives.
-async fn serve(settings: &ZooKeeperSettings, orders: &mut UnboundedReceiver<Order>, mailbox: &Mailbox<Completion>) {
+async fn serve(settings: &ZooKeeperSettings, orders: &mut UnboundedReceiver<ZkCommand>, mailbox: &Mailbox<Completion>) {
     let connect = settings.connect();
     let mut said = String::new();
     let mut former: Option<SessionInfo> = None;
     loop {
         let client = tokio::select! {
             client = connect_to(settings, former.clone()) => client,
-            done = closed(orders) => {
+            done = wait_for_close(orders) => {
                 let _ = done.send(());
                 return;
             }
@@ -284,7 +285,7 @@ async fn serve(settings: &ZooKeeperSettings, orders: &mut UnboundedReceiver<Orde
                 // The server has confirmed the expiry.
                 former = None;
                 tracing::warn!("ZooKeeper at {connect}: the session expired");
-                mailbox.post(Completion::ZooKeeper(Heard::Expired));
+                mailbox.post(Completion::ZooKeeper(ZkEvent::Expired));
                 continue;
             }
             Err(error) => {
@@ -293,14 +294,14 @@ async fn serve(settings: &ZooKeeperSettings, orders: &mut UnboundedReceiver<Orde
                     tracing::warn!("{message}");
                     said = message;
                 }
-                tokio::time::sleep(AGAIN).await;
+                tokio::time::sleep(RETRY_BACKOFF).await;
                 continue;
             }
         };
         said.clear();
         let timeout = client.session_timeout().as_millis();
         tracing::info!("ZooKeeper at {connect}: session {} established, timeout {timeout} ms", client.session_id());
-        match hold(&client, orders, mailbox).await {
+        match run_session(&client, orders, mailbox).await {
             Some(done) => {
                 close(client).await;
                 let _ = done.send(());
@@ -310,70 +311,70 @@ async fn serve(settings: &ZooKeeperSettings, orders: &mut UnboundedReceiver<Orde
                 // Only the client library has expired the session. A restarted ensemble keeps every session and its
                 // ephemeral znodes for another full timeout, so try to resume it.
                 former = Some(client.session().clone());
-                mailbox.post(Completion::ZooKeeper(Heard::Silence));
+                mailbox.post(Completion::ZooKeeper(ZkEvent::Silence));
             }
             None => {
                 former = None;
                 tracing::warn!("ZooKeeper at {connect}: session {} ended", client.session_id());
-                mailbox.post(Completion::ZooKeeper(Heard::Expired));
+                mailbox.post(Completion::ZooKeeper(ZkEvent::Expired));
             }
         }
     }
 }
 
 /// Waits for the close command, dropping requests made while there is no session.
-async fn closed(orders: &mut UnboundedReceiver<Order>) -> mpsc::Sender<()> {
+async fn wait_for_close(orders: &mut UnboundedReceiver<ZkCommand>) -> mpsc::Sender<()> {
     loop {
         match orders.recv().await {
-            Some(Order::Close(done)) => return done,
-            Some(Order::Ask(_)) => {}
+            Some(ZkCommand::Close(done)) => return done,
+            Some(ZkCommand::Request(_)) => {}
             None => return mpsc::channel().0,
         }
     }
 }
 
-type Later<'c, T> = Pin<Box<dyn Future<Output = T> + 'c>>;
+type LocalFuture<'c, T> = Pin<Box<dyn Future<Output = T> + 'c>>;
 
 /// The result of a request, and the watch that it set, if any.
-struct Answer {
+struct RequestOutcome {
     id: u64,
-    result: Result<Found, Error>,
+    result: Result<ZkResponse, Error>,
     watch: Option<(String, OneshotWatcher)>,
 }
 
 /// Serves requests until the session ends or the close command arrives.
-async fn hold(
+async fn run_session(
     client: &Client,
-    orders: &mut UnboundedReceiver<Order>,
+    orders: &mut UnboundedReceiver<ZkCommand>,
     mailbox: &Mailbox<Completion>,
 ) -> Option<mpsc::Sender<()>> {
-    let heard = |heard: Heard| mailbox.post(Completion::ZooKeeper(heard));
-    let session = Heard::Session { id: client.session_id().0 };
+    let heard = |heard: ZkEvent| mailbox.post(Completion::ZooKeeper(heard));
+    let session = ZkEvent::Session { id: client.session_id().0 };
     let mut state: StateWatcher = client.state_watcher();
-    let mut answers: FuturesUnordered<Later<'_, Answer>> = FuturesUnordered::new();
-    let mut watches: FuturesUnordered<Abortable<Later<'_, String>>> = FuturesUnordered::new();
+    let mut answers: FuturesUnordered<LocalFuture<'_, RequestOutcome>> = FuturesUnordered::new();
+    let mut watches: FuturesUnordered<Abortable<LocalFuture<'_, String>>> = FuturesUnordered::new();
     let mut watched: BTreeMap<String, AbortHandle> = BTreeMap::new();
     heard(session.clone());
     loop {
         tokio::select! {
             state = state.changed() => match state {
                 SessionState::SyncConnected => heard(session.clone()),
-                SessionState::Disconnected | SessionState::ConnectedReadOnly => heard(Heard::Silence),
+                SessionState::Disconnected | SessionState::ConnectedReadOnly => heard(ZkEvent::Silence),
                 _ => return None,
             },
             order = orders.recv() => match order {
-                Some(Order::Ask(ask)) => answers.extend(send(client, ask)),
-                Some(Order::Close(done)) => return Some(done),
+                Some(ZkCommand::Request(ask)) => answers.extend(send(client, ask)),
+                Some(ZkCommand::Close(done)) => return Some(done),
                 None => return Some(mpsc::channel().0),
             },
-            Some(Answer { id, result, watch }) = answers.next() => {
-                heard(Heard::Answer { id, result: result.map_err(fault) });
+            Some(RequestOutcome { id, result, watch }) = answers.next() => {
+                heard(ZkEvent::Answer { id, result: result.map_err(fault) });
                 if let Some((path, watcher)) = watch {
                     let (handle, registration) = AbortHandle::new_pair();
                     if let Some(before) = watched.insert(path.clone(), handle) {
                         before.abort();
                     }
-                    let changed: Later<'_, String> = Box::pin(async move {
+                    let changed: LocalFuture<'_, String> = Box::pin(async move {
                         watcher.changed().await;
                         path
                     });
@@ -382,28 +383,30 @@ async fn hold(
             }
             Some(changed) = watches.next() => if let Ok(path) = changed {
                 watched.remove(&path);
-                heard(Heard::Changed { path });
+                heard(ZkEvent::Changed { path });
             },
         }
     }
 }
 
 /// Sends a request immediately and returns a future for its response.
-fn send(client: &Client, ask: Ask) -> Option<Later<'_, Answer>> {
+fn send(client: &Client, ask: ZkRequest) -> Option<LocalFuture<'_, RequestOutcome>> {
     Some(match ask {
-        Ask::Begin => return None,
-        Ask::Read { id, path } => {
+        ZkRequest::Begin => return None,
+        ZkRequest::Read { id, path } => {
             let read = client.get_data(&path);
             Box::pin(async move {
                 let result = match read.await {
-                    Ok((data, stat)) => Ok(Found::Node { data, version: stat.version, owner: stat.ephemeral_owner }),
-                    Err(Error::NoNode) => Ok(Found::Nothing),
+                    Ok((data, stat)) => {
+                        Ok(ZkResponse::Node { data, version: stat.version, owner: stat.ephemeral_owner })
+                    }
+                    Err(Error::NoNode) => Ok(ZkResponse::Nothing),
                     Err(error) => Err(error),
                 };
-                Answer { id, result, watch: None }
+                RequestOutcome { id, result, watch: None }
             })
         }
-        Ask::Watch { id, path } => {
+        ZkRequest::Watch { id, path } => {
             // Watch the data of an existing znode, or the creation of a missing one.
             let there = client.check_stat(&path);
             Box::pin(async move {
@@ -413,7 +416,7 @@ fn send(client: &Client, ask: Ask) -> Option<Later<'_, Answer>> {
                         Ok(true) => match client.get_and_watch_data(&path).await {
                             Ok((data, stat, watcher)) => {
                                 let owner = stat.ephemeral_owner;
-                                (Ok(Found::Node { data, version: stat.version, owner }), Some(watcher))
+                                (Ok(ZkResponse::Node { data, version: stat.version, owner }), Some(watcher))
                             }
                             Err(Error::NoNode) => {
                                 first = Ok(false);
@@ -422,7 +425,7 @@ fn send(client: &Client, ask: Ask) -> Option<Later<'_, Answer>> {
                             Err(error) => (Err(error), None),
                         },
                         Ok(false) => match client.check_and_watch_stat(&path).await {
-                            Ok((None, watcher)) => (Ok(Found::Nothing), Some(watcher)),
+                            Ok((None, watcher)) => (Ok(ZkResponse::Nothing), Some(watcher)),
                             Ok((Some(_), _)) => {
                                 first = Ok(true);
                                 continue;
@@ -431,52 +434,52 @@ fn send(client: &Client, ask: Ask) -> Option<Later<'_, Answer>> {
                         },
                         Err(error) => (Err(error), None),
                     };
-                    return Answer { id, result, watch: watcher.map(|watcher| (path, watcher)) };
+                    return RequestOutcome { id, result, watch: watcher.map(|watcher| (path, watcher)) };
                 }
             })
         }
-        Ask::List { id, path } => Box::pin(async move {
-            let result = client.list_children(&path).await.map(Found::Names);
-            Answer { id, result, watch: None }
+        ZkRequest::List { id, path } => Box::pin(async move {
+            let result = client.list_children(&path).await.map(ZkResponse::Names);
+            RequestOutcome { id, result, watch: None }
         }),
-        Ask::Write { id, changes } => {
+        ZkRequest::Write { id, changes } => {
             let mut writer = client.new_multi_writer();
             let added = changes.iter().try_for_each(|change| match change {
-                Change::Check { path, version } => writer.add_check_version(path, *version),
-                Change::Make { path, data, life: Life::Lasting } => writer.add_create(path, data, &LASTING),
-                Change::Make { path, data, life: Life::Session } => writer.add_create(path, data, &OF_SESSION),
-                Change::Set { path, data, version } => {
+                ZkOp::Check { path, version } => writer.add_check_version(path, *version),
+                ZkOp::Make { path, data, life: ZkCreateMode::Lasting } => writer.add_create(path, data, &PERSISTENT),
+                ZkOp::Make { path, data, life: ZkCreateMode::Session } => writer.add_create(path, data, &EPHEMERAL),
+                ZkOp::Set { path, data, version } => {
                     writer.add_set_data(path, data, (*version >= 0).then_some(*version))
                 }
-                Change::Remove { path } => writer.add_delete(path, None),
+                ZkOp::Remove { path } => writer.add_delete(path, None),
             });
             let commit = added.map(|()| writer.commit());
             Box::pin(async move {
                 let result = match commit {
-                    Ok(commit) => commit.await.map(|_| Found::Written).map_err(|error| match error {
+                    Ok(commit) => commit.await.map(|_| ZkResponse::Written).map_err(|error| match error {
                         MultiWriteError::RequestFailed { source } => source,
                         MultiWriteError::OperationFailed { source, .. } => source,
                     }),
                     Err(error) => Err(error),
                 };
-                Answer { id, result, watch: None }
+                RequestOutcome { id, result, watch: None }
             })
         }
     })
 }
 
-fn fault(error: Error) -> EnsembleFault {
+fn fault(error: Error) -> ZkError {
     match error {
-        Error::NoNode => EnsembleFault::Missing,
-        Error::NodeExists => EnsembleFault::Exists,
-        Error::BadVersion => EnsembleFault::Version,
+        Error::NoNode => ZkError::Missing,
+        Error::NodeExists => ZkError::Exists,
+        Error::BadVersion => ZkError::Version,
         // A connection reset, for example, is reported as `Custom`.
         Error::ConnectionLoss
         | Error::SessionExpired
         | Error::SessionMoved
         | Error::Timeout
         | Error::ClientClosed
-        | Error::Custom(_) => EnsembleFault::Lost,
-        other => EnsembleFault::Other(other.to_string()),
+        | Error::Custom(_) => ZkError::Lost,
+        other => ZkError::Other(other.to_string()),
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! The response is sent once the change is committed and known locally, even if a v1 request allows an earlier one.
 
-use super::{Api, At, Context};
+use super::{Api, Context, ServedBy};
 use crate::broker::{Broker, VoterChange};
 use crate::error::ErrorCode;
 use crate::event::Effect;
@@ -17,7 +17,7 @@ impl Api for AddRaftVoter {
     const KEY: i16 = 80;
     const NAME: &'static str = "AddRaftVoter";
     const SERVED: (i16, i16) = (0, 1);
-    const AT: At = At::Controller;
+    const AT: ServedBy = ServedBy::Controller;
     type Request<'a> = AddRaftVoterRequest<'a>;
     type Response<'a> = AddRaftVoterResponse<'a>;
 }
@@ -56,10 +56,10 @@ pub(super) fn handle(
 ) {
     let to = cx.to;
     let answer = move |broker: &mut Broker, result: Result<(), Refusal>, out: &mut Vec<Effect<'_>>| {
-        let (error_code, error_message) = said(result);
+        let (error_code, error_message) = error_fields(result);
         broker.reply(to, &AddRaftVoterResponse { error_code, error_message, ..Default::default() }, out);
     };
-    if let Some(refusal) = other_cluster(broker, request.cluster_id.as_deref()) {
+    if let Some(refusal) = check_cluster_id(broker, request.cluster_id.as_deref()) {
         return answer(broker, Err(refusal), out);
     }
     let name = broker.settings.cluster.controller_listeners.first().map(|listener| listener.name.as_str());
@@ -92,7 +92,7 @@ pub(super) fn result_of(reply: Option<Reply>, late: String) -> Result<(), Refusa
 }
 
 /// The error code and message for a response.
-pub(super) fn said(result: Result<(), Refusal>) -> (i16, Option<Str<'static>>) {
+pub(super) fn error_fields(result: Result<(), Refusal>) -> (i16, Option<Str<'static>>) {
     match result {
         Ok(()) => (0, None),
         Err(refusal) => (refusal.code.code(), Some(refusal.message.into())),
@@ -100,7 +100,7 @@ pub(super) fn said(result: Result<(), Refusal>) -> (i16, Option<Str<'static>>) {
 }
 
 /// The error for a request that names a different cluster.
-pub(super) fn other_cluster(broker: &Broker, id: Option<&str>) -> Option<Refusal> {
+pub(super) fn check_cluster_id(broker: &Broker, id: Option<&str>) -> Option<Refusal> {
     let id = id.filter(|id| *id != broker.cluster_id)?;
     let message = format!("The request is for cluster {id}, but this is cluster {}", broker.cluster_id);
     Some(Refusal::new(ErrorCode::InconsistentClusterId, message))

@@ -1,6 +1,6 @@
 //! AllocateProducerIds (67), v0. A broker gets a block of producer ids from the active controller (KIP-730).
 
-use super::{Api, At, Context};
+use super::{Api, Context, ServedBy};
 use crate::broker::Broker;
 use crate::event::Effect;
 use crate::message;
@@ -12,7 +12,7 @@ impl Api for AllocateProducerIds {
     const KEY: i16 = 67;
     const NAME: &'static str = "AllocateProducerIds";
     const SERVED: (i16, i16) = (0, 0);
-    const AT: At = At::Internal;
+    const AT: ServedBy = ServedBy::Internal;
     type Request<'a> = AllocateProducerIdsRequest;
     type Response<'a> = AllocateProducerIdsResponse;
 }

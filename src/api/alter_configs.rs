@@ -3,7 +3,7 @@
 //! Configs that the request omits revert to their defaults, so clients should prefer IncrementalAlterConfigs.
 
 use super::incremental_alter_configs::{Change, alter};
-use super::{Api, At, Context};
+use super::{Api, Context, ServedBy};
 use crate::broker::Broker;
 use crate::config::Op;
 use crate::event::Effect;
@@ -17,7 +17,7 @@ impl Api for AlterConfigs {
     const KEY: i16 = 33;
     const NAME: &'static str = "AlterConfigs";
     const SERVED: (i16, i16) = (0, 2);
-    const AT: At = At::Controller;
+    const AT: ServedBy = ServedBy::Controller;
     type Request<'a> = AlterConfigsRequest<'a>;
     type Response<'a> = AlterConfigsResponse<'a>;
 }

@@ -2,7 +2,7 @@
 //!
 //! v3 adds each member's broker epoch (KIP-903).
 
-use super::{Api, At, Context};
+use super::{Api, Context, ServedBy};
 use crate::broker::Broker;
 use crate::event::Effect;
 use crate::message;
@@ -15,7 +15,7 @@ impl Api for AlterPartition {
     const KEY: i16 = 56;
     const NAME: &'static str = "AlterPartition";
     const SERVED: (i16, i16) = (2, 3);
-    const AT: At = At::Internal;
+    const AT: ServedBy = ServedBy::Internal;
     type Request<'a> = AlterPartitionRequest;
     type Response<'a> = AlterPartitionResponse;
 }

@@ -2,7 +2,7 @@
 //!
 //! v1 can forbid changes to the replication factor (KIP-860).
 
-use super::{Api, At, Context};
+use super::{Api, Context, ServedBy};
 use crate::broker::Broker;
 use crate::error::ErrorCode;
 use crate::event::Effect;
@@ -16,7 +16,7 @@ impl Api for AlterPartitionReassignments {
     const KEY: i16 = 45;
     const NAME: &'static str = "AlterPartitionReassignments";
     const SERVED: (i16, i16) = (0, 1);
-    const AT: At = At::Controller;
+    const AT: ServedBy = ServedBy::Controller;
     type Request<'a> = AlterPartitionReassignmentsRequest<'a>;
     type Response<'a> = AlterPartitionReassignmentsResponse<'a>;
 }

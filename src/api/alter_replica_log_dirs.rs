@@ -4,7 +4,7 @@
 use super::{Api, Context};
 use crate::broker::Broker;
 use crate::error::ErrorCode;
-use crate::event::{Answer, DirUse, Effect, Question};
+use crate::event::{DirUse, Effect, QueryResult, StorageQuery};
 use crate::message;
 use crate::wire::Str;
 use std::sync::Arc;
@@ -51,7 +51,7 @@ message! {
 }
 
 /// Directory, topic and partitions.
-type Wanted = Vec<(Arc<str>, String, Vec<i32>)>;
+type RequestedMoves = Vec<(Arc<str>, String, Vec<i32>)>;
 
 pub(super) fn handle(
     broker: &mut Broker,
@@ -59,15 +59,15 @@ pub(super) fn handle(
     request: AlterReplicaLogDirsRequest<'_>,
     out: &mut Vec<Effect<'_>>,
 ) {
-    let mut wanted = Wanted::new();
+    let mut wanted = RequestedMoves::new();
     for dir in request.dirs {
         let path: Arc<str> = dir.path.into();
         wanted.extend(dir.topics.into_iter().map(|t| (Arc::clone(&path), t.name.into_owned(), t.partitions)));
     }
     let to = cx.to;
-    let then = move |broker: &mut Broker, answer: Answer, out: &mut Vec<Effect<'_>>| {
+    let then = move |broker: &mut Broker, answer: QueryResult, out: &mut Vec<Effect<'_>>| {
         let dirs = match answer {
-            Answer::Dirs(dirs) => dirs,
+            QueryResult::Dirs(dirs) => dirs,
             _ => Vec::new(),
         };
         let results = wanted.into_iter().map(|(path, topic, partitions)| {
@@ -81,7 +81,7 @@ pub(super) fn handle(
                     if broker.is_cordoned(&path) && broker.hosted(log).is_some_and(|hosted| hosted.dir != Some(dir)) {
                         return Err(ErrorCode::InvalidReplicaAssignment);
                     }
-                    broker.carry(log, dir, out)
+                    broker.start_log_move(log, dir, out)
                 });
                 let error_code = moved.err().unwrap_or(ErrorCode::None).code();
                 AlterReplicaLogDirPartitionResult { partition_index, error_code }
@@ -92,7 +92,7 @@ pub(super) fn handle(
         let response = AlterReplicaLogDirsResponse { results: results.collect(), ..Default::default() };
         broker.reply(to, &response, out);
     };
-    broker.ask(Question::Dirs, Box::new(then), out);
+    broker.query_storage(StorageQuery::Dirs, Box::new(then), out);
 }
 
 /// The index of an online directory.

@@ -59,7 +59,9 @@ message! {
 
 pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: ApiVersionsRequest<'_>, out: &mut Vec<Effect<'_>>) {
     let code = match cx.to.version {
-        3.. if !is_plain(&request.client_software_name) || !is_plain(&request.client_software_version) => {
+        3.. if !is_valid_software_name(&request.client_software_name)
+            || !is_valid_software_name(&request.client_software_version) =>
+        {
             ErrorCode::InvalidRequest
         }
         _ => ErrorCode::None,
@@ -107,7 +109,7 @@ fn answer(broker: &Broker, to: ReplyTo, listener: usize, code: ErrorCode, own: &
 }
 
 /// KIP-511's rule for client software names and versions: letters and digits, with dashes and dots only inside.
-fn is_plain(name: &str) -> bool {
+fn is_valid_software_name(name: &str) -> bool {
     let inside = |c: u8| c.is_ascii_alphanumeric() || matches!(c, b'-' | b'.');
     let ends = |c: Option<&u8>| c.is_some_and(u8::is_ascii_alphanumeric);
     ends(name.as_bytes().first()) && ends(name.as_bytes().last()) && name.bytes().all(inside)

@@ -1,12 +1,12 @@
 //! AssignReplicasToDirs (73), v0. A broker reports the log directory of each replica to the active controller
 //! (KIP-858), so that the controller knows which replicas a directory failure affects.
 
-use super::{Api, At, Context};
+use super::{Api, Context, ServedBy};
 use crate::broker::Broker;
 use crate::error::ErrorCode;
 use crate::event::Effect;
 use crate::message;
-use crate::meta::{Command, Placing, Refusal, Reply};
+use crate::meta::{Command, DirectoryAssignment, Refusal, Reply};
 use crate::types::{Partition, TopicId, Uuid};
 use std::collections::BTreeMap;
 
@@ -16,7 +16,7 @@ impl Api for AssignReplicasToDirs {
     const KEY: i16 = 73;
     const NAME: &'static str = "AssignReplicasToDirs";
     const SERVED: (i16, i16) = (0, 0);
-    const AT: At = At::Internal;
+    const AT: ServedBy = ServedBy::Internal;
     type Request<'a> = AssignReplicasToDirsRequest;
     type Response<'a> = AssignReplicasToDirsResponse;
 }
@@ -65,7 +65,7 @@ message! {
 /// Per-replica values, grouped by directory and topic.
 type Grouped<T> = BTreeMap<Uuid, BTreeMap<TopicId, Vec<T>>>;
 
-fn group<T>(items: impl Iterator<Item = (Placing, T)>) -> Grouped<T> {
+fn group<T>(items: impl Iterator<Item = (DirectoryAssignment, T)>) -> Grouped<T> {
     let mut grouped = Grouped::new();
     for (placing, item) in items {
         grouped.entry(placing.directory).or_default().entry(placing.topic).or_default().push(item);
@@ -74,8 +74,8 @@ fn group<T>(items: impl Iterator<Item = (Placing, T)>) -> Grouped<T> {
 }
 
 /// Builds the request for these replicas.
-pub fn request(broker: i32, epoch: i64, replicas: &[Placing]) -> AssignReplicasToDirsRequest {
-    let part = |placing: &Placing| (*placing, PartitionData { partition_index: placing.partition });
+pub fn request(broker: i32, epoch: i64, replicas: &[DirectoryAssignment]) -> AssignReplicasToDirsRequest {
+    let part = |placing: &DirectoryAssignment| (*placing, PartitionData { partition_index: placing.partition });
     let topic = |(topic_id, partitions)| TopicData { topic_id, partitions };
     let directories = group(replicas.iter().map(part)).into_iter();
     AssignReplicasToDirsRequest {
@@ -88,12 +88,12 @@ pub fn request(broker: i32, epoch: i64, replicas: &[Placing]) -> AssignReplicasT
 }
 
 /// Extracts the result for each of these replicas, in order.
-pub fn results(replicas: &[Placing], response: AssignReplicasToDirsResponse) -> Vec<Result<(), ErrorCode>> {
+pub fn results(replicas: &[DirectoryAssignment], response: AssignReplicasToDirsResponse) -> Vec<Result<(), ErrorCode>> {
     let mut said: BTreeMap<(TopicId, Partition), i16> = BTreeMap::new();
     for topic in response.directories.into_iter().flat_map(|directory| directory.topics) {
         said.extend(topic.partitions.iter().map(|part| ((topic.topic_id, part.partition_index), part.error_code)));
     }
-    let one = |placing: &Placing| match said.get(&(placing.topic, placing.partition)).copied() {
+    let one = |placing: &DirectoryAssignment| match said.get(&(placing.topic, placing.partition)).copied() {
         Some(0) => Ok(()),
         Some(code) => Err(ErrorCode::from_code(code)),
         None => Err(ErrorCode::UnknownServerError),
@@ -110,7 +110,8 @@ pub(super) fn handle(
     let mut replicas = Vec::new();
     for DirectoryData { id: directory, topics } in request.directories {
         for TopicData { topic_id: topic, partitions } in topics {
-            let placing = |part: PartitionData| Placing { topic, partition: part.partition_index, directory };
+            let placing =
+                |part: PartitionData| DirectoryAssignment { topic, partition: part.partition_index, directory };
             replicas.extend(partitions.into_iter().map(placing));
         }
     }
@@ -128,8 +129,8 @@ pub(super) fn handle(
     broker.command(cx.now, command, Box::new(then), out);
 }
 
-fn directories(replicas: &[Placing], results: &[Result<(), ErrorCode>]) -> Vec<DirectoryResult> {
-    let part = |(placing, result): (&Placing, &Result<(), ErrorCode>)| {
+fn directories(replicas: &[DirectoryAssignment], results: &[Result<(), ErrorCode>]) -> Vec<DirectoryResult> {
+    let part = |(placing, result): (&DirectoryAssignment, &Result<(), ErrorCode>)| {
         let error_code = result.err().unwrap_or(ErrorCode::None).code();
         (*placing, PartitionResult { partition_index: placing.partition, error_code })
     };

@@ -4,7 +4,7 @@
 //! them from the broker's config. `kq_log_ends` is a kq extension in a tagged field: it lets an unclean election choose
 //! the most complete replica.
 
-use super::{Api, At, Context};
+use super::{Api, Context, ServedBy};
 use crate::broker::Broker;
 use crate::event::Effect;
 use crate::message;
@@ -17,7 +17,7 @@ impl Api for BrokerHeartbeat {
     const KEY: i16 = 63;
     const NAME: &'static str = "BrokerHeartbeat";
     const SERVED: (i16, i16) = (0, 2);
-    const AT: At = At::Internal;
+    const AT: ServedBy = ServedBy::Internal;
     type Request<'a> = BrokerHeartbeatRequest;
     type Response<'a> = BrokerHeartbeatResponse;
 }
@@ -65,7 +65,7 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: BrokerHeartb
         offline_dirs: request.offline_log_dirs,
         log_ends: request.kq_log_ends.into_iter().map(log_end).collect(),
     };
-    broker.broker_speaks_on(to.conn, request.broker_id);
+    broker.mark_broker_connection(to.conn, request.broker_id);
     let then = move |broker: &mut Broker, reply: Option<Reply>, out: &mut Vec<Effect<'_>>| {
         let response = match reply {
             Some(Reply::Heartbeat { caught_up, fenced, should_shutdown }) => BrokerHeartbeatResponse {

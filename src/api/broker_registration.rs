@@ -2,7 +2,7 @@
 //!
 //! v2 adds log directories (KIP-858), and v3 the broker epoch of the last clean shutdown (KIP-966).
 
-use super::{Api, At, Context};
+use super::{Api, Context, ServedBy};
 use crate::broker::Broker;
 use crate::error::ErrorCode;
 use crate::event::Effect;
@@ -17,7 +17,7 @@ impl Api for BrokerRegistration {
     const KEY: i16 = 62;
     const NAME: &'static str = "BrokerRegistration";
     const SERVED: (i16, i16) = (0, 4);
-    const AT: At = At::Internal;
+    const AT: ServedBy = ServedBy::Internal;
     type Request<'a> = BrokerRegistrationRequest<'a>;
     type Response<'a> = BrokerRegistrationResponse;
 }
@@ -79,7 +79,7 @@ pub(super) fn handle(
         log_dirs: request.log_dirs,
         features: request.features.into_iter().map(feature).collect(),
     };
-    broker.broker_speaks_on(to.conn, request.broker_id);
+    broker.mark_broker_connection(to.conn, request.broker_id);
     let then = move |broker: &mut Broker, reply: Option<Reply>, out: &mut Vec<Effect<'_>>| {
         let response = match reply {
             Some(Reply::Registered { epoch }) => {

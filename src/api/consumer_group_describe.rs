@@ -3,7 +3,7 @@
 //!
 //! v1 shows which members still use the classic protocol (KIP-1099).
 
-use super::{Api, Context, GROUP_OPERATIONS, code_of, each_once};
+use super::{Api, Context, GROUP_OPERATIONS, code_of, dedup_names};
 use crate::broker::{Broker, GroupResult};
 use crate::error::ErrorCode;
 use crate::event::Effect;
@@ -80,7 +80,7 @@ pub(super) fn handle(
     out: &mut Vec<Effect<'_>>,
 ) {
     let to = cx.to;
-    let names = each_once(request.group_ids);
+    let names = dedup_names(request.group_ids);
     if !broker.settings.groups.consumer_protocol || feature::GROUP.level(&broker.image) == 0 {
         let groups = names.into_iter().map(|name| one(broker, name, Err(ErrorCode::UnsupportedVersion))).collect();
         return broker.reply(to, &ConsumerGroupDescribeResponse { groups, ..Default::default() }, out);
@@ -94,7 +94,7 @@ pub(super) fn handle(
             .map(|(name, result)| DescribedGroup { authorized_operations: operations, ..one(broker, name, result) });
         broker.reply(to, &ConsumerGroupDescribeResponse { groups: groups.collect(), ..Default::default() }, out);
     };
-    broker.group_all(commands, Box::new(then), out);
+    broker.submit_group_commands(commands, Box::new(then), out);
 }
 
 fn one(broker: &Broker, name: String, result: GroupResult) -> DescribedGroup<'static> {
@@ -120,8 +120,8 @@ fn one(broker: &Broker, name: String, result: GroupResult) -> DescribedGroup<'st
         client_host: m.client_host.into(),
         subscribed_topic_names: m.topic_names.into_iter().map(Into::into).collect(),
         subscribed_topic_regex: Some(m.topic_regex.into()),
-        assignment: named(broker, m.assignment),
-        target_assignment: named(broker, m.target),
+        assignment: with_topic_names(broker, m.assignment),
+        target_assignment: with_topic_names(broker, m.target),
         member_type: if m.is_classic { CLASSIC_MEMBER } else { CONSUMER_MEMBER },
     });
     DescribedGroup {
@@ -140,7 +140,7 @@ const CLASSIC_MEMBER: i8 = 0;
 const CONSUMER_MEMBER: i8 = 1;
 
 /// Adds topic names. Deleted topics are omitted.
-fn named(broker: &Broker, partitions: Partitions) -> Assignment<'static> {
+fn with_topic_names(broker: &Broker, partitions: Partitions) -> Assignment<'static> {
     let topic = |(topic_id, partitions): (Uuid, BTreeSet<i32>)| {
         let topic_name = broker.image.topic_by_id(topic_id)?.name.clone().into();
         Some(TopicPartitions { topic_id, topic_name, partitions: partitions.into_iter().collect() })

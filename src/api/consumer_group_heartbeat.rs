@@ -109,7 +109,7 @@ pub(super) fn handle(
         broker.reply(to, &response, out);
     };
     let command = Command::Consume(Box::new(heartbeat), to.version);
-    broker.group(&request.group_id, command, Box::new(then), out);
+    broker.submit_group_command(&request.group_id, command, Box::new(then), out);
 }
 
 fn by_id(topics: Vec<TopicPartitions>) -> Partitions {

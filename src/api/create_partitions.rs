@@ -3,7 +3,7 @@
 //! `count` is the new total, not the number to add.
 
 use super::metadata::is_internal;
-use super::{Api, At, Context};
+use super::{Api, Context, ServedBy};
 use crate::broker::Broker;
 use crate::error::ErrorCode;
 use crate::event::Effect;
@@ -17,7 +17,7 @@ impl Api for CreatePartitions {
     const KEY: i16 = 37;
     const NAME: &'static str = "CreatePartitions";
     const SERVED: (i16, i16) = (0, 3);
-    const AT: At = At::Controller;
+    const AT: ServedBy = ServedBy::Controller;
     type Request<'a> = CreatePartitionsRequest<'a>;
     type Response<'a> = CreatePartitionsResponse<'a>;
 }

@@ -2,7 +2,7 @@
 //!
 //! The response includes the configs from v5 (KIP-525) and the topic id from v7 (KIP-516).
 
-use super::{Api, At, Context};
+use super::{Api, Context, ServedBy};
 use crate::broker::Broker;
 use crate::config::{self, Described};
 use crate::event::Effect;
@@ -18,7 +18,7 @@ impl Api for CreateTopics {
     const KEY: i16 = 19;
     const NAME: &'static str = "CreateTopics";
     const SERVED: (i16, i16) = (2, 7);
-    const AT: At = At::Controller;
+    const AT: ServedBy = ServedBy::Controller;
     type Request<'a> = CreateTopicsRequest<'a>;
     type Response<'a> = CreateTopicsResponse<'a>;
 }

@@ -52,5 +52,5 @@ pub(super) fn handle(
             .map(|(name, result)| DeletableGroupResult { group_id: name.into(), error_code: code_of(result).code() });
         broker.reply(to, &DeleteGroupsResponse { results: results.collect(), ..Default::default() }, out);
     };
-    broker.group_all(commands, Box::new(then), out);
+    broker.submit_group_commands(commands, Box::new(then), out);
 }

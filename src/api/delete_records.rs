@@ -7,7 +7,7 @@ use crate::broker::Broker;
 use crate::error::ErrorCode;
 use crate::event::Effect;
 use crate::message;
-use crate::parked::{Part, wait_ms};
+use crate::parked::{PartitionStatus, wait_ms};
 use crate::types::{LogId, Offset};
 use crate::wire::Str;
 
@@ -86,12 +86,12 @@ pub(super) fn handle(
     }
     let to = cx.to;
     let places: Vec<(usize, usize)> = waits.iter().map(|(_, _, place)| *place).collect();
-    let then = move |broker: &mut Broker, parts: Vec<Part>, out: &mut Vec<Effect<'_>>| {
+    let then = move |broker: &mut Broker, parts: Vec<PartitionStatus>, out: &mut Vec<Effect<'_>>| {
         for (part, (t, p)) in parts.into_iter().zip(places) {
             let code = match part {
-                Part::Done => continue,
-                Part::Open => ErrorCode::RequestTimedOut,
-                Part::Failed(code) => code,
+                PartitionStatus::Done => continue,
+                PartitionStatus::Open => ErrorCode::RequestTimedOut,
+                PartitionStatus::Failed(code) => code,
             };
             let answer = &mut response.topics[t].partitions[p];
             (answer.low_watermark, answer.error_code) = (-1, code.code());
@@ -100,12 +100,12 @@ pub(super) fn handle(
     };
     let is_local = waits.iter().any(|(log, ..)| broker.is_only_in_sync_replica(*log));
     let deadline = cx.now.saturating_add(wait_ms(request.timeout_ms, is_local));
-    let token = broker.park_all(vec![Part::Open; waits.len()], Some(deadline), Box::new(then));
+    let token = broker.delay_until_all(vec![PartitionStatus::Open; waits.len()], Some(deadline), Box::new(then));
     for (index, (log, start, _)) in waits.into_iter().enumerate() {
         let Some(hosted) = broker.hosted_mut(log) else { continue };
         let (here, everywhere) = hosted.leader().map_or((-1, -1), |leader| (leader.start(), leader.lowest_start()));
         if everywhere >= start {
-            broker.settle(token, index, Part::Done, out);
+            broker.complete_part(token, index, PartitionStatus::Done, out);
             continue;
         }
         hosted.until_trimmed.push_back((start, token, index));

@@ -2,7 +2,7 @@
 //!
 //! v5 adds error messages (KIP-599).
 
-use super::{Api, At, Context};
+use super::{Api, Context, ServedBy};
 use crate::broker::Broker;
 use crate::error::ErrorCode;
 use crate::event::Effect;
@@ -17,7 +17,7 @@ impl Api for DeleteTopics {
     const KEY: i16 = 20;
     const NAME: &'static str = "DeleteTopics";
     const SERVED: (i16, i16) = (1, 6);
-    const AT: At = At::Controller;
+    const AT: ServedBy = ServedBy::Controller;
     type Request<'a> = DeleteTopicsRequest<'a>;
     type Response<'a> = DeleteTopicsResponse<'a>;
 }

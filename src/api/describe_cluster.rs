@@ -78,7 +78,7 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: DescribeClus
 }
 
 fn brokers(broker: &Broker, listener: usize, with_fenced: bool) -> (NodeId, Vec<DescribeClusterBroker<'static>>) {
-    let controller = broker.controller_of(&broker.living(listener));
+    let controller = broker.advertised_controller(&broker.live_brokers(listener));
     let mut brokers = broker.brokers_of(listener);
     brokers.retain(|one| with_fenced || !one.fenced);
     let brokers = brokers.into_iter().map(|one| DescribeClusterBroker {

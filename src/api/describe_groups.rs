@@ -3,7 +3,7 @@
 //! v3 adds authorized operations (KIP-430), and v4 static members (KIP-345). From v6 an unknown group is an error with
 //! a message (KIP-1043).
 
-use super::{Api, Context, GROUP_OPERATIONS, code_of, each_once};
+use super::{Api, Context, GROUP_OPERATIONS, code_of, dedup_names};
 use crate::broker::{Broker, GroupResult};
 use crate::error::ErrorCode;
 use crate::event::Effect;
@@ -62,7 +62,7 @@ pub(super) fn handle(
     out: &mut Vec<Effect<'_>>,
 ) {
     let to = cx.to;
-    let names = each_once(request.groups);
+    let names = dedup_names(request.groups);
     let operations = if request.include_authorized_operations { GROUP_OPERATIONS } else { i32::MIN };
     let commands = names.iter().map(|name| (name.clone(), Command::Describe)).collect();
     let then = move |broker: &mut Broker, results: Vec<GroupResult>, out: &mut Vec<Effect<'_>>| {
@@ -72,7 +72,7 @@ pub(super) fn handle(
         });
         broker.reply(to, &DescribeGroupsResponse { groups: groups.collect(), ..Default::default() }, out);
     };
-    broker.group_all(commands, Box::new(then), out);
+    broker.submit_group_commands(commands, Box::new(then), out);
 }
 
 fn one(name: String, result: GroupResult, version: i16) -> DescribedGroup<'static> {

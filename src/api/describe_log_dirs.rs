@@ -5,7 +5,7 @@
 use super::{Api, Context};
 use crate::broker::Broker;
 use crate::error::ErrorCode;
-use crate::event::{Answer, DirUse, Effect, Question};
+use crate::event::{DirUse, Effect, QueryResult, StorageQuery};
 use crate::message;
 use crate::wire::Str;
 
@@ -58,7 +58,7 @@ message! {
 }
 
 /// The requested partitions; `None` means all.
-type Wanted = Option<Vec<(String, Vec<i32>)>>;
+type PartitionFilter = Option<Vec<(String, Vec<i32>)>>;
 
 pub(super) fn handle(
     broker: &mut Broker,
@@ -66,12 +66,12 @@ pub(super) fn handle(
     request: DescribeLogDirsRequest<'_>,
     out: &mut Vec<Effect<'_>>,
 ) {
-    let wanted: Wanted =
+    let wanted: PartitionFilter =
         request.topics.map(|topics| topics.into_iter().map(|t| (t.topic.into_owned(), t.partitions)).collect());
     let to = cx.to;
-    let then = move |broker: &mut Broker, answer: Answer, out: &mut Vec<Effect<'_>>| {
+    let then = move |broker: &mut Broker, answer: QueryResult, out: &mut Vec<Effect<'_>>| {
         let response = match answer {
-            Answer::Dirs(dirs) => DescribeLogDirsResponse {
+            QueryResult::Dirs(dirs) => DescribeLogDirsResponse {
                 results: dirs.into_iter().map(|dir| describe(broker, dir, &wanted)).collect(),
                 ..Default::default()
             },
@@ -79,10 +79,10 @@ pub(super) fn handle(
         };
         broker.reply(to, &response, out);
     };
-    broker.ask(Question::Dirs, Box::new(then), out);
+    broker.query_storage(StorageQuery::Dirs, Box::new(then), out);
 }
 
-fn describe(broker: &Broker, dir: DirUse, wanted: &Wanted) -> DescribeLogDirsResult<'static> {
+fn describe(broker: &Broker, dir: DirUse, wanted: &PartitionFilter) -> DescribeLogDirsResult<'static> {
     if !dir.online {
         let error_code = ErrorCode::KafkaStorageError.code();
         return DescribeLogDirsResult { error_code, log_dir: dir.path.into(), ..Default::default() };

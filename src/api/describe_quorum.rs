@@ -5,13 +5,13 @@
 //! node's last message. In ZooKeeper mode there is no quorum: the response lists only the controller, with a message
 //! that says so.
 
-use super::{Api, At, Context};
+use super::{Api, Context, ServedBy};
 use crate::broker::Broker;
 use crate::error::ErrorCode;
 use crate::event::Effect;
 use crate::message;
 use crate::meta::METADATA_TOPIC;
-use crate::meta::quorum::Standing;
+use crate::meta::quorum::NodeProgress;
 use crate::types::Uuid;
 use crate::wire::Str;
 
@@ -21,7 +21,7 @@ impl Api for DescribeQuorum {
     const KEY: i16 = 55;
     const NAME: &'static str = "DescribeQuorum";
     const SERVED: (i16, i16) = (0, 2);
-    const AT: At = At::Controller;
+    const AT: ServedBy = ServedBy::Controller;
     type Request<'a> = DescribeQuorumRequest<'a>;
     type Response<'a> = DescribeQuorumResponse<'a>;
 }
@@ -125,7 +125,7 @@ fn describe(broker: &Broker, cx: Context<'_>, topic: &str, part: &PartitionData)
     result.leader_id = leader.unwrap_or(-1);
     result.leader_epoch = i32::try_from(status.term).unwrap_or(i32::MAX);
     result.high_watermark = i64::try_from(status.committed).unwrap_or(i64::MAX).saturating_add(1);
-    let state = |standing: Standing| ReplicaState {
+    let state = |standing: NodeProgress| ReplicaState {
         replica_id: standing.node,
         replica_directory_id: standing.directory,
         // The log end offset is one past the last entry.

@@ -4,7 +4,7 @@
 
 use super::metadata::{TOPIC_OPERATIONS, is_internal};
 use super::{Api, Context};
-use crate::broker::{Broker, Living};
+use crate::broker::{Broker, LiveBroker};
 use crate::error::ErrorCode;
 use crate::event::Effect;
 use crate::message;
@@ -77,14 +77,14 @@ pub(super) fn handle(
     request: DescribeTopicPartitionsRequest<'_>,
     out: &mut Vec<Effect<'_>>,
 ) {
-    let response = answer(broker, &request, &broker.living(cx.peer.listener));
+    let response = answer(broker, &request, &broker.live_brokers(cx.peer.listener));
     broker.reply(cx.to, &response, out);
 }
 
 fn answer(
     broker: &Broker,
     request: &DescribeTopicPartitionsRequest<'_>,
-    living: &[Living],
+    living: &[LiveBroker],
 ) -> DescribeTopicPartitionsResponse<'static> {
     let limit = broker.settings.max_request_partition_size_limit.max(1);
     let mut left = request.response_partition_limit.clamp(1, limit) as usize;
@@ -131,10 +131,10 @@ fn describe(
     broker: &Broker,
     topic: &TopicImage,
     range: Range<usize>,
-    living: &[Living],
+    living: &[LiveBroker],
 ) -> DescribeTopicPartitionsResponseTopic<'static> {
     let partitions = (0..).zip(&topic.partitions).take(range.end).skip(range.start).map(|(index, partition)| {
-        let seen = broker.seen(topic, index, partition, living);
+        let seen = broker.partition_metadata(topic, index, partition, living);
         DescribeTopicPartitionsResponsePartition {
             error_code: seen.code.code(),
             partition_index: index,

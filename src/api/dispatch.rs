@@ -4,8 +4,8 @@
 use super::incremental_alter_configs::{self, IncrementalAlterConfigs};
 use super::observe_quorum::{self, ObserveQuorumRequest};
 use super::quorum_message::{self, QuorumMessageRequest};
-use super::{Api, At, Visitor, alter_partition, api_versions, find, handle, produce, visit};
-use crate::broker::{Broker, KeptFrame, Line, ReplyTo};
+use super::{Api, ServedBy, Visitor, alter_partition, api_versions, find, handle, produce, visit};
+use crate::broker::{Broker, DeferredRequest, OrderingClass, ReplyTo};
 use crate::event::{Effect, Peer};
 use crate::types::{ConnId, Millis};
 use crate::wire::header::RequestHeader;
@@ -23,8 +23,8 @@ pub struct Frame<'a> {
 }
 
 impl Frame<'_> {
-    fn kept(&self) -> KeptFrame {
-        KeptFrame { conn: self.conn, slot: self.slot, peer: self.peer.clone(), bytes: self.bytes.to_vec() }
+    fn to_deferred(&self) -> DeferredRequest {
+        DeferredRequest { conn: self.conn, slot: self.slot, peer: self.peer.clone(), bytes: self.bytes.to_vec() }
     }
 }
 
@@ -49,7 +49,7 @@ impl Context<'_> {
 pub fn dispatch<'a>(broker: &mut Broker, now: Millis, frame: Frame<'a>, out: &mut Vec<Effect<'a>>) {
     if let Err(reason) = try_dispatch(broker, now, frame, out) {
         out.push(Effect::Close { conn: frame.conn, reason });
-        broker.turns.pass(frame.conn, frame.slot, out);
+        broker.sequencer.release(frame.conn, frame.slot, out);
     }
 }
 
@@ -64,10 +64,10 @@ fn try_dispatch<'a>(
     let for_nodes = broker.settings.is_controller_listener(frame.peer.listener);
     let to = ReplyTo { conn: frame.conn, slot: frame.slot, version, correlation_id };
     if for_nodes && key == QuorumMessageRequest::KEY {
-        return quorum_message::take(broker, now, to, frame.bytes, out).map_err(bad);
+        return quorum_message::handle_frame(broker, now, to, frame.bytes, out).map_err(bad);
     }
     if for_nodes && key == ObserveQuorumRequest::KEY {
-        return observe_quorum::take(broker, now, to, frame.bytes, out).map_err(bad);
+        return observe_quorum::handle_frame(broker, now, to, frame.bytes, out).map_err(bad);
     }
     let Some(row) = find(key) else {
         return Err(format!("API key {key} version {version} is not supported"));
@@ -82,9 +82,9 @@ fn try_dispatch<'a>(
         }
         _ => {}
     }
-    let of_node = for_nodes || (shared && broker.is_spoken_on(frame.conn));
+    let of_node = for_nodes || (shared && broker.is_broker_connection(frame.conn));
     if for_nodes && key == api_versions::ApiVersions::KEY {
-        broker.client_of_controllers(frame.conn);
+        broker.mark_controller_client(frame.conn);
     }
     if !row.serves(version) {
         if key == api_versions::ApiVersions::KEY {
@@ -102,31 +102,34 @@ fn try_dispatch<'a>(
     let header = RequestHeader::decode(&mut reader, version >= row.flexible_from).map_err(bad)?;
     let body = &frame.bytes[reader.position()..];
     let bad_body = |e: WireError| format!("bad {} v{version} request: {e}", row.name);
-    if key == produce::Produce::KEY && broker.turns.waits(Line::Produce, frame.conn, frame.slot, || frame.kept()) {
+    if key == produce::Produce::KEY
+        && broker.sequencer.defer_if_blocked(OrderingClass::Produce, frame.conn, frame.slot, || frame.to_deferred())
+    {
         return Ok(());
     }
     let is_local = key == IncrementalAlterConfigs::KEY && incremental_alter_configs::is_local(body, version);
-    let for_controller = row.at == At::Controller && !is_local;
+    let for_controller = row.at == ServedBy::Controller && !is_local;
     if for_controller && !of_node && broker.settings.cluster.is_cluster() {
-        if broker.turns.waits(Line::Controller, frame.conn, frame.slot, || frame.kept()) {
+        if broker.sequencer.defer_if_blocked(OrderingClass::Controller, frame.conn, frame.slot, || frame.to_deferred())
+        {
             return Ok(());
         }
-        broker.turns.take(Line::Controller, frame.conn, frame.slot, frame.bytes.len());
+        broker.sequencer.acquire(OrderingClass::Controller, frame.conn, frame.slot, frame.bytes.len());
     }
     // Requests from other nodes are never forwarded, to avoid loops during a controller change. On a standalone node
     // the handler reports the error.
     let elsewhere = broker.settings.cluster.is_cluster() && !broker.is_controller();
     // Leaders also use AlterPartition to confirm their leadership.
     let asks = for_controller || key == alter_partition::AlterPartition::KEY;
-    let certain = asks && broker.is_certain(frame.conn, frame.slot);
+    let certain = asks && broker.take_leadership_confirmation(frame.conn, frame.slot);
     if for_controller && !of_node && elsewhere {
         // Validate first: on a malformed body the controller would close the connection that all forwarded requests
         // share.
-        visit(key, Check { body, version }).unwrap_or(Ok(())).map_err(bad_body)?;
-        broker.pass_on(now, frame.kept(), out);
+        visit(key, DecodeCheck { body, version }).unwrap_or(Ok(())).map_err(bad_body)?;
+        broker.forward_to_controller(now, frame.to_deferred(), out);
         return Ok(());
     }
-    if for_controller && elsewhere && broker.is_client_of_controllers(frame.conn) {
+    if for_controller && elsewhere && broker.is_controller_client(frame.conn) {
         // The client rediscovers the controller when it reconnects.
         return Err(format!("{} must be sent to the active controller, which is another node", row.name));
     }
@@ -138,15 +141,15 @@ fn try_dispatch<'a>(
         return Ok(());
     }
     if asks && broker.settings.cluster.is_cluster() && !elsewhere && !certain {
-        broker.answer_when_certain(now, frame.kept(), out);
+        broker.defer_until_confirmed(now, frame.to_deferred(), out);
         return Ok(());
     }
     let cx = Context { now, to, peer: frame.peer, client_id: header.client_id.as_deref().unwrap_or_default() };
     if for_controller && broker.settings.cluster.is_cluster() {
-        broker.decides_for(frame.kept());
+        broker.set_current_request(frame.to_deferred());
     }
     let handled = handle(key, broker, cx, body, out);
-    broker.decides_for_nobody();
+    broker.clear_current_request();
     match handled {
         Some(Ok(())) => Ok(()),
         Some(Err(e)) => Err(bad_body(e)),
@@ -155,12 +158,12 @@ fn try_dispatch<'a>(
 }
 
 /// Checks that a request body can be decoded.
-struct Check<'a> {
+struct DecodeCheck<'a> {
     body: &'a [u8],
     version: i16,
 }
 
-impl<'a> Visitor for Check<'a> {
+impl<'a> Visitor for DecodeCheck<'a> {
     type Output = Result<(), WireError>;
 
     fn visit<A: Api>(self) -> Self::Output {

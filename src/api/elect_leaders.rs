@@ -2,7 +2,7 @@
 //!
 //! v1 adds the election type and a top-level error code.
 
-use super::{Api, At, Context, each_partition};
+use super::{Api, Context, ServedBy, each_partition};
 use crate::broker::Broker;
 use crate::error::ErrorCode;
 use crate::event::Effect;
@@ -16,7 +16,7 @@ impl Api for ElectLeaders {
     const KEY: i16 = 43;
     const NAME: &'static str = "ElectLeaders";
     const SERVED: (i16, i16) = (0, 2);
-    const AT: At = At::Controller;
+    const AT: ServedBy = ServedBy::Controller;
     type Request<'a> = ElectLeadersRequest<'a>;
     type Response<'a> = ElectLeadersResponse<'a>;
 }

@@ -6,17 +6,17 @@
 
 mod follower;
 
-pub use follower::ends_ask;
+pub use follower::completes_fetch;
 
 use super::{Api, Context};
-use crate::broker::{Broker, Living, ReplyTo, SessionKey, SessionPart, next_epoch};
+use crate::broker::{Broker, LiveBroker, ReplyTo, SessionKey, SessionPart, next_epoch};
 use crate::config::ReplicaSelector;
 use crate::error::ErrorCode;
-use crate::event::{Answer, Effect, Question, Read};
+use crate::event::{Effect, QueryResult, Read, StorageQuery};
 use crate::message;
 use crate::meta::TOPIC_NAME_BYTES_MAX;
-use crate::parked::{WAIT_MS_MAX, Woken};
-use crate::replica::{Copy, Leader};
+use crate::parked::{WAIT_MS_MAX, WakeReason};
+use crate::replica::{Leader, ReplicaView};
 use crate::types::{Epoch, LogId, Millis, NodeId, Offset, Uuid};
 use crate::wire::{Records, Str};
 
@@ -126,12 +126,12 @@ message! {
 /// A session that grows beyond this many partitions is closed.
 const SESSION_PARTS_MAX: usize = 200_000;
 /// The first version whose responses carry the new leader and its endpoint.
-const LEADERS_TOLD_SINCE: i16 = 16;
+const LEADER_HINTS_MIN_VERSION: i16 = 16;
 /// The first version in which consumers send their rack and may fetch from followers.
-const FOLLOWERS_READ_SINCE: i16 = 11;
+const FOLLOWER_FETCH_MIN_VERSION: i16 = 11;
 
 /// The state of a consumer fetch, kept while it is delayed.
-struct Run {
+struct ConsumerFetch {
     to: ReplyTo,
     listener: usize,
     /// The consumer's rack, used to choose a preferred read replica; empty if not sent.
@@ -140,10 +140,10 @@ struct Run {
     min_bytes: u64,
     max_bytes: u32,
     committed_only: CommittedOnly,
-    session: InSession,
+    session: SessionMode,
     parts: Vec<(SessionKey, SessionPart)>,
     /// The logs whose leadership is confirmed; `None` before the check.
-    leads: Option<Vec<LogId>>,
+    confirmed_leaders: Option<Vec<LogId>>,
 }
 
 /// Whether the consumer reads committed transactions only (KIP-98).
@@ -155,7 +155,7 @@ enum CommittedOnly {
 
 /// How the fetch uses a session.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum InSession {
+enum SessionMode {
     /// A sessionless fetch.
     None,
     /// A full fetch that may open a session.
@@ -182,8 +182,8 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: FetchRequest
             return broker.reply(cx.to, &response, out);
         }
     };
-    parts.sort_by_key(|(_, part)| part.turn);
-    let run = Run {
+    parts.sort_by_key(|(_, part)| part.order);
+    let run = ConsumerFetch {
         to: cx.to,
         listener: cx.peer.listener,
         rack: request.rack_id.clone().into_owned(),
@@ -193,12 +193,12 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: FetchRequest
         committed_only: if request.isolation_level == 1 { CommittedOnly::Yes } else { CommittedOnly::No },
         session,
         parts,
-        leads: None,
+        confirmed_leaders: None,
     };
     attempt(broker, run, out);
 }
 
-type Started = (InSession, Vec<(SessionKey, SessionPart)>);
+type Started = (SessionMode, Vec<(SessionKey, SessionPart)>);
 
 /// The partitions to fetch: those in the request, or those in its session after applying the request's changes
 /// (KIP-227).
@@ -214,8 +214,8 @@ fn start(broker: &mut Broker, cx: &Context<'_>, request: &FetchRequest<'_>) -> R
         }
         let wanted: usize = request.topics.iter().map(|topic| topic.partitions.len()).sum();
         let opens = request.session_epoch == 0 && cx.to.version >= 7 && wanted <= SESSION_PARTS_MAX;
-        let session = if opens { InSession::Open } else { InSession::None };
-        let parts = named.enumerate().map(|(turn, (key, part))| (key, SessionPart { turn: turn as u64, ..part }));
+        let session = if opens { SessionMode::Open } else { SessionMode::None };
+        let parts = named.enumerate().map(|(turn, (key, part))| (key, SessionPart { order: turn as u64, ..part }));
         let mut parts: Vec<_> = parts.collect();
         // Deduplicate, or a repeated partition would be checked once per occurrence on every append.
         parts.sort_by(|(a, _), (b, _)| a.cmp(b));
@@ -233,12 +233,12 @@ fn start(broker: &mut Broker, cx: &Context<'_>, request: &FetchRequest<'_>) -> R
     }
     session.epoch = next_epoch(session.epoch);
     for (key, wanted) in named {
-        let turn = session.next_turn();
-        let known = session.parts.entry(key).or_insert(SessionPart { turn, ..wanted });
+        let turn = session.next_order();
+        let known = session.parts.entry(key).or_insert(SessionPart { order: turn, ..wanted });
         *known = SessionPart {
-            told_high_watermark: known.told_high_watermark,
-            told_start: known.told_start,
-            turn: known.turn,
+            sent_high_watermark: known.sent_high_watermark,
+            sent_start: known.sent_start,
+            order: known.order,
             ..wanted
         };
     }
@@ -252,7 +252,7 @@ fn start(broker: &mut Broker, cx: &Context<'_>, request: &FetchRequest<'_>) -> R
         return Err(ErrorCode::FetchSessionIdNotFound);
     }
     let parts = session.parts.iter().map(|(key, part)| (key.clone(), *part)).collect();
-    Ok((InSession::Continue(request.session_id), parts))
+    Ok((SessionMode::Continue(request.session_id), parts))
 }
 
 fn key(topic: &str, topic_id: Uuid, partition: i32) -> SessionKey {
@@ -265,27 +265,27 @@ fn part(wanted: &FetchPartition) -> SessionPart {
         max_bytes: wanted.partition_max_bytes,
         current_epoch: wanted.current_leader_epoch,
         last_fetched_epoch: wanted.last_fetched_epoch,
-        told_high_watermark: -1,
-        told_start: -1,
-        turn: 0,
+        sent_high_watermark: -1,
+        sent_start: -1,
+        order: 0,
     }
 }
 
 /// A partition's result before its records are located.
-struct Checked {
+struct PartitionPlan {
     data: PartitionData<'static>,
     /// The read to perform, if records are available.
     read: Option<Read>,
     log: Option<LogId>,
     generation: u32,
     /// The result depends on whether this node is still the leader.
-    is_doubtful: bool,
+    needs_leader_check: bool,
 }
 
-impl Checked {
+impl PartitionPlan {
     /// A result with nothing to read.
-    fn without(data: PartitionData<'static>) -> Checked {
-        Checked { data, read: None, log: None, generation: 0, is_doubtful: false }
+    fn without_read(data: PartitionData<'static>) -> PartitionPlan {
+        PartitionPlan { data, read: None, log: None, generation: 0, needs_leader_check: false }
     }
 
     /// Whether the log has been truncated, reopened or deleted since the check.
@@ -296,25 +296,25 @@ impl Checked {
 }
 
 /// Checks every partition, then reads the available records or delays the fetch.
-fn attempt(broker: &mut Broker, run: Run, out: &mut Vec<Effect<'_>>) {
-    let mut checked: Vec<Checked> = run.parts.iter().map(|(key, part)| check(broker, &run, key, part)).collect();
-    let doubtful: Vec<LogId> = checked.iter().filter(|c| c.is_doubtful).filter_map(|c| c.log).collect();
-    if !doubtful.is_empty() && run.leads.is_none() {
+fn attempt(broker: &mut Broker, run: ConsumerFetch, out: &mut Vec<Effect<'_>>) {
+    let mut checked: Vec<PartitionPlan> = run.parts.iter().map(|(key, part)| check(broker, &run, key, part)).collect();
+    let doubtful: Vec<LogId> = checked.iter().filter(|c| c.needs_leader_check).filter_map(|c| c.log).collect();
+    if !doubtful.is_empty() && run.confirmed_leaders.is_none() {
         let then = move |broker: &mut Broker, leads: Vec<LogId>, out: &mut Vec<Effect<'_>>| {
-            attempt(broker, Run { leads: Some(leads), ..run }, out);
+            attempt(broker, ConsumerFetch { confirmed_leaders: Some(leads), ..run }, out);
         };
-        return broker.ask_whether_leads(broker.now, doubtful, Box::new(then), out);
+        return broker.confirm_partition_leadership(broker.now, doubtful, Box::new(then), out);
     }
     if let Some(first) = checked.iter_mut().find_map(|c| c.read.as_mut()) {
         first.at_least_one = true;
     }
     let reads: Vec<Read> = checked.iter().filter_map(|c| c.read).collect();
     if reads.is_empty() {
-        return settle(broker, run, checked, out);
+        return respond_or_delay(broker, run, checked, out);
     }
     let max_bytes = run.max_bytes;
-    let then = move |broker: &mut Broker, answer: Answer, out: &mut Vec<Effect<'_>>| {
-        let Answer::Located(found) = answer else { return settle(broker, run, checked, out) };
+    let then = move |broker: &mut Broker, answer: QueryResult, out: &mut Vec<Effect<'_>>| {
+        let QueryResult::Located(found) = answer else { return respond_or_delay(broker, run, checked, out) };
         // File ranges from an earlier generation of a log must not be read.
         if checked.iter().any(|c| c.is_stale(broker)) {
             return attempt(broker, run, out);
@@ -331,12 +331,12 @@ fn attempt(broker: &mut Broker, run: Run, out: &mut Vec<Effect<'_>>) {
                 Err(fault) => checked.data.error_code = fault.code.code(),
             }
         }
-        settle(broker, run, checked, out);
+        respond_or_delay(broker, run, checked, out);
     };
-    broker.ask(Question::Locate { reads, max_bytes }, Box::new(then), out);
+    broker.query_storage(StorageQuery::Locate { reads, max_bytes }, Box::new(then), out);
 }
 
-fn check(broker: &Broker, run: &Run, key: &SessionKey, part: &SessionPart) -> Checked {
+fn check(broker: &Broker, run: &ConsumerFetch, key: &SessionKey, part: &SessionPart) -> PartitionPlan {
     let mut data = PartitionData {
         partition_index: key.partition,
         high_watermark: -1,
@@ -346,46 +346,46 @@ fn check(broker: &Broker, run: &Run, key: &SessionKey, part: &SessionPart) -> Ch
         ..Default::default()
     };
     let log = log_of(broker, run.to.version, key);
-    let copy = match log.and_then(|log| copy_for(broker, run, log, part)) {
+    let copy = match log.and_then(|log| replica_for(broker, run, log, part)) {
         Ok(copy) => copy,
         Err(code) => {
             data.error_code = code.code();
-            return Checked::without(data);
+            return PartitionPlan::without_read(data);
         }
     };
     let committed = copy.high_watermark();
     (data.high_watermark, data.last_stable_offset, data.log_start_offset) = (committed, committed, copy.start());
-    if let Copy::Leader(leader) = copy
-        && let Some(nearer) = nearer(broker, run, leader, part)
+    if let ReplicaView::Leader(leader) = copy
+        && let Some(nearer) = preferred_read_replica(broker, run, leader, part)
     {
         data.preferred_read_replica = nearer;
-        return Checked::without(data);
+        return PartitionPlan::without_read(data);
     }
     if let Some((epoch, end_offset)) = diverging(copy, part) {
         data.diverging_epoch = EpochEndOffset { epoch, end_offset };
-        return Checked::without(data);
+        return PartitionPlan::without_read(data);
     }
-    if let Copy::Leader(leader) = copy
+    if let ReplicaView::Leader(leader) = copy
         && part.fetch_offset > copy.end()
         && leader.has_followers()
-        && !run.leads.as_ref().is_some_and(|leads| leads.contains(&copy.log()))
+        && !run.confirmed_leaders.as_ref().is_some_and(|leads| leads.contains(&copy.log()))
     {
         // A newer leader may have this offset, and OFFSET_OUT_OF_RANGE would make the consumer reset its position.
         data.error_code = ErrorCode::OffsetNotAvailable.code();
-        return Checked { log: Some(copy.log()), is_doubtful: true, ..Checked::without(data) };
+        return PartitionPlan { log: Some(copy.log()), needs_leader_check: true, ..PartitionPlan::without_read(data) };
     }
     // The end includes appends in progress, so a consumer positioned within them is not reset.
     if part.fetch_offset < copy.start() || part.fetch_offset > copy.end() {
         data.error_code = match copy {
             // A consumer that sends no leader epoch may mistake this follower for the leader, which may have more
             // records.
-            Copy::Follower(_) if part.current_epoch < 0 => ErrorCode::NotLeaderOrFollower.code(),
+            ReplicaView::Follower(_) if part.current_epoch < 0 => ErrorCode::NotLeaderOrFollower.code(),
             _ => ErrorCode::OffsetOutOfRange.code(),
         };
         data.high_watermark = -1;
         data.last_stable_offset = -1;
         data.log_start_offset = -1;
-        return Checked::without(data);
+        return PartitionPlan::without_read(data);
     }
     let read = (part.fetch_offset < committed && part.max_bytes >= 0).then_some(Read {
         log: copy.log(),
@@ -396,13 +396,13 @@ fn check(broker: &Broker, run: &Run, key: &SessionKey, part: &SessionPart) -> Ch
         skip_empty: true,
     });
     let generation = broker.hosted(copy.log()).map_or(0, |hosted| hosted.generation);
-    Checked { data, read, log: Some(copy.log()), generation, is_doubtful: false }
+    PartitionPlan { data, read, log: Some(copy.log()), generation, needs_leader_check: false }
 }
 
 /// The most caught-up in-sync replica in the consumer's rack, unless the leader is in that rack (KIP-392, Kafka's
 /// `RackAwareReplicaSelector`).
-fn nearer(broker: &Broker, run: &Run, leader: &Leader, part: &SessionPart) -> Option<NodeId> {
-    let asks = run.to.version >= FOLLOWERS_READ_SINCE && !run.rack.is_empty();
+fn preferred_read_replica(broker: &Broker, run: &ConsumerFetch, leader: &Leader, part: &SessionPart) -> Option<NodeId> {
+    let asks = run.to.version >= FOLLOWER_FETCH_MIN_VERSION && !run.rack.is_empty();
     let chooses = broker.settings.cluster.replica.selector == ReplicaSelector::RackAware;
     // The leader must report an out-of-range offset itself: clients treat that error from a follower as the follower's
     // fault.
@@ -411,7 +411,7 @@ fn nearer(broker: &Broker, run: &Run, leader: &Leader, part: &SessionPart) -> Op
         return None;
     }
     let there = broker.image.brokers().filter(|other| other.is_active() && other.rack.as_ref() == Some(&run.rack));
-    let has = there.filter_map(|other| Some((leader.in_sync_part(other.id)?, other.id)));
+    let has = there.filter_map(|other| Some((leader.in_sync_range(other.id)?, other.id)));
     // Retention may have deleted more on that replica.
     let has = has.filter(|((start, end), _)| (*start..=*end).contains(&part.fetch_offset));
     has.map(|((_, end), id)| (end, id)).max().map(|(_, id)| id)
@@ -426,12 +426,17 @@ fn log_of(broker: &Broker, version: i16, key: &SessionKey) -> Result<LogId, Erro
 }
 
 /// The replica that serves the fetch: the leader or, for consumers that support it, a local follower.
-fn copy_for<'b>(broker: &'b Broker, run: &Run, log: LogId, part: &SessionPart) -> Result<Copy<'b>, ErrorCode> {
+fn replica_for<'b>(
+    broker: &'b Broker,
+    run: &ConsumerFetch,
+    log: LogId,
+    part: &SessionPart,
+) -> Result<ReplicaView<'b>, ErrorCode> {
     let found = match run.to.version {
-        FOLLOWERS_READ_SINCE.. => broker.copy_at(log, part.current_epoch),
-        _ => broker.leader_at(log, part.current_epoch).map(Copy::Leader),
+        FOLLOWER_FETCH_MIN_VERSION.. => broker.replica_at(log, part.current_epoch),
+        _ => broker.leader_at(log, part.current_epoch).map(ReplicaView::Leader),
     };
-    if matches!(found, Ok(Copy::Follower(_))) && !broker.is_in_sync(log) {
+    if matches!(found, Ok(ReplicaView::Follower(_))) && !broker.is_in_sync(log) {
         // A lagging follower could report an end offset that goes backwards, or a false OFFSET_OUT_OF_RANGE.
         return Err(ErrorCode::NotLeaderOrFollower);
     }
@@ -442,24 +447,24 @@ fn copy_for<'b>(broker: &'b Broker, run: &Run, log: LogId, part: &SessionPart) -
     })
 }
 
-fn diverging(copy: Copy<'_>, part: &SessionPart) -> Option<(Epoch, Offset)> {
+fn diverging(copy: ReplicaView<'_>, part: &SessionPart) -> Option<(Epoch, Offset)> {
     if part.last_fetched_epoch < 0 { None } else { copy.diverging(part.last_fetched_epoch, part.fetch_offset) }
 }
 
 /// Responds if there is enough data, an error or a timeout. Otherwise delays the fetch.
-fn settle(broker: &mut Broker, run: Run, checked: Vec<Checked>, out: &mut Vec<Effect<'_>>) {
+fn respond_or_delay(broker: &mut Broker, run: ConsumerFetch, checked: Vec<PartitionPlan>, out: &mut Vec<Effect<'_>>) {
     let bytes: u64 = checked.iter().map(|c| bytes_of(&c.data)).sum();
     let odd = checked
         .iter()
         .any(|c| c.data.error_code != 0 || c.data.diverging_epoch.epoch >= 0 || c.data.preferred_read_replica >= 0);
     // A lagging consumer gets whatever fits, because new records cannot enlarge the response.
-    let more = |c: &Checked| matches!(&c.data.records, Some(Records::Range(range)) if range.more);
+    let more = |c: &PartitionPlan| matches!(&c.data.records, Some(Records::Range(range)) if range.more);
     let nothing_to_wait_for = checked.is_empty() || checked.iter().any(more);
     if bytes >= run.min_bytes.max(1) || odd || nothing_to_wait_for || run.min_bytes == 0 || broker.now >= run.deadline {
         return answer(broker, run, checked, out);
     }
     // Records committed during the storage query did not wake this fetch.
-    let has_more = |c: &Checked| {
+    let has_more = |c: &PartitionPlan| {
         let known = c.log.and_then(|log| broker.hosted(log)).map(|hosted| hosted.known_high_watermark());
         c.data.high_watermark >= 0 && known.is_some_and(|known| known > c.data.high_watermark)
     };
@@ -470,11 +475,11 @@ fn settle(broker: &mut Broker, run: Run, checked: Vec<Checked>, out: &mut Vec<Ef
     logs.sort();
     logs.dedup();
     let deadline = run.deadline;
-    let then = move |broker: &mut Broker, woken: Woken, out: &mut Vec<Effect<'_>>| {
-        let deadline = if woken == Woken::Late { broker.now.min(run.deadline) } else { run.deadline };
-        attempt(broker, Run { deadline, ..run }, out);
+    let then = move |broker: &mut Broker, woken: WakeReason, out: &mut Vec<Effect<'_>>| {
+        let deadline = if woken == WakeReason::Late { broker.now.min(run.deadline) } else { run.deadline };
+        attempt(broker, ConsumerFetch { deadline, ..run }, out);
     };
-    broker.park_any(logs, deadline, Box::new(then));
+    broker.delay_until_any(logs, deadline, Box::new(then));
 }
 
 fn bytes_of(data: &PartitionData<'_>) -> u64 {
@@ -484,54 +489,54 @@ fn bytes_of(data: &PartitionData<'_>) -> u64 {
     }
 }
 
-fn answer(broker: &mut Broker, run: Run, checked: Vec<Checked>, out: &mut Vec<Effect<'_>>) {
+fn answer(broker: &mut Broker, run: ConsumerFetch, checked: Vec<PartitionPlan>, out: &mut Vec<Effect<'_>>) {
     let mut response = FetchResponse::default();
     let now = broker.now;
-    if let InSession::Open = run.session {
+    if let SessionMode::Open = run.session {
         let parts = || run.parts.iter().cloned().collect();
         response.session_id = broker.sessions.open(now, run.to.conn, parts).unwrap_or(0);
     }
-    if let InSession::Continue(id) = run.session {
+    if let SessionMode::Continue(id) = run.session {
         response.session_id = id;
     }
     for ((key, _), checked) in run.parts.into_iter().zip(checked) {
         let data = checked.data;
         let mut changed = true;
         if let Some(session) = broker.sessions.get_mut(now, response.session_id) {
-            let turn = session.next_turn();
+            let turn = session.next_order();
             if let Some(known) = session.parts.get_mut(&key) {
                 let has_bytes = bytes_of(&data) > 0;
                 changed = has_bytes
                     || data.error_code != 0
                     || data.diverging_epoch.epoch >= 0
                     || data.preferred_read_replica >= 0
-                    || known.told_high_watermark != data.high_watermark
-                    || known.told_start != data.log_start_offset;
+                    || known.sent_high_watermark != data.high_watermark
+                    || known.sent_start != data.log_start_offset;
                 if data.error_code == 0 {
-                    known.told_high_watermark = data.high_watermark;
-                    known.told_start = data.log_start_offset;
+                    known.sent_high_watermark = data.high_watermark;
+                    known.sent_start = data.log_start_offset;
                 } else {
-                    known.told_high_watermark = -1; // resent once the error clears
+                    known.sent_high_watermark = -1; // resent once the error clears
                 }
                 if has_bytes {
-                    known.turn = turn;
+                    known.order = turn;
                 }
             }
         }
-        if changed || !matches!(run.session, InSession::Continue(_)) {
+        if changed || !matches!(run.session, SessionMode::Continue(_)) {
             add(&mut response, key, data);
         }
     }
-    if run.to.version >= LEADERS_TOLD_SINCE {
-        point_to_leaders(broker, run.listener, &mut response);
+    if run.to.version >= LEADER_HINTS_MIN_VERSION {
+        add_leader_hints(broker, run.listener, &mut response);
     }
     broker.reply(run.to, &response, out);
 }
 
 /// Adds the current leader and its endpoint for partitions that this node no longer leads (KIP-951).
-fn point_to_leaders(broker: &Broker, listener: usize, response: &mut FetchResponse<'_>) {
+fn add_leader_hints(broker: &Broker, listener: usize, response: &mut FetchResponse<'_>) {
     let moved = [ErrorCode::NotLeaderOrFollower, ErrorCode::FencedLeaderEpoch].map(ErrorCode::code);
-    let mut elsewhere = broker.elsewhere(listener);
+    let mut elsewhere = broker.leader_hints(listener);
     for topic in &mut response.responses {
         for part in topic.partitions.iter_mut().filter(|part| moved.contains(&part.error_code)) {
             if let Some((leader_id, leader_epoch)) = elsewhere.leader_of(topic.topic_id, part.partition_index) {
@@ -539,11 +544,11 @@ fn point_to_leaders(broker: &Broker, listener: usize, response: &mut FetchRespon
             }
         }
     }
-    response.node_endpoints = elsewhere.named().map(endpoint).collect();
+    response.node_endpoints = elsewhere.referenced().map(endpoint).collect();
 }
 
-fn endpoint(of: Living) -> NodeEndpoint<'static> {
-    let Living { id, endpoint, rack, .. } = of;
+fn endpoint(of: LiveBroker) -> NodeEndpoint<'static> {
+    let LiveBroker { id, endpoint, rack, .. } = of;
     NodeEndpoint { node_id: id, host: endpoint.host.into(), port: i32::from(endpoint.port), rack: rack.map(Into::into) }
 }
 

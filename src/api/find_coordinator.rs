@@ -3,7 +3,7 @@
 //! Up to v3 a request has one key, and from v4 a batch (KIP-699).
 
 use super::{Api, Context};
-use crate::broker::{Broker, Living, ReplyTo};
+use crate::broker::{Broker, LiveBroker, ReplyTo};
 use crate::error::ErrorCode;
 use crate::event::Effect;
 use crate::group::{OFFSETS_TOPIC, partition_of};
@@ -74,12 +74,12 @@ pub(super) fn handle(
         _ => Some((ErrorCode::InvalidRequest, "Unknown key type.")),
     };
     if let Some((code, message)) = refused {
-        let one = |key| Coordinator { error_message: Some(message.into()), ..nobody(key, code) };
+        let one = |key| Coordinator { error_message: Some(message.into()), ..error_coordinator(key, code) };
         return answer(broker, to, keys.into_iter().map(one).collect(), out);
     }
     // The first request creates the offsets topic.
     let then = move |broker: &mut Broker, (), out: &mut Vec<Effect<'_>>| {
-        let living = broker.living(listener);
+        let living = broker.live_brokers(listener);
         let one = |key: String| match coordinator(broker, &key, &living) {
             Some(broker) => Coordinator {
                 key: key.into(),
@@ -88,7 +88,7 @@ pub(super) fn handle(
                 port: i32::from(broker.endpoint.port),
                 ..Default::default()
             },
-            None => nobody(key, ErrorCode::CoordinatorNotAvailable),
+            None => error_coordinator(key, ErrorCode::CoordinatorNotAvailable),
         };
         answer(broker, to, keys.into_iter().map(one).collect(), out);
     };
@@ -96,14 +96,14 @@ pub(super) fn handle(
 }
 
 /// The leader of the group's offsets partition.
-fn coordinator<'l>(broker: &Broker, group: &str, living: &'l [Living]) -> Option<&'l Living> {
+fn coordinator<'l>(broker: &Broker, group: &str, living: &'l [LiveBroker]) -> Option<&'l LiveBroker> {
     let topic = broker.image.topic(OFFSETS_TOPIC)?;
     let index = partition_of(group, i32::try_from(topic.partitions.len()).ok()?);
     let partition = topic.partitions.get(usize::try_from(index).ok()?)?;
     living.iter().find(|broker| broker.id == partition.leader)
 }
 
-fn nobody(key: String, code: ErrorCode) -> Coordinator<'static> {
+fn error_coordinator(key: String, code: ErrorCode) -> Coordinator<'static> {
     Coordinator { key: key.into(), node_id: -1, port: -1, error_code: code.code(), ..Default::default() }
 }
 

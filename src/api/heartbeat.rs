@@ -57,7 +57,7 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: HeartbeatReq
         };
         answer(broker, to, code, out);
     };
-    broker.group(&request.group_id, Command::Heartbeat(who), Box::new(then), out);
+    broker.submit_group_command(&request.group_id, Command::Heartbeat(who), Box::new(then), out);
 }
 
 fn answer(broker: &Broker, to: ReplyTo, code: ErrorCode, out: &mut Vec<Effect<'_>>) {

@@ -3,7 +3,7 @@
 //! Operations: 0 set, 1 delete, 2 append, 3 subtract.
 
 use super::loggers::{self, BROKER_LOGGER};
-use super::{Api, At, Context};
+use super::{Api, Context, ServedBy};
 use crate::broker::Broker;
 use crate::config::change::{Layer, Resource};
 use crate::config::cordon::{self, CORDONED_LOG_DIRS};
@@ -15,7 +15,7 @@ use crate::event::Effect;
 use crate::message;
 use crate::meta::controller::cordon::registered_log_dirs;
 use crate::meta::{Command, ConfigChange, DryRun, Overrides, Refusal, Reply, ResourceType};
-use crate::parked::Then;
+use crate::parked::Callback;
 use crate::types::NodeId;
 use crate::wire::{Message, Str};
 use std::collections::BTreeSet;
@@ -26,7 +26,7 @@ impl Api for IncrementalAlterConfigs {
     const KEY: i16 = 44;
     const NAME: &'static str = "IncrementalAlterConfigs";
     const SERVED: (i16, i16) = (0, 1);
-    const AT: At = At::Controller;
+    const AT: ServedBy = ServedBy::Controller;
     type Request<'a> = IncrementalAlterConfigsRequest<'a>;
     type Response<'a> = IncrementalAlterConfigsResponse<'a>;
 }
@@ -138,7 +138,7 @@ pub(super) fn alter(
     cx: Context<'_>,
     changes: Vec<Change>,
     dry_run: DryRun,
-    then: Then<Vec<(Change, Result<(), Refusal>)>>,
+    then: Callback<Vec<(Change, Result<(), Refusal>)>>,
     out: &mut Vec<Effect<'_>>,
 ) {
     let mut records = Vec::new();
@@ -152,9 +152,9 @@ pub(super) fn alter(
         let results = changes.into_iter().map(altered).collect();
         return then(broker, results, out);
     }
-    let is_direct = broker.is_client_of_controllers(cx.to.conn);
+    let is_direct = broker.is_controller_client(cx.to.conn);
     // Validate against earlier changes, even uncommitted ones.
-    broker.may_decide(out);
+    broker.ensure_controller_active(out);
     for change in changes {
         let result = if seen.insert((change.kind, change.name.clone())) {
             check(broker, &change, is_direct)
@@ -203,11 +203,11 @@ fn check(broker: &Broker, change: &Change, is_direct: bool) -> Result<ConfigChan
         ResourceType::Topic if change.name.is_empty() => {
             return Err(Refusal::new(ErrorCode::InvalidRequest, "Default topic resources are not allowed."));
         }
-        ResourceType::Topic if broker.latest().topic(&change.name).is_none() => {
+        ResourceType::Topic if broker.latest_image().topic(&change.name).is_none() => {
             return Err(Refusal::new(ErrorCode::UnknownTopicOrPartition, "The topic does not exist."));
         }
         ResourceType::Topic => {
-            (Resource::Topic, describe_topic(&broker.settings, broker.latest().overrides(kind, &change.name)))
+            (Resource::Topic, describe_topic(&broker.settings, broker.latest_image().overrides(kind, &change.name)))
         }
         ResourceType::Broker if change.name.is_empty() => {
             (Resource::Broker(Layer::Cluster), describe_broker(&broker.settings))
@@ -225,16 +225,16 @@ fn check(broker: &Broker, change: &Change, is_direct: bool) -> Result<ConfigChan
             return Err(Refusal::new(ErrorCode::InvalidRequest, "Subscription name can't be empty"));
         }
         ResourceType::ClientMetrics => {
-            (Resource::ClientMetrics, client_metrics::describe(broker.latest().overrides(kind, &change.name)))
+            (Resource::ClientMetrics, client_metrics::describe(broker.latest_image().overrides(kind, &change.name)))
         }
         ResourceType::Group if change.name.is_empty() => {
             return Err(Refusal::new(ErrorCode::InvalidRequest, "Default group resources are not allowed."));
         }
         ResourceType::Group => {
-            (Resource::Group, describe_group(&broker.settings, broker.latest().overrides(kind, &change.name)))
+            (Resource::Group, describe_group(&broker.settings, broker.latest_image().overrides(kind, &change.name)))
         }
     };
-    let before = broker.latest().overrides(kind, &change.name);
+    let before = broker.latest_image().overrides(kind, &change.name);
     let mut after = if change.replace_all { Overrides::new() } else { before.clone() };
     let mut named: BTreeSet<&str> = BTreeSet::new();
     for (name, op, value) in &change.ops {
@@ -261,7 +261,7 @@ fn check(broker: &Broker, change: &Change, is_direct: bool) -> Result<ConfigChan
             let nothing = Overrides::new();
             let (cluster, own) = match layer {
                 Layer::Cluster => (&after, &nothing),
-                Layer::Broker => (broker.latest().overrides(kind, ""), &after),
+                Layer::Broker => (broker.latest_image().overrides(kind, ""), &after),
             };
             broker.file_settings.with_dynamic(cluster, own).map_err(|e| invalid(e.to_string()))?;
         }
@@ -273,7 +273,7 @@ fn check(broker: &Broker, change: &Change, is_direct: bool) -> Result<ConfigChan
 }
 
 fn check_cordoned(broker: &Broker, id: &str, value: &str, is_direct: bool) -> Result<(), Refusal> {
-    let image = broker.latest();
+    let image = broker.latest_image();
     let Some(target) = id.parse().ok().and_then(|id| image.broker(id)) else { return Ok(()) };
     let dirs = registered_log_dirs(image, target);
     if dirs.is_empty() && cordon::entries(value).next().is_some() {
@@ -292,5 +292,5 @@ fn check_cordoned(broker: &Broker, id: &str, value: &str, is_direct: bool) -> Re
 
 fn is_broker(broker: &Broker, name: &str) -> bool {
     let id = name.parse().ok().filter(|id: &NodeId| id.to_string() == name);
-    id.is_some_and(|id| id == broker.node || broker.latest().broker(id).is_some())
+    id.is_some_and(|id| id == broker.node || broker.latest_image().broker(id).is_some())
 }

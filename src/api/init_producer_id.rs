@@ -61,7 +61,7 @@ pub(super) fn handle(
         return refuse(broker, cx, code, out);
     }
     if broker.producer_ids.0 < broker.producer_ids.1 {
-        return give(broker, cx, out);
+        return assign_next_id(broker, cx, out);
     }
     let then = move |broker: &mut Broker, reply: Option<Reply>, out: &mut Vec<Effect<'_>>| {
         let response = match reply {
@@ -88,7 +88,7 @@ pub(super) fn handle(
     broker.ask_controller(cx.now, Command::AllocateProducerIds { broker: node, epoch }, Box::new(then), out);
 }
 
-fn give(broker: &mut Broker, cx: Context<'_>, out: &mut Vec<Effect<'_>>) {
+fn assign_next_id(broker: &mut Broker, cx: Context<'_>, out: &mut Vec<Effect<'_>>) {
     let producer_id = broker.producer_ids.0;
     broker.producer_ids.0 += 1;
     broker.reply(cx.to, &InitProducerIdResponse { producer_id, producer_epoch: 0, ..Default::default() }, out);

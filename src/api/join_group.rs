@@ -120,7 +120,7 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: JoinGroupReq
         };
         broker.reply(to, &response, out);
     };
-    broker.group(&request.group_id, Command::Join(join), Box::new(then), out);
+    broker.submit_group_command(&request.group_id, Command::Join(join), Box::new(then), out);
 }
 
 fn refuse(broker: &Broker, to: ReplyTo, code: ErrorCode, member_id: String, out: &mut Vec<Effect<'_>>) {

@@ -76,7 +76,7 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: LeaveGroupRe
         }
         other => answer(broker, to, code_of(&other), Vec::new(), out),
     };
-    broker.group(&request.group_id, Command::Leave(leavers), Box::new(then), out);
+    broker.submit_group_command(&request.group_id, Command::Leave(leavers), Box::new(then), out);
 }
 
 fn answer(broker: &Broker, to: ReplyTo, code: ErrorCode, members: Vec<MemberResponse<'_>>, out: &mut Vec<Effect<'_>>) {

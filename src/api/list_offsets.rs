@@ -6,10 +6,10 @@
 use super::{Api, Context};
 use crate::broker::{Broker, Reader, ReplyTo};
 use crate::error::ErrorCode;
-use crate::event::{Answer, Effect, Question};
+use crate::event::{Effect, QueryResult, StorageQuery};
 use crate::message;
 use crate::meta::TOPIC_NAME_BYTES_MAX;
-use crate::replica::Copy;
+use crate::replica::ReplicaView;
 use crate::types::LogId;
 use crate::wire::Str;
 use std::collections::BTreeSet;
@@ -74,7 +74,7 @@ struct Lookups {
     to: ReplyTo,
     response: ListOffsetsResponse<'static>,
     /// The remaining queries, each with its topic and partition index in the response. The last runs next.
-    questions: Vec<((usize, usize), LogId, Question)>,
+    questions: Vec<((usize, usize), LogId, StorageQuery)>,
 }
 
 /// The replica id that tools use to query any replica, leader or not.
@@ -110,22 +110,22 @@ fn next(broker: &mut Broker, mut lookups: Lookups, out: &mut Vec<Effect<'_>>) {
     let Some(((t, p), log, question)) = lookups.questions.pop() else {
         return broker.reply(lookups.to, &lookups.response, out);
     };
-    let then = move |broker: &mut Broker, answer: Answer, out: &mut Vec<Effect<'_>>| {
+    let then = move |broker: &mut Broker, answer: QueryResult, out: &mut Vec<Effect<'_>>| {
         let partition = &mut lookups.response.topics[t].partitions[p];
         match answer {
-            Answer::Found(Ok(Some((offset, timestamp)))) => {
+            QueryResult::Found(Ok(Some((offset, timestamp)))) => {
                 partition.offset = offset;
                 partition.timestamp = timestamp;
                 let leader = broker.hosted(log).and_then(|hosted| hosted.leader().ok());
                 partition.leader_epoch = leader.map_or(-1, |leader| leader.epochs().of(offset));
             }
-            Answer::Found(Ok(None)) => {}
-            Answer::Found(Err(fault)) => partition.error_code = fault.code.code(),
+            QueryResult::Found(Ok(None)) => {}
+            QueryResult::Found(Err(fault)) => partition.error_code = fault.code.code(),
             _ => partition.error_code = ErrorCode::UnknownServerError.code(),
         }
         next(broker, lookups, out);
     };
-    broker.ask(question, Box::new(then), out);
+    broker.query_storage(question, Box::new(then), out);
 }
 
 fn refused(wanted: &ListOffsetsPartition, code: ErrorCode) -> ListOffsetsPartitionResponse {
@@ -142,12 +142,12 @@ fn one(
     reader: Reader,
     topic: &str,
     wanted: &ListOffsetsPartition,
-) -> (ListOffsetsPartitionResponse, Option<(LogId, Question)>) {
+) -> (ListOffsetsPartitionResponse, Option<(LogId, StorageQuery)>) {
     let mut answer = refused(wanted, ErrorCode::None);
     let found = broker.log_of_name(topic, wanted.partition_index);
     let found = found.and_then(|log| match reader {
-        Reader::Replica(DEBUGGING_REPLICA) => Ok((log, broker.copy_at(log, wanted.current_leader_epoch)?)),
-        _ => Ok((log, Copy::Leader(broker.leader_at(log, wanted.current_leader_epoch)?))),
+        Reader::Replica(DEBUGGING_REPLICA) => Ok((log, broker.replica_at(log, wanted.current_leader_epoch)?)),
+        _ => Ok((log, ReplicaView::Leader(broker.leader_at(log, wanted.current_leader_epoch)?))),
     });
     let (log, copy) = match found {
         Ok(found) => found,
@@ -157,11 +157,11 @@ fn one(
         }
     };
     let (upto, is_known, current_epoch, epochs) = match (&copy, reader) {
-        (Copy::Leader(leader), Reader::Consumer) => {
+        (ReplicaView::Leader(leader), Reader::Consumer) => {
             (leader.high_watermark(), leader.knows_high_watermark(), leader.epoch, leader.epochs())
         }
-        (Copy::Leader(leader), Reader::Replica(_)) => (leader.appended(), true, leader.epoch, leader.epochs()),
-        (Copy::Follower(follower), _) => (follower.appended(), true, follower.epoch, follower.epochs()),
+        (ReplicaView::Leader(leader), Reader::Replica(_)) => (leader.appended(), true, leader.epoch, leader.epochs()),
+        (ReplicaView::Follower(follower), _) => (follower.appended(), true, follower.epoch, follower.epochs()),
     };
     let known_from = match wanted.timestamp {
         MAX_TIMESTAMP => 7,
@@ -194,8 +194,8 @@ fn one(
             None
         }
         LATEST_TIERED | EARLIEST_PENDING_UPLOAD => None, // nothing is ever tiered
-        MAX_TIMESTAMP => Some(Question::MaxTimestamp { log, upto }),
-        timestamp => Some(Question::FindTime { log, timestamp, upto }),
+        MAX_TIMESTAMP => Some(StorageQuery::MaxTimestamp { log, upto }),
+        timestamp => Some(StorageQuery::FindTime { log, timestamp, upto }),
     };
     (answer, question.map(|question| (log, question)))
 }

@@ -1,6 +1,6 @@
 //! ListPartitionReassignments (46), v0. Lists the reassignments in progress (KIP-455).
 
-use super::{Api, At, Context, each_partition};
+use super::{Api, Context, ServedBy, each_partition};
 use crate::broker::Broker;
 use crate::event::Effect;
 use crate::message;
@@ -13,7 +13,7 @@ impl Api for ListPartitionReassignments {
     const KEY: i16 = 46;
     const NAME: &'static str = "ListPartitionReassignments";
     const SERVED: (i16, i16) = (0, 0);
-    const AT: At = At::Controller;
+    const AT: ServedBy = ServedBy::Controller;
     type Request<'a> = ListPartitionReassignmentsRequest<'a>;
     type Response<'a> = ListPartitionReassignmentsResponse<'a>;
 }

@@ -3,7 +3,7 @@
 //! All topics are requested by an empty list in v0, and by null from v1. v12 accepts topic ids (KIP-516).
 
 use super::{Api, Context};
-use crate::broker::{Broker, Living};
+use crate::broker::{Broker, LiveBroker};
 use crate::error::ErrorCode;
 use crate::event::{Effect, Level};
 use crate::message;
@@ -89,7 +89,7 @@ pub(super) fn is_internal(topic: &str) -> bool {
 const CREATION_MS: Millis = 2_000;
 
 /// The request's parameters, kept while topics are being created.
-struct Asked {
+struct MetadataParams {
     listener: usize,
     topics: Option<Vec<(Uuid, Option<String>)>>,
     topic_operations: bool,
@@ -117,7 +117,7 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: MetadataRequ
         .filter_map(|(_, name)| name.clone())
         .filter(|name| broker.image.topic(name).is_none() && !is_internal(name) && check_topic_name(name).is_ok())
         .collect();
-    let asked = Asked {
+    let asked = MetadataParams {
         listener: cx.peer.listener,
         topics,
         topic_operations: request.include_topic_authorized_operations,
@@ -158,15 +158,15 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: MetadataRequ
     broker.ask_controller_until(cx.now, until, command, Box::new(then), out);
 }
 
-fn answer(broker: &Broker, asked: &Asked, refused: &[(String, ErrorCode)]) -> MetadataResponse<'static> {
-    let living = broker.living(asked.listener);
+fn answer(broker: &Broker, asked: &MetadataParams, refused: &[(String, ErrorCode)]) -> MetadataResponse<'static> {
+    let living = broker.live_brokers(asked.listener);
     let topics = match &asked.topics {
         None => broker.image.topics().map(|topic| describe(broker, asked, topic, &living)).collect(),
         Some(topics) => {
             topics.iter().map(|(id, name)| one(broker, asked, *id, name.as_deref(), refused, &living)).collect()
         }
     };
-    let controller_id = broker.controller_of(&living);
+    let controller_id = broker.advertised_controller(&living);
     let brokers = living.into_iter().map(|broker| MetadataResponseBroker {
         node_id: broker.id,
         host: broker.endpoint.host.into(),
@@ -185,11 +185,11 @@ fn answer(broker: &Broker, asked: &Asked, refused: &[(String, ErrorCode)]) -> Me
 
 fn one(
     broker: &Broker,
-    asked: &Asked,
+    asked: &MetadataParams,
     id: Uuid,
     name: Option<&str>,
     refused: &[(String, ErrorCode)],
-    living: &[Living],
+    living: &[LiveBroker],
 ) -> MetadataResponseTopic<'static> {
     let found = match name {
         Some(name) if id.is_zero() => broker.image.topic(name),
@@ -217,9 +217,14 @@ fn one(
     }
 }
 
-fn describe(broker: &Broker, asked: &Asked, topic: &TopicImage, living: &[Living]) -> MetadataResponseTopic<'static> {
+fn describe(
+    broker: &Broker,
+    asked: &MetadataParams,
+    topic: &TopicImage,
+    living: &[LiveBroker],
+) -> MetadataResponseTopic<'static> {
     let partitions = (0..).zip(&topic.partitions).map(|(index, partition)| {
-        let seen = broker.seen(topic, index, partition, living);
+        let seen = broker.partition_metadata(topic, index, partition, living);
         MetadataResponsePartition {
             error_code: seen.code.code(),
             partition_index: index,

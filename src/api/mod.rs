@@ -84,7 +84,7 @@ fn code_of(result: &GroupResult) -> ErrorCode {
 
 /// Which node serves an API, and on which listeners.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum At {
+pub enum ServedBy {
     /// Every broker, on client listeners.
     Anywhere,
     /// The active controller. Clients may send the request to any broker, which forwards it.
@@ -104,13 +104,13 @@ pub trait Api {
     /// The lowest version advertised by ApiVersions. It is below the supported range only where clients require that.
     const ADVERTISED_MIN: i16 = Self::SERVED.0;
     /// Which node serves the API.
-    const AT: At = At::Anywhere;
+    const AT: ServedBy = ServedBy::Anywhere;
     type Request<'a>: Message<'a>;
     type Response<'a>: Message<'a>;
 }
 
 /// Broker APIs that are also served on controller listeners.
-const FOR_EVERYBODY: [i16; 5] = [
+const ON_ALL_LISTENERS: [i16; 5] = [
     sasl_handshake::SaslHandshake::KEY,
     api_versions::ApiVersions::KEY,
     describe_configs::DescribeConfigs::KEY,
@@ -119,18 +119,18 @@ const FOR_EVERYBODY: [i16; 5] = [
 ];
 
 /// Maximum number of partitions taken from a request that lists them individually.
-const NAMED_MAX: usize = 1_000_000;
+const REQUEST_PARTITIONS_MAX: usize = 1_000_000;
 
 /// Flattens a request's partitions. Overlong topic names and entries beyond the limit are dropped, because each entry
 /// of a few bytes costs a copy of the name.
 fn each_partition<'a>(topics: impl IntoIterator<Item = (Str<'a>, Vec<i32>)>) -> Vec<(String, i32)> {
     let possible = topics.into_iter().filter(|(name, _)| name.len() <= TOPIC_NAME_BYTES_MAX);
     let each = possible.flat_map(|(name, partitions)| partitions.into_iter().map(move |p| (name.to_string(), p)));
-    each.take(NAMED_MAX).collect()
+    each.take(REQUEST_PARTITIONS_MAX).collect()
 }
 
 /// Deduplicates requested names, so that repeats cannot inflate the response.
-fn each_once(names: Vec<Str<'_>>) -> Vec<String> {
+fn dedup_names(names: Vec<Str<'_>>) -> Vec<String> {
     let mut seen = BTreeSet::new();
     names.into_iter().map(Str::into_owned).filter(|name| seen.insert(name.clone())).collect()
 }
@@ -148,7 +148,7 @@ pub struct Row {
     /// The first flexible version (KIP-482), or `i16::MAX`.
     pub flexible_from: i16,
     /// Which node serves the API.
-    pub at: At,
+    pub at: ServedBy,
 }
 
 impl Row {
@@ -159,12 +159,12 @@ impl Row {
 
     /// Whether the API is served on client listeners.
     pub fn is_for_clients(&self) -> bool {
-        self.at != At::Internal
+        self.at != ServedBy::Internal
     }
 
     /// Whether the API is served on controller listeners.
     pub fn is_for_nodes(&self) -> bool {
-        self.at != At::Anywhere || FOR_EVERYBODY.contains(&self.key)
+        self.at != ServedBy::Anywhere || ON_ALL_LISTENERS.contains(&self.key)
     }
 }
 

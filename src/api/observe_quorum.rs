@@ -3,7 +3,7 @@
 
 use super::peer::frame;
 use crate::broker::{Broker, ReplyTo};
-use crate::event::{Effect, Lane};
+use crate::event::{Effect, PeerChannel};
 use crate::message;
 use crate::types::{Millis, NodeId};
 use crate::wire::header::{RequestHeader, decode_response};
@@ -34,7 +34,7 @@ message! {
 ///
 /// # Errors
 /// The frame cannot be decoded.
-pub(super) fn take(
+pub(super) fn handle_frame(
     broker: &mut Broker,
     now: Millis,
     to: ReplyTo,
@@ -45,41 +45,41 @@ pub(super) fn take(
     RequestHeader::decode(&mut reader, true)?;
     let request = ObserveQuorumRequest::read(&frame[reader.position()..], 0)?;
     for said in &request.messages {
-        if let Err(e) = broker.quorum_told(now, &said.message, out) {
+        if let Err(e) = broker.on_quorum_message(now, &said.message, out) {
             out.push(Effect::Close { conn: to.conn, reason: format!("invalid message from a quorum observer: {e}") });
             return Ok(());
         }
     }
-    broker.observer_waits(request.observer as u64, to);
+    broker.hold_observer_request(request.observer as u64, to);
     Ok(())
 }
 
 /// Sends due responses to observers and this node's own observer requests. Called after every step.
 pub(super) fn pump(broker: &mut Broker, out: &mut Vec<Effect<'_>>) {
-    while let Some((to, messages)) = broker.next_observer_answer() {
+    while let Some((to, messages)) = broker.next_observer_response() {
         let messages = messages.into_iter().map(|message| Told { message: message.into() }).collect();
         broker.reply(to, &ObserveQuorumResponse { messages }, out);
     }
-    while let Some((node, observer, messages)) = broker.next_ask() {
+    while let Some((node, observer, messages)) = broker.next_observer_request() {
         let messages = messages.into_iter().map(|message| Said { message: message.into() }).collect();
         let request = ObserveQuorumRequest { observer: observer as i64, messages };
-        out.push(Effect::Send { node, lane: Lane::Observe, frame: frame(0, 0, &request) });
+        out.push(Effect::Send { node, lane: PeerChannel::Observe, frame: frame(0, 0, &request) });
     }
 }
 
 /// Handles a voter's response.
 pub(super) fn reply(broker: &mut Broker, now: Millis, node: NodeId, bytes: &[u8], out: &mut Vec<Effect<'_>>) {
-    if !broker.ask_answered(node) {
-        return broker.distrust(now, node, Lane::Observe, "no request is in flight", out);
+    if !broker.count_observer_response(node) {
+        return broker.on_invalid_response(now, node, PeerChannel::Observe, "no request is in flight", out);
     }
     let mut reader = Reader::new(bytes);
     let read = decode_response(&mut reader, ObserveQuorumResponse::KEY, true)
         .and_then(|_| ObserveQuorumResponse::read(&bytes[reader.position()..], 0));
     let told = read.map_err(|e| e.to_string()).and_then(|response| {
         let mut told = response.messages.iter();
-        told.try_for_each(|told| broker.quorum_told(now, &told.message, out)).map_err(|e| e.to_string())
+        told.try_for_each(|told| broker.on_quorum_message(now, &told.message, out)).map_err(|e| e.to_string())
     });
     if let Err(why) = told {
-        broker.distrust(now, node, Lane::Observe, &why, out);
+        broker.on_invalid_response(now, node, PeerChannel::Observe, &why, out);
     }
 }

@@ -81,7 +81,7 @@ pub(super) fn handle(
             partition_index: partition.partition_index,
             error_code: match known {
                 None => unknown.code(),
-                Some(known) if is_there(partition.partition_index, known.partitions.len()) => PENDING,
+                Some(known) if partition_exists(partition.partition_index, known.partitions.len()) => PENDING,
                 Some(_) => ErrorCode::UnknownTopicOrPartition.code(),
             },
         });
@@ -129,12 +129,12 @@ pub(super) fn handle(
         }
         broker.reply(to, &response, out);
     };
-    broker.group(&request.group_id, Command::Commit(commit), Box::new(then), out);
+    broker.submit_group_command(&request.group_id, Command::Commit(commit), Box::new(then), out);
 }
 
 /// Placeholder for an error code that the coordinator will supply. Kafka does not use this value.
 const PENDING: i16 = i16::MIN;
 
-fn is_there(partition: i32, partitions: usize) -> bool {
+fn partition_exists(partition: i32, partitions: usize) -> bool {
     usize::try_from(partition).is_ok_and(|partition| partition < partitions)
 }

@@ -87,7 +87,7 @@ pub(super) fn handle(
         }
         other => refuse(broker, to, code_of(&other), out),
     };
-    broker.group(&request.group_id, Command::DeleteOffsets(wanted), Box::new(then), out);
+    broker.submit_group_command(&request.group_id, Command::DeleteOffsets(wanted), Box::new(then), out);
 }
 
 /// Placeholder for an error code that the coordinator will supply. Kafka does not use this value.

@@ -104,7 +104,7 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: OffsetFetchR
                 Some(name) => {
                     if to.version < 2 {
                         let indexes = topic.partition_indexes.iter();
-                        let partitions = indexes.map(|partition| nothing(*partition, ErrorCode::None)).collect();
+                        let partitions = indexes.map(|partition| no_offset(*partition, ErrorCode::None)).collect();
                         let name = name.clone().into();
                         answer.topics.push(OffsetFetchResponseTopics { name, partitions, ..Default::default() });
                     }
@@ -115,7 +115,7 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: OffsetFetchR
                     partitions: topic
                         .partition_indexes
                         .into_iter()
-                        .map(|partition| nothing(partition, ErrorCode::UnknownTopicId))
+                        .map(|partition| no_offset(partition, ErrorCode::UnknownTopicId))
                         .collect(),
                     ..Default::default()
                 }),
@@ -138,7 +138,7 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: OffsetFetchR
         let Some(group) = groups.into_iter().next() else { return };
         broker.reply(to, &old_response(group), out);
     };
-    broker.group_all(commands, Box::new(then), out);
+    broker.submit_group_commands(commands, Box::new(then), out);
 }
 
 fn one(
@@ -162,7 +162,7 @@ fn one(
             }
             // v1 has only per-partition error codes.
             for partition in answer.topics.iter_mut().flat_map(|topic| &mut topic.partitions) {
-                *partition = nothing(partition.partition_index, code);
+                *partition = no_offset(partition.partition_index, code);
             }
             return answer;
         }
@@ -185,7 +185,7 @@ fn one(
                 metadata: Some(at.metadata.into()),
                 error_code: 0,
             },
-            None => nothing(partition, ErrorCode::None),
+            None => no_offset(partition, ErrorCode::None),
         });
         answer.topics.push(OffsetFetchResponseTopics { name: name.into(), topic_id, partitions: partitions.collect() });
     }
@@ -194,7 +194,7 @@ fn one(
 }
 
 /// A partition entry without a committed offset.
-fn nothing(partition_index: i32, code: ErrorCode) -> OffsetFetchResponsePartitions<'static> {
+fn no_offset(partition_index: i32, code: ErrorCode) -> OffsetFetchResponsePartitions<'static> {
     OffsetFetchResponsePartitions {
         partition_index,
         committed_offset: -1,

@@ -7,19 +7,19 @@ mod inspect;
 
 use super::metadata::is_internal;
 use super::{Api, Context};
-use crate::broker::{Broker, Living, Named, ReplyTo, Sequenced};
+use crate::broker::{Broker, LiveBroker, ReplyTo, SequenceRange, TopicRef};
 use crate::config::{TimestampType, TopicSettings};
 use crate::error::ErrorCode;
 use crate::event::Effect;
 use crate::message;
-use crate::parked::{Part, wait_ms};
+use crate::parked::{PartitionStatus, wait_ms};
 use crate::record::RecordError;
 use crate::record::batch::{self, BatchHeader};
-use crate::record::inspect::{Finding, Unfit};
+use crate::record::inspect::{ValidationError, ValidationResult};
 use crate::replica::Accepted;
 use crate::types::{LogId, Millis, Offset, TopicId, Uuid};
 use crate::wire::{Bytes, Records, Str};
-use inspect::Findings;
+use inspect::ValidationResults;
 
 pub enum Produce {}
 
@@ -107,32 +107,32 @@ struct Wait {
     until: Offset,
     /// The indexes of its topic and partition in the request.
     place: (usize, usize),
-    batch: Option<Sequenced>,
+    batch: Option<SequenceRange>,
 }
 
 /// The reason that a batch is rejected.
-struct Refused {
+struct BatchRejection {
     code: ErrorCode,
     message: Option<String>,
     /// Indexes of the offending records, if the error is not about the whole batch (KIP-467).
     records: Vec<i32>,
 }
 
-impl From<ErrorCode> for Refused {
+impl From<ErrorCode> for BatchRejection {
     fn from(code: ErrorCode) -> Self {
-        Refused { code, message: None, records: Vec::new() }
+        BatchRejection { code, message: None, records: Vec::new() }
     }
 }
 
-impl Refused {
+impl BatchRejection {
     fn new(code: ErrorCode, message: impl Into<String>) -> Self {
-        Refused { code, message: Some(message.into()), records: Vec::new() }
+        BatchRejection { code, message: Some(message.into()), records: Vec::new() }
     }
 }
 
-impl From<RecordError> for Refused {
+impl From<RecordError> for BatchRejection {
     fn from(error: RecordError) -> Self {
-        Refused::new(error.code(), error.to_string())
+        BatchRejection::new(error.code(), error.to_string())
     }
 }
 
@@ -157,7 +157,7 @@ pub(super) fn handle<'a>(
         }
     }
     let sender = Sender { to: cx.to, listener: cx.peer.listener, is_admin: cx.client_id == ADMIN_CLIENT };
-    inspect::then_carry_out(broker, sender, request, Findings::new(), out);
+    inspect::validate_and_append(broker, sender, request, ValidationResults::new(), out);
 }
 
 fn topic_of(broker: &Broker, version: i16, topic: &TopicProduceData<'_>) -> Result<TopicId, ErrorCode> {
@@ -168,11 +168,11 @@ fn topic_of(broker: &Broker, version: i16, topic: &TopicProduceData<'_>) -> Resu
 }
 
 /// Appends the valid batches, then responds or delays the request.
-fn carry_out<'a>(
+fn append_and_respond<'a>(
     broker: &mut Broker,
     sender: Sender,
     request: ProduceRequest<'a>,
-    mut findings: Findings,
+    mut findings: ValidationResults,
     out: &mut Vec<Effect<'a>>,
 ) {
     let (now, to, acks) = (broker.now, sender.to, request.acks);
@@ -187,23 +187,23 @@ fn carry_out<'a>(
             let log = known.and_then(|id| broker.log_of(id, data.index));
             if let (Err(_), Some(Records::Bytes(bytes))) = (log, &data.records) {
                 let named = match to.version {
-                    ..=12 => Named::Name(topic.name.to_string()),
-                    _ => Named::Id(topic.topic_id),
+                    ..=12 => TopicRef::Name(topic.name.to_string()),
+                    _ => TopicRef::Id(topic.topic_id),
                 };
-                broker.refused_before_known(now, named, data.index, bytes);
+                broker.record_unhosted_batch(now, named, data.index, bytes);
             }
             let batch =
-                data.records.as_ref().and_then(|records| Sequenced::of(known.ok(), data.index, records.bytes()));
+                data.records.as_ref().and_then(|records| SequenceRange::of(known.ok(), data.index, records.bytes()));
             let result = match (log, acks) {
                 (_, ..=-2 | 2..) => Err(ErrorCode::InvalidRequiredAcks.into()),
                 _ if is_refused => {
-                    Err(Refused::new(ErrorCode::InvalidTopicException, "Cannot append to internal topic"))
+                    Err(BatchRejection::new(ErrorCode::InvalidTopicException, "Cannot append to internal topic"))
                 }
                 (Err(code), _) => Err(code.into()),
                 (Ok(log), _) => append(broker, now, log, acks, data.records, findings.remove(&(t, p)), out),
             };
-            let result = result.map_err(|refused| mind_gaps(broker, batch, refused));
-            let outcome = result.unwrap_or_else(|refused: Refused| Outcome {
+            let result = result.map_err(|refused| track_sequence_gap(broker, batch, refused));
+            let outcome = result.unwrap_or_else(|refused: BatchRejection| Outcome {
                 response: PartitionProduceResponse {
                     error_code: refused.code.code(),
                     base_offset: -1,
@@ -230,9 +230,9 @@ fn carry_out<'a>(
         });
     }
     match acks {
-        0 => answer_nobody(to, &response, out),
+        0 => finish_without_ack(to, &response, out),
         _ if waits.is_empty() => {
-            point_to_leaders(broker, sender.listener, &mut response);
+            add_leader_hints(broker, sender.listener, &mut response);
             broker.reply(to, &response, out);
         }
         _ => {
@@ -243,20 +243,25 @@ fn carry_out<'a>(
 }
 
 /// Tracks the sequence gap left by a retriable error, and makes the next batch's sequence error retriable too.
-fn mind_gaps(broker: &mut Broker, batch: Option<Sequenced>, mut refused: Refused) -> Refused {
+fn track_sequence_gap(
+    broker: &mut Broker,
+    batch: Option<SequenceRange>,
+    mut refused: BatchRejection,
+) -> BatchRejection {
     let Some(batch) = batch else { return refused };
-    if refused.code == ErrorCode::OutOfOrderSequenceNumber && broker.gaps.excuse(batch) {
+    if refused.code == ErrorCode::OutOfOrderSequenceNumber && broker.rejected_sequences.take_if_follows_rejected(batch)
+    {
         // Every client treats this error as "nothing was written, retry".
-        refused = Refused::new(ErrorCode::NotEnoughReplicas, "the previous batch was rejected; retry both");
+        refused = BatchRejection::new(ErrorCode::NotEnoughReplicas, "the previous batch was rejected; retry both");
     }
     if refused.code.is_retriable() {
-        broker.gaps.open(batch);
+        broker.rejected_sequences.record(batch);
     }
     refused
 }
 
 /// acks=0 has no response. The only way to signal an error is to close the connection.
-fn answer_nobody(to: ReplyTo, response: &ProduceResponse<'_>, out: &mut Vec<Effect<'_>>) {
+fn finish_without_ack(to: ReplyTo, response: &ProduceResponse<'_>, out: &mut Vec<Effect<'_>>) {
     let parts = response.responses.iter().flat_map(|topic| topic.partition_responses.iter());
     match parts.map(|part| part.error_code).find(|code| *code != 0) {
         Some(code) => {
@@ -277,25 +282,27 @@ fn park(
     out: &mut Vec<Effect<'_>>,
 ) {
     let places = waits.clone();
-    let then = move |broker: &mut Broker, parts: Vec<Part>, out: &mut Vec<Effect<'_>>| {
+    let then = move |broker: &mut Broker, parts: Vec<PartitionStatus>, out: &mut Vec<Effect<'_>>| {
         for (part, Wait { log, place: (t, p), batch, .. }) in parts.into_iter().zip(places) {
             let code = match part {
-                Part::Done => continue,
+                PartitionStatus::Done => continue,
                 // The batch is in the log and may still be committed once the ISR recovers.
-                Part::Open if acks == -1 && is_under_min_isr(broker, log) => ErrorCode::NotEnoughReplicasAfterAppend,
-                Part::Open => ErrorCode::RequestTimedOut,
-                Part::Failed(code) => code,
+                PartitionStatus::Open if acks == -1 && is_under_min_isr(broker, log) => {
+                    ErrorCode::NotEnoughReplicasAfterAppend
+                }
+                PartitionStatus::Open => ErrorCode::RequestTimedOut,
+                PartitionStatus::Failed(code) => code,
             };
             let answer = &mut response.responses[t].partition_responses[p];
-            answer.error_code = mind_gaps(broker, batch, code.into()).code.code();
+            answer.error_code = track_sequence_gap(broker, batch, code.into()).code.code();
             answer.base_offset = -1;
             answer.log_append_time_ms = -1;
         }
-        point_to_leaders(broker, listener, &mut response);
+        add_leader_hints(broker, listener, &mut response);
         broker.reply(to, &response, out);
     };
     let deadline = broker.now.saturating_add(timeout_ms);
-    let token = broker.park_all(vec![Part::Open; waits.len()], Some(deadline), Box::new(then));
+    let token = broker.delay_until_all(vec![PartitionStatus::Open; waits.len()], Some(deadline), Box::new(then));
     for (index, Wait { log, until, .. }) in waits.into_iter().enumerate() {
         let Some(hosted) = broker.hosted_mut(log) else { continue };
         let reached = match hosted.leader() {
@@ -304,7 +311,7 @@ fn park(
             Err(_) => continue,
         };
         if reached >= until {
-            broker.settle(token, index, Part::Done, out);
+            broker.complete_part(token, index, PartitionStatus::Done, out);
         } else if acks == 1 {
             hosted.until_appended.push_back((until, token, index));
         } else {
@@ -314,8 +321,8 @@ fn park(
 }
 
 /// Adds the current leader and its endpoint for partitions that this node no longer leads (KIP-951).
-fn point_to_leaders(broker: &Broker, listener: usize, response: &mut ProduceResponse<'_>) {
-    let mut elsewhere = broker.elsewhere(listener);
+fn add_leader_hints(broker: &Broker, listener: usize, response: &mut ProduceResponse<'_>) {
+    let mut elsewhere = broker.leader_hints(listener);
     for topic in &mut response.responses {
         let parts = topic.partition_responses.iter_mut();
         for part in parts.filter(|part| part.error_code == ErrorCode::NotLeaderOrFollower.code()) {
@@ -326,11 +333,11 @@ fn point_to_leaders(broker: &Broker, listener: usize, response: &mut ProduceResp
             }
         }
     }
-    response.node_endpoints = elsewhere.named().map(endpoint).collect();
+    response.node_endpoints = elsewhere.referenced().map(endpoint).collect();
 }
 
-fn endpoint(of: Living) -> NodeEndpoint<'static> {
-    let Living { id, endpoint, rack, .. } = of;
+fn endpoint(of: LiveBroker) -> NodeEndpoint<'static> {
+    let LiveBroker { id, endpoint, rack, .. } = of;
     NodeEndpoint { node_id: id, host: endpoint.host.into(), port: i32::from(endpoint.port), rack: rack.map(Into::into) }
 }
 
@@ -346,51 +353,54 @@ fn append<'a>(
     log: LogId,
     acks: i16,
     records: Option<Records<'a>>,
-    finding: Option<Finding>,
+    finding: Option<ValidationResult>,
     out: &mut Vec<Effect<'a>>,
-) -> Result<Outcome, Refused> {
+) -> Result<Outcome, BatchRejection> {
     let issued = broker.image.next_producer_id();
     let (earliest, latest) = inspect::clocks(broker);
     let hosted = broker.hosted_mut(log).ok_or(ErrorCode::UnknownTopicOrPartition)?;
     let settings = hosted.settings.clone();
     let generation = hosted.generation;
     if let Some(Records::Bytes(bytes)) = &records {
-        hosted.refused_before_leading(now, bytes);
+        hosted.record_pre_leadership_batch(now, bytes);
     }
     let leader = hosted.leader_mut()?;
     if acks == -1 && leader.is_under_min_isr() {
         if let Some(Records::Bytes(bytes)) = &records {
-            leader.refused_for_now(now, bytes);
+            leader.record_retriable_rejection(now, bytes);
         }
         return Err(ErrorCode::NotEnoughReplicas.into());
     }
     let Some(Records::Bytes(bytes)) = records else {
-        return Err(Refused::new(ErrorCode::InvalidRecord, "no record batch for this partition"));
+        return Err(BatchRejection::new(ErrorCode::InvalidRecord, "no record batch for this partition"));
     };
     let header = batch::check_produced(&bytes)?;
     if header.is_transactional() {
-        return Err(Refused::new(ErrorCode::InvalidTxnState, "transactions are not supported by this version of kq"));
+        return Err(BatchRejection::new(
+            ErrorCode::InvalidTxnState,
+            "transactions are not supported by this version of kq",
+        ));
     }
     if bytes.len() > settings.max_message_bytes as usize {
         // The producer may split the batch and send the parts after batches that are already in flight.
         if header.count > 1 {
-            hosted.leader_mut()?.refused_for_now(now, &bytes);
+            hosted.leader_mut()?.record_retriable_rejection(now, &bytes);
         }
         return Err(too_large(bytes.len(), &settings));
     }
-    let demands = inspect::demands(&settings, &header, (earliest, latest));
+    let demands = inspect::validation_rules(&settings, &header, (earliest, latest));
     if finding.is_none() && demands.need_codec(&header) {
-        hosted.leader_mut()?.refused_for_now(now, &bytes);
-        return Err(Refused::new(
+        hosted.leader_mut()?.record_retriable_rejection(now, &bytes);
+        return Err(BatchRejection::new(
             ErrorCode::RequestTimedOut,
             "too many batches are waiting for decompression; retry the request",
         ));
     }
-    let finding = finding.unwrap_or_else(|| demands.meet(&bytes, &mut 0));
+    let finding = finding.unwrap_or_else(|| demands.validate(&bytes, &mut 0));
     let (bytes, header) = prepare(latest, &settings, bytes, header, finding)?;
     // Ids that were never allocated skip the check: Kafka accepts any sequence from an unknown producer.
     if header.producer_id < issued
-        && let Some(code) = hosted.comes_too_early(now, &header)
+        && let Some(code) = hosted.check_first_batch_order(now, &header)
     {
         return Err(code.into());
     }
@@ -424,9 +434,9 @@ fn append<'a>(
     Ok(Outcome { response, wait: (acks != 0).then_some((log, end)) })
 }
 
-fn too_large(bytes: usize, settings: &TopicSettings) -> Refused {
+fn too_large(bytes: usize, settings: &TopicSettings) -> BatchRejection {
     let text = format!("the batch of {bytes} bytes is larger than max.message.bytes = {}", settings.max_message_bytes);
-    Refused::new(ErrorCode::MessageTooLarge, text)
+    BatchRejection::new(ErrorCode::MessageTooLarge, text)
 }
 
 /// Applies the validation result, and stamps `now` on the batch if the topic uses LogAppendTime.
@@ -435,25 +445,25 @@ fn prepare<'a>(
     settings: &TopicSettings,
     mut bytes: Bytes<'a>,
     mut header: BatchHeader,
-    finding: Finding,
-) -> Result<(Bytes<'a>, BatchHeader), Refused> {
+    finding: ValidationResult,
+) -> Result<(Bytes<'a>, BatchHeader), BatchRejection> {
     match finding {
         Ok(None) => {}
         Ok(Some(other)) => (header, bytes) = (BatchHeader::peek(&other)?, other.into()),
         // Clients retry CORRUPT_MESSAGE, but the checksum was valid, so a retry would send the same bytes.
-        Err(Unfit::Unreadable(error)) if error.code() == ErrorCode::CorruptMessage => {
-            return Err(Refused::new(ErrorCode::InvalidRecord, error.to_string()));
+        Err(ValidationError::Unreadable(error)) if error.code() == ErrorCode::CorruptMessage => {
+            return Err(BatchRejection::new(ErrorCode::InvalidRecord, error.to_string()));
         }
-        Err(Unfit::Unreadable(error)) => return Err(error.into()),
-        Err(Unfit::TooLarge(bytes)) => return Err(too_large(bytes, settings)),
-        Err(Unfit::Keyless(records)) => {
+        Err(ValidationError::Unreadable(error)) => return Err(error.into()),
+        Err(ValidationError::TooLarge(bytes)) => return Err(too_large(bytes, settings)),
+        Err(ValidationError::Keyless(records)) => {
             let refused =
-                Refused::new(ErrorCode::InvalidRecord, "a compacted topic cannot accept records without a key");
-            return Err(Refused { records, ..refused });
+                BatchRejection::new(ErrorCode::InvalidRecord, "a compacted topic cannot accept records without a key");
+            return Err(BatchRejection { records, ..refused });
         }
-        Err(Unfit::Timestamps(records)) => {
+        Err(ValidationError::Timestamps(records)) => {
             let message = "One or more records have been rejected due to invalid timestamp";
-            return Err(Refused { records, ..Refused::new(ErrorCode::InvalidTimestamp, message) });
+            return Err(BatchRejection { records, ..BatchRejection::new(ErrorCode::InvalidTimestamp, message) });
         }
     }
     if settings.timestamp_type == TimestampType::LogAppendTime {

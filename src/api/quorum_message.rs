@@ -3,7 +3,7 @@
 
 use super::peer::frame;
 use crate::broker::{Broker, ReplyTo};
-use crate::event::{Effect, Lane};
+use crate::event::{Effect, PeerChannel};
 use crate::message;
 use crate::types::Millis;
 use crate::wire::header::RequestHeader;
@@ -20,7 +20,7 @@ message! {
 ///
 /// # Errors
 /// The frame cannot be decoded.
-pub(super) fn take(
+pub(super) fn handle_frame(
     broker: &mut Broker,
     now: Millis,
     to: ReplyTo,
@@ -31,7 +31,7 @@ pub(super) fn take(
     RequestHeader::decode(&mut reader, true)?;
     let request = QuorumMessageRequest::read(&frame[reader.position()..], 0)?;
     let ReplyTo { conn, slot, .. } = to;
-    match broker.quorum_told(now, &request.message, out) {
+    match broker.on_quorum_message(now, &request.message, out) {
         Ok(()) => out.push(Effect::Reply { conn, slot, chunks: Vec::new(), throttle_ms: 0 }),
         Err(e) => out.push(Effect::Close { conn, reason: format!("invalid quorum message: {e}") }),
     }
@@ -42,7 +42,7 @@ pub(super) fn take(
 pub fn pump(broker: &mut Broker, out: &mut Vec<Effect<'_>>) {
     for (node, message) in broker.take_quorum_messages() {
         let request = QuorumMessageRequest { message: message.into() };
-        out.push(Effect::Send { node, lane: Lane::Quorum, frame: frame(0, 0, &request) });
+        out.push(Effect::Send { node, lane: PeerChannel::Quorum, frame: frame(0, 0, &request) });
     }
 }
 

@@ -1,7 +1,7 @@
 //! RemoveRaftVoter (81), v0. Demotes a voter of the metadata quorum to an observer (KIP-853).
 
-use super::add_raft_voter::{other_cluster, result_of, said};
-use super::{Api, At, Context};
+use super::add_raft_voter::{check_cluster_id, error_fields, result_of};
+use super::{Api, Context, ServedBy};
 use crate::broker::{Broker, VoterChange};
 use crate::event::Effect;
 use crate::message;
@@ -18,7 +18,7 @@ impl Api for RemoveRaftVoter {
     const KEY: i16 = 81;
     const NAME: &'static str = "RemoveRaftVoter";
     const SERVED: (i16, i16) = (0, 0);
-    const AT: At = At::Controller;
+    const AT: ServedBy = ServedBy::Controller;
     type Request<'a> = RemoveRaftVoterRequest<'a>;
     type Response<'a> = RemoveRaftVoterResponse<'a>;
 }
@@ -50,10 +50,10 @@ pub(super) fn handle(
     let to = cx.to;
     let then = move |broker: &mut Broker, reply: Option<Reply>, out: &mut Vec<Effect<'_>>| {
         let late = "A majority of voters did not confirm the change in time; it may still take effect".to_owned();
-        let (error_code, error_message) = said(result_of(reply, late));
+        let (error_code, error_message) = error_fields(result_of(reply, late));
         broker.reply(to, &RemoveRaftVoterResponse { error_code, error_message, ..Default::default() }, out);
     };
-    if let Some(refusal) = other_cluster(broker, request.cluster_id.as_deref()) {
+    if let Some(refusal) = check_cluster_id(broker, request.cluster_id.as_deref()) {
         return then(broker, Some(Reply::Refused(refusal)), out);
     }
     let change = VoterChange::Remove { id: request.voter_id, directory: request.voter_directory_id };

@@ -85,7 +85,7 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: SyncGroupReq
         };
         broker.reply(to, &response, out);
     };
-    broker.group(&request.group_id, Command::Sync(sync), Box::new(then), out);
+    broker.submit_group_command(&request.group_id, Command::Sync(sync), Box::new(then), out);
 }
 
 fn refuse(broker: &Broker, to: ReplyTo, code: ErrorCode, out: &mut Vec<Effect<'_>>) {

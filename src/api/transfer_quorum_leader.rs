@@ -1,8 +1,8 @@
 //! TransferQuorumLeader (16002, kq only), v0. Makes another voter the quorum leader and active controller, for example
 //! during a rolling restart. Kafka has no equivalent.
 
-use super::add_raft_voter::{result_of, said};
-use super::{Api, At, Context};
+use super::add_raft_voter::{error_fields, result_of};
+use super::{Api, Context, ServedBy};
 use crate::broker::{Broker, VoterChange};
 use crate::event::Effect;
 use crate::message;
@@ -18,7 +18,7 @@ impl Api for TransferQuorumLeader {
     const KEY: i16 = 16002;
     const NAME: &'static str = "TransferQuorumLeader";
     const SERVED: (i16, i16) = (0, 0);
-    const AT: At = At::Controller;
+    const AT: ServedBy = ServedBy::Controller;
     type Request<'a> = TransferQuorumLeaderRequest;
     type Response<'a> = TransferQuorumLeaderResponse<'a>;
 }
@@ -47,7 +47,7 @@ pub(super) fn handle(
     let to = cx.to;
     let then = move |broker: &mut Broker, reply: Option<Reply>, out: &mut Vec<Effect<'_>>| {
         let late = format!("Node {} did not become the quorum leader in time", request.voter_id);
-        let (error_code, error_message) = said(result_of(reply, late));
+        let (error_code, error_message) = error_fields(result_of(reply, late));
         broker.reply(to, &TransferQuorumLeaderResponse { error_code, error_message }, out);
     };
     broker.change_voters(cx.now, VoterChange::Transfer(request.voter_id), CHANGE_MS, Box::new(then), out);

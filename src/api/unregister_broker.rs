@@ -1,6 +1,6 @@
 //! UnregisterBroker (64), v0. Removes the registration of a decommissioned broker (KIP-500).
 
-use super::{Api, At, Context};
+use super::{Api, Context, ServedBy};
 use crate::broker::Broker;
 use crate::event::Effect;
 use crate::message;
@@ -13,7 +13,7 @@ impl Api for UnregisterBroker {
     const KEY: i16 = 64;
     const NAME: &'static str = "UnregisterBroker";
     const SERVED: (i16, i16) = (0, 0);
-    const AT: At = At::Controller;
+    const AT: ServedBy = ServedBy::Controller;
     type Request<'a> = UnregisterBrokerRequest;
     type Response<'a> = UnregisterBrokerResponse<'a>;
 }

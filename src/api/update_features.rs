@@ -2,7 +2,7 @@
 //!
 //! v1 adds `validate_only`. From v2 there is a single result for all features.
 
-use super::{Api, At, Context};
+use super::{Api, Context, ServedBy};
 use crate::broker::{Broker, ReplyTo};
 use crate::error::ErrorCode;
 use crate::event::Effect;
@@ -16,7 +16,7 @@ impl Api for UpdateFeatures {
     const KEY: i16 = 57;
     const NAME: &'static str = "UpdateFeatures";
     const SERVED: (i16, i16) = (0, 2);
-    const AT: At = At::Controller;
+    const AT: ServedBy = ServedBy::Controller;
     type Request<'a> = UpdateFeaturesRequest<'a>;
     type Response<'a> = UpdateFeaturesResponse<'a>;
 }

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 
 /// A broker as clients of one listener see it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Living {
+pub struct LiveBroker {
     pub id: NodeId,
     /// The advertised address of that listener.
     pub endpoint: Endpoint,
@@ -21,7 +21,7 @@ pub struct Living {
 
 /// A partition as clients of one listener see it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Seen {
+pub struct PartitionMetadata {
     /// [`ErrorCode::None`], or the reason that no leader is available.
     pub code: ErrorCode,
     /// -1 if no leader is available.
@@ -32,48 +32,48 @@ pub struct Seen {
 /// Collects the new leaders that one response refers to, so that each endpoint is listed once (KIP-951). The list of
 /// live brokers is built on the first lookup.
 #[derive(Debug)]
-pub struct Elsewhere<'a> {
+pub struct LeaderHints<'a> {
     broker: &'a Broker,
     listener: usize,
-    living: Option<Vec<Living>>,
-    named: BTreeSet<NodeId>,
+    live_brokers: Option<Vec<LiveBroker>>,
+    referenced: BTreeSet<NodeId>,
 }
 
-impl Elsewhere<'_> {
+impl LeaderHints<'_> {
     /// The leader and leader epoch of a partition, for a client that mistook this broker for the leader. `None` unless
     /// the leader is another live broker.
     pub fn leader_of(&mut self, topic: TopicId, index: Partition) -> Option<(NodeId, Epoch)> {
         let broker = self.broker;
         let partition = broker.image.partition(topic, index)?;
-        let living = self.living.get_or_insert_with(|| broker.living(self.listener));
+        let living = self.live_brokers.get_or_insert_with(|| broker.live_brokers(self.listener));
         let is_there = partition.leader != broker.node && living.iter().any(|other| other.id == partition.leader);
         is_there.then(|| {
-            self.named.insert(partition.leader);
+            self.referenced.insert(partition.leader);
             (partition.leader, partition.leader_epoch)
         })
     }
 
     /// The brokers returned by `leader_of` so far.
-    pub fn named(self) -> impl Iterator<Item = Living> {
-        let named = self.named;
-        self.living.into_iter().flatten().filter(move |broker| named.contains(&broker.id))
+    pub fn referenced(self) -> impl Iterator<Item = LiveBroker> {
+        let named = self.referenced;
+        self.live_brokers.into_iter().flatten().filter(move |broker| named.contains(&broker.id))
     }
 }
 
 impl Broker {
     /// Registered brokers that have this listener, including fenced ones, sorted by id. This node is listed even before
     /// it has registered.
-    pub fn brokers_of(&self, listener: usize) -> Vec<Living> {
+    pub fn brokers_of(&self, listener: usize) -> Vec<LiveBroker> {
         let Some(name) = self.settings.listeners.get(listener).map(|listener| listener.name.as_str()) else {
             return Vec::new();
         };
-        let mut brokers: Vec<Living> = self
+        let mut brokers: Vec<LiveBroker> = self
             .image
             .brokers()
             .filter_map(|broker| {
                 let (host, port) = broker.endpoint(name)?;
                 let endpoint = Endpoint { host: host.to_owned(), port };
-                Some(Living { id: broker.id, endpoint, rack: broker.rack.clone(), fenced: broker.fenced })
+                Some(LiveBroker { id: broker.id, endpoint, rack: broker.rack.clone(), fenced: broker.fenced })
             })
             .collect();
         let at = brokers.binary_search_by_key(&self.node, |broker| broker.id);
@@ -83,7 +83,7 @@ impl Broker {
                 Ok(at) => brokers[at].endpoint = endpoint,
                 Err(at) => {
                     let rack = self.settings.rack.clone();
-                    brokers.insert(at, Living { id: self.node, endpoint, rack, fenced: false });
+                    brokers.insert(at, LiveBroker { id: self.node, endpoint, rack, fenced: false });
                 }
             }
         }
@@ -95,7 +95,7 @@ impl Broker {
     }
 
     /// The unfenced brokers that have this listener, sorted by id.
-    pub fn living(&self, listener: usize) -> Vec<Living> {
+    pub fn live_brokers(&self, listener: usize) -> Vec<LiveBroker> {
         let mut brokers = self.brokers_of(listener);
         brokers.retain(|broker| !broker.fenced);
         brokers
@@ -103,18 +103,24 @@ impl Broker {
 
     /// The controller id to report: the active controller if clients can reach it, otherwise this broker, which
     /// forwards controller requests.
-    pub fn controller_of(&self, living: &[Living]) -> NodeId {
+    pub fn advertised_controller(&self, living: &[LiveBroker]) -> NodeId {
         let known = self.controller().filter(|id| living.iter().any(|broker| broker.id == *id));
         known.unwrap_or(self.node)
     }
 
     /// Starts collecting leader hints for one response on `listener`.
-    pub fn elsewhere(&self, listener: usize) -> Elsewhere<'_> {
-        Elsewhere { broker: self, listener, living: None, named: BTreeSet::new() }
+    pub fn leader_hints(&self, listener: usize) -> LeaderHints<'_> {
+        LeaderHints { broker: self, listener, live_brokers: None, referenced: BTreeSet::new() }
     }
 
     /// The state of a partition as reported to clients that can reach the brokers in `living`.
-    pub fn seen(&self, topic: &TopicImage, index: Partition, partition: &PartitionImage, living: &[Living]) -> Seen {
+    pub fn partition_metadata(
+        &self,
+        topic: &TopicImage,
+        index: Partition,
+        partition: &PartitionImage,
+        living: &[LiveBroker],
+    ) -> PartitionMetadata {
         let lives = |id: NodeId| living.iter().any(|broker| broker.id == id);
         // A local log in a failed directory is offline regardless of the image.
         let serves = self
@@ -128,8 +134,10 @@ impl Broker {
         let down = |id: NodeId| !lives(id) || lost(id) || (id == self.node && id == partition.leader && !serves);
         let offline: Vec<NodeId> = partition.replicas.iter().copied().filter(|id| down(*id)).collect();
         match partition.leader {
-            leader if leader != NO_LEADER && !down(leader) => Seen { code: ErrorCode::None, leader, offline },
-            _ => Seen { code: ErrorCode::LeaderNotAvailable, leader: NO_LEADER, offline },
+            leader if leader != NO_LEADER && !down(leader) => {
+                PartitionMetadata { code: ErrorCode::None, leader, offline }
+            }
+            _ => PartitionMetadata { code: ErrorCode::LeaderNotAvailable, leader: NO_LEADER, offline },
         }
     }
 }
@@ -148,18 +156,18 @@ mod tests {
         Broker::new(Arc::new(BrokerSettings::default()), Uuid([7; 16]), endpoints, [1, 2])
     }
 
-    fn ids(brokers: &[Living]) -> Vec<NodeId> {
+    fn ids(brokers: &[LiveBroker]) -> Vec<NodeId> {
         brokers.iter().map(|broker| broker.id).collect()
     }
 
     #[test]
     fn a_node_alone_is_there_before_it_is_registered() {
         let broker = broker();
-        let living = broker.living(0);
+        let living = broker.live_brokers(0);
         assert_eq!(ids(&living), [1]);
         assert_eq!(living[0].endpoint, Endpoint { host: "h1".into(), port: 4444 });
-        assert_eq!(broker.controller_of(&living), 1);
-        assert_eq!(broker.living(1), [], "the controller listener advertises no brokers");
+        assert_eq!(broker.advertised_controller(&living), 1);
+        assert_eq!(broker.live_brokers(1), [], "the controller listener advertises no brokers");
     }
 
     fn register(broker: &mut Broker, id: NodeId, listener: &str) {
@@ -179,16 +187,16 @@ mod tests {
         register(&mut broker, 3, "PLAINTEXT");
         register(&mut broker, 0, "PLAINTEXT");
         register(&mut broker, 2, "INSIDE");
-        assert_eq!(ids(&broker.living(0)), [0, 1, 3]);
+        assert_eq!(ids(&broker.live_brokers(0)), [0, 1, 3]);
         broker.image.replay(&Record::fence(3, 3));
-        assert_eq!(ids(&broker.living(0)), [0, 1]);
+        assert_eq!(ids(&broker.live_brokers(0)), [0, 1]);
         assert_eq!(ids(&broker.brokers_of(0)), [0, 1, 3]);
         register(&mut broker, 1, "PLAINTEXT");
-        assert_eq!(broker.living(0)[1].endpoint.port, 4444, "the port bound by this process");
+        assert_eq!(broker.live_brokers(0)[1].endpoint.port, 4444, "the port bound by this process");
         broker.image.replay(&Record::fence(1, 1));
-        assert_eq!(ids(&broker.living(0)), [0]);
+        assert_eq!(ids(&broker.live_brokers(0)), [0]);
         broker.image.replay(&Record::fence(0, 0));
-        assert_eq!(ids(&broker.living(0)), [1], "the responding broker is listed as live");
+        assert_eq!(ids(&broker.live_brokers(0)), [1], "the responding broker is listed as live");
     }
 
     #[test]
@@ -202,20 +210,26 @@ mod tests {
         broker.image.replay(&Record::partition(id, 1, vec![1, 2]));
         let see = |broker: &Broker, index: Partition| {
             let topic = broker.image.topic_by_id(id).unwrap();
-            broker.seen(topic, index, &topic.partitions[index as usize], &broker.living(0))
+            broker.partition_metadata(topic, index, &topic.partitions[index as usize], &broker.live_brokers(0))
         };
-        assert_eq!(see(&broker, 0), Seen { code: ErrorCode::None, leader: 2, offline: vec![] });
+        assert_eq!(see(&broker, 0), PartitionMetadata { code: ErrorCode::None, leader: 2, offline: vec![] });
         // This node is the leader but has not opened the log.
-        assert_eq!(see(&broker, 1), Seen { code: ErrorCode::LeaderNotAvailable, leader: -1, offline: vec![1] });
+        assert_eq!(
+            see(&broker, 1),
+            PartitionMetadata { code: ErrorCode::LeaderNotAvailable, leader: -1, offline: vec![1] }
+        );
         let elsewhere = |broker: &Broker, index: Partition| {
-            let mut elsewhere = broker.elsewhere(0);
+            let mut elsewhere = broker.leader_hints(0);
             let told = [index, index].map(|index| elsewhere.leader_of(id, index));
-            (told[1], elsewhere.named().map(|leader| leader.endpoint.host).collect::<Vec<_>>())
+            (told[1], elsewhere.referenced().map(|leader| leader.endpoint.host).collect::<Vec<_>>())
         };
         assert_eq!(elsewhere(&broker, 0), (Some((2, 0)), vec!["h2".to_owned()]));
         assert_eq!(elsewhere(&broker, 1), (None, vec![]), "this broker is the leader");
         broker.image.replay(&Record::fence(2, 2));
-        assert_eq!(see(&broker, 0), Seen { code: ErrorCode::LeaderNotAvailable, leader: -1, offline: vec![2] });
+        assert_eq!(
+            see(&broker, 0),
+            PartitionMetadata { code: ErrorCode::LeaderNotAvailable, leader: -1, offline: vec![2] }
+        );
         assert_eq!(elsewhere(&broker, 0), (None, vec![]), "the leader is fenced");
     }
 }

@@ -12,7 +12,7 @@ use crate::replica::Durability;
 use crate::types::LogId;
 
 /// Number of rejections by the controller before an error is logged. Attempts are half a second apart.
-const REFUSALS_MAX: u32 = 20;
+const REJECTIONS_BEFORE_ERROR: u32 = 20;
 
 /// Progress of reporting a damaged log to the controller.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -21,10 +21,10 @@ pub enum Damage {
     #[default]
     None,
     /// The controller still considers this replica complete.
-    Untold,
+    Unreported,
     /// The controller has marked the replica as lost. Counts how often it has refused to accept it as a new replica
     /// because the partition has no leader.
-    Told(u32),
+    Reported(u32),
 }
 
 /// Whether a log has lost flushed records.
@@ -36,12 +36,12 @@ pub(super) fn is_damaged(opened: &Opened, durability: Durability) -> bool {
 
 impl Broker {
     /// Whether another node's replica is in the ISR or ELR, and so has all acknowledged records.
-    pub(super) fn others_count(&self, known: &PartitionImage) -> bool {
+    pub(super) fn has_other_eligible_replica(&self, known: &PartitionImage) -> bool {
         known.isr.iter().chain(&known.elr).any(|id| *id != self.node)
     }
 
     /// Updates the damage state after a log is opened or its partition changes.
-    pub(super) fn look_at_damage(&mut self, log: LogId, out: &mut Vec<Effect<'_>>) {
+    pub(super) fn update_damage_state(&mut self, log: LogId, out: &mut Vec<Effect<'_>>) {
         let Some(hosted) = self.hosted(log) else { return };
         let Some(known) = self.image.partition(hosted.name.topic_id, hosted.name.partition) else { return };
         let is_lost = known.directory(self.node) == directory::LOST;
@@ -56,25 +56,25 @@ impl Broker {
                 out.push(Effect::Note { level: Level::Error, message });
                 Damage::None
             }
-            (_, Damage::Untold) if is_lost => Damage::Told(0),
-            (_, Damage::Told(_)) if !is_lost => Damage::None,
+            (_, Damage::Unreported) if is_lost => Damage::Reported(0),
+            (_, Damage::Reported(_)) if !is_lost => Damage::None,
             // The ISR or ELR may have changed.
             (_, damage) => damage,
         };
         if let Some(hosted) = self.hosted_mut(log) {
             hosted.damage = damage;
         }
-        self.fetching.follows(log);
-        self.look_at_place(log);
+        self.replica_fetcher.mark_changed(log);
+        self.queue_dir_assignment(log);
     }
 
     /// Counts a refusal to accept a damaged replica as new: the partition has no leader, and other replicas may have
     /// the missing records.
-    pub(super) fn refused_as_new(&mut self, log: LogId, out: &mut Vec<Effect<'_>>) {
+    pub(super) fn on_damaged_replica_rejected(&mut self, log: LogId, out: &mut Vec<Effect<'_>>) {
         let Some(hosted) = self.hosted_mut(log) else { return };
-        let Damage::Told(refusals) = &mut hosted.damage else { return };
+        let Damage::Reported(refusals) = &mut hosted.damage else { return };
         *refusals = refusals.saturating_add(1);
-        if *refusals == REFUSALS_MAX {
+        if *refusals == REJECTIONS_BEFORE_ERROR {
             let (topic, partition) = (&hosted.name.topic, hosted.name.partition);
             let message = format!(
                 "{topic}-{partition} has no leader: the local replica is damaged and is waiting for another replica \

@@ -7,51 +7,51 @@
 use super::damage::Damage;
 use super::{Broker, State};
 use crate::error::ErrorCode;
-use crate::event::{Effect, StorageFault};
-use crate::meta::{Command, Placing, Reply, directory};
+use crate::event::{Effect, StorageError};
+use crate::meta::{Command, DirectoryAssignment, Reply, directory};
 use crate::types::{LogId, Millis, Uuid};
 use std::collections::BTreeSet;
 use std::ops::Bound::{Excluded, Unbounded};
 
 /// Maximum number of replicas per AssignReplicasToDirs request.
-const PLACED_MAX: usize = 5_000;
+const ASSIGNMENTS_PER_REQUEST_MAX: usize = 5_000;
 /// Delay before a rejected assignment is retried, in milliseconds.
-const AGAIN_MS: i64 = 500;
+const RETRY_MS: i64 = 500;
 
 #[derive(Debug, Default)]
-pub(super) struct Dirs {
+pub(super) struct LogDirs {
     /// Directory ids, by storage index.
     pub(super) ids: Vec<Uuid>,
     /// The real path of each entry of `log.dirs`.
     real_paths: Vec<String>,
     /// The operator allows logs in missing directories to be recreated empty.
-    accepted: bool,
+    accept_lost: bool,
     /// Some configured directories were unusable at startup.
     incomplete: bool,
     /// Directories that have failed since startup.
     offline: BTreeSet<usize>,
     /// Logs whose directory assignment the controller may not know.
-    untold: BTreeSet<LogId>,
+    unreported: BTreeSet<LogId>,
     /// The id of the last log reported.
-    told_last: u32,
+    last_reported: u32,
     /// An AssignReplicasToDirs request is in flight.
-    telling: bool,
+    request_in_flight: bool,
     /// End of the retry backoff.
     not_before: Millis,
 }
 
 /// Where to open a replica's log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Home {
+pub(super) enum LogLocation {
     /// In the directory with this index.
     In(usize),
     /// Wherever it exists. Storage chooses the directory for a new log.
     Anywhere,
     /// Its directory is offline.
-    OutOfService,
+    Offline,
 }
 
-impl Dirs {
+impl LogDirs {
     /// The ids of the online directories.
     pub fn online(&self) -> Vec<Uuid> {
         let online = self.ids.iter().enumerate().filter(|(index, _)| !self.offline.contains(index));
@@ -59,7 +59,7 @@ impl Dirs {
     }
 
     /// The id of the directory that holds the metadata log.
-    pub fn of_metadata(&self) -> Uuid {
+    pub fn metadata_dir_id(&self) -> Uuid {
         self.ids.first().copied().unwrap_or_default()
     }
 
@@ -69,28 +69,28 @@ impl Dirs {
     }
 
     /// Locates the log of a replica that the metadata assigns to `directory`.
-    pub fn home(&self, directory: Uuid) -> Home {
+    pub fn locate(&self, directory: Uuid) -> LogLocation {
         match self.ids.iter().position(|id| *id == directory) {
-            Some(index) if self.offline.contains(&index) => Home::OutOfService,
-            Some(index) => Home::In(index),
+            Some(index) if self.offline.contains(&index) => LogLocation::Offline,
+            Some(index) => LogLocation::In(index),
             // If all configured directories are usable, an unknown id means that the directory was replaced.
-            None if self.incomplete && directory::is_known(directory) => Home::OutOfService,
-            None => Home::Anywhere,
+            None if self.incomplete && directory::is_known(directory) => LogLocation::Offline,
+            None => LogLocation::Anywhere,
         }
     }
 
     /// Whether `directory` is missing and may still hold logs, for example on an unmounted disk.
-    pub fn misses(&self, directory: Uuid) -> bool {
-        !self.accepted && !self.ids.is_empty() && directory::is_known(directory) && !self.ids.contains(&directory)
+    pub fn is_missing(&self, directory: Uuid) -> bool {
+        !self.accept_lost && !self.ids.is_empty() && directory::is_known(directory) && !self.ids.contains(&directory)
     }
 
     /// Whether a configured directory is unusable, or one that the previous run had is missing.
     pub fn is_any_missing(&self, previous: &[Uuid]) -> bool {
-        (self.incomplete && !self.accepted) || previous.iter().any(|id| self.misses(*id))
+        (self.incomplete && !self.accept_lost) || previous.iter().any(|id| self.is_missing(*id))
     }
 
     pub fn deadline(&self) -> Option<Millis> {
-        (!self.untold.is_empty() && !self.telling && self.not_before > 0).then_some(self.not_before)
+        (!self.unreported.is_empty() && !self.request_in_flight && self.not_before > 0).then_some(self.not_before)
     }
 }
 
@@ -112,13 +112,13 @@ impl Broker {
     }
 
     /// Records that some configured log directories are unusable.
-    pub fn lacks_log_dirs(&mut self) {
+    pub fn mark_log_dirs_incomplete(&mut self) {
         self.dirs.incomplete = true;
     }
 
     /// Treats missing directories as permanently lost, along with data that only they held.
     pub fn accept_lost_logs(&mut self) {
-        self.dirs.accepted = true;
+        self.dirs.accept_lost = true;
     }
 
     /// Takes a log directory and all its partitions offline.
@@ -128,16 +128,16 @@ impl Broker {
         }
         let logs: Vec<LogId> = self.all_hosted().filter(|(_, h)| h.dir == Some(dir)).map(|(log, _)| log).collect();
         for log in logs {
-            self.take_offline(log, out_of_service(), out);
+            self.take_offline(log, offline_dir_error(), out);
         }
-        self.hurry();
+        self.expedite_heartbeat();
     }
 
     /// Starts moving a log to another directory (KIP-113). Naming its current directory cancels a move in progress.
     ///
     /// # Errors
     /// KAFKA_STORAGE_ERROR if the source or destination directory is offline.
-    pub fn carry(&mut self, log: LogId, dir: usize, out: &mut Vec<Effect<'_>>) -> Result<(), ErrorCode> {
+    pub fn start_log_move(&mut self, log: LogId, dir: usize, out: &mut Vec<Effect<'_>>) -> Result<(), ErrorCode> {
         let hosted = self.hosted(log).ok_or(ErrorCode::ReplicaNotAvailable)?;
         if self.dirs.offline.contains(&dir) || matches!(hosted.state, State::Offline(_)) {
             return Err(ErrorCode::KafkaStorageError);
@@ -147,53 +147,53 @@ impl Broker {
     }
 
     /// The future log has nearly caught up: pauses the partition until it is reopened in the new directory.
-    pub fn carried(&mut self, log: LogId, generation: u32, dir: usize, out: &mut Vec<Effect<'_>>) {
+    pub fn on_future_log_caught_up(&mut self, log: LogId, generation: u32, dir: usize, out: &mut Vec<Effect<'_>>) {
         let Some(hosted) = self.hosted(log) else { return };
         if hosted.generation != generation || matches!(hosted.state, State::Opening | State::Offline(_)) {
             // The log was truncated or reopened meanwhile, so the copy is stale.
             let generation = hosted.generation;
             return out.push(Effect::Carry { log, generation, dir });
         }
-        let Some(generation) = self.set_aside(log) else { return };
+        let Some(generation) = self.prepare_reopen(log) else { return };
         out.push(Effect::Settle { log, generation });
-        self.note_role(log);
+        self.update_role_index(log);
         self.fail_waiters(log, ErrorCode::NotLeaderOrFollower, out);
     }
 
     /// Queues a check of the log's directory assignment, after an attempt to open it.
-    pub(super) fn look_at_place(&mut self, log: LogId) {
+    pub(super) fn queue_dir_assignment(&mut self, log: LogId) {
         if !self.dirs.ids.is_empty() {
-            self.dirs.untold.insert(log);
+            self.dirs.unreported.insert(log);
         }
     }
 
     /// Reports directory assignments that differ from the metadata to the controller.
-    pub(super) fn tell_places(&mut self, now: Millis, out: &mut Vec<Effect<'_>>) {
-        if self.dirs.untold.is_empty() || self.dirs.telling || now < self.dirs.not_before {
+    pub(super) fn send_dir_assignments(&mut self, now: Millis, out: &mut Vec<Effect<'_>>) {
+        if self.dirs.unreported.is_empty() || self.dirs.request_in_flight || now < self.dirs.not_before {
             return;
         }
         // The backoff is over. If nothing can be sent yet, the event that changes that triggers another step.
         self.dirs.not_before = 0;
-        if self.broker_epoch() < 0 || !self.is_registered() || self.has_left() {
+        if self.broker_epoch() < 0 || !self.is_registered() || self.is_shutdown_complete() {
             return;
         }
         let dirs = &self.dirs;
-        let told = |log: &LogId| Some((*log, self.placing(*log)?));
+        let told = |log: &LogId| Some((*log, self.changed_dir_assignment(*log)?));
         // Resume after the last log reported, so that rejected assignments do not starve the others.
-        let last = LogId(dirs.told_last);
-        let next = dirs.untold.range((Excluded(last), Unbounded)).chain(dirs.untold.range(..=last));
-        let next = next.filter_map(told).take(PLACED_MAX);
-        let (logs, replicas): (Vec<LogId>, Vec<Placing>) = next.unzip();
+        let last = LogId(dirs.last_reported);
+        let next = dirs.unreported.range((Excluded(last), Unbounded)).chain(dirs.unreported.range(..=last));
+        let next = next.filter_map(told).take(ASSIGNMENTS_PER_REQUEST_MAX);
+        let (logs, replicas): (Vec<LogId>, Vec<DirectoryAssignment>) = next.unzip();
         if replicas.is_empty() {
-            self.dirs.untold.clear();
+            self.dirs.unreported.clear();
             return;
         }
-        (self.dirs.telling, self.dirs.not_before) = (true, 0);
-        self.dirs.told_last = logs.last().map_or(0, |log| log.0);
+        (self.dirs.request_in_flight, self.dirs.not_before) = (true, 0);
+        self.dirs.last_reported = logs.last().map_or(0, |log| log.0);
         let told: Vec<Uuid> = replicas.iter().map(|placing| placing.directory).collect();
         let command = Command::AssignDirectories { broker: self.node, epoch: self.broker_epoch(), replicas };
         let then = move |broker: &mut Broker, reply: Option<Reply>, out: &mut Vec<Effect<'_>>| {
-            broker.dirs.telling = false;
+            broker.dirs.request_in_flight = false;
             match reply {
                 // A rejection means that the partition has changed, which queues its log again. Retry only logs that
                 // have no leader yet, are damaged, or have moved since.
@@ -201,28 +201,29 @@ impl Broker {
                     for (at, log) in logs.iter().enumerate() {
                         let is_refused = results.get(at) == Some(&Err(ErrorCode::LeaderNotAvailable));
                         if is_refused {
-                            broker.refused_as_new(*log, out);
+                            broker.on_damaged_replica_rejected(*log, out);
                         }
-                        let has_moved = broker.placing(*log).is_some_and(|placing| placing.directory != told[at]);
+                        let has_moved =
+                            broker.changed_dir_assignment(*log).is_some_and(|placing| placing.directory != told[at]);
                         if is_refused || broker.hosted(*log).is_some_and(|hosted| hosted.damage != Damage::None) {
-                            broker.dirs.not_before = broker.now.saturating_add(AGAIN_MS);
+                            broker.dirs.not_before = broker.now.saturating_add(RETRY_MS);
                         } else if !has_moved {
-                            broker.dirs.untold.remove(log);
+                            broker.dirs.unreported.remove(log);
                         }
                     }
                 }
-                _ => broker.dirs.not_before = broker.now.saturating_add(AGAIN_MS),
+                _ => broker.dirs.not_before = broker.now.saturating_add(RETRY_MS),
             }
         };
         self.ask_controller(now, command, Box::new(then), out);
     }
 
     /// A log's actual directory assignment, if it differs from the metadata.
-    fn placing(&self, log: LogId) -> Option<Placing> {
+    fn changed_dir_assignment(&self, log: LogId) -> Option<DirectoryAssignment> {
         let hosted = self.hosted(log)?;
         let known = self.image.partition(hosted.name.topic_id, hosted.name.partition)?;
         let directory = match (hosted.dir, &hosted.state) {
-            _ if hosted.damage == Damage::Untold && self.others_count(known) => directory::LOST,
+            _ if hosted.damage == Damage::Unreported && self.has_other_eligible_replica(known) => directory::LOST,
             (Some(dir), _) => *self.dirs.ids.get(dir)?,
             // The log failed to open and has no recorded directory. A recorded one is left unchanged, since it may come
             // back.
@@ -237,13 +238,13 @@ impl Broker {
             }
             (None, _) => return None,
         };
-        let placing = Placing { topic: hosted.name.topic_id, partition: hosted.name.partition, directory };
+        let placing = DirectoryAssignment { topic: hosted.name.topic_id, partition: hosted.name.partition, directory };
         (known.replicas.contains(&self.node) && known.directory(self.node) != directory).then_some(placing)
     }
 }
 
 /// The error for a replica in an offline log directory.
-pub(super) fn out_of_service() -> StorageFault {
+pub(super) fn offline_dir_error() -> StorageError {
     let message = "its log directory is offline".to_owned();
-    StorageFault::new(message)
+    StorageError::new(message)
 }

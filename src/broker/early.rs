@@ -2,7 +2,7 @@
 //! producer retries such a batch, and its later batches must not be accepted ahead of the retry.
 
 use super::Broker;
-use super::partition::OVERTAKEN_MS;
+use super::partition::IN_FLIGHT_WINDOW_MS;
 use crate::event::LogName;
 use crate::record::BatchHeader;
 use crate::record::producer::Producers;
@@ -16,7 +16,7 @@ const NAME_BYTES_MAX: usize = 249;
 
 /// How a Produce request identifies a topic.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Named {
+pub enum TopicRef {
     /// By name, up to v12.
     Name(String),
     /// By id, from v13.
@@ -25,17 +25,17 @@ pub enum Named {
 
 /// The rejected first batches, oldest first.
 #[derive(Debug, Default)]
-pub(super) struct Early(VecDeque<(Millis, Named, Partition, BatchHeader)>);
+pub(super) struct PreLeadershipBatches(VecDeque<(Millis, TopicRef, Partition, BatchHeader)>);
 
-impl Early {
+impl PreLeadershipBatches {
     /// Moves the entries for a newly hosted partition into `overtaken`, the producers whose first batch it must expect.
-    pub(super) fn hand_over(&mut self, now: Millis, name: &LogName, overtaken: &mut Producers) {
-        self.forget(now);
+    pub(super) fn move_to_partition(&mut self, now: Millis, name: &LogName, overtaken: &mut Producers) {
+        self.expire(now);
         self.0.retain(|(at, topic, partition, header)| {
             let is_it = *partition == name.partition
                 && match topic {
-                    Named::Name(topic) => *topic == name.topic,
-                    Named::Id(id) => *id == name.topic_id,
+                    TopicRef::Name(topic) => *topic == name.topic,
+                    TopicRef::Id(id) => *id == name.topic_id,
                 };
             if is_it {
                 overtaken.apply(header, 0, *at);
@@ -44,23 +44,23 @@ impl Early {
         });
     }
 
-    fn forget(&mut self, now: Millis) {
-        while self.0.pop_front_if(|(at, ..)| now.saturating_sub(*at) >= OVERTAKEN_MS).is_some() {}
+    fn expire(&mut self, now: Millis) {
+        while self.0.pop_front_if(|(at, ..)| now.saturating_sub(*at) >= IN_FLIGHT_WINDOW_MS).is_some() {}
     }
 }
 
 impl Broker {
     /// Records a batch that was rejected because this node does not host its partition yet.
-    pub fn refused_before_known(&mut self, now: Millis, topic: Named, partition: Partition, batch: &[u8]) {
+    pub fn record_unhosted_batch(&mut self, now: Millis, topic: TopicRef, partition: Partition, batch: &[u8]) {
         let Ok(header) = BatchHeader::peek(batch) else { return };
-        let is_long = matches!(&topic, Named::Name(name) if name.len() > NAME_BYTES_MAX);
+        let is_long = matches!(&topic, TopicRef::Name(name) if name.len() > NAME_BYTES_MAX);
         if header.base_sequence != 0 || is_long {
             return;
         }
-        self.early.forget(now);
-        if self.early.0.len() == BATCHES_MAX {
-            self.early.0.pop_front();
+        self.pre_leadership_batches.expire(now);
+        if self.pre_leadership_batches.0.len() == BATCHES_MAX {
+            self.pre_leadership_batches.0.pop_front();
         }
-        self.early.0.push_back((now, topic, partition, header));
+        self.pre_leadership_batches.0.push_back((now, topic, partition, header));
     }
 }

@@ -10,10 +10,10 @@ impl Broker {
     pub(super) fn configure_group(&mut self, group: &str) {
         let own = self.image.overrides(ResourceType::Group, group);
         if own.is_empty() {
-            self.groups.own.remove(group);
+            self.groups.overrides.remove(group);
         } else {
             let settings = group_config::effective(&self.settings.groups, own);
-            self.groups.own.insert(group.to_owned(), settings);
+            self.groups.overrides.insert(group.to_owned(), settings);
         }
     }
 

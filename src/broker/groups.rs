@@ -9,14 +9,14 @@
 
 mod load;
 
-use super::{Broker, Hosted};
+use super::{Broker, HostedPartition};
 use crate::error::ErrorCode;
 use crate::event::{Effect, Level};
 use crate::group::{
-    self, Command, Cx, OFFSETS_TOPIC, Outcome, OwnSettings, Record, Shard, Topics, command::Listed, partition_of,
+    self, Command, Cx, GroupOverrides, OFFSETS_TOPIC, Outcome, Record, Shard, Topics, command::Listed, partition_of,
 };
 use crate::meta::{self, Image, NewTopic};
-use crate::parked::{PARKED_REQUESTS_MAX, Parked, Part, Then, Token, Waiting};
+use crate::parked::{Callback, PARKED_REQUESTS_MAX, PartitionStatus, Purgatory, Token, Waiting};
 use crate::record::{self, BatchHeader, Builder, Codec};
 use crate::replica::Accepted;
 use crate::types::{LogId, Millis, Offset, Partition, TopicId, Uuid};
@@ -24,13 +24,13 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, VecDeque};
 
 /// A timer that fires this late, in milliseconds, means that the process was paused.
-const LATE_MS: Millis = 1_000;
+const PAUSE_THRESHOLD_MS: Millis = 1_000;
 
 /// Maximum number of records queued per partition. A longer queue means that the log is stalled, so requests are
 /// rejected.
-const OPEN_RECORDS_MAX: usize = 100_000;
+const QUEUED_RECORDS_MAX: usize = 100_000;
 /// Minimum queue length at which replies to expired requests are purged.
-const REPLIES_LOOK: usize = 4_096;
+const REPLY_PURGE_THRESHOLD_MIN: usize = 4_096;
 
 /// The reply to a group command, or a coordinator error.
 pub type GroupResult = Result<group::Reply, ErrorCode>;
@@ -40,10 +40,10 @@ pub type GroupResult = Result<group::Reply, ErrorCode>;
 pub struct Groups {
     coordinators: BTreeMap<Partition, Coordinator>,
     by_log: BTreeMap<LogId, Partition>,
-    coordinated: u64,
+    last_coordinator_id: u64,
     /// Requests that span several groups, by id.
     gathers: BTreeMap<u64, Gather>,
-    gathered: u64,
+    last_gather_id: u64,
     /// A lower bound on the earliest timer of any shard.
     wake_at: Option<Millis>,
     /// A lower bound on the earliest retry of a failed load.
@@ -54,14 +54,14 @@ pub struct Groups {
     /// Incremented on every topic change.
     pub(super) topics_version: u64,
     /// Settings of the groups that have config overrides, by name; see `group_configs`.
-    pub(super) own: OwnSettings,
+    pub(super) overrides: GroupOverrides,
 }
 
 #[derive(Debug)]
 struct Coordinator {
     log: LogId,
     /// Identifies this coordinator instance, so that completions for an earlier one are ignored.
-    number: u64,
+    id: u64,
     shard: Shard,
     /// The next offset to load; `None` once loading is complete.
     loading: Option<Offset>,
@@ -70,19 +70,19 @@ struct Coordinator {
     /// A read is in progress.
     reading: bool,
     /// When to restart a failed load from the beginning.
-    again_at: Option<Millis>,
+    retry_at: Option<Millis>,
     /// The last backoff between load attempts.
-    pause_ms: Millis,
+    backoff_ms: Millis,
     /// Record counts: produced, committed, and committed once the batch in flight is.
-    decided: u64,
+    produced: u64,
     committed: u64,
-    flight: Option<u64>,
+    in_flight: Option<u64>,
     /// Records not yet submitted to the log.
-    open: VecDeque<Decided>,
+    queued: VecDeque<QueuedRecord>,
     /// Pending replies, each with the record count that must be committed first.
     replies: VecDeque<(u64, Token, group::Reply)>,
     /// Queue length at which replies to expired requests are purged.
-    look_at_replies: usize,
+    reply_purge_threshold: usize,
 }
 
 impl Coordinator {
@@ -90,7 +90,7 @@ impl Coordinator {
     /// operation is split only if it is too large for any batch.
     fn count_for_batch(&self, max_bytes: usize) -> usize {
         let (mut bytes, mut whole) = (0, 0);
-        for (index, Decided { key, value, ends }) in self.open.iter().enumerate() {
+        for (index, QueuedRecord { key, value, ends_operation: ends }) in self.queued.iter().enumerate() {
             bytes += Builder::size_of(Some(key), value.as_deref(), &[]);
             if bytes > max_bytes && index > 0 {
                 return if whole > 0 { whole } else { index };
@@ -102,27 +102,27 @@ impl Coordinator {
 
     /// Purges replies to expired requests. With too few in-sync replicas nothing is committed, and client retries would
     /// grow the queue without bound.
-    fn forget_replies(&mut self, parked: &Parked) {
-        if self.replies.len() >= self.look_at_replies {
+    fn purge_expired_replies(&mut self, parked: &Purgatory) {
+        if self.replies.len() >= self.reply_purge_threshold {
             self.replies.retain(|(_, token, _)| parked.holds(*token));
-            self.look_at_replies = REPLIES_LOOK.max(2 * self.replies.len());
+            self.reply_purge_threshold = REPLY_PURGE_THRESHOLD_MIN.max(2 * self.replies.len());
         }
     }
 }
 
 /// An encoded record waiting to be appended.
 #[derive(Debug)]
-struct Decided {
+struct QueuedRecord {
     key: Vec<u8>,
     value: Option<Vec<u8>>,
     /// This is the last record of its operation.
-    ends: bool,
+    ends_operation: bool,
 }
 
 struct Gather {
     left: usize,
     results: Vec<GroupResult>,
-    then: Then<Vec<GroupResult>>,
+    then: Callback<Vec<GroupResult>>,
 }
 
 impl std::fmt::Debug for Gather {
@@ -132,9 +132,9 @@ impl std::fmt::Debug for Gather {
 }
 
 /// The metadata image as seen by groups, with its topics version.
-struct Known<'a>(&'a Image, u64);
+struct ImageTopics<'a>(&'a Image, u64);
 
-impl Topics for Known<'_> {
+impl Topics for ImageTopics<'_> {
     fn id_of(&self, name: &str) -> Option<TopicId> {
         Some(self.0.topic(name)?.id)
     }
@@ -162,15 +162,15 @@ impl Groups {
         Groups {
             coordinators: BTreeMap::new(),
             by_log: BTreeMap::new(),
-            coordinated: 0,
+            last_coordinator_id: 0,
             gathers: BTreeMap::new(),
-            gathered: 0,
+            last_gather_id: 0,
             wake_at: None,
             load_at: None,
             expire_at: None,
             seed,
             topics_version: 0,
-            own: OwnSettings::new(),
+            overrides: GroupOverrides::new(),
         }
     }
 
@@ -178,7 +178,7 @@ impl Groups {
         [self.wake_at, self.load_at, self.expire_at.map(|(at, _)| at)].into_iter().flatten().min()
     }
 
-    fn fresh(&mut self) -> Uuid {
+    fn next_uuid(&mut self) -> Uuid {
         let mut id = Uuid::ZERO;
         for (half, bytes) in id.0.chunks_mut(8).enumerate() {
             bytes.copy_from_slice(&meta::splitmix(&mut self.seed[half]).to_be_bytes());
@@ -191,7 +191,7 @@ impl Groups {
 
 impl Broker {
     /// Creates `__consumer_offsets` if it is missing. `then` runs once it exists or creation has failed.
-    pub fn with_offsets_topic(&mut self, then: Then<()>, out: &mut Vec<Effect<'_>>) {
+    pub fn with_offsets_topic(&mut self, then: Callback<()>, out: &mut Vec<Effect<'_>>) {
         if self.image.topic(OFFSETS_TOPIC).is_some() {
             return then(self, (), out);
         }
@@ -232,7 +232,7 @@ impl Broker {
         let topic = self.image.topic(OFFSETS_TOPIC).ok_or(ErrorCode::NotCoordinator)?;
         let partition = partition_of(group, i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX));
         let hosted = self.log_of(topic.id, partition).ok().and_then(|log| self.hosted(log));
-        match hosted.map(Hosted::leader) {
+        match hosted.map(HostedPartition::leader) {
             Some(Ok(_)) => {}
             Some(Err(ErrorCode::LeaderNotAvailable)) => return Err(ErrorCode::CoordinatorLoadInProgress),
             Some(Err(_)) | None => return Err(ErrorCode::NotCoordinator),
@@ -244,14 +244,23 @@ impl Broker {
     }
 
     /// Whether too many records are queued for the partition's log.
-    fn is_behind(&self, partition: Partition) -> bool {
-        self.groups.coordinators.get(&partition).is_some_and(|coordinator| coordinator.open.len() >= OPEN_RECORDS_MAX)
+    fn is_offsets_log_stalled(&self, partition: Partition) -> bool {
+        self.groups
+            .coordinators
+            .get(&partition)
+            .is_some_and(|coordinator| coordinator.queued.len() >= QUEUED_RECORDS_MAX)
     }
 
     /// Submits a command to a group. `then` gets the reply once all records it depends on are committed.
-    pub fn group(&mut self, group: &str, command: Command, then: Then<GroupResult>, out: &mut Vec<Effect<'_>>) {
+    pub fn submit_group_command(
+        &mut self,
+        group: &str,
+        command: Command,
+        then: Callback<GroupResult>,
+        out: &mut Vec<Effect<'_>>,
+    ) {
         let partition = match self.coordinator_of(group) {
-            Ok(partition) if self.parked.len() >= PARKED_REQUESTS_MAX || self.is_behind(partition) => {
+            Ok(partition) if self.purgatory.len() >= PARKED_REQUESTS_MAX || self.is_offsets_log_stalled(partition) => {
                 return then(self, Err(ErrorCode::CoordinatorNotAvailable), out);
             }
             Ok(partition) => partition,
@@ -261,15 +270,15 @@ impl Broker {
         let waits = matches!(command, Command::Join(_) | Command::Sync(_));
         let timeout_ms = self.settings.groups.offsets_commit_timeout_ms;
         let deadline = (!waits).then(|| self.now.saturating_add(timeout_ms));
-        let token = self.parked.put(Waiting::Group(then), deadline);
+        let token = self.purgatory.put(Waiting::Group(then), deadline);
         self.with_shard(partition, out, |shard, cx| shard.submit(cx, token, group, command));
     }
 
     /// Submits commands to several groups. `then` gets all results, in order.
-    pub fn group_all(
+    pub fn submit_group_commands(
         &mut self,
         commands: Vec<(String, Command)>,
-        then: Then<Vec<GroupResult>>,
+        then: Callback<Vec<GroupResult>>,
         out: &mut Vec<Effect<'_>>,
     ) {
         if commands.is_empty() {
@@ -277,13 +286,13 @@ impl Broker {
         }
         let number = self.gather(commands.len(), then);
         for (index, (group, command)) in commands.into_iter().enumerate() {
-            self.group(&group, command, Self::gathered(number, index), out);
+            self.submit_group_command(&group, command, Self::gather_callback(number, index), out);
         }
     }
 
     /// Lists the groups coordinated here, once their records are committed. `then` gets COORDINATOR_LOAD_IN_PROGRESS
     /// while any shard is loading.
-    pub fn list_groups(&mut self, then: Then<Result<Vec<Listed>, ErrorCode>>, out: &mut Vec<Effect<'_>>) {
+    pub fn list_groups(&mut self, then: Callback<Result<Vec<Listed>, ErrorCode>>, out: &mut Vec<Effect<'_>>) {
         if self.groups.coordinators.values().any(|coordinator| coordinator.loading.is_some()) {
             return then(self, Err(ErrorCode::CoordinatorLoadInProgress), out);
         }
@@ -291,7 +300,7 @@ impl Broker {
         if partitions.is_empty() {
             return then(self, Ok(Vec::new()), out);
         }
-        if self.parked.len() + partitions.len() > PARKED_REQUESTS_MAX {
+        if self.purgatory.len() + partitions.len() > PARKED_REQUESTS_MAX {
             return then(self, Err(ErrorCode::CoordinatorNotAvailable), out);
         }
         let all = move |broker: &mut Broker, results: Vec<GroupResult>, out: &mut Vec<Effect<'_>>| {
@@ -309,7 +318,7 @@ impl Broker {
         let number = self.gather(partitions.len(), Box::new(all));
         let deadline = self.now.saturating_add(self.settings.groups.offsets_commit_timeout_ms);
         for (index, partition) in partitions.into_iter().enumerate() {
-            let token = self.parked.put(Waiting::Group(Self::gathered(number, index)), Some(deadline));
+            let token = self.purgatory.put(Waiting::Group(Self::gather_callback(number, index)), Some(deadline));
             self.with_shard(partition, out, |shard, _| Outcome {
                 replies: vec![(token, group::Reply::Listed(shard.list().collect()))],
                 ..Outcome::default()
@@ -318,21 +327,21 @@ impl Broker {
     }
 
     /// Statistics summed over all shards.
-    pub fn groups_kept(&self) -> group::Kept {
+    pub fn coordinator_stats(&self) -> group::CoordinatorStats {
         let shards = self.groups.coordinators.values().map(|coordinator| &coordinator.shard);
-        shards.map(Shard::kept).fold(group::Kept::default(), |all, one| all + one)
+        shards.map(Shard::stats).fold(group::CoordinatorStats::default(), |all, one| all + one)
     }
 
     /// Starts collecting `count` results for `then`, and returns the id of the collection.
-    fn gather(&mut self, count: usize, then: Then<Vec<GroupResult>>) -> u64 {
-        self.groups.gathered += 1;
+    fn gather(&mut self, count: usize, then: Callback<Vec<GroupResult>>) -> u64 {
+        self.groups.last_gather_id += 1;
         let results = vec![Err(ErrorCode::UnknownServerError); count];
-        self.groups.gathers.insert(self.groups.gathered, Gather { left: count, results, then });
-        self.groups.gathered
+        self.groups.gathers.insert(self.groups.last_gather_id, Gather { left: count, results, then });
+        self.groups.last_gather_id
     }
 
     /// The callback that stores the result at `index`.
-    fn gathered(number: u64, index: usize) -> Then<GroupResult> {
+    fn gather_callback(number: u64, index: usize) -> Callback<GroupResult> {
         Box::new(move |broker: &mut Broker, result: GroupResult, out: &mut Vec<Effect<'_>>| {
             let Some(gather) = broker.groups.gathers.get_mut(&number) else { return };
             gather.results[index] = result;
@@ -346,7 +355,7 @@ impl Broker {
     }
 
     /// Unloads the coordinator of a log that is no longer led here, and fails its waiting requests.
-    pub(super) fn group_log_lost(&mut self, log: LogId, out: &mut Vec<Effect<'_>>) {
+    pub(super) fn unload_coordinator(&mut self, log: LogId, out: &mut Vec<Effect<'_>>) {
         let Some(partition) = self.groups.by_log.remove(&log) else { return };
         let Some(mut coordinator) = self.groups.coordinators.remove(&partition) else { return };
         let queued = coordinator.replies.iter().map(|(_, token, _)| *token);
@@ -363,45 +372,45 @@ impl Broker {
 
     fn fail_groups(&mut self, tokens: Vec<Token>, code: ErrorCode, out: &mut Vec<Effect<'_>>) {
         for token in tokens {
-            if let Some(Waiting::Group(then)) = self.parked.take(token) {
+            if let Some(Waiting::Group(then)) = self.purgatory.take(token) {
                 then(self, Err(code), out);
             }
         }
     }
 
     /// Deletes the committed offsets of a deleted topic.
-    pub(super) fn forget_group_offsets(&mut self, topic: &str, id: TopicId, out: &mut Vec<Effect<'_>>) {
+    pub(super) fn delete_topic_offsets(&mut self, topic: &str, id: TopicId, out: &mut Vec<Effect<'_>>) {
         for partition in self.groups.coordinators.keys().copied().collect::<Vec<_>>() {
             self.with_shard(partition, out, |shard, _| shard.forget_topic(topic, id));
         }
     }
 
     /// Activates the loaded shards once this broker is unfenced and members can connect.
-    pub(super) fn begin_groups(&mut self, out: &mut Vec<Effect<'_>>) {
+    pub(super) fn activate_shards(&mut self, out: &mut Vec<Effect<'_>>) {
         for partition in self.groups.coordinators.keys().copied().collect::<Vec<_>>() {
-            self.begin_shard(partition, out);
+            self.activate_shard(partition, out);
         }
     }
 
     /// Starts full session timeouts for loaded members and drops the offsets of deleted topics. At this point the image
     /// has every topic for which an offset was committed.
-    fn begin_shard(&mut self, partition: Partition, out: &mut Vec<Effect<'_>>) {
+    fn activate_shard(&mut self, partition: Partition, out: &mut Vec<Effect<'_>>) {
         self.with_shard(partition, out, |shard, cx| shard.loaded(cx));
         self.with_shard(partition, out, |shard, cx| shard.forget_dead(cx));
     }
 
     /// Runs due timers and offset expiration.
     pub(super) fn tick_groups(&mut self, now: Millis, out: &mut Vec<Effect<'_>>) {
-        self.load_groups_again(now, out);
+        self.retry_group_loads(now, out);
         if self.groups.wake_at.is_some_and(|at| at <= now) {
             let due = |(_, c): &(&Partition, &Coordinator)| {
                 c.loading.is_none() && c.shard.deadline().is_some_and(|at| at <= now)
             };
             let due: Vec<Partition> = self.groups.coordinators.iter().filter(due).map(|(p, _)| *p).collect();
-            let is_late = self.groups.wake_at.is_some_and(|at| now.saturating_sub(at) >= LATE_MS);
+            let is_late = self.groups.wake_at.is_some_and(|at| now.saturating_sub(at) >= PAUSE_THRESHOLD_MS);
             for partition in due {
                 if is_late {
-                    self.with_shard(partition, out, |shard, cx| shard.slept(cx));
+                    self.with_shard(partition, out, |shard, cx| shard.extend_sessions_after_pause(cx));
                 }
                 self.with_shard(partition, out, |shard, cx| shard.wake(cx));
             }
@@ -429,7 +438,7 @@ impl Broker {
         out: &mut Vec<Effect<'_>>,
         decide: impl FnOnce(&mut Shard, &Cx<'_>) -> Outcome,
     ) {
-        let fresh = self.groups.fresh();
+        let fresh = self.groups.next_uuid();
         let version = self.groups.topics_version;
         let Some(coordinator) = self.groups.coordinators.get_mut(&partition) else { return };
         if coordinator.loading.is_some() {
@@ -441,21 +450,25 @@ impl Broker {
             now: self.now,
             written_at: self.now.max(self.wall_clock),
             settings: &self.settings.groups,
-            own: &self.groups.own,
-            topics: &Known(&self.image, version),
+            own: &self.groups.overrides,
+            topics: &ImageTopics(&self.image, version),
             fresh,
             record_bytes_max: max.saturating_sub(Builder::size_of(None, None, &[]) + record::HEADER_BYTES),
         };
         let outcome = decide(&mut coordinator.shard, &cx);
-        coordinator.decided += outcome.records.len() as u64;
+        coordinator.produced += outcome.records.len() as u64;
         let ends = (1..).map(|number| number == outcome.records.len());
         let records = outcome.records.iter().map(Record::encode).zip(ends);
-        coordinator.open.extend(records.map(|((key, value), ends)| Decided { key, value, ends }));
-        let decided = coordinator.decided;
+        coordinator.queued.extend(records.map(|((key, value), ends)| QueuedRecord {
+            key,
+            value,
+            ends_operation: ends,
+        }));
+        let decided = coordinator.produced;
         let at_once = decided == coordinator.committed;
         if !at_once {
             coordinator.replies.extend(outcome.replies.iter().map(|(token, reply)| (decided, *token, reply.clone())));
-            coordinator.forget_replies(&self.parked);
+            coordinator.purge_expired_replies(&self.purgatory);
         }
         if let Some(at) = coordinator.shard.deadline() {
             self.groups.wake_at = Some(self.groups.wake_at.map_or(at, |before| before.min(at)));
@@ -468,7 +481,7 @@ impl Broker {
 
     fn answer_groups(&mut self, replies: Vec<(Token, group::Reply)>, out: &mut Vec<Effect<'_>>) {
         for (token, reply) in replies {
-            if let Some(Waiting::Group(then)) = self.parked.take(token) {
+            if let Some(Waiting::Group(then)) = self.purgatory.take(token) {
                 then(self, Ok(reply), out);
             }
         }
@@ -478,10 +491,10 @@ impl Broker {
     fn append_groups(&mut self, partition: Partition, out: &mut Vec<Effect<'_>>) {
         let now = self.now;
         let Some(coordinator) = self.groups.coordinators.get_mut(&partition) else { return };
-        if coordinator.flight.is_some() || coordinator.open.is_empty() {
+        if coordinator.in_flight.is_some() || coordinator.queued.is_empty() {
             return;
         }
-        let (log, number) = (coordinator.log, coordinator.number);
+        let (log, number) = (coordinator.log, coordinator.id);
         let Some(hosted) = self.hosted.get_mut(log.0 as usize).and_then(Option::as_mut) else { return };
         let generation = hosted.generation;
         let max_bytes = hosted.settings.max_message_bytes.max(0) as usize;
@@ -489,7 +502,7 @@ impl Broker {
         let codec = Codec::from_id(self.settings.groups.offsets_topic_codec).unwrap_or_default();
         let mut builder = Builder::new(codec, None);
         for _ in 0..coordinator.count_for_batch(max_bytes.saturating_sub(builder.size())) {
-            let Some(Decided { key, value, .. }) = coordinator.open.pop_front() else { break };
+            let Some(QueuedRecord { key, value, .. }) = coordinator.queued.pop_front() else { break };
             builder.push(now.max(self.wall_clock), Some(&key), value.as_deref(), &[]);
         }
         let count = coordinator.committed + builder.len() as u64;
@@ -498,20 +511,20 @@ impl Broker {
         let Some(Accepted::Append { base, end, new_epoch }) = accepted else {
             unreachable!("a coordinator batch has no producer id and is always accepted")
         };
-        coordinator.flight = Some(count);
+        coordinator.in_flight = Some(count);
         let epoch = leader.epoch;
         if new_epoch {
             let epochs = leader.epochs().entries().to_vec();
             out.push(Effect::SaveEpochs { log, generation, epochs });
         }
         out.push(Effect::Append { log, generation, base_offset: base, epoch, batch: Cow::Owned(batch) });
-        let then = move |broker: &mut Broker, parts: Vec<Part>, out: &mut Vec<Effect<'_>>| {
+        let then = move |broker: &mut Broker, parts: Vec<PartitionStatus>, out: &mut Vec<Effect<'_>>| {
             // A failure closes the log and unloads the coordinator: see `unload_coordinator`.
-            if parts == [Part::Done] {
+            if parts == [PartitionStatus::Done] {
                 broker.groups_committed(partition, number, out);
             }
         };
-        let token = self.park_all(vec![Part::Open], None, Box::new(then));
+        let token = self.delay_until_all(vec![PartitionStatus::Open], None, Box::new(then));
         if let Some(hosted) = self.hosted_mut(log) {
             hosted.until_committed.push_back((end, token, 0));
         }
@@ -519,10 +532,10 @@ impl Broker {
 
     fn groups_committed(&mut self, partition: Partition, number: u64, out: &mut Vec<Effect<'_>>) {
         let Some(coordinator) = self.groups.coordinators.get_mut(&partition) else { return };
-        if coordinator.number != number {
+        if coordinator.id != number {
             return;
         }
-        let Some(committed) = coordinator.flight.take() else { return };
+        let Some(committed) = coordinator.in_flight.take() else { return };
         coordinator.committed = committed;
         let ready = coordinator.replies.partition_point(|(until, ..)| *until <= committed);
         let replies = coordinator.replies.drain(..ready).map(|(_, token, reply)| (token, reply)).collect();

@@ -2,95 +2,108 @@
 //! updates settings.
 
 use super::damage::Damage;
-use super::dirs::{Home, out_of_service};
-use super::{Broker, Hosted, Start, State, partition};
+use super::dirs::{LogLocation, offline_dir_error};
+use super::{Broker, HostedPartition, StartupState, State, partition};
 use crate::config::{BrokerSettings, TopicSettings};
 use crate::error::ErrorCode;
 use crate::event::{Effect, Level, LogName, Opened};
 use crate::flaw::Flaw;
 use crate::meta::{PartitionImage, ResourceType, record::Record};
-use crate::parked::Part;
+use crate::parked::PartitionStatus;
 use crate::replica::{Assignment, Durability, Follower, Leader, Moved};
 use crate::types::{LogId, Millis, NodeId, Partition, TopicId};
 use std::sync::Arc;
 
 /// The effective `min.insync.replicas` of a partition.
-pub(super) fn enough(settings: &TopicSettings, partition: Option<&PartitionImage>) -> usize {
+pub(super) fn effective_min_isr(settings: &TopicSettings, partition: Option<&PartitionImage>) -> usize {
     let min_isr = usize::try_from(settings.min_insync_replicas).unwrap_or(1);
-    partition.map_or(min_isr, |known| known.enough_in_sync(min_isr))
+    partition.map_or(min_isr, |known| known.effective_min_isr(min_isr))
 }
 
 /// Whether this node leads a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Leads {
+enum ShouldLead {
     Yes,
     /// The image names this node, but it must wait for a new leader epoch: a previous incarnation may have led in this
     /// one and lost data, or the replica is damaged.
-    InAnotherEpoch,
+    AfterEpochBump,
     /// Another node is the leader, or there is none.
     No,
 }
 
 impl Broker {
     /// Applies one committed record. Returns the log it starts to open, if any.
-    pub(super) fn publish(&mut self, record: &Record, out: &mut Vec<Effect<'_>>) -> Option<LogId> {
+    pub(super) fn apply_record(&mut self, record: &Record, out: &mut Vec<Effect<'_>>) -> Option<LogId> {
         let gone = match record {
             Record::RemoveTopic(r) => self.image.topic_by_id(r.topic_id).map(|topic| (topic.name.clone(), topic.id)),
             _ => None,
         };
         self.image.replay(record);
         if let Record::RemoveTopic(r) = record {
-            self.unhost_topic(r.topic_id, out);
+            self.remove_topic_replicas(r.topic_id, out);
         }
         if matches!(record, Record::Topic(_) | Record::Partition(_) | Record::RemoveTopic(_)) {
             self.groups.topics_version += 1;
         }
         if let Some((topic, id)) = gone {
-            self.forget_group_offsets(&topic, id, out);
+            self.delete_topic_offsets(&topic, id, out);
         }
         match record {
             Record::RegisterBroker(_) | Record::UnregisterBroker(_) | Record::BrokerChange(_) => {
                 let registered = self.replication.registered;
                 self.brokers_changed();
                 if self.replication.registered && !registered {
-                    self.give_up_others(out);
+                    self.remove_unassigned_replicas(out);
                 }
                 None
             }
-            Record::Partition(r) => self.place(r.topic_id, r.partition_id, out),
-            Record::PartitionChange(r) => self.place(r.topic_id, r.partition_id, out),
+            Record::Partition(r) => self.reconcile_partition(r.topic_id, r.partition_id, out),
+            Record::PartitionChange(r) => self.reconcile_partition(r.topic_id, r.partition_id, out),
             _ => None,
         }
     }
 
     /// Reconciles a partition with the image: adds the local replica, changes its role, or removes it.
-    pub(super) fn place(&mut self, id: TopicId, partition: Partition, out: &mut Vec<Effect<'_>>) -> Option<LogId> {
+    pub(super) fn reconcile_partition(
+        &mut self,
+        id: TopicId,
+        partition: Partition,
+        out: &mut Vec<Effect<'_>>,
+    ) -> Option<LogId> {
         let here = self.image.partition(id, partition)?.replicas.contains(&self.node);
         match (self.log_of(id, partition), here) {
             (Ok(log), true) => {
-                let has_others = self.image.partition(id, partition).is_some_and(|known| known.copies() > 1);
+                let has_others =
+                    self.image.partition(id, partition).is_some_and(|known| known.replication_factor() > 1);
                 if let Some(hosted) = self.hosted_mut(log).filter(|hosted| hosted.must_exist && has_others) {
                     // Other replicas exist, so the log may be recreated empty.
                     hosted.must_exist = false;
                     if matches!(hosted.state, State::Offline(_)) {
-                        self.open_again(log, out);
+                        self.reopen_offline_log(log, out);
                     }
                 }
                 self.change_role(log, out);
                 // The recorded directory may predate a later move.
-                self.look_at_place(log);
+                self.queue_dir_assignment(log);
             }
             // Records replayed before this process registered may be outdated: a later one may assign the replica back.
-            (Ok(log), false) if self.replication.registered => self.unhost(log, ErrorCode::NotLeaderOrFollower, out),
+            (Ok(log), false) if self.replication.registered => {
+                self.remove_replica(log, ErrorCode::NotLeaderOrFollower, out)
+            }
             (Ok(_), false) => {}
-            (Err(_), true) => return self.host(id, partition, out),
+            (Err(_), true) => return self.add_replica(id, partition, out),
             (Err(_), false) => {}
         }
         None
     }
 
     /// Adds a local replica if the image assigns one to this node. Returns the log it starts to open.
-    pub(super) fn host(&mut self, id: TopicId, partition: Partition, out: &mut Vec<Effect<'_>>) -> Option<LogId> {
+    pub(super) fn add_replica(
+        &mut self,
+        id: TopicId,
+        partition: Partition,
+        out: &mut Vec<Effect<'_>>,
+    ) -> Option<LogId> {
         let topic = self.image.topic_by_id(id)?;
         let index = usize::try_from(partition).ok()?;
         let known = topic.partitions.get(index).filter(|known| known.replicas.contains(&self.node))?;
@@ -101,30 +114,30 @@ impl Broker {
         self.generations += 1;
         let generation = self.generations;
         let log = LogId(self.hosted.len() as u32);
-        let home = self.dirs.home(known.directory(self.node));
+        let home = self.dirs.locate(known.directory(self.node));
         // A crash can leave the recorded directory out of date, so at startup any missing directory may hold the log.
         let last_dirs = self.image.broker(self.node).map_or(&[][..], |broker| &broker.log_dirs);
-        let may_be_missing =
-            self.dirs.misses(known.directory(self.node)) || (!self.is_whole() && self.dirs.is_any_missing(last_dirs));
+        let may_be_missing = self.dirs.is_missing(known.directory(self.node))
+            || (!self.logs_loaded() && self.dirs.is_any_missing(last_dirs));
         // No other replica has the data.
-        let must_exist = known.copies() == 1 && may_be_missing;
+        let must_exist = known.replication_factor() == 1 && may_be_missing;
         let config = Arc::new(partition::log_config(&settings, self.settings.producer_id_expiration_ms));
-        let mut hosted = Hosted::new(name.clone(), generation, settings, lead_after);
+        let mut hosted = HostedPartition::new(name.clone(), generation, settings, lead_after);
         hosted.must_exist = must_exist;
-        self.early.hand_over(self.now, &name, &mut hosted.overtaken);
+        self.pre_leadership_batches.move_to_partition(self.now, &name, &mut hosted.rejected_producers);
         self.hosted.push(Some(Box::new(hosted)));
         let logs = self.by_topic.entry(id).or_default();
         logs.resize(logs.len().max(index + 1), None);
         logs[index] = Some(log);
         let dir = match home {
-            Home::In(dir) => Some(dir),
-            Home::Anywhere => None,
-            Home::OutOfService => {
-                self.take_offline(log, out_of_service(), out);
+            LogLocation::In(dir) => Some(dir),
+            LogLocation::Anywhere => None,
+            LogLocation::Offline => {
+                self.take_offline(log, offline_dir_error(), out);
                 return None;
             }
         };
-        if let Start::Logs(left) = &mut self.start {
+        if let StartupState::Logs(left) = &mut self.start {
             *left += 1;
         }
         out.push(Effect::Open { log, generation, name, dir, config, replay: false, must_exist });
@@ -132,17 +145,17 @@ impl Broker {
     }
 
     /// Removes replicas that are not assigned to this node, once the image has reached this process's registration.
-    pub(super) fn give_up_others(&mut self, out: &mut Vec<Effect<'_>>) {
-        let is_ours = |hosted: &Hosted| {
+    pub(super) fn remove_unassigned_replicas(&mut self, out: &mut Vec<Effect<'_>>) {
+        let is_ours = |hosted: &HostedPartition| {
             let known = self.image.partition(hosted.name.topic_id, hosted.name.partition);
             known.is_some_and(|known| known.replicas.contains(&self.node))
         };
         let others: Vec<LogId> = self.all_hosted().filter(|(_, h)| !is_ours(h)).map(|(log, _)| log).collect();
-        others.into_iter().for_each(|log| self.unhost(log, ErrorCode::NotLeaderOrFollower, out));
+        others.into_iter().for_each(|log| self.remove_replica(log, ErrorCode::NotLeaderOrFollower, out));
     }
 
     /// Removes a local replica and deletes its files, after reassignment or topic deletion.
-    fn unhost(&mut self, log: LogId, code: ErrorCode, out: &mut Vec<Effect<'_>>) {
+    fn remove_replica(&mut self, log: LogId, code: ErrorCode, out: &mut Vec<Effect<'_>>) {
         let Some(hosted) = self.hosted_mut(log) else { return };
         let (id, index) = (hosted.name.topic_id, hosted.name.partition as usize);
         let was_opening = matches!(hosted.state, State::Opening);
@@ -154,25 +167,25 @@ impl Broker {
         let opening = self.hosted_mut(log).map(|hosted| std::mem::take(&mut hosted.until_open)).unwrap_or_default();
         self.hosted[log.0 as usize] = None;
         self.resignations.forget(log);
-        self.note_role(log);
+        self.update_role_index(log);
         for (token, index) in opening {
-            self.settle(token, index, Part::Failed(code), out);
+            self.complete_part(token, index, PartitionStatus::Failed(code), out);
         }
         out.push(Effect::Delete { log });
         if was_opening {
-            self.one_is_open(self.now, out);
+            self.count_startup_log(self.now, out);
         }
     }
 
-    fn unhost_topic(&mut self, id: TopicId, out: &mut Vec<Effect<'_>>) {
+    fn remove_topic_replicas(&mut self, id: TopicId, out: &mut Vec<Effect<'_>>) {
         for log in self.by_topic.remove(&id).unwrap_or_default().into_iter().flatten() {
-            self.unhost(log, ErrorCode::UnknownTopicOrPartition, out);
+            self.remove_replica(log, ErrorCode::UnknownTopicOrPartition, out);
         }
     }
 
     /// Counts one log that startup waits for as opened or failed.
-    pub(super) fn one_is_open(&mut self, now: Millis, out: &mut Vec<Effect<'_>>) {
-        let Start::Logs(left) = &mut self.start else { return };
+    pub(super) fn count_startup_log(&mut self, now: Millis, out: &mut Vec<Effect<'_>>) {
+        let StartupState::Logs(left) = &mut self.start else { return };
         *left = left.saturating_sub(1);
         if *left == 0 {
             self.logs_are_open(now, out);
@@ -180,13 +193,13 @@ impl Broker {
     }
 
     /// The partition's assignment and leader according to the image, and whether this node should lead.
-    fn role_of(&self, hosted: &Hosted) -> (Assignment, NodeId, Leads) {
+    fn role_of(&self, hosted: &HostedPartition) -> (Assignment, NodeId, ShouldLead) {
         let node = self.node;
         let known = self.image.partition(hosted.name.topic_id, hosted.name.partition);
-        let min_isr = enough(&hosted.settings, known);
+        let min_isr = effective_min_isr(&hosted.settings, known);
         let Some(known) = known else {
             // The topic is being deleted.
-            return (Assignment { node, min_isr, ..Assignment::default() }, -1, Leads::No);
+            return (Assignment { node, min_isr, ..Assignment::default() }, -1, ShouldLead::No);
         };
         let assignment = Assignment {
             node,
@@ -198,37 +211,37 @@ impl Broker {
             proposed: hosted.proposed.clone(),
         };
         // A sole replica cannot diverge from any other.
-        let is_whole = hosted.damage == Damage::None || !self.others_count(known);
+        let is_whole = hosted.damage == Damage::None || !self.has_other_eligible_replica(known);
         let in_its_epoch = known.leader_epoch > hosted.lead_after || Flaw::OldEpochResumed.is_planted();
         let may_lead = known.replicas.len() == 1 || (in_its_epoch && is_whole);
         let leads = match (known.leader == node, may_lead) {
-            (true, true) => Leads::Yes,
-            (true, false) => Leads::InAnotherEpoch,
-            (false, _) => Leads::No,
+            (true, true) => ShouldLead::Yes,
+            (true, false) => ShouldLead::AfterEpochBump,
+            (false, _) => ShouldLead::No,
         };
         (assignment, known.leader, leads)
     }
 
     /// Makes a newly opened log a leader or follower according to the current image.
     pub(super) fn take_role(&mut self, now: Millis, log: LogId, mut opened: Opened) {
-        opened.producers.heard_at(now);
+        opened.producers.mark_all_active(now);
         let Some(hosted) = self.hosted(log) else { return };
         let (generation, durability) = (hosted.generation, hosted.durability());
         let known = if hosted.high_watermark >= 0 { hosted.high_watermark } else { opened.high_watermark };
         let (assignment, leader, leads) = self.role_of(hosted);
         let epoch = assignment.leader_epoch;
         let state = match leads {
-            Leads::Yes => {
+            ShouldLead::Yes => {
                 // With a single replica, everything in the log after recovery is committed.
                 let high_watermark = if assignment.replicas.len() == 1 { opened.end } else { known };
                 let leader = Leader::new(now, log, generation, &assignment, opened, high_watermark, durability);
                 State::Online(Box::new(leader))
             }
-            Leads::No | Leads::InAnotherEpoch => {
-                let rests_until = hosted.rests_until;
+            ShouldLead::No | ShouldLead::AfterEpochBump => {
+                let rests_until = hosted.backoff_until;
                 let mut follower = Follower::new(log, generation, epoch, leader, opened, known, durability);
                 if rests_until > now {
-                    follower.rest(rests_until);
+                    follower.pause_until(rests_until);
                     self.replication.follow_at.insert((rests_until, log));
                 }
                 State::Following(Box::new(follower))
@@ -238,8 +251,8 @@ impl Broker {
             hosted.state = state;
             hosted.proposed = None;
         }
-        self.note_role(log);
-        self.isr_may_change(log);
+        self.update_role_index(log);
+        self.schedule_isr_check(log);
     }
 
     /// Updates a log's role after its partition changes in the image.
@@ -254,41 +267,41 @@ impl Broker {
         } else {
             // The epoch may belong to a previous incarnation of this node.
             hosted.lead_after = hosted.lead_after.max(epoch);
-            if assignment.replicas.len() > 1 && leads == Leads::Yes { Leads::InAnotherEpoch } else { leads }
+            if assignment.replicas.len() > 1 && leads == ShouldLead::Yes { ShouldLead::AfterEpochBump } else { leads }
         };
-        let stays = matches!(&hosted.state, State::Online(known) if known.epoch == epoch) && leads != Leads::No;
+        let stays = matches!(&hosted.state, State::Online(known) if known.epoch == epoch) && leads != ShouldLead::No;
         match std::mem::replace(&mut hosted.state, State::Opening) {
-            State::Online(mut known) if leads == Leads::Yes || stays => {
+            State::Online(mut known) if leads == ShouldLead::Yes || stays => {
                 let moved = known.assigned(now, &assignment);
                 hosted.state = State::Online(known);
-                self.note_role(log);
+                self.update_role_index(log);
                 // Pending ISR proposals are void, and a follower waiting to join will not send its position again.
-                self.isr_may_change(log);
-                self.wake(log, moved, out);
+                self.schedule_isr_check(log);
+                self.on_leader_progress(log, moved, out);
             }
             State::Online(known) => {
                 hosted.state = State::Following(Box::new(Follower::step_down(*known, epoch, leader)));
-                self.note_role(log);
+                self.update_role_index(log);
                 self.fail_waiters(log, ErrorCode::NotLeaderOrFollower, out);
             }
-            State::Following(known) if leads == Leads::Yes && epoch > known.epoch => {
-                hosted.forget_overtaken(now);
+            State::Following(known) if leads == ShouldLead::Yes && epoch > known.epoch => {
+                hosted.expire_rejected_producers(now);
                 let mut leader = Leader::take_over(now, *known, &assignment);
-                leader.expect_first(&std::mem::take(&mut hosted.overtaken));
+                leader.expect_first(&std::mem::take(&mut hosted.rejected_producers));
                 hosted.state = State::Online(Box::new(leader));
-                self.note_role(log);
+                self.update_role_index(log);
                 self.wake_fetches(log, out);
                 self.group_log_opened(log, out);
             }
             State::Following(mut known) => {
                 known.follow(epoch, leader);
                 hosted.state = State::Following(known);
-                self.note_role(log);
+                self.update_role_index(log);
             }
             // The role is assigned once the log is open.
             state @ (State::Opening | State::Offline(_)) => hosted.state = state,
         }
-        self.look_at_damage(log, out);
+        self.update_damage_state(log, out);
     }
 
     /// A topic's settings: its overrides over the broker's defaults.
@@ -345,7 +358,7 @@ impl Broker {
         if cluster.is_empty() && own.is_empty() && Arc::ptr_eq(&self.settings, &self.file_settings) {
             return;
         }
-        let (settings, refused) = self.file_settings.with_dynamic_that_holds(cluster, own);
+        let (settings, refused) = self.file_settings.with_valid_dynamic(cluster, own);
         if let Some(error) = refused {
             let message = format!("a dynamic broker setting is ignored: {error}");
             out.push(Effect::Note { level: Level::Error, message });
@@ -356,7 +369,7 @@ impl Broker {
             };
             if rates(&settings) != rates(&self.settings) {
                 // Bytes already replicated are not charged against the old rate.
-                (self.replication.sending, self.replication.copying) = Default::default();
+                (self.replication.leader_throttle, self.replication.follower_throttle) = Default::default();
             }
             self.settings = Arc::new(settings);
             self.controller.set_settings(self.settings.clone());
@@ -371,7 +384,7 @@ impl Broker {
         let config = Arc::new(partition::log_config(&settings, self.settings.producer_id_expiration_ms));
         let registered = self.replication.registered;
         for (index, log) in self.by_topic.get(&id).cloned().unwrap_or_default().into_iter().enumerate() {
-            let min_isr = enough(&settings, self.image.partition(id, index as Partition));
+            let min_isr = effective_min_isr(&settings, self.image.partition(id, index as Partition));
             let Some((log, hosted)) = log.and_then(|log| Some((log, self.hosted_mut(log)?))) else { continue };
             if hosted.settings == settings {
                 continue;
@@ -380,10 +393,10 @@ impl Broker {
             let durability = hosted.durability();
             // Under the new settings the controller considers the replica complete, although it crashed under weaker
             // ones.
-            let lacks = hosted.may_lack && !registered && durability == Durability::Disk;
+            let lacks = hosted.may_have_lost_tail && !registered && durability == Durability::Disk;
             if lacks && !matches!(hosted.state, State::Online(_)) {
-                hosted.damage = Damage::Untold;
-                self.look_at_damage(log, out);
+                hosted.damage = Damage::Unreported;
+                self.update_damage_state(log, out);
             }
             let Some(hosted) = self.hosted_mut(log) else { continue };
             out.push(Effect::Configure { log, config: config.clone() });
@@ -393,7 +406,7 @@ impl Broker {
                     let high_watermark = leader.set_min_isr(min_isr).high_watermark;
                     let moved = leader.set_durability(durability);
                     let high_watermark = high_watermark || moved.high_watermark;
-                    self.wake(log, Moved { high_watermark, ..moved }, out);
+                    self.on_leader_progress(log, Moved { high_watermark, ..moved }, out);
                 }
                 State::Following(follower) => {
                     let moved = follower.set_durability(durability);
@@ -407,7 +420,7 @@ impl Broker {
                 // The new config is sent to storage once the log is open.
                 State::Opening | State::Offline(_) => hosted.reconfigured = true,
             }
-            let flush_at = self.hosted(log).and_then(Hosted::flush_deadline);
+            let flush_at = self.hosted(log).and_then(HostedPartition::flush_deadline);
             self.flush_watch.extend(flush_at.map(|at| (at, log)));
         }
     }

@@ -10,39 +10,39 @@ use crate::types::{Epoch, LogId, Millis, NodeId};
 use std::collections::BTreeSet;
 
 /// Delay before retrying a proposal that timed out or failed with a retriable error, in milliseconds.
-const AGAIN_MS: i64 = 50;
+const RETRY_MS: i64 = 50;
 
 /// Partitions that may need an ISR change.
 #[derive(Debug, Default)]
-pub(super) struct Proposals {
+pub(super) struct IsrProposals {
     /// Logs whose ISR must be checked.
     due: BTreeSet<LogId>,
-    again: BTreeSet<(Millis, LogId)>,
+    retries: BTreeSet<(Millis, LogId)>,
     /// Time of the next check for lagging followers.
     scan_at: Option<Millis>,
 }
 
-impl Proposals {
+impl IsrProposals {
     pub(super) fn deadline(&self) -> Option<Millis> {
-        [self.again.first().map(|(at, _)| *at), self.scan_at].into_iter().flatten().min()
+        [self.retries.first().map(|(at, _)| *at), self.scan_at].into_iter().flatten().min()
     }
 }
 
 impl Broker {
     /// Schedules an ISR check, because a follower may have caught up or may have to be removed.
-    pub fn isr_may_change(&mut self, log: LogId) {
+    pub fn schedule_isr_check(&mut self, log: LogId) {
         self.proposals.due.insert(log);
     }
 
     /// Checks for lagging followers and for proposals that are due for a retry.
-    pub(super) fn mind_proposals(&mut self, now: Millis, out: &mut Vec<Effect<'_>>) {
-        while let Some((_, log)) = self.proposals.again.first().copied().filter(|(at, _)| *at <= now) {
-            self.proposals.again.pop_first();
+    pub(super) fn poll_isr_checks(&mut self, now: Millis, out: &mut Vec<Effect<'_>>) {
+        while let Some((_, log)) = self.proposals.retries.first().copied().filter(|(at, _)| *at <= now) {
+            self.proposals.retries.pop_first();
             self.proposals.due.insert(log);
-            self.hear_followers_again(log, out);
+            self.reapply_follower_positions(log, out);
         }
         let lag_max_ms = self.settings.cluster.replica.lag_time_max_ms;
-        if !self.leads_others() {
+        if !self.has_followers() {
             self.proposals.scan_at = None;
             return;
         }
@@ -50,7 +50,7 @@ impl Broker {
             return;
         }
         if self.proposals.scan_at.is_some() {
-            let behind = |(log, hosted): (LogId, &super::Hosted)| {
+            let behind = |(log, hosted): (LogId, &super::HostedPartition)| {
                 let leader = hosted.leader().ok()?;
                 leader.wants_isr_change(now, lag_max_ms).then_some(log)
             };
@@ -84,13 +84,13 @@ impl Broker {
             Some((log, change?))
         };
         let changes = due.into_iter().filter_map(change).collect();
-        freed.into_iter().for_each(|(log, moved)| self.wake(log, moved, out));
+        freed.into_iter().for_each(|(log, moved)| self.on_leader_progress(log, moved, out));
         changes
     }
 
     /// Applies the result of a proposal: the current leader epoch, partition epoch and ISR, or an error from the
     /// controller or the channel. Ignored if the proposal is no longer pending.
-    pub fn isr_answer(
+    pub fn on_isr_change_result(
         &mut self,
         now: Millis,
         log: LogId,
@@ -110,14 +110,14 @@ impl Broker {
             Ok((leader_epoch, partition_epoch, isr)) => {
                 // Followers that caught up meanwhile were waiting for this result.
                 self.proposals.due.insert(log);
-                leader.isr_taken(leader_epoch, partition_epoch, isr)
+                leader.isr_accepted(leader_epoch, partition_epoch, isr)
             }
             Err(code) => {
-                let (refused, moved) = leader.isr_refused(asked, code);
+                let (refused, moved) = leader.isr_rejected(asked, code);
                 match refused {
                     Refused::Late => {}
                     Refused::Again | Refused::Dropped => {
-                        self.proposals.again.insert((now.saturating_add(AGAIN_MS), log));
+                        self.proposals.retries.insert((now.saturating_add(RETRY_MS), log));
                     }
                     Refused::Waits => {
                         let message = format!("{name}: the controller rejected an ISR change: {code}");
@@ -127,6 +127,6 @@ impl Broker {
                 moved
             }
         };
-        self.wake(log, moved, out);
+        self.on_leader_progress(log, moved, out);
     }
 }

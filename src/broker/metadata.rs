@@ -1,7 +1,7 @@
 //! Storage of the metadata log: loading it at startup, write completions and failure handling.
 
-use super::{Broker, META_LOG, Start};
-use crate::event::{Appended, Effect, Level, LogName, Opened, StorageFault, Tombstones};
+use super::{Broker, META_LOG, StartupState};
+use crate::event::{Appended, Effect, Level, LogName, Opened, StorageError, Tombstones};
 use crate::log::LogConfig;
 use crate::meta::quorum::{self, Quorum, Restored};
 use crate::meta::record::BadRecord;
@@ -27,12 +27,12 @@ pub(super) fn meta_log_config() -> LogConfig {
 
 /// Range of the exponential backoff after a failed snapshot write, in milliseconds. It starts low because observers get
 /// no updates from a leader without a snapshot.
-const SNAPSHOT_REST_MS: std::ops::RangeInclusive<Millis> = 250..=30_000;
+const SNAPSHOT_BACKOFF_MS: std::ops::RangeInclusive<Millis> = 250..=30_000;
 
 impl Broker {
     /// Accepts the remains of a damaged metadata log. Call before startup.
     pub fn accept_damaged_metadata(&mut self) {
-        self.meta.accepted = true;
+        self.meta.accept_damaged = true;
     }
 
     pub(super) fn open_metadata(&mut self, out: &mut Vec<Effect<'_>>) {
@@ -50,21 +50,21 @@ impl Broker {
     pub(super) fn opened_metadata(
         &mut self,
         now: Millis,
-        result: Result<Opened, StorageFault>,
+        result: Result<Opened, StorageError>,
         out: &mut Vec<Effect<'_>>,
     ) {
-        let unreadable = |e: BadRecord| StorageFault::new(e.to_string());
+        let unreadable = |e: BadRecord| StorageError::new(e.to_string());
         if self.meta.fault.is_some() {
             return;
         }
         if self.settings.cluster.zookeeper.is_some() {
-            return self.opened_mark(now, result, out);
+            return self.opened_zookeeper_marker(now, result, out);
         }
-        let starts = self.start == Start::Metadata;
+        let starts = self.start == StartupState::Metadata;
         let read = result.and_then(|opened| {
             let (quorum, restored) = self.open_quorum(now, &opened).map_err(unreadable)?;
             if starts {
-                self.begin_with(&restored).map_err(unreadable)?;
+                self.load_image(&restored).map_err(unreadable)?;
             }
             Ok((opened, quorum, restored))
         });
@@ -76,20 +76,25 @@ impl Broker {
             }
             Err(fault) => return self.metadata_failed(fault, out),
         };
-        self.take_quorum(&opened, quorum, &restored);
+        self.install_quorum(&opened, quorum, &restored);
         self.stopped_cleanly &= !starts || (!opened.unclean && opened.end > 0);
         if !starts {
-            self.go_on_with(restored);
-            self.apply_decided(out);
+            self.queue_restored(restored);
+            self.apply_committed(out);
             return self.drive_quorum(now, out);
         }
         self.open_logs(now, out);
     }
 
     /// In ZooKeeper mode the metadata log holds only a marker. Any other content is an error and must not be ignored.
-    fn opened_mark(&mut self, now: Millis, result: Result<Opened, StorageFault>, out: &mut Vec<Effect<'_>>) {
+    fn opened_zookeeper_marker(
+        &mut self,
+        now: Millis,
+        result: Result<Opened, StorageError>,
+        out: &mut Vec<Effect<'_>>,
+    ) {
         let read = result.map_err(|fault| fault.message).and_then(|opened| {
-            let marked = quorum::is_elsewhere(&opened.content).map_err(|e| e.to_string())?;
+            let marked = quorum::has_zookeeper_marker(&opened.content).map_err(|e| e.to_string())?;
             Ok((opened, marked))
         });
         let (opened, marked) = match read {
@@ -102,10 +107,10 @@ impl Broker {
         self.stopped_cleanly &= !opened.unclean && marked;
         if !marked {
             let (generation, base_offset) = (self.meta.generation, opened.end);
-            let batch = Cow::Owned(quorum::elsewhere(now));
+            let batch = Cow::Owned(quorum::zookeeper_marker(now));
             out.push(Effect::Append { log: META_LOG, generation, base_offset, epoch: 0, batch });
         }
-        self.meta.log = Some(MetaLog::Ensemble(Box::new(self.open_ensemble(now))));
+        self.meta.log = Some(MetaLog::Ensemble(Box::new(self.open_zookeeper_log(now))));
         self.drive_quorum(now, out);
     }
 
@@ -114,16 +119,16 @@ impl Broker {
         self.apply_broker_settings(out);
         self.configure_groups();
         let partitions: Vec<(TopicId, Partition)> = self.all_partitions();
-        self.start = Start::Logs(0);
+        self.start = StartupState::Logs(0);
         for (id, index) in &partitions {
-            self.host(*id, *index, out);
+            self.add_replica(*id, *index, out);
         }
-        if self.start == Start::Logs(0) {
+        if self.start == StartupState::Logs(0) {
             self.logs_are_open(now, out);
         }
     }
 
-    fn take_quorum(&mut self, opened: &Opened, quorum: Quorum, restored: &Restored) {
+    fn install_quorum(&mut self, opened: &Opened, quorum: Quorum, restored: &Restored) {
         let snapshot = restored.snapshot.as_ref().map_or(0, |snapshot| snapshot.data.len());
         self.meta.end = opened.end;
         self.meta.bytes = opened.content.len().saturating_sub(snapshot) as i64;
@@ -132,21 +137,21 @@ impl Broker {
 
     /// Starts registration, once all logs are open.
     pub(super) fn logs_are_open(&mut self, now: Millis, out: &mut Vec<Effect<'_>>) {
-        self.stand();
-        self.join(now, out);
+        self.enter_controller_election();
+        self.begin_registration(now, out);
         self.catch_up(now, out);
     }
 
     /// Applies the entries committed while the logs were being opened.
     fn catch_up(&mut self, now: Millis, out: &mut Vec<Effect<'_>>) {
-        self.apply_decided(out);
+        self.apply_committed(out);
         self.drive_quorum(now, out);
     }
 
     pub(super) fn appended_metadata(
         &mut self,
         generation: u32,
-        result: Result<Appended, StorageFault>,
+        result: Result<Appended, StorageError>,
         out: &mut Vec<Effect<'_>>,
     ) {
         if generation != self.meta.generation || self.meta.fault.is_some() {
@@ -154,7 +159,7 @@ impl Broker {
         }
         match result {
             Ok(_) => out.push(Effect::Sync { log: META_LOG, generation }),
-            Err(fault) => self.metadata_stumbled(&fault, out),
+            Err(fault) => self.metadata_append_failed(&fault, out),
         }
     }
 
@@ -162,7 +167,7 @@ impl Broker {
         &mut self,
         now: Millis,
         generation: u32,
-        result: Result<Offset, StorageFault>,
+        result: Result<Offset, StorageError>,
         out: &mut Vec<Effect<'_>>,
     ) {
         if generation != self.meta.generation || self.meta.fault.is_some() {
@@ -179,7 +184,7 @@ impl Broker {
                 quorum.persisted(mark);
             }
             if let Some((_, start)) = self.meta.snapshot.take_if(|(snapshot, _)| *snapshot <= mark) {
-                self.meta.rest_ms = 0;
+                self.meta.snapshot_backoff_ms = 0;
                 out.push(Effect::Trim { log: META_LOG, generation, start });
             }
         }
@@ -190,7 +195,7 @@ impl Broker {
     pub(super) fn trimmed_metadata(
         &mut self,
         generation: u32,
-        result: Result<Offset, StorageFault>,
+        result: Result<Offset, StorageError>,
         out: &mut Vec<Effect<'_>>,
     ) {
         match result {
@@ -205,16 +210,17 @@ impl Broker {
     /// Handles a failed append, for example on a full disk. Its commands fail, and the log is reopened. Entries found
     /// on reopening are flushed and take effect, even if their requests got an error. Later commands are still
     /// attempted, because a topic deletion may free the space.
-    fn metadata_stumbled(&mut self, fault: &StorageFault, out: &mut Vec<Effect<'_>>) {
+    fn metadata_append_failed(&mut self, fault: &StorageError, out: &mut Vec<Effect<'_>>) {
         if self.settings.cluster.zookeeper.is_some() {
             let reason = format!("cannot write the metadata log: {}", fault.message);
             return out.push(Effect::Fatal { reason });
         }
         if self.meta.snapshot.is_some() {
-            self.meta.rest_ms = (2 * self.meta.rest_ms).clamp(*SNAPSHOT_REST_MS.start(), *SNAPSHOT_REST_MS.end());
-            self.meta.rests_until = self.now.saturating_add(self.meta.rest_ms);
+            self.meta.snapshot_backoff_ms =
+                (2 * self.meta.snapshot_backoff_ms).clamp(*SNAPSHOT_BACKOFF_MS.start(), *SNAPSHOT_BACKOFF_MS.end());
+            self.meta.snapshot_not_before = self.now.saturating_add(self.meta.snapshot_backoff_ms);
         }
-        if self.start == Start::Joining {
+        if self.start == StartupState::Joining {
             // Startup may never finish unless retention frees space.
             self.begin_retention();
         }
@@ -222,12 +228,12 @@ impl Broker {
         out.push(Effect::Note { level: Level::Error, message });
         self.meta.generation += 1;
         self.open_metadata(out);
-        self.leave_quorum(out);
+        self.close_metadata_log(out);
     }
 
     /// Handles the loss of the metadata log. A standalone broker keeps serving its data and rejects all changes. A
     /// cluster node exits, because it would miss leader changes.
-    pub(super) fn metadata_failed(&mut self, fault: StorageFault, out: &mut Vec<Effect<'_>>) {
+    pub(super) fn metadata_failed(&mut self, fault: StorageError, out: &mut Vec<Effect<'_>>) {
         if self.settings.cluster.is_cluster() {
             let reason = format!("the metadata log is offline: {}", fault.message);
             return out.push(Effect::Fatal { reason });
@@ -235,13 +241,13 @@ impl Broker {
         let message = format!("the metadata log is offline: {}; topics cannot be changed until restart", fault.message);
         out.push(Effect::Note { level: Level::Error, message });
         self.meta.fault = Some(fault);
-        self.leave_quorum(out);
+        self.close_metadata_log(out);
     }
 
-    fn leave_quorum(&mut self, out: &mut Vec<Effect<'_>>) {
+    fn close_metadata_log(&mut self, out: &mut Vec<Effect<'_>>) {
         self.meta.log = None;
         self.meta.writing.clear();
         self.meta.snapshot = None;
-        self.stop_deciding(out);
+        self.deactivate_controller(out);
     }
 }

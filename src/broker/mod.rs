@@ -30,27 +30,29 @@ mod turns;
 mod voters;
 mod waiting;
 
-pub use brokers::{Elsewhere, Living, Seen};
-pub use certain::KeptFrame;
-pub use control::{Answered, Errand, Wanted};
-pub use early::Named;
-pub use feeds::{Ask, FeedRequest, Feeds, Opened, agrees, parting};
-pub use fetching::{FetchPart, Said, SentFetch};
-pub use gaps::{Gaps, Sequenced};
+pub use brokers::{LeaderHints, LiveBroker, PartitionMetadata};
+pub use certain::DeferredRequest;
+pub use control::{ControllerRequest, RequestBody, ResponseMatch};
+pub use early::TopicRef;
+pub use feeds::{
+    FetchPosition, FollowerFetchRequest, FollowerFetchSessions, PendingFetch, diverging_epoch, is_prefix_of_leader,
+};
+pub use fetching::{FetchPart, ResponseFreshness, SentFetch};
+pub use gaps::{RejectedSequences, SequenceRange};
 pub use groups::{GroupResult, Groups};
-pub use partition::{Hosted, State};
-pub use probe::{AfterRestart, BeforeRestart, Places};
+pub use partition::{HostedPartition, State};
+pub use probe::{AfterRestart, BeforeRestart, PartitionSample};
 pub use session::{Session, SessionKey, SessionPart, Sessions, next_epoch};
-pub use turns::{Line, Turns};
+pub use turns::{OrderingClass, RequestSequencer};
 pub use voters::VoterChange;
 pub use waiting::Reader;
 
 use crate::config::BrokerSettings;
 use crate::error::ErrorCode;
-use crate::event::{Answer, Effect, Question};
+use crate::event::{Effect, QueryResult, StorageQuery};
 use crate::meta::{Command, Controller, Image, Reply};
-use crate::parked::{Parked, Then, Token, Waiting};
-use crate::replica::{Copy, Leader};
+use crate::parked::{Callback, Purgatory, Token, Waiting};
+use crate::replica::{Leader, ReplicaView};
 use crate::types::{ConnId, Epoch, LogId, Millis, NodeId, Partition, TopicId, Uuid};
 use crate::wire::{Message, Writer, header};
 use quorum::Metadata;
@@ -95,11 +97,11 @@ pub struct Broker {
     /// Committed metadata.
     pub image: Image,
     /// Delayed requests.
-    pub parked: Parked,
+    pub purgatory: Purgatory,
     /// Requests queued behind earlier ones on their connection.
-    pub turns: Turns,
+    pub sequencer: RequestSequencer,
     /// Gaps in producer sequences caused by batches rejected here.
-    pub gaps: Gaps,
+    pub rejected_sequences: RejectedSequences,
     /// Incremental fetch sessions (KIP-227).
     pub sessions: Sessions,
     /// This broker's block of producer ids: the next id and the end of the block.
@@ -107,41 +109,41 @@ pub struct Broker {
     groups: Groups,
     controller: Controller,
     meta: Metadata,
-    hosted: Vec<Option<Box<Hosted>>>,
+    hosted: Vec<Option<Box<HostedPartition>>>,
     /// Logs by topic and partition; `None` if this node has no replica.
     by_topic: BTreeMap<TopicId, Vec<Option<LogId>>>,
     replication: replication::Replication,
-    proposals: isr::Proposals,
+    proposals: isr::IsrProposals,
     resignations: resign::Resignations,
     generations: u32,
     /// All logs found at startup, including the metadata log, had been closed cleanly.
     stopped_cleanly: bool,
     pub(crate) log_level: crate::event::Level,
-    membership: membership::Membership,
-    control: control::Control,
-    certainty: certain::Certainty,
-    lanes: lanes::Lanes,
-    fetching: fetching::Fetching,
+    lifecycle: membership::BrokerLifecycle,
+    controller_channel: control::ControllerChannel,
+    leadership_checks: certain::LeadershipChecks,
+    peer_addresses: lanes::PeerAddresses,
+    replica_fetcher: fetching::ReplicaFetcher,
     /// Fetch sessions of remote followers.
-    pub feeds: Feeds,
-    observing: observing::Observing,
+    pub follower_sessions: FollowerFetchSessions,
+    observers: observing::ObserverTransport,
     voter_changes: voters::VoterChanges,
     /// An AlterPartition request with ISR proposals is in flight.
-    proposing: bool,
-    dirs: dirs::Dirs,
-    early: early::Early,
-    start: Start,
+    isr_request_in_flight: bool,
+    dirs: dirs::LogDirs,
+    pre_leadership_batches: early::PreLeadershipBatches,
+    start: StartupState,
     flush_watch: BTreeSet<(Millis, LogId)>,
     retention_at: Option<Millis>,
     /// When to retry logs that failed to open for lack of space.
     reopen_at: Option<Millis>,
     /// Index of the log at which the retention pass resumes.
-    retained: usize,
+    retention_cursor: usize,
 }
 
 /// Startup progress.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Start {
+enum StartupState {
     /// The metadata log is being read.
     Metadata,
     /// Partition logs are being opened, and this many remain.
@@ -170,54 +172,54 @@ impl Broker {
             settings,
             endpoints,
             image: Image::default(),
-            parked: Parked::default(),
-            turns: Turns::default(),
-            gaps: Gaps::default(),
+            purgatory: Purgatory::default(),
+            sequencer: RequestSequencer::default(),
+            rejected_sequences: RejectedSequences::default(),
             producer_ids: (0, 0),
             groups: Groups::new([seed[0].rotate_left(23), seed[1].rotate_left(41)]),
             meta: Metadata::new(seed[0].rotate_left(7) ^ seed[1]),
             hosted: Vec::new(),
             by_topic: BTreeMap::new(),
             replication: replication::Replication::default(),
-            proposals: isr::Proposals::default(),
+            proposals: isr::IsrProposals::default(),
             resignations: resign::Resignations::default(),
             generations: 0,
             stopped_cleanly: true,
             log_level: crate::event::Level::Info,
-            membership: membership::Membership::new(seed),
-            control: control::Control::default(),
-            certainty: certain::Certainty::default(),
-            lanes: lanes::Lanes::default(),
-            fetching: fetching::Fetching::default(),
-            feeds: Feeds::default(),
-            observing: observing::Observing::default(),
+            lifecycle: membership::BrokerLifecycle::new(seed),
+            controller_channel: control::ControllerChannel::default(),
+            leadership_checks: certain::LeadershipChecks::default(),
+            peer_addresses: lanes::PeerAddresses::default(),
+            replica_fetcher: fetching::ReplicaFetcher::default(),
+            follower_sessions: FollowerFetchSessions::default(),
+            observers: observing::ObserverTransport::default(),
             voter_changes: voters::VoterChanges::default(),
-            proposing: false,
-            dirs: dirs::Dirs::default(),
-            early: early::Early::default(),
-            start: Start::Metadata,
+            isr_request_in_flight: false,
+            dirs: dirs::LogDirs::default(),
+            pre_leadership_batches: early::PreLeadershipBatches::default(),
+            start: StartupState::Metadata,
             flush_watch: BTreeSet::new(),
             retention_at: None,
             reopen_at: None,
-            retained: 0,
+            retention_cursor: 0,
         }
     }
 
     /// Starts the broker by opening the metadata log, which drives the rest of startup.
     pub fn begin(&mut self, out: &mut Vec<Effect<'_>>) {
-        self.look_at_voters(self.now, out);
+        self.poll_voters(self.now, out);
         self.hosted.push(None); // reserved for the metadata log
         self.open_metadata(out);
     }
 
     /// Whether the broker accepts clients.
     pub fn is_ready(&self) -> bool {
-        self.start == Start::Ready
+        self.start == StartupState::Ready
     }
 
     /// Whether all logs are open.
-    pub fn is_whole(&self) -> bool {
-        matches!(self.start, Start::Joining | Start::Ready)
+    pub fn logs_loaded(&self) -> bool {
+        matches!(self.start, StartupState::Joining | StartupState::Ready)
     }
 
     /// The time of the next timer.
@@ -225,7 +227,7 @@ impl Broker {
         let flush = self.flush_watch.first().map(|(at, _)| *at);
         let replica = &self.settings.cluster.replica;
         [
-            self.parked.deadline(),
+            self.purgatory.deadline(),
             flush,
             self.retention_at,
             self.reopen_at,
@@ -234,27 +236,27 @@ impl Broker {
             self.proposals.deadline(),
             self.quorum_deadline(),
             self.controller.deadline(),
-            self.membership_deadline(),
+            self.lifecycle_deadline(),
             self.voter_changes.deadline(),
             self.dirs.deadline(),
-            self.control.deadline(self.settings.cluster.controller_socket_timeout_ms.max(1)),
-            self.fetching.deadline(replica.socket_timeout_ms.max(1)),
+            self.controller_channel.deadline(self.settings.cluster.controller_socket_timeout_ms.max(1)),
+            self.replica_fetcher.deadline(replica.socket_timeout_ms.max(1)),
         ]
         .into_iter()
         .flatten()
         .min()
     }
 
-    pub fn hosted(&self, log: LogId) -> Option<&Hosted> {
+    pub fn hosted(&self, log: LogId) -> Option<&HostedPartition> {
         self.hosted.get(log.0 as usize)?.as_deref()
     }
 
-    pub fn hosted_mut(&mut self, log: LogId) -> Option<&mut Hosted> {
+    pub fn hosted_mut(&mut self, log: LogId) -> Option<&mut HostedPartition> {
         self.hosted.get_mut(log.0 as usize)?.as_deref_mut()
     }
 
     /// All partitions hosted here.
-    pub fn all_hosted(&self) -> impl Iterator<Item = (LogId, &Hosted)> {
+    pub fn all_hosted(&self) -> impl Iterator<Item = (LogId, &HostedPartition)> {
         self.hosted.iter().enumerate().filter_map(|(i, hosted)| Some((LogId(i as u32), hosted.as_deref()?)))
     }
 
@@ -298,15 +300,15 @@ impl Broker {
     ///
     /// # Errors
     /// The error code for the client.
-    pub fn copy_at(&self, log: LogId, current_epoch: Epoch) -> Result<Copy<'_>, ErrorCode> {
+    pub fn replica_at(&self, log: LogId, current_epoch: Epoch) -> Result<ReplicaView<'_>, ErrorCode> {
         match &self.hosted(log).ok_or(ErrorCode::UnknownTopicOrPartition)?.state {
             State::Following(follower) if follower.leader >= 0 && follower.leader != self.node => match current_epoch {
-                -1 => Ok(Copy::Follower(follower)),
+                -1 => Ok(ReplicaView::Follower(follower)),
                 epoch if epoch < follower.epoch => Err(ErrorCode::FencedLeaderEpoch),
                 epoch if epoch > follower.epoch => Err(ErrorCode::UnknownLeaderEpoch),
-                _ => Ok(Copy::Follower(follower)),
+                _ => Ok(ReplicaView::Follower(follower)),
             },
-            _ => self.leader_at(log, current_epoch).map(Copy::Leader),
+            _ => self.leader_at(log, current_epoch).map(ReplicaView::Leader),
         }
     }
 
@@ -332,59 +334,59 @@ impl Broker {
     }
 
     /// Queries storage. `then` gets the result.
-    pub fn ask(&mut self, question: Question, then: Then<Answer>, out: &mut Vec<Effect<'_>>) {
-        let token = self.parked.put(Waiting::Answer(then), None);
+    pub fn query_storage(&mut self, question: StorageQuery, then: Callback<QueryResult>, out: &mut Vec<Effect<'_>>) {
+        let token = self.purgatory.put(Waiting::Answer(then), None);
         out.push(Effect::Ask { token, question });
     }
 
     /// Submits a command to the local controller. `then` gets the reply once its records are committed and any new logs
     /// are open.
-    pub fn command(&mut self, now: Millis, command: Command, then: Then<Option<Reply>>, out: &mut Vec<Effect<'_>>) {
-        let frame = self.take_served();
-        if !self.may_decide(out) {
+    pub fn command(&mut self, now: Millis, command: Command, then: Callback<Option<Reply>>, out: &mut Vec<Effect<'_>>) {
+        let frame = self.take_current_request();
+        if !self.ensure_controller_active(out) {
             if let Some(frame) = frame {
                 // Dispatch the request again, so that it reaches the next controller.
-                return out.push(frame.again());
+                return out.push(frame.redispatch());
             }
-            let reply = self.not_decided();
+            let reply = self.inactive_controller_reply();
             return then(self, reply, out);
         }
-        let token = self.parked.put(Waiting::Meta(then), None);
-        self.serves(token, frame);
+        let token = self.purgatory.put(Waiting::Meta(then), None);
+        self.track_submitted_request(token, frame);
         self.controller.submit(now, token, command);
         self.drive_quorum(now, out);
     }
 
     /// Completes a storage query.
-    pub fn answered(&mut self, token: Token, answer: Answer, out: &mut Vec<Effect<'_>>) {
-        if let Some(Waiting::Answer(then)) = self.parked.take(token) {
+    pub fn on_query_result(&mut self, token: Token, answer: QueryResult, out: &mut Vec<Effect<'_>>) {
+        if let Some(Waiting::Answer(then)) = self.purgatory.take(token) {
             then(self, answer, out);
         }
     }
 
     /// Runs due timers and the work that follows every step.
     pub fn tick(&mut self, now: Millis, out: &mut Vec<Effect<'_>>) {
-        while let Some((token, waiting)) = self.parked.take_due(now) {
-            self.run_late(token, waiting, out);
+        while let Some((token, waiting)) = self.purgatory.take_due(now) {
+            self.expire_request(token, waiting, out);
         }
         self.flush_due(now, out);
         if self.retention_at.is_some_and(|at| at <= now) {
-            self.retain(now, out);
+            self.apply_retention(now, out);
         }
         if self.reopen_at.is_some_and(|at| at <= now) {
-            self.reopen(now, out);
+            self.retry_failed_opens(now, out);
         }
         self.tick_replication(now, out);
-        self.mind_proposals(now, out);
+        self.poll_isr_checks(now, out);
         self.tick_groups(now, out);
-        self.mind_membership(now, out);
-        self.tell_places(now, out);
+        self.poll_lifecycle(now, out);
+        self.send_dir_assignments(now, out);
         self.tick_quorum(now, out);
         if self.settings.cluster.is_cluster() {
-            self.mind_errands(now, out);
+            self.poll_controller_requests(now, out);
             self.send_proposals(now, out);
             self.send_resignations(now, out);
-            self.mind_lanes(now, out);
+            self.poll_peers(now, out);
         }
     }
 }

@@ -3,7 +3,7 @@
 use super::damage::Damage;
 use crate::config::TopicSettings;
 use crate::error::ErrorCode;
-use crate::event::{LogName, StorageFault};
+use crate::event::{LogName, StorageError};
 use crate::log::LogConfig;
 use crate::parked::Token;
 use crate::record::BatchHeader;
@@ -14,9 +14,9 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 /// Maximum number of producers remembered whose first batch was rejected.
-const OVERTAKEN_MAX: usize = 10_000;
+const REJECTED_PRODUCERS_MAX: usize = 10_000;
 /// Time within which all batches that were in flight with a rejected one have arrived, in milliseconds.
-pub(super) const OVERTAKEN_MS: Millis = 30_000;
+pub(super) const IN_FLIGHT_WINDOW_MS: Millis = 30_000;
 
 /// The state of a hosted partition.
 #[derive(Debug)]
@@ -28,7 +28,7 @@ pub enum State {
     /// Another node is the leader, there is no leader, or this node may not lead yet.
     Following(Box<Follower>),
     /// Its log directory is offline, or its log could not be opened.
-    Offline(StorageFault),
+    Offline(StorageError),
 }
 
 /// Requests waiting for an offset: the offset, the request's token, and the index of the partition in the request.
@@ -36,7 +36,7 @@ pub type OffsetQueue = VecDeque<(Offset, Token, usize)>;
 
 /// A local replica of a partition.
 #[derive(Debug)]
-pub struct Hosted {
+pub struct HostedPartition {
     pub name: LogName,
     /// Storage completions with a different generation are stale.
     pub generation: u32,
@@ -55,10 +55,10 @@ pub struct Hosted {
     pub until_trimmed: OffsetQueue,
     /// Idempotent producers that lost a batch to a failed append or because this node was not the leader yet. Kept
     /// until it leads.
-    pub overtaken: Producers,
+    pub rejected_producers: Producers,
     /// Producers held back because their first batch may still be in flight: the lowest rejected sequence, and the time
     /// until which higher ones are rejected.
-    held: BTreeMap<ProducerId, (i32, Millis)>,
+    delayed_producers: BTreeMap<ProducerId, (i32, Millis)>,
     /// Requests waiting for the log to open.
     pub until_open: Vec<(Token, usize)>,
     /// Consumer fetches waiting for new data.
@@ -74,23 +74,23 @@ pub struct Hosted {
     pub must_exist: bool,
     /// After a crash the log ended below its last known high watermark. By the settings known at that time this was no damage:
     /// acknowledged records did not have to be on disk.
-    pub may_lack: bool,
+    pub may_have_lost_tail: bool,
     /// The pending ISR proposal, kept while the log is reopened.
     pub proposed: Option<IsrChange>,
     /// After a failed append, a follower does not fetch before this time, since a full disk is unlikely to clear at
     /// once.
-    pub rests_until: Millis,
+    pub backoff_until: Millis,
     /// Fetched batches to append after a full truncation, and the leader epoch they arrived in.
     pub stash: Option<(Epoch, Vec<u8>)>,
     /// Producer state is complete for ids from this one up: such a producer has written nothing if it is unknown here.
     /// Ids are allocated in order, and no higher one had been allocated when the log was opened.
-    pub whole_from: ProducerId,
+    pub producers_complete_from: ProducerId,
 }
 
-impl Hosted {
+impl HostedPartition {
     /// A partition whose log is yet to be opened.
     pub fn new(name: LogName, generation: u32, settings: Arc<TopicSettings>, lead_after: Epoch) -> Self {
-        Hosted {
+        HostedPartition {
             name,
             generation,
             dir: None,
@@ -100,49 +100,51 @@ impl Hosted {
             until_appended: VecDeque::new(),
             until_committed: VecDeque::new(),
             until_trimmed: VecDeque::new(),
-            overtaken: Producers::new(),
-            held: BTreeMap::new(),
+            rejected_producers: Producers::new(),
+            delayed_producers: BTreeMap::new(),
             until_open: Vec::new(),
             fetches: BTreeSet::new(),
             high_watermark: -1,
             lead_after,
             damage: Damage::None,
             must_exist: false,
-            may_lack: false,
+            may_have_lost_tail: false,
             proposed: None,
-            rests_until: Millis::MIN,
+            backoff_until: Millis::MIN,
             stash: None,
-            whole_from: ProducerId::MAX,
+            producers_complete_from: ProducerId::MAX,
         }
     }
 
     /// The error for a batch that may have overtaken its producer's first batch, which is probably still in flight to
     /// the previous leader. The producer then retries in order.
-    pub fn comes_too_early(&mut self, now: Millis, batch: &BatchHeader) -> Option<ErrorCode> {
+    pub fn check_first_batch_order(&mut self, now: Millis, batch: &BatchHeader) -> Option<ErrorCode> {
         let leader = self.leader().ok()?;
         if batch.base_sequence <= 0 || leader.producers().get(batch.producer_id).is_some() {
-            self.held.remove(&batch.producer_id);
+            self.delayed_producers.remove(&batch.producer_id);
             return None;
         }
-        if batch.producer_id >= self.whole_from {
+        if batch.producer_id >= self.producers_complete_from {
             return Some(ErrorCode::OutOfOrderSequenceNumber);
         }
         // The producer's state may instead have expired here. Such a producer would treat a sequence error as data
         // loss, so it is only delayed briefly. After the delay, the lowest rejected sequence is accepted first.
-        let is_recent = leader.took_over_within(now, OVERTAKEN_MS);
-        let held = self.held.get(&batch.producer_id).copied();
+        let is_recent = leader.took_over_within(now, IN_FLIGHT_WINDOW_MS);
+        let held = self.delayed_producers.get(&batch.producer_id).copied();
         let held = held.filter(|(_, until)| is_recent || *until > now);
         if !is_recent && held.is_none_or(|(first, _)| batch.base_sequence <= first) {
-            self.held.remove(&batch.producer_id);
+            self.delayed_producers.remove(&batch.producer_id);
             return None;
         }
         let first = held.map_or(batch.base_sequence, |(first, _)| first.min(batch.base_sequence));
-        let until = held.filter(|_| !is_recent).map_or(now.saturating_add(OVERTAKEN_MS), |(_, until)| until);
-        if self.held.len() >= OVERTAKEN_MAX {
-            self.held.retain(|_, (_, until)| *until > now);
+        let until = held.filter(|_| !is_recent).map_or(now.saturating_add(IN_FLIGHT_WINDOW_MS), |(_, until)| until);
+        if self.delayed_producers.len() >= REJECTED_PRODUCERS_MAX {
+            self.delayed_producers.retain(|_, (_, until)| *until > now);
         }
-        if self.held.len() < OVERTAKEN_MAX || self.held.contains_key(&batch.producer_id) {
-            self.held.insert(batch.producer_id, (first, until));
+        if self.delayed_producers.len() < REJECTED_PRODUCERS_MAX
+            || self.delayed_producers.contains_key(&batch.producer_id)
+        {
+            self.delayed_producers.insert(batch.producer_id, (first, until));
         }
         Some(ErrorCode::NotEnoughReplicas)
     }
@@ -154,7 +156,7 @@ impl Hosted {
             State::Following(follower) => follower.expire_producers(now, expire_ms),
             State::Opening | State::Offline(_) => None,
         };
-        self.whole_from = self.whole_from.max(last.map_or(0, |last| last.saturating_add(1)));
+        self.producers_complete_from = self.producers_complete_from.max(last.map_or(0, |last| last.saturating_add(1)));
     }
 
     /// The leader state.
@@ -204,7 +206,7 @@ impl Hosted {
     }
 
     /// The log's start and end offsets and its producer state at the end; `None` while an append is in progress.
-    pub fn settled(&self) -> Option<(Offset, Offset, &Producers)> {
+    pub fn quiescent_state(&self) -> Option<(Offset, Offset, &Producers)> {
         let (start, appended, end, producers) = match &self.state {
             State::Online(leader) => (leader.start(), leader.appended(), leader.end(), leader.producers()),
             State::Following(f) => (f.start(), f.appended(), f.end(), f.producers()),
@@ -215,22 +217,22 @@ impl Hosted {
 
     /// Records a producer's first batch that is rejected because this node is not the leader yet, so that later
     /// in-flight batches are not accepted ahead of it after the election.
-    pub fn refused_before_leading(&mut self, now: Millis, batch: &[u8]) {
+    pub fn record_pre_leadership_batch(&mut self, now: Millis, batch: &[u8]) {
         let Ok(header) = BatchHeader::peek(batch) else { return };
         if header.base_sequence != 0 || !matches!(self.state, State::Opening | State::Following(_)) {
             return;
         }
-        if self.overtaken.len() >= OVERTAKEN_MAX {
-            self.forget_overtaken(now);
+        if self.rejected_producers.len() >= REJECTED_PRODUCERS_MAX {
+            self.expire_rejected_producers(now);
         }
-        if self.overtaken.len() < OVERTAKEN_MAX {
-            self.overtaken.apply(&header, 0, now);
+        if self.rejected_producers.len() < REJECTED_PRODUCERS_MAX {
+            self.rejected_producers.apply(&header, 0, now);
         }
     }
 
     /// Expires rejected batches whose successors can no longer be in flight.
-    pub fn forget_overtaken(&mut self, now: Millis) {
-        self.overtaken.expire(now, OVERTAKEN_MS);
+    pub fn expire_rejected_producers(&mut self, now: Millis) {
+        self.rejected_producers.expire(now, IN_FLIGHT_WINDOW_MS);
     }
 
     /// The durability that the topic's flush settings guarantee.

@@ -10,23 +10,23 @@ use crate::meta::{MetaLog, NO_LEADER};
 use crate::types::NodeId;
 
 /// Maximum number of partitions listed by name. The rest are only counted.
-pub const PLACES_NAMED_MAX: usize = 100;
+pub const SAMPLE_NAMES_MAX: usize = 100;
 
 /// A count of partitions, and the names (`topic-0`) of the first [`SAMPLE_NAMES_MAX`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Places {
+pub struct PartitionSample {
     pub count: usize,
     pub names: Vec<String>,
 }
 
-impl Places {
-    fn counted(&self) -> String {
+impl PartitionSample {
+    fn count_text(&self) -> String {
         if self.count == 1 { "1 partition".to_owned() } else { format!("{} partitions", self.count) }
     }
 
     fn add(&mut self, topic: &str, index: usize) {
         self.count += 1;
-        if self.names.len() < PLACES_NAMED_MAX {
+        if self.names.len() < SAMPLE_NAMES_MAX {
             self.names.push(format!("{topic}-{index}"));
         }
     }
@@ -39,11 +39,11 @@ pub struct BeforeRestart {
     /// Number of partitions that it leads.
     pub leaders: usize,
     /// Partitions that would have no leader.
-    pub unavailable: Places,
+    pub unavailable: PartitionSample,
     /// Partitions whose ISR would fall below `min.insync.replicas`, so that acks=all would be rejected.
-    pub under_min_isr: Places,
+    pub under_min_isr: PartitionSample,
     /// Partitions that have no other replica.
-    pub single_replica: Places,
+    pub single_replica: PartitionSample,
     /// Reasons not to stop the broker yet; empty if it is safe.
     pub reasons: Vec<String>,
 }
@@ -55,7 +55,7 @@ pub struct AfterRestart {
     /// Number of replicas on this broker, excluding those being added or removed by a reassignment.
     pub replicas: usize,
     /// Those of them that are not in the ISR or have no leader.
-    pub out_of_sync: Places,
+    pub out_of_sync: PartitionSample,
     /// Reasons not to restart the next broker yet; empty once this one has caught up.
     pub reasons: Vec<String>,
 }
@@ -78,7 +78,7 @@ impl Broker {
                     continue;
                 }
                 let min_isr = *min_isr.get_or_insert_with(|| self.topic_settings(&topic.name).min_insync_replicas);
-                let min_isr = partition.enough_in_sync(usize::try_from(min_isr).unwrap_or(1));
+                let min_isr = partition.effective_min_isr(usize::try_from(min_isr).unwrap_or(1));
                 let rest = partition.isr.iter().filter(|id| **id != me && self.is_up(**id)).count();
                 if rest == 0 {
                     found.unavailable.add(&topic.name, index);
@@ -88,15 +88,15 @@ impl Broker {
             }
         }
         let reasons = &mut found.reasons;
-        reasons.extend(self.blind());
+        reasons.extend(self.no_controller_reason());
         if found.unavailable.count > 0 {
-            reasons.push(format!("{} would have no leader", found.unavailable.counted()));
+            reasons.push(format!("{} would have no leader", found.unavailable.count_text()));
         }
         if found.under_min_isr.count > 0 {
-            let count = found.under_min_isr.counted();
+            let count = found.under_min_isr.count_text();
             reasons.push(format!("{count} would have fewer in-sync replicas than min.insync.replicas"));
         }
-        reasons.extend(self.quorum_would_go());
+        reasons.extend(self.quorum_loss_reason());
         found
     }
 
@@ -118,8 +118,8 @@ impl Broker {
         if !self.is_ready() {
             found.reasons.push("the broker is starting".to_owned());
         }
-        found.reasons.extend(self.blind());
-        found.reasons.extend(self.quorum_waits());
+        found.reasons.extend(self.no_controller_reason());
+        found.reasons.extend(self.voter_rejoin_reason());
         if self.image.broker(self.node).is_some_and(|known| known.fenced) {
             found.reasons.push("the controller has fenced this broker".to_owned());
         }
@@ -135,13 +135,13 @@ impl Broker {
     }
 
     /// Without a controller, the state of the other brokers is unknown.
-    fn blind(&self) -> Option<String> {
+    fn no_controller_reason(&self) -> Option<String> {
         let blind = self.controller().is_none();
         blind.then(|| "no controller is reachable, so the state of the other brokers is unknown".to_owned())
     }
 
     /// A node with a replaced disk has fully rejoined the voters only once its old voter entry is removed.
-    fn quorum_waits(&self) -> Option<String> {
+    fn voter_rejoin_reason(&self) -> Option<String> {
         let Some(MetaLog::Quorum(quorum)) = &self.meta.log else { return None };
         let votes = |id: NodeId| quorum.voters().iter().filter(|voter| voter.node() == id).count();
         let twice = quorum.voters().iter().map(Voter::node).find(|id| votes(*id) > 1);
@@ -152,7 +152,7 @@ impl Broker {
     }
 
     /// A voter counts as available if it is an active broker. Controller-only voters are assumed to be available.
-    fn quorum_would_go(&self) -> Option<String> {
+    fn quorum_loss_reason(&self) -> Option<String> {
         let voters: Vec<NodeId> = self.quorum_status()?.voters.into_iter().map(|voter| voter.node).collect();
         if voters.len() < 2 || !voters.contains(&self.node) {
             return None;
@@ -262,8 +262,8 @@ mod tests {
 
     #[test]
     fn many_are_counted_and_some_named() {
-        let assignments: Vec<&[NodeId]> = vec![&[1]; PLACES_NAMED_MAX + 5];
+        let assignments: Vec<&[NodeId]> = vec![&[1]; SAMPLE_NAMES_MAX + 5];
         let found = broker(&assignments).before_restart().single_replica;
-        assert_eq!((found.count, found.names.len()), (PLACES_NAMED_MAX + 5, PLACES_NAMED_MAX));
+        assert_eq!((found.count, found.names.len()), (SAMPLE_NAMES_MAX + 5, SAMPLE_NAMES_MAX));
     }
 }

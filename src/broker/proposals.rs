@@ -11,7 +11,7 @@ use crate::types::{LogId, Millis};
 impl Broker {
     /// Runs after every step: sends pending proposals.
     pub(super) fn send_proposals(&mut self, now: Millis, out: &mut Vec<Effect<'_>>) {
-        if self.proposing || self.has_left() || self.broker_epoch() < 0 {
+        if self.isr_request_in_flight || self.is_shutdown_complete() || self.broker_epoch() < 0 {
             return;
         }
         let asked = self.isr_changes(now, out);
@@ -34,15 +34,20 @@ impl Broker {
         };
         let parts = asked.iter().filter_map(part).collect();
         let command = Command::AlterPartition { broker: node, epoch: own_epoch, parts };
-        self.proposing = true;
+        self.isr_request_in_flight = true;
         let then = move |broker: &mut Broker, reply: Option<Reply>, out: &mut Vec<Effect<'_>>| {
-            broker.proposals_answered(asked, reply, out);
+            broker.on_alter_partition_response(asked, reply, out);
         };
         self.ask_controller(now, command, Box::new(then), out);
     }
 
-    fn proposals_answered(&mut self, asked: Vec<(LogId, IsrChange)>, reply: Option<Reply>, out: &mut Vec<Effect<'_>>) {
-        self.proposing = false;
+    fn on_alter_partition_response(
+        &mut self,
+        asked: Vec<(LogId, IsrChange)>,
+        reply: Option<Reply>,
+        out: &mut Vec<Effect<'_>>,
+    ) {
+        self.isr_request_in_flight = false;
         let results = match reply {
             Some(Reply::Altered(results)) if results.len() == asked.len() => results,
             Some(Reply::Refused(refusal)) => vec![Err(refusal.code); asked.len()],
@@ -51,7 +56,7 @@ impl Broker {
         };
         for ((log, change), result) in asked.into_iter().zip(results) {
             let answer = result.map(|state| (state.leader_epoch, state.partition_epoch, state.isr));
-            self.isr_answer(self.now, log, &change, answer, out);
+            self.on_isr_change_result(self.now, log, &change, answer, out);
         }
     }
 }

@@ -1,31 +1,31 @@
 //! Drives the replicated metadata log (Raft or ZooKeeper): proposes the controller's records, passes on incoming
 //! messages, and applies committed entries to this node.
 
-use super::voters::OF_SESSION;
-use super::{Broker, Hosted, META_LOG, Start};
+use super::voters::SESSION_TIMEOUT_DIVISOR;
+use super::{Broker, HostedPartition, META_LOG, StartupState};
 use crate::error::ErrorCode;
-use crate::event::{Effect, Heard, Loss, Opened, StorageFault};
-use crate::meta::ensemble::{self, Ensemble, EnsembleConfig};
+use crate::event::{DisconnectReason, Effect, Opened, StorageError, ZkEvent};
+use crate::meta::ensemble::{self, ZkMetadataLog, ZkMetadataLogConfig};
 use crate::meta::quorum::{
     BadMessage, Entry, Index, Quorum, QuorumConfig, QuorumStatus, Ready, Restored, SnapshotData, Term, Write,
 };
 use crate::meta::{self, Image, MetaLog, Refusal, Reply, record::BadRecord, record::Record};
-use crate::parked::{Part, Token, Waiting};
+use crate::parked::{PartitionStatus, Token, Waiting};
 use crate::types::{LogId, Millis, NodeId, Offset, Partition, TopicId, Uuid};
 use std::borrow::Cow;
 use std::collections::{BTreeSet, VecDeque};
 
 /// Number of leader heartbeats per election timeout. Each one wakes every node.
-const HEARTBEATS: i64 = 3;
+const HEARTBEATS_PER_TIMEOUT: i64 = 3;
 
 /// The metadata log and this node's progress in it.
 #[derive(Debug, Default)]
 pub(super) struct Metadata {
     pub generation: u32,
-    pub fault: Option<StorageFault>,
+    pub fault: Option<StorageError>,
     pub seed: u64,
     /// The operator has accepted the remains of a damaged log.
-    pub accepted: bool,
+    pub accept_damaged: bool,
     /// `None` while the local log is not open or is offline.
     pub log: Option<MetaLog>,
     /// The offset of the next batch.
@@ -35,21 +35,21 @@ pub(super) struct Metadata {
     /// Bytes since the last snapshot.
     pub bytes: i64,
     /// No snapshot starts before this time: the last one ran out of space, but small entries may still fit.
-    pub rests_until: Millis,
+    pub snapshot_not_before: Millis,
     /// The last snapshot backoff; reset to 0 by a successful snapshot.
-    pub rest_ms: Millis,
+    pub snapshot_backoff_ms: Millis,
     /// The mark and offset of the snapshot being written. The log is then trimmed to that offset.
     pub snapshot: Option<(u64, Offset)>,
     /// Committed entries that have not been applied yet.
-    backlog: VecDeque<Decided>,
+    backlog: VecDeque<CommittedItem>,
     /// The last entry that was queued or applied.
-    known: Index,
+    last_queued: Index,
     /// The last entry applied to the image.
     applied: Index,
     /// The term in which the local controller is active.
     active: Option<Term>,
     /// Index and term of the controller's batch in flight.
-    flight: Option<(Index, Term)>,
+    in_flight: Option<(Index, Term)>,
     outbox: Vec<(NodeId, Vec<u8>)>,
     /// Quorum nodes that refused the last connection attempt.
     refused: BTreeSet<NodeId>,
@@ -62,8 +62,8 @@ impl Metadata {
 }
 
 #[derive(Debug)]
-enum Decided {
-    State(SnapshotData),
+enum CommittedItem {
+    Snapshot(SnapshotData),
     Entry(Entry),
 }
 
@@ -104,7 +104,12 @@ impl Broker {
     ///
     /// # Errors
     /// The message is not valid for this quorum.
-    pub fn quorum_told(&mut self, now: Millis, bytes: &[u8], out: &mut Vec<Effect<'_>>) -> Result<(), BadMessage> {
+    pub fn on_quorum_message(
+        &mut self,
+        now: Millis,
+        bytes: &[u8],
+        out: &mut Vec<Effect<'_>>,
+    ) -> Result<(), BadMessage> {
         if let Some(quorum) = self.quorum_mut() {
             let from = quorum.receive(now, bytes)?;
             self.meta.refused.retain(|id| Some(*id) != from);
@@ -114,10 +119,16 @@ impl Broker {
     }
 
     /// Handles a lost or failed connection to another quorum node.
-    pub fn quorum_lost(&mut self, now: Millis, node: NodeId, loss: Loss, out: &mut Vec<Effect<'_>>) {
+    pub fn on_quorum_disconnect(
+        &mut self,
+        now: Millis,
+        node: NodeId,
+        loss: DisconnectReason,
+        out: &mut Vec<Effect<'_>>,
+    ) {
         match loss {
-            Loss::Refused => self.meta.refused.insert(node),
-            Loss::Broken | Loss::Unreached => self.meta.refused.remove(&node),
+            DisconnectReason::Refused => self.meta.refused.insert(node),
+            DisconnectReason::Broken | DisconnectReason::Unreached => self.meta.refused.remove(&node),
         };
         if let Some(quorum) = self.quorum_mut() {
             quorum.unreachable(node, loss);
@@ -135,9 +146,9 @@ impl Broker {
     }
 
     /// Handles an event from ZooKeeper.
-    pub fn ensemble_heard(&mut self, now: Millis, heard: Heard, out: &mut Vec<Effect<'_>>) {
+    pub fn on_zookeeper_event(&mut self, now: Millis, heard: ZkEvent, out: &mut Vec<Effect<'_>>) {
         if let Some(ensemble) = self.meta.log.as_mut().and_then(MetaLog::ensemble) {
-            ensemble.hear(now, heard);
+            ensemble.handle_event(now, heard);
             self.drive_quorum(now, out);
         }
     }
@@ -167,7 +178,7 @@ impl Broker {
     }
 
     /// Creates the ZooKeeper-backed metadata log.
-    pub(super) fn open_ensemble(&self, now: Millis) -> Ensemble {
+    pub(super) fn open_zookeeper_log(&self, now: Millis) -> ZkMetadataLog {
         let listener = |(listener, at): (&crate::config::Listener, &super::Endpoint)| ensemble::Endpoint {
             name: listener.name.clone(),
             protocol: listener.protocol.name().to_owned(),
@@ -175,17 +186,17 @@ impl Broker {
             port: at.port,
         };
         let endpoints = self.settings.listeners.iter().zip(&self.endpoints).map(listener).collect();
-        Ensemble::new(EnsembleConfig { node: self.node, endpoints, rack: self.settings.rack.clone() }, now)
+        ZkMetadataLog::new(ZkMetadataLogConfig { node: self.node, endpoints, rack: self.settings.rack.clone() }, now)
     }
 
     /// Builds the initial image from the first complete read of ZooKeeper.
-    fn begin_with_ensemble(&mut self, now: Millis, out: &mut Vec<Effect<'_>>) {
+    fn load_image_from_zookeeper(&mut self, now: Millis, out: &mut Vec<Effect<'_>>) {
         let read = self.meta.backlog.drain(..).try_for_each(|decided| {
             let (index, data) = match &decided {
-                Decided::State(snapshot) => (snapshot.index, &snapshot.data),
-                Decided::Entry(entry) => (entry.index, &entry.data),
+                CommittedItem::Snapshot(snapshot) => (snapshot.index, &snapshot.data),
+                CommittedItem::Entry(entry) => (entry.index, &entry.data),
             };
-            if matches!(decided, Decided::State(_)) {
+            if matches!(decided, CommittedItem::Snapshot(_)) {
                 self.image = Image::default();
             }
             self.meta.applied = index;
@@ -194,7 +205,7 @@ impl Broker {
         match read {
             Ok(()) => {
                 // The controller's address comes from its broker registration.
-                self.lanes.brokers_changed();
+                self.peer_addresses.brokers_changed();
                 self.open_logs(now, out);
             }
             Err(e) => out.push(Effect::Fatal { reason: format!("cannot read the metadata in ZooKeeper: {e}") }),
@@ -204,137 +215,137 @@ impl Broker {
     /// Restores the quorum from the contents of the metadata log.
     pub(super) fn open_quorum(&self, now: Millis, opened: &Opened) -> Result<(Quorum, Restored), BadRecord> {
         let cluster = &self.file_settings.cluster;
-        let election_ms = cluster.quorum_fetch_timeout_ms.max(HEARTBEATS);
+        let election_ms = cluster.quorum_fetch_timeout_ms.max(HEARTBEATS_PER_TIMEOUT);
         let config = QuorumConfig {
             node: self.node,
             cluster: Uuid::from_text(&self.cluster_id).unwrap_or_default(),
-            directory: self.dirs.of_metadata(),
+            directory: self.dirs.metadata_dir_id(),
             damaged: opened.damaged,
-            again: self.start != Start::Metadata,
-            accepted: self.meta.accepted,
+            again: self.start != StartupState::Metadata,
+            accepted: self.meta.accept_damaged,
             address: cluster.controller_address.clone().filter(|_| cluster.roles.controller),
             founders: cluster.founders(self.node),
             servers: self.bootstrap_servers().into_keys().collect(),
             alone: !cluster.is_cluster(),
             joins: cluster.quorum_auto_join,
             election_ms,
-            heartbeat_ms: election_ms / HEARTBEATS,
+            heartbeat_ms: election_ms / HEARTBEATS_PER_TIMEOUT,
             seed: self.meta.seed,
         };
         Quorum::open(config, now, &opened.content)
     }
 
     /// Builds the initial image from the entries known to be committed.
-    pub(super) fn begin_with(&mut self, restored: &Restored) -> Result<(), BadRecord> {
+    pub(super) fn load_image(&mut self, restored: &Restored) -> Result<(), BadRecord> {
         if let Some(snapshot) = &restored.snapshot {
-            self.meta.known = snapshot.index;
+            self.meta.last_queued = snapshot.index;
             meta::record::decode_log(&snapshot.data)?.iter().for_each(|record| self.image.replay(record));
         }
         for entry in &restored.entries {
-            self.meta.known = entry.index;
+            self.meta.last_queued = entry.index;
             meta::record::decode_log(&entry.data)?.iter().for_each(|record| self.image.replay(record));
         }
-        self.meta.applied = self.meta.known;
+        self.meta.applied = self.meta.last_queued;
         Ok(())
     }
 
     /// Queues the contents of a reopened log to be applied.
-    pub(super) fn go_on_with(&mut self, restored: Restored) {
-        self.queue(restored.snapshot, restored.entries);
+    pub(super) fn queue_restored(&mut self, restored: Restored) {
+        self.queue_committed(restored.snapshot, restored.entries);
     }
 
     /// Whether the local controller can process a command. A single-voter quorum elects itself on demand.
-    pub fn may_decide(&mut self, out: &mut Vec<Effect<'_>>) -> bool {
+    pub fn ensure_controller_active(&mut self, out: &mut Vec<Effect<'_>>) -> bool {
         if self.meta.active.is_none()
             && let Some(quorum) = self.meta.log.as_mut().and_then(MetaLog::quorum).filter(|quorum| quorum.is_alone())
         {
             quorum.campaign();
-            self.follow_leadership(out);
+            self.update_controller_state(out);
         }
         self.meta.active.is_some()
     }
 
     /// The image to validate changes against. On the active controller it includes uncommitted changes.
-    pub fn latest(&self) -> &Image {
+    pub fn latest_image(&self) -> &Image {
         if self.meta.active.is_some() { self.controller.state() } else { &self.image }
     }
 
     /// Runs the quorum until it has no more work.
     pub(super) fn drive_quorum(&mut self, now: Millis, out: &mut Vec<Effect<'_>>) {
         loop {
-            self.follow_leadership(out);
-            self.propose_decided(now, out);
+            self.update_controller_state(out);
+            self.propose_controller_batch(now, out);
             let Some(ready) = self.meta.log.as_mut().and_then(|log| log.ready(now)) else { break };
             let Ready { journal, messages, asks, answers, snapshot, committed, confirmed } = ready;
             if let Some(write) = journal {
                 self.write_journal(write, out);
             }
             self.meta.outbox.extend(messages);
-            self.observing.say(asks, answers);
+            self.observers.enqueue(asks, answers);
             // Queued because this is reentrant: a reply callback may submit a command while an entry is being applied.
-            self.queue(snapshot, committed);
-            self.apply_decided(out);
-            self.was_controller(confirmed, out);
+            self.queue_committed(snapshot, committed);
+            self.apply_committed(out);
+            self.on_leadership_confirmed(confirmed, out);
         }
         self.snapshot_if_due(now, out);
-        self.look_at_voters(now, out);
-        self.ask_ensemble(now, out);
+        self.poll_voters(now, out);
+        self.poll_zookeeper(now, out);
         let notes = self.meta.log.as_mut().map(MetaLog::take_notes).unwrap_or_default();
         out.extend(notes.into_iter().map(|(level, message)| Effect::Note { level, message }));
     }
 
     /// Emits pending ZooKeeper requests and handles changes in its state.
-    fn ask_ensemble(&mut self, now: Millis, out: &mut Vec<Effect<'_>>) {
+    fn poll_zookeeper(&mut self, now: Millis, out: &mut Vec<Effect<'_>>) {
         let Some(MetaLog::Ensemble(ensemble)) = &mut self.meta.log else { return };
         if self.meta.active.is_some() {
             ensemble.watch_brokers(self.image.brokers().filter(|broker| !broker.fenced).map(|broker| broker.id));
         }
         let gone = ensemble.take_gone();
-        out.extend(ensemble.take_asks().into_iter().map(Effect::Ensemble));
+        out.extend(ensemble.take_requests().into_iter().map(Effect::Ensemble));
         let (loaded, broken) = (ensemble.is_loaded(), ensemble.broken().map(str::to_owned));
         if let Some(why) = broken {
             let message = format!("cannot read the metadata in ZooKeeper: {why}");
             return match self.start {
-                Start::Metadata => out.push(Effect::Fatal { reason: message }),
-                _ => self.metadata_failed(StorageFault::new(message), out),
+                StartupState::Metadata => out.push(Effect::Fatal { reason: message }),
+                _ => self.metadata_failed(StorageError::new(message), out),
             };
         }
-        if loaded && self.start == Start::Metadata {
-            self.begin_with_ensemble(now, out);
+        if loaded && self.start == StartupState::Metadata {
+            self.load_image_from_zookeeper(now, out);
         }
         for id in gone {
-            self.broker_may_be_gone(now, id, Loss::Broken, out);
+            self.report_broker_disconnect(now, id, DisconnectReason::Broken, out);
         }
     }
 
     /// Enters the controller election in ZooKeeper, once all logs are open.
-    pub(super) fn stand(&mut self) {
+    pub(super) fn enter_controller_election(&mut self) {
         if let Some(ensemble) = self.meta.log.as_mut().and_then(MetaLog::ensemble) {
-            ensemble.stand();
+            ensemble.become_candidate();
         }
     }
 
-    fn queue(&mut self, snapshot: Option<SnapshotData>, entries: Vec<Entry>) {
-        if let Some(snapshot) = snapshot.filter(|snapshot| snapshot.index > self.meta.known) {
-            self.meta.known = snapshot.index;
-            self.meta.backlog.push_back(Decided::State(snapshot));
+    fn queue_committed(&mut self, snapshot: Option<SnapshotData>, entries: Vec<Entry>) {
+        if let Some(snapshot) = snapshot.filter(|snapshot| snapshot.index > self.meta.last_queued) {
+            self.meta.last_queued = snapshot.index;
+            self.meta.backlog.push_back(CommittedItem::Snapshot(snapshot));
         }
         for entry in entries {
-            if entry.index > self.meta.known {
-                assert_eq!(entry.index, self.meta.known + 1, "committed entries are contiguous");
-                self.meta.known = entry.index;
-                self.meta.backlog.push_back(Decided::Entry(entry));
+            if entry.index > self.meta.last_queued {
+                assert_eq!(entry.index, self.meta.last_queued + 1, "committed entries are contiguous");
+                self.meta.last_queued = entry.index;
+                self.meta.backlog.push_back(CommittedItem::Entry(entry));
             }
         }
     }
 
     /// Keeps the controller active while this node leads and has applied all earlier entries.
-    fn follow_leadership(&mut self, out: &mut Vec<Effect<'_>>) {
+    fn update_controller_state(&mut self, out: &mut Vec<Effect<'_>>) {
         let leads = self.meta.log.as_ref().and_then(MetaLog::active);
         if self.meta.active == leads {
             return;
         }
-        if matches!(self.start, Start::Metadata | Start::Logs(_))
+        if matches!(self.start, StartupState::Metadata | StartupState::Logs(_))
             && let Some(MetaLog::Quorum(quorum)) = &mut self.meta.log
         {
             // The controller cannot be active until the logs are open, which may take a long time.
@@ -345,16 +356,16 @@ impl Broker {
             // Its proposals would be rejected.
             return;
         }
-        self.stop_deciding(out);
+        self.deactivate_controller(out);
         if self.meta.active.is_none() && self.meta.backlog.is_empty() {
             self.meta.active = leads;
             if leads.is_some() {
                 self.controller.activate(self.now, self.image.clone(), self.metadata_end());
-                if self.meta.accepted {
+                if self.meta.accept_damaged {
                     self.controller.skip_producer_ids(self.node);
                 }
                 for id in &self.meta.refused {
-                    self.controller.broker_gone(self.now, *id, Loss::Refused);
+                    self.controller.broker_gone(self.now, *id, DisconnectReason::Refused);
                 }
             }
         }
@@ -362,17 +373,17 @@ impl Broker {
 
     /// Discards the controller's uncommitted state and fails or redirects its pending commands. The next leader may
     /// still commit records that were already proposed.
-    pub(super) fn stop_deciding(&mut self, out: &mut Vec<Effect<'_>>) {
+    pub(super) fn deactivate_controller(&mut self, out: &mut Vec<Effect<'_>>) {
         self.meta.active = None;
-        self.meta.flight = None;
-        self.is_no_controller(out);
+        self.meta.in_flight = None;
+        self.abort_leadership_checks(out);
         for token in self.controller.deactivate() {
-            let Some(Waiting::Meta(then)) = self.parked.take(token) else { continue };
-            match self.served(token) {
+            let Some(Waiting::Meta(then)) = self.purgatory.take(token) else { continue };
+            match self.take_submitted_request(token) {
                 // Clients treat NOT_CONTROLLER as final, so forward the request to the next controller.
-                Some(frame) => out.push(frame.again()),
+                Some(frame) => out.push(frame.redispatch()),
                 None => {
-                    let reply = self.not_decided();
+                    let reply = self.inactive_controller_reply();
                     then(self, reply, out);
                 }
             }
@@ -380,12 +391,12 @@ impl Broker {
     }
 
     /// The reply to a command that cannot be processed here: NOT_CONTROLLER in a cluster, otherwise none.
-    pub(super) fn not_decided(&self) -> Option<Reply> {
+    pub(super) fn inactive_controller_reply(&self) -> Option<Reply> {
         self.settings.cluster.is_cluster().then(not_controller)
     }
 
     /// Proposes the controller's next batch.
-    fn propose_decided(&mut self, now: Millis, out: &mut Vec<Effect<'_>>) {
+    fn propose_controller_batch(&mut self, now: Millis, out: &mut Vec<Effect<'_>>) {
         while self.meta.active.is_some()
             && let Some(records) = self.controller.take_batch()
         {
@@ -398,8 +409,8 @@ impl Broker {
             let data = meta::record::encode_batch(now, records);
             let proposed = self.meta.log.as_mut().and_then(|log| log.propose(data).ok());
             match proposed {
-                Some(at) => self.meta.flight = Some(at),
-                None => self.stop_deciding(out),
+                Some(at) => self.meta.in_flight = Some(at),
+                None => self.deactivate_controller(out),
             }
         }
     }
@@ -426,7 +437,8 @@ impl Broker {
             Some(MetaLog::Ensemble(ensemble)) => ensemble.wants_snapshot(bytes_max),
             None => false,
         };
-        if !due || now < self.meta.rests_until || self.meta.snapshot.is_some() || !self.meta.backlog.is_empty() {
+        if !due || now < self.meta.snapshot_not_before || self.meta.snapshot.is_some() || !self.meta.backlog.is_empty()
+        {
             return;
         }
         let (index, image) = (self.meta.applied, &self.image);
@@ -441,24 +453,24 @@ impl Broker {
     }
 
     /// Applies committed entries, except while startup is counting the logs that it waits for.
-    pub(super) fn apply_decided(&mut self, out: &mut Vec<Effect<'_>>) {
-        while !matches!(self.start, Start::Metadata | Start::Logs(_))
+    pub(super) fn apply_committed(&mut self, out: &mut Vec<Effect<'_>>) {
+        while !matches!(self.start, StartupState::Metadata | StartupState::Logs(_))
             && let Some(next) = self.meta.backlog.pop_front()
         {
             let applied = match next {
-                Decided::Entry(entry) => self.apply_entry(entry, out),
-                Decided::State(snapshot) => self.install(&snapshot, out),
+                CommittedItem::Entry(entry) => self.apply_entry(entry, out),
+                CommittedItem::Snapshot(snapshot) => self.install_snapshot(&snapshot, out),
             };
             if let Err(e) = applied {
                 let message = format!("cannot read committed metadata: {e}");
-                return self.metadata_failed(StorageFault::new(message), out);
+                return self.metadata_failed(StorageError::new(message), out);
             }
         }
     }
 
     fn apply_entry(&mut self, entry: Entry, out: &mut Vec<Effect<'_>>) -> Result<(), BadRecord> {
-        let (records, replies) = if self.meta.flight == Some((entry.index, entry.term)) {
-            self.meta.flight = None;
+        let (records, replies) = if self.meta.in_flight == Some((entry.index, entry.term)) {
+            self.meta.in_flight = None;
             let end = entry.index as Offset + 1;
             self.controller.committed(end).expect("the batch in flight belongs to the controller")
         } else {
@@ -472,7 +484,7 @@ impl Broker {
                 self.apply_configs(&records[settled..at], out);
                 settled = at;
             }
-            opening.extend(self.publish(record, out));
+            opening.extend(self.apply_record(record, out));
         }
         self.apply_configs(&records[settled..], out);
         self.answer_when_open(opening, replies, out);
@@ -480,33 +492,33 @@ impl Broker {
     }
 
     /// Replaces the image with a newer snapshot.
-    fn install(&mut self, snapshot: &SnapshotData, out: &mut Vec<Effect<'_>>) -> Result<(), BadRecord> {
+    fn install_snapshot(&mut self, snapshot: &SnapshotData, out: &mut Vec<Effect<'_>>) -> Result<(), BadRecord> {
         let mut image = Image::default();
         meta::record::decode_log(&snapshot.data)?.iter().for_each(|record| image.replay(record));
         let gone: Vec<TopicId> =
             self.image.topics().map(|topic| topic.id).filter(|id| image.topic_by_id(*id).is_none()).collect();
         for id in gone {
-            self.publish(&Record::remove_topic(id), out);
+            self.apply_record(&Record::remove_topic(id), out);
         }
         self.image = image;
         self.meta.applied = snapshot.index;
         self.groups.topics_version += 1;
         self.brokers_changed();
         // Deposed leaders step down first: new configs might let them commit records that only they have.
-        let leads = |hosted: &Hosted| {
+        let leads = |hosted: &HostedPartition| {
             let known = self.image.partition(hosted.name.topic_id, hosted.name.partition);
             known.is_some_and(|known| known.leader == self.node)
         };
         let deposed = self.all_hosted().filter(|(_, hosted)| hosted.leader().is_ok() && !leads(hosted));
         let deposed: Vec<_> = deposed.map(|(_, hosted)| (hosted.name.topic_id, hosted.name.partition)).collect();
         for (id, partition) in deposed {
-            self.place(id, partition, out);
+            self.reconcile_partition(id, partition, out);
         }
         // Apply configs before the remaining partition changes, which were based on them.
         self.apply_all_configs(out);
         let partitions: Vec<(TopicId, Partition)> = self.all_partitions();
         for (id, partition) in partitions {
-            self.place(id, partition, out);
+            self.reconcile_partition(id, partition, out);
         }
         Ok(())
     }
@@ -527,10 +539,10 @@ impl Broker {
         if opening.is_empty() || replies.is_empty() {
             return self.answer_commands(replies, out);
         }
-        let parts = vec![Part::Open; opening.len()];
+        let parts = vec![PartitionStatus::Open; opening.len()];
         let then = move |broker: &mut Broker, _, out: &mut Vec<Effect<'_>>| broker.answer_commands(replies, out);
-        let until = self.now.saturating_add(self.settings.cluster.broker_session_timeout_ms / OF_SESSION);
-        let token = self.park_all(parts, Some(until), Box::new(then));
+        let until = self.now.saturating_add(self.settings.cluster.broker_session_timeout_ms / SESSION_TIMEOUT_DIVISOR);
+        let token = self.delay_until_all(parts, Some(until), Box::new(then));
         for (index, log) in opening.into_iter().enumerate() {
             if let Some(hosted) = self.hosted_mut(log) {
                 hosted.until_open.push((token, index));
@@ -540,8 +552,8 @@ impl Broker {
 
     fn answer_commands(&mut self, replies: Vec<(Token, Reply)>, out: &mut Vec<Effect<'_>>) {
         for (token, reply) in replies {
-            self.served(token);
-            if let Some(Waiting::Meta(then)) = self.parked.take(token) {
+            self.take_submitted_request(token);
+            if let Some(Waiting::Meta(then)) = self.purgatory.take(token) {
                 then(self, Some(reply), out);
             }
         }

@@ -1,7 +1,7 @@
 //! Bookkeeping for replicated partitions: this node's role in each, replication throttling, and high watermark
 //! checkpoints.
 
-use super::{Broker, Hosted, State};
+use super::{Broker, HostedPartition, State};
 use crate::error::ErrorCode;
 use crate::event::Effect;
 use crate::meta::{Image, LogEnds};
@@ -20,8 +20,8 @@ pub(super) struct Replication {
     /// Logs that this node leads and that have followers.
     led: BTreeSet<LogId>,
     /// Replication throttles for the leader side and the follower side.
-    pub sending: Throttle,
-    pub copying: Throttle,
+    pub leader_throttle: Throttle,
+    pub follower_throttle: Throttle,
     checkpoint_at: Option<Millis>,
     checkpointed: Vec<(LogId, Offset)>,
 }
@@ -37,15 +37,15 @@ impl Broker {
     /// belong to a previous incarnation.
     pub(super) fn brokers_changed(&mut self) {
         self.replication.registered |= self.is_registered();
-        self.lanes.brokers_changed();
+        self.peer_addresses.brokers_changed();
         // A follower that was fenced may be eligible for the ISR again, but will not resend its position.
         let led: Vec<LogId> = self.replication.led.iter().copied().collect();
-        led.into_iter().for_each(|log| self.isr_may_change(log));
-        self.look_at_brokers();
+        led.into_iter().for_each(|log| self.schedule_isr_check(log));
+        self.check_stopping_brokers();
     }
 
     /// Whether this node leads any partition that has followers.
-    pub(super) fn leads_others(&self) -> bool {
+    pub(super) fn has_followers(&self) -> bool {
         !self.replication.led.is_empty()
     }
 
@@ -68,21 +68,21 @@ impl Broker {
     }
 
     /// When a follower may be sent more data, and how many bytes at once. In-sync followers are never throttled.
-    pub fn may_send(&self, log: LogId, node: NodeId) -> (Millis, u32) {
+    pub fn follower_quota(&self, log: LogId, node: NodeId) -> (Millis, u32) {
         match self.is_throttled(log, node) {
             true => {
                 let rate = self.settings.cluster.replica.leader_throttled_rate;
-                (self.replication.sending.free_at(self.now), second_of(rate))
+                (self.replication.leader_throttle.free_at(self.now), bytes_per_second(rate))
             }
             false => (self.now, u32::MAX),
         }
     }
 
     /// Charges bytes sent to a follower against the leader throttle.
-    pub fn sent(&mut self, log: LogId, node: NodeId, bytes: u64) {
+    pub fn record_bytes_sent(&mut self, log: LogId, node: NodeId, bytes: u64) {
         if self.is_throttled(log, node) {
             let rate = self.settings.cluster.replica.leader_throttled_rate;
-            self.replication.sending.copied(self.now, rate, bytes);
+            self.replication.leader_throttle.copied(self.now, rate, bytes);
         }
     }
 
@@ -93,7 +93,7 @@ impl Broker {
     }
 
     /// Whether this node's replication of a partition is throttled. An in-sync replica is not.
-    pub(super) fn copies_throttled(image: &Image, node: NodeId, hosted: &Hosted) -> bool {
+    pub(super) fn is_follower_throttled(image: &Image, node: NodeId, hosted: &HostedPartition) -> bool {
         let name = &hosted.name;
         hosted.settings.follower_throttled.has(name.partition, node)
             && image.partition(name.topic_id, name.partition).is_some_and(|known| !known.isr.contains(&node))
@@ -103,7 +103,7 @@ impl Broker {
     ///
     /// # Errors
     /// NOT_LEADER_OR_FOLLOWER if the node is not a known replica.
-    pub fn fetched_by(
+    pub fn record_follower_fetch(
         &mut self,
         log: LogId,
         node: NodeId,
@@ -115,19 +115,19 @@ impl Broker {
         let hosted = self.hosted_mut(log).ok_or(ErrorCode::NotLeaderOrFollower)?;
         let leader = hosted.leader_mut()?;
         let moved = leader.fetched_by(now, node, broker_epoch, offset)?;
-        leader.begins_at(node, start);
+        leader.set_follower_start(node, start);
         if leader.may_grow_by(node) {
-            self.isr_may_change(log);
+            self.schedule_isr_check(log);
         }
         if moved.high_watermark {
-            self.wake(log, moved, out);
+            self.on_leader_progress(log, moved, out);
         }
-        self.settle_trimmed(log, out);
+        self.complete_delete_records(log, out);
         Ok(())
     }
 
     /// Updates the sets of led and followed logs after a role change.
-    pub(super) fn note_role(&mut self, log: LogId) {
+    pub(super) fn update_role_index(&mut self, log: LogId) {
         let now = self.now;
         let issued = self.image.next_producer_id();
         let partition = self.hosted(log).and_then(|h| self.image.partition(h.name.topic_id, h.name.partition));
@@ -135,7 +135,7 @@ impl Broker {
             && let Some(hosted) = self.hosted_mut(log)
         {
             // A leader from an unclean election may lack records, so its producer state is incomplete too.
-            hosted.whole_from = hosted.whole_from.max(issued);
+            hosted.producers_complete_from = hosted.producers_complete_from.max(issued);
         }
         let state = self.hosted.get(log.0 as usize).and_then(Option::as_ref).map(|hosted| &hosted.state);
         let (leads, follows) = match state {
@@ -154,7 +154,7 @@ impl Broker {
         });
         if let Some(leader) = follows {
             replication.followed.entry(leader).or_default().insert(log);
-            self.fetching.follows(log);
+            self.replica_fetcher.mark_changed(log);
         }
         if leads {
             replication.led.insert(log);
@@ -174,7 +174,7 @@ impl Broker {
         }
         if self.replication.checkpoint_at.is_some_and(|at| at <= now) {
             self.save_high_watermarks(out);
-            let any = self.leads_others() || !self.replication.followed.is_empty();
+            let any = self.has_followers() || !self.replication.followed.is_empty();
             let interval = self.settings.cluster.replica.high_watermark_checkpoint_interval_ms.max(1);
             self.replication.checkpoint_at = any.then(|| now.saturating_add(interval));
         }
@@ -197,6 +197,6 @@ impl Broker {
 }
 
 /// One second's worth of bytes at `rate`. Capping each fetch at this enforces the rate from the first byte.
-pub(super) fn second_of(rate: i64) -> u32 {
+pub(super) fn bytes_per_second(rate: i64) -> u32 {
     u32::try_from(rate.max(1)).unwrap_or(u32::MAX)
 }

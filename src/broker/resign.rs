@@ -5,7 +5,7 @@
 //! The removal is an AlterPartition request with the current ISR minus the sender. Leaving is always safe, so nothing
 //! waits for the result: if the request is lost or rejected, the next failed write sends another.
 
-use super::hosting::enough;
+use super::hosting::effective_min_isr;
 use super::{Broker, State};
 use crate::error::ErrorCode;
 use crate::event::{Effect, Level};
@@ -16,19 +16,19 @@ use std::collections::BTreeMap;
 /// Minimum interval between resignations of a leader that has written nothing in between, in milliseconds. If all disks
 /// are full, leadership would otherwise rotate endlessly, and its records would use up the space needed to delete a
 /// topic.
-const LEADS_ON_MS: Millis = 60_000;
+const RESIGN_INTERVAL_MS: Millis = 60_000;
 /// Maximum time that a leader waits for followers to replicate its `acks=1` records before resigning, in milliseconds.
-const HANDS_OVER_MS: Millis = 1_000;
+const CATCH_UP_WAIT_MS: Millis = 1_000;
 /// Minimum ISR size after a leader resigns. A single remaining replica may already have failed undetected, leaving no
 /// leader.
-const HEIRS_MIN: usize = 2;
+const REMAINING_ISR_MIN: usize = 2;
 
 /// Pending and recent ISR self-removals.
 #[derive(Debug, Default)]
 pub(super) struct Resignations {
     /// Logs that should leave the ISR, with the time of the first failure.
     due: BTreeMap<LogId, Millis>,
-    under_way: bool,
+    in_flight: bool,
     /// When each log last gave up leadership.
     resigned_at: BTreeMap<LogId, Millis>,
 }
@@ -49,11 +49,12 @@ impl Resignations {
 impl Broker {
     /// Runs after every step: sends the removals that are due.
     pub(super) fn send_resignations(&mut self, now: Millis, out: &mut Vec<Effect<'_>>) {
-        if self.resignations.due.is_empty() || self.resignations.under_way || !self.is_ready() {
+        if self.resignations.due.is_empty() || self.resignations.in_flight || !self.is_ready() {
             return;
         }
-        let is_ripe =
-            |(log, since): &(LogId, Millis)| now.saturating_sub(*since) >= HANDS_OVER_MS || self.has_handed_over(*log);
+        let is_ripe = |(log, since): &(LogId, Millis)| {
+            now.saturating_sub(*since) >= CATCH_UP_WAIT_MS || self.followers_caught_up(*log)
+        };
         let due: Vec<_> = self.resignations.due.iter().map(|(log, since)| (*log, *since)).filter(is_ripe).collect();
         for (log, _) in &due {
             self.resignations.due.remove(log);
@@ -63,9 +64,9 @@ impl Broker {
         if logs.is_empty() {
             return;
         }
-        self.resignations.under_way = true;
+        self.resignations.in_flight = true;
         let then = move |broker: &mut Broker, reply: Option<Reply>, out: &mut Vec<Effect<'_>>| {
-            broker.resignations.under_way = false;
+            broker.resignations.in_flight = false;
             let Some(Reply::Altered(results)) = reply else { return };
             for (log, result) in logs.into_iter().zip(results) {
                 let Some(name) = broker.hosted(log).map(|hosted| hosted.name.dir_name()) else { continue };
@@ -84,7 +85,7 @@ impl Broker {
     }
 
     /// Whether followers have fetched everything in the local log.
-    fn has_handed_over(&self, log: LogId) -> bool {
+    fn followers_caught_up(&self, log: LogId) -> bool {
         self.hosted(log).is_none_or(|hosted| match &hosted.state {
             State::Online(leader) => leader.high_watermark() >= leader.appended(),
             State::Opening => false,
@@ -96,9 +97,13 @@ impl Broker {
     fn resignation(&self, log: LogId) -> Option<IsrChange> {
         let hosted = self.hosted(log)?;
         let known = self.image.partition(hosted.name.topic_id, hosted.name.partition)?;
-        let is_recent = |at: &Millis| self.now.saturating_sub(*at) < LEADS_ON_MS;
+        let is_recent = |at: &Millis| self.now.saturating_sub(*at) < RESIGN_INTERVAL_MS;
         let leads_on = known.leader == self.node && self.resignations.resigned_at.get(&log).is_some_and(is_recent);
-        let stay = enough(&hosted.settings, Some(known)).max(if known.leader == self.node { HEIRS_MIN } else { 1 });
+        let stay = effective_min_isr(&hosted.settings, Some(known)).max(if known.leader == self.node {
+            REMAINING_ISR_MIN
+        } else {
+            1
+        });
         let is_spare = known.isr.contains(&self.node) && known.isr.len() > stay;
         (is_spare && !leads_on && known.leader != NO_LEADER).then(|| IsrChange {
             topic: hosted.name.topic_id,

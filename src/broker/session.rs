@@ -27,11 +27,11 @@ pub struct SessionPart {
     /// The epoch of the consumer's last fetched record; -1 if unknown.
     pub last_fetched_epoch: Epoch,
     /// The high watermark last sent; -1 before the first response.
-    pub told_high_watermark: Offset,
+    pub sent_high_watermark: Offset,
     /// The log start offset last sent; -1 before the first response.
-    pub told_start: Offset,
+    pub sent_start: Offset,
     /// Position in the read order. Partitions that returned data move to the back.
-    pub turn: u64,
+    pub order: u64,
 }
 
 #[derive(Clone, Debug)]
@@ -41,14 +41,14 @@ pub struct Session {
     pub parts: BTreeMap<SessionKey, SessionPart>,
     conn: ConnId,
     used_at: Millis,
-    turns: u64,
+    last_order: u64,
 }
 
 impl Session {
     /// The next position at the back of the read order.
-    pub fn next_turn(&mut self) -> u64 {
-        self.turns += 1;
-        self.turns
+    pub fn next_order(&mut self) -> u64 {
+        self.last_order += 1;
+        self.last_order
     }
 }
 
@@ -107,7 +107,7 @@ impl Sessions {
         let parts = parts();
         let id = self.new_id();
         let turns = parts.len() as u64;
-        self.by_id.insert(id, Session { epoch: 1, parts, conn, used_at: now, turns });
+        self.by_id.insert(id, Session { epoch: 1, parts, conn, used_at: now, last_order: turns });
         Some(id)
     }
 

@@ -1,10 +1,10 @@
 //! Handles storage completions for partitions: open, append, flush, trim and their failures.
 
 use super::damage::{Damage, is_damaged};
-use super::{Broker, Hosted, META_LOG, Start, State, partition};
+use super::{Broker, HostedPartition, META_LOG, StartupState, State, partition};
 use crate::error::ErrorCode;
-use crate::event::{Appended, Effect, Level, Opened, StorageFault, Tombstones};
-use crate::parked::Part;
+use crate::event::{Appended, Effect, Level, Opened, StorageError, Tombstones};
+use crate::parked::PartitionStatus;
 use crate::replica::{Durability, FOLLOW_BACKOFF_MS, Moved};
 use crate::types::{LogId, Millis, Offset, ProducerId};
 use std::sync::Arc;
@@ -14,7 +14,7 @@ const RETENTION_DELAY_MS: i64 = 30_000;
 /// Delay before retrying a log that failed to open for lack of space, in milliseconds.
 const REOPEN_MS: Millis = 3_000;
 /// Number of logs checked for retention in one step.
-const RETAINED_AT_A_TIME: usize = 100;
+const RETENTION_LOGS_PER_STEP: usize = 100;
 /// Pause between those steps, in milliseconds.
 const RETENTION_PAUSE_MS: Millis = 10;
 
@@ -25,7 +25,7 @@ impl Broker {
         now: Millis,
         log: LogId,
         generation: u32,
-        result: Result<Opened, StorageFault>,
+        result: Result<Opened, StorageError>,
         out: &mut Vec<Effect<'_>>,
     ) {
         if log == META_LOG {
@@ -39,15 +39,16 @@ impl Broker {
         }
         let part = match result {
             Ok(mut opened) => {
-                opened.producers.expect_first(&std::mem::take(&mut hosted.overtaken));
+                opened.producers.expect_first(&std::mem::take(&mut hosted.rejected_producers));
                 hosted.dir = Some(opened.dir);
-                if hosted.whole_from == ProducerId::MAX {
-                    hosted.whole_from = issued;
+                if hosted.producers_complete_from == ProducerId::MAX {
+                    hosted.producers_complete_from = issued;
                 }
                 if is_damaged(&opened, hosted.durability()) {
-                    hosted.damage = Damage::Untold;
+                    hosted.damage = Damage::Unreported;
                 }
-                hosted.may_lack |= !is_damaged(&opened, hosted.durability()) && is_damaged(&opened, Durability::Disk);
+                hosted.may_have_lost_tail |=
+                    !is_damaged(&opened, hosted.durability()) && is_damaged(&opened, Durability::Disk);
                 if opened.unclean && opened.end > 0 {
                     self.stopped_cleanly = false;
                 }
@@ -56,9 +57,9 @@ impl Broker {
                     out.push(Effect::Configure { log, config: Arc::new(config) });
                 }
                 self.take_role(now, log, opened);
-                self.look_at_damage(log, out);
-                self.hear_followers_again(log, out);
-                Part::Done
+                self.update_damage_state(log, out);
+                self.reapply_follower_positions(log, out);
+                PartitionStatus::Done
             }
             Err(fault) => {
                 let message = format!("{} is offline: {}", hosted.name.dir_name(), fault.message);
@@ -68,18 +69,18 @@ impl Broker {
                     self.resignations.failed(self.now, log);
                 }
                 hosted.state = State::Offline(fault);
-                Part::Failed(ErrorCode::KafkaStorageError)
+                PartitionStatus::Failed(ErrorCode::KafkaStorageError)
             }
         };
         let Some(hosted) = self.hosted_mut(log) else { return };
         let waiting = std::mem::take(&mut hosted.until_open);
-        self.look_at_place(log);
+        self.queue_dir_assignment(log);
         self.group_log_opened(log, out);
         for (token, index) in waiting {
-            self.settle(token, index, part, out);
+            self.complete_part(token, index, part, out);
         }
-        self.resume_copying(log, out);
-        self.one_is_open(now, out);
+        self.append_stashed_batches(log, out);
+        self.count_startup_log(now, out);
     }
 
     /// Handles the completion of [`Effect::Append`].
@@ -88,7 +89,7 @@ impl Broker {
         now: Millis,
         log: LogId,
         generation: u32,
-        result: Result<Appended, StorageFault>,
+        result: Result<Appended, StorageError>,
         out: &mut Vec<Effect<'_>>,
     ) {
         if log == META_LOG {
@@ -125,11 +126,11 @@ impl Broker {
             State::Following(follower) => follower.appended_to(now, done.end),
             State::Opening | State::Offline(_) => return,
         };
-        self.has_moved(log, moved, out);
+        self.on_log_progress(log, moved, out);
     }
 
     /// Reacts to a log's appended or flushed offset advancing.
-    fn has_moved(&mut self, log: LogId, moved: Moved, out: &mut Vec<Effect<'_>>) {
+    fn on_log_progress(&mut self, log: LogId, moved: Moved, out: &mut Vec<Effect<'_>>) {
         let Some(hosted) = self.hosted(log) else { return };
         let flush_at = hosted.flush_deadline();
         let (leads, safe_for) = match &hosted.state {
@@ -140,10 +141,10 @@ impl Broker {
         let generation = hosted.generation;
         self.flush_watch.extend(flush_at.map(|at| (at, log)));
         if leads {
-            return self.wake(log, moved, out);
+            return self.on_leader_progress(log, moved, out);
         }
         if let Some(leader) = safe_for {
-            self.fetching.is_safe(log, leader);
+            self.replica_fetcher.mark_persisted(log, leader);
         }
         if moved.sync {
             out.push(Effect::Sync { log, generation });
@@ -159,7 +160,7 @@ impl Broker {
         now: Millis,
         log: LogId,
         generation: u32,
-        result: Result<Offset, StorageFault>,
+        result: Result<Offset, StorageError>,
         out: &mut Vec<Effect<'_>>,
     ) {
         if log == META_LOG {
@@ -176,7 +177,7 @@ impl Broker {
             // A failed fsync is never retried: unflushed data may be lost even if the next one succeeds.
             (Err(fault), _) => return self.take_offline(log, fault, out),
         };
-        self.has_moved(log, moved, out);
+        self.on_log_progress(log, moved, out);
     }
 
     /// Handles a change of the log start offset.
@@ -184,7 +185,7 @@ impl Broker {
         &mut self,
         log: LogId,
         generation: u32,
-        result: Result<Offset, StorageFault>,
+        result: Result<Offset, StorageError>,
         out: &mut Vec<Effect<'_>>,
     ) {
         if log == META_LOG {
@@ -198,10 +199,10 @@ impl Broker {
         match (result, &mut hosted.state) {
             (Ok(start), State::Online(leader)) => {
                 leader.trimmed_to(start);
-                self.feeds_have_news(log);
-                self.settle_trimmed(log, out);
+                self.mark_follower_fetches_due(log);
+                self.complete_delete_records(log, out);
                 if self.hosted(log).is_some_and(|hosted| !hosted.until_trimmed.is_empty()) {
-                    self.feeds_tell(log, out);
+                    self.complete_follower_fetches(log, out);
                 }
             }
             (Ok(start), State::Following(follower)) => {
@@ -209,7 +210,7 @@ impl Broker {
                 follower.trimmed_to(start);
                 if follower.start() > before {
                     // The leader may be waiting for the new start offset.
-                    self.fetching.follows(log);
+                    self.replica_fetcher.mark_changed(log);
                 }
             }
             (Err(_), State::Following(follower)) => follower.trim_failed(),
@@ -235,7 +236,7 @@ impl Broker {
     /// Writes a producer snapshot if the records from `start` on are not enough to rebuild the producer state.
     fn save_producers_below(&self, log: LogId, start: Offset, out: &mut Vec<Effect<'_>>) {
         let Some(hosted) = self.hosted(log) else { return };
-        if let Some((_, end, producers)) = hosted.settled()
+        if let Some((_, end, producers)) = hosted.quiescent_state()
             && producers.have_sent_below(start)
         {
             let generation = hosted.generation;
@@ -268,7 +269,7 @@ impl Broker {
     /// so that the next start need not scan batches. Logs with an append in progress are skipped.
     pub fn save_producers(&mut self, out: &mut Vec<Effect<'_>>) {
         for (log, hosted) in self.all_hosted() {
-            if let Some((start, end, producers)) = hosted.settled()
+            if let Some((start, end, producers)) = hosted.quiescent_state()
                 && end > start
             {
                 let (generation, bytes) = (hosted.generation, producers.encode());
@@ -280,22 +281,22 @@ impl Broker {
 
     /// Handles a failed append, for example on a full disk. Offsets assigned after it are void, so the log is reopened
     /// to restore its actual state.
-    fn append_failed(&mut self, log: LogId, fault: StorageFault, out: &mut Vec<Effect<'_>>) {
+    fn append_failed(&mut self, log: LogId, fault: StorageError, out: &mut Vec<Effect<'_>>) {
         let until = self.now.saturating_add(FOLLOW_BACKOFF_MS);
         if let Some(hosted) = self.hosted_mut(log).filter(|hosted| matches!(hosted.state, State::Following(_))) {
-            hosted.rests_until = until;
+            hosted.backoff_until = until;
         }
         self.resignations.failed(self.now, log);
-        let Some(generation) = self.set_aside(log) else { return };
+        let Some(generation) = self.prepare_reopen(log) else { return };
         let Some(hosted) = self.hosted(log) else { return };
         let message = format!("append to {} failed: {}; reopening the log", hosted.name.dir_name(), fault.message);
         out.push(Effect::Note { level: Level::Error, message });
-        self.open_anew(log, generation, out);
-        self.note_role(log);
+        self.request_open(log, generation, out);
+        self.update_role_index(log);
         self.fail_waiters(log, fault.code, out);
     }
 
-    fn open_anew(&self, log: LogId, generation: u32, out: &mut Vec<Effect<'_>>) {
+    fn request_open(&self, log: LogId, generation: u32, out: &mut Vec<Effect<'_>>) {
         let Some(hosted) = self.hosted(log) else { return };
         let config = partition::log_config(&hosted.settings, self.settings.producer_id_expiration_ms);
         let (name, dir) = (hosted.name.clone(), hosted.dir);
@@ -311,36 +312,36 @@ impl Broker {
     }
 
     /// Retries the logs that failed to open for lack of space.
-    pub(super) fn reopen(&mut self, now: Millis, out: &mut Vec<Effect<'_>>) {
+    pub(super) fn retry_failed_opens(&mut self, now: Millis, out: &mut Vec<Effect<'_>>) {
         self.reopen_at = None;
-        if matches!(self.start, Start::Metadata | Start::Logs(_)) {
+        if matches!(self.start, StartupState::Metadata | StartupState::Logs(_)) {
             // Startup is counting the logs that it waits for.
             self.reopen_at = Some(now.saturating_add(REOPEN_MS));
             return;
         }
-        let waits = |hosted: &Hosted| matches!(&hosted.state, State::Offline(fault) if fault.passes);
+        let waits = |hosted: &HostedPartition| matches!(&hosted.state, State::Offline(fault) if fault.passes);
         let logs: Vec<LogId> = self.all_hosted().filter(|(_, hosted)| waits(hosted)).map(|(log, _)| log).collect();
-        logs.into_iter().for_each(|log| self.open_again(log, out));
+        logs.into_iter().for_each(|log| self.reopen_offline_log(log, out));
     }
 
     /// Retries opening an offline log.
-    pub(super) fn open_again(&mut self, log: LogId, out: &mut Vec<Effect<'_>>) {
+    pub(super) fn reopen_offline_log(&mut self, log: LogId, out: &mut Vec<Effect<'_>>) {
         self.generations += 1;
         let generation = self.generations;
         if let Some(hosted) = self.hosted_mut(log) {
             (hosted.generation, hosted.state) = (generation, State::Opening);
         }
-        self.open_anew(log, generation, out);
+        self.request_open(log, generation, out);
     }
 
     /// Prepares a log for reopening and returns its new generation. Producer state is saved for batches still in
     /// flight.
-    pub(super) fn set_aside(&mut self, log: LogId) -> Option<u32> {
+    pub(super) fn prepare_reopen(&mut self, log: LogId) -> Option<u32> {
         self.generations += 1;
         let generation = self.generations;
         let hosted = self.hosted_mut(log)?;
         hosted.generation = generation;
-        hosted.overtaken = hosted.leader().map(|leader| leader.producers().clone()).unwrap_or_default();
+        hosted.rejected_producers = hosted.leader().map(|leader| leader.producers().clone()).unwrap_or_default();
         hosted.high_watermark = hosted.known_high_watermark();
         if let State::Online(leader) = &hosted.state {
             // This incarnation was the leader, so it may resume in the same leader epoch.
@@ -351,7 +352,7 @@ impl Broker {
         Some(generation)
     }
 
-    pub(super) fn take_offline(&mut self, log: LogId, fault: StorageFault, out: &mut Vec<Effect<'_>>) {
+    pub(super) fn take_offline(&mut self, log: LogId, fault: StorageError, out: &mut Vec<Effect<'_>>) {
         let Some(hosted) = self.hosted_mut(log) else { return };
         if matches!(hosted.state, State::Offline(_)) {
             return;
@@ -360,7 +361,7 @@ impl Broker {
         out.push(Effect::Note { level: Level::Error, message });
         hosted.high_watermark = hosted.known_high_watermark();
         hosted.state = State::Offline(fault);
-        self.note_role(log);
+        self.update_role_index(log);
         self.fail_waiters(log, ErrorCode::KafkaStorageError, out);
     }
 
@@ -371,17 +372,17 @@ impl Broker {
     }
 
     /// Applies retention to a limited number of logs per step, because their indexes may have to be read from disk.
-    pub(super) fn retain(&mut self, now: Millis, out: &mut Vec<Effect<'_>>) {
+    pub(super) fn apply_retention(&mut self, now: Millis, out: &mut Vec<Effect<'_>>) {
         let expire_ms = self.settings.producer_id_expiration_ms;
-        let from = std::mem::take(&mut self.retained);
-        let mut left = RETAINED_AT_A_TIME;
+        let from = std::mem::take(&mut self.retention_cursor);
+        let mut left = RETENTION_LOGS_PER_STEP;
         for (i, hosted) in self.hosted.iter_mut().enumerate().skip(from) {
             let Some(hosted) = hosted else { continue };
             if matches!(hosted.state, State::Opening | State::Offline(_)) {
                 continue;
             }
             if left == 0 {
-                self.retained = i;
+                self.retention_cursor = i;
                 self.retention_at = Some(now.saturating_add(RETENTION_PAUSE_MS));
                 return;
             }

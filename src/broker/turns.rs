@@ -2,18 +2,18 @@
 //! receives them. One that cannot blocks its [`OrderingClass`]: later requests of that class are deferred and
 //! dispatched again one by one.
 
-use super::KeptFrame;
+use super::DeferredRequest;
 use crate::event::Effect;
 use crate::types::ConnId;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// No new validation is offloaded while this many closed connections have queued appends. No connection limit covers
 /// them.
-const DESERTED_MAX: usize = 128;
+const ORPHANED_CONNS_MAX: usize = 128;
 
 /// A class of requests that must not be reordered within a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Line {
+pub enum OrderingClass {
     /// Produce requests. One blocks the class while its batches are being validated.
     Produce,
     /// Controller requests. One blocks the class until it is answered, because it may have to be forwarded to a new
@@ -22,24 +22,24 @@ pub enum Line {
 }
 
 #[derive(Debug, Default)]
-struct Turn {
+struct RequestQueue {
     /// The active request.
     slot: u64,
     /// Bytes held by the active request.
     bytes: usize,
-    behind: VecDeque<KeptFrame>,
+    deferred: VecDeque<DeferredRequest>,
 }
 
 /// The active and deferred requests of each connection and ordering class.
 #[derive(Debug, Default)]
-pub struct Turns {
-    lines: BTreeMap<(ConnId, Line), Turn>,
+pub struct RequestSequencer {
+    queues: BTreeMap<(ConnId, OrderingClass), RequestQueue>,
     bytes: usize,
     /// Closed connections that still have queued requests.
-    deserted: BTreeSet<ConnId>,
+    orphaned: BTreeSet<ConnId>,
 }
 
-impl Turns {
+impl RequestSequencer {
     /// Bytes held by active and deferred requests.
     pub fn bytes(&self) -> usize {
         self.bytes
@@ -47,76 +47,82 @@ impl Turns {
 
     /// Whether any Produce request is active or deferred.
     pub fn has_appends(&self) -> bool {
-        self.lines.keys().any(|(_, line)| *line == Line::Produce)
+        self.queues.keys().any(|(_, line)| *line == OrderingClass::Produce)
     }
 
     /// Whether this is the connection's active Produce request.
-    pub fn is_next(&self, conn: ConnId, slot: u64) -> bool {
-        self.lines.get(&(conn, Line::Produce)).is_some_and(|turn| turn.slot == slot)
+    pub fn is_active(&self, conn: ConnId, slot: u64) -> bool {
+        self.queues.get(&(conn, OrderingClass::Produce)).is_some_and(|turn| turn.slot == slot)
     }
 
     /// Whether a connection is closed but still has queued Produce requests.
-    pub fn is_deserted(&self, conn: ConnId) -> bool {
-        self.deserted.contains(&conn)
+    pub fn is_orphaned(&self, conn: ConnId) -> bool {
+        self.orphaned.contains(&conn)
     }
 
     /// Whether closed connections have left so much work queued that no more is offloaded.
-    pub fn is_overrun(&self) -> bool {
-        self.deserted.len() >= DESERTED_MAX
+    pub fn is_overloaded(&self) -> bool {
+        self.orphaned.len() >= ORPHANED_CONNS_MAX
     }
 
     /// Defers the request and returns true if another one is active. It is dispatched again by [`Effect::Again`].
-    pub fn waits(&mut self, line: Line, conn: ConnId, slot: u64, keep: impl FnOnce() -> KeptFrame) -> bool {
-        let Some(turn) = self.lines.get_mut(&(conn, line)).filter(|turn| turn.slot != slot) else { return false };
+    pub fn defer_if_blocked(
+        &mut self,
+        line: OrderingClass,
+        conn: ConnId,
+        slot: u64,
+        keep: impl FnOnce() -> DeferredRequest,
+    ) -> bool {
+        let Some(turn) = self.queues.get_mut(&(conn, line)).filter(|turn| turn.slot != slot) else { return false };
         let frame = keep();
         self.bytes += frame.bytes.len();
-        turn.behind.push_back(frame);
+        turn.deferred.push_back(frame);
         true
     }
 
     /// Makes a request the active one of its class, holding `bytes` of memory.
-    pub fn take(&mut self, line: Line, conn: ConnId, slot: u64, bytes: usize) {
-        let turn = self.lines.entry((conn, line)).or_default();
+    pub fn acquire(&mut self, line: OrderingClass, conn: ConnId, slot: u64, bytes: usize) {
+        let turn = self.queues.entry((conn, line)).or_default();
         self.bytes = self.bytes - turn.bytes + bytes;
         (turn.slot, turn.bytes) = (slot, bytes);
     }
 
     /// Releases a request that has taken effect or was dropped. If it was active, the next one is dispatched.
-    pub fn pass(&mut self, conn: ConnId, slot: u64, out: &mut Vec<Effect<'_>>) {
-        let mut lines = self.lines.range_mut((conn, Line::Produce)..=(conn, Line::Controller));
+    pub fn release(&mut self, conn: ConnId, slot: u64, out: &mut Vec<Effect<'_>>) {
+        let mut lines = self.queues.range_mut((conn, OrderingClass::Produce)..=(conn, OrderingClass::Controller));
         let Some((&key, turn)) = lines.find(|(_, turn)| turn.slot == slot) else { return };
         self.bytes -= turn.bytes;
-        match turn.behind.pop_front() {
+        match turn.deferred.pop_front() {
             Some(next) => {
                 (turn.slot, turn.bytes) = (next.slot, next.bytes.len());
-                out.push(next.again());
+                out.push(next.redispatch());
             }
             None => {
-                self.lines.remove(&key);
-                self.deserted.remove(&conn);
+                self.queues.remove(&key);
+                self.orphaned.remove(&conn);
             }
         }
     }
 
     /// Releases the requests that are answered in `out[from..]`.
-    pub fn pass_answered(&mut self, from: usize, out: &mut Vec<Effect<'_>>) {
-        if self.lines.is_empty() {
+    pub fn release_answered(&mut self, from: usize, out: &mut Vec<Effect<'_>>) {
+        if self.queues.is_empty() {
             return;
         }
         for index in from..out.len() {
             if let Effect::Reply { conn, slot, .. } = out[index] {
-                self.pass(conn, slot, out);
+                self.release(conn, slot, out);
             }
         }
     }
 
     /// Drops the controller requests of a closed connection. Its Produce requests stay queued, for those with `acks=0`.
     pub(super) fn disconnected(&mut self, conn: ConnId) {
-        if self.lines.contains_key(&(conn, Line::Produce)) {
-            self.deserted.insert(conn);
+        if self.queues.contains_key(&(conn, OrderingClass::Produce)) {
+            self.orphaned.insert(conn);
         }
-        if let Some(turn) = self.lines.remove(&(conn, Line::Controller)) {
-            self.bytes -= turn.bytes + turn.behind.iter().map(|frame| frame.bytes.len()).sum::<usize>();
+        if let Some(turn) = self.queues.remove(&(conn, OrderingClass::Controller)) {
+            self.bytes -= turn.bytes + turn.deferred.iter().map(|frame| frame.bytes.len()).sum::<usize>();
         }
     }
 }
@@ -127,21 +133,28 @@ mod tests {
     use crate::event::Peer;
 
     #[test]
-    fn what_clients_leave_behind_is_counted_until_it_is_done() {
-        let (mut turns, mut out) = (Turns::default(), Vec::new());
-        let conns = (0..DESERTED_MAX as u64).map(ConnId);
+    fn orphaned_requests_are_counted_until_released() {
+        let (mut turns, mut out) = (RequestSequencer::default(), Vec::new());
+        let conns = (0..ORPHANED_CONNS_MAX as u64).map(ConnId);
         for conn in conns.clone() {
-            assert!(!turns.is_overrun());
-            for (line, slot) in [(Line::Produce, 1), (Line::Controller, 3)] {
-                turns.take(line, conn, slot - 1, 100);
+            assert!(!turns.is_overloaded());
+            for (line, slot) in [(OrderingClass::Produce, 1), (OrderingClass::Controller, 3)] {
+                turns.acquire(line, conn, slot - 1, 100);
                 let peer = Peer { listener: 0, host: String::new() };
-                assert!(turns.waits(line, conn, slot, || KeptFrame { conn, slot, peer, bytes: vec![0; 10] }));
+                assert!(turns.defer_if_blocked(line, conn, slot, || DeferredRequest {
+                    conn,
+                    slot,
+                    peer,
+                    bytes: vec![0; 10]
+                }));
             }
             turns.disconnected(conn);
         }
-        assert_eq!((turns.is_overrun(), turns.bytes()), (true, 110 * DESERTED_MAX));
-        conns.for_each(|conn| (0..4).for_each(|slot| turns.pass(conn, slot, &mut out)));
-        assert!(out.len() == DESERTED_MAX && out.iter().all(|effect| matches!(effect, Effect::Again { slot: 1, .. })));
-        assert_eq!((turns.is_overrun(), turns.has_appends(), turns.bytes()), (false, false, 0));
+        assert_eq!((turns.is_overloaded(), turns.bytes()), (true, 110 * ORPHANED_CONNS_MAX));
+        conns.for_each(|conn| (0..4).for_each(|slot| turns.release(conn, slot, &mut out)));
+        assert!(
+            out.len() == ORPHANED_CONNS_MAX && out.iter().all(|effect| matches!(effect, Effect::Again { slot: 1, .. }))
+        );
+        assert_eq!((turns.is_overloaded(), turns.has_appends(), turns.bytes()), (false, false, 0));
     }
 }

@@ -1,10 +1,10 @@
 //! Delayed requests that wait on a partition: for offsets to be written or committed, for new data, or for the log to
 //! open.
 
-use super::{Broker, Hosted, partition};
+use super::{Broker, HostedPartition, partition};
 use crate::error::ErrorCode;
 use crate::event::Effect;
-use crate::parked::{Part, Then, Token, Waiting, Woken};
+use crate::parked::{Callback, PartitionStatus, Token, Waiting, WakeReason};
 use crate::replica::{Leader, Moved};
 use crate::types::{LogId, Millis, NodeId, Offset};
 
@@ -19,31 +19,36 @@ pub enum Reader {
 impl Broker {
     /// Completes waiting fetches as if they had timed out. Requests that wait for the disk are left to finish.
     pub fn drain_fetches(&mut self, out: &mut Vec<Effect<'_>>) {
-        for token in self.parked.fetches() {
-            if let Some(waiting) = self.parked.take(token) {
-                self.run_late(token, waiting, out);
+        for token in self.purgatory.fetches() {
+            if let Some(waiting) = self.purgatory.take(token) {
+                self.expire_request(token, waiting, out);
             }
         }
     }
 
     /// Completes all waiting requests as if they had timed out.
     pub fn drain_all(&mut self, out: &mut Vec<Effect<'_>>) {
-        for token in self.parked.all() {
-            if let Some(waiting) = self.parked.take(token) {
-                self.run_late(token, waiting, out);
+        for token in self.purgatory.all() {
+            if let Some(waiting) = self.purgatory.take(token) {
+                self.expire_request(token, waiting, out);
             }
         }
     }
 
     /// Delays a request until all its parts complete. The caller queues each part on its partition.
-    pub fn park_all(&mut self, parts: Vec<Part>, deadline: Option<Millis>, then: Then<Vec<Part>>) -> Token {
-        let open = parts.iter().filter(|part| **part == Part::Open).count();
-        self.parked.put(Waiting::All { parts, open, then }, deadline)
+    pub fn delay_until_all(
+        &mut self,
+        parts: Vec<PartitionStatus>,
+        deadline: Option<Millis>,
+        then: Callback<Vec<PartitionStatus>>,
+    ) -> Token {
+        let open = parts.iter().filter(|part| **part == PartitionStatus::Open).count();
+        self.purgatory.put(Waiting::All { parts, open, then }, deadline)
     }
 
     /// Delays a fetch until one of `logs` grows.
-    pub fn park_any(&mut self, logs: Vec<LogId>, deadline: Millis, then: Then<Woken>) {
-        let token = self.parked.put(Waiting::Any { logs: logs.clone(), then }, Some(deadline));
+    pub fn delay_until_any(&mut self, logs: Vec<LogId>, deadline: Millis, then: Callback<WakeReason>) {
+        let token = self.purgatory.put(Waiting::Any { logs: logs.clone(), then }, Some(deadline));
         for log in logs {
             if let Some(hosted) = self.hosted_mut(log) {
                 hosted.fetches.insert(token);
@@ -52,18 +57,18 @@ impl Broker {
     }
 
     /// Completes one part of a request, and runs its callback if that was the last.
-    pub fn settle(&mut self, token: Token, index: usize, part: Part, out: &mut Vec<Effect<'_>>) {
-        if let Some((parts, then)) = self.parked.settle(token, index, part) {
+    pub fn complete_part(&mut self, token: Token, index: usize, part: PartitionStatus, out: &mut Vec<Effect<'_>>) {
+        if let Some((parts, then)) = self.purgatory.settle(token, index, part) {
             then(self, parts, out);
         }
     }
 
-    pub(super) fn run_late(&mut self, token: Token, waiting: Waiting, out: &mut Vec<Effect<'_>>) {
+    pub(super) fn expire_request(&mut self, token: Token, waiting: Waiting, out: &mut Vec<Effect<'_>>) {
         match waiting {
             Waiting::All { parts, then, .. } => then(self, parts, out),
             Waiting::Any { logs, then } => {
-                self.forget_fetch(token, &logs);
-                then(self, Woken::Late, out);
+                self.unwatch_fetch(token, &logs);
+                then(self, WakeReason::Late, out);
             }
             Waiting::Answer(_) => {}
             Waiting::Meta(then) => then(self, None, out),
@@ -71,7 +76,7 @@ impl Broker {
         }
     }
 
-    fn forget_fetch(&mut self, token: Token, logs: &[LogId]) {
+    fn unwatch_fetch(&mut self, token: Token, logs: &[LogId]) {
         for log in logs {
             if let Some(hosted) = self.hosted_mut(*log) {
                 hosted.fetches.remove(&token);
@@ -80,74 +85,74 @@ impl Broker {
     }
 
     /// Reacts to a leader's progress: requests a flush, and completes produce requests and fetches.
-    pub(super) fn wake(&mut self, log: LogId, moved: Moved, out: &mut Vec<Effect<'_>>) {
+    pub(super) fn on_leader_progress(&mut self, log: LogId, moved: Moved, out: &mut Vec<Effect<'_>>) {
         let Some(hosted) = self.hosted(log) else { return };
         let Ok(leader) = hosted.leader() else { return };
         let (appended, high_watermark) = (leader.appended(), leader.high_watermark());
         if moved.sync {
             out.push(Effect::Sync { log, generation: hosted.generation });
         }
-        self.settle_queue(log, |hosted| &mut hosted.until_appended, appended, out);
+        self.complete_queue(log, |hosted| &mut hosted.until_appended, appended, out);
         if moved.high_watermark {
-            self.settle_queue(log, |hosted| &mut hosted.until_committed, high_watermark, out);
+            self.complete_queue(log, |hosted| &mut hosted.until_committed, high_watermark, out);
             self.group_log_committed(log, out);
             self.wake_fetches(log, out);
         }
-        self.settle_trimmed(log, out);
-        self.feeds_grow(log, appended, out);
+        self.complete_delete_records(log, out);
+        self.schedule_follower_wakeups(log, appended, out);
     }
 
     /// Completes DeleteRecords requests once no in-sync replica has the records.
-    pub(super) fn settle_trimmed(&mut self, log: LogId, out: &mut Vec<Effect<'_>>) {
+    pub(super) fn complete_delete_records(&mut self, log: LogId, out: &mut Vec<Effect<'_>>) {
         let Some(hosted) = self.hosted(log).filter(|hosted| !hosted.until_trimmed.is_empty()) else { return };
         let Ok(start) = hosted.leader().map(Leader::lowest_start) else { return };
-        self.settle_queue(log, |hosted| &mut hosted.until_trimmed, start, out);
+        self.complete_queue(log, |hosted| &mut hosted.until_trimmed, start, out);
     }
 
     /// Wakes consumer fetches after the high watermark advances, on a leader or a follower.
     pub(super) fn wake_fetches(&mut self, log: LogId, out: &mut Vec<Effect<'_>>) {
         let Some(hosted) = self.hosted_mut(log) else { return };
         for token in std::mem::take(&mut hosted.fetches) {
-            if let Some(Waiting::Any { logs, then }) = self.parked.take(token) {
-                self.forget_fetch(token, &logs);
-                then(self, Woken::Grown, out);
+            if let Some(Waiting::Any { logs, then }) = self.purgatory.take(token) {
+                self.unwatch_fetch(token, &logs);
+                then(self, WakeReason::Grown, out);
             }
         }
     }
 
-    pub(super) fn settle_queue(
+    pub(super) fn complete_queue(
         &mut self,
         log: LogId,
-        queue: fn(&mut Hosted) -> &mut partition::OffsetQueue,
+        queue: fn(&mut HostedPartition) -> &mut partition::OffsetQueue,
         reached: Offset,
         out: &mut Vec<Effect<'_>>,
     ) {
         while let Some(hosted) = self.hosted_mut(log) {
             let Some((_, token, index)) = queue(hosted).pop_front_if(|(until, _, _)| *until <= reached) else { break };
-            self.settle(token, index, Part::Done, out);
+            self.complete_part(token, index, PartitionStatus::Done, out);
         }
     }
 
     pub(super) fn fail_queue(
         &mut self,
         log: LogId,
-        queue: fn(&mut Hosted) -> &mut partition::OffsetQueue,
+        queue: fn(&mut HostedPartition) -> &mut partition::OffsetQueue,
         code: ErrorCode,
         out: &mut Vec<Effect<'_>>,
     ) {
         let Some(hosted) = self.hosted_mut(log) else { return };
         for (_, token, index) in std::mem::take(queue(hosted)) {
-            self.settle(token, index, Part::Failed(code), out);
+            self.complete_part(token, index, PartitionStatus::Failed(code), out);
         }
     }
 
     /// Fails all requests that wait on this log.
     pub(super) fn fail_waiters(&mut self, log: LogId, code: ErrorCode, out: &mut Vec<Effect<'_>>) {
-        self.group_log_lost(log, out);
+        self.unload_coordinator(log, out);
         self.fail_queue(log, |hosted| &mut hosted.until_appended, code, out);
         self.fail_queue(log, |hosted| &mut hosted.until_committed, code, out);
         self.fail_queue(log, |hosted| &mut hosted.until_trimmed, code, out);
         self.wake_fetches(log, out);
-        self.feeds_grow(log, Offset::MAX, out);
+        self.schedule_follower_wakeups(log, Offset::MAX, out);
     }
 }

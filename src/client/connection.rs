@@ -43,20 +43,20 @@ pub struct Connection {
 }
 
 /// A response frame and the position of its body. [`Response::read`] decodes it, borrowing from the frame.
-pub struct Answer<A> {
+pub struct Response<A> {
     frame: Vec<u8>,
     body_at: usize,
     version: i16,
     api: PhantomData<A>,
 }
 
-impl<A: Api> fmt::Debug for Answer<A> {
+impl<A: Api> fmt::Debug for Response<A> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} v{}, {} bytes", A::NAME, self.version, self.frame.len())
     }
 }
 
-impl<A: Api> Answer<A> {
+impl<A: Api> Response<A> {
     /// Decodes the response body.
     ///
     /// # Errors
@@ -190,7 +190,7 @@ impl Connection {
     ///
     /// # Errors
     /// [`ClientError::OutOfOrder`], [`ClientError::Wire`].
-    pub fn answer<A: Api>(&mut self, frame: Vec<u8>) -> Result<Answer<A>, ClientError> {
+    pub fn answer<A: Api>(&mut self, frame: Vec<u8>) -> Result<Response<A>, ClientError> {
         let wire = |error: WireError| ClientError::Wire { api: A::NAME, error };
         let got = Reader::new(&frame).i32().map_err(wire)?;
         let due = self.pending.pop_front();
@@ -200,7 +200,7 @@ impl Connection {
         let mut reader = Reader::new(&frame);
         decode_response(&mut reader, A::KEY, pending.flexible).map_err(wire)?;
         let body_at = reader.position();
-        Ok(Answer { frame, body_at, version: pending.version, api: PhantomData })
+        Ok(Response { frame, body_at, version: pending.version, api: PhantomData })
     }
 
     fn frame<A: Api>(&mut self, request: &A::Request<'_>, version: i16) -> Vec<u8> {

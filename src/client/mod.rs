@@ -9,7 +9,7 @@ mod connection;
 mod retry;
 
 pub use cluster::{Broker, Cluster, Partition, Topic};
-pub use connection::{Answer, Connection, Handshake, Version};
+pub use connection::{Connection, Handshake, Response, Version};
 pub use retry::{Retry, Verdict, verdict};
 
 use crate::error::ErrorCode;

@@ -4,9 +4,9 @@ use crate::error::ErrorCode;
 use crate::types::Millis;
 
 /// Initial retry backoff. It doubles after each attempt.
-const PAUSE_MS_FIRST: Millis = 20;
+const BACKOFF_MS_INITIAL: Millis = 20;
 /// Maximum retry backoff.
-const PAUSE_MS_MAX: Millis = 1_000;
+const BACKOFF_MS_MAX: Millis = 1_000;
 
 /// How a client should react to an error code.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -52,13 +52,13 @@ pub struct Retry {
 impl Retry {
     /// Allows retries until `deadline`.
     pub fn until(deadline: Millis) -> Self {
-        Retry { deadline, pause_ms: PAUSE_MS_FIRST }
+        Retry { deadline, pause_ms: BACKOFF_MS_INITIAL }
     }
 
     /// Returns the backoff before the next attempt, or `None` if it would reach the deadline.
     pub fn pause_ms(&mut self, now: Millis) -> Option<Millis> {
         let pause = self.pause_ms;
-        self.pause_ms = (pause * 2).min(PAUSE_MS_MAX);
+        self.pause_ms = (pause * 2).min(BACKOFF_MS_MAX);
         (now.saturating_add(pause) < self.deadline).then_some(pause)
     }
 }

@@ -145,7 +145,7 @@ impl BrokerSettings {
 
     /// Like [`BrokerSettings::with_dynamic`], for stored configs that an earlier version may have accepted. Skips only
     /// the invalid values, and also returns the first error.
-    pub fn with_dynamic_that_holds(
+    pub fn with_valid_dynamic(
         &self,
         cluster: &BTreeMap<String, String>,
         broker: &BTreeMap<String, String>,
@@ -245,8 +245,8 @@ impl BrokerSettings {
             server_log_files: reader.number("server.log.files")?,
             num_partitions: reader.number("num.partitions")?,
             default_replication_factor: reader.number("default.replication.factor")?,
-            auto_create_topics_enable: reader.switch("auto.create.topics.enable")?,
-            delete_topic_enable: reader.switch("delete.topic.enable")?,
+            auto_create_topics_enable: reader.boolean("auto.create.topics.enable")?,
+            delete_topic_enable: reader.boolean("delete.topic.enable")?,
             num_network_threads: reader.number("num.network.threads")?,
             num_io_threads: reader.number("num.io.threads")?,
             num_recovery_threads_per_data_dir: reader.number("num.recovery.threads.per.data.dir")?,
@@ -266,11 +266,11 @@ impl BrokerSettings {
             max_request_partition_size_limit: reader.number("max.request.partition.size.limit")?,
             log_retention_check_interval_ms: reader.number("log.retention.check.interval.ms")?,
             log_flush_scheduler_interval_ms: reader.number("log.flush.scheduler.interval.ms")?,
-            log_cleaner_enable: reader.switch("log.cleaner.enable")?,
+            log_cleaner_enable: reader.boolean("log.cleaner.enable")?,
             producer_id_expiration_ms: reader.number("producer.id.expiration.ms")?,
             cluster,
             groups: GroupSettings::read(raw)?,
-            topic: no_topic_settings(),
+            topic: placeholder_topic_settings(),
             static_values,
             cluster_values,
             broker_values,
@@ -302,7 +302,7 @@ impl BrokerSettings {
 }
 
 /// A placeholder for the topic defaults until they can be read through the layers.
-fn no_topic_settings() -> TopicSettings {
+fn placeholder_topic_settings() -> TopicSettings {
     static DEFAULTS: LazyLock<TopicSettings> = LazyLock::new(|| {
         TopicSettings::read(|name| topic::find(name).and_then(|row| row.default).unwrap_or_default().to_owned())
             .expect("the defaults of the topic table are valid: a unit test reads them all")
@@ -330,7 +330,7 @@ impl Reader<'_> {
         text.parse().map_err(|_| ConfigError::invalid(name, text, "Not a number in range"))
     }
 
-    fn switch(&self, name: &str) -> Result<bool, ConfigError> {
+    fn boolean(&self, name: &str) -> Result<bool, ConfigError> {
         let text = self.raw(name).unwrap_or_default();
         parse_bool(text).ok_or_else(|| ConfigError::invalid(name, text, "Expected value to be either true or false"))
     }

@@ -16,11 +16,11 @@ use super::values::Values;
 pub const BOOTSTRAP_DEFAULT: &str = "127.0.0.1:9092";
 
 const JAVA: &str = "kq cannot load Java classes";
-const ONE: &str = "kq sends batches in order on one connection per broker";
-const PLAIN: &str = "TLS and SASL are not supported yet";
+const ONE_CONNECTION: &str = "kq sends batches in order on one connection per broker";
+const PLAINTEXT_ONLY: &str = "TLS and SASL are not supported yet";
 const GROUP: &str = "kq uses the classic group protocol with its own assignor";
 const KERNEL: &str = "the kernel sizes socket buffers";
-const SIMPLE: &str = "kq uses fixed values for this";
+const FIXED_VALUES: &str = "kq uses fixed values for this";
 
 /// Sorted by name.
 #[rustfmt::skip] // one row per line
@@ -31,15 +31,15 @@ const ROWS: &[Setting] = &[
     Setting::new("batch.size", Kind::Int, Some("16384"), Rule::AtLeast(0), "Size at which a batch is full and ready to send."),
     Setting::new("bootstrap.servers", Kind::List, Some(BOOTSTRAP_DEFAULT), Rule::Any, "Brokers for the initial connection, as a comma-separated list of host:port."),
     Setting::new("buffer.memory", Kind::Long, Some("33554432"), Rule::AtLeast(0), "Maximum total size of records waiting to be sent."),
-    Setting::new("check.crcs", Kind::Boolean, Some("true"), Rule::Any, "Whether to verify the checksums of fetched batches.").accepted("checksums are always verified"),
-    Setting::new("client.dns.lookup", Kind::String, Some("use_all_dns_ips"), Rule::Any, "Which of a hostname's addresses to try.").accepted("kq tries all addresses"),
+    Setting::new("check.crcs", Kind::Boolean, Some("true"), Rule::Any, "Whether to verify the checksums of fetched batches.").ignored("checksums are always verified"),
+    Setting::new("client.dns.lookup", Kind::String, Some("use_all_dns_ips"), Rule::Any, "Which of a hostname's addresses to try.").ignored("kq tries all addresses"),
     Setting::new("client.id", Kind::String, Some("kq"), Rule::Any, "Name of the client in the broker's logs and metrics."),
-    Setting::new("client.rack", Kind::String, Some(""), Rule::Any, "Rack of the client.").accepted("kq always reads from the leader"),
+    Setting::new("client.rack", Kind::String, Some(""), Rule::Any, "Rack of the client.").ignored("kq always reads from the leader"),
     Setting::new("compression.gzip.level", Kind::Int, Some("-1"), Rule::BetweenOr(1, 9, -1), "Compression level for gzip; -1 selects the default level."),
     Setting::new("compression.lz4.level", Kind::Int, Some("9"), Rule::Between(1, 17), "Compression level for lz4."),
     Setting::new("compression.type", Kind::String, Some("none"), Rule::OneOf(&["none", "gzip", "snappy", "lz4", "zstd"]), "Compression codec for produced batches."),
     Setting::new("compression.zstd.level", Kind::Int, Some("3"), Rule::Between(-131072, 22), "Compression level for zstd."),
-    Setting::new("connections.max.idle.ms", Kind::Long, Some("540000"), Rule::Any, "Idle time after which a connection is closed.").accepted(SIMPLE),
+    Setting::new("connections.max.idle.ms", Kind::Long, Some("540000"), Rule::Any, "Idle time after which a connection is closed.").ignored(FIXED_VALUES),
     Setting::new("default.api.timeout.ms", Kind::Long, Some("30000"), Rule::AtLeast(0), "Time limit for a command; same as --timeout."),
     Setting::new("delivery.timeout.ms", Kind::Int, Some("120000"), Rule::AtLeast(0), "Time limit for a record to be acknowledged, including retries."),
     Setting::new("enable.auto.commit", Kind::Boolean, Some("true"), Rule::Any, "Whether console-consumer --group commits the offsets of printed records."),
@@ -49,52 +49,52 @@ const ROWS: &[Setting] = &[
     Setting::new("fetch.min.bytes", Kind::Int, Some("1"), Rule::AtLeast(0), "Amount of data that the broker waits for before answering a fetch."),
     Setting::new("group.id", Kind::String, None, Rule::Any, "Consumer group of console-consumer; same as --group."),
     Setting::new("group.instance.id", Kind::String, None, Rule::Any, "Instance id for static group membership."),
-    Setting::new("group.protocol", Kind::String, Some("classic"), Rule::Any, "Group rebalance protocol.").accepted(GROUP),
+    Setting::new("group.protocol", Kind::String, Some("classic"), Rule::Any, "Group rebalance protocol.").ignored(GROUP),
     Setting::new("heartbeat.interval.ms", Kind::Int, Some("3000"), Rule::Any, "How often a group member sends a heartbeat."),
-    Setting::new("interceptor.classes", Kind::List, Some(""), Rule::Any, "Interceptor classes that are called for every record.").accepted(JAVA),
+    Setting::new("interceptor.classes", Kind::List, Some(""), Rule::Any, "Interceptor classes that are called for every record.").ignored(JAVA),
     Setting::new("isolation.level", Kind::String, Some("read_uncommitted"), Rule::OneOf(&["read_committed", "read_uncommitted"]), "Whether to read all records or only those of committed transactions."),
-    Setting::new("key.deserializer", Kind::Class, None, Rule::Any, "Deserializer class for keys.").accepted(JAVA),
-    Setting::new("key.serializer", Kind::Class, None, Rule::Any, "Serializer class for keys.").accepted(JAVA),
+    Setting::new("key.deserializer", Kind::Class, None, Rule::Any, "Deserializer class for keys.").ignored(JAVA),
+    Setting::new("key.serializer", Kind::Class, None, Rule::Any, "Serializer class for keys.").ignored(JAVA),
     Setting::new("linger.ms", Kind::Long, Some("5"), Rule::AtLeast(0), "How long a batch waits for more records before it is sent."),
-    Setting::new("max.block.ms", Kind::Long, Some("60000"), Rule::AtLeast(0), "How long a send may block waiting for metadata or buffer memory.").accepted("use --max-block-ms"),
+    Setting::new("max.block.ms", Kind::Long, Some("60000"), Rule::AtLeast(0), "How long a send may block waiting for metadata or buffer memory.").ignored("use --max-block-ms"),
     Setting::new("max.in.flight.requests.per.connection", Kind::Int, Some("5"), Rule::AtLeast(1), "Maximum number of unanswered requests per connection."),
     Setting::new("max.partition.fetch.bytes", Kind::Int, Some("1048576"), Rule::AtLeast(0), "Maximum amount of data per partition in a fetch response."),
     Setting::new("max.poll.interval.ms", Kind::Int, Some("300000"), Rule::AtLeast(1), "How long a rebalance waits for this member."),
-    Setting::new("max.poll.records", Kind::Int, Some("500"), Rule::AtLeast(1), "Maximum number of records per poll.").accepted("kq prints records as they arrive"),
+    Setting::new("max.poll.records", Kind::Int, Some("500"), Rule::AtLeast(1), "Maximum number of records per poll.").ignored("kq prints records as they arrive"),
     Setting::new("max.request.size", Kind::Int, Some("1048576"), Rule::AtLeast(0), "Maximum size of a produce request."),
     Setting::new("metadata.max.age.ms", Kind::Long, Some("300000"), Rule::AtLeast(0), "Age at which cached metadata is refreshed."),
-    Setting::new("metric.reporters", Kind::List, Some(""), Rule::Any, "Metrics reporter classes.").accepted(JAVA),
-    Setting::new("partition.assignment.strategy", Kind::List, None, Rule::Any, "Partition assignors for the consumer group.").accepted(GROUP),
-    Setting::new("partitioner.class", Kind::Class, None, Rule::Any, "Class that selects the partition for each record.").accepted(JAVA),
-    Setting::new("partitioner.ignore.keys", Kind::Boolean, Some("false"), Rule::Any, "Whether the partitioner ignores record keys.").accepted("kq always partitions by key"),
-    Setting::new("receive.buffer.bytes", Kind::Int, Some("-1"), Rule::AtLeast(-1), "Socket receive buffer size; -1 uses the OS default.").accepted(KERNEL),
-    Setting::new("reconnect.backoff.max.ms", Kind::Long, Some("1000"), Rule::AtLeast(0), "Maximum backoff before reconnecting.").accepted(SIMPLE),
-    Setting::new("reconnect.backoff.ms", Kind::Long, Some("50"), Rule::AtLeast(0), "Initial backoff before reconnecting.").accepted(SIMPLE),
+    Setting::new("metric.reporters", Kind::List, Some(""), Rule::Any, "Metrics reporter classes.").ignored(JAVA),
+    Setting::new("partition.assignment.strategy", Kind::List, None, Rule::Any, "Partition assignors for the consumer group.").ignored(GROUP),
+    Setting::new("partitioner.class", Kind::Class, None, Rule::Any, "Class that selects the partition for each record.").ignored(JAVA),
+    Setting::new("partitioner.ignore.keys", Kind::Boolean, Some("false"), Rule::Any, "Whether the partitioner ignores record keys.").ignored("kq always partitions by key"),
+    Setting::new("receive.buffer.bytes", Kind::Int, Some("-1"), Rule::AtLeast(-1), "Socket receive buffer size; -1 uses the OS default.").ignored(KERNEL),
+    Setting::new("reconnect.backoff.max.ms", Kind::Long, Some("1000"), Rule::AtLeast(0), "Maximum backoff before reconnecting.").ignored(FIXED_VALUES),
+    Setting::new("reconnect.backoff.ms", Kind::Long, Some("50"), Rule::AtLeast(0), "Initial backoff before reconnecting.").ignored(FIXED_VALUES),
     Setting::new("request.timeout.ms", Kind::Int, Some("30000"), Rule::AtLeast(0), "How long to wait for the response to a request."),
     Setting::new("retries", Kind::Int, Some("2147483647"), Rule::AtLeast(0), "Maximum number of retries for a failed request."),
-    Setting::new("retry.backoff.max.ms", Kind::Long, Some("1000"), Rule::AtLeast(0), "Maximum backoff before retrying a request.").accepted(SIMPLE),
+    Setting::new("retry.backoff.max.ms", Kind::Long, Some("1000"), Rule::AtLeast(0), "Maximum backoff before retrying a request.").ignored(FIXED_VALUES),
     Setting::new("retry.backoff.ms", Kind::Long, Some("100"), Rule::AtLeast(0), "Initial backoff before retrying a request."),
-    Setting::new("sasl.jaas.config", Kind::Password, None, Rule::Any, "JAAS login configuration.").accepted(PLAIN),
-    Setting::new("sasl.mechanism", Kind::String, Some("GSSAPI"), Rule::Any, "SASL mechanism.").accepted(PLAIN),
+    Setting::new("sasl.jaas.config", Kind::Password, None, Rule::Any, "JAAS login configuration.").ignored(PLAINTEXT_ONLY),
+    Setting::new("sasl.mechanism", Kind::String, Some("GSSAPI"), Rule::Any, "SASL mechanism.").ignored(PLAINTEXT_ONLY),
     Setting::new("security.protocol", Kind::String, Some("PLAINTEXT"), Rule::OneOfAnyCase(&["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"]), "Security protocol for broker connections. Only PLAINTEXT is supported."),
-    Setting::new("send.buffer.bytes", Kind::Int, Some("-1"), Rule::AtLeast(-1), "Socket send buffer size; -1 uses the OS default.").accepted(KERNEL),
+    Setting::new("send.buffer.bytes", Kind::Int, Some("-1"), Rule::AtLeast(-1), "Socket send buffer size; -1 uses the OS default.").ignored(KERNEL),
     Setting::new("session.timeout.ms", Kind::Int, Some("45000"), Rule::Any, "Time without a heartbeat after which a member is removed from its group."),
-    Setting::new("socket.connection.setup.timeout.max.ms", Kind::Long, Some("30000"), Rule::AtLeast(0), "Maximum timeout for establishing a connection.").accepted(SIMPLE),
+    Setting::new("socket.connection.setup.timeout.max.ms", Kind::Long, Some("30000"), Rule::AtLeast(0), "Maximum timeout for establishing a connection.").ignored(FIXED_VALUES),
     Setting::new("socket.connection.setup.timeout.ms", Kind::Long, Some("5000"), Rule::AtLeast(0), "Timeout for establishing a connection."),
-    Setting::new("transaction.timeout.ms", Kind::Int, Some("60000"), Rule::Any, "Time after which an open transaction is aborted.").accepted("transactions are not supported yet"),
-    Setting::new("transactional.id", Kind::String, None, Rule::Any, "Id of the transactional producer.").accepted("transactions are not supported yet"),
-    Setting::new("value.deserializer", Kind::Class, None, Rule::Any, "Deserializer class for values.").accepted(JAVA),
-    Setting::new("value.serializer", Kind::Class, None, Rule::Any, "Serializer class for values.").accepted(JAVA),
+    Setting::new("transaction.timeout.ms", Kind::Int, Some("60000"), Rule::Any, "Time after which an open transaction is aborted.").ignored("transactions are not supported yet"),
+    Setting::new("transactional.id", Kind::String, None, Rule::Any, "Id of the transactional producer.").ignored("transactions are not supported yet"),
+    Setting::new("value.deserializer", Kind::Class, None, Rule::Any, "Deserializer class for values.").ignored(JAVA),
+    Setting::new("value.serializer", Kind::Class, None, Rule::Any, "Serializer class for values.").ignored(JAVA),
 ];
 
 /// Prefixes of Kafka client settings that kq ignores, with the reason.
 const PREFIXES: &[(&str, &str)] = &[
-    ("sasl.", PLAIN),
-    ("ssl.", PLAIN),
+    ("sasl.", PLAINTEXT_ONLY),
+    ("ssl.", PLAINTEXT_ONLY),
     ("metrics.", "kq's clients have no metrics"),
-    ("partitioner.", ONE),
-    ("metadata.", SIMPLE),
-    ("enable.", SIMPLE),
+    ("partitioner.", ONE_CONNECTION),
+    ("metadata.", FIXED_VALUES),
+    ("enable.", FIXED_VALUES),
 ];
 
 /// Where a consumer starts in a partition that has no committed offset.
@@ -310,7 +310,7 @@ impl Reader<'_> {
         self.raw(name).parse().map_err(|_| ConfigError::invalid(name, self.raw(name), "Not a number in range"))
     }
 
-    fn switch(&self, name: &str) -> bool {
+    fn boolean(&self, name: &str) -> bool {
         parse_bool(self.raw(name)).unwrap_or(false)
     }
 
@@ -336,7 +336,7 @@ impl Reader<'_> {
     /// if idempotence was enabled explicitly, and otherwise disables it.
     fn idempotence(&self) -> Result<bool, ConfigError> {
         const IN_FLIGHT_MAX: usize = 5;
-        if !self.switch("enable.idempotence") {
+        if !self.boolean("enable.idempotence") {
             return Ok(false);
         }
         let in_flight = self.number::<usize>("max.in.flight.requests.per.connection")?;
@@ -389,7 +389,7 @@ impl Reader<'_> {
             buffer_memory: self.number("buffer.memory")?,
             delivery_timeout_ms: self.number("delivery.timeout.ms")?,
             enable_idempotence: self.idempotence()?,
-            partitioner_ignore_keys: self.switch("partitioner.ignore.keys"),
+            partitioner_ignore_keys: self.boolean("partitioner.ignore.keys"),
             fetch_min_bytes: self.number("fetch.min.bytes")?,
             fetch_max_wait_ms: self.number("fetch.max.wait.ms")?,
             fetch_max_bytes: self.number("fetch.max.bytes")?,
@@ -403,7 +403,7 @@ impl Reader<'_> {
                 }
             },
             read_committed: self.raw("isolation.level") == "read_committed",
-            check_crcs: self.switch("check.crcs"),
+            check_crcs: self.boolean("check.crcs"),
             given: Values::default(),
         })
     }

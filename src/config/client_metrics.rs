@@ -15,9 +15,9 @@ const ROWS: &[Setting] = &[
         Rule::Between(100, 3_600_000),
         "Interval between metric pushes.",
     )
-    .accepted(UNUSED),
-    Setting::new("match", Kind::List, Some(""), Rule::Any, "Client filters, as NAME=PATTERN pairs.").accepted(UNUSED),
-    Setting::new("metrics", Kind::List, Some(""), Rule::Any, "Prefixes of metric names, or *.").accepted(UNUSED),
+    .ignored(UNUSED),
+    Setting::new("match", Kind::List, Some(""), Rule::Any, "Client filters, as NAME=PATTERN pairs.").ignored(UNUSED),
+    Setting::new("metrics", Kind::List, Some(""), Rule::Any, "Prefixes of metric names, or *.").ignored(UNUSED),
 ];
 
 const MATCH_NAMES: [&str; 6] = [

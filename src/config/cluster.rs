@@ -193,12 +193,12 @@ impl ClusterSettings {
         };
         if settings.zookeeper.is_some() {
             settings.check_no_quorum(raw(VOTERS))?;
-            settings.check_times(&raw)?;
+            settings.check_timeouts(&raw)?;
             return Ok(settings);
         }
         settings.check_roles(&raw, node_id, addresses)?;
         if quorum {
-            settings.check_times(&raw)?;
+            settings.check_timeouts(&raw)?;
         }
         Ok(settings)
     }
@@ -264,7 +264,7 @@ impl ClusterSettings {
     }
 
     /// Checks that this node listens at its address in `controller.quorum.voters`.
-    pub(super) fn check_listed(
+    pub(super) fn check_voter_address(
         &self,
         own: &Voter,
         listeners: &str,
@@ -299,12 +299,12 @@ impl ClusterSettings {
             return Err(ConfigError::invalid("listeners", listeners, why)
                 .hint(format!("write {}://{}:{}", listener.name, own.host, own.port)));
         }
-        self.check_what_others_are_told(own.id, addresses)
+        self.check_inter_broker_address(own.id, addresses)
     }
 
     /// Checks that the inter-broker listener is reachable. Loopback is allowed only if every controller is on this
     /// machine.
-    pub(super) fn check_what_others_are_told(&self, node_id: i32, addresses: &Addresses) -> Result<(), ConfigError> {
+    pub(super) fn check_inter_broker_address(&self, node_id: i32, addresses: &Addresses) -> Result<(), ConfigError> {
         let Some(listener) = addresses.listeners.get(self.inter_broker_listener) else { return Ok(()) };
         let told = addresses.advertised.iter().find(|l| l.name == listener.name).unwrap_or(listener);
         let voters = self.voters.iter().filter(|voter| voter.id != node_id).map(|voter| &voter.host);
@@ -332,7 +332,7 @@ impl ClusterSettings {
         }
     }
 
-    fn check_times<'v>(&self, raw: &impl Fn(&str) -> &'v str) -> Result<(), ConfigError> {
+    fn check_timeouts<'v>(&self, raw: &impl Fn(&str) -> &'v str) -> Result<(), ConfigError> {
         let (heartbeat, session) = (self.broker_heartbeat_interval_ms, self.broker_session_timeout_ms);
         if heartbeat < 1 || session < heartbeat.saturating_mul(2) {
             let name = "broker.session.timeout.ms";

@@ -209,7 +209,7 @@ mod tests {
     }
 
     #[test]
-    fn a_group_stands_on_its_broker() {
+    fn group_configs_default_to_broker_settings() {
         let settings = broker("group.consumer.session.timeout.ms=50000");
         let own = BTreeMap::from([("consumer.heartbeat.interval.ms".to_owned(), "6000".to_owned())]);
         let all = describe_group(&settings, &own);

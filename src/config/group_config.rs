@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn a_session_is_longer_than_a_heartbeat_whoever_says_so() {
+    fn session_timeout_must_exceed_heartbeat_interval() {
         let broker = broker("group.consumer.min.session.timeout.ms=100\ngroup.consumer.min.heartbeat.interval.ms=1");
         let why = |own: &[(&str, &str)]| check(&broker, &map(own)).err().map(|error| error.message);
         let (session, beat) = ("consumer.session.timeout.ms", "consumer.heartbeat.interval.ms");
@@ -168,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn a_group_lives_within_what_the_broker_allows_now() {
+    fn overrides_are_clamped_to_current_broker_bounds() {
         let own = map(&[
             ("consumer.session.timeout.ms", "50000"),
             ("consumer.heartbeat.interval.ms", "15000"),

@@ -8,7 +8,7 @@ use super::parse::Entry;
 use super::provider::{PROVIDERS, is_provider_setting};
 use super::roles::Roles;
 use super::setting::{Use, list};
-use super::table::{self, Known};
+use super::table::{self, KnownName};
 use super::topic;
 use super::values::Values;
 use std::collections::BTreeMap;
@@ -112,12 +112,12 @@ impl BrokerSettings {
             return report;
         }
         report.warnings.extend(default_listeners(&mut values));
-        let replicated = replicate_offsets(&mut values);
+        let replicated = derive_offsets_replication_factor(&mut values);
         let at_line = |error: ConfigError| match error.name.as_deref().and_then(|name| last.get(name)) {
             Some(entry) => error.at(entry.line),
             None => error,
         };
-        report.errors.extend(one_node_id(&mut values).err().map(at_line));
+        report.errors.extend(unify_node_id(&mut values).err().map(at_line));
         match BrokerSettings::from_static(values) {
             Ok(settings) => {
                 report.notes.extend(settings.cluster.notes());
@@ -149,7 +149,7 @@ fn unknown(name: &str) -> (ConfigError, bool) {
 }
 
 /// Checks a value. Returns the reason if the setting has no effect.
-fn check_entry(entry: &Entry, known: Known, providers: &str) -> Result<Option<&'static str>, ConfigError> {
+fn check_entry(entry: &Entry, known: KnownName, providers: &str) -> Result<Option<&'static str>, ConfigError> {
     let invalid = |why| ConfigError::invalid(&entry.key, &entry.value, why);
     if let Some((_, why)) = GUARDS.iter().find(|(name, _)| *name == entry.key && !entry.value.trim().is_empty()) {
         return Err(invalid(*why).hint("remove the line if you can do without this restriction"));
@@ -158,8 +158,8 @@ fn check_entry(entry: &Entry, known: Known, providers: &str) -> Result<Option<&'
         || entry.value.contains("${") && list(providers).any(|name| entry.value.contains(&format!("${{{name}:")));
     match known {
         _ if is_provider_setting(&entry.key) => Ok(None),
-        Known::Prefix(why) => Ok(Some(why)),
-        Known::Setting(setting) => match setting.usage {
+        KnownName::Prefix(why) => Ok(Some(why)),
+        KnownName::Setting(setting) => match setting.usage {
             Use::Accepted(why) if is_reference() => Ok(Some(why)),
             Use::Accepted(why) => setting.check(&entry.value).map(|()| Some(why)),
             Use::Effective if is_reference() => {
@@ -214,7 +214,7 @@ fn default_listeners(values: &mut Values) -> Option<ConfigError> {
 }
 
 /// Makes `node.id` and `broker.id` equal. As in Kafka, they are synonyms.
-fn one_node_id(values: &mut Values) -> Result<(), ConfigError> {
+fn unify_node_id(values: &mut Values) -> Result<(), ConfigError> {
     let node = values.get("node.id").map(str::to_owned);
     let broker = values.get("broker.id").filter(|id| !id.starts_with('-')).map(str::to_owned);
     match (node, broker) {
@@ -235,7 +235,7 @@ fn one_node_id(values: &mut Values) -> Result<(), ConfigError> {
 }
 
 /// Derives `offsets.topic.replication.factor` for a cluster if the file does not set it. Returns a message to log.
-fn replicate_offsets(values: &mut Values) -> Option<String> {
+fn derive_offsets_replication_factor(values: &mut Values) -> Option<String> {
     let name = "offsets.topic.replication.factor";
     let count = |name: &str| list(values.get(name).unwrap_or_default()).count();
     let (voters, servers) = (count("controller.quorum.voters"), count("controller.quorum.bootstrap.servers"));

@@ -78,7 +78,7 @@ impl ClusterSettings {
                 .hint(format!("keep only the listeners of controller.listener.names ({names})")));
         }
         if let Some(own) = listed {
-            return self.check_listed(own, listeners, names, addresses);
+            return self.check_voter_address(own, listeners, names, addresses);
         }
         if !self.voters.is_empty() {
             let why = format!(
@@ -124,7 +124,7 @@ impl ClusterSettings {
             return refuse(ROLES, "A broker needs the addresses of the controllers".into())
                 .map_err(|e| e.hint(format!("set {VOTERS} or {SERVERS} to the same value as on the controllers")));
         }
-        self.check_what_others_are_told(node_id, addresses)
+        self.check_inter_broker_address(node_id, addresses)
     }
 }
 

@@ -135,7 +135,7 @@ impl Setting {
     }
 
     /// Marks the setting as accepted but ignored, for the given reason.
-    pub const fn accepted(mut self, why: &'static str) -> Setting {
+    pub const fn ignored(mut self, why: &'static str) -> Setting {
         self.usage = Use::Accepted(why);
         self
     }

@@ -235,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn a_broker_setting_takes_no_others_along() {
+    fn overrides_survive_a_conflicting_broker_setting() {
         let own = map(&[("cleanup.policy", "compact"), ("min.compaction.lag.ms", "86400000"), ("retention.ms", "-1")]);
         let broker = broker("log.cleaner.max.compaction.lag.ms=3600000");
         assert!(TopicSettings::resolve(&broker, &own).is_err(), "these overrides would be rejected if set now");

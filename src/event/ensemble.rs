@@ -5,7 +5,7 @@
 
 /// A request to ZooKeeper.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Ask {
+pub enum ZkRequest {
     /// Open a session, and a new one whenever it expires.
     Begin,
     /// Get a znode's data. Returns [`ZkResponse::Node`] or [`ZkResponse::Nothing`].
@@ -32,13 +32,13 @@ pub enum Ask {
         /// Identifies the request.
         id: u64,
         /// The operations, in order.
-        changes: Vec<Change>,
+        changes: Vec<ZkOp>,
     },
 }
 
 /// One operation of a ZooKeeper multi.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Change {
+pub enum ZkOp {
     /// Fail unless the znode has this version.
     Check {
         path: String,
@@ -50,7 +50,7 @@ pub enum Change {
         path: String,
         data: Vec<u8>,
         /// The create mode.
-        life: Life,
+        life: ZkCreateMode,
     },
     /// Replace a znode's data if it has this version.
     Set {
@@ -65,7 +65,7 @@ pub enum Change {
 
 /// The lifetime of a znode.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Life {
+pub enum ZkCreateMode {
     /// Persistent: exists until it is deleted.
     Lasting,
     /// Ephemeral: deleted when the session that created it ends.
@@ -74,7 +74,7 @@ pub enum Life {
 
 /// An event from ZooKeeper.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Heard {
+pub enum ZkEvent {
     /// Connected, with a new session or a resumed one.
     Session { id: i64 },
     /// Disconnected. Pending requests may or may not have been executed, and the session may or may not have expired.
@@ -85,7 +85,7 @@ pub enum Heard {
     Answer {
         /// The id of the request.
         id: u64,
-        result: Result<Found, EnsembleFault>,
+        result: Result<ZkResponse, ZkError>,
     },
     /// A watched znode was created, changed or deleted.
     Changed { path: String },
@@ -93,7 +93,7 @@ pub enum Heard {
 
 /// A successful response from ZooKeeper.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Found {
+pub enum ZkResponse {
     /// The znode does not exist.
     Nothing,
     /// A znode's data and status.
@@ -112,7 +112,7 @@ pub enum Found {
 
 /// A failed ZooKeeper request.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum EnsembleFault {
+pub enum ZkError {
     /// A required znode does not exist (NoNode).
     Missing,
     /// The znode to create already exists (NodeExists).

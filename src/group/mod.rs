@@ -68,10 +68,10 @@ pub trait Topics {
 }
 
 /// Settings of the groups that have overrides, by group id. Other groups use the broker's settings.
-pub type OwnSettings = BTreeMap<String, GroupSettings>;
+pub type GroupOverrides = BTreeMap<String, GroupSettings>;
 
 /// No group has overrides.
-pub const NO_OWN: &OwnSettings = &OwnSettings::new();
+pub const NO_OVERRIDES: &GroupOverrides = &GroupOverrides::new();
 
 /// The context in which a command is evaluated.
 #[derive(Clone, Copy)]
@@ -83,7 +83,7 @@ pub struct Cx<'a> {
     /// The broker's settings, or the group's once the group is known.
     pub settings: &'a GroupSettings,
     /// Per-group setting overrides.
-    pub own: &'a OwnSettings,
+    pub own: &'a GroupOverrides,
     /// Topic metadata.
     pub topics: &'a dyn Topics,
     /// An unused random id, for a new member.
@@ -94,7 +94,7 @@ pub struct Cx<'a> {
 
 impl<'a> Cx<'a> {
     /// Returns the context with the settings of `group`.
-    fn of(&self, group: &str) -> Cx<'a> {
+    fn for_group(&self, group: &str) -> Cx<'a> {
         Cx { settings: self.own.get(group).unwrap_or(self.settings), ..*self }
     }
 }
@@ -132,7 +132,7 @@ pub struct Outcome {
 
 /// Counts of the objects that a coordinator holds in memory.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Kept {
+pub struct CoordinatorStats {
     pub groups: usize,
     /// Members of all groups, including pending members.
     pub members: usize,
@@ -142,10 +142,10 @@ pub struct Kept {
     pub alarms: usize,
 }
 
-impl std::ops::Add for Kept {
-    type Output = Kept;
-    fn add(self, other: Kept) -> Kept {
-        Kept {
+impl std::ops::Add for CoordinatorStats {
+    type Output = CoordinatorStats;
+    fn add(self, other: CoordinatorStats) -> CoordinatorStats {
+        CoordinatorStats {
             groups: self.groups + other.groups,
             members: self.members + other.members,
             offsets: self.offsets + other.offsets,

@@ -25,7 +25,7 @@ pub struct Stored {
 
 impl Stored {
     /// The offset as returned by OffsetFetch.
-    pub fn told(&self) -> Committed {
+    pub fn to_committed(&self) -> Committed {
         Committed { offset: self.offset, leader_epoch: self.leader_epoch, metadata: self.metadata.to_string() }
     }
 }
@@ -134,7 +134,7 @@ impl Offsets {
     /// Appends tombstones for all offsets of a group.
     pub fn forget_group(&self, group: &str, out: &mut Vec<Record<'static>>) {
         for (topic, partitions) in self.of_group(group) {
-            out.extend(partitions.keys().map(|partition| gone(group, topic, *partition)));
+            out.extend(partitions.keys().map(|partition| tombstone(group, topic, *partition)));
         }
     }
 
@@ -146,7 +146,7 @@ impl Offsets {
         for (group, topics) in &self.groups {
             let partitions = topics.get(topic).into_iter().flatten();
             let its = partitions.filter(|(_, at)| at.topic_id.is_zero() || at.topic_id == id);
-            out.extend(its.map(|(partition, _)| gone(group, topic, *partition)));
+            out.extend(its.map(|(partition, _)| tombstone(group, topic, *partition)));
         }
     }
 
@@ -155,7 +155,7 @@ impl Offsets {
         for (group, topics) in &self.groups {
             for (topic, partitions) in topics {
                 let dead = partitions.iter().filter(|(_, at)| !at.topic_id.is_zero() && !lives(at.topic_id));
-                out.extend(dead.map(|(partition, _)| gone(group, topic, *partition)));
+                out.extend(dead.map(|(partition, _)| tombstone(group, topic, *partition)));
             }
         }
     }
@@ -187,7 +187,7 @@ impl Offsets {
                 if kept || due > now {
                     all = false;
                 } else {
-                    out.push(gone(group, topic, *partition));
+                    out.push(tombstone(group, topic, *partition));
                 }
             }
         }
@@ -196,7 +196,7 @@ impl Offsets {
 }
 
 /// The tombstone for an offset.
-pub fn gone(group: &str, topic: &str, partition: Partition) -> Record<'static> {
+pub fn tombstone(group: &str, topic: &str, partition: Partition) -> Record<'static> {
     let key = OffsetCommitKey { group: group.to_owned().into(), topic: topic.to_owned().into(), partition };
     Record::Offset(key, None)
 }

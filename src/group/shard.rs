@@ -5,7 +5,7 @@ use super::command::{Command, Joined, Listed, Reply, Token};
 use super::consumer::{self, ConsumerGroup};
 use super::offsets::{Expiry, Offsets};
 use super::record::GroupMetadataKey;
-use super::{Alarm, Cx, GroupId, Kept, Outcome, Record, Refusal};
+use super::{Alarm, CoordinatorStats, Cx, GroupId, Outcome, Record, Refusal};
 use crate::error::ErrorCode;
 use crate::types::{Millis, TopicId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -77,8 +77,8 @@ impl Shard {
     }
 
     /// Extends all sessions after this node was paused, because heartbeats sent meanwhile have not been read yet.
-    pub fn slept(&mut self, cx: &Cx<'_>) -> Outcome {
-        self.begin_sessions(cx, ClassicGroup::give_time)
+    pub fn extend_sessions_after_pause(&mut self, cx: &Cx<'_>) -> Outcome {
+        self.begin_sessions(cx, ClassicGroup::extend_sessions)
     }
 
     /// Gives every member a full session timeout from now. `classic` does this for a classic group.
@@ -86,14 +86,14 @@ impl Shard {
         let mut all = Outcome::default();
         let ids: Vec<GroupId> = self.groups.keys().cloned().collect();
         for id in ids {
-            let cx = &cx.of(&id);
+            let cx = &cx.for_group(&id);
             let mut out = Outcome::default();
             match self.groups.get_mut(&id) {
                 Some(Group::Classic(group)) => classic(group, cx, &mut out),
                 Some(Group::Consumer(group)) => out.alarms = group.loaded(cx),
                 None => {}
             }
-            self.settle(&id, out, &mut all);
+            self.apply_outcome(&id, out, &mut all);
         }
         all
     }
@@ -103,14 +103,14 @@ impl Shard {
     pub fn forget_dead(&mut self, cx: &Cx<'_>) -> Outcome {
         let (mut out, mut all) = (Outcome::default(), Outcome::default());
         self.offsets.forget_dead(|id| cx.topics.name_of(id).is_some(), &mut out.records);
-        self.settle(&Arc::from(""), out, &mut all);
+        self.apply_outcome(&Arc::from(""), out, &mut all);
         all
     }
 
     /// Handles a command to one group.
     pub fn submit(&mut self, cx: &Cx<'_>, token: Token, group: &str, command: Command) -> Outcome {
         let id = self.groups.get_key_value(group).map_or_else(|| group.into(), |(id, _)| Arc::clone(id));
-        let cx = &cx.of(&id);
+        let cx = &cx.for_group(&id);
         let (mut out, mut all) = (Outcome::default(), Outcome::default());
         let refused = |code: ErrorCode| Reply::Refused(code.into());
         let reply = match (command, self.groups.get_mut(&id)) {
@@ -119,12 +119,12 @@ impl Shard {
             }
             (Command::Join(request), _) => return self.join(cx, token, &id, request),
             (Command::Consume(request, version), _) => {
-                let reply = self.consume(cx, &id, *request, version, &mut all);
+                let reply = self.consumer_heartbeat(cx, &id, *request, version, &mut all);
                 reply.unwrap_or_else(Reply::Refused)
             }
             (Command::Sync(request), Some(Group::Classic(group))) => {
                 group.sync(cx, token, request, &mut out);
-                self.settle(&id, out, &mut all);
+                self.apply_outcome(&id, out, &mut all);
                 return all;
             }
             (Command::Sync(request), Some(Group::Consumer(_))) => self.sync_mixed(cx, &id, request, &mut all),
@@ -144,7 +144,7 @@ impl Shard {
             (Command::Delete, _) => self.delete(&id, &mut out).err().map_or(Reply::Done, Reply::Refused),
         };
         out.replies.push((token, reply));
-        self.settle(&id, out, &mut all);
+        self.apply_outcome(&id, out, &mut all);
         all
     }
 
@@ -157,16 +157,16 @@ impl Shard {
     pub fn wake(&mut self, cx: &Cx<'_>) -> Outcome {
         let mut all = Outcome::default();
         while let Some((_, id, alarm)) = self.next_due(cx.now) {
-            let cx = &cx.of(&id);
+            let cx = &cx.for_group(&id);
             match self.groups.get_mut(&id) {
                 Some(Group::Classic(group)) => {
                     let mut out = Outcome::default();
                     group.alarm(cx, &alarm, &mut out);
-                    self.settle(&id, out, &mut all);
+                    self.apply_outcome(&id, out, &mut all);
                 }
                 Some(Group::Consumer(group)) => {
                     let decision = group.alarm(cx, &alarm);
-                    self.take(cx, &id, decision, &mut all);
+                    self.apply_decision(cx, &id, decision, &mut all);
                 }
                 None => {}
             }
@@ -185,7 +185,7 @@ impl Shard {
                     let subscribed = |topic: &str| group.is_subscribed(topic);
                     let bare = self.offsets.expire(now, retention_ms, id, group.expiry(), subscribed, records);
                     if group.is_vacant() && (bare || !self.offsets.has(id)) {
-                        records.push(gone(id));
+                        records.push(classic_group_tombstone(id));
                     }
                 }
                 Group::Consumer(group) => {
@@ -203,7 +203,7 @@ impl Shard {
             }
         }
         let mut all = Outcome::default();
-        self.settle(&Arc::from(""), out, &mut all);
+        self.apply_outcome(&Arc::from(""), out, &mut all);
         all
     }
 
@@ -211,7 +211,7 @@ impl Shard {
     pub fn forget_topic(&mut self, topic: &str, id: TopicId) -> Outcome {
         let (mut out, mut all) = (Outcome::default(), Outcome::default());
         self.offsets.forget_topic(topic, id, &mut out.records);
-        self.settle(&Arc::from(""), out, &mut all);
+        self.apply_outcome(&Arc::from(""), out, &mut all);
         all
     }
 
@@ -238,12 +238,12 @@ impl Shard {
     }
 
     /// Counts the objects held in memory.
-    pub fn kept(&self) -> Kept {
+    pub fn stats(&self) -> CoordinatorStats {
         let members = self.groups.values().map(|group| match group {
             Group::Classic(group) => group.size(),
             Group::Consumer(group) => group.size(),
         });
-        Kept {
+        CoordinatorStats {
             groups: self.groups.len(),
             members: members.sum(),
             offsets: self.offsets.len(),
@@ -252,7 +252,7 @@ impl Shard {
     }
 
     /// Replays the records in `out`, sets its alarms, and adds its records and replies to `all`.
-    fn settle(&mut self, group: &GroupId, out: Outcome, all: &mut Outcome) {
+    fn apply_outcome(&mut self, group: &GroupId, out: Outcome, all: &mut Outcome) {
         for record in &out.records {
             self.replay(record);
         }
@@ -293,18 +293,18 @@ impl Shard {
                 out.records.extend(empty.tombstones().into_iter().map(|r| Record::Consumer(Arc::clone(id), r)));
             }
             // Persist the group immediately, even though its first member may never rejoin.
-            out.records.push(ClassicGroup::new(Arc::clone(id)).began(cx.written_at).record());
-            self.settle(id, out, &mut all);
+            out.records.push(ClassicGroup::new(Arc::clone(id)).with_state_timestamp(cx.written_at).record());
+            self.apply_outcome(id, out, &mut all);
         }
         let mut out = Outcome::default();
         self.classic(id).join(cx, token, request, &mut out);
-        self.settle(id, out, &mut all);
+        self.apply_outcome(id, out, &mut all);
         all
     }
 }
 
 /// The tombstone for a classic group.
-fn gone(group: &str) -> Record<'static> {
+fn classic_group_tombstone(group: &str) -> Record<'static> {
     Record::Group(GroupMetadataKey { group: group.to_owned().into() }, None)
 }
 

@@ -18,20 +18,20 @@ const KNOWN_FILE: &str = "known";
 ///
 /// # Errors
 /// Any disk error.
-pub fn give_way<D: Disk>(disk: &D, name: &LogName, id: TopicId, known: (Opening, Offset)) -> DiskResult<()> {
+pub fn set_aside<D: Disk>(disk: &D, name: &LogName, id: TopicId, known: (Opening, Offset)) -> DiskResult<()> {
     let (Opening { clean, recovery_point, log_start }, high_watermark) = known;
     let text = format!("{} {recovery_point} {log_start} {high_watermark}\n", u8::from(clean));
     let aside = aside_dir_name(&LogName { topic_id: id, ..name.clone() });
     replace_file(disk, &name.dir_name(), KNOWN_FILE, text.as_bytes())?;
-    put_in_place(disk, &name.dir_name(), &aside)
+    rename_durably(disk, &name.dir_name(), &aside)
 }
 
 /// Restores a log that was set aside and returns its saved checkpoint state, or `None` if there is no such log.
 ///
 /// # Errors
 /// Any disk error.
-pub fn take_back<D: Disk>(disk: &D, name: &LogName) -> DiskResult<Option<(Opening, Offset)>> {
-    match put_in_place(disk, &aside_dir_name(name), &name.dir_name()) {
+pub fn restore_aside<D: Disk>(disk: &D, name: &LogName) -> DiskResult<Option<(Opening, Offset)>> {
+    match rename_durably(disk, &aside_dir_name(name), &name.dir_name()) {
         Err(error) if error.kind == DiskErrorKind::NotFound => return Ok(None),
         done => done?,
     }
@@ -76,7 +76,7 @@ pub fn quarantine<D: Disk>(disk: &D, dir: &str, stray: &str) -> DiskResult<Optio
 }
 
 /// Renames a directory durably.
-fn put_in_place<D: Disk>(disk: &D, from: &str, to: &str) -> DiskResult<()> {
+fn rename_durably<D: Disk>(disk: &D, from: &str, to: &str) -> DiskResult<()> {
     rename_over(disk, from, to)?;
     disk.sync_dir("")
 }

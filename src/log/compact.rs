@@ -19,9 +19,9 @@ use super::disk::{Disk, DiskErrorKind, DiskFile, DiskResult};
 use super::names::{CLEANED, INDEX, LOG, SWAP, TIME_INDEX, remove_optional, segment_path};
 use super::partition::Log;
 use super::segment::{SEGMENT_BYTES_MAX, Segment};
-use super::walk::{HOP_BYTES, Head, SCAN_BYTES, Walk};
+use super::walk::{BatchScanner, BatchSummary, HEADER_SCAN_BYTES, SCAN_BYTES};
 use crate::event::Tombstones;
-use crate::record::compact::{Kept, empty, filter};
+use crate::record::compact::{FilterResult, empty, filter};
 use crate::record::producer::BATCHES_KEPT_MAX;
 use crate::record::records::decode;
 use crate::record::{BatchHeader, Record};
@@ -168,7 +168,7 @@ impl<D: Disk> Log<D> {
             compacted.outputs.into_iter().partition(|output| self.position_of_run(&output.covers).is_some());
         if !stale.is_empty() {
             // Discard all outputs: if some old values remain, their tombstones must not count as processed.
-            self.throw_away(outputs.iter().chain(&stale), CLEANED)?;
+            self.discard_outputs(outputs.iter().chain(&stale), CLEANED)?;
             return Ok(0);
         }
         let cleaned_to = self.cleaned_to.max(compacted.cleaned_to);
@@ -183,7 +183,7 @@ impl<D: Disk> Log<D> {
         };
         if let Err(error) = outputs.iter().try_for_each(swap).and_then(|()| self.disk.sync_dir(&self.dir)) {
             // Leftover `.swap` files would overwrite newer data at the next startup.
-            self.throw_away(&outputs, SWAP).and_then(|()| self.throw_away(&outputs, CLEANED))?;
+            self.discard_outputs(&outputs, SWAP).and_then(|()| self.discard_outputs(&outputs, CLEANED))?;
             return Err(error);
         }
         self.cleaned_to = cleaned_to;
@@ -195,7 +195,7 @@ impl<D: Disk> Log<D> {
         for output in outputs {
             self.each_file(output.segment.base, |log, path| log.disk.rename(&format!("{path}{SWAP}"), path))?;
             let Some(at) = self.position_of_run(&output.covers) else { continue };
-            self.places.clear();
+            self.read_positions.clear();
             let replaced = self.segments.splice(at..at + output.covers.len(), [output.segment]);
             let gone: u64 = replaced.map(|s| u64::from(s.size)).sum();
             self.sizes_bytes = self.sizes_bytes - gone + u64::from(self.segments[at].size);
@@ -206,7 +206,7 @@ impl<D: Disk> Log<D> {
     }
 
     /// Removes the files of outputs that were not installed.
-    fn throw_away<'o>(&self, outputs: impl IntoIterator<Item = &'o Output>, ending: &str) -> DiskResult<()> {
+    fn discard_outputs<'o>(&self, outputs: impl IntoIterator<Item = &'o Output>, ending: &str) -> DiskResult<()> {
         outputs.into_iter().try_for_each(|output| {
             self.each_file(output.segment.base, |log, path| remove_optional(&log.disk, &format!("{path}{ending}")))
         })
@@ -246,13 +246,13 @@ impl<D: Disk> CompactionPlan<D> {
     pub fn run(self) -> DiskResult<Compacted> {
         let made = self.work();
         if made.is_err() {
-            self.sources.iter().for_each(|source| self.give_up(source));
+            self.sources.iter().for_each(|source| self.remove_cleaned_files(source));
         }
         made
     }
 
     /// Removes a segment's `.cleaned` files. Any that remain are removed when the log is next opened.
-    fn give_up(&self, source: &Source<D>) {
+    fn remove_cleaned_files(&self, source: &Source<D>) {
         for ext in [LOG, INDEX, TIME_INDEX] {
             let path = segment_path(&self.dir, source.base, ext);
             let _ = remove_optional(&self.disk, &format!("{path}{CLEANED}"));
@@ -273,7 +273,7 @@ impl<D: Disk> CompactionPlan<D> {
                 Ok(output) => made.outputs.extend(output),
                 // Installing the finished outputs frees space for the next round to continue.
                 Err(error) if error.kind == DiskErrorKind::Full && !made.outputs.is_empty() => {
-                    self.give_up(&group[0]);
+                    self.remove_cleaned_files(&group[0]);
                     made.notes.push(format!("{}: compaction stopped early: {}", self.dir, error.what));
                     made.cleaned_to = self.cleaned_to;
                     break;
@@ -290,7 +290,7 @@ impl<D: Disk> CompactionPlan<D> {
         let mut keys: BTreeMap<Vec<u8>, Offset> = BTreeMap::new();
         let (mut bytes, mut mapped_to) = (0, self.cleaned_to);
         for source in self.sources.iter().filter(|s| s.end > self.cleaned_to) {
-            let mut walk = Walk::new(&source.file, 0, u64::from(source.size), SCAN_BYTES);
+            let mut walk = BatchScanner::new(&source.file, 0, u64::from(source.size), SCAN_BYTES);
             while let Some((at, head)) = walk.next()? {
                 if head.last_offset < self.cleaned_to {
                     continue;
@@ -332,7 +332,7 @@ impl<D: Disk> CompactionPlan<D> {
     fn producers_latest(&self) -> DiskResult<BTreeMap<ProducerId, Offset>> {
         let mut latest: BTreeMap<ProducerId, VecDeque<Offset>> = BTreeMap::new();
         for source in &self.sources {
-            let mut walk = Walk::new(&source.file, 0, u64::from(source.size), HOP_BYTES);
+            let mut walk = BatchScanner::new(&source.file, 0, u64::from(source.size), HEADER_SCAN_BYTES);
             while let Some((_, head)) = walk.next()? {
                 if head.producer_id >= 0 {
                     let ends = latest.entry(head.producer_id).or_default();
@@ -377,22 +377,22 @@ impl<D: Disk> CompactionPlan<D> {
         let mut buffer: Vec<u8> = Vec::new();
         let mut same = group.len() == 1;
         for (i, source) in group.iter().enumerate() {
-            let mut walk = Walk::new(&source.file, 0, u64::from(source.size), SCAN_BYTES);
+            let mut walk = BatchScanner::new(&source.file, 0, u64::from(source.size), SCAN_BYTES);
             while let Some((at, head)) = walk.next()? {
                 let batch = walk.batch(at, &head)?.unwrap_or(&[]);
                 let kept = self.filter(batch, &head, keys, made);
                 let ends_group = i + 1 == group.len() && at + u64::from(head.size) >= u64::from(source.size);
                 let bytes = match &kept {
-                    Kept::Whole => batch,
-                    Kept::Part(bytes) => bytes,
-                    Kept::Nothing if ends_group || self.may_be_retried(&head, producers) => {
+                    FilterResult::Whole => batch,
+                    FilterResult::Part(bytes) => bytes,
+                    FilterResult::Nothing if ends_group || self.may_be_retried(&head, producers) => {
                         &empty(batch).unwrap_or_else(|_| batch.to_vec())
                     }
-                    Kept::Nothing => &[],
+                    FilterResult::Nothing => &[],
                 };
                 same &= bytes == batch;
-                if let Some(head) = Head::parse(bytes) {
-                    segment.note(&head, self.config.index_interval_bytes);
+                if let Some(head) = BatchSummary::parse(bytes) {
+                    segment.track_batch(&head, self.config.index_interval_bytes);
                     buffer.extend_from_slice(bytes);
                 }
                 if buffer.len() >= WRITE_BYTES {
@@ -419,11 +419,17 @@ impl<D: Disk> CompactionPlan<D> {
     }
 
     /// Filters the records of a batch. A corrupt batch is kept whole.
-    fn filter(&self, batch: &[u8], head: &Head, keys: &BTreeMap<Vec<u8>, Offset>, made: &mut Compacted) -> Kept {
+    fn filter(
+        &self,
+        batch: &[u8],
+        head: &BatchSummary,
+        keys: &BTreeMap<Vec<u8>, Offset>,
+        made: &mut Compacted,
+    ) -> FilterResult {
         if head.attributes & CONTROL_FLAG != 0 {
-            return Kept::Whole;
+            return FilterResult::Whole;
         }
-        let Ok(header) = BatchHeader::peek(batch) else { return Kept::Whole };
+        let Ok(header) = BatchHeader::peek(batch) else { return FilterResult::Whole };
         let horizon = header.delete_horizon();
         // Beyond the mapped range, older values of a tombstone's key may still exist.
         let is_mapped = head.last_offset < made.cleaned_to;
@@ -444,14 +450,14 @@ impl<D: Disk> CompactionPlan<D> {
             let horizon = self.now.saturating_add(self.config.delete_retention_ms);
             outcome = filter(batch, Some(horizon), DECODED_BYTES_MAX, wanted);
         }
-        let Ok(outcome) = outcome else { return Kept::Whole };
+        let Ok(outcome) = outcome else { return FilterResult::Whole };
         made.records_kept += kept;
         made.records_dropped += u64::from(header.count.max(0) as u32).saturating_sub(kept);
         outcome
     }
 
     /// Whether this is one of an active producer's latest batches, which are needed for duplicate and sequence checks.
-    fn may_be_retried(&self, head: &Head, producers: &BTreeMap<ProducerId, Offset>) -> bool {
+    fn may_be_retried(&self, head: &BatchSummary, producers: &BTreeMap<ProducerId, Offset>) -> bool {
         head.producer_id >= 0
             && producers.get(&head.producer_id).is_some_and(|first| head.last_offset >= *first)
             && self.now.saturating_sub(head.max_timestamp) < self.config.producer_id_expiration_ms

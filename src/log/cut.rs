@@ -10,12 +10,12 @@ use super::names::{INDEX, LOG, SNAPSHOT, TIME_INDEX, parse_file_name, remove_opt
 use super::partition::Log;
 use super::recover::Recovered;
 use super::segment::Segment;
-use super::walk::{HOP_BYTES, Walk};
+use super::walk::{BatchScanner, HEADER_SCAN_BYTES};
 use crate::types::{Millis, Offset};
 
 /// The extent of a truncation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Cut {
+pub enum Truncation {
     /// Truncate everything at and above this offset. A batch that contains the offset is removed whole.
     From(Offset),
     /// Truncate fully and start an empty log at this offset.
@@ -28,12 +28,12 @@ impl<D: Disk> Log<D> {
     ///
     /// # Errors
     /// Any disk error, including no space for the leader epoch checkpoint. The log must then be reopened.
-    pub fn cut(&mut self, cut: Cut, now: Millis) -> DiskResult<()> {
+    pub fn apply_truncation(&mut self, cut: Truncation, now: Millis) -> DiskResult<()> {
         match cut {
             // Retention has moved the log start past `to`, so nothing remains.
-            Cut::From(to) if to < self.start => self.begin_again(to, now)?,
-            Cut::From(to) => self.truncate(to)?,
-            Cut::All(start) => self.begin_again(start, now)?,
+            Truncation::From(to) if to < self.start => self.truncate_fully_and_start_at(to, now)?,
+            Truncation::From(to) => self.truncate(to)?,
+            Truncation::All(start) => self.truncate_fully_and_start_at(start, now)?,
         }
         let dirty = self.take_dirty();
         dirty.sync(&self.disk)?;
@@ -50,13 +50,13 @@ impl<D: Disk> Log<D> {
         let file = self.segment_file(base)?;
         // Rebuild the indexes from the remaining batches.
         let mut segment = Segment::empty(base, created);
-        let mut walk = Walk::new(&file, 0, u64::from(self.segments[i].size), HOP_BYTES);
+        let mut walk = BatchScanner::new(&file, 0, u64::from(self.segments[i].size), HEADER_SCAN_BYTES);
         let mut end = base;
         while let Some((_, head)) = walk.next()? {
             if head.last_offset >= to {
                 break;
             }
-            segment.note(&head, self.config.index_interval_bytes);
+            segment.track_batch(&head, self.config.index_interval_bytes);
             end = head.last_offset + 1;
         }
         // Compaction may have left a gap before `to`, so the log ends after its last batch.
@@ -72,25 +72,25 @@ impl<D: Disk> Log<D> {
         self.segments[i] = segment;
         self.sizes_bytes = self.segments.iter().map(|s| u64::from(s.size)).sum();
         (self.active, self.end) = (file, end);
-        self.forget_above(end)
+        self.truncate_metadata(end)
     }
 
-    fn begin_again(&mut self, start: Offset, now: Millis) -> DiskResult<()> {
+    fn truncate_fully_and_start_at(&mut self, start: Offset, now: Millis) -> DiskResult<()> {
         self.recovery_point = self.recovery_point.min(start);
-        for doomed in std::mem::take(&mut self.doomed) {
+        for doomed in std::mem::take(&mut self.pending_deletes) {
             for ext in [LOG, INDEX, TIME_INDEX] {
                 remove_optional(&self.disk, &segment_path(&self.dir, doomed.base, ext))?;
             }
         }
         self.restart_at(start, now)?;
-        self.forget_above(-1)
+        self.truncate_metadata(-1)
     }
 
     /// Rebuilds the log's state. After a truncation, producer state reflects only the remaining batches (rule 25).
     ///
     /// # Errors
     /// Any disk error.
-    pub fn stand(&mut self) -> DiskResult<Recovered> {
+    pub fn reload_state(&mut self) -> DiskResult<Recovered> {
         let mut found = Recovered { start: self.start, end: self.end, ..Recovered::default() };
         self.load_producers(&mut found)?;
         found.epochs = self.epochs.entries.clone();
@@ -103,21 +103,21 @@ impl<D: Disk> Log<D> {
     ///
     /// # Errors
     /// Any disk error.
-    pub fn go_on(&mut self, durable: Offset) -> DiskResult<Option<Recovered>> {
+    pub fn resume_after_failed_append(&mut self, durable: Offset) -> DiskResult<Option<Recovered>> {
         // Segments pending deletion are still on disk, and a restart would load them.
-        let first = self.doomed.first().map_or(self.segments[0].base, |doomed| doomed.base);
+        let first = self.pending_deletes.first().map_or(self.segments[0].base, |doomed| doomed.base);
         let is_told = self.start <= durable.max(first);
-        if !is_told || self.spare || self.active.len()? != u64::from(self.active_segment().size) {
+        if !is_told || self.preallocated || self.active.len()? != u64::from(self.active_segment().size) {
             return Ok(None);
         }
         let epochs = self.epochs.clone();
-        let mut found = self.stand()?;
+        let mut found = self.reload_state()?;
         found.epochs = self.inherit_epochs(epochs);
         Ok(Some(found))
     }
 
     /// Drops snapshots and leader epochs above `end` (all of them for -1), and clears cached read positions.
-    fn forget_above(&mut self, end: Offset) -> DiskResult<()> {
+    fn truncate_metadata(&mut self, end: Offset) -> DiskResult<()> {
         for name in self.disk.list(&self.dir)? {
             if let Some((offset, SNAPSHOT)) = parse_file_name(&name)
                 && offset > end
@@ -128,7 +128,7 @@ impl<D: Disk> Log<D> {
         self.epochs.entries.retain(|(_, offset)| *offset < end);
         // Rewrite the checkpoint even if unchanged, because an older staged version may be about to replace it.
         self.epochs.due = true;
-        self.places.clear();
+        self.read_positions.clear();
         let active = self.active_segment().base;
         self.open_files.retain(|(base, _)| *base < active);
         self.cleaned_to = self.cleaned_to.min(self.end);

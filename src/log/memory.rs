@@ -43,12 +43,12 @@ struct State {
 }
 
 enum Node {
-    Folder(Folder),
+    Folder(Directory),
     File(File),
 }
 
 #[derive(Default)]
-struct Folder {
+struct Directory {
     names: BTreeMap<String, u64>,
     durable: BTreeMap<String, u64>,
     pending: Vec<NameChange>,
@@ -86,7 +86,7 @@ impl MemoryDisk {
     /// Creates an empty directory.
     pub fn new() -> MemoryDisk {
         let mut state = State { next_node: ROOT + 1, ..State::default() };
-        state.nodes.insert(ROOT, Node::Folder(Folder::default()));
+        state.nodes.insert(ROOT, Node::Folder(Directory::default()));
         MemoryDisk { state: Arc::new(Mutex::new(state)), life: 0 }
     }
 
@@ -250,7 +250,7 @@ impl State {
         Some(node)
     }
 
-    fn folder(&mut self, path: &str) -> DiskResult<&mut Folder> {
+    fn folder(&mut self, path: &str) -> DiskResult<&mut Directory> {
         let node = self.find(path);
         match node.and_then(|node| self.nodes.get_mut(&node)) {
             Some(Node::Folder(folder)) => Ok(folder),
@@ -258,7 +258,7 @@ impl State {
         }
     }
 
-    fn parent<'p>(&mut self, path: &'p str) -> DiskResult<(&mut Folder, &'p str)> {
+    fn parent<'p>(&mut self, path: &'p str) -> DiskResult<(&mut Directory, &'p str)> {
         let (folder, name) = path.rsplit_once('/').unwrap_or(("", path));
         Ok((self.folder(folder)?, name))
     }
@@ -318,7 +318,7 @@ impl State {
     }
 }
 
-impl Folder {
+impl Directory {
     fn evict(&mut self) {
         if std::mem::take(&mut self.sync_failed) {
             self.names = self.durable.clone();
@@ -437,7 +437,7 @@ impl Disk for MemoryDisk {
         let mut state = self.alive()?;
         if state.find(path).is_none() {
             state.change("create directory", path)?;
-            state.add(path, Node::Folder(Folder::default()))?;
+            state.add(path, Node::Folder(Directory::default()))?;
         }
         Ok(())
     }

@@ -96,10 +96,10 @@ mod tests;
 mod transfer;
 mod walk;
 
-pub use aside::{give_way, move_away, quarantine, take_back};
+pub use aside::{move_away, quarantine, restore_aside, set_aside};
 pub use compact::{Compacted, CompactionPlan};
 pub use config::LogConfig;
-pub use cut::Cut;
+pub use cut::Truncation;
 pub use disk::{Disk, DiskError, DiskErrorKind, DiskFile, DiskResult, DiskSpace};
 pub use epochs::{SavedEpochs, StagedEpochs};
 pub use names::{

@@ -9,10 +9,10 @@ use super::names::{
     INDEX, LOG, METADATA_FILE, SNAPSHOT, TIME_INDEX, metadata_text, parse_file_name, read_optional, remove_optional,
     segment_path,
 };
-use super::places::Places;
+use super::places::ReadPositionCache;
 use super::recover::SNAPSHOT_BYTES_MAX;
 use super::segment::{Pending, Segment, open_or_create};
-use super::walk::{HEADER_BYTES, Head};
+use super::walk::{BatchSummary, HEADER_BYTES};
 use crate::event::{Appended, LogName};
 use crate::types::{Epoch, FileRange, Millis, Offset};
 use std::sync::Arc;
@@ -41,7 +41,7 @@ pub struct Log<D: Disk> {
     pub(super) recovery_point: Offset,
     pub(super) active_dirty: bool,
     /// The active file may be preallocated, and so longer than its batches.
-    pub(super) spare: bool,
+    pub(super) preallocated: bool,
     /// The directory's entries changed since the last sync.
     pub(super) dir_dirty: bool,
     /// The directory's own entry in its parent is not synced yet.
@@ -51,17 +51,17 @@ pub struct Log<D: Disk> {
     /// Unsynced closed segment files and snapshots.
     pub(super) dirty: Vec<D::File>,
     /// Segments below the log start offset. They remain readable until [`Log::sweep`] deletes them.
-    pub(super) doomed: Vec<Doomed>,
+    pub(super) pending_deletes: Vec<PendingDelete>,
     pub(super) sizes_bytes: u64,
     /// Positions at which recent reads ended.
-    pub(super) places: Places,
+    pub(super) read_positions: ReadPositionCache,
     /// All lower offsets are compacted.
     pub(super) cleaned_to: Offset,
     pub(super) epochs: SavedEpochs,
 }
 
 /// A segment that was removed from the log and whose files await deletion.
-pub(super) struct Doomed {
+pub(super) struct PendingDelete {
     pub base: Offset,
     pub since: Millis,
 }
@@ -120,8 +120,8 @@ impl<D: Disk> Log<D> {
         let active = create_segment(&disk, &dir, 0, &config)?;
         let segments = vec![Segment::empty(0, now)];
         let mut log = Log::with_segments(disk, name, config, segments, active);
-        log.claim()?;
-        (log.parent_dirty, log.fresh, log.spare) = (true, true, log.config.preallocate);
+        log.write_topic_id()?;
+        (log.parent_dirty, log.fresh, log.preallocated) = (true, true, log.config.preallocate);
         Ok(log)
     }
 
@@ -130,7 +130,7 @@ impl<D: Disk> Log<D> {
     ///
     /// # Errors
     /// Any disk error.
-    pub fn claim(&mut self) -> DiskResult<()> {
+    pub fn write_topic_id(&mut self) -> DiskResult<()> {
         let file = self.disk.create(&format!("{}/{METADATA_FILE}", self.dir))?;
         file.write_at(&[metadata_text(self.name.topic_id).as_bytes()], 0)?;
         self.dirty.push(file);
@@ -159,14 +159,14 @@ impl<D: Disk> Log<D> {
             end: start,
             recovery_point: start,
             active_dirty: false,
-            spare: false,
+            preallocated: false,
             dir_dirty: false,
             parent_dirty: false,
             fresh: false,
             dirty: Vec::new(),
-            doomed: Vec::new(),
+            pending_deletes: Vec::new(),
             sizes_bytes,
-            places: Places::default(),
+            read_positions: ReadPositionCache::default(),
             cleaned_to: 0,
             epochs: SavedEpochs::default(),
         }
@@ -203,7 +203,7 @@ impl<D: Disk> Log<D> {
 
     /// Whether the active segment's file may end in unused preallocated space (`preallocate`).
     pub fn has_spare_room(&self) -> bool {
-        self.spare
+        self.preallocated
     }
 
     /// Base offsets and sizes of all segments, oldest first.
@@ -290,7 +290,7 @@ impl<D: Disk> Log<D> {
         for batch in batches {
             let head = head_of(batch);
             assert_eq!(head.base_offset, self.end, "the batches of an append must be contiguous");
-            flush |= self.active_mut().note(&head, interval);
+            flush |= self.active_mut().track_batch(&head, interval);
             self.end = head.last_offset + 1;
             self.sizes_bytes += u64::from(head.size);
         }
@@ -460,9 +460,9 @@ impl<D: Disk> Log<D> {
         let last = self.segments.len() - 1;
         self.segments[last].seal();
         let indexes = self.segments[last].flush_indexes(&self.disk, &self.dir)?;
-        if self.spare {
+        if self.preallocated {
             self.active.set_len(u64::from(self.segments[last].size))?;
-            (self.spare, self.active_dirty) = (false, true);
+            (self.preallocated, self.active_dirty) = (false, true);
         }
         let mut dirty = self.take_dirty();
         dirty.files.extend(indexes);
@@ -507,7 +507,7 @@ impl<D: Disk> Log<D> {
         self.segments.last_mut().expect("a log has a segment")
     }
 
-    pub(super) fn damage(&self, what: &str) -> DiskError {
+    pub(super) fn corruption_error(&self, what: &str) -> DiskError {
         DiskError { kind: DiskErrorKind::Damaged, what: format!("log {}: {what}", self.dir) }
     }
 }
@@ -515,14 +515,14 @@ impl<D: Disk> Log<D> {
 /// Length of the batch prefix that is written from a patched copy: base offset, length and leader epoch.
 const PATCHED_BYTES: usize = 16;
 
-fn head_of(batch: &AppendBatch<'_>) -> Head {
+fn head_of(batch: &AppendBatch<'_>) -> BatchSummary {
     // Ignore the client's base offset, which is not validated.
     let mut bytes = [0; HEADER_BYTES];
     bytes[8..].copy_from_slice(&batch.bytes[8..HEADER_BYTES]);
-    let head = Head::parse(&bytes).expect("appended batches are validated");
+    let head = BatchSummary::parse(&bytes).expect("appended batches are validated");
     assert_eq!(head.size as usize, batch.bytes.len(), "only whole batches are appended");
     let delta = head.last_offset - head.base_offset;
-    Head { base_offset: batch.base_offset, last_offset: batch.base_offset + delta, epoch: batch.epoch, ..head }
+    BatchSummary { base_offset: batch.base_offset, last_offset: batch.base_offset + delta, epoch: batch.epoch, ..head }
 }
 
 fn patch_heads(batches: &[AppendBatch<'_>], heads: &mut [[u8; PATCHED_BYTES]]) {

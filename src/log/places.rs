@@ -3,11 +3,11 @@
 use crate::types::Offset;
 
 /// Maximum number of cached positions per log. Additional readers fall back to the index.
-const PLACES_MAX: usize = 8;
+const READ_POSITIONS_MAX: usize = 8;
 
 /// The first batch that ends at or after `offset` starts at `position` in the segment `base`.
 #[derive(Clone, Copy, Debug)]
-struct Place {
+struct ReadPosition {
     offset: Offset,
     base: Offset,
     position: u32,
@@ -15,12 +15,12 @@ struct Place {
 
 /// A ring of recent read positions. Appends keep them valid. Any other change to a segment must clear them.
 #[derive(Debug, Default)]
-pub(super) struct Places {
-    ring: Vec<Place>,
+pub(super) struct ReadPositionCache {
+    ring: Vec<ReadPosition>,
     next: usize,
 }
 
-impl Places {
+impl ReadPositionCache {
     /// Returns the cached position of `offset` in the segment `base`, and marks its slot for the reader's next
     /// position.
     pub(super) fn take(&mut self, base: Offset, offset: Offset) -> Option<u32> {
@@ -30,16 +30,17 @@ impl Places {
     }
 
     /// Records where a read ended.
-    pub(super) fn note(&mut self, base: Offset, offset: Offset, position: u32) {
-        let place = Place { offset, base, position };
-        if self.ring.len() < PLACES_MAX && self.next >= self.ring.len() {
+    pub(super) fn insert(&mut self, base: Offset, offset: Offset, position: u32) {
+        let place = ReadPosition { offset, base, position };
+        if self.ring.len() < READ_POSITIONS_MAX && self.next >= self.ring.len() {
             self.ring.push(place);
         } else {
             let at = self.next % self.ring.len();
             self.ring[at] = place;
         }
         // The slot just written is the last to be reused.
-        self.next = if self.ring.len() < PLACES_MAX { self.ring.len() } else { (self.next + 1) % PLACES_MAX };
+        self.next =
+            if self.ring.len() < READ_POSITIONS_MAX { self.ring.len() } else { (self.next + 1) % READ_POSITIONS_MAX };
     }
 
     /// Clears the cache after segments were modified.
@@ -55,18 +56,18 @@ mod tests {
 
     #[test]
     fn a_reader_keeps_one_entry_and_the_oldest_goes() {
-        let mut places = Places::default();
+        let mut places = ReadPositionCache::default();
         assert_eq!(places.take(0, 7), None);
         for i in 0..8 {
-            places.note(0, i * 100, i as u32);
+            places.insert(0, i * 100, i as u32);
         }
         // A sequential reader does not evict the others.
         for i in 0..20 {
             assert_eq!(places.take(0, 300 + i), Some(3 + i as u32));
-            places.note(0, 301 + i, 4 + i as u32);
+            places.insert(0, 301 + i, 4 + i as u32);
         }
         assert_eq!(places.take(9, 100), None, "another segment");
-        let known = |places: &mut Places| (0..8).filter(|i| places.take(0, i * 100).is_some()).count();
+        let known = |places: &mut ReadPositionCache| (0..8).filter(|i| places.take(0, i * 100).is_some()).count();
         assert_eq!(known(&mut places), 7);
         places.clear();
         assert_eq!(known(&mut places), 0);

@@ -4,7 +4,7 @@
 use super::disk::{Disk, DiskErrorKind, DiskFile, DiskResult};
 use super::partition::Log;
 use super::segment::Segment;
-use super::walk::{HEADER_BYTES, HOP_BYTES, Head, Walk};
+use super::walk::{BatchScanner, BatchSummary, HEADER_BYTES, HEADER_SCAN_BYTES};
 use crate::event::Read;
 use crate::record::records;
 use crate::types::{FileRange, Millis, Offset};
@@ -47,7 +47,7 @@ impl<D: Disk> Log<D> {
             if let Some((position, head)) = found {
                 if read.skip_empty && head.is_empty() && head.last_offset + 1 < upto && skipped < SKIPPED_MAX {
                     (offset, skipped) = (head.last_offset + 1, skipped + 1);
-                    self.places.note(self.segments[i].base, offset, position as u32 + head.size);
+                    self.read_positions.insert(self.segments[i].base, offset, position as u32 + head.size);
                     continue;
                 }
                 if head.base_offset >= upto || (head.size > read.max_bytes && !read.at_least_one) {
@@ -56,7 +56,7 @@ impl<D: Disk> Log<D> {
                 let (len, next) = self.run_bytes(i, position, &head, upto, read.max_bytes)?;
                 let base = self.segments[i].base;
                 if let Some(next) = next {
-                    self.places.note(base, next, position as u32 + len);
+                    self.read_positions.insert(base, next, position as u32 + len);
                 }
                 let more = next.is_none_or(|next| next < upto);
                 return Ok(Some(FileRange { log: read.log, segment: base, position, len, more }));
@@ -65,7 +65,7 @@ impl<D: Disk> Log<D> {
             if stopped < u64::from(segment.size) {
                 // Continuing in the next segment would silently skip records.
                 let what = format!("the batch at byte {stopped} of segment {} cannot be read", segment.base);
-                return Err(self.damage(&what));
+                return Err(self.corruption_error(&what));
             }
             i += 1;
         }
@@ -82,7 +82,7 @@ impl<D: Disk> Log<D> {
         let mut bytes = vec![0; range.len as usize];
         let n = file.read_at(&mut bytes, range.position)?;
         if n < bytes.len() {
-            return Err(self.damage("a segment file was unexpectedly truncated within a batch"));
+            return Err(self.corruption_error("a segment file was unexpectedly truncated within a batch"));
         }
         Ok(bytes)
     }
@@ -99,7 +99,7 @@ impl<D: Disk> Log<D> {
         if read.offset >= upto {
             return Ok(None);
         }
-        let Some(position) = self.places.take(base, read.offset) else { return Ok(None) };
+        let Some(position) = self.read_positions.take(base, read.offset) else { return Ok(None) };
         let len = read.max_bytes.min(size - position);
         if len > LOADED_BYTES_MAX {
             return Ok(None);
@@ -108,7 +108,7 @@ impl<D: Disk> Log<D> {
         let cached = self.segment_file(base)?.read_cached(buffer, u64::from(position));
         buffer.truncate(cached);
         let (mut end, mut next) = (0, read.offset);
-        while let Some(head) = Head::parse(&buffer[end..]) {
+        while let Some(head) = BatchSummary::parse(&buffer[end..]) {
             if head.base_offset >= upto || head.size as usize > buffer.len() - end {
                 break;
             }
@@ -122,7 +122,7 @@ impl<D: Disk> Log<D> {
             return Ok(None);
         }
         buffer.truncate(end);
-        self.places.note(base, next, position + end as u32);
+        self.read_positions.insert(base, next, position + end as u32);
         let (position, len, more) = (u64::from(position), end as u32, next < upto);
         Ok(Some(FileRange { log: read.log, segment: base, position, len, more }))
     }
@@ -146,7 +146,7 @@ impl<D: Disk> Log<D> {
             let from = floor.map_or(self.start, |(_, offset)| offset).max(self.start);
             let position = segment.position_of(&self.disk, &self.dir, from)?;
             let (file, size) = (self.segment_file(self.segments[i].base)?, self.segments[i].size);
-            let mut walk = Walk::new(&file, u64::from(position), u64::from(size), HOP_BYTES);
+            let mut walk = BatchScanner::new(&file, u64::from(position), u64::from(size), HEADER_SCAN_BYTES);
             while let Some((at, head)) = walk.next()? {
                 if head.base_offset >= upto {
                     return Ok(None);
@@ -156,7 +156,7 @@ impl<D: Disk> Log<D> {
                 }
                 let batch = walk.batch(at, &head)?.unwrap_or(&[]);
                 let found = records::find_time(batch, timestamp, self.start, DECODED_BYTES_MAX).map_err(|why| {
-                    self.damage(&format!("the batch at offset {} is corrupt: {why}", head.base_offset))
+                    self.corruption_error(&format!("the batch at offset {} is corrupt: {why}", head.base_offset))
                 })?;
                 if let Some((offset, timestamp)) = found {
                     return Ok((offset < upto).then_some((offset, timestamp)));
@@ -200,7 +200,7 @@ impl<D: Disk> Log<D> {
         let from = floor.map_or(self.start, |(_, offset)| offset);
         let position = segment.position_of(&self.disk, &self.dir, from)?;
         let (file, size) = (self.segment_file(self.segments[i].base)?, self.segments[i].size);
-        let mut walk = Walk::new(&file, u64::from(position), u64::from(size), HOP_BYTES);
+        let mut walk = BatchScanner::new(&file, u64::from(position), u64::from(size), HEADER_SCAN_BYTES);
         let mut best = None;
         while let Some((at, head)) = walk.next()? {
             if head.base_offset >= upto {
@@ -221,7 +221,7 @@ impl<D: Disk> Log<D> {
     }
 
     fn partial_max(&self, batch: &[u8], upto: Offset) -> DiskResult<Option<Millis>> {
-        let damaged = |why| self.damage(&format!("a batch is corrupt: {why}"));
+        let damaged = |why| self.corruption_error(&format!("a batch is corrupt: {why}"));
         let mut best = None;
         for record in &records::decode(batch, DECODED_BYTES_MAX).map_err(damaged)? {
             let record = record.map_err(damaged)?;
@@ -249,7 +249,7 @@ impl<D: Disk> Log<D> {
             content.resize(at + size - from, 0);
             let read = file.read_at(&mut content[at..], from as u64)?;
             if read < size - from {
-                return Err(self.damage(&format!("segment {base} was unexpectedly truncated")));
+                return Err(self.corruption_error(&format!("segment {base} was unexpectedly truncated")));
             }
         }
         Ok(content)
@@ -266,23 +266,23 @@ impl<D: Disk> Log<D> {
     }
 
     /// Position and header of the first batch of a segment that ends at or after `offset`.
-    pub(super) fn first_batch(&mut self, i: usize, offset: Offset) -> DiskResult<Option<(u64, Head)>> {
+    pub(super) fn first_batch(&mut self, i: usize, offset: Offset) -> DiskResult<Option<(u64, BatchSummary)>> {
         self.look_for_batch(i, offset).map(|(found, _)| found)
     }
 
     /// Like `first_batch`, but also returns where the scan stopped. Stopping early without a batch indicates
     /// corruption.
-    fn look_for_batch(&mut self, i: usize, offset: Offset) -> DiskResult<(Option<(u64, Head)>, u64)> {
-        let (position, chunk) = match self.places.take(self.segments[i].base, offset) {
+    fn look_for_batch(&mut self, i: usize, offset: Offset) -> DiskResult<(Option<(u64, BatchSummary)>, u64)> {
+        let (position, chunk) = match self.read_positions.take(self.segments[i].base, offset) {
             Some(position) => (position, HEADER_BYTES),
             None => {
                 self.ensure_indexed(i)?;
-                (self.segments[i].position_of(&self.disk, &self.dir, offset)?, HOP_BYTES)
+                (self.segments[i].position_of(&self.disk, &self.dir, offset)?, HEADER_SCAN_BYTES)
             }
         };
         let size = self.segments[i].size;
         let file = self.segment_file(self.segments[i].base)?;
-        let mut walk = Walk::new(&file, u64::from(position), u64::from(size), chunk);
+        let mut walk = BatchScanner::new(&file, u64::from(position), u64::from(size), chunk);
         while let Some((at, head)) = walk.next()? {
             if head.last_offset >= offset {
                 return Ok((Some((at, head)), at));
@@ -297,7 +297,7 @@ impl<D: Disk> Log<D> {
         &mut self,
         i: usize,
         position: u64,
-        first: &Head,
+        first: &BatchSummary,
         upto: Offset,
         max_bytes: u32,
     ) -> DiskResult<(u32, Option<Offset>)> {
@@ -317,7 +317,7 @@ impl<D: Disk> Log<D> {
             }
         }
         let file = self.segment_file(self.segments[i].base)?;
-        let mut walk = Walk::new(&file, end, limit, HOP_BYTES).like(first.size);
+        let mut walk = BatchScanner::new(&file, end, limit, HEADER_SCAN_BYTES).with_expected_size(first.size);
         while let Some((_, head)) = walk.next()? {
             if head.base_offset >= upto {
                 break;
@@ -336,13 +336,13 @@ impl<D: Disk> Log<D> {
         let (base, size, created) = (self.segments[i].base, self.segments[i].size, self.segments[i].created);
         let file = self.segment_file(base)?;
         let mut segment = Segment::empty(base, created);
-        let mut walk = Walk::new(&file, 0, u64::from(size), HOP_BYTES);
+        let mut walk = BatchScanner::new(&file, 0, u64::from(size), HEADER_SCAN_BYTES);
         while let Some((_, head)) = walk.next()? {
-            segment.note(&head, interval);
+            segment.track_batch(&head, interval);
         }
         if segment.size != size {
             let at = segment.size;
-            return Err(self.damage(&format!("segment {base} is corrupt at byte {at}: invalid batch header")));
+            return Err(self.corruption_error(&format!("segment {base} is corrupt at byte {at}: invalid batch header")));
         }
         match segment.rewrite_indexes(&self.disk, &self.dir) {
             // On a full disk, the in-memory entries are enough for reads and retention.

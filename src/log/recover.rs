@@ -11,7 +11,7 @@ use super::names::{
 };
 use super::partition::{Log, create_segment};
 use super::segment::{SEGMENT_BYTES_MAX, Segment, open_optional};
-use super::walk::{HOP_BYTES, SCAN_BYTES, Walk};
+use super::walk::{BatchScanner, HEADER_SCAN_BYTES, SCAN_BYTES};
 use crate::event::LogName;
 use crate::record::batch::{self, BatchHeader};
 use crate::record::producer::Producers;
@@ -102,17 +102,17 @@ impl<D: Disk> Log<D> {
     ) -> DiskResult<(Log<D>, Recovered)> {
         let dir = name.dir_name();
         let mut found = Recovered { scanned: !how.clean, ..Recovered::default() };
-        let bases = tidy(&disk, &dir, how.clean, &mut found)?;
+        let bases = finish_interrupted_operations(&disk, &dir, how.clean, &mut found)?;
         let bases = drop_below_start(&disk, &dir, bases, how.log_start)?;
         let (mut segments, file) = stat(&disk, &dir, &bases, how.log_start, &config, now)?;
         let end = match how.clean {
             // Compare with the end offset checkpointed at shutdown, because the CRC does not cover base offsets.
-            true => settle(&disk, &dir, &mut segments, &file, config.index_interval_bytes)?
+            true => end_offset_from_indexes(&disk, &dir, &mut segments, &file, config.index_interval_bytes)?
                 .filter(|end| *end == how.recovery_point),
             false => None,
         };
         let mut log = Log::with_segments(disk, name, config, segments, file);
-        log.spare = log.config.preallocate;
+        log.preallocated = log.config.preallocate;
         match end {
             Some(end) => log.end = end,
             None => {
@@ -136,7 +136,7 @@ impl<D: Disk> Log<D> {
             log.restart_at(log.start, now)?;
         }
         log.recovery_point = if found.scanned { how.recovery_point.min(log.end) } else { log.end };
-        log.learn_age();
+        log.load_first_timestamp();
         log.load_epochs(&mut found)?;
         log.load_producers(&mut found)?;
         (found.start, found.end) = (log.start, log.end);
@@ -208,7 +208,7 @@ impl<D: Disk> Log<D> {
     ) -> DiskResult<Segment> {
         let mut segment = Segment::empty(base, now);
         let length = file.len()?.min(SEGMENT_BYTES_MAX);
-        let mut walk = Walk::new(file, 0, length, SCAN_BYTES);
+        let mut walk = BatchScanner::new(file, 0, length, SCAN_BYTES);
         self.end = base;
         while let Some((at, head)) = walk.next()? {
             let good = walk.batch(at, &head)?.is_some_and(|bytes| batch::check(bytes).is_ok());
@@ -218,14 +218,15 @@ impl<D: Disk> Log<D> {
             // The CRC does not cover the base offset. Accept a gap (from compaction) only if the next batch or segment
             // is consistent with it.
             if head.base_offset > self.end {
-                let next =
-                    Walk::new(file, walk.position(), length, HOP_BYTES).next()?.map(|(_, next)| next.base_offset);
+                let next = BatchScanner::new(file, walk.position(), length, HEADER_SCAN_BYTES)
+                    .next()?
+                    .map(|(_, next)| next.base_offset);
                 let fits = next.map_or(next_base == Some(head.last_offset + 1), |next| next > head.last_offset);
                 if !fits {
                     break;
                 }
             }
-            segment.note(&head, self.config.index_interval_bytes);
+            segment.track_batch(&head, self.config.index_interval_bytes);
             self.end = head.last_offset + 1;
             note_epoch(&mut found.epochs, head.epoch, head.base_offset);
         }
@@ -257,7 +258,7 @@ impl<D: Disk> Log<D> {
         self.disk.sync_dir(&self.dir)?;
         self.segments.push(Segment::empty(start, now));
         (self.active, self.start, self.end, self.sizes_bytes) = (active, start, start, 0);
-        self.spare = self.config.preallocate;
+        self.preallocated = self.config.preallocate;
         self.open_files.clear();
         self.drop_snapshots_above(-1)
     }
@@ -285,7 +286,7 @@ impl<D: Disk> Log<D> {
         let mut epochs = Vec::new();
         for i in 0..self.segments.len() {
             let (file, size) = (self.segment_file(self.segments[i].base)?, u64::from(self.segments[i].size));
-            let mut walk = Walk::new(&file, 0, size, HOP_BYTES);
+            let mut walk = BatchScanner::new(&file, 0, size, HEADER_SCAN_BYTES);
             while let Some((_, head)) = walk.next()? {
                 note_epoch(&mut epochs, head.epoch, head.base_offset);
             }
@@ -317,11 +318,11 @@ impl<D: Disk> Log<D> {
         }
         // An Apache Kafka snapshot has only each producer's last batch, but earlier ones may still be retried.
         let look_back = if found.scanned { LOOK_BACK_BYTES } else { LOOK_BACK_CLEAN_BYTES };
-        let (first, mut position) = self.before(from, look_back)?;
+        let (first, mut position) = self.position_before(from, look_back)?;
         let mut older = Producers::new();
         for i in first..self.segments.len() {
             let (file, size) = (self.segment_file(self.segments[i].base)?, u64::from(self.segments[i].size));
-            let mut walk = Walk::new(&file, std::mem::take(&mut position), size, HOP_BYTES);
+            let mut walk = BatchScanner::new(&file, std::mem::take(&mut position), size, HEADER_SCAN_BYTES);
             while let Some((at, head)) = walk.next()? {
                 found.replayed_batches += u64::from(head.base_offset >= from);
                 if head.producer_id < 0 {
@@ -339,7 +340,7 @@ impl<D: Disk> Log<D> {
     }
 
     /// The segment index and position of a batch at least `bytes` before `offset`, or of the log's first batch.
-    fn before(&mut self, offset: Offset, mut bytes: u64) -> DiskResult<(usize, u64)> {
+    fn position_before(&mut self, offset: Offset, mut bytes: u64) -> DiskResult<(usize, u64)> {
         let mut i = self.segment_floor(offset);
         let mut position = self.first_batch(i, offset)?.map_or(u64::from(self.segments[i].size), |(at, _)| at);
         while position < bytes && i > 0 {
@@ -373,7 +374,12 @@ impl<D: Disk> Log<D> {
 }
 
 /// Completes or rolls back interrupted file operations. Idempotent (rule 21). Returns the sorted segment base offsets.
-fn tidy<D: Disk>(disk: &D, dir: &str, clean: bool, found: &mut Recovered) -> DiskResult<Vec<Offset>> {
+fn finish_interrupted_operations<D: Disk>(
+    disk: &D,
+    dir: &str,
+    clean: bool,
+    found: &mut Recovered,
+) -> DiskResult<Vec<Offset>> {
     let names = disk.list(dir)?;
     let mut changed = false;
     let mut swapped = Vec::new();
@@ -407,7 +413,7 @@ fn tidy<D: Disk>(disk: &D, dir: &str, clean: bool, found: &mut Recovered) -> Dis
     for base in swapped {
         let path = format!("{}{SWAP}", segment_path(dir, base, LOG));
         let file = disk.open(&path)?;
-        let mut walk = Walk::new(&file, 0, file.len()?, HOP_BYTES);
+        let mut walk = BatchScanner::new(&file, 0, file.len()?, HEADER_SCAN_BYTES);
         let mut last = base;
         while let Some((_, head)) = walk.next()? {
             last = head.last_offset;
@@ -472,7 +478,7 @@ fn stat<D: Disk>(
 
 /// Finds the log end offset after a clean shutdown from the last segment's indexes and the batches after their last
 /// entries. Returns `None` if they are inconsistent and the log needs a recovery scan.
-fn settle<D: Disk>(
+fn end_offset_from_indexes<D: Disk>(
     disk: &D,
     dir: &str,
     segments: &mut [Segment],

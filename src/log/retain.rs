@@ -4,7 +4,7 @@
 
 use super::disk::{Disk, DiskErrorKind, DiskFile, DiskResult};
 use super::names::{INDEX, LOG, SNAPSHOT, TIME_INDEX, parse_file_name, remove_optional, segment_path};
-use super::partition::{Doomed, Log};
+use super::partition::{Log, PendingDelete};
 use crate::types::{Millis, Offset};
 
 impl<D: Disk> Log<D> {
@@ -36,7 +36,7 @@ impl<D: Disk> Log<D> {
         }
         for segment in self.segments.drain(..gone) {
             self.sizes_bytes -= u64::from(segment.size);
-            self.doomed.push(Doomed { base: segment.base, since: now });
+            self.pending_deletes.push(PendingDelete { base: segment.base, since: now });
         }
         // DeleteRecords may already have advanced the start further.
         self.start = self.start.max(self.segments[0].base);
@@ -57,7 +57,7 @@ impl<D: Disk> Log<D> {
     /// Any disk error.
     pub fn sweep(&mut self, now: Millis) -> DiskResult<usize> {
         let delay = self.config.file_delete_delay_ms;
-        let due = self.doomed.iter().take_while(|d| now.saturating_sub(d.since) >= delay).count();
+        let due = self.pending_deletes.iter().take_while(|d| now.saturating_sub(d.since) >= delay).count();
         if due == 0 {
             return Ok(0);
         }
@@ -67,7 +67,7 @@ impl<D: Disk> Log<D> {
         if self.recovery_point <= self.active_segment().base {
             self.disk.sync_dir(&self.dir)?;
         }
-        for doomed in self.doomed.drain(..due) {
+        for doomed in self.pending_deletes.drain(..due) {
             for ext in [LOG, INDEX, TIME_INDEX] {
                 remove_optional(&self.disk, &segment_path(&self.dir, doomed.base, ext))?;
             }
@@ -86,7 +86,7 @@ impl<D: Disk> Log<D> {
 
     /// When [`Log::sweep`] is next due.
     pub fn sweep_due(&self) -> Option<Millis> {
-        self.doomed.first().map(|d| d.since.saturating_add(self.config.file_delete_delay_ms))
+        self.pending_deletes.first().map(|d| d.since.saturating_add(self.config.file_delete_delay_ms))
     }
 
     /// Number of leading segments older than `retention.ms`.

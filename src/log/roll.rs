@@ -4,7 +4,7 @@ use super::disk::{Disk, DiskErrorKind, DiskFile, DiskResult};
 use super::names::{INDEX, TIME_INDEX, segment_path};
 use super::partition::{Log, create_segment};
 use super::segment::{Segment, open_or_create};
-use super::walk::{HEADER_BYTES, Walk};
+use super::walk::{BatchScanner, HEADER_BYTES};
 use crate::types::Millis;
 
 /// Minimum time since a segment was created or opened before the periodic check rolls it for record age.
@@ -30,10 +30,10 @@ impl<D: Disk> Log<D> {
     }
 
     /// Reads the active segment's first timestamp when the log is opened. If that fails, its age counts from now.
-    pub(super) fn learn_age(&mut self) {
+    pub(super) fn load_first_timestamp(&mut self) {
         let segment = self.active_segment();
         if segment.first_timestamp.is_none() && segment.size > 0 {
-            let first = Walk::new(&self.active, 0, u64::from(segment.size), HEADER_BYTES).next();
+            let first = BatchScanner::new(&self.active, 0, u64::from(segment.size), HEADER_BYTES).next();
             let time = first.ok().flatten().map_or(-1, |(_, head)| head.max_timestamp);
             self.active_mut().first_timestamp = Some(time);
         }
@@ -64,7 +64,7 @@ impl<D: Disk> Log<D> {
             Err(error) if error.kind == DiskErrorKind::Full && goes => {}
             flushed => drop(flushed?),
         }
-        if self.spare {
+        if self.preallocated {
             self.active.set_len(u64::from(old_size))?;
         }
         let index = open_or_create(&self.disk, &segment_path(&self.dir, old_base, INDEX))?;
@@ -72,7 +72,7 @@ impl<D: Disk> Log<D> {
         // This is the last fallible step: once the new file exists, further appends must go to it.
         let next = create_segment(&self.disk, &self.dir, base, &self.config)?;
         let old_file = std::mem::replace(&mut self.active, next);
-        self.spare = self.config.preallocate;
+        self.preallocated = self.config.preallocate;
         self.dirty.extend([old_file.clone(), index, time_index]);
         self.keep_open(old_base, old_file);
         self.segments.push(Segment::empty(base, now));

@@ -4,16 +4,16 @@ use super::config::LogConfig;
 use super::disk::{Disk, DiskFile, DiskResult};
 use super::index::{OffsetIndex, TimeIndex, offset_entry, read_offset_entry, read_time_entry, time_entry};
 use super::names::{INDEX, LOG, TIME_INDEX, segment_path};
-use super::walk::{HOP_BYTES, Head, Walk};
+use super::walk::{BatchScanner, BatchSummary, HEADER_SCAN_BYTES};
 use crate::types::{Millis, Offset};
 
 /// Maximum segment size, because index positions are signed 32-bit integers.
 pub(super) const SEGMENT_BYTES_MAX: u64 = i32::MAX as u64;
 
 /// Slack in the distance from the last index entry to the segment's end, beyond which the index counts as truncated.
-const LOOSE_BYTES: u64 = 1 << 20;
+const INDEX_SLACK_BYTES: u64 = 1 << 20;
 /// Maximum number of batch headers checked against a closed segment's indexes when they are loaded.
-const BATCHES_LOOKED_AT_MAX: usize = 4096;
+const BATCHES_CHECKED_MAX: usize = 4096;
 
 #[derive(Debug)]
 pub(super) struct Segment {
@@ -66,7 +66,7 @@ impl Segment {
 
     /// Accounts for a batch at the segment's end and indexes it. Returns true if the indexes should be flushed.
     #[inline]
-    pub(super) fn note(&mut self, head: &Head, index_interval_bytes: u32) -> bool {
+    pub(super) fn track_batch(&mut self, head: &BatchSummary, index_interval_bytes: u32) -> bool {
         self.has_untimed |= head.max_timestamp < 0;
         if self.first_timestamp.is_none() {
             self.first_timestamp = Some(head.max_timestamp);
@@ -118,7 +118,14 @@ impl Segment {
 
     /// Whether the log must roll before appending the batch `head`, given the `pending` batches ahead of it.
     #[inline]
-    pub(super) fn must_roll(&self, head: &Head, pending: Pending, now: Millis, roll_ms: i64, c: &LogConfig) -> bool {
+    pub(super) fn must_roll(
+        &self,
+        head: &BatchSummary,
+        pending: Pending,
+        now: Millis,
+        roll_ms: i64,
+        c: &LogConfig,
+    ) -> bool {
         let size = u64::from(self.size) + u64::from(pending.bytes);
         if size == 0 {
             // Roll an empty segment only if the relative offset would overflow the index.
@@ -235,7 +242,8 @@ impl Segment {
             None => 0,
         };
         let file = disk.open(&segment_path(dir, self.base, LOG))?;
-        let mut walk = Walk::new(&file, u64::from(by_time.min(position)), u64::from(self.size), HOP_BYTES);
+        let mut walk =
+            BatchScanner::new(&file, u64::from(by_time.min(position)), u64::from(self.size), HEADER_SCAN_BYTES);
         let (mut seen, mut after) = (0, 0u64);
         while let Some((at, head)) = walk.next()? {
             self.has_untimed |= head.max_timestamp < 0;
@@ -244,12 +252,12 @@ impl Segment {
             }
             if at > u64::from(position) {
                 after += 1;
-                if after > 2 && at - u64::from(position) > 2 * u64::from(index_interval_bytes) + LOOSE_BYTES {
+                if after > 2 && at - u64::from(position) > 2 * u64::from(index_interval_bytes) + INDEX_SLACK_BYTES {
                     return Ok(false);
                 }
             }
             seen += 1;
-            if seen == BATCHES_LOOKED_AT_MAX {
+            if seen == BATCHES_CHECKED_MAX {
                 break;
             }
         }
@@ -262,7 +270,7 @@ impl Segment {
     /// Accounts for the unindexed batches from `position` on. Returns the offset after the last batch, or `None` if the
     /// file does not end on a batch boundary.
     pub(super) fn catch_up<F: DiskFile>(&mut self, file: &F, position: u32) -> DiskResult<Option<Offset>> {
-        let mut walk = Walk::new(file, u64::from(position), u64::from(self.size), HOP_BYTES);
+        let mut walk = BatchScanner::new(file, u64::from(position), u64::from(self.size), HEADER_SCAN_BYTES);
         let mut end = None;
         while let Some((_, head)) = walk.next()? {
             end = Some(head.last_offset + 1);

@@ -8,13 +8,13 @@ pub(super) const HEADER_BYTES: usize = 61;
 /// Size of the base offset and length fields, which the length excludes.
 pub(super) const LENGTH_PREFIX_BYTES: usize = 12;
 /// Read size when only headers are needed.
-pub(super) const HOP_BYTES: usize = 8 << 10;
+pub(super) const HEADER_SCAN_BYTES: usize = 8 << 10;
 /// Read size when whole batches are needed.
 pub(super) const SCAN_BYTES: usize = 256 << 10;
 
 /// The batch header fields that the log uses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Head {
+pub(super) struct BatchSummary {
     pub base_offset: Offset,
     pub last_offset: Offset,
     /// Size of the whole batch in bytes.
@@ -25,7 +25,7 @@ pub(super) struct Head {
     pub producer_id: ProducerId,
 }
 
-impl Head {
+impl BatchSummary {
     /// Whether the batch has no records.
     pub(super) fn is_empty(&self) -> bool {
         self.size as usize == HEADER_BYTES
@@ -33,7 +33,7 @@ impl Head {
 
     /// Parses a header. Returns `None` if `bytes` does not start with a v2 batch header.
     #[inline]
-    pub(super) fn parse(bytes: &[u8]) -> Option<Head> {
+    pub(super) fn parse(bytes: &[u8]) -> Option<BatchSummary> {
         let h: &[u8; HEADER_BYTES] = bytes.get(..HEADER_BYTES)?.try_into().ok()?;
         let int = |at: usize| i32::from_be_bytes([h[at], h[at + 1], h[at + 2], h[at + 3]]);
         let long = |at: usize| i64::from(int(at)) << 32 | i64::from(int(at + 4) as u32);
@@ -41,7 +41,7 @@ impl Head {
         if h[16] != 2 || base_offset < 0 || length < (HEADER_BYTES - LENGTH_PREFIX_BYTES) as i32 || delta < 0 {
             return None;
         }
-        Some(Head {
+        Some(BatchSummary {
             base_offset,
             last_offset: base_offset.checked_add(i64::from(delta))?,
             size: length as u32 + LENGTH_PREFIX_BYTES as u32,
@@ -54,7 +54,7 @@ impl Head {
 }
 
 /// Iterates over the batches of a file between two positions.
-pub(super) struct Walk<'a, F> {
+pub(super) struct BatchScanner<'a, F> {
     file: &'a F,
     next: u64,
     end: u64,
@@ -65,21 +65,21 @@ pub(super) struct Walk<'a, F> {
     hop: usize,
 }
 
-impl<'a, F: DiskFile> Walk<'a, F> {
+impl<'a, F: DiskFile> BatchScanner<'a, F> {
     /// Scans from the batch at `position` up to `end`, reading `chunk` bytes at a time.
     pub(super) fn new(file: &'a F, position: u64, end: u64, chunk: usize) -> Self {
-        Walk { file, next: position, end, buffer: Vec::new(), buffer_at: position, chunk, hop: chunk }
+        BatchScanner { file, next: position, end, buffer: Vec::new(), buffer_at: position, chunk, hop: chunk }
     }
 
     /// Tunes the read size for batches of about `size` bytes.
-    pub(super) fn like(mut self, size: u32) -> Self {
+    pub(super) fn with_expected_size(mut self, size: u32) -> Self {
         self.expect(size);
         self
     }
 
     /// For large batches, read only the headers.
     fn expect(&mut self, size: u32) {
-        let sparse = self.chunk <= HOP_BYTES && size as usize >= self.chunk;
+        let sparse = self.chunk <= HEADER_SCAN_BYTES && size as usize >= self.chunk;
         self.hop = if sparse { HEADER_BYTES } else { self.chunk };
     }
 
@@ -89,13 +89,13 @@ impl<'a, F: DiskFile> Walk<'a, F> {
     }
 
     /// The next batch's position and header. Returns `None` at the end, or at an invalid or incomplete batch.
-    pub(super) fn next(&mut self) -> DiskResult<Option<(u64, Head)>> {
+    pub(super) fn next(&mut self) -> DiskResult<Option<(u64, BatchSummary)>> {
         let at = self.next;
         if self.end.saturating_sub(at) < HEADER_BYTES as u64 || !self.fill(at, HEADER_BYTES, self.hop)? {
             return Ok(None);
         }
         let from = (at - self.buffer_at) as usize;
-        match Head::parse(&self.buffer[from..]) {
+        match BatchSummary::parse(&self.buffer[from..]) {
             Some(head) if u64::from(head.size) <= self.end - at => {
                 self.next = at + u64::from(head.size);
                 self.expect(head.size);
@@ -112,7 +112,7 @@ impl<'a, F: DiskFile> Walk<'a, F> {
     }
 
     /// The raw batch last returned by [`BatchScanner::next`], or `None` if the file is too short.
-    pub(super) fn batch(&mut self, at: u64, head: &Head) -> DiskResult<Option<&[u8]>> {
+    pub(super) fn batch(&mut self, at: u64, head: &BatchSummary) -> DiskResult<Option<&[u8]>> {
         let size = head.size as usize;
         if !self.fill(at, size, self.chunk)? {
             return Ok(None);

@@ -4,9 +4,9 @@
 //! Both backends deliver committed entries in order, track the leader, and accept proposals from it. After every input,
 //! call [`MetaLog::ready`] until it returns `None`, then call [`MetaLog::take_zk_requests`].
 
-use super::ensemble::Ensemble;
+use super::ensemble::ZkMetadataLog;
 use super::quorum::{Index, NotLeader, Quorum, QuorumStatus, Ready, Term, Write};
-use crate::event::{Ask, Level};
+use crate::event::{Level, ZkRequest};
 use crate::types::{Millis, NodeId};
 
 /// The metadata log.
@@ -15,7 +15,7 @@ pub enum MetaLog {
     /// Replicated among the nodes with Raft.
     Quorum(Box<Quorum>),
     /// Stored in ZooKeeper.
-    Ensemble(Box<Ensemble>),
+    Ensemble(Box<ZkMetadataLog>),
 }
 
 impl MetaLog {
@@ -125,8 +125,8 @@ impl MetaLog {
     }
 
     /// Takes the requests to send to ZooKeeper.
-    pub fn take_asks(&mut self) -> Vec<Ask> {
-        self.ensemble().map(Ensemble::take_asks).unwrap_or_default()
+    pub fn take_zk_requests(&mut self) -> Vec<ZkRequest> {
+        self.ensemble().map(ZkMetadataLog::take_requests).unwrap_or_default()
     }
 
     /// Takes the log messages produced since the last call.
@@ -146,7 +146,7 @@ impl MetaLog {
     }
 
     /// The ZooKeeper backend, if in use.
-    pub fn ensemble(&mut self) -> Option<&mut Ensemble> {
+    pub fn ensemble(&mut self) -> Option<&mut ZkMetadataLog> {
         match self {
             MetaLog::Quorum(_) => None,
             MetaLog::Ensemble(ensemble) => Some(ensemble),

@@ -5,9 +5,9 @@ use crate::types::Uuid;
 /// The replica's directory was chosen before assignments were recorded.
 pub const MIGRATING: Uuid = Uuid::ZERO;
 /// The replica has no directory yet, as far as the controller knows.
-pub const UNASSIGNED: Uuid = word(1);
+pub const UNASSIGNED: Uuid = reserved_id(1);
 /// The replica is in an unspecified offline directory.
-pub const LOST: Uuid = word(2);
+pub const LOST: Uuid = reserved_id(2);
 
 /// Whether `dir` is online, given the broker's `online` directories. If the broker lists none, all count as online.
 pub fn is_online(dir: Uuid, online: &[Uuid]) -> bool {
@@ -23,7 +23,7 @@ pub fn is_known(dir: Uuid) -> bool {
     ![MIGRATING, UNASSIGNED, LOST].contains(&dir)
 }
 
-const fn word(number: u8) -> Uuid {
+const fn reserved_id(number: u8) -> Uuid {
     let mut bytes = [0; 16];
     bytes[15] = number;
     Uuid(bytes)

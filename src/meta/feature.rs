@@ -40,7 +40,7 @@ impl Feature {
 }
 
 /// Explains why a node that supports `range` cannot run at `level`, or returns `None` if it can.
-pub(super) fn reason_against(who: &str, range: Option<(i16, i16)>, level: i16) -> Option<String> {
+pub(super) fn unsupported_reason(who: &str, range: Option<(i16, i16)>, level: i16) -> Option<String> {
     match range {
         // Level 0 means disabled, which every node supports.
         None if level == 0 => None,

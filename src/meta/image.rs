@@ -71,13 +71,13 @@ pub struct PartitionImage {
 
 impl PartitionImage {
     /// The number of replicas, excluding those that a reassignment is adding.
-    pub fn copies(&self) -> usize {
+    pub fn replication_factor(&self) -> usize {
         self.replicas.len() - self.adding.len()
     }
 
     /// `min_isr` capped at the replication factor.
-    pub fn enough_in_sync(&self, min_isr: usize) -> usize {
-        min_isr.min(self.copies())
+    pub fn effective_min_isr(&self, min_isr: usize) -> usize {
+        min_isr.min(self.replication_factor())
     }
 
     /// Whether a reassignment is in progress.

@@ -13,10 +13,10 @@ mod snapshot;
 
 pub use backend::MetaLog;
 pub use controller::{
-    Chosen, Command, Committed, ConfigChange, Controller, Created, DryRun, Election, FactorChange, FeatureUpdate,
-    Heartbeat, IsrChange, LevelChange, LogEnds, MorePartitions, NewTopic, Ongoing, PRODUCER_ID_BLOCK, PartitionResult,
-    PartitionState, Placing, Reassignment, Refusal, Registration, Reply, TOPIC_NAME_BYTES_MAX, TOPIC_PARTITIONS_MAX,
-    check_topic_name, splitmix, told_by_file,
+    Command, Committed, ConfigChange, Controller, Created, DirectoryAssignment, DryRun, Election, FactorChange,
+    FeatureUpdate, Heartbeat, IsrChange, LevelChange, LogEnds, MorePartitions, NewTopic, OngoingReassignment,
+    PRODUCER_ID_BLOCK, PartitionResult, PartitionSelection, PartitionState, Reassignment, Refusal, Registration, Reply,
+    TOPIC_NAME_BYTES_MAX, TOPIC_PARTITIONS_MAX, check_topic_name, splitmix, static_config_features,
 };
 pub use image::{BrokerImage, Image, Overrides, PartitionImage, ResourceType, TopicImage};
 

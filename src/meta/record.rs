@@ -401,7 +401,9 @@ impl Record {
                 Record::ClearElr(ClearElrRecord { topic_name: topic_name.into_owned().into() })
             }
             other => {
-                return Err(BadRecord(format!("unknown record type {other} (it may have been written by a newer kqd)")));
+                return Err(BadRecord(format!(
+                    "unknown record type {other} (it may have been written by a newer kqd)"
+                )));
             }
         })
     }

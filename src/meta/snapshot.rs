@@ -41,7 +41,7 @@ impl Image {
         for topic in self.topics() {
             records.push(Record::topic(&topic.name, topic.id));
             for (index, partition) in topic.partitions.iter().enumerate() {
-                records.push(whole(topic.id, index as Partition, partition));
+                records.push(full_partition_record(topic.id, index as Partition, partition));
             }
         }
         for (resource, name, overrides) in self.configs() {
@@ -57,7 +57,7 @@ impl Image {
 }
 
 /// A record with the full state of a partition.
-fn whole(topic: TopicId, index: Partition, partition: &PartitionImage) -> Record {
+fn full_partition_record(topic: TopicId, index: Partition, partition: &PartitionImage) -> Record {
     let some = |list: &Vec<i32>| (!list.is_empty()).then(|| list.clone());
     Record::Partition(PartitionRecord {
         partition_id: index,

@@ -9,7 +9,7 @@ use crate::types::{Epoch, Millis, Offset};
 
 /// The result of filtering a batch.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Kept {
+pub enum FilterResult {
     /// The batch is unchanged.
     Whole,
     /// A replacement batch, with fewer records or a new delete horizon.
@@ -28,12 +28,12 @@ pub fn filter(
     horizon: Option<Millis>,
     max_bytes: usize,
     mut keep: impl FnMut(&Record<'_>) -> bool,
-) -> Result<Kept, RecordError> {
+) -> Result<FilterResult, RecordError> {
     let decoded = decode(batch, max_bytes)?;
     let old = decoded.header;
     let horizon = old.delete_horizon().or(horizon);
     let codec = old.codec()?;
-    let mut builder = like(&old, codec, batch.len());
+    let mut builder = builder_from_header(&old, codec, batch.len());
     if let Some(horizon) = horizon {
         builder.set_delete_horizon(horizon);
     }
@@ -54,12 +54,12 @@ pub fn filter(
         builder.push_raw(fields, headers);
     }
     if builder.is_empty() {
-        return Ok(Kept::Nothing);
+        return Ok(FilterResult::Nothing);
     }
     if builder.len() == old.count as usize && horizon == old.delete_horizon() {
-        return Ok(Kept::Whole);
+        return Ok(FilterResult::Whole);
     }
-    Ok(Kept::Part(finish(builder, &old)))
+    Ok(FilterResult::Part(finish(builder, &old)))
 }
 
 /// Returns the batch without its records, which preserves a producer's last sequence or a log's last offset.
@@ -68,7 +68,7 @@ pub fn filter(
 /// Fails if the header is invalid.
 pub fn empty(batch: &[u8]) -> Result<Vec<u8>, RecordError> {
     let old = BatchHeader::peek(batch)?;
-    Ok(finish(like(&old, Codec::None, 0), &old))
+    Ok(finish(builder_from_header(&old, Codec::None, 0), &old))
 }
 
 /// Builds an empty batch without a producer id that covers the offsets `base` to `last`. It keeps a follower's log
@@ -85,7 +85,7 @@ pub fn filler(base: Offset, last: Offset, epoch: Epoch) -> Vec<u8> {
     builder.finish()
 }
 
-fn like(old: &BatchHeader, codec: Codec, bytes: usize) -> Builder {
+fn builder_from_header(old: &BatchHeader, codec: Codec, bytes: usize) -> Builder {
     let mut builder = Builder::with_capacity(codec, None, bytes);
     builder.set_position(old.base_offset, old.leader_epoch);
     builder.set_producer(old.producer_id, old.producer_epoch, old.base_sequence);
@@ -131,7 +131,8 @@ mod tests {
     fn offsets_sequences_and_timestamps_stay() {
         for codec in Codec::ALL {
             let old = batch(codec);
-            let Kept::Part(new) = filter(&old, None, MAX, |r| r.offset == 102 || r.offset == 104).unwrap() else {
+            let FilterResult::Part(new) = filter(&old, None, MAX, |r| r.offset == 102 || r.offset == 104).unwrap()
+            else {
                 panic!("some records are left");
             };
             let (before, after) = (check(&old).unwrap(), check(&new).unwrap());
@@ -148,8 +149,8 @@ mod tests {
     #[test]
     fn nothing_and_everything() {
         let old = batch(Codec::Zstd);
-        assert_eq!(filter(&old, None, MAX, |_| true).unwrap(), Kept::Whole);
-        assert_eq!(filter(&old, None, MAX, |_| false).unwrap(), Kept::Nothing);
+        assert_eq!(filter(&old, None, MAX, |_| true).unwrap(), FilterResult::Whole);
+        assert_eq!(filter(&old, None, MAX, |_| false).unwrap(), FilterResult::Nothing);
         let shell = empty(&old).unwrap();
         let header = check(&shell).unwrap();
         assert_eq!((header.count, header.base_offset, header.last_offset()), (0, 100, 105));
@@ -159,20 +160,22 @@ mod tests {
 
     #[test]
     fn a_delete_horizon_is_set_once_and_keeps_timestamps() {
-        let Kept::Part(once) = filter(&batch(Codec::None), Some(9_000_000), MAX, |_| true).unwrap() else {
+        let FilterResult::Part(once) = filter(&batch(Codec::None), Some(9_000_000), MAX, |_| true).unwrap() else {
             panic!("the horizon changes the batch");
         };
         assert_eq!(check(&once).unwrap().delete_horizon(), Some(9_000_000));
         let times: Vec<_> = decode(&once, MAX).unwrap().iter().map(|r| r.unwrap().timestamp).collect();
         assert_eq!(times, [1000, 1001, 1002, 1003, 1004, 1005]);
-        assert_eq!(filter(&once, Some(1), MAX, |_| true).unwrap(), Kept::Whole);
+        assert_eq!(filter(&once, Some(1), MAX, |_| true).unwrap(), FilterResult::Whole);
     }
 
     #[test]
     fn append_time_stays() {
         let mut old = batch(Codec::None);
         crate::record::batch::stamp_append_time(&mut old, 7777);
-        let Kept::Part(new) = filter(&old, None, MAX, |r| r.offset > 103).unwrap() else { panic!("two are left") };
+        let FilterResult::Part(new) = filter(&old, None, MAX, |r| r.offset > 103).unwrap() else {
+            panic!("two are left")
+        };
         let header = check(&new).unwrap();
         assert_eq!((header.timestamp_type(), header.max_timestamp), (TimestampType::LogAppendTime, 7777));
     }

@@ -11,11 +11,11 @@ use super::scan::scan;
 use crate::types::Millis;
 
 /// Decompression budget shared by all batches of one [`LogValidator`].
-const INSPECTED_BYTES_MAX: usize = 4 * UNPACKED_BYTES_MAX;
+const DECOMPRESSION_BUDGET_BYTES: usize = 4 * UNPACKED_BYTES_MAX;
 
 /// The validation and conversion rules for one batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Demands {
+pub struct ValidationRules {
     /// Every record must have a key, because the topic is compacted.
     pub keys: bool,
     /// Recompress the batch with this codec and level.
@@ -32,7 +32,7 @@ pub struct Demands {
 
 /// Why a batch failed validation.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Unfit {
+pub enum ValidationError {
     /// The records are malformed.
     Unreadable(RecordError),
     /// The records with these indexes, and perhaps later ones, have no key.
@@ -43,16 +43,16 @@ pub enum Unfit {
     Timestamps(Vec<i32>),
 }
 
-impl From<RecordError> for Unfit {
+impl From<RecordError> for ValidationError {
     fn from(error: RecordError) -> Self {
-        Unfit::Unreadable(error)
+        ValidationError::Unreadable(error)
     }
 }
 
 /// The result of validating a batch: its replacement, or `None` if it is unchanged.
-pub type Finding = Result<Option<Vec<u8>>, Unfit>;
+pub type ValidationResult = Result<Option<Vec<u8>>, ValidationError>;
 
-impl Demands {
+impl ValidationRules {
     /// Whether a batch with this header has to be decompressed or compressed. Otherwise the work is linear in its size.
     pub fn need_codec(&self, header: &BatchHeader) -> bool {
         let reads_records = self.keys || self.max_timestamp || self.validate_compressed;
@@ -63,14 +63,14 @@ impl Demands {
     ///
     /// # Errors
     /// Returns the first rule violation.
-    pub fn meet(&self, batch: &[u8], room: &mut usize) -> Finding {
+    pub fn validate(&self, batch: &[u8], room: &mut usize) -> ValidationResult {
         let header = BatchHeader::peek(batch)?;
         let own_codec = header.codec()?;
         let allowed =
             |timestamp| timestamp == NO_TIMESTAMP || (self.timestamps.0..=self.timestamps.1).contains(&timestamp);
         if own_codec != Codec::None && !self.need_codec(&header) {
             let is_allowed = allowed(header.base_timestamp) && allowed(header.max_timestamp);
-            return if is_allowed { Ok(None) } else { Err(Unfit::Timestamps(Vec::new())) };
+            return if is_allowed { Ok(None) } else { Err(ValidationError::Timestamps(Vec::new())) };
         }
         let (mut keyless, mut mistimed) = (Vec::new(), Vec::new());
         let (mut max_timestamp, mut is_consecutive) = (NO_TIMESTAMP, true);
@@ -87,10 +87,10 @@ impl Demands {
             is_consecutive &= record.offset_delta == index;
         })?;
         if !mistimed.is_empty() {
-            return Err(Unfit::Timestamps(mistimed));
+            return Err(ValidationError::Timestamps(mistimed));
         }
         if !keyless.is_empty() {
-            return Err(Unfit::Keyless(keyless));
+            return Err(ValidationError::Keyless(keyless));
         }
         let (codec, level) = self.codec.unwrap_or((own_codec, None));
         let mut rewritten = match is_consecutive {
@@ -99,7 +99,7 @@ impl Demands {
             true => None,
         };
         if let Some(rewritten) = rewritten.as_ref().filter(|rewritten| rewritten.len() > self.max_bytes) {
-            return Err(Unfit::TooLarge(rewritten.len()));
+            return Err(ValidationError::TooLarge(rewritten.len()));
         }
         let is_header_right =
             header.max_timestamp == max_timestamp && header.timestamp_type() == TimestampType::CreateTime;
@@ -112,13 +112,13 @@ impl Demands {
 
 /// The batches of one request, each with its validation rules.
 #[derive(Clone, Debug, Default)]
-pub struct Inspection(pub Vec<(Vec<u8>, Demands)>);
+pub struct LogValidator(pub Vec<(Vec<u8>, ValidationRules)>);
 
-impl Inspection {
+impl LogValidator {
     /// Validates each batch and returns the results in order. This may take seconds.
-    pub fn run(self) -> Vec<Finding> {
-        let mut room = INSPECTED_BYTES_MAX;
-        self.0.into_iter().map(|(batch, demands)| demands.meet(&batch, &mut room)).collect()
+    pub fn run(self) -> Vec<ValidationResult> {
+        let mut room = DECOMPRESSION_BUDGET_BYTES;
+        self.0.into_iter().map(|(batch, demands)| demands.validate(&batch, &mut room)).collect()
     }
 }
 
@@ -128,7 +128,7 @@ mod tests {
     use crate::record::compress::compress;
     use crate::record::{Builder, HEADER_BYTES};
 
-    const DEFAULT: Demands = Demands {
+    const DEFAULT: ValidationRules = ValidationRules {
         keys: false,
         codec: None,
         max_timestamp: true,
@@ -136,7 +136,7 @@ mod tests {
         validate_compressed: true,
         timestamps: (0, 10_000),
     };
-    const KEYS: Demands = Demands { keys: true, ..DEFAULT };
+    const KEYS: ValidationRules = ValidationRules { keys: true, ..DEFAULT };
 
     fn timed(codec: Codec, timestamps: &[Millis]) -> Vec<u8> {
         let mut builder = Builder::new(codec, None);
@@ -151,8 +151,8 @@ mod tests {
         changed
     }
 
-    fn validate(batch: &[u8]) -> Finding {
-        DEFAULT.meet(batch, &mut { UNPACKED_BYTES_MAX })
+    fn validate(batch: &[u8]) -> ValidationResult {
+        DEFAULT.validate(batch, &mut { UNPACKED_BYTES_MAX })
     }
 
     #[test]
@@ -162,10 +162,10 @@ mod tests {
             assert_eq!(validate(&batch), Ok(None), "{codec}");
             for end in HEADER_BYTES..batch.len() {
                 let found = validate(&with_payload(&batch, &batch[HEADER_BYTES..end]));
-                assert!(matches!(found, Err(Unfit::Unreadable(_))), "{codec} cut at {end}: {found:?}");
+                assert!(matches!(found, Err(ValidationError::Unreadable(_))), "{codec} cut at {end}: {found:?}");
             }
             let more_records = with_payload(&batch, &timed(codec, &[5, 9, 1, 2])[HEADER_BYTES..]);
-            assert!(matches!(validate(&more_records), Err(Unfit::Unreadable(_))), "{codec}");
+            assert!(matches!(validate(&more_records), Err(ValidationError::Unreadable(_))), "{codec}");
         }
     }
 
@@ -184,7 +184,7 @@ mod tests {
 
     #[test]
     fn every_timestamp_is_checked() {
-        assert_eq!(validate(&timed(Codec::Lz4, &[5, -7, 6, 10_001])), Err(Unfit::Timestamps(vec![1, 3])));
+        assert_eq!(validate(&timed(Codec::Lz4, &[5, -7, 6, 10_001])), Err(ValidationError::Timestamps(vec![1, 3])));
     }
 
     #[test]
@@ -203,15 +203,15 @@ mod tests {
         let mut encoder = lz4_flex::frame::FrameEncoder::with_frame_info(info, Vec::new());
         std::io::Write::write_all(&mut encoder, &timed(Codec::None, &[5])[HEADER_BYTES..]).unwrap();
         let batch = with_payload(&timed(Codec::Lz4, &[5]), &encoder.finish().unwrap());
-        assert!(matches!(validate(&batch), Err(Unfit::Unreadable(RecordError::Decompress { .. }))));
+        assert!(matches!(validate(&batch), Err(ValidationError::Unreadable(RecordError::Decompress { .. }))));
     }
 
     #[test]
     fn validation_can_be_turned_off_for_compressed_batches_only() {
-        let off = Demands { validate_compressed: false, max_timestamp: false, ..DEFAULT };
+        let off = ValidationRules { validate_compressed: false, max_timestamp: false, ..DEFAULT };
         for codec in Codec::ALL {
             let garbage = with_payload(&timed(codec, &[5]), b"not records");
-            assert_eq!(off.meet(&garbage, &mut 0).is_ok(), codec != Codec::None, "{codec}");
+            assert_eq!(off.validate(&garbage, &mut 0).is_ok(), codec != Codec::None, "{codec}");
         }
     }
 
@@ -242,18 +242,19 @@ mod tests {
         let batches = vec![
             (good.clone(), KEYS),
             (zeros(None), KEYS),
-            (good.clone(), Demands { codec: Some((Codec::None, None)), ..KEYS }),
+            (good.clone(), ValidationRules { codec: Some((Codec::None, None)), ..KEYS }),
             (untimed, KEYS),
         ];
-        let found = [Ok(None), Err(Unfit::Keyless(vec![0])), Err(Unfit::TooLarge(1071)), Ok(Some(good))];
-        assert_eq!(Inspection(batches).run(), found);
+        let found =
+            [Ok(None), Err(ValidationError::Keyless(vec![0])), Err(ValidationError::TooLarge(1071)), Ok(Some(good))];
+        assert_eq!(LogValidator(batches).run(), found);
     }
 
     /// Otherwise one request could force the decompression of any number of invalid batches.
     #[test]
-    fn what_is_unpacked_in_vain_takes_room_too() {
+    fn failed_batches_consume_the_budget() {
         let mut room = 900;
-        let found = KEYS.meet(&zeros(Some(b"k")), &mut room);
+        let found = KEYS.validate(&zeros(Some(b"k")), &mut room);
         assert_eq!((found, room), (Err(RecordError::TooLarge { max_bytes: 900 }.into()), 0));
     }
 }

@@ -31,7 +31,7 @@ const PAST_SEQUENCES_MAX: i32 = 1 << 30;
 
 /// The result of [`Producers::check`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Verdict {
+pub enum SequenceCheck {
     /// The batch is new and should be appended.
     New,
     /// The batch is a duplicate. Respond with its original offset and timestamp.
@@ -52,7 +52,7 @@ pub enum Verdict {
 
 /// Metadata of one retained batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Sent {
+pub struct BatchMetadata {
     /// Sequence number of its last record.
     pub last_sequence: i32,
     /// Offset of its last record.
@@ -63,7 +63,7 @@ pub struct Sent {
     pub timestamp: Millis,
 }
 
-impl Sent {
+impl BatchMetadata {
     fn first_sequence(&self) -> i32 {
         sub_sequence(self.last_sequence, self.offset_delta)
     }
@@ -79,7 +79,7 @@ pub struct Producer {
     pub id: ProducerId,
     pub epoch: i16,
     /// The latest batches, oldest first.
-    pub batches: VecDeque<Sent>,
+    pub batches: VecDeque<BatchMetadata>,
     /// Start of the contiguous range of sequence numbers that is known to be in the log.
     first_sequence: i32,
     /// The largest timestamp of its latest batch.
@@ -89,7 +89,7 @@ pub struct Producer {
     /// First offset of the producer's open transaction.
     pub txn_first_offset: Option<Offset>,
     /// Time of the last activity, used for expiry. It is not in the snapshot, so the last timestamp is used on load.
-    seen: Millis,
+    last_active: Millis,
 }
 
 impl Producer {
@@ -107,14 +107,14 @@ impl Producer {
     }
 
     /// Checks whether these sequence numbers were appended before the oldest retained batch.
-    fn is_past(&self, first: i32, last: i32) -> Option<Verdict> {
+    fn is_past(&self, first: i32, last: i32) -> Option<SequenceCheck> {
         let oldest = self.batches.front()?;
         let before = self.first_sequence..oldest.first_sequence();
         // Sequence numbers wrap, so a small number after very large ones is new rather than a duplicate.
         let is_old = before.contains(&first) && before.contains(&last) && first <= last;
         let is_near =
             oldest.first_sequence() <= self.last_sequence() && self.last_sequence() - first < PAST_SEQUENCES_MAX;
-        (is_old && is_near).then(|| Verdict::Past { below: oldest.first_offset() })
+        (is_old && is_near).then(|| SequenceCheck::Past { below: oldest.first_offset() })
     }
 
     /// Offset of the last record, -1 when there is none.
@@ -122,7 +122,13 @@ impl Producer {
         self.batches.back().map_or(-1, |sent| sent.last_offset)
     }
 
-    fn encode_entry(&self, w: &mut Writer, sent: Option<&Sent>, timestamp: Millis, txn_first_offset: Option<Offset>) {
+    fn encode_entry(
+        &self,
+        w: &mut Writer,
+        sent: Option<&BatchMetadata>,
+        timestamp: Millis,
+        txn_first_offset: Option<Offset>,
+    ) {
         w.i64(self.id);
         w.i16(self.epoch);
         w.i32(sent.map_or(NO_SEQUENCE, |sent| sent.last_sequence));
@@ -180,26 +186,26 @@ impl Producers {
     /// # Errors
     /// Returns `INVALID_PRODUCER_EPOCH` for a fenced epoch, `OUT_OF_ORDER_SEQUENCE_NUMBER` for a gap or a new epoch
     /// that does not start at 0, and `INVALID_TXN_STATE` for a non-transactional batch during an open transaction.
-    pub fn check(&self, batch: &BatchHeader) -> Result<Verdict, ErrorCode> {
+    pub fn check(&self, batch: &BatchHeader) -> Result<SequenceCheck, ErrorCode> {
         if !batch.has_producer() {
-            return Ok(Verdict::New);
+            return Ok(SequenceCheck::New);
         }
         let Some(known) = self.by_id.get(&batch.producer_id) else {
-            return Ok(Verdict::New);
+            return Ok(SequenceCheck::New);
         };
         if batch.producer_epoch < known.epoch {
             return Err(ErrorCode::InvalidProducerEpoch);
         }
         if batch.producer_epoch > known.epoch {
             return match batch.base_sequence {
-                0 => Ok(Verdict::New),
+                0 => Ok(SequenceCheck::New),
                 _ => Err(ErrorCode::OutOfOrderSequenceNumber),
             };
         }
         let (first, last) = (batch.base_sequence, batch.last_sequence());
         for sent in &known.batches {
             if sent.first_sequence() == first && sent.last_sequence == last {
-                return Ok(Verdict::Duplicate { base_offset: sent.first_offset(), timestamp: sent.timestamp });
+                return Ok(SequenceCheck::Duplicate { base_offset: sent.first_offset(), timestamp: sent.timestamp });
             }
         }
         if first != known.next_sequence() {
@@ -208,7 +214,7 @@ impl Producers {
         if known.txn_first_offset.is_some() && !batch.is_transactional() {
             return Err(ErrorCode::InvalidTxnState);
         }
-        Ok(Verdict::New)
+        Ok(SequenceCheck::New)
     }
 
     /// Records a batch at `base_offset`. The batch was either accepted by [`Producers::check`] or read from the log.
@@ -224,14 +230,14 @@ impl Producers {
             last_timestamp: batch.max_timestamp,
             coordinator_epoch: -1,
             txn_first_offset: None,
-            seen: now,
+            last_active: now,
         });
         if producer.epoch != batch.producer_epoch {
             producer.batches.clear();
             (producer.epoch, producer.first_sequence) = (batch.producer_epoch, 0);
         }
         producer.last_timestamp = batch.max_timestamp;
-        producer.seen = now;
+        producer.last_active = now;
         if batch.is_control() {
             producer.txn_first_offset = None;
             return;
@@ -246,7 +252,7 @@ impl Producers {
         if producer.batches.len() == BATCHES_KEPT_MAX {
             producer.batches.pop_front();
         }
-        producer.batches.push_back(Sent {
+        producer.batches.push_back(BatchMetadata {
             last_sequence: batch.last_sequence(),
             last_offset: base_offset.saturating_add(i64::from(batch.last_offset_delta)),
             offset_delta: batch.last_offset_delta,
@@ -289,31 +295,31 @@ impl Producers {
 
     /// Raises every producer's last activity time to at least `at`. After recovery the times come from record
     /// timestamps, which may be old even if the records arrived recently.
-    pub fn heard_at(&mut self, at: Millis) {
-        self.by_id.values_mut().for_each(|producer| producer.seen = producer.seen.max(at));
+    pub fn mark_all_active(&mut self, at: Millis) {
+        self.by_id.values_mut().for_each(|producer| producer.last_active = producer.last_active.max(at));
     }
 
     /// Number of known producers that have no batch in the log.
-    pub fn awaited(&self) -> usize {
+    pub fn count_without_batches(&self) -> usize {
         self.by_id.values().filter(|producer| producer.batches.is_empty()).count()
     }
 
     /// Removes producers that have been idle for `expiration_ms` and have no open transaction. Returns the highest
     /// removed id.
     pub fn expire(&mut self, now: Millis, expiration_ms: Millis) -> Option<ProducerId> {
-        let (mut after_ms, mut last) = (expiration_ms, self.forget_silent(now, expiration_ms));
+        let (mut after_ms, mut last) = (expiration_ms, self.remove_idle(now, expiration_ms));
         while self.by_id.len() > PRODUCERS_MAX && after_ms / 2 >= RETRY_MS {
             after_ms /= 2;
-            last = last.max(self.forget_silent(now, after_ms));
+            last = last.max(self.remove_idle(now, after_ms));
         }
         last
     }
 
-    fn forget_silent(&mut self, now: Millis, expiration_ms: Millis) -> Option<ProducerId> {
+    fn remove_idle(&mut self, now: Millis, expiration_ms: Millis) -> Option<ProducerId> {
         let mut last = None;
         self.by_id.retain(|id, producer| {
             let for_ms = if producer.batches.is_empty() { expiration_ms.min(RETRY_MS) } else { expiration_ms };
-            let stays = producer.txn_first_offset.is_some() || now.saturating_sub(producer.seen) < for_ms;
+            let stays = producer.txn_first_offset.is_some() || now.saturating_sub(producer.last_active) < for_ms;
             last = if stays { last } else { Some(*id) };
             stays
         });
@@ -398,9 +404,14 @@ impl Producers {
             }
             let mut batches = VecDeque::new();
             if last_offset >= 0 {
-                batches.push_back(Sent { last_sequence, last_offset, offset_delta, timestamp: last_timestamp });
+                batches.push_back(BatchMetadata {
+                    last_sequence,
+                    last_offset,
+                    offset_delta,
+                    timestamp: last_timestamp,
+                });
             }
-            let first_sequence = batches.front().map_or(0, Sent::first_sequence);
+            let first_sequence = batches.front().map_or(0, BatchMetadata::first_sequence);
             let txn_first_offset = (txn >= 0).then_some(txn);
             let seen = last_timestamp;
             entries.push(Producer {
@@ -411,7 +422,7 @@ impl Producers {
                 last_timestamp,
                 coordinator_epoch,
                 txn_first_offset,
-                seen,
+                last_active: seen,
             });
         }
         Ok(entries)
@@ -431,20 +442,20 @@ mod tests {
     }
 
     /// Sends the batches of one producer and returns one line with the outcome of each.
-    fn story(producers: &mut Producers, batches: &[(i16, i32, usize)]) -> String {
+    fn run_batches(producers: &mut Producers, batches: &[(i16, i32, usize)]) -> String {
         let mut end = 0;
         let mut out = String::new();
         for &(epoch, sequence, count) in batches {
             let batch = header(9, epoch, sequence, count);
             let verdict = producers.check(&batch);
             out += &match verdict {
-                Ok(Verdict::New) => {
+                Ok(SequenceCheck::New) => {
                     producers.apply(&batch, end, 0);
                     end += count as i64;
                     format!("@{}\n", end - count as i64)
                 }
-                Ok(Verdict::Duplicate { base_offset, timestamp }) => format!("dup @{base_offset} t{timestamp}\n"),
-                Ok(Verdict::Past { below }) => format!("dup below {below}\n"),
+                Ok(SequenceCheck::Duplicate { base_offset, timestamp }) => format!("dup @{base_offset} t{timestamp}\n"),
+                Ok(SequenceCheck::Past { below }) => format!("dup below {below}\n"),
                 Err(code) => format!("{}\n", code.name()),
             };
         }
@@ -453,7 +464,7 @@ mod tests {
 
     #[test]
     fn duplicates_gaps_and_epochs() {
-        let told = story(
+        let told = run_batches(
             &mut Producers::new(),
             &[
                 (0, 0, 2),
@@ -479,20 +490,20 @@ mod tests {
     fn five_batches_are_remembered_and_the_sixth_is_not() {
         let mut producers = Producers::new();
         let sent: Vec<_> = (0..6).map(|i| (0, i, 1)).collect();
-        story(&mut producers, &sent);
-        assert_eq!(story(&mut producers, &[(0, 1, 1), (0, 0, 1)]), "dup @1 t77\ndup below 1\n");
+        run_batches(&mut producers, &sent);
+        assert_eq!(run_batches(&mut producers, &[(0, 1, 1), (0, 0, 1)]), "dup @1 t77\ndup below 1\n");
         // Sequences that were never seen are not treated as duplicates.
         let mut producers = Producers::new();
         let sent: Vec<_> = (0..6).map(|i| (0, 10 + 2 * i, 2)).collect();
-        story(&mut producers, &sent);
-        let told = story(&mut producers, &[(0, 10, 2), (0, 11, 2), (0, 8, 2), (0, 9, 2)]);
+        run_batches(&mut producers, &sent);
+        let told = run_batches(&mut producers, &[(0, 10, 2), (0, 11, 2), (0, 8, 2), (0, 9, 2)]);
         let refused = "OUT_OF_ORDER_SEQUENCE_NUMBER\n";
         assert_eq!(told, format!("dup below 2\n{refused}{refused}{refused}"));
         // The snapshot has five batches, and the log before it supplies the rest.
         let mut loaded = Producers::decode(&producers.encode()).unwrap();
-        assert_eq!(story(&mut loaded, &[(0, 10, 2)]), refused);
+        assert_eq!(run_batches(&mut loaded, &[(0, 10, 2)]), refused);
         loaded.remember_earlier(&producers);
-        assert_eq!(story(&mut loaded, &[(0, 10, 2)]), "dup below 2\n");
+        assert_eq!(run_batches(&mut loaded, &[(0, 10, 2)]), "dup below 2\n");
     }
 
     #[test]
@@ -502,27 +513,32 @@ mod tests {
         producers.apply(&header(9, 0, 0, 1), 0, 0);
         let known = producers.by_id.get_mut(&9).unwrap();
         known.batches.clear();
-        known.batches.push_back(Sent { last_sequence: i32::MAX - 10, last_offset: 0, offset_delta: 0, timestamp: 0 });
+        known.batches.push_back(BatchMetadata {
+            last_sequence: i32::MAX - 10,
+            last_offset: 0,
+            offset_delta: 0,
+            timestamp: 0,
+        });
         let sent: Vec<_> = (0..10).map(|i| (0, i32::MAX - 9 + i, 1)).collect();
-        story(&mut producers, &sent);
-        let told = story(&mut producers, &[(0, 1, 1), (0, i32::MAX - 8, 1), (0, 0, 1), (0, 1, 1)]);
+        run_batches(&mut producers, &sent);
+        let told = run_batches(&mut producers, &[(0, 1, 1), (0, i32::MAX - 8, 1), (0, 0, 1), (0, 1, 1)]);
         assert_eq!(told, "OUT_OF_ORDER_SEQUENCE_NUMBER\ndup below 5\n@0\n@1\n");
         // Skipped sequence numbers were never written.
         let mut producers = Producers::new();
         for (offset, sequence) in [0, 1, 2, 4, 5, 6, 7, 8, 9].into_iter().enumerate() {
             producers.apply(&header(9, 0, sequence, 1), offset as i64, 0);
         }
-        let told = story(&mut producers, &[(0, 3, 1), (0, 1, 1), (0, 4, 1)]);
+        let told = run_batches(&mut producers, &[(0, 3, 1), (0, 1, 1), (0, 4, 1)]);
         assert_eq!(told, "OUT_OF_ORDER_SEQUENCE_NUMBER\nOUT_OF_ORDER_SEQUENCE_NUMBER\ndup below 4\n");
     }
 
     #[test]
     fn lost_state_accepts_any_sequence_and_sequences_wrap() {
         let mut producers = Producers::new();
-        let told = story(&mut producers, &[(3, i32::MAX - 1, 2), (3, 0, 1), (3, i32::MAX - 1, 2), (3, 1, 1)]);
+        let told = run_batches(&mut producers, &[(3, i32::MAX - 1, 2), (3, 0, 1), (3, i32::MAX - 1, 2), (3, 1, 1)]);
         assert_eq!(told, "@0\n@2\ndup @0 t77\n@3\n");
         // A batch that spans the wraparound.
-        let told = story(&mut Producers::new(), &[(0, i32::MAX, 3), (0, 2, 1), (0, i32::MAX, 3)]);
+        let told = run_batches(&mut Producers::new(), &[(0, i32::MAX, 3), (0, 2, 1), (0, i32::MAX, 3)]);
         assert_eq!(told, "@0\n@3\ndup @0 t77\n");
     }
 
@@ -534,14 +550,14 @@ mod tests {
         assert_eq!(producers.expire(2000, 1000), Some(1));
         assert_eq!(producers.iter().map(|p| p.id).collect::<Vec<_>>(), [2]);
         // Its records have old timestamps but arrived recently.
-        producers.heard_at(9000);
+        producers.mark_all_active(9000);
         assert_eq!((producers.expire(9999, 1000), producers.expire(10_000, 1000)), (None, Some(2)));
     }
 
     #[test]
     fn a_snapshot_keeps_five_batches_the_latest_last() {
         let mut producers = Producers::new();
-        story(&mut producers, &[(0, 0, 2), (0, 2, 3)]);
+        run_batches(&mut producers, &[(0, 0, 2), (0, 2, 3)]);
         producers.apply(&header(4, 2, 10, 1), 5, 0);
         let last = |bytes: &[u8]| Producers::decode_entries(bytes).unwrap().pop().map(|entry| entry.last_sequence());
         let bytes = producers.encode();
@@ -550,7 +566,7 @@ mod tests {
         assert_eq!(back.get(9).unwrap().last_sequence(), 4);
         let mut back2 = back.clone();
         assert_eq!(last(&bytes), Some(4));
-        assert_eq!(story(&mut back2, &[(0, 2, 3), (0, 0, 2), (0, 5, 1)]), "dup @2 t77\ndup @0 t77\n@0\n");
+        assert_eq!(run_batches(&mut back2, &[(0, 2, 3), (0, 0, 2), (0, 5, 1)]), "dup @2 t77\ndup @0 t77\n@0\n");
         for at in 0..bytes.len() {
             assert!(Producers::decode(&bytes[..at]).is_err(), "cut at {at}");
             let mut bad = bytes.clone();

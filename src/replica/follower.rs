@@ -41,7 +41,7 @@ pub struct Position {
 
 /// The leader's Fetch response for one partition.
 #[derive(Clone, Copy, Debug)]
-pub struct Heard<'a> {
+pub struct FetchPartitionResponse<'a> {
     pub error: ErrorCode,
     /// The leader's high watermark. Negative if not included.
     pub high_watermark: Offset,
@@ -56,7 +56,7 @@ pub struct Heard<'a> {
 
 /// A batch to append unchanged.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Copied<'a> {
+pub struct ReplicatedBatch<'a> {
     /// The base offset, which equals the log end offset.
     pub base: Offset,
     pub epoch: Epoch,
@@ -69,7 +69,7 @@ pub enum Step<'a> {
     /// Append batches to the log.
     Append {
         /// In order and contiguous.
-        batches: Vec<Copied<'a>>,
+        batches: Vec<ReplicatedBatch<'a>>,
         /// Whether a batch starts a new leader epoch. If so, save the epoch checkpoint first.
         new_epoch: bool,
     },
@@ -94,13 +94,13 @@ pub struct Follower {
     pub leader: NodeId,
     pub(super) local: Local,
     /// The leader's high watermark. Local records below it are committed.
-    told_high_watermark: Offset,
+    leader_high_watermark: Offset,
     /// The leader's log start offset.
-    told_start: Offset,
-    trim_asked: Offset,
+    leader_log_start: Offset,
+    trim_requested: Offset,
     not_before: Millis,
     /// Whether fetched data had gaps because the leader compacted its log first.
-    missed: bool,
+    saw_gap: bool,
 }
 
 impl Follower {
@@ -131,29 +131,29 @@ impl Follower {
             epoch,
             leader,
             local,
-            told_high_watermark,
-            told_start,
-            trim_asked: told_start,
+            leader_high_watermark: told_high_watermark,
+            leader_log_start: told_start,
+            trim_requested: told_start,
             not_before: Millis::MIN,
-            missed: false,
+            saw_gap: false,
         }
     }
 
     /// Whether the follower has reached the high watermark of the last response, so the leader may be waiting for it.
     pub fn keeps_up(&self) -> bool {
-        self.local.end > self.local.start && self.local.end >= self.told_high_watermark
+        self.local.end > self.local.start && self.local.end >= self.leader_high_watermark
     }
 
     /// Whether fetched data had gaps since the last call.
     pub fn take_missed(&mut self) -> bool {
-        std::mem::take(&mut self.missed)
+        std::mem::take(&mut self.saw_gap)
     }
 
     /// Switches to a new leader or leader epoch.
     pub fn follow(&mut self, epoch: Epoch, leader: NodeId) {
         if epoch > self.epoch {
             // Offsets reported by the previous leader may not hold for the new one.
-            (self.told_high_watermark, self.told_start) = (self.local.high_watermark, self.local.start);
+            (self.leader_high_watermark, self.leader_log_start) = (self.local.high_watermark, self.local.start);
         }
         if epoch >= self.epoch && (epoch, leader) != (self.epoch, self.leader) {
             (self.epoch, self.leader, self.not_before) = (epoch, leader, Millis::MIN);
@@ -197,11 +197,11 @@ impl Follower {
 
     /// The next fetch position. `None` while the log does not meet the durability setting, and during a backoff.
     pub fn position(&self, now: Millis) -> Option<Position> {
-        if now < self.not_before { None } else { self.place() }
+        if now < self.not_before { None } else { self.current_position() }
     }
 
     /// Pauses fetching until `until` or a leader change.
-    pub fn rest(&mut self, until: Millis) {
+    pub fn pause_until(&mut self, until: Millis) {
         self.not_before = self.not_before.max(until);
     }
 
@@ -210,7 +210,7 @@ impl Follower {
         self.not_before
     }
 
-    fn place(&self) -> Option<Position> {
+    fn current_position(&self) -> Option<Position> {
         let local = &self.local;
         let all_safe = local.safe() >= local.end && local.appended == local.end;
         all_safe.then(|| Position {
@@ -218,13 +218,18 @@ impl Follower {
             last_epoch: local.epochs.latest(),
             epoch: self.epoch,
             start: local.start,
-            high_watermark: self.told_high_watermark,
+            high_watermark: self.leader_high_watermark,
         })
     }
 
     /// Handles the leader's response to the fetch at `asked`. A response for an outdated position is ignored.
-    pub fn heard<'a>(&mut self, now: Millis, asked: &Position, heard: &Heard<'a>) -> Step<'a> {
-        let open = self.place().map(|place| (place.offset, place.last_epoch, place.epoch));
+    pub fn handle_response<'a>(
+        &mut self,
+        now: Millis,
+        asked: &Position,
+        heard: &FetchPartitionResponse<'a>,
+    ) -> Step<'a> {
+        let open = self.current_position().map(|place| (place.offset, place.last_epoch, place.epoch));
         let is_open = open == Some((asked.offset, asked.last_epoch, asked.epoch));
         if !is_open && !Flaw::LateAnswerTaken.is_planted() {
             return Step::Nothing;
@@ -246,15 +251,15 @@ impl Follower {
             _ => return self.back_off(now, FOLLOW_BACKOFF_MS),
         }
         if let Some((epoch, end)) = heard.diverging {
-            return self.part(now, epoch, end, heard.start);
+            return self.handle_divergence(now, epoch, end, heard.start);
         }
-        self.told_high_watermark = self.told_high_watermark.max(heard.high_watermark);
-        self.told_start = self.told_start.max(heard.start);
+        self.leader_high_watermark = self.leader_high_watermark.max(heard.high_watermark);
+        self.leader_log_start = self.leader_log_start.max(heard.start);
         if let Some(base) = self.begins_within_a_batch(heard.batches) {
             return Step::Restart(base, heard.batches);
         }
         let step = self.copy(now, heard.batches);
-        self.local.commit(self.told_high_watermark.min(self.local.safe()));
+        self.local.commit(self.leader_high_watermark.min(self.local.safe()));
         step
     }
 
@@ -266,17 +271,17 @@ impl Follower {
     /// The new log start offset, if the leader's has advanced. It is capped at the high watermark, and each value is
     /// returned once.
     pub fn trim_due(&mut self) -> Option<Offset> {
-        let start = self.told_start.min(self.local.high_watermark);
-        let due = start > self.trim_asked.max(self.local.start);
+        let start = self.leader_log_start.min(self.local.high_watermark);
+        let due = start > self.trim_requested.max(self.local.start);
         due.then(|| {
-            self.trim_asked = start;
+            self.trim_requested = start;
             start
         })
     }
 
     /// Reports that the log start could not be advanced. It is retried after the next response.
     pub fn trim_failed(&mut self) {
-        self.trim_asked = self.local.start;
+        self.trim_requested = self.local.start;
     }
 
     /// Reports that the next append starts a new segment, so the closed one must be synced.
@@ -317,7 +322,7 @@ impl Follower {
     }
 
     fn advance(&mut self) -> Moved {
-        let high_watermark = self.local.commit(self.told_high_watermark.min(self.local.safe()));
+        let high_watermark = self.local.commit(self.leader_high_watermark.min(self.local.safe()));
         self.local.moved(high_watermark)
     }
 
@@ -328,7 +333,7 @@ impl Follower {
 
     /// Handles a diverging epoch: the leader's `epoch` ends at `end`. Truncates to the lower of the two end offsets of
     /// that epoch. If this log has only an earlier epoch, the next response continues the search.
-    fn part<'a>(&mut self, now: Millis, epoch: Epoch, end: Offset, leader_start: Offset) -> Step<'a> {
+    fn handle_divergence<'a>(&mut self, now: Millis, epoch: Epoch, end: Offset, leader_start: Offset) -> Step<'a> {
         let to = match self.local.epochs.end_of(epoch, self.local.end) {
             Some((own, own_end)) if own == epoch => own_end.min(end),
             Some((_, own_end)) => own_end,
@@ -373,9 +378,13 @@ impl Follower {
             if in_order && header.count == 0 && header.base_offset < end && end < header.next_offset() {
                 // The leader filled a longer gap when it was a follower. Use the remainder of its filler batch.
                 new_epoch |= self.local.epochs.assign(epoch, end) == Assigned::New;
-                self.missed = true;
+                self.saw_gap = true;
                 self.local.end = header.next_offset();
-                copied.push(Copied { base: end, epoch, bytes: Cow::Owned(filler(end, header.last_offset(), epoch)) });
+                copied.push(ReplicatedBatch {
+                    base: end,
+                    epoch,
+                    bytes: Cow::Owned(filler(end, header.last_offset(), epoch)),
+                });
                 continue;
             }
             if !in_order || !(0..=i64::from(i32::MAX)).contains(&gap) || header.next_offset() <= end {
@@ -385,13 +394,17 @@ impl Follower {
                 // The epoch may start anywhere in the gap. Assume the beginning, so that replicas with other records
                 // there truncate them.
                 new_epoch |= self.local.epochs.assign(epoch, end) == Assigned::New;
-                self.missed = true;
-                copied.push(Copied { base: end, epoch, bytes: Cow::Owned(filler(end, header.base_offset - 1, epoch)) });
+                self.saw_gap = true;
+                copied.push(ReplicatedBatch {
+                    base: end,
+                    epoch,
+                    bytes: Cow::Owned(filler(end, header.base_offset - 1, epoch)),
+                });
             }
             new_epoch |= self.local.epochs.assign(epoch, header.base_offset) == Assigned::New;
             self.local.producers.apply(&header, header.base_offset, now);
             self.local.end = header.next_offset();
-            copied.push(Copied { base: header.base_offset, epoch, bytes: Cow::Borrowed(bytes) });
+            copied.push(ReplicatedBatch { base: header.base_offset, epoch, bytes: Cow::Borrowed(bytes) });
         }
         match (copied.is_empty(), bytes.is_empty()) {
             (false, _) => Step::Append { batches: copied, new_epoch },

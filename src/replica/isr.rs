@@ -12,7 +12,7 @@ use crate::flaw::Flaw;
 use crate::types::{Epoch, Millis, NodeId, Offset};
 
 /// A follower that fetches less often than this is not considered nearly caught up.
-const NEAR_MS: Millis = 1_000;
+const NEARLY_CAUGHT_UP_MS: Millis = 1_000;
 
 /// The partition state from the controller, as needed by the leader.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -55,13 +55,13 @@ pub(super) struct Progress {
     /// When it was last caught up to the leader's log end.
     caught_up_at: Millis,
     /// The leader's log end offset and the time at its latest fetch.
-    seen: (Offset, Millis),
+    leader_end_at_fetch: (Offset, Millis),
     /// Whether it has reached the leader's log end as of a recent previous fetch.
-    near: bool,
+    nearly_caught_up: bool,
     /// Whether it is about to join the ISR and already holds back the high watermark as if it had been proposed. Either
     /// another change is in flight, or it has yet to reach the high watermark, which would otherwise always stay ahead
     /// of it.
-    waits: bool,
+    joining: bool,
 }
 
 impl Progress {
@@ -72,22 +72,23 @@ impl Progress {
             fetched: -1,
             start: -1,
             caught_up_at,
-            seen: (-1, Millis::MIN),
-            near: false,
-            waits: false,
+            leader_end_at_fetch: (-1, Millis::MIN),
+            nearly_caught_up: false,
+            joining: false,
         }
     }
 
     /// Records a fetch at `offset`. `end` is the leader's log end offset.
     fn fetched(&mut self, now: Millis, broker_epoch: i64, offset: Offset, end: Offset) {
         // It has reached the leader's log end as of its previous fetch.
-        let had = offset >= self.seen.0 && self.seen.0 >= 0;
+        let had = offset >= self.leader_end_at_fetch.0 && self.leader_end_at_fetch.0 >= 0;
         if offset >= end || had {
-            let since = if offset >= end { now } else { self.seen.1 };
+            let since = if offset >= end { now } else { self.leader_end_at_fetch.1 };
             self.caught_up_at = self.caught_up_at.max(since);
         }
-        self.near = offset >= end || (had && now.saturating_sub(self.seen.1) <= NEAR_MS);
-        (self.seen, self.fetched, self.broker_epoch) = ((end, now), offset, broker_epoch);
+        self.nearly_caught_up =
+            offset >= end || (had && now.saturating_sub(self.leader_end_at_fetch.1) <= NEARLY_CAUGHT_UP_MS);
+        (self.leader_end_at_fetch, self.fetched, self.broker_epoch) = ((end, now), offset, broker_epoch);
         self.start = self.start.max(0);
     }
 
@@ -141,7 +142,7 @@ impl Isr {
     }
 
     /// The log start offset and fetch offset that an ISR member reported in this leader epoch.
-    pub(super) fn member_has(&self, node: NodeId) -> Option<(Offset, Offset)> {
+    pub(super) fn member_range(&self, node: NodeId) -> Option<(Offset, Offset)> {
         let said = |follower: &&Progress| follower.node == node && follower.fetched >= 0 && follower.start >= 0;
         let follower = self.followers.iter().find(said)?;
         self.members.contains(&node).then_some((follower.start, follower.fetched))
@@ -182,7 +183,7 @@ impl Isr {
         Some(self.followers.iter().filter(counts).map(|follower| follower.fetched).fold(own, Offset::min))
     }
 
-    pub(super) fn begins_at(&mut self, node: NodeId, start: Offset) {
+    pub(super) fn set_follower_start(&mut self, node: NodeId, start: Offset) {
         self.followers.iter_mut().filter(|follower| follower.node == node).for_each(|follower| follower.start = start);
     }
 
@@ -196,7 +197,7 @@ impl Isr {
     }
 
     fn counts(&self, follower: &Progress) -> bool {
-        follower.waits || self.is_maximal_member(follower.node)
+        follower.joining || self.is_maximal_member(follower.node)
     }
 
     /// Whether the high watermark waits for a follower.
@@ -232,7 +233,7 @@ impl Isr {
 
     /// Called before an append at `end`. Followers at `end` were caught up until now, even if they have not fetched
     /// recently.
-    pub(super) fn grows(&mut self, now: Millis, end: Offset) {
+    pub(super) fn on_append(&mut self, now: Millis, end: Offset) {
         for follower in self.followers.iter_mut().filter(|follower| follower.fetched == end) {
             follower.caught_up_at = follower.caught_up_at.max(now);
         }
@@ -241,7 +242,8 @@ impl Isr {
     /// Whether a follower's latest fetch may qualify it for the ISR.
     pub(super) fn may_grow_by(&self, node: NodeId, high_watermark: Offset, epoch_start: Offset) -> bool {
         let follower = self.followers.iter().find(|follower| follower.node == node);
-        let is_there = |f: &Progress| f.fetched >= high_watermark.max(epoch_start) || (f.near && !f.waits);
+        let is_there =
+            |f: &Progress| f.fetched >= high_watermark.max(epoch_start) || (f.nearly_caught_up && !f.joining);
         follower.is_some_and(|f| !self.is_maximal_member(node) && is_there(f))
     }
 
@@ -250,7 +252,7 @@ impl Isr {
         match &self.pending {
             Some(pending) => pending.send,
             None => {
-                let counts = |f: &&Progress| self.members.contains(&f.node) || f.waits;
+                let counts = |f: &&Progress| self.members.contains(&f.node) || f.joining;
                 self.followers.iter().filter(counts).any(|f| f.is_behind(now, lag_max_ms, end))
             }
         }
@@ -260,7 +262,7 @@ impl Isr {
     /// fenced nor shutting down (KIP-841).
     pub(super) fn change(
         &mut self,
-        at: Moment,
+        at: LeaderState,
         leader_epoch: Epoch,
         may_join: &dyn Fn(NodeId, i64) -> bool,
     ) -> Option<IsrChange> {
@@ -282,7 +284,7 @@ impl Isr {
                 && !follower.is_behind(at.now, at.lag_max_ms, at.end)
                 && may_join(follower.node, follower.broker_epoch);
             let joins = may && follower.fetched >= floor;
-            follower.waits = if joins { busy } else { may && follower.near };
+            follower.joining = if joins { busy } else { may && follower.nearly_caught_up };
             if joins {
                 isr.push((follower.node, follower.broker_epoch));
             }
@@ -304,29 +306,30 @@ impl Isr {
         let members = std::mem::replace(self, Isr::new(now, assignment)).members;
         for follower in &mut self.followers {
             if let Some(known) = before.iter().find(|known| known.node == follower.node) {
-                *follower = Progress { waits: false, ..*known };
+                *follower = Progress { joining: false, ..*known };
             }
             if members.contains(&follower.node) && !self.members.contains(&follower.node) {
                 // It may have removed itself from the ISR, so its earlier progress must not hold back the high
                 // watermark.
-                (follower.near, follower.seen, follower.caught_up_at) = (false, (-1, Millis::MIN), Millis::MIN);
+                (follower.nearly_caught_up, follower.leader_end_at_fetch, follower.caught_up_at) =
+                    (false, (-1, Millis::MIN), Millis::MIN);
             }
         }
         true
     }
 
     /// Applies an ISR that the controller accepted. Returns false if it is not newer.
-    pub(super) fn taken(&mut self, partition_epoch: Epoch, isr: Vec<NodeId>) -> bool {
+    pub(super) fn accepted(&mut self, partition_epoch: Epoch, isr: Vec<NodeId>) -> bool {
         if partition_epoch <= self.partition_epoch {
             return false;
         }
         (self.partition_epoch, self.members, self.pending) = (partition_epoch, isr, None);
-        self.followers.iter_mut().for_each(|follower| follower.waits = false);
+        self.followers.iter_mut().for_each(|follower| follower.joining = false);
         true
     }
 
     /// Handles a proposal that was rejected or whose outcome is unknown.
-    pub(super) fn refused(&mut self, asked: &IsrChange, code: ErrorCode) -> Refused {
+    pub(super) fn rejected(&mut self, asked: &IsrChange, code: ErrorCode) -> Refused {
         let Some(pending) = self.pending.as_mut().filter(|pending| pending.change == *asked) else {
             return Refused::Late;
         };
@@ -338,7 +341,7 @@ impl Isr {
                 self.followers
                     .iter_mut()
                     .filter(joining)
-                    .for_each(|f| (f.fetched, f.near, f.waits) = (-1, false, false));
+                    .for_each(|f| (f.fetched, f.nearly_caught_up, f.joining) = (-1, false, false));
                 Refused::Dropped
             }
             // The controller has newer state, which will arrive through the metadata log.
@@ -359,7 +362,7 @@ impl Isr {
 
 /// The leader's state when an ISR change is evaluated.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Moment {
+pub(super) struct LeaderState {
     pub now: Millis,
     pub lag_max_ms: i64,
     pub end: Offset,

@@ -10,16 +10,16 @@
 
 use super::epochs::{Assigned, Epochs};
 use super::follower::Follower;
-use super::isr::{Assignment, Isr, IsrChange, Moment, Refused};
+use super::isr::{Assignment, Isr, IsrChange, LeaderState, Refused};
 use super::local::Local;
 use crate::error::ErrorCode;
 use crate::event::Opened;
 use crate::record::batch::BatchHeader;
-use crate::record::producer::{Producers, Verdict};
+use crate::record::producer::{Producers, SequenceCheck};
 use crate::types::{Epoch, LogId, Millis, NodeId, Offset, ProducerId};
 
 /// Maximum number of producers tracked because their first batch was rejected with a retriable error.
-const REFUSED_MAX: usize = 10_000;
+const REJECTED_PRODUCERS_MAX: usize = 10_000;
 
 /// The durability that an acknowledgement guarantees.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -94,7 +94,7 @@ pub struct Leader {
     pub(super) local: Local,
     isr: Isr,
     /// Upper bound on the number of producers known only from a rejected first batch.
-    refused: usize,
+    rejected_producers: usize,
 }
 
 impl Leader {
@@ -127,7 +127,7 @@ impl Leader {
             since: now,
             local,
             isr: Isr::new(now, assignment),
-            refused: 0,
+            rejected_producers: 0,
         };
         // A sole ISR member can commit its whole log now. There may be no later append to trigger that.
         leader.advance();
@@ -207,8 +207,8 @@ impl Leader {
     }
 
     /// The offset range that an in-sync follower holds. `None` if it is not in the ISR or has not fetched yet.
-    pub fn in_sync_part(&self, node: NodeId) -> Option<(Offset, Offset)> {
-        self.isr.member_has(node)
+    pub fn in_sync_range(&self, node: NodeId) -> Option<(Offset, Offset)> {
+        self.isr.member_range(node)
     }
 
     /// Changes the durability setting. Records that are already acknowledged stay acknowledged.
@@ -230,14 +230,14 @@ impl Leader {
     pub fn accept(&mut self, now: Millis, header: &BatchHeader) -> Result<Accepted, ErrorCode> {
         let records = Offset::from(header.last_offset_delta) + 1;
         match self.local.producers.check(header)? {
-            Verdict::New => {}
-            Verdict::Duplicate { base_offset, timestamp } => {
+            SequenceCheck::New => {}
+            SequenceCheck::Duplicate { base_offset, timestamp } => {
                 return Ok(Accepted::Duplicate { base: base_offset, end: base_offset + records, timestamp });
             }
-            Verdict::Past { below } => return Ok(Accepted::Past { end: below }),
+            SequenceCheck::Past { below } => return Ok(Accepted::Past { end: below }),
         }
         let base = self.local.end;
-        self.isr.grows(now, base);
+        self.isr.on_append(now, base);
         self.local.end = base + records;
         self.local.producers.apply(header, base, now);
         let new_epoch = self.local.epochs.assign(self.epoch, base) == Assigned::New;
@@ -252,11 +252,14 @@ impl Leader {
 
     /// Records a batch rejected with a retriable error. If it is a producer's first batch, later in-flight batches must
     /// not be accepted before it, and the log has no producer state to detect that.
-    pub fn refused_for_now(&mut self, now: Millis, batch: &[u8]) {
+    pub fn record_retriable_rejection(&mut self, now: Millis, batch: &[u8]) {
         let Ok(header) = BatchHeader::peek(batch) else { return };
         let is_first = header.has_producer() && header.base_sequence == 0;
-        if is_first && self.refused < REFUSED_MAX && self.local.producers.get(header.producer_id).is_none() {
-            self.refused += 1;
+        if is_first
+            && self.rejected_producers < REJECTED_PRODUCERS_MAX
+            && self.local.producers.get(header.producer_id).is_none()
+        {
+            self.rejected_producers += 1;
             let mut first = Producers::new();
             first.apply(&header, 0, now);
             self.local.producers.expect_first(&first);
@@ -298,7 +301,7 @@ impl Leader {
     /// Expires producers that have been idle for `expire_ms`, and returns the highest expired id.
     pub fn expire_producers(&mut self, now: Millis, expire_ms: i64) -> Option<ProducerId> {
         let last = self.local.producers.expire(now, expire_ms);
-        self.refused = self.local.producers.awaited();
+        self.rejected_producers = self.local.producers.count_without_batches();
         last
     }
 
@@ -326,8 +329,8 @@ impl Leader {
     }
 
     /// Records the log start offset reported by a follower.
-    pub fn begins_at(&mut self, node: NodeId, start: Offset) {
-        self.isr.begins_at(node, start);
+    pub fn set_follower_start(&mut self, node: NodeId, start: Offset) {
+        self.isr.set_follower_start(node, start);
     }
 
     /// The lowest log start offset in the ISR. No future leader has records below it.
@@ -355,8 +358,14 @@ impl Leader {
         may_join: &dyn Fn(NodeId, i64) -> bool,
     ) -> Option<IsrChange> {
         let (end, high_watermark) = (self.local.end, self.local.high_watermark);
-        let at =
-            Moment { now, lag_max_ms, end, high_watermark, epoch_start: self.epoch_start, start: self.local.start };
+        let at = LeaderState {
+            now,
+            lag_max_ms,
+            end,
+            high_watermark,
+            epoch_start: self.epoch_start,
+            start: self.local.start,
+        };
         self.isr.change(at, self.epoch, may_join)
     }
 
@@ -371,16 +380,16 @@ impl Leader {
     }
 
     /// Applies the ISR from a successful AlterPartition response. A response with a stale epoch is ignored.
-    pub fn isr_taken(&mut self, leader_epoch: Epoch, partition_epoch: Epoch, isr: Vec<NodeId>) -> Moved {
-        if leader_epoch != self.epoch || !self.isr.taken(partition_epoch, isr) {
+    pub fn isr_accepted(&mut self, leader_epoch: Epoch, partition_epoch: Epoch, isr: Vec<NodeId>) -> Moved {
+        if leader_epoch != self.epoch || !self.isr.accepted(partition_epoch, isr) {
             return Moved::default();
         }
         self.advance()
     }
 
     /// Handles an ISR change that was rejected or whose response was lost.
-    pub fn isr_refused(&mut self, asked: &IsrChange, code: ErrorCode) -> (Refused, Moved) {
-        let refused = self.isr.refused(asked, code);
+    pub fn isr_rejected(&mut self, asked: &IsrChange, code: ErrorCode) -> (Refused, Moved) {
+        let refused = self.isr.rejected(asked, code);
         (refused, self.advance())
     }
 

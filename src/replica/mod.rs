@@ -11,8 +11,10 @@ mod tests;
 mod throttle;
 
 pub use epochs::Epochs;
-pub use follower::{Copied, FOLLOW_BACKOFF_MS, FOLLOW_RETRY_MS, Follower, Heard, Position, Step};
+pub use follower::{
+    FOLLOW_BACKOFF_MS, FOLLOW_RETRY_MS, FetchPartitionResponse, Follower, Position, ReplicatedBatch, Step,
+};
 pub use isr::{Assignment, IsrChange, Refused};
 pub use leader::{Accepted, Durability, Leader, Moved};
-pub use reading::Copy;
+pub use reading::ReplicaView;
 pub use throttle::Throttle;

@@ -7,24 +7,24 @@ use crate::types::{Epoch, LogId, Offset};
 
 /// A replica to read from.
 #[derive(Clone, Copy, Debug)]
-pub enum Copy<'r> {
+pub enum ReplicaView<'r> {
     Leader(&'r Leader),
     /// Readable up to the follower's own high watermark.
     Follower(&'r Follower),
 }
 
-impl Copy<'_> {
+impl ReplicaView<'_> {
     fn local(&self) -> &Local {
         match self {
-            Copy::Leader(leader) => &leader.local,
-            Copy::Follower(follower) => &follower.local,
+            ReplicaView::Leader(leader) => &leader.local,
+            ReplicaView::Follower(follower) => &follower.local,
         }
     }
 
     pub fn log(&self) -> LogId {
         match self {
-            Copy::Leader(leader) => leader.log,
-            Copy::Follower(follower) => follower.log,
+            ReplicaView::Leader(leader) => leader.log,
+            ReplicaView::Follower(follower) => follower.log,
         }
     }
 

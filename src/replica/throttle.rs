@@ -10,20 +10,20 @@ const US_PER_SECOND: i64 = 1_000_000;
 #[derive(Debug, Default)]
 pub struct Throttle {
     /// The time, in microseconds, at which the bytes copied so far are within the quota.
-    paid_at_us: i64,
+    throttled_until_us: i64,
 }
 
 impl Throttle {
     /// The earliest time at which more may be copied. Never before `now`.
     pub fn free_at(&self, now: Millis) -> Millis {
-        now.max(self.paid_at_us.saturating_add(US_PER_MS - 1) / US_PER_MS)
+        now.max(self.throttled_until_us.saturating_add(US_PER_MS - 1) / US_PER_MS)
     }
 
     /// Charges `bytes` against a quota of `rate` bytes per second.
     pub fn copied(&mut self, now: Millis, rate: i64, bytes: u64) {
         let bytes = i64::try_from(bytes).unwrap_or(i64::MAX);
         let us = bytes.saturating_mul(US_PER_SECOND) / rate.max(1);
-        self.paid_at_us = self.paid_at_us.max(now.saturating_mul(US_PER_MS)).saturating_add(us);
+        self.throttled_until_us = self.throttled_until_us.max(now.saturating_mul(US_PER_MS)).saturating_add(us);
     }
 }
 

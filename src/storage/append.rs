@@ -2,7 +2,7 @@
 
 use super::flush::Task;
 use super::{LogManager, storage_fault};
-use crate::event::{Appended, Input, StorageFault};
+use crate::event::{Appended, Input, StorageError};
 use crate::log::{AppendBatch, Disk, DiskErrorKind, DiskFile};
 use crate::types::{Epoch, LogId, META_LOG, Millis, Offset};
 use std::borrow::Cow;
@@ -59,13 +59,13 @@ impl<D: Disk> LogManager<D> {
     }
 
     /// `batches` is not empty and belongs to one log.
-    fn append(&mut self, now: Millis, batches: &[PendingAppend<'_>]) -> Result<Appended, StorageFault> {
+    fn append(&mut self, now: Millis, batches: &[PendingAppend<'_>]) -> Result<Appended, StorageError> {
         let PendingAppend { log, generation, base_offset, .. } = batches[0];
         let (dir, open) = self.open_log(log, generation)?;
         if open.end() != base_offset {
             // These offsets were assigned before the node learned that an earlier append failed.
             let (name, end) = (open.name().dir_name(), open.end());
-            return Err(StorageFault::new(format!("{name} ends at offset {end}, not {base_offset}")));
+            return Err(StorageError::new(format!("{name} ends at offset {end}, not {base_offset}")));
         }
         let list: Vec<AppendBatch<'_>> = batches
             .iter()

@@ -8,9 +8,9 @@ use super::query::{self, ReadJob};
 use super::recover::{OpenJob, OpenResult};
 use super::strays::StrayScan;
 use super::truncate::TruncatedLog;
-use crate::event::Answer;
+use crate::event::QueryResult;
 use crate::log::{Compacted, Disk, DiskResult, Transfer};
-use crate::record::inspect::Inspection;
+use crate::record::inspect::LogValidator;
 use crate::types::LogId;
 
 /// The queue that a job belongs to. The numbers are log directory indexes.
@@ -55,7 +55,7 @@ pub(super) enum Work<D: Disk> {
     Remove(Removal<D>),
     ScanStrays(StrayScan<D>),
     Read(ReadJob<D>),
-    Validate { token: u64, inspection: Inspection },
+    Validate { token: u64, inspection: LogValidator },
 }
 
 /// The result of a job, for [`LogManager::complete`](super::LogManager::complete).
@@ -67,7 +67,7 @@ pub(super) enum Outcome<D: Disk> {
     Copied(Box<FutureLog<D>>),
     Compacted { log: LogId, generation: u32, result: DiskResult<Compacted> },
     Discarded { dir: usize, name: String, renamed: DiskResult<Option<String>> },
-    Answer { token: u64, answer: Answer },
+    Answer { token: u64, answer: QueryResult },
     Warnings(Vec<String>),
 }
 

@@ -30,8 +30,8 @@ pub use dir::LogDir;
 pub use job::{Job, JobResult, Worker};
 
 use crate::config::BrokerSettings;
-use crate::event::{Effect, Input, Level, LogName, Opened, StorageFault};
-use crate::log::{Cut, Disk, DiskError, DiskErrorKind, DiskResult, Log};
+use crate::event::{Effect, Input, Level, LogName, Opened, StorageError};
+use crate::log::{Disk, DiskError, DiskErrorKind, DiskResult, Log, Truncation};
 use crate::types::{FileRange, LogId, Millis, Offset, Partition};
 use job::{Outcome, Work};
 use open::OpenRequest;
@@ -252,8 +252,8 @@ impl<D: Disk> LogManager<D> {
                     open.save_epochs(epochs);
                 }
             }
-            Effect::Truncate { log, generation, to } => self.truncate(now, log, generation, Cut::From(to)),
-            Effect::Restart { log, generation, start } => self.truncate(now, log, generation, Cut::All(start)),
+            Effect::Truncate { log, generation, to } => self.truncate(now, log, generation, Truncation::From(to)),
+            Effect::Restart { log, generation, start } => self.truncate(now, log, generation, Truncation::All(start)),
             Effect::SaveHighWatermarks { offsets } => self.save_high_watermarks(&offsets),
             other => return Some(other),
         }
@@ -342,20 +342,20 @@ impl<D: Disk> LogManager<D> {
     }
 
     /// A log and its directory, if that generation of it is open and online.
-    fn open_log(&mut self, log: LogId, generation: u32) -> Result<(usize, &mut Log<D>), StorageFault> {
+    fn open_log(&mut self, log: LogId, generation: u32) -> Result<(usize, &mut Log<D>), StorageError> {
         let Some(entry) = self.entries.get_mut(log.0 as usize).and_then(Option::as_mut) else {
-            return Err(StorageFault::new("the log was deleted"));
+            return Err(StorageError::new("the log was deleted"));
         };
         if entry.generation != generation {
-            return Err(StorageFault::new(format!("{} was reopened", entry.name.dir_name())));
+            return Err(StorageError::new(format!("{} was reopened", entry.name.dir_name())));
         }
         let dir = &self.dirs[entry.dir];
         if !dir.online {
-            return Err(StorageFault::new(format!("log directory {} is offline", dir.path.display())));
+            return Err(StorageError::new(format!("log directory {} is offline", dir.path.display())));
         }
         match &mut entry.log {
             Some(open) => Ok((entry.dir, open)),
-            None => Err(StorageFault::new(format!("{} is not open", entry.name.dir_name()))),
+            None => Err(StorageError::new(format!("{} is not open", entry.name.dir_name()))),
         }
     }
 
@@ -386,8 +386,8 @@ fn checkpoint_key(name: &LogName) -> (String, Partition) {
     (name.topic.clone(), name.partition)
 }
 
-fn storage_fault(error: &DiskError) -> StorageFault {
-    StorageFault { passes: error.kind == DiskErrorKind::Full, ..StorageFault::new(error.what.clone()) }
+fn storage_fault(error: &DiskError) -> StorageError {
+    StorageError { passes: error.kind == DiskErrorKind::Full, ..StorageError::new(error.what.clone()) }
 }
 
 /// A log that was deleted or moved to another directory meanwhile has nothing left to sync here.

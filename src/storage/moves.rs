@@ -5,7 +5,7 @@ use super::flush::Flusher;
 use super::job::{Work, Worker};
 use super::recover::{OpenResult, describe};
 use super::{LogManager, checkpoint_key};
-use crate::event::{Input, Level, LogName, Opened, StorageFault};
+use crate::event::{Input, Level, LogName, Opened, StorageError};
 use crate::log::{Disk, DiskErrorKind, DiskResult, Log, Opening, Transfer};
 use crate::types::{LogId, Millis};
 use std::sync::{Arc, Mutex};
@@ -198,7 +198,7 @@ impl<D: Disk> LogManager<D> {
         entry.generation = generation;
         let (from, name) = (entry.dir, entry.name.clone());
         let (Some(old), Some(FutureLog { dir, copy: Ok(copy), .. })) = (entry.log.take(), future) else {
-            let fault = StorageFault::new(format!("cannot move {}: the log is not open", name.dir_name()));
+            let fault = StorageError::new(format!("cannot move {}: the log is not open", name.dir_name()));
             return self.out.inputs.push(Input::Opened { log, generation, result: Err(fault) });
         };
         (entry.dir, entry.start, entry.in_job) = (dir, Some(old.start()), true);

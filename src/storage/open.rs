@@ -5,7 +5,7 @@ use super::flush::Task;
 use super::job::{Work, Worker};
 use super::recover::{OpenJob, OpenMode, OpenResult};
 use super::{Entry, LogManager, checkpoint_key, storage_fault};
-use crate::event::{Input, Level, LogName, Opened, StorageFault};
+use crate::event::{Input, Level, LogName, Opened, StorageError};
 use crate::log::checkpoint::HIGH_WATERMARKS;
 use crate::log::{Disk, Log, LogConfig, Opening, aside_dir_name};
 use crate::types::{LogId, META_LOG, Millis, Offset};
@@ -66,7 +66,7 @@ impl<D: Disk> LogManager<D> {
                 .to_owned(),
             false => format!("no log directory is online for {}", request.name.dir_name()),
         };
-        self.out.inputs.push(Input::Opened { log, generation, result: Err(StorageFault::new(message)) });
+        self.out.inputs.push(Input::Opened { log, generation, result: Err(StorageError::new(message)) });
     }
 
     /// How to open a log, with the log start offset and the recovery point that the checkpoints keep meanwhile.

@@ -2,10 +2,10 @@
 
 use super::job::{Outcome, Work, Worker};
 use super::{LogManager, storage_fault};
-use crate::event::{Answer, DirUse, Input, Question, Read, StorageFault, locate_each};
+use crate::event::{DirUse, Input, QueryResult, Read, StorageError, StorageQuery, locate_each};
 use crate::log::{Disk, DiskFile, DiskResult, Log};
 use crate::record::RecordError;
-use crate::record::inspect::Inspection;
+use crate::record::inspect::LogValidator;
 use crate::types::{FileRange, LogId};
 use std::path::Path;
 
@@ -23,40 +23,42 @@ impl<D: Disk> ReadJob<D> {
         let mut bytes = vec![0; self.range.len as usize];
         let result = match self.file.read_at(&mut bytes, self.range.position) {
             Ok(read) if read == bytes.len() => Ok(bytes),
-            Ok(read) => Err(StorageFault::new(format!("read only {read} of {} bytes", bytes.len()))),
-            Err(error) => Err(StorageFault::new(error.what)),
+            Ok(read) => Err(StorageError::new(format!("read only {read} of {} bytes", bytes.len()))),
+            Err(error) => Err(StorageError::new(error.what)),
         };
-        Outcome::Answer { token: self.token, answer: Answer::Content(result) }
+        Outcome::Answer { token: self.token, answer: QueryResult::Content(result) }
     }
 }
 
 /// Validates batches. The request is answered even if a codec panics, because its connection and shutdown wait for it.
-pub(super) fn validate(inspection: Inspection) -> Answer {
+pub(super) fn validate(inspection: LogValidator) -> QueryResult {
     let failed = vec![Err(RecordError::BadHeader("decompression failed").into()); inspection.0.len()];
-    Answer::Inspected(std::panic::catch_unwind(|| inspection.run()).unwrap_or(failed))
+    QueryResult::Inspected(std::panic::catch_unwind(|| inspection.run()).unwrap_or(failed))
 }
 
 impl<D: Disk> LogManager<D> {
-    pub(super) fn query(&mut self, token: u64, question: Question) {
+    pub(super) fn query(&mut self, token: u64, question: StorageQuery) {
         let answer = match question {
-            Question::Locate { reads, max_bytes } => {
-                Answer::Located(locate_each(&reads, max_bytes, |read| self.locate(read)))
+            StorageQuery::Locate { reads, max_bytes } => {
+                QueryResult::Located(locate_each(&reads, max_bytes, |read| self.locate(read)))
             }
-            Question::FindTime { log, timestamp, upto } => {
-                Answer::Found(self.with_log(log, |open| open.find_time(timestamp, upto)))
+            StorageQuery::FindTime { log, timestamp, upto } => {
+                QueryResult::Found(self.with_log(log, |open| open.find_time(timestamp, upto)))
             }
-            Question::MaxTimestamp { log, upto } => Answer::Found(self.with_log(log, |open| open.max_timestamp(upto))),
-            Question::Content(read) => match self.read_job(token, &read) {
+            StorageQuery::MaxTimestamp { log, upto } => {
+                QueryResult::Found(self.with_log(log, |open| open.max_timestamp(upto)))
+            }
+            StorageQuery::Content(read) => match self.read_job(token, &read) {
                 Ok(Some(job)) => return self.spawn(Worker::Reader, Work::Read(job)),
-                Ok(None) => Answer::Content(Ok(Vec::new())),
-                Err(fault) => Answer::Content(Err(fault)),
+                Ok(None) => QueryResult::Content(Ok(Vec::new())),
+                Err(fault) => QueryResult::Content(Err(fault)),
             },
-            Question::Inspect(inspection) => {
+            StorageQuery::Inspect(inspection) => {
                 return self.spawn(Worker::Validator, Work::Validate { token, inspection });
             }
-            Question::Dirs => {
+            StorageQuery::Dirs => {
                 let unusable = self.unusable_dirs.iter().map(|path| offline_usage(path));
-                Answer::Dirs((0..self.dirs.len()).map(|dir| self.usage(dir)).chain(unusable).collect())
+                QueryResult::Dirs((0..self.dirs.len()).map(|dir| self.usage(dir)).chain(unusable).collect())
             }
         };
         self.out.inputs.push(Input::Answer { token, answer });
@@ -83,12 +85,12 @@ impl<D: Disk> LogManager<D> {
         self.loaded.clear();
     }
 
-    fn read_job(&mut self, token: u64, read: &Read) -> Result<Option<ReadJob<D>>, StorageFault> {
+    fn read_job(&mut self, token: u64, read: &Read) -> Result<Option<ReadJob<D>>, StorageError> {
         let Some(range) = self.with_log(read.log, |open| open.next_run(read))? else { return Ok(None) };
-        Ok(Some(ReadJob { token, file: self.file_of(&range).map_err(StorageFault::new)?, range }))
+        Ok(Some(ReadJob { token, file: self.file_of(&range).map_err(StorageError::new)?, range }))
     }
 
-    fn locate(&mut self, read: &Read) -> Result<Option<FileRange>, StorageFault> {
+    fn locate(&mut self, read: &Read) -> Result<Option<FileRange>, StorageError> {
         let mut bytes = Vec::new();
         if self.loaded.len() < LOADED_MAX
             && let Some(range) = self.with_log(read.log, |open| open.load(read, &mut bytes))?
@@ -99,7 +101,7 @@ impl<D: Disk> LogManager<D> {
         self.with_log(read.log, |open| open.locate(read))
     }
 
-    fn with_log<T>(&mut self, log: LogId, read: impl FnOnce(&mut Log<D>) -> DiskResult<T>) -> Result<T, StorageFault> {
+    fn with_log<T>(&mut self, log: LogId, read: impl FnOnce(&mut Log<D>) -> DiskResult<T>) -> Result<T, StorageError> {
         let generation = self.entry(log).map_or(0, |entry| entry.generation);
         let (dir, open) = self.open_log(log, generation)?;
         read(open).map_err(|error| {

@@ -4,7 +4,7 @@ use super::open::OpenRequest;
 use super::strays::{log_name, stray_warning};
 use crate::event::{LogName, Opened};
 use crate::log::{
-    Disk, DiskFile, DiskResult, Log, Opening, Recovered, exists, give_way, quarantine, stray_dir_name, take_back,
+    Disk, DiskFile, DiskResult, Log, Opening, Recovered, exists, quarantine, restore_aside, set_aside, stray_dir_name,
     topic_id_of,
 };
 use crate::types::{LogId, Millis, Offset, TopicId};
@@ -72,7 +72,7 @@ impl<D: Disk> OpenJob<D> {
                 // Writes through the old handle must be synced through it, or they would pass for synced.
                 log.sync_all()?;
                 if !request.replay
-                    && let Some(found) = log.go_on(start)?
+                    && let Some(found) = log.resume_after_failed_append(start)?
                 {
                     log.configure(Arc::clone(&request.config));
                     return Ok((*log, Opened { damaged: found.end < expected_end, ..describe(dir, found) }));
@@ -92,7 +92,7 @@ impl<D: Disk> OpenJob<D> {
         };
         if is_present && is_foreign {
             match id.filter(|_| !metadata_is_current) {
-                Some(id) => give_way(&disk, name, id, (opening, high_watermark))?,
+                Some(id) => set_aside(&disk, name, id, (opening, high_watermark))?,
                 None => {
                     let stray = stray_dir_name(&log_name(&dir_name, id.unwrap_or(TopicId::ZERO)));
                     warnings.extend(quarantine(&disk, &dir_name, &stray)?.map(|kept| stray_warning(&dir_name, &kept)));
@@ -101,7 +101,7 @@ impl<D: Disk> OpenJob<D> {
             is_present = false;
         }
         if !is_present {
-            let Some(checkpointed) = take_back(&disk, name)? else {
+            let Some(checkpointed) = restore_aside(&disk, name)? else {
                 if is_lost {
                     let point = opening.recovery_point;
                     warnings
@@ -124,7 +124,7 @@ impl<D: Disk> OpenJob<D> {
             found.epochs = log.inherit_epochs(epochs);
         }
         if id != Some(name.topic_id) {
-            log.claim()?;
+            log.write_topic_id()?;
         }
         warnings.append(&mut found.notes);
         let content = if request.replay { log.read_all()? } else { Vec::new() };

@@ -7,8 +7,8 @@ use super::flush::Task;
 use super::job::{Work, Worker};
 use super::recover::{OpenResult, describe};
 use super::{LogManager, checkpoint_key, storage_fault};
-use crate::event::{Input, StorageFault};
-use crate::log::{Cut, Disk, DiskResult, Log};
+use crate::event::{Input, StorageError};
+use crate::log::{Disk, DiskResult, Log, Truncation};
 use crate::types::{LogId, Millis};
 
 /// A log on its way through truncation.
@@ -17,38 +17,38 @@ pub(super) struct TruncatedLog<D: Disk> {
     generation: u32,
     dir: usize,
     open: Log<D>,
-    truncation: Cut,
+    truncation: Truncation,
     now: Millis,
 }
 
 impl<D: Disk> TruncatedLog<D> {
     pub fn truncate(&mut self) -> DiskResult<()> {
-        self.open.cut(self.truncation, self.now)
+        self.open.apply_truncation(self.truncation, self.now)
     }
 
     pub fn reload(self) -> OpenResult<D> {
         let TruncatedLog { log, generation, dir, mut open, .. } = self;
         let name = open.name().clone();
-        OpenResult::new(log, generation, name, dir, open.stand().map(|found| (open, describe(dir, found))))
+        OpenResult::new(log, generation, name, dir, open.reload_state().map(|found| (open, describe(dir, found))))
     }
 }
 
 impl<D: Disk> LogManager<D> {
-    pub(super) fn truncate(&mut self, now: Millis, log: LogId, generation: u32, truncation: Cut) {
+    pub(super) fn truncate(&mut self, now: Millis, log: LogId, generation: u32, truncation: Truncation) {
         let Some(entry) = self.entries.get_mut(log.0 as usize).and_then(Option::as_mut) else { return };
         (entry.generation, entry.in_job) = (generation, false);
         let dir = entry.dir;
         let marked = self.dirs[dir].mark_in_use();
         let Some(open) = entry.log.take().filter(|_| marked.is_ok() && self.dirs[dir].online) else {
-            let fault = StorageFault::new(format!("cannot truncate {}: the log is not open", entry.name.dir_name()));
+            let fault = StorageError::new(format!("cannot truncate {}: the log is not open", entry.name.dir_name()));
             if let Err(error) = marked {
                 self.disk_failed(dir, &error);
             }
             return self.out.inputs.push(Input::Opened { log, generation, result: Err(fault) });
         };
         let affected_segment = match truncation {
-            Cut::From(to) => open.segments().map(|(base, _)| base).take_while(|base| *base <= to).last(),
-            Cut::All(_) => None,
+            Truncation::From(to) => open.segments().map(|(base, _)| base).take_while(|base| *base <= to).last(),
+            Truncation::All(_) => None,
         };
         entry.recovery_point = affected_segment.map(|base| base.min(open.recovery_point()));
         entry.in_job = true;
@@ -76,7 +76,7 @@ impl<D: Disk> LogManager<D> {
             }
             return self.out.inputs.push(Input::Opened { log, generation, result: Err(storage_fault(&error)) });
         }
-        if let (Some(entry), Cut::All(start)) = (self.entry(log), truncation)
+        if let (Some(entry), Truncation::All(start)) = (self.entry(log), truncation)
             && entry.generation == generation
         {
             entry.start = Some(start);

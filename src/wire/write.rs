@@ -29,7 +29,7 @@ impl Chunk {
 #[derive(Clone, Debug, Default)]
 pub struct Writer {
     bytes: Vec<u8>,
-    cuts: Vec<(usize, FileRange)>,
+    file_ranges: Vec<(usize, FileRange)>,
 }
 
 impl Writer {
@@ -38,12 +38,12 @@ impl Writer {
     }
 
     pub fn with_capacity(bytes: usize) -> Self {
-        Writer { bytes: Vec::with_capacity(bytes), cuts: Vec::new() }
+        Writer { bytes: Vec::with_capacity(bytes), file_ranges: Vec::new() }
     }
 
     /// Bytes written so far, file ranges included.
     pub fn len(&self) -> usize {
-        self.bytes.len() + self.cuts.iter().map(|(_, range)| range.len as usize).sum::<usize>()
+        self.bytes.len() + self.file_ranges.iter().map(|(_, range)| range.len as usize).sum::<usize>()
     }
 
     pub fn is_empty(&self) -> bool {
@@ -127,7 +127,7 @@ impl Writer {
 
     /// Appends a file range, which is read when the frame is sent.
     pub fn range(&mut self, range: FileRange) {
-        self.cuts.push((self.bytes.len(), range));
+        self.file_ranges.push((self.bytes.len(), range));
     }
 
     /// Overwrites four bytes at `position`, for a length or checksum computed later. No file range may precede it.
@@ -145,14 +145,14 @@ impl Writer {
     /// # Panics
     /// If the message contains a file range. Use [`Writer::into_chunks`] in that case.
     pub fn into_bytes(self) -> Vec<u8> {
-        assert!(self.cuts.is_empty(), "a message with file ranges has no single buffer");
+        assert!(self.file_ranges.is_empty(), "a message with file ranges has no single buffer");
         self.bytes
     }
 
     /// Returns the message as chunks, in order.
     pub fn into_chunks(mut self) -> Vec<Chunk> {
-        let mut chunks = Vec::with_capacity(self.cuts.len() * 2 + 1);
-        for (at, range) in self.cuts.drain(..).rev() {
+        let mut chunks = Vec::with_capacity(self.file_ranges.len() * 2 + 1);
+        for (at, range) in self.file_ranges.drain(..).rev() {
             let tail = self.bytes.split_off(at);
             if !tail.is_empty() {
                 chunks.push(Chunk::Bytes(tail));

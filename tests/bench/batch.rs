@@ -1,12 +1,12 @@
 //! Header and checksum validation of a produced batch.
 
-use crate::{SIZES, filled};
+use crate::{SIZES, build_batch};
 use divan::counter::BytesCount;
 use divan::{Bencher, black_box};
 
 #[divan::bench(args = SIZES, sample_size = 200)]
 fn check_produced(bencher: Bencher<'_, '_>, (records, bytes): (usize, usize)) {
-    let batch = filled(records, bytes);
+    let batch = build_batch(records, bytes);
     assert!(kq::record::check_produced(&batch).is_ok());
     bencher
         .counter(BytesCount::new(batch.len()))

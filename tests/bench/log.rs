@@ -1,6 +1,6 @@
 //! Offset lookup in a log: segment, index entry and batch.
 
-use crate::filled;
+use crate::build_batch;
 use divan::{Bencher, black_box};
 use kq::event::{LogName, Read};
 use kq::log::memory::MemoryDisk;
@@ -13,7 +13,7 @@ fn log(batches: i64) -> Log<MemoryDisk> {
     let name = LogName { topic: "orders".into(), topic_id: Uuid([1; 16]), partition: 0 };
     let config = LogConfig { segment_bytes: 64 << 10, ..LogConfig::default() };
     let mut log = Log::create(MemoryDisk::new(), &name, Arc::new(config), 0).expect("a log in memory");
-    let bytes = filled(1, 100);
+    let bytes = build_batch(1, 100);
     for base_offset in 0..batches {
         log.append(0, &[AppendBatch { base_offset, epoch: 0, bytes: &bytes }]).expect("an append in memory");
     }

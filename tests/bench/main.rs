@@ -16,7 +16,7 @@ fn main() {
 }
 
 /// Builds a batch of `records` records with `bytes` bytes each.
-fn filled(records: usize, bytes: usize) -> Vec<u8> {
+fn build_batch(records: usize, bytes: usize) -> Vec<u8> {
     let mut builder = Builder::new(Codec::None, None);
     let value = vec![0x5a; bytes];
     (0..records).for_each(|_| builder.push(1, None, Some(&value), &[]));

@@ -1,6 +1,6 @@
 //! `Node::step` for one Produce request, from frame to reply, including the append.
 
-use crate::filled;
+use crate::build_batch;
 use divan::{Bencher, black_box};
 use kq::api::create_topics::{CreatableTopic, CreateTopicsRequest};
 use kq::api::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
@@ -106,7 +106,7 @@ impl Bench {
 #[divan::bench(args = [1, 1_000, 5_000], sample_size = 200)]
 fn produce_to_one_of(bencher: Bencher<'_, '_>, partitions: i32) {
     let mut bench = Bench::new(partitions);
-    let batch = filled(1, 100);
+    let batch = build_batch(1, 100);
     let request = |index| {
         let data = PartitionProduceData { index, records: Some(Records::Bytes(batch.as_slice().into())) };
         let topic = TopicProduceData { name: "orders".into(), partition_data: vec![data], ..Default::default() };

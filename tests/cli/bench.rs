@@ -1,7 +1,7 @@
 //! `kq bench`: benchmarks finish, count correctly and print Kafka's output format.
 
 use crate::broker::brokers;
-use crate::screen::{check_alone, kq, scratch};
+use crate::screen::{check_without_broker, kq, scratch};
 use expect_test::expect;
 use serde_json::Value;
 use std::time::{Duration, Instant};
@@ -158,7 +158,7 @@ fn a_row_of_three_brokers_runs() {
 
 #[test]
 fn a_comparison_says_what_it_lacks() {
-    check_alone(
+    check_without_broker(
         "compare-usage",
         "bench compare --row nonsense
          bench compare --brokers 2

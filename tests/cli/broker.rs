@@ -18,9 +18,9 @@ pub struct Broker {
 }
 
 /// How long a broker may take to start.
-const PATIENCE: Duration = Duration::from_secs(120);
+const STARTUP_TIMEOUT: Duration = Duration::from_secs(120);
 
-fn place(name: &str) -> PathBuf {
+fn fresh_dir(name: &str) -> PathBuf {
     let dir = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join(format!("cli-broker-{name}"));
     let _ = std::fs::remove_dir_all(&dir);
     std::fs::create_dir_all(&dir).expect("create the broker directory");
@@ -44,7 +44,7 @@ fn start(mut command: Command, is_ready: fn(&str) -> bool) -> (Child, String) {
             std::thread::park();
         }
     });
-    receiver.recv_timeout(PATIENCE).expect("the broker should become ready")
+    receiver.recv_timeout(STARTUP_TIMEOUT).expect("the broker should become ready")
 }
 
 /// The shared kqd. It starts on first use and exits with the test process.
@@ -54,7 +54,7 @@ pub fn kqd() -> &'static Broker {
         if let Ok(address) = std::env::var("KQ_TEST_BOOTSTRAP") {
             return Broker { name: "KQ_TEST_BOOTSTRAP", address, data: String::new() };
         }
-        let dir = place("kqd");
+        let dir = fresh_dir("kqd");
         let mut command = Command::new(env!("CARGO_BIN_EXE_kq"));
         command
             .args(["--daemon", "--ready", "--quiet", "--exit-with-parent", "--data-dir"])
@@ -71,7 +71,7 @@ pub fn kqd() -> &'static Broker {
 /// All brokers that the tests can run against.
 pub fn brokers() -> Vec<&'static Broker> {
     static KAFKA: OnceLock<Option<Broker>> = OnceLock::new();
-    let kafka = KAFKA.get_or_init(|| jars().map(|jars| apache(&jars)));
+    let kafka = KAFKA.get_or_init(|| jars().map(|jars| start_apache_kafka(&jars)));
     std::iter::once(kqd()).chain(kafka.as_ref()).collect()
 }
 
@@ -93,14 +93,14 @@ pub fn java(jars: &Path, class: &str) -> Command {
 }
 
 /// Kills `pid` when the test process exits for any reason, using a shell that waits for EOF on its stdin.
-fn kill_at_the_end(pid: u32) {
+fn kill_on_exit(pid: u32) {
     let script = format!("cat >/dev/null; kill {pid}");
     let guard = Command::new("sh").args(["-c", &script]).stdin(Stdio::piped()).spawn().expect("sh");
     std::mem::forget(guard);
 }
 
-fn apache(jars: &Path) -> Broker {
-    let dir = place("kafka");
+fn start_apache_kafka(jars: &Path) -> Broker {
+    let dir = fresh_dir("kafka");
     let (port, controller) = (free_port(), free_port());
     let address = format!("127.0.0.1:{port}");
     let data = dir.join("data").display().to_string();
@@ -120,9 +120,9 @@ fn apache(jars: &Path) -> Broker {
     let mut server = java(jars, "kafka.Kafka");
     let child =
         server.arg(&file).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("run java");
-    kill_at_the_end(child.id());
+    kill_on_exit(child.id());
     std::mem::forget(child);
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + STARTUP_TIMEOUT;
     while TcpStream::connect(&address).is_err() {
         assert!(Instant::now() < deadline, "Apache Kafka is not listening on {address}");
         std::thread::sleep(Duration::from_millis(100));

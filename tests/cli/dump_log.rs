@@ -1,6 +1,6 @@
 //! `kq dump-log` on files built from the golden batches: the output matches that of Kafka's tool.
 
-use crate::screen::{check_alone, kq, scratch};
+use crate::screen::{check_without_broker, kq, scratch};
 use expect_test::expect;
 use std::path::Path;
 
@@ -93,7 +93,7 @@ fn the_lines_of_kafkas_tool() {
 
 #[test]
 fn wrong_usage() {
-    check_alone(
+    check_without_broker(
         "dump-wrong",
         "dump-log
          dump-log --files nosuch.log

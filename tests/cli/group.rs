@@ -10,7 +10,7 @@ use std::sync::mpsc::{Receiver, channel};
 use std::time::{Duration, Instant};
 
 /// How long a group may take to become stable.
-pub const PATIENCE: Duration = Duration::from_secs(60);
+pub const TIMEOUT: Duration = Duration::from_secs(60);
 
 #[test]
 fn seek_describe_lag_copy_delete() {
@@ -383,7 +383,7 @@ fn a_file_remembers_where_a_group_stood() {
     for broker in brokers() {
         let run = |line: &str| run(broker, &line.replace("FILE", &name));
         run("topic create noted --wait -q");
-        fed(broker, "console-producer -t noted -q", "a\nb\nc\n");
+        run_with_stdin(broker, "console-producer -t noted -q", "a\nb\nc\n");
         run("group seek noter --to latest --topic noted -y -q");
         run("group seek noter --to current --export FILE -q");
         assert_eq!(std::fs::read_to_string(&file).expect("read the CSV file"), "noted,0,3\n");
@@ -406,7 +406,7 @@ fn a_file_remembers_where_a_group_stood() {
 fn a_consumer_goes_on_where_its_group_stands() {
     for broker in brokers() {
         run(broker, "topic create steps --wait -q");
-        fed(broker, "console-producer -t steps -q", "1\n2\n3\n4\n5\n6\n7\n");
+        run_with_stdin(broker, "console-producer -t steps -q", "1\n2\n3\n4\n5\n6\n7\n");
         // Without a committed offset it starts at the log end, like Kafka's console consumer.
         assert_eq!(run(broker, "console-consumer -t steps -g walker -e -q"), "");
         run(broker, "group seek walker --to 1 -y -q");
@@ -431,7 +431,7 @@ fn consumers_share_a_topic() {
         run(broker, "topic create shared -p 4 --wait -q");
         let mut one = Consumer::start(broker);
         let mut two = Consumer::start(broker);
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         loop {
             // The group does not exist until the first member has joined.
             let said = command(broker, "group describe sharers --members -o tsv").output().expect("run kq");
@@ -446,7 +446,7 @@ fn consumers_share_a_topic() {
         let refused = command(broker, "group seek sharers --to earliest -y").output().expect("run kq");
         assert_eq!(refused.status.code(), Some(1));
         for partition in 0..4 {
-            fed(
+            run_with_stdin(
                 broker,
                 &format!("console-producer -t shared -p {partition} -q"),
                 &format!("a{partition}\nb{partition}\n"),
@@ -458,7 +458,11 @@ fn consumers_share_a_topic() {
         assert_eq!(first, ["a0", "a1", "a2", "a3", "b0", "b1", "b2", "b3"]);
         assert_eq!(one.stop(), Some(130));
         for partition in 0..4 {
-            fed(broker, &format!("console-producer -t shared -p {partition} -q"), &format!("c{partition}\n"));
+            run_with_stdin(
+                broker,
+                &format!("console-producer -t shared -p {partition} -q"),
+                &format!("c{partition}\n"),
+            );
         }
         let mut rest = two.lines(4);
         rest.sort();
@@ -485,7 +489,7 @@ pub fn run(broker: &Broker, line: &str) -> String {
     String::from_utf8(output.stdout).expect("text")
 }
 
-pub fn fed(broker: &Broker, line: &str, input: &str) {
+pub fn run_with_stdin(broker: &Broker, line: &str, input: &str) {
     let mut child = command(broker, line).stdin(Stdio::piped()).spawn().expect("run kq");
     std::io::Write::write_all(&mut child.stdin.take().expect("piped stdin"), input.as_bytes()).expect("write to stdin");
     assert!(child.wait().expect("wait for kq").success(), "{}: kq {line}", broker.name);
@@ -513,7 +517,7 @@ impl Consumer {
     }
 
     fn lines(&mut self, count: usize) -> Vec<String> {
-        (0..count).map(|_| self.lines.recv_timeout(PATIENCE).expect("a record")).collect()
+        (0..count).map(|_| self.lines.recv_timeout(TIMEOUT).expect("a record")).collect()
     }
 
     /// Sends SIGINT, asserts that there is no further output, and returns the exit code.
@@ -539,10 +543,10 @@ fn who_reads_alone_reads_partitions_that_come_later() {
         let mut reader = Consumer::run(broker, "console-consumer -t growing -q -X metadata.max.age.ms=1000");
         // The consumer starts at the log end, so let it look up that offset before producing.
         std::thread::sleep(Duration::from_secs(1));
-        fed(broker, "console-producer -t growing -p 0 -q", "one\n");
+        run_with_stdin(broker, "console-producer -t growing -p 0 -q", "one\n");
         assert_eq!(reader.lines(1), ["one"]);
         run(broker, "topic alter growing --partitions 2 -q");
-        fed(broker, "console-producer -t growing -p 1 -q", "two\n");
+        run_with_stdin(broker, "console-producer -t growing -p 1 -q", "two\n");
         assert_eq!(reader.lines(1), ["two"]);
         assert_eq!(reader.stop(), Some(130));
         run(broker, "topic delete growing -y -q");

@@ -2,7 +2,7 @@
 //! and how they react to assignments.
 
 use crate::broker::{Broker, brokers};
-use crate::group::{PATIENCE, command, fed, run};
+use crate::group::{TIMEOUT, command, run, run_with_stdin};
 use kq::api::Api;
 use kq::api::consumer_group_heartbeat::{ConsumerGroupHeartbeat, ConsumerGroupHeartbeatRequest, TopicPartitions};
 use kq::api::offset_commit::{
@@ -18,7 +18,7 @@ use std::time::{Duration, Instant};
 const TOPIC: &str = "lively";
 const GROUP: &str = "lively-group";
 /// Pause between heartbeats.
-const BEAT: Duration = Duration::from_millis(50);
+const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(50);
 
 struct Member {
     stream: TcpStream,
@@ -30,20 +30,20 @@ struct Member {
 
 impl Member {
     /// Connects and joins the group.
-    fn enter(broker: &Broker, id: &'static str) -> Member {
+    fn join(broker: &Broker, id: &'static str) -> Member {
         let stream = TcpStream::connect(&broker.address).expect("connect to the broker");
-        stream.set_read_timeout(Some(PATIENCE)).expect("set the read timeout");
+        stream.set_read_timeout(Some(TIMEOUT)).expect("set the read timeout");
         let mut connection = Connection::new("cli-test", ("cli-test", "1"));
         let hello = connection.negotiate();
         let mut member = Member { stream, connection, id, epoch: 0, owned: Vec::new() };
         let answer = member.exchange(&hello);
         assert_eq!(member.connection.negotiated(answer), Ok(Handshake::Ready));
-        member.beat();
+        member.heartbeat();
         member
     }
 
     /// Sends a heartbeat and adopts the epoch and assignment in the response.
-    fn beat(&mut self) {
+    fn heartbeat(&mut self) {
         let joins = self.epoch == 0;
         let request = ConsumerGroupHeartbeatRequest {
             group_id: GROUP.into(),
@@ -67,7 +67,7 @@ impl Member {
     fn leave(mut self) {
         self.epoch = -1;
         self.owned.clear();
-        self.beat();
+        self.heartbeat();
     }
 
     fn partitions(&self) -> usize {
@@ -119,33 +119,33 @@ impl Member {
 }
 
 /// Sends heartbeats until every member owns `share` partitions.
-fn until(members: &mut [&mut Member], share: usize) {
-    let deadline = Instant::now() + PATIENCE;
+fn wait_for_assignment(members: &mut [&mut Member], share: usize) {
+    let deadline = Instant::now() + TIMEOUT;
     while members.iter().any(|member| member.partitions() != share) {
         assert!(Instant::now() < deadline, "not every member owns {share} partitions");
-        std::thread::sleep(BEAT);
-        members.iter_mut().for_each(|member| member.beat());
+        std::thread::sleep(HEARTBEAT_INTERVAL);
+        members.iter_mut().for_each(|member| member.heartbeat());
     }
     // One more heartbeat acknowledges the assignment.
-    members.iter_mut().for_each(|member| member.beat());
+    members.iter_mut().for_each(|member| member.heartbeat());
 }
 
 #[test]
 fn a_living_group_of_the_new_protocol() {
     for broker in brokers() {
         run(broker, "topic create lively -p 2 --wait -q");
-        fed(broker, "console-producer -t lively -p 0 -q", "1\n2\n3\n");
-        fed(broker, "console-producer -t lively -p 1 -q", "4\n");
+        run_with_stdin(broker, "console-producer -t lively -p 0 -q", "1\n2\n3\n");
+        run_with_stdin(broker, "console-producer -t lively -p 1 -q", "4\n");
         // The coordinator lookup makes sure that a coordinator exists.
         let nobody = command(broker, "group describe lively-group").output().expect("run kq");
         assert_eq!(nobody.status.code(), Some(1));
 
-        let mut one = Member::enter(broker, "m-one");
-        until(&mut [&mut one], 2);
+        let mut one = Member::join(broker, "m-one");
+        wait_for_assignment(&mut [&mut one], 2);
         one.commit(&[(0, 1)]);
         members_and_state(broker, &mut one);
         lag(broker, &mut one);
-        a_second_one(broker, one);
+        second_member_joins(broker, one);
 
         run(broker, "group delete lively-group -y -q");
         run(broker, "topic delete lively -y -q");
@@ -186,7 +186,7 @@ fn lag(broker: &Broker, one: &mut Member) {
     assert_eq!(next(), "lively-group\tStable\t1\t2\t2\t2\t1");
     one.commit(&[(0, 3), (1, 1)]);
     while next() != "lively-group\tStable\t1\t2\t0\t0\t0" {}
-    fed(broker, "console-producer -t lively -p 1 -q", "5\n6\n7\n8\n9\n");
+    run_with_stdin(broker, "console-producer -t lively -p 1 -q", "5\n6\n7\n8\n9\n");
     while next() != "lively-group\tStable\t1\t2\t5\t5\t0" {}
     kill_process(Pid::from_child(&child), Signal::INT).expect("send SIGINT");
     assert_eq!(child.wait().expect("wait for kq").code(), Some(130), "{}", broker.name);
@@ -199,22 +199,22 @@ fn lag(broker: &Broker, one: &mut Member) {
 }
 
 /// A second member waits until the first has revoked a partition. Then each owns one.
-fn a_second_one(broker: &Broker, mut one: Member) {
-    let mut two = Member::enter(broker, "m-two");
-    let deadline = Instant::now() + PATIENCE;
+fn second_member_joins(broker: &Broker, mut one: Member) {
+    let mut two = Member::join(broker, "m-two");
+    let deadline = Instant::now() + TIMEOUT;
     let waits = loop {
         // The new target assignment may be delayed by a second (KIP-1263).
-        two.beat();
+        two.heartbeat();
         let said = run(broker, "group describe lively-group --members -o tsv");
         if said.contains("lively=0,1") && said.lines().filter(|row| row.contains("lively=")).count() == 2 {
             break said;
         }
         assert!(Instant::now() < deadline, "{}: {said}", broker.name);
-        std::thread::sleep(BEAT);
+        std::thread::sleep(HEARTBEAT_INTERVAL);
     };
     let shares: Vec<&str> = waits.lines().filter_map(|row| row.split('\t').nth(5)).collect();
     assert_eq!(shares, ["2", "0"], "{}: {waits}", broker.name);
-    until(&mut [&mut one, &mut two], 1);
+    wait_for_assignment(&mut [&mut one, &mut two], 1);
     let said = run(broker, "group describe lively-group --members -o tsv");
     let shares: Vec<&str> = said.lines().filter_map(|row| row.split('\t').nth(5)).collect();
     assert_eq!(shares, ["1", "1"], "{}: {said}", broker.name);

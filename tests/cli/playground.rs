@@ -120,7 +120,7 @@ fn run(home: &str, line: &str) -> String {
 }
 
 /// Runs a command and returns its exit code, stdout and stderr.
-fn said(home: &str, line: &str) -> (Option<i32>, String, String) {
+fn run_unchecked(home: &str, line: &str) -> (Option<i32>, String, String) {
     let output = kq(home).args(line.split_whitespace()).output().unwrap();
     let text = |bytes| String::from_utf8(bytes).unwrap();
     (output.status.code(), text(output.stdout), text(output.stderr))
@@ -143,7 +143,7 @@ fn replicas(home: &str, topic: &str) -> Vec<(i64, usize)> {
     counts.into_iter().collect()
 }
 
-fn put(home: &str, topic: &str, records: std::ops::Range<u32>) {
+fn produce(home: &str, topic: &str, records: std::ops::Range<u32>) {
     let mut command = kq(home);
     command.args(["console-producer", "--topic", topic, "-q"]).stdin(Stdio::piped());
     let mut child = command.spawn().unwrap();
@@ -153,7 +153,7 @@ fn put(home: &str, topic: &str, records: std::ops::Range<u32>) {
 }
 
 /// Waits until the brokers have the given ID, state and number of out-of-sync replicas.
-fn brokers_are(home: &str, wanted: &[(&str, &str, &str)]) {
+fn wait_for_brokers(home: &str, wanted: &[(&str, &str, &str)]) {
     let deadline = Instant::now() + Duration::from_secs(30);
     loop {
         let list = run(home, "broker list -o tsv");
@@ -172,8 +172,8 @@ fn three_brokers_of_which_one_goes_and_comes_back() {
     let home = "playground-three";
     let child = start_several(home, "3");
     assert!(run(home, "topic create orders -p 6 --wait").contains("orders  6           3                   created\n"));
-    brokers_are(home, &[("1", "up", "0"), ("2", "up", "0"), ("3", "up", "0")]);
-    put(home, "orders", 0..100);
+    wait_for_brokers(home, &[("1", "up", "0"), ("2", "up", "0"), ("3", "up", "0")]);
+    produce(home, "orders", 0..100);
     let quorum: serde_json::Value = serde_json::from_str(&run(home, "quorum status -o json")).unwrap();
     let roles: Vec<&str> =
         quorum["data"]["members"].as_array().unwrap().iter().map(|m| m["role"].as_str().unwrap()).collect();
@@ -181,18 +181,18 @@ fn three_brokers_of_which_one_goes_and_comes_back() {
     assert_eq!(roles.iter().filter(|role| **role == "leader").count(), 1, "{quorum}");
 
     assert!(run(home, "playground kill 2").starts_with("killed broker 2 (process "));
-    brokers_are(home, &[("1", "up", "0"), ("2", "fenced", "9"), ("3", "up", "0")]);
-    put(home, "orders", 100..200);
+    wait_for_brokers(home, &[("1", "up", "0"), ("2", "fenced", "9"), ("3", "up", "0")]);
+    produce(home, "orders", 100..200);
     // Two of three replicas are in sync, and min.insync.replicas is 2.
     let count = |filter: &str| run(home, &format!("topic describe orders {filter} -o tsv")).lines().count();
     assert_eq!(["--under-replicated", "--at-min-isr", "--under-min-isr", "--unavailable"].map(count), [6, 6, 0, 0]);
-    let (code, health, story) = said(home, "cluster health -o json");
+    let (code, health, story) = run_unchecked(home, "cluster health -o json");
     let health: serde_json::Value = serde_json::from_str(&health).unwrap();
     assert_eq!(code, Some(10), "{story}");
     assert_eq!(health["data"]["summary"][0]["fenced"], serde_json::json!([2]), "{health}");
     assert_eq!(health["data"]["summary"][0]["under_replicated"], 9, "{health}");
     assert_eq!(health["error"]["code"], "UNHEALTHY", "{health}");
-    let (code, _, story) = said(home, "cluster health --exit-when-healthy --timeout 1s");
+    let (code, _, story) = run_unchecked(home, "cluster health --exit-when-healthy --timeout 1s");
     assert_eq!(code, Some(124), "{story}");
     let output = kq(home).args(["playground", "kill", "2"]).output().unwrap();
     assert_eq!(
@@ -200,7 +200,7 @@ fn three_brokers_of_which_one_goes_and_comes_back() {
         "error: broker 2 is not running\n  hint:  start it with `kq playground restart 2`\n"
     );
     assert!(run(home, "playground restart 2").starts_with("broker 2 is ready on 127.0.0.1:"));
-    brokers_are(home, &[("1", "up", "0"), ("2", "up", "0"), ("3", "up", "0")]);
+    wait_for_brokers(home, &[("1", "up", "0"), ("2", "up", "0"), ("3", "up", "0")]);
     run(home, "cluster health --exit-when-healthy --timeout 30s");
     // A preferred leader election restores the original leaders.
     run(home, "topic elect-leaders");
@@ -208,7 +208,7 @@ fn three_brokers_of_which_one_goes_and_comes_back() {
     for row in partitions(home, "orders") {
         assert_eq!(row["leader"], row["replicas"][0], "{row}");
     }
-    let (code, _, story) = said(home, "broker decommission 2 -y");
+    let (code, _, story) = run_unchecked(home, "broker decommission 2 -y");
     assert_eq!(code, Some(1));
     assert!(story.starts_with("error: no other broker is available for demo-0, demo-1, demo-2, orders-0, "), "{story}");
     let read = run(home, "console-consumer --topic orders --from-beginning --max-messages 200 -q");
@@ -231,10 +231,11 @@ fn partitions_move_and_a_broker_leaves() {
     let home = "playground-four";
     let child = start_several(home, "4");
     run(home, "topic create orders --replica-assignment 1:2,2:3,3:4,4:1,1:3,2:4 --wait");
-    put(home, "orders", 0..100);
+    produce(home, "orders", 0..100);
     // A dry run changes nothing, and the exported plan restores the original assignment.
     let before = scratch(home).join("before.json").display().to_string();
-    let (code, plan, story) = said(home, &format!("topic move orders --brokers 1,2,3 --export {before} -o tsv"));
+    let (code, plan, story) =
+        run_unchecked(home, &format!("topic move orders --brokers 1,2,3 --export {before} -o tsv"));
     assert_eq!(
         (code, story.as_str()),
         (Some(0), "dry run: nothing was changed; add -y (or --execute) to run the plan\n")
@@ -248,11 +249,11 @@ fn partitions_move_and_a_broker_leaves() {
     assert_eq!(replicas(home, "orders"), [(1, 3), (2, 3), (3, 3), (4, 3)]);
     assert_eq!(run(home, "topic move --status -o tsv"), "");
 
-    let (code, plan, story) = said(home, "broker decommission 4 -o tsv");
+    let (code, plan, story) = run_unchecked(home, "broker decommission 4 -o tsv");
     assert_eq!(code, Some(0));
     assert!(story.starts_with("dry run: nothing was changed; add -y to run the plan"), "{story}");
     assert!(plan.lines().count() >= 3 && plan.lines().all(|line| line.ends_with("\tplanned")), "{plan}");
-    let (code, _, story) = said(home, "broker decommission 4 -y --timeout 60s");
+    let (code, _, story) = run_unchecked(home, "broker decommission 4 -y --timeout 60s");
     assert_eq!(
         (code, story.as_str()),
         (Some(0), "broker 4 has no replicas left: stop it, and run `kq broker decommission 4 -y` again\n")
@@ -260,7 +261,7 @@ fn partitions_move_and_a_broker_leaves() {
     assert!(!replicas(home, "orders").iter().any(|(id, _)| *id == 4));
     run(home, "playground kill 4");
     eventually("broker 4 is fenced", || run(home, "broker list -o tsv").contains("\tfenced\t"));
-    let (code, _, story) = said(home, "broker decommission 4 -y");
+    let (code, _, story) = run_unchecked(home, "broker decommission 4 -y");
     assert_eq!(code, Some(0), "{story}");
     assert!(
         story.starts_with("broker 4 was unregistered from the cluster\nwarning: node 4 is down but still a voter"),
@@ -278,16 +279,16 @@ fn brokers_that_were_all_killed_come_back() {
     let home = "playground-all-killed";
     let child = start_several(home, "3");
     run(home, "topic create orders -p 3 --wait");
-    put(home, "orders", 0..10);
+    produce(home, "orders", 0..10);
     run(home, "playground kill 1");
     run(home, "playground kill 2");
     // One voter of three is not a majority, and kq reports this promptly.
-    let (code, health, story) = said(home, "cluster health -o json");
+    let (code, health, story) = run_unchecked(home, "cluster health -o json");
     let health: serde_json::Value = serde_json::from_str(&health).unwrap();
     assert_eq!(code, Some(10), "{story}");
     assert!(health["data"]["summary"][0]["controller"].is_null(), "{health}");
     assert_eq!(health["data"]["reasons"][0]["reason"], "the metadata quorum has no leader", "{health}");
-    let (code, _, story) = said(home, "quorum status");
+    let (code, _, story) = run_unchecked(home, "quorum status");
     assert_eq!(code, Some(1));
     assert!(story.starts_with("error: the metadata quorum has no leader"), "{story}");
     run(home, "playground kill 3");
@@ -317,12 +318,12 @@ fn voters_come_and_go_and_moves_are_called_off() {
     assert_eq!(run(home, "quorum remove 3 -o tsv"), "3\tsame\n");
     assert_eq!(run(home, "quorum add 3 -o tsv"), "3\tadded\n");
     eventually("node 3 is a voter", || role("3") == "follower");
-    let (code, _, story) = said(home, "quorum transfer 9");
+    let (code, _, story) = run_unchecked(home, "quorum transfer 9");
     assert_eq!(code, Some(1));
     assert!(story.starts_with("error: node 9: There is no such voter; the voters are 1, 2, 3."), "{story}");
 
     run(home, "topic create slow --replica-assignment 1:2 --wait");
-    put(home, "slow", 0..100_000);
+    produce(home, "slow", 0..100_000);
     let mut mover = kq(home);
     mover.args("topic move slow --brokers 2,3 --throttle 10000 --wait -y -o tsv".split(' '));
     let mover = mover.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();

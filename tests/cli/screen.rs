@@ -37,7 +37,7 @@ fn words(line: &str) -> Vec<String> {
 }
 
 /// Replaces values that differ between runs (addresses, IDs, paths, times) with fixed placeholders.
-fn steady(text: &str, broker: Option<&Broker>) -> String {
+fn normalize(text: &str, broker: Option<&Broker>) -> String {
     let mut text = text.to_string();
     if let Some(broker) = broker {
         text = text.replace(&broker.address, "BROKER");
@@ -66,7 +66,7 @@ fn steady(text: &str, broker: Option<&Broker>) -> String {
 }
 
 /// The transcript of one command: command line, stdout, stderr (prefixed with `!`) and exit code.
-pub fn screen(line: &str, output: &Output, broker: Option<&Broker>) -> String {
+pub fn transcript(line: &str, output: &Output, broker: Option<&Broker>) -> String {
     let mut text = format!("$ kq {line}\n");
     text.push_str(&String::from_utf8_lossy(&output.stdout));
     for story in String::from_utf8_lossy(&output.stderr).lines() {
@@ -74,17 +74,17 @@ pub fn screen(line: &str, output: &Output, broker: Option<&Broker>) -> String {
     }
     let code = output.status.code().map_or("killed".to_string(), |code| code.to_string());
     text.push_str(&format!("exit {code}\n"));
-    steady(&text, broker)
+    normalize(&text, broker)
 }
 
-fn story(lines: &str, broker: &Broker) -> String {
+fn run_script(lines: &str, broker: &Broker) -> String {
     let mut text = String::new();
     for line in lines.lines().map(str::trim).filter(|line| !line.is_empty()) {
         let mut command = kq("none");
         command.env("KQ_BOOTSTRAP_SERVER", &broker.address);
         if let Some(prelude) = line.strip_prefix("~ ") {
             let output = command.args(words(prelude)).output().expect("run kq");
-            assert!(output.status.success(), "{}", screen(prelude, &output, Some(broker)));
+            assert!(output.status.success(), "{}", transcript(prelude, &output, Some(broker)));
             continue;
         }
         // `'text' | command` passes the text on stdin.
@@ -94,16 +94,16 @@ fn story(lines: &str, broker: &Broker) -> String {
         };
         command.args(words(words_of));
         let output = match input {
-            Some(input) => fed(command, &input),
+            Some(input) => run_with_stdin(command, &input),
             None => command.output().expect("run kq"),
         };
-        text.push_str(&screen(line, &output, Some(broker)));
+        text.push_str(&transcript(line, &output, Some(broker)));
     }
     text
 }
 
 /// Runs a command with `input` on its stdin.
-fn fed(mut command: Command, input: &str) -> Output {
+fn run_with_stdin(mut command: Command, input: &str) -> Output {
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut child = command.spawn().expect("run kq");
     if let Some(mut stdin) = child.stdin.take() {
@@ -118,23 +118,23 @@ fn fed(mut command: Command, input: &str) -> Output {
 pub fn check(lines: &str, expected: Expect) {
     for broker in brokers() {
         println!("on {}", broker.name);
-        expected.assert_eq(&story(lines, broker));
+        expected.assert_eq(&run_script(lines, broker));
     }
 }
 
 /// Like [`check`], but only on kqd, for behaviour that Apache Kafka does not share.
 pub fn check_kqd(lines: &str, expected: Expect) {
-    expected.assert_eq(&story(lines, kqd()));
+    expected.assert_eq(&run_script(lines, kqd()));
 }
 
 /// Like [`check`], but without a broker.
-pub fn check_alone(home: &str, lines: &str, expected: Expect) {
+pub fn check_without_broker(home: &str, lines: &str, expected: Expect) {
     let _ = std::fs::remove_dir_all(scratch(home));
     let mut text = String::new();
     for line in lines.lines().map(str::trim).filter(|line| !line.is_empty()) {
         let output = kq(home).args(words(line)).output().expect("run kq");
         let place = scratch(home).display().to_string();
-        text.push_str(&screen(line, &output, None).replace(&place, "HOME"));
+        text.push_str(&transcript(line, &output, None).replace(&place, "HOME"));
     }
     expected.assert_eq(&text);
 }

@@ -1,6 +1,6 @@
 //! Validating and showing `cluster.toml`. Errors name the file, the line, and both sides of a conflict.
 
-use crate::screen::{kq, scratch, screen};
+use crate::screen::{kq, scratch, transcript};
 use expect_test::{Expect, expect};
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -14,7 +14,7 @@ fn check(text: &str, lines: &str, expected: Expect) {
     std::fs::write(home.join("cluster.toml"), text).unwrap();
     let run = |line: &str| {
         let output = kq("topology").current_dir(&home).args(line.split_whitespace()).output().unwrap();
-        screen(line, &output, None)
+        transcript(line, &output, None)
     };
     expected.assert_eq(&lines.lines().map(|line| run(line.trim())).collect::<String>());
 }

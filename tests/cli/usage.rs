@@ -1,7 +1,7 @@
 //! Usage errors and unreachable brokers: exit codes, hints and JSON output on failure.
 
 use crate::broker::{brokers, kqd};
-use crate::screen::{check_alone, kq};
+use crate::screen::{check_without_broker, kq};
 use expect_test::expect;
 use std::io::Read;
 use std::net::TcpListener;
@@ -9,7 +9,7 @@ use std::process::Stdio;
 
 #[test]
 fn wrong_words_are_usage_errors() {
-    check_alone(
+    check_without_broker(
         "wrong-words",
         "topic frobnicate
          topic create
@@ -99,7 +99,7 @@ fn stdout_is_json_even_when_the_command_line_is_wrong() {
 
 #[test]
 fn a_missing_broker_is_a_failure_with_a_hint() {
-    check_alone(
+    check_without_broker(
         "missing",
         "topic list -b 127.0.0.1:1
          topic list -b 127.0.0.1:1,127.0.0.1:2 -o json
@@ -198,7 +198,7 @@ fn a_failure_stays_one_when_nobody_reads() {
 
 #[test]
 fn profiles_are_kept() {
-    check_alone(
+    check_without_broker(
         "profiles",
         "profile list
          profile create prod -b kq1:9092,kq2:9092 -X client.id=ops

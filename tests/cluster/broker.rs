@@ -9,7 +9,7 @@ use std::process::{Child, Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
 /// Timeout for any operation, long enough for a busy machine.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 pub struct Broker {
     child: Child,
@@ -80,7 +80,7 @@ impl Broker {
     /// Opens a raw socket to the client listener.
     pub fn connect(&self) -> TcpStream {
         let stream = TcpStream::connect(self.address).unwrap();
-        stream.set_read_timeout(Some(PATIENCE)).unwrap();
+        stream.set_read_timeout(Some(TIMEOUT)).unwrap();
         stream
     }
 
@@ -110,17 +110,17 @@ impl Broker {
     }
 
     /// The contents of `server.log`.
-    pub fn notes(&self) -> String {
-        notes(&self.dir)
+    pub fn server_log(&self) -> String {
+        read_server_log(&self.dir)
     }
 
     /// Waits until `server.log` contains `text`.
-    pub fn wait_for_note(&self, text: &str) {
-        eventually(&format!("server.log contains '{text}'"), || self.notes().contains(text));
+    pub fn wait_for_log(&self, text: &str) {
+        eventually(&format!("server.log contains '{text}'"), || self.server_log().contains(text));
     }
 
     /// Sends an HTTP GET request and returns the status line and body.
-    pub fn page(&self, path: &str) -> (String, String) {
+    pub fn http_get(&self, path: &str) -> (String, String) {
         let mut stream = TcpStream::connect(self.http).unwrap();
         write!(stream, "GET {path} HTTP/1.1\r\nHost: kqd\r\n\r\n").unwrap();
         let mut reply = String::new();
@@ -131,7 +131,7 @@ impl Broker {
 
     /// The value of one series in `/metrics`. `series` includes the labels.
     pub fn metric(&self, series: &str) -> Option<f64> {
-        let (_, body) = self.page("/metrics");
+        let (_, body) = self.http_get("/metrics");
         body.lines().find_map(|line| line.strip_prefix(series)?.strip_prefix(' ')?.parse().ok())
     }
 
@@ -156,19 +156,19 @@ impl Drop for Broker {
 }
 
 /// The contents of `server.log`.
-pub fn notes(dir: &Path) -> String {
+pub fn read_server_log(dir: &Path) -> String {
     std::fs::read_to_string(dir.join("data-logs/server.log")).unwrap_or_default()
 }
 
 /// Runs a broker that is expected not to start, and returns its exit code and stderr.
-pub fn refused(mut command: Command) -> (Option<i32>, String) {
+pub fn run_to_exit(mut command: Command) -> (Option<i32>, String) {
     let Output { status, stderr, .. } = command.output().unwrap();
     (status.code(), String::from_utf8(stderr).unwrap())
 }
 
 /// Waits until `holds` returns true, and panics with `what` on timeout.
 pub fn eventually(what: &str, mut holds: impl FnMut() -> bool) {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     while !holds() {
         assert!(Instant::now() < deadline, "timed out waiting until {what}");
         std::thread::sleep(Duration::from_millis(20));

@@ -63,12 +63,12 @@ impl Client {
         request: &A::Request<'_>,
         look: impl FnOnce(&A::Response<'_>) -> T,
     ) -> T {
-        self.ask::<A, T>(version, request, look).unwrap()
+        self.try_call::<A, T>(version, request, look).unwrap()
     }
 
     /// Like [`Client::call`], but returns an error if the broker closes the connection, as it does on controller
     /// failover.
-    pub fn ask<A: Api, T>(
+    pub fn try_call<A: Api, T>(
         &mut self,
         version: i16,
         request: &A::Request<'_>,
@@ -79,7 +79,12 @@ impl Client {
     }
 
     /// Reads the next response, checks its correlation ID and passes it to `look`.
-    pub fn answer<A: Api, T>(&mut self, version: i16, correlation: i32, look: impl FnOnce(&A::Response<'_>) -> T) -> T {
+    pub fn read_response<A: Api, T>(
+        &mut self,
+        version: i16,
+        correlation: i32,
+        look: impl FnOnce(&A::Response<'_>) -> T,
+    ) -> T {
         read::<A, T>(&self.receive().unwrap(), version, correlation, look)
     }
 
@@ -123,7 +128,7 @@ impl Client {
     }
 
     /// Deletes the records of partition 0 below `offset`. Returns the error code and the new log start offset.
-    pub fn trim(&mut self, topic: &str, offset: i64) -> (i16, i64) {
+    pub fn delete_records(&mut self, topic: &str, offset: i64) -> (i16, i64) {
         let partitions = vec![DeleteRecordsPartition { partition_index: 0, offset }];
         let topics = vec![DeleteRecordsTopic { name: topic.into(), partitions }];
         self.call::<DeleteRecords, _>(1, &DeleteRecordsRequest { topics, timeout_ms: 10_000 }, |response| {
@@ -141,7 +146,7 @@ impl Client {
     }
 
     /// Produces one batch with a record per value to partition 0, with acks=all.
-    pub fn put(&mut self, topic: &str, values: &[&str]) -> (i16, i64) {
+    pub fn produce_values(&mut self, topic: &str, values: &[&str]) -> (i16, i64) {
         self.produce(topic, 0, -1, &batch(values))
     }
 

@@ -1,6 +1,6 @@
 //! Real-world Kafka `server.properties` files.
 
-use crate::broker::{Broker, command, notes, refused};
+use crate::broker::{Broker, command, read_server_log, run_to_exit};
 use std::net::TcpListener;
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -22,7 +22,7 @@ fn a_legacy_encoding_and_unknown_keys_do_not_prevent_a_start() {
     assert_eq!(client.create("t", -1, &[]), 0);
     assert!(dir.path().join("data/t-6").exists() && !dir.path().join("data/t-7").exists());
     assert_eq!(broker.stop(), Some(0));
-    let notes = notes(dir.path());
+    let notes = read_server_log(dir.path());
     let warned = |text: &str| notes.lines().any(|line| line.contains("WARN") && line.contains(text));
     assert!(warned("confluent.support.metrics.enable") && warned("delete.topic.enable?"), "{notes}");
 }
@@ -32,13 +32,13 @@ fn check_config_reports_every_problem_and_touches_nothing() {
     let dir = tempfile::tempdir().unwrap();
     let mut check = with_file(dir.path(), b"num.partitions=many\nlistners=PLAINTEXT://:1\nlog.retention.hours=soon\n");
     check.arg("--check-config");
-    let (code, errors) = refused(check);
+    let (code, errors) = run_to_exit(check);
     assert_eq!(code, Some(2));
     assert!(["line 1", "line 2", "line 3"].iter().all(|line| errors.contains(line)), "{errors}");
 
     let mut check = with_file(dir.path(), b"max.request.size=1\n");
     check.arg("--check-config");
-    let (code, warnings) = refused(check);
+    let (code, warnings) = run_to_exit(check);
     assert_eq!(code, Some(0));
     assert!(warnings.contains("warning") && warnings.contains("max.request.size"), "{warnings}");
     assert!(!dir.path().join("data").exists());
@@ -48,7 +48,7 @@ fn check_config_reports_every_problem_and_touches_nothing() {
 fn policy_classes_are_guards() {
     let dir = tempfile::tempdir().unwrap();
     for key in ["create.topic.policy.class.name", "alter.config.policy.class.name"] {
-        let (code, error) = refused(with_file(dir.path(), format!("{key}=com.example.Policy").as_bytes()));
+        let (code, error) = run_to_exit(with_file(dir.path(), format!("{key}=com.example.Policy").as_bytes()));
         assert!(code == Some(2) && error.contains(key), "{error}");
     }
 }
@@ -58,7 +58,7 @@ fn a_taken_http_port_is_fatal_only_when_it_was_asked_for() {
     // If the bind fails, the default port is already in use, which works just as well.
     let _taken = TcpListener::bind("127.0.0.1:9644");
     let dir = tempfile::tempdir().unwrap();
-    let (code, error) = refused(command(dir.path(), &["http.listener=127.0.0.1:9644"]));
+    let (code, error) = run_to_exit(command(dir.path(), &["http.listener=127.0.0.1:9644"]));
     assert!(code == Some(1) && error.contains("http.listener"), "{error}");
 
     let mut kqd = Command::new(env!("CARGO_BIN_EXE_kqd"));

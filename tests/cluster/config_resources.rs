@@ -1,6 +1,6 @@
 //! Broker loggers, client metrics subscriptions, custom broker configs and cordoned log directories.
 
-use crate::broker::{Broker, command, refused};
+use crate::broker::{Broker, command, run_to_exit};
 use crate::client::Client;
 use kq::api::describe_configs::{DescribeConfigs, DescribeConfigsRequest, DescribeConfigsResource};
 use kq::api::describe_log_dirs::{DescribeLogDirs, DescribeLogDirsRequest};
@@ -38,7 +38,7 @@ fn the_root_logger_sets_what_is_logged() {
     assert_eq!(set(&mut client, BROKER_LOGGER, "1", "root", "WARN"), ErrorCode::None);
     assert_eq!(get(&mut client, BROKER_LOGGER, "1", "root").0.unwrap(), "WARN");
     assert_eq!(broker.stop(), Some(0));
-    let notes = crate::broker::notes(dir.path());
+    let notes = crate::broker::read_server_log(dir.path());
     assert!(notes.contains("serving clients") && !notes.contains("stopped cleanly"), "{notes}");
 }
 
@@ -69,7 +69,7 @@ fn cordoned_directories_take_no_new_partitions() {
     std::fs::create_dir(dir.path().join("real")).unwrap();
     std::os::unix::fs::symlink("real", &second).unwrap();
     let log_dirs = format!("log.dirs={first},{second}");
-    let (code, error) = refused(command(dir.path(), &[&log_dirs, "cordoned.log.dirs=/elsewhere"]));
+    let (code, error) = run_to_exit(command(dir.path(), &[&log_dirs, "cordoned.log.dirs=/elsewhere"]));
     assert!(code == Some(2) && error.contains("not an entry of log.dirs"), "{error}");
 
     let broker = Broker::start(dir.path(), &[&log_dirs, "cordoned.log.dirs=*"]);

@@ -1,6 +1,6 @@
 //! Recovery when a disk loses or corrupts data that had been flushed.
 
-use crate::broker::{Broker, command, eventually, refused};
+use crate::broker::{Broker, command, eventually, run_to_exit};
 use crate::client::Client;
 use crate::roles::{ports, scratch, start_all};
 use kq::api::create_topics::{CreatableTopic, CreateTopics, CreateTopicsRequest};
@@ -20,7 +20,7 @@ fn leader(client: &mut Client) -> (i32, usize) {
 }
 
 /// Waits until all three replicas are in sync and returns the leader.
-fn when_whole(brokers: &[Broker; 3]) -> &Broker {
+fn wait_for_full_isr(brokers: &[Broker; 3]) -> &Broker {
     let mut found = -1;
     eventually("all replicas are in sync", || {
         let told = brokers.each_ref().map(|broker| leader(&mut broker.client()));
@@ -37,7 +37,7 @@ fn a_node_alone_does_not_forget_topics_for_damaged_metadata() {
     let mut client = broker.client();
     for topic in ["first", "second"] {
         assert_eq!(client.create(topic, 1, &[]), 0);
-        assert_eq!(client.put(topic, &["kept"]), (0, 0));
+        assert_eq!(client.produce_values(topic, &["kept"]), (0, 0));
     }
     // The clean shutdown checkpoints the recovery point. The unclean one after it forces log recovery.
     assert_eq!(broker.stop(), Some(0));
@@ -48,7 +48,7 @@ fn a_node_alone_does_not_forget_topics_for_damaged_metadata() {
     bytes[second] ^= 1;
     std::fs::write(&log, bytes).unwrap();
     for _ in 0..2 {
-        let (code, said) = refused(command(dir.path(), &[]));
+        let (code, said) = run_to_exit(command(dir.path(), &[]));
         assert_eq!(code, Some(1), "{said}");
         assert!(said.contains("kqd --accept-damaged-metadata"), "{said}");
     }
@@ -77,10 +77,10 @@ fn a_replica_that_lost_records_gets_them_from_the_others() {
     assert_eq!(brokers[0].client().create(TOPIC, 1, &[]), 0);
     let mut sent: Vec<String> = Vec::new();
     for damaged in 1..=3 {
-        let mut client = when_whole(&brokers).client();
+        let mut client = wait_for_full_isr(&brokers).client();
         for _ in 0..20 {
             sent.push(format!("record {}", sent.len()));
-            assert_eq!(client.put(TOPIC, &[sent.last().unwrap()]).0, 0);
+            assert_eq!(client.produce_values(TOPIC, &[sent.last().unwrap()]).0, 0);
         }
         // The clean shutdown checkpoints the recovery point. The unclean one after it forces log recovery.
         let stopped = std::thread::scope(|scope| {
@@ -88,7 +88,7 @@ fn a_replica_that_lost_records_gets_them_from_the_others() {
         });
         assert_eq!(stopped, [Some(0); 3]);
         brokers = start_all(&dir, at);
-        when_whole(&brokers);
+        wait_for_full_isr(&brokers);
         brokers.into_iter().for_each(Broker::kill);
         let log = dir.join(format!("node{damaged}/data/{TOPIC}-0/{:020}.log", 0));
         let mut bytes = std::fs::read(&log).unwrap();
@@ -96,9 +96,9 @@ fn a_replica_that_lost_records_gets_them_from_the_others() {
         bytes[middle] ^= 1;
         std::fs::write(&log, bytes).unwrap();
         brokers = start_all(&dir, at);
-        let read = when_whole(&brokers).client().read_all(TOPIC, 0);
+        let read = wait_for_full_isr(&brokers).client().read_all(TOPIC, 0);
         assert_eq!(read.into_iter().map(|(_, value)| value).collect::<Vec<_>>(), sent, "node {damaged} was damaged");
-        brokers[damaged - 1].wait_for_note("the disk is damaged");
+        brokers[damaged - 1].wait_for_log("the disk is damaged");
     }
 }
 
@@ -110,7 +110,7 @@ fn a_replica_whose_folder_is_gone_does_not_lead_the_others_to_nothing() {
     assert_eq!(brokers[0].client().create(TOPIC, 1, &[]), 0);
     let sent: Vec<String> = (0..20).map(|number| format!("record {number}")).collect();
     for value in &sent {
-        assert_eq!(when_whole(&brokers).client().put(TOPIC, &[value]).0, 0);
+        assert_eq!(wait_for_full_isr(&brokers).client().produce_values(TOPIC, &[value]).0, 0);
     }
     for gone in 1..=3 {
         let stopped = std::thread::scope(|scope| {
@@ -119,13 +119,13 @@ fn a_replica_whose_folder_is_gone_does_not_lead_the_others_to_nothing() {
         assert_eq!(stopped, [Some(0); 3]);
         std::fs::remove_dir_all(dir.join(format!("node{gone}/data/{TOPIC}-0"))).unwrap();
         brokers = start_all(&dir, at);
-        let read = when_whole(&brokers).client().read_all(TOPIC, 0);
+        let read = wait_for_full_isr(&brokers).client().read_all(TOPIC, 0);
         assert_eq!(
             read.into_iter().map(|(_, value)| value).collect::<Vec<_>>(),
             sent,
             "node {gone} had lost its replica"
         );
-        brokers[gone - 1].wait_for_note("the directory is missing, but was flushed up to offset");
+        brokers[gone - 1].wait_for_log("the directory is missing, but was flushed up to offset");
     }
 }
 
@@ -137,7 +137,7 @@ fn a_topic_that_took_anothers_place_outlives_a_crash_of_all() {
     let at = ports();
     let brokers = start_all(&dir, at);
     assert_eq!(brokers[0].client().create(TOPIC, 1, &[]), 0);
-    assert_eq!(when_whole(&brokers).client().put(TOPIC, &["earlier"]).0, 0);
+    assert_eq!(wait_for_full_isr(&brokers).client().produce_values(TOPIC, &["earlier"]).0, 0);
     let topic = |name: &'static str| CreatableTopic {
         name: name.into(),
         num_partitions: 1,
@@ -151,14 +151,16 @@ fn a_topic_that_took_anothers_place_outlives_a_crash_of_all() {
     let first = client.send::<CreateTopics>(4, &create("other")).unwrap();
     let second = client.send::<DeleteTopics>(3, &delete).unwrap();
     let third = client.send::<CreateTopics>(4, &create(TOPIC)).unwrap();
-    assert_eq!(client.answer::<CreateTopics, _>(4, first, |response| response.topics[0].error_code), 0);
-    assert_eq!(client.answer::<DeleteTopics, _>(3, second, |response| response.responses[0].error_code), 0);
-    assert_eq!(client.answer::<CreateTopics, _>(4, third, |response| response.topics[0].error_code), 0);
-    eventually("the topic accepts records", || when_whole(&brokers).client().put(TOPIC, &["kept"]).0 == 0);
+    assert_eq!(client.read_response::<CreateTopics, _>(4, first, |response| response.topics[0].error_code), 0);
+    assert_eq!(client.read_response::<DeleteTopics, _>(3, second, |response| response.responses[0].error_code), 0);
+    assert_eq!(client.read_response::<CreateTopics, _>(4, third, |response| response.topics[0].error_code), 0);
+    eventually("the topic accepts records", || {
+        wait_for_full_isr(&brokers).client().produce_values(TOPIC, &["kept"]).0 == 0
+    });
     brokers.into_iter().for_each(Broker::kill);
     let brokers = start_all(&dir, at);
     let mut read: Vec<String> =
-        when_whole(&brokers).client().read_all(TOPIC, 0).into_iter().map(|(_, value)| value).collect();
+        wait_for_full_isr(&brokers).client().read_all(TOPIC, 0).into_iter().map(|(_, value)| value).collect();
     read.dedup(); // A retry may have duplicated the record.
     assert_eq!(read, ["kept"]);
 }
@@ -168,7 +170,7 @@ fn a_damaged_topic_id_takes_no_records_along() {
     let dir = tempfile::tempdir().unwrap();
     let broker = Broker::start(dir.path(), &[]);
     assert_eq!(broker.client().create(TOPIC, 1, &[]), 0);
-    assert_eq!(broker.client().put(TOPIC, &["kept"]), (0, 0));
+    assert_eq!(broker.client().produce_values(TOPIC, &["kept"]), (0, 0));
     assert_eq!(broker.stop(), Some(0));
     let file = dir.path().join(format!("data/{TOPIC}-0/partition.metadata"));
     let text = std::fs::read_to_string(&file).unwrap();

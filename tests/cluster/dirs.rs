@@ -1,6 +1,6 @@
 //! Multiple log directories: replicas move between them, and a failed directory does not affect the others.
 
-use crate::broker::{Broker, command, eventually, refused};
+use crate::broker::{Broker, command, eventually, run_to_exit};
 use crate::client::{Client, batch};
 use kq::api::alter_replica_log_dirs::{
     AlterReplicaLogDir, AlterReplicaLogDirTopic, AlterReplicaLogDirs, AlterReplicaLogDirsRequest,
@@ -9,7 +9,7 @@ use rustix::process::{Resource, Rlimit, prlimit};
 use std::path::{Path, PathBuf};
 
 struct Dirs {
-    room: tempfile::TempDir,
+    temp_dir: tempfile::TempDir,
     all: [PathBuf; 2],
 }
 
@@ -17,7 +17,7 @@ impl Dirs {
     fn new() -> Dirs {
         let room = tempfile::tempdir().unwrap();
         let root = room.path().canonicalize().unwrap();
-        Dirs { room, all: [root.join("data"), root.join("more")] }
+        Dirs { temp_dir: room, all: [root.join("data"), root.join("more")] }
     }
 
     fn setting(&self) -> String {
@@ -25,7 +25,7 @@ impl Dirs {
     }
 
     fn start(&self) -> Broker {
-        Broker::start(self.room.path(), &[&self.setting()])
+        Broker::start(self.temp_dir.path(), &[&self.setting()])
     }
 
     fn holds(&self, dir: usize, folder: &str) -> bool {
@@ -33,7 +33,7 @@ impl Dirs {
     }
 }
 
-fn carry(client: &mut Client, dir: &Path, partition: i32) -> i16 {
+fn move_replica(client: &mut Client, dir: &Path, partition: i32) -> i16 {
     let path = dir.display().to_string();
     let topics = vec![AlterReplicaLogDirTopic { name: "t".into(), partitions: vec![partition] }];
     let request = AlterReplicaLogDirsRequest { dirs: vec![AlterReplicaLogDir { path: path.into(), topics }] };
@@ -55,9 +55,9 @@ fn a_replica_moves_to_another_directory_while_it_is_written_to() {
         values.push(value);
     };
     (0..100).for_each(|_| put(&mut client));
-    assert_eq!(carry(&mut client, Path::new("/nowhere"), 0), 57, "LOG_DIR_NOT_FOUND");
-    assert_eq!(carry(&mut client, &dirs.all[1 - from], 7), 3, "UNKNOWN_TOPIC_OR_PARTITION");
-    assert_eq!(carry(&mut client, &dirs.all[1 - from], 0), 0);
+    assert_eq!(move_replica(&mut client, Path::new("/nowhere"), 0), 57, "LOG_DIR_NOT_FOUND");
+    assert_eq!(move_replica(&mut client, &dirs.all[1 - from], 7), 3, "UNKNOWN_TOPIC_OR_PARTITION");
+    assert_eq!(move_replica(&mut client, &dirs.all[1 - from], 0), 0);
     eventually("the replica is only in the target directory", || {
         put(&mut client);
         dirs.holds(1 - from, "t-0") && !dirs.holds(from, "t-0")
@@ -84,20 +84,20 @@ fn a_move_that_finds_no_room_takes_none() {
     assert_eq!(client.create("t", 1, &[]), 0);
     let value = "x".repeat(500_000);
     for offset in 0..4 {
-        assert_eq!(client.put("t", &[&value]), (0, offset));
+        assert_eq!(client.produce_values("t", &[&value]), (0, offset));
     }
     let from = usize::from(dirs.holds(1, "t-0"));
     // Limit files to 1 MiB, as if the target disk were full.
     let limit = |current| Rlimit { current, maximum: None };
     prlimit(Some(broker.pid()), Resource::Fsize, limit(Some(1 << 20))).unwrap();
-    assert_eq!(carry(&mut client, &dirs.all[1 - from], 0), 0);
-    broker.wait_for_note("cannot move t-0 to");
+    assert_eq!(move_replica(&mut client, &dirs.all[1 - from], 0), 0);
+    broker.wait_for_log("cannot move t-0 to");
     let left: Vec<_> =
         std::fs::read_dir(&dirs.all[1 - from]).unwrap().map(|entry| entry.unwrap().file_name()).collect();
     assert!(!left.iter().any(|name| name.to_string_lossy().contains("t-0")), "{left:?}");
     prlimit(Some(broker.pid()), Resource::Fsize, limit(None)).unwrap();
-    assert_eq!(client.put("t", &["small"]), (0, 4));
-    assert_eq!(carry(&mut client, &dirs.all[1 - from], 0), 0);
+    assert_eq!(client.produce_values("t", &["small"]), (0, 4));
+    assert_eq!(move_replica(&mut client, &dirs.all[1 - from], 0), 0);
     eventually("the replica is only in the target directory", || {
         dirs.holds(1 - from, "t-0") && !dirs.holds(from, "t-0")
     });
@@ -126,7 +126,7 @@ fn a_start_goes_on_without_a_directory_that_cannot_be_used() {
         let taken = client.produce("t", partition, -1, &batch(&["w"])).0 == 0;
         assert_eq!(taken, !there.contains(&partition), "partition {partition}");
     }
-    assert!(broker.notes().contains("and its partitions are offline until restart"), "{}", broker.notes());
+    assert!(broker.server_log().contains("and its partitions are offline until restart"), "{}", broker.server_log());
     broker.stop();
     std::fs::remove_file(&dirs.all[1]).unwrap();
     std::fs::rename(&aside, &dirs.all[1]).unwrap();
@@ -149,12 +149,12 @@ fn nothing_is_begun_beside_logs_whose_metadata_are_missing_or_not_ours() {
     }
     assert_eq!(broker.stop(), Some(0));
     let refused_with = |what: &str| {
-        let (code, said) = refused(command(dirs.room.path(), &[&dirs.setting()]));
+        let (code, said) = run_to_exit(command(dirs.temp_dir.path(), &[&dirs.setting()]));
         assert_eq!(code, Some(1), "{said}");
         assert!(said.contains(what), "{said}");
     };
     let metadata = dirs.all.iter().map(|dir| dir.join("__cluster_metadata-0")).find(|path| path.exists()).unwrap();
-    let aside = dirs.room.path().join("aside");
+    let aside = dirs.temp_dir.path().join("aside");
     std::fs::rename(&metadata, &aside).unwrap();
     refused_with("no log directory holds the metadata log");
     std::fs::create_dir(&metadata).unwrap();
@@ -182,11 +182,11 @@ fn what_was_on_a_disk_that_is_not_mounted_is_not_begun_anew() {
     let partition = *there.first().expect("each directory should have a partition");
     assert_eq!(broker.stop(), Some(0));
 
-    let away = dirs.room.path().join("away");
+    let away = dirs.temp_dir.path().join("away");
     std::fs::rename(&dirs.all[1], &away).unwrap();
     let broker = dirs.start();
     assert_ne!(broker.client().produce("t", partition, -1, &of(partition)).0, 0);
-    broker.wait_for_note("its log directory is missing (hint: check that every disk is mounted");
+    broker.wait_for_log("its log directory is missing (hint: check that every disk is mounted");
     assert_eq!(broker.stop(), Some(0));
     std::fs::remove_dir_all(&dirs.all[1]).unwrap();
     std::fs::rename(&away, &dirs.all[1]).unwrap();
@@ -198,9 +198,9 @@ fn what_was_on_a_disk_that_is_not_mounted_is_not_begun_anew() {
     assert_eq!(broker.stop(), Some(0));
 
     std::fs::remove_dir_all(&dirs.all[1]).unwrap();
-    let mut accepting = command(dirs.room.path(), &[&dirs.setting()]);
+    let mut accepting = command(dirs.temp_dir.path(), &[&dirs.setting()]);
     accepting.arg("--accept-lost-logs");
-    let broker = Broker::run(accepting, dirs.room.path());
+    let broker = Broker::run(accepting, dirs.temp_dir.path());
     eventually("the partition is recreated empty", || {
         broker.client().produce("t", partition, -1, &of(partition)) == (0, 0)
     });

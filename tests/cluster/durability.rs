@@ -19,7 +19,7 @@ use std::time::{Duration, Instant};
 /// Acknowledged values by partition and offset.
 type Acked = Arc<Mutex<BTreeMap<(i32, i64), String>>>;
 
-fn produce_until_it_breaks(mut client: Client, worker: usize, acked: &Acked, count: &AtomicUsize) {
+fn produce_until_disconnected(mut client: Client, worker: usize, acked: &Acked, count: &AtomicUsize) {
     const IN_FLIGHT: usize = 5;
     let mut waiting = std::collections::VecDeque::new();
     for n in 0.. {
@@ -57,7 +57,7 @@ fn every_acknowledged_record_survives_kill_9() {
         let workers: Vec<_> = (0..3)
             .map(|worker| {
                 let (client, acked, count) = (broker.client(), Arc::clone(&acked), Arc::clone(&count));
-                std::thread::spawn(move || produce_until_it_breaks(client, worker, &acked, &count))
+                std::thread::spawn(move || produce_until_disconnected(client, worker, &acked, &count))
             })
             .collect();
         eventually("500 records are acknowledged", || count.load(Ordering::Relaxed) >= 500);
@@ -66,7 +66,7 @@ fn every_acknowledged_record_survives_kill_9() {
             worker.join().unwrap();
         }
         let broker = Broker::start(dir.path(), &["log.segment.bytes=1048576"]);
-        assert!(broker.notes().contains("not cleanly stopped: running recovery"), "{}", broker.notes());
+        assert!(broker.server_log().contains("not cleanly stopped: running recovery"), "{}", broker.server_log());
         let mut client = broker.client();
         let mut found = BTreeMap::new();
         for partition in 0..4 {
@@ -93,7 +93,7 @@ fn a_full_disk_refuses_appends_and_passes() {
     let value = "x".repeat(100_000);
     let mut kept = 0;
     let refused = loop {
-        match client.put("t", &[&value]) {
+        match client.produce_values("t", &[&value]) {
             (0, offset) => {
                 assert_eq!(offset, kept);
                 kept += 1;
@@ -105,16 +105,16 @@ fn a_full_disk_refuses_appends_and_passes() {
     assert_eq!(refused, 56, "KAFKA_STORAGE_ERROR");
     assert!(kept >= 9, "{kept}");
     assert!(broker.is_running());
-    broker.wait_for_note("cannot write ");
+    broker.wait_for_log("cannot write ");
     // Acknowledged records can still be read, and other partitions can still be written.
-    assert_eq!(client.put("other", &["small"]), (0, 0));
+    assert_eq!(client.produce_values("other", &["small"]), (0, 0));
     eventually("the partition is readable again", || client.fetch("t", 0, 0, 1000, 0).error == 0);
     assert_eq!(client.read_all("t", 0).len() as i64, kept);
-    assert_eq!(broker.page("/readyz").0, "HTTP/1.1 200 OK");
+    assert_eq!(broker.http_get("/readyz").0, "HTTP/1.1 200 OK");
     // Space becomes available again, without a restart.
     let limit = Rlimit { current: None, maximum: None };
     prlimit(Some(broker.pid()), Resource::Fsize, limit).unwrap();
-    eventually("an append succeeds again", || client.put("t", &[&value]).0 == 0);
+    eventually("an append succeeds again", || client.produce_values("t", &[&value]).0 == 0);
     let records = client.read_all("t", 0);
     assert_eq!(records.len() as i64, kept + 1);
     assert!(records.iter().all(|(_, read)| *read == value));
@@ -130,7 +130,7 @@ fn a_broker_without_descriptors_left_goes_on() {
     let mut client = broker.client();
     for topic in ["t", "gone"] {
         assert_eq!(client.create(topic, 1, &[]), 0);
-        assert_eq!(client.put(topic, &["one"]), (0, 0));
+        assert_eq!(client.produce_values(topic, &["one"]), (0, 0));
     }
     let limit = |current| Rlimit { current: Some(current), ..getrlimit(Resource::Nofile) };
     let before = prlimit(Some(broker.pid()), Resource::Nofile, limit(3)).unwrap();
@@ -138,12 +138,12 @@ fn a_broker_without_descriptors_left_goes_on() {
     assert_eq!(client.delete("gone"), 0);
     eventually("the deleted topic's directory is gone", || !dir.path().join("data/gone-0").exists());
     for offset in 1..20 {
-        assert_eq!(client.put("t", &["more"]), (0, offset));
+        assert_eq!(client.produce_values("t", &["more"]), (0, offset));
     }
     assert!(broker.is_running());
     prlimit(Some(broker.pid()), Resource::Nofile, before).unwrap();
     assert_eq!(client.create("other", 1, &[]), 0);
-    assert_eq!(client.put("other", &["one"]), (0, 0));
+    assert_eq!(client.produce_values("other", &["one"]), (0, 0));
     assert_eq!(broker.stop(), Some(0));
 }
 
@@ -172,7 +172,7 @@ fn who_is_behind_does_not_wait_for_more() {
     let mut client = broker.client();
     assert_eq!(client.create("t", 1, &[]), 0);
     for offset in 0..10 {
-        assert_eq!(client.put("t", &[&"x".repeat(1000)]), (0, offset));
+        assert_eq!(client.produce_values("t", &[&"x".repeat(1000)]), (0, offset));
     }
     let ask = |client: &mut Client, offset: i64, wait_ms: i32| {
         let request = FetchRequest { min_bytes: 1_000_000, ..fetch("t", 0, offset, 2500, wait_ms) };
@@ -196,7 +196,7 @@ fn large_batches_come_back_whole() {
     assert_eq!(client.create("t", 1, &[]), 0);
     let values: Vec<String> = (0..6).map(|i| i.to_string().repeat(1_500_000 + i)).collect();
     for (i, value) in values.iter().enumerate() {
-        assert_eq!(client.put("t", &[value]), (0, i as i64));
+        assert_eq!(client.produce_values("t", &[value]), (0, i as i64));
     }
     let read: Vec<String> = client.read_all("t", 0).into_iter().map(|(_, value)| value).collect();
     assert!(read == values);
@@ -217,15 +217,15 @@ fn a_topic_made_again_inherits_nothing() {
     for round in 0..3 {
         assert_eq!(client.create("t", 1, &[]), 0, "round {round}");
         for n in 0..20 {
-            assert_eq!(client.put("t", &["old"]), (0, n));
+            assert_eq!(client.produce_values("t", &["old"]), (0, n));
         }
-        assert_eq!(client.trim("t", 15), (0, 15));
+        assert_eq!(client.delete_records("t", 15), (0, 15));
         assert_eq!(client.offset("t", 0, -2), 15);
         assert_eq!(client.delete("t"), 0);
     }
     assert_eq!(client.create("t", 1, &[]), 0);
     for n in 0..3 {
-        assert_eq!(client.put("t", &[&format!("new {n}")]), (0, n));
+        assert_eq!(client.produce_values("t", &[&format!("new {n}")]), (0, n));
     }
     // A stale log start offset of 15 in the checkpoint would empty the new log here.
     broker.kill();
@@ -244,9 +244,9 @@ fn a_start_that_a_client_moved_survives_kill_9() {
     let mut client = broker.client();
     assert_eq!(client.create("t", 1, &[]), 0);
     for n in 0..10 {
-        assert_eq!(client.put("t", &[&n.to_string()]), (0, n));
+        assert_eq!(client.produce_values("t", &[&n.to_string()]), (0, n));
     }
-    assert_eq!(client.trim("t", 7), (0, 7));
+    assert_eq!(client.delete_records("t", 7), (0, 7));
     broker.kill();
     let broker = Broker::start(dir.path(), &[]);
     let left: Vec<i64> = broker.client().read_all("t", 0).into_iter().map(|(offset, _)| offset).collect();
@@ -261,12 +261,12 @@ fn where_an_epoch_ended_is_told_after_its_records_are_gone() {
     let broker = Broker::start(dir.path(), &[]);
     let mut client = broker.client();
     assert_eq!(client.create("t", 1, &[]), 0);
-    assert_eq!(client.put("t", &["a", "b"]), (0, 0));
+    assert_eq!(client.produce_values("t", &["a", "b"]), (0, 0));
     broker.kill();
     let broker = Broker::start(dir.path(), &[]);
     let mut client = broker.client();
-    assert_eq!(client.put("t", &["c"]), (0, 2));
-    assert_eq!(client.trim("t", 2), (0, 2));
+    assert_eq!(client.produce_values("t", &["c"]), (0, 2));
+    assert_eq!(client.delete_records("t", 2), (0, 2));
     let mut end_of = |leader_epoch| {
         let partitions = vec![OffsetForLeaderPartition { partition: 0, current_leader_epoch: -1, leader_epoch }];
         let topics = vec![OffsetForLeaderTopic { topic: "t".into(), partitions }];
@@ -291,7 +291,7 @@ fn a_start_of_an_earlier_topic_of_the_name_is_forgotten() {
     let broker = Broker::start(dir.path(), &[]);
     let mut client = broker.client();
     assert_eq!(client.create("t", 1, &[]), 0);
-    assert_eq!(client.put("t", &["a"]), (0, 0));
+    assert_eq!(client.produce_values("t", &["a"]), (0, 0));
     eventually("the stale checkpoint entry is removed", || {
         !std::fs::read_to_string(&checkpoint).unwrap().contains("t 0 7")
     });

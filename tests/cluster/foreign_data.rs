@@ -1,6 +1,6 @@
 //! Data that kqd did not write is never deleted.
 
-use crate::broker::{Broker, command, eventually, notes, refused};
+use crate::broker::{Broker, command, eventually, read_server_log, run_to_exit};
 use crate::client::batch;
 use rustix::fs::{FlockOperation, fcntl_lock};
 use std::fs;
@@ -33,7 +33,7 @@ fn a_data_directory_of_kafka_is_refused_untouched() {
         fs::write(data.join("cleaner-offset-checkpoint"), "").unwrap();
         meta.iter().for_each(|meta| fs::write(data.join("meta.properties"), meta).unwrap());
         let before = names(&data);
-        let (code, why) = refused(command(dir.path(), &[]));
+        let (code, why) = run_to_exit(command(dir.path(), &[]));
         assert!(code == Some(1) && why.contains("holds the data of Apache Kafka"), "{why}");
         assert_eq!(names(&data), before);
     }
@@ -46,7 +46,7 @@ fn a_directory_that_kafka_only_formatted_is_used() {
     fs::write(dir.path().join("data/meta.properties"), KAFKA_META).unwrap();
     let broker = Broker::start(dir.path(), &[]);
     assert_eq!(broker.client().create("t", 1, &[]), 0);
-    assert_eq!(broker.client().put("t", &["a"]), (0, 0));
+    assert_eq!(broker.client().produce_values("t", &["a"]), (0, 0));
     broker.kill();
     assert_eq!(Broker::start(dir.path(), &[]).client().read_all("t", 0), [(0, "a".into())]);
 }
@@ -61,7 +61,7 @@ fn a_copied_partition_is_renamed_when_its_name_is_needed() {
     for _ in 0..2 {
         write_partition(&data, &records);
         assert_eq!(client.create("orders", 1, &[]), 0);
-        assert_eq!(client.put("orders", &["new"]), (0, 0));
+        assert_eq!(client.produce_values("orders", &["new"]), (0, 0));
         assert_eq!(client.delete("orders"), 0);
         eventually("the deleted topic's directory is gone", || !data.join("orders-0").exists());
     }
@@ -69,7 +69,7 @@ fn a_copied_partition_is_renamed_when_its_name_is_needed() {
     assert_eq!(strays.len(), 2, "{strays:?}");
     for stray in strays {
         assert_eq!(fs::read(data.join(&stray).join(SEGMENT)).unwrap(), records);
-        assert!(notes(dir.path()).contains(&format!("was renamed to {stray}")));
+        assert!(read_server_log(dir.path()).contains(&format!("was renamed to {stray}")));
     }
 }
 
@@ -81,6 +81,6 @@ fn the_lock_is_of_the_kind_that_kafka_takes() {
     assert!(fcntl_lock(&lock, FlockOperation::NonBlockingLockExclusive).is_err());
     assert_eq!(broker.stop(), Some(0));
     fcntl_lock(&lock, FlockOperation::NonBlockingLockExclusive).unwrap();
-    let (code, why) = refused(command(dir.path(), &[]));
+    let (code, why) = run_to_exit(command(dir.path(), &[]));
     assert!(code == Some(1) && why.contains("is in use by another process"), "{why}");
 }

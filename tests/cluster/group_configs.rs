@@ -3,7 +3,7 @@
 
 use crate::broker::{Broker, eventually};
 use crate::client::Client;
-use crate::member::{coordinator, enter, stay};
+use crate::member::{coordinator, join_heartbeat, keepalive_heartbeat};
 use kq::api::alter_configs::{self, AlterConfigs, AlterConfigsRequest};
 use kq::api::describe_configs::{DescribeConfigs, DescribeConfigsRequest, DescribeConfigsResource};
 use kq::api::list_config_resources::{ListConfigResources, ListConfigResourcesRequest};
@@ -12,7 +12,7 @@ use kq::error::ErrorCode;
 /// Kafka's config resource type for groups.
 const GROUP: i8 = 32;
 const SESSION: &str = "consumer.session.timeout.ms";
-const BEAT: &str = "consumer.heartbeat.interval.ms";
+const HEARTBEAT: &str = "consumer.heartbeat.interval.ms";
 
 /// Sets (`Some`) or deletes (`None`) configs of a group. Returns the error code and message.
 fn alter(client: &mut Client, group: &str, changes: &[(&str, Option<&str>)]) -> (ErrorCode, String) {
@@ -52,22 +52,22 @@ fn are_told_changed_and_kept() {
     let broker_says = format!("5:group.{SESSION}=45000");
     assert_eq!(describe(&mut client, "g", SESSION), ("45000".to_owned(), 5, broker_says.clone(), 17));
     assert_eq!(listed(&mut client), [""; 0]);
-    let (code, epoch, interval) = client.consume(&enter("g", "m", "t"));
+    let (code, epoch, interval) = client.consumer_heartbeat(&join_heartbeat("g", "m", "t"));
     assert_eq!((code, interval), (ErrorCode::None, 5_000));
 
-    let set = [(SESSION, Some("50000")), (BEAT, Some("6000"))];
+    let set = [(SESSION, Some("50000")), (HEARTBEAT, Some("6000"))];
     assert_eq!(alter(&mut client, "g", &set), (ErrorCode::None, String::new()));
     let own = format!("8:{SESSION}=50000 {broker_says}");
     assert_eq!(describe(&mut client, "g", SESSION), ("50000".to_owned(), 8, own.clone(), 17));
     assert_eq!(describe(&mut client, "h", SESSION).0, "45000");
     assert_eq!(listed(&mut client), ["g"]);
     assert_eq!(
-        client.consume(&stay("g", "m", epoch)),
+        client.consumer_heartbeat(&keepalive_heartbeat("g", "m", epoch)),
         (ErrorCode::None, epoch, 6_000),
         "the change should apply immediately"
     );
     assert_eq!(
-        client.consume(&enter("h", "m", "t")),
+        client.consumer_heartbeat(&join_heartbeat("h", "m", "t")),
         (ErrorCode::None, epoch, 5_000),
         "other groups should be unaffected"
     );
@@ -91,7 +91,7 @@ fn are_told_changed_and_kept() {
         "the config should survive a restart"
     );
     assert_eq!(
-        client.consume(&stay("g", "m", epoch)),
+        client.consumer_heartbeat(&keepalive_heartbeat("g", "m", epoch)),
         (ErrorCode::None, epoch, 5_500),
         "the broker's lower maximum should apply"
     );
@@ -104,8 +104,8 @@ fn are_told_changed_and_kept() {
     let code = client.call::<AlterConfigs, _>(2, &request, |response| response.responses[0].error_code);
     assert_eq!(code, 0);
     assert_eq!(describe(&mut client, "g", SESSION).0, "47000");
-    assert_eq!(describe(&mut client, "g", BEAT).1, 5);
-    assert_eq!(client.consume(&stay("g", "m", epoch)), (ErrorCode::None, epoch, 5_000));
+    assert_eq!(describe(&mut client, "g", HEARTBEAT).1, 5);
+    assert_eq!(client.consumer_heartbeat(&keepalive_heartbeat("g", "m", epoch)), (ErrorCode::None, epoch, 5_000));
     assert_eq!(alter(&mut client, "g", &[(SESSION, None)]).0, ErrorCode::None);
     assert_eq!(listed(&mut client), [""; 0]);
 }
@@ -118,14 +118,14 @@ fn a_group_is_as_patient_as_it_says() {
     let mut client = coordinator(&broker);
     assert_eq!(client.create("t", 1, &[]), 0);
     let [epoch, _] = ["hasty", "patient"].map(|group| {
-        let (code, epoch, interval) = client.consume(&enter(group, "m", "t"));
+        let (code, epoch, interval) = client.consumer_heartbeat(&join_heartbeat(group, "m", "t"));
         assert_eq!((code, interval), (ErrorCode::None, 5_000));
         epoch
     });
-    let set = [(SESSION, Some("500")), (BEAT, Some("100"))];
+    let set = [(SESSION, Some("500")), (HEARTBEAT, Some("100"))];
     assert_eq!(alter(&mut client, "hasty", &set), (ErrorCode::None, String::new()));
-    assert_eq!(client.consume(&stay("hasty", "m", epoch)), (ErrorCode::None, epoch, 100));
-    eventually("the member's session expires", || client.consumers("hasty") == 0);
-    assert_eq!(client.consume(&stay("hasty", "m", epoch)).0, ErrorCode::UnknownMemberId);
-    assert_eq!(client.consume(&stay("patient", "m", epoch)).0, ErrorCode::None);
+    assert_eq!(client.consumer_heartbeat(&keepalive_heartbeat("hasty", "m", epoch)), (ErrorCode::None, epoch, 100));
+    eventually("the member's session expires", || client.member_count("hasty") == 0);
+    assert_eq!(client.consumer_heartbeat(&keepalive_heartbeat("hasty", "m", epoch)).0, ErrorCode::UnknownMemberId);
+    assert_eq!(client.consumer_heartbeat(&keepalive_heartbeat("patient", "m", epoch)).0, ErrorCode::None);
 }

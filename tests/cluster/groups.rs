@@ -2,7 +2,7 @@
 
 use crate::broker::Broker;
 use crate::client::Client;
-use crate::member::{As, coordinator, enter, join, stay};
+use crate::member::{Committer, coordinator, join, join_heartbeat, keepalive_heartbeat};
 use kq::api::consumer_group_heartbeat::{ConsumerGroupHeartbeatRequest, TopicPartitions};
 use kq::api::join_group::{JoinGroup, JoinGroupRequest};
 use kq::error::ErrorCode;
@@ -10,7 +10,7 @@ use kq::types::Uuid;
 use kq::wire::consumer_protocol::ConsumerProtocolSubscription;
 
 /// Disables the initial rebalance delay.
-const AT_ONCE: &str = "group.initial.rebalance.delay.ms=0";
+const NO_REBALANCE_DELAY: &str = "group.initial.rebalance.delay.ms=0";
 
 /// A well-formed subscription to `t`.
 fn subscription() -> Vec<u8> {
@@ -21,18 +21,18 @@ fn subscription() -> Vec<u8> {
 #[test]
 fn a_classic_member_is_told_what_is_wrong() {
     let dir = tempfile::tempdir().unwrap();
-    let broker = Broker::start(dir.path(), &[AT_ONCE]);
+    let broker = Broker::start(dir.path(), &[NO_REBALANCE_DELAY]);
     let mut client = coordinator(&broker);
     assert_eq!(client.create("t", 2, &[]), 0);
     let subscription = subscription();
-    let (member, generation) = client.settle("g", &subscription);
+    let (member, generation) = client.join_and_sync("g", &subscription);
 
     use ErrorCode::*;
-    assert_eq!(client.beat("g", &member, generation + 1), IllegalGeneration);
-    assert_eq!(client.beat("g", &member, -1), IllegalGeneration);
-    assert_eq!(client.beat("g", "stranger", generation), UnknownMemberId);
-    assert_eq!(client.beat("elsewhere", &member, generation), UnknownMemberId);
-    assert_eq!(client.beat("", &member, generation), InvalidGroupId);
+    assert_eq!(client.heartbeat("g", &member, generation + 1), IllegalGeneration);
+    assert_eq!(client.heartbeat("g", &member, -1), IllegalGeneration);
+    assert_eq!(client.heartbeat("g", "stranger", generation), UnknownMemberId);
+    assert_eq!(client.heartbeat("elsewhere", &member, generation), UnknownMemberId);
+    assert_eq!(client.heartbeat("", &member, generation), InvalidGroupId);
     assert_eq!(client.sync("g", &member, generation - 1, b""), IllegalGeneration);
     assert_eq!(client.sync("g", "stranger", generation, b""), UnknownMemberId);
     assert_eq!(client.leave("g", "stranger"), UnknownMemberId);
@@ -50,28 +50,28 @@ fn a_classic_member_is_told_what_is_wrong() {
     assert_eq!(code, InconsistentGroupProtocol);
 
     let too_long = "x".repeat(4097);
-    let own = As("g", &member, generation);
+    let own = Committer("g", &member, generation);
     assert_eq!(client.commit(own, 8, "t", &[&too_long, "fits"]), [OffsetMetadataTooLarge, None]);
-    assert_eq!(client.commit(As("g", &member, generation + 1), 8, "t", &["a"]), [IllegalGeneration]);
-    assert_eq!(client.commit(As("g", "stranger", generation), 8, "t", &["a"]), [UnknownMemberId]);
-    assert_eq!(client.commit(As("g", "", -1), 8, "t", &["a"]), [UnknownMemberId], "the group has members");
-    assert_eq!(client.commit(As("elsewhere", &member, 3), 8, "t", &["a"]), [IllegalGeneration]);
+    assert_eq!(client.commit(Committer("g", &member, generation + 1), 8, "t", &["a"]), [IllegalGeneration]);
+    assert_eq!(client.commit(Committer("g", "stranger", generation), 8, "t", &["a"]), [UnknownMemberId]);
+    assert_eq!(client.commit(Committer("g", "", -1), 8, "t", &["a"]), [UnknownMemberId], "the group has members");
+    assert_eq!(client.commit(Committer("elsewhere", &member, 3), 8, "t", &["a"]), [IllegalGeneration]);
     assert_eq!(client.commit(own, 8, "t", &["a", "b", "there is no third partition"])[2], UnknownTopicOrPartition);
 
-    assert_eq!(client.beat("g", &member, generation), None, "the rejected requests should not affect the group");
+    assert_eq!(client.heartbeat("g", &member, generation), None, "the rejected requests should not affect the group");
 }
 
 #[test]
 fn subscriptions_that_nobody_can_read() {
     let dir = tempfile::tempdir().unwrap();
-    let broker = Broker::start(dir.path(), &[AT_ONCE]);
+    let broker = Broker::start(dir.path(), &[NO_REBALANCE_DELAY]);
     let mut client = coordinator(&broker);
     assert_eq!(client.create("t", 1, &[]), 0);
-    let (code, epoch, _) = client.consume(&enter("new", "m", "t"));
+    let (code, epoch, _) = client.consumer_heartbeat(&join_heartbeat("new", "m", "t"));
     assert_eq!(code, ErrorCode::None);
     // A group with well-formed subscriptions can be upgraded to the consumer protocol.
-    client.settle("readable", &subscription());
-    assert_eq!(client.consume(&enter("readable", "m", "t")).0, ErrorCode::None);
+    client.join_and_sync("readable", &subscription());
+    assert_eq!(client.consumer_heartbeat(&join_heartbeat("readable", "m", "t")).0, ErrorCode::None);
     let before = broker.status("VmRSS");
 
     let claim = |topics: i32| [&1i16.to_be_bytes()[..], &topics.to_be_bytes()].concat();
@@ -85,18 +85,22 @@ fn subscriptions_that_nobody_can_read() {
     for (index, bytes) in hostile.iter().enumerate() {
         // A classic group treats subscriptions as opaque bytes.
         let group = format!("old-{index}");
-        let (member, generation) = client.settle(&group, bytes);
-        assert_eq!(client.beat(&group, &member, generation), ErrorCode::None);
+        let (member, generation) = client.join_and_sync(&group, bytes);
+        assert_eq!(client.heartbeat(&group, &member, generation), ErrorCode::None);
         // The broker must parse them when a consumer protocol member joins. That member is rejected and the group is
         // unchanged.
-        assert_eq!(client.consume(&enter(&group, "m", "t")).0, ErrorCode::GroupIdNotFound, "{bytes:?}");
-        assert_eq!(client.beat(&group, &member, generation), ErrorCode::None);
-        assert_eq!(client.commit(As(&group, &member, generation), 8, "t", &["a"]), [ErrorCode::None]);
+        assert_eq!(
+            client.consumer_heartbeat(&join_heartbeat(&group, "m", "t")).0,
+            ErrorCode::GroupIdNotFound,
+            "{bytes:?}"
+        );
+        assert_eq!(client.heartbeat(&group, &member, generation), ErrorCode::None);
+        assert_eq!(client.commit(Committer(&group, &member, generation), 8, "t", &["a"]), [ErrorCode::None]);
         // It must also parse them when a classic member joins a consumer group.
         assert_eq!(client.join(&join("new", "", bytes)).0, ErrorCode::UnknownServerError, "{bytes:?}");
     }
-    assert_eq!(client.consume(&stay("new", "m", epoch)), (ErrorCode::None, epoch, 5_000));
-    assert_eq!(client.consumers("new"), 1);
+    assert_eq!(client.consumer_heartbeat(&keepalive_heartbeat("new", "m", epoch)), (ErrorCode::None, epoch, 5_000));
+    assert_eq!(client.member_count("new"), 1);
     let grown = broker.status("VmRSS").saturating_sub(before);
     assert!(grown < 8 * 1024, "{grown} KiB for a few bytes");
     // A subscription that is too large for a group metadata record is rejected.
@@ -106,26 +110,30 @@ fn subscriptions_that_nobody_can_read() {
 #[test]
 fn a_member_of_the_new_protocol_is_told_what_is_wrong() {
     let dir = tempfile::tempdir().unwrap();
-    let broker = Broker::start(dir.path(), &[AT_ONCE]);
+    let broker = Broker::start(dir.path(), &[NO_REBALANCE_DELAY]);
     let mut client = coordinator(&broker);
     assert_eq!(client.create("t", 1, &[]), 0);
-    let named = ConsumerGroupHeartbeatRequest { instance_id: Some("i".into()), ..enter("g", "m", "t") };
-    let (code, epoch, _) = client.consume(&named);
+    let named = ConsumerGroupHeartbeatRequest { instance_id: Some("i".into()), ..join_heartbeat("g", "m", "t") };
+    let (code, epoch, _) = client.consumer_heartbeat(&named);
     assert_eq!(code, ErrorCode::None);
 
     use ErrorCode::*;
-    let code = |client: &mut Client, request: ConsumerGroupHeartbeatRequest<'_>| client.consume(&request).0;
-    assert_eq!(code(&mut client, stay("g", "stranger", epoch)), UnknownMemberId);
-    assert_eq!(code(&mut client, stay("g", "stranger", -1)), UnknownMemberId);
-    assert_eq!(code(&mut client, stay("elsewhere", "m", epoch)), UnknownMemberId, "this error makes the member rejoin");
-    assert_eq!(code(&mut client, stay("g", "m", epoch + 1)), FencedMemberEpoch);
-    assert_eq!(code(&mut client, stay("g", "m", i32::MAX)), FencedMemberEpoch);
-    assert_eq!(code(&mut client, stay("g", "m", -3)), InvalidRequest);
-    assert_eq!(code(&mut client, stay("g", "m", -2)), InvalidRequest, "no instance id");
-    assert_eq!(code(&mut client, stay("", "m", epoch)), InvalidRequest);
-    assert_eq!(code(&mut client, stay("g", "", epoch)), InvalidRequest);
+    let code = |client: &mut Client, request: ConsumerGroupHeartbeatRequest<'_>| client.consumer_heartbeat(&request).0;
+    assert_eq!(code(&mut client, keepalive_heartbeat("g", "stranger", epoch)), UnknownMemberId);
+    assert_eq!(code(&mut client, keepalive_heartbeat("g", "stranger", -1)), UnknownMemberId);
+    assert_eq!(
+        code(&mut client, keepalive_heartbeat("elsewhere", "m", epoch)),
+        UnknownMemberId,
+        "this error makes the member rejoin"
+    );
+    assert_eq!(code(&mut client, keepalive_heartbeat("g", "m", epoch + 1)), FencedMemberEpoch);
+    assert_eq!(code(&mut client, keepalive_heartbeat("g", "m", i32::MAX)), FencedMemberEpoch);
+    assert_eq!(code(&mut client, keepalive_heartbeat("g", "m", -3)), InvalidRequest);
+    assert_eq!(code(&mut client, keepalive_heartbeat("g", "m", -2)), InvalidRequest, "no instance id");
+    assert_eq!(code(&mut client, keepalive_heartbeat("", "m", epoch)), InvalidRequest);
+    assert_eq!(code(&mut client, keepalive_heartbeat("g", "", epoch)), InvalidRequest);
 
-    let good = || enter("g", "late", "t");
+    let good = || join_heartbeat("g", "late", "t");
     let with = ConsumerGroupHeartbeatRequest { instance_id: Some("i".into()), ..good() };
     assert_eq!(code(&mut client, with), UnreleasedInstanceId);
     let with = ConsumerGroupHeartbeatRequest { server_assignor: Some("sticky".into()), ..good() };
@@ -143,14 +151,18 @@ fn a_member_of_the_new_protocol_is_told_what_is_wrong() {
         assert_eq!(code(&mut client, with), InvalidRegularExpression);
     }
 
-    assert_eq!(client.commit(As("g", "m", epoch + 1), 9, "t", &["a"]), [StaleMemberEpoch]);
-    assert_eq!(client.commit(As("g", "stranger", epoch), 9, "t", &["a"]), [UnknownMemberId]);
-    assert_eq!(client.commit(As("g", "m", epoch), 8, "t", &["a"]), [UnsupportedVersion]);
-    assert_eq!(client.commit(As("g", "m", epoch), 9, "t", &["a"]), [None]);
+    assert_eq!(client.commit(Committer("g", "m", epoch + 1), 9, "t", &["a"]), [StaleMemberEpoch]);
+    assert_eq!(client.commit(Committer("g", "stranger", epoch), 9, "t", &["a"]), [UnknownMemberId]);
+    assert_eq!(client.commit(Committer("g", "m", epoch), 8, "t", &["a"]), [UnsupportedVersion]);
+    assert_eq!(client.commit(Committer("g", "m", epoch), 9, "t", &["a"]), [None]);
 
-    let again = ConsumerGroupHeartbeatRequest { instance_id: Some("i".into()), ..stay("g", "m", epoch) };
-    assert_eq!(client.consume(&again), (None, epoch, 5_000), "the rejected requests should not affect the group");
-    assert_eq!(client.consumers("g"), 1);
+    let again = ConsumerGroupHeartbeatRequest { instance_id: Some("i".into()), ..keepalive_heartbeat("g", "m", epoch) };
+    assert_eq!(
+        client.consumer_heartbeat(&again),
+        (None, epoch, 5_000),
+        "the rejected requests should not affect the group"
+    );
+    assert_eq!(client.member_count("g"), 1);
 }
 
 /// 200 connections with 50 concurrent joins each, while members of other groups keep sending heartbeats.
@@ -163,8 +175,8 @@ fn ten_thousand_members_join_at_once() {
         let broker = Broker::start(dir.path(), &[limit]);
         let mut other = coordinator(&broker);
         assert_eq!(other.create("t", 1, &[]), 0);
-        let (member, generation) = other.settle("other", &subscription());
-        let (code, epoch, _) = other.consume(&enter("new", "m", "t"));
+        let (member, generation) = other.join_and_sync("other", &subscription());
+        let (code, epoch, _) = other.consumer_heartbeat(&join_heartbeat("new", "m", "t"));
         assert_eq!(code, ErrorCode::None);
         let before = broker.status("VmRSS");
 
@@ -174,13 +186,13 @@ fn ten_thousand_members_join_at_once() {
             for _ in 0..JOINS {
                 client.send::<JoinGroup>(3, &join("crowd", "", &metadata)).unwrap();
             }
-            assert_eq!(other.beat("other", &member, generation), ErrorCode::None);
-            assert_eq!(other.consume(&stay("new", "m", epoch)).0, ErrorCode::None);
+            assert_eq!(other.heartbeat("other", &member, generation), ErrorCode::None);
+            assert_eq!(other.consumer_heartbeat(&keepalive_heartbeat("new", "m", epoch)).0, ErrorCode::None);
         }
         let (mut led, mut refused) = (0, 0);
         for client in &mut crowd {
             for correlation in 1..=JOINS {
-                client.answer::<JoinGroup, _>(3, correlation as i32, |response| {
+                client.read_response::<JoinGroup, _>(3, correlation as i32, |response| {
                     match ErrorCode::from_code(response.error_code) {
                         ErrorCode::None => led += usize::from(response.members.len() == room),
                         ErrorCode::GroupMaxSizeReached => refused += 1,
@@ -190,7 +202,7 @@ fn ten_thousand_members_join_at_once() {
             }
         }
         assert_eq!((led, refused), (1, CONNECTIONS * JOINS - room), "exactly one leader should receive all members");
-        assert_eq!(other.beat("other", &member, generation), ErrorCode::None);
+        assert_eq!(other.heartbeat("other", &member, generation), ErrorCode::None);
         // Connections have buffers of 64 KiB; a member costs a few KiB at most.
         let bound = (CONNECTIONS * 64 + room * 4 + 16 * 1024) as u64;
         let grown = broker.status("VmRSS").saturating_sub(before);

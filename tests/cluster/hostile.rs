@@ -27,7 +27,7 @@ fn frames_of_impossible_length_end_the_connection() {
         let mut stream = broker.connect();
         stream.write_all(first).unwrap();
         assert!(closed(&mut stream), "{note}");
-        broker.wait_for_note(note);
+        broker.wait_for_log(note);
     }
     assert_eq!(broker.client().create("t", 1, &[]), 0);
 }
@@ -66,11 +66,11 @@ fn a_broken_request_for_the_controller_ends_only_its_connection() {
             stream.write_all(&broken).unwrap();
             assert!(closed(&mut stream));
         }
-        broker.wait_for_note("bad CreateTopics v4 request");
+        broker.wait_for_log("bad CreateTopics v4 request");
     }
     for (number, broker) in brokers.iter().enumerate() {
         assert_eq!(broker.client().create(&format!("t{number}"), 1, &[]), 0);
-        assert!(!broker.notes().contains("it disconnected and did not reconnect"), "{}", broker.notes());
+        assert!(!broker.server_log().contains("it disconnected and did not reconnect"), "{}", broker.server_log());
     }
 }
 
@@ -123,7 +123,7 @@ fn random_bytes_end_only_their_connection() {
         let _ = stream.shutdown(std::net::Shutdown::Write);
         let _ = stream.read_to_end(&mut Vec::new());
     }
-    assert!(broker.is_running(), "{}", broker.notes());
+    assert!(broker.is_running(), "{}", broker.server_log());
     assert_eq!(broker.client().create("t", 1, &[]), 0);
 }
 
@@ -195,7 +195,7 @@ fn a_client_that_never_reads_is_not_served_on_end() {
     assert_eq!(client.create("t", 1, &[]), 0);
     let value = "x".repeat(60_000);
     for _ in 0..20 {
-        assert_eq!(client.put("t", &[&value]).0, 0);
+        assert_eq!(client.produce_values("t", &[&value]).0, 0);
     }
     let before = broker.status("VmRSS");
     let mut deaf = broker.connect();
@@ -206,11 +206,11 @@ fn a_client_that_never_reads_is_not_served_on_end() {
     assert!(sent < 100_000, "every request was read");
     let grown = broker.status("VmRSS").saturating_sub(before);
     assert!(grown < 32 * 1024, "{grown} KiB for a client that does not read");
-    assert_eq!(client.put("t", &["others go on"]).0, 0);
+    assert_eq!(client.produce_values("t", &["others go on"]).0, 0);
 }
 
 /// A compressed batch of one keyed record. The broker must decompress it for a compacted topic.
-fn packed(value: &[u8]) -> Vec<u8> {
+fn compressed_batch(value: &[u8]) -> Vec<u8> {
     let mut builder = Builder::new(Codec::Zstd, None);
     builder.push(0, Some(b"k"), Some(value), &[]);
     builder.finish()
@@ -223,13 +223,13 @@ fn others_are_served_while_batches_are_unpacked() {
     let broker = Broker::start(dir.path(), &[]);
     let (mut hostile, mut other) = (broker.client(), broker.client());
     assert_eq!(other.create("t", 1, &[("cleanup.policy", "compact")]), 0);
-    let bomb = packed(&vec![0; 100 << 20]);
+    let bomb = compressed_batch(&vec![0; 100 << 20]);
     let mut request = produce("t", 0, 1, &bomb);
     request.topic_data = vec![request.topic_data[0].clone(); 12];
     let asked = hostile.send::<Produce>(7, &request).unwrap();
     eventually("the request is read", || broker.metric("kqd_bytes_in_total") > Some(12.0 * bomb.len() as f64));
     assert_eq!(other.produce("t", 0, 1, &keyed_batch("k", "v")), (0, 0), "the later request should be appended first");
-    let codes = hostile.answer::<Produce, Vec<i16>>(7, asked, |response| {
+    let codes = hostile.read_response::<Produce, Vec<i16>>(7, asked, |response| {
         response.responses.iter().map(|topic| topic.partition_responses[0].error_code).collect()
     });
     assert_eq!(codes, [[0; 10].as_slice(), &[10, 10]].concat(), "MESSAGE_TOO_LARGE beyond 1 GiB");
@@ -244,7 +244,7 @@ fn batches_that_are_unpacked_are_not_overtaken_nor_dropped_when_their_client_lea
     assert_eq!(client.create("t", 1, &[("cleanup.policy", "compact")]), 0);
     let values: Vec<String> = (0..200).map(|n| format!("{n} ").repeat(if n % 10 == 1 { 40_000 } else { 1 })).collect();
     let frames = (0..).zip(&values).flat_map(|(n, value)| {
-        let batch = if n % 3 == 0 { packed(value.as_bytes()) } else { keyed_batch("k", value) };
+        let batch = if n % 3 == 0 { compressed_batch(value.as_bytes()) } else { keyed_batch("k", value) };
         frame::<Produce>(7, &produce("t", 0, 0, &batch), n)
     });
     broker.connect().write_all(&frames.collect::<Vec<u8>>()).unwrap();
@@ -264,7 +264,7 @@ fn what_nodes_ask_of_each_other_is_not_served_to_clients() {
             let mut stream = broker.connect();
             stream.write_all(&request).unwrap();
             assert!(closed(&mut stream), "{name}");
-            broker.wait_for_note(&format!("{name} is an internal API and is not supported on a client listener"));
+            broker.wait_for_log(&format!("{name} is an internal API and is not supported on a client listener"));
         }
     }
 }

@@ -82,5 +82,5 @@ fn two_thousand_connections_cost_little_and_leave_nothing() {
         eventually("the connections are closed", || broker.metric("kqd_connections") == Some(1.0));
         eventually("their file descriptors are closed", || broker.open_files() <= files + 2);
     }
-    assert_eq!(client.put("t", &["still served"]).0, 0);
+    assert_eq!(client.produce_values("t", &["still served"]).0, 0);
 }

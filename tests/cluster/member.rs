@@ -46,7 +46,7 @@ pub fn join<'a>(group: &'a str, member: &'a str, metadata: &'a [u8]) -> JoinGrou
 }
 
 /// The ConsumerGroupHeartbeat with which a member joins.
-pub fn enter<'a>(group: &'a str, member: &'a str, topic: &'a str) -> ConsumerGroupHeartbeatRequest<'a> {
+pub fn join_heartbeat<'a>(group: &'a str, member: &'a str, topic: &'a str) -> ConsumerGroupHeartbeatRequest<'a> {
     ConsumerGroupHeartbeatRequest {
         group_id: group.into(),
         member_id: member.into(),
@@ -58,7 +58,7 @@ pub fn enter<'a>(group: &'a str, member: &'a str, topic: &'a str) -> ConsumerGro
 }
 
 /// A ConsumerGroupHeartbeat that only keeps the session alive.
-pub fn stay<'a>(group: &'a str, member: &'a str, epoch: i32) -> ConsumerGroupHeartbeatRequest<'a> {
+pub fn keepalive_heartbeat<'a>(group: &'a str, member: &'a str, epoch: i32) -> ConsumerGroupHeartbeatRequest<'a> {
     let (group_id, member_id) = (group.into(), member.into());
     ConsumerGroupHeartbeatRequest {
         group_id,
@@ -71,7 +71,7 @@ pub fn stay<'a>(group: &'a str, member: &'a str, epoch: i32) -> ConsumerGroupHea
 
 /// The group ID, member ID and generation or member epoch of an offset commit.
 #[derive(Clone, Copy)]
-pub struct As<'a>(pub &'a str, pub &'a str, pub i32);
+pub struct Committer<'a>(pub &'a str, pub &'a str, pub i32);
 
 impl Client {
     /// Sends JoinGroup. Returns the error code, member ID and generation.
@@ -95,7 +95,7 @@ impl Client {
     }
 
     /// Joins as the only member and syncs. Returns the member ID and generation.
-    pub fn settle(&mut self, group: &str, metadata: &[u8]) -> (String, i32) {
+    pub fn join_and_sync(&mut self, group: &str, metadata: &[u8]) -> (String, i32) {
         let (code, member, generation) = self.join(&join(group, "", metadata));
         assert_eq!(code, ErrorCode::None);
         let nothing = ConsumerProtocolAssignment::default().to_bytes(0);
@@ -104,7 +104,7 @@ impl Client {
     }
 
     /// Sends a Heartbeat of the classic protocol.
-    pub fn beat(&mut self, group: &str, member: &str, generation: i32) -> ErrorCode {
+    pub fn heartbeat(&mut self, group: &str, member: &str, generation: i32) -> ErrorCode {
         let request = HeartbeatRequest {
             group_id: group.into(),
             generation_id: generation,
@@ -120,7 +120,7 @@ impl Client {
     }
 
     /// Commits offsets for partitions 0, 1, … with `texts` as their metadata. Returns an error code per partition.
-    pub fn commit(&mut self, who: As<'_>, version: i16, topic: &str, texts: &[&str]) -> Vec<ErrorCode> {
+    pub fn commit(&mut self, who: Committer<'_>, version: i16, topic: &str, texts: &[&str]) -> Vec<ErrorCode> {
         let partition = |(index, text): (usize, &&str)| OffsetCommitRequestPartition {
             partition_index: index as i32,
             committed_offset: 1,
@@ -128,7 +128,7 @@ impl Client {
             ..Default::default()
         };
         let partitions = texts.iter().enumerate().map(partition).collect();
-        let As(group, member, epoch) = who;
+        let Committer(group, member, epoch) = who;
         let request = OffsetCommitRequest {
             group_id: group.into(),
             generation_id_or_member_epoch: epoch,
@@ -142,14 +142,14 @@ impl Client {
     }
 
     /// Sends ConsumerGroupHeartbeat. Returns the error code, member epoch and heartbeat interval.
-    pub fn consume(&mut self, request: &ConsumerGroupHeartbeatRequest<'_>) -> (ErrorCode, i32, i32) {
+    pub fn consumer_heartbeat(&mut self, request: &ConsumerGroupHeartbeatRequest<'_>) -> (ErrorCode, i32, i32) {
         self.call::<ConsumerGroupHeartbeat, _>(1, request, |response| {
             (ErrorCode::from_code(response.error_code), response.member_epoch, response.heartbeat_interval_ms)
         })
     }
 
     /// How many members a consumer group has.
-    pub fn consumers(&mut self, group: &str) -> usize {
+    pub fn member_count(&mut self, group: &str) -> usize {
         let request = ConsumerGroupDescribeRequest { group_ids: vec![group.into()], ..Default::default() };
         self.call::<ConsumerGroupDescribe, _>(0, &request, |response| response.groups[0].members.len())
     }

@@ -1,7 +1,7 @@
 //! Clusters with a metadata quorum: dedicated controllers with brokers as observers, voter changes, and nodes that join
 //! a cluster bootstrapped by a single node.
 
-use crate::broker::{Broker, command, eventually, notes};
+use crate::broker::{Broker, command, eventually, read_server_log};
 use crate::client::Client;
 use kq::api::add_raft_voter::{AddRaftVoter, AddRaftVoterRequest, Listener};
 use kq::api::delete_topics::{DeleteTopics, DeleteTopicsRequest};
@@ -75,7 +75,7 @@ pub fn start_all(dir: &Path, at: [u16; 3]) -> [Broker; 3] {
 fn quorum(broker: &Broker) -> Option<(i32, Vec<Member>, Vec<Member>)> {
     let partitions = vec![PartitionData { partition_index: 0 }];
     let topics = vec![TopicData { topic_name: "__cluster_metadata".into(), partitions }];
-    let answer = broker.client().ask::<DescribeQuorum, _>(2, &DescribeQuorumRequest { topics }, |response| {
+    let answer = broker.client().try_call::<DescribeQuorum, _>(2, &DescribeQuorumRequest { topics }, |response| {
         let quorum = response.topics.first()?.partitions.first()?;
         let member = |state: &ReplicaState| (state.replica_id, state.replica_directory_id);
         let sorted = |states: &[ReplicaState]| {
@@ -93,7 +93,7 @@ fn ids(members: &[Member]) -> Vec<i32> {
 }
 
 /// The directory ID in a node's `meta.properties`.
-fn directory(dir: &Path, id: i32) -> Uuid {
+fn directory_id(dir: &Path, id: i32) -> Uuid {
     let text = std::fs::read_to_string(dir.join(format!("node{id}/data/meta.properties"))).unwrap();
     let id = text.lines().find_map(|line| line.strip_prefix("directory.id=")).unwrap();
     Uuid::from_text(id).unwrap()
@@ -124,8 +124,8 @@ fn brokers_beside_controllers() {
     eventually("both brokers are observers", || {
         let Some((id, voters, observers)) = quorum(&brokers[0]) else { return false };
         leader = id;
-        voters == [1, 2, 3].map(|id| (id, directory(&dir, id)))
-            && observers == [4, 5].map(|id| (id, directory(&dir, id)))
+        voters == [1, 2, 3].map(|id| (id, directory_id(&dir, id)))
+            && observers == [4, 5].map(|id| (id, directory_id(&dir, id)))
     });
     // The active controller dies. The brokers keep running and find its successor.
     controllers.remove(&leader).unwrap().kill();
@@ -133,7 +133,9 @@ fn brokers_beside_controllers() {
     eventually("both brokers know the new topic", || {
         brokers.iter().all(|broker| topics(&mut broker.client()) == ["one", "two"])
     });
-    eventually("records are accepted", || brokers.iter().any(|broker| broker.client().put("two", &["a", "b"]).0 == 0));
+    eventually("records are accepted", || {
+        brokers.iter().any(|broker| broker.client().produce_values("two", &["a", "b"]).0 == 0)
+    });
     // A restarted broker catches up on the metadata.
     let [first, second] = brokers;
     assert_eq!(first.stop(), Some(0));
@@ -166,7 +168,7 @@ fn a_cluster_that_one_node_began_is_found_by_others() {
             cluster_id: None,
             timeout_ms: 10_000,
             voter_id: id,
-            voter_directory_id: directory(&dir, id),
+            voter_directory_id: directory_id(&dir, id),
             listeners: vec![listener],
             ack_when_committed: true,
         };
@@ -179,7 +181,7 @@ fn a_cluster_that_one_node_began_is_found_by_others() {
         assert_eq!(add(&mut client, id), 126, "DUPLICATE_VOTER");
     }
     // The node that bootstrapped the cluster leaves the quorum.
-    let request = RemoveRaftVoterRequest { cluster_id: None, voter_id: 1, voter_directory_id: directory(&dir, 1) };
+    let request = RemoveRaftVoterRequest { cluster_id: None, voter_id: 1, voter_directory_id: directory_id(&dir, 1) };
     let mut client = others[0].client();
     let removed = client.call::<RemoveRaftVoter, _>(0, &request, |response| response.error_code);
     assert!(matches!(removed, 0 | 7), "expected success or REQUEST_TIMED_OUT, got {removed}");
@@ -242,9 +244,9 @@ fn what_a_client_gave_up_is_not_passed_on_later() {
 }
 
 /// A node that is not ready yet. It is killed when the test ends.
-struct Waiting(Child);
+struct StartingNode(Child);
 
-impl Drop for Waiting {
+impl Drop for StartingNode {
     fn drop(&mut self) {
         let _ = self.0.kill();
         let _ = self.0.wait();
@@ -259,11 +261,13 @@ fn rule_12_a_broker_that_crashed_and_is_stopped_before_it_is_let_in_leaves_no_ma
     let at: [u16; 3] = ports();
     start_all(&dir, at).into_iter().for_each(Broker::kill);
     let home = dir.join("node1");
-    let earlier = notes(&home).len();
+    let earlier = read_server_log(&home).len();
     let voters = voters_at(at);
     let listeners = format!("listeners=PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:{}", at[0]);
-    let mut alone = Waiting(command(&home, &["node.id=1", &voters, &listeners]).spawn().unwrap());
-    eventually("the node tries to reach the others", || notes(&home)[earlier..].contains("cannot reach node"));
+    let mut alone = StartingNode(command(&home, &["node.id=1", &voters, &listeners]).spawn().unwrap());
+    eventually("the node tries to reach the others", || {
+        read_server_log(&home)[earlier..].contains("cannot reach node")
+    });
     kill_process(Pid::from_child(&alone.0), Signal::TERM).unwrap();
     assert!(alone.0.wait().unwrap().success());
     assert!(!home.join("data/.kafka_cleanshutdown").exists());
@@ -286,12 +290,12 @@ fn a_cluster_that_grows_while_it_is_down_is_not_founded_twice() {
         // They search for an existing cluster for four times this timeout.
         let slow = "controller.quorum.fetch.timeout.ms=2000".to_owned();
         let settings = [format!("node.id={id}"), voters.clone(), listeners(id), slow];
-        Waiting(command(&homes[id - 2], &settings.each_ref().map(String::as_str)).spawn().unwrap())
+        StartingNode(command(&homes[id - 2], &settings.each_ref().map(String::as_str)).spawn().unwrap())
     });
-    eventually("the new nodes are starting", || homes.iter().all(|home| notes(home).contains("is starting")));
+    eventually("the new nodes are starting", || homes.iter().all(|home| read_server_log(home).contains("is starting")));
     let first = start(&dir, 1, &[&voters, &listeners(1)]);
     eventually("the new nodes log why they are waiting", || {
-        homes.iter().all(|home| notes(home).contains("cannot form a cluster"))
+        homes.iter().all(|home| read_server_log(home).contains("cannot form a cluster"))
     });
     assert_eq!(topics(&mut first.client()), ["old"]);
     assert!(new.iter_mut().all(|node| node.0.try_wait().unwrap().is_none()));

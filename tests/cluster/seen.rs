@@ -10,11 +10,11 @@ fn pages_tell_health_and_figures() {
     let broker = Broker::start(dir.path(), &[]);
     let mut client = broker.client();
     assert_eq!(client.create("t", 2, &[]), 0);
-    assert_eq!(client.put("t", &["abc"]).0, 0);
+    assert_eq!(client.produce_values("t", &["abc"]).0, 0);
     assert_eq!(client.read_all("t", 0).len(), 1);
-    assert_eq!(broker.page("/healthz"), ("HTTP/1.1 200 OK".into(), "alive\n".into()));
-    assert_eq!(broker.page("/readyz"), ("HTTP/1.1 200 OK".into(), "ready\n".into()));
-    assert_eq!(broker.page("/nothing").0, "HTTP/1.1 404 Not Found");
+    assert_eq!(broker.http_get("/healthz"), ("HTTP/1.1 200 OK".into(), "alive\n".into()));
+    assert_eq!(broker.http_get("/readyz"), ("HTTP/1.1 200 OK".into(), "ready\n".into()));
+    assert_eq!(broker.http_get("/nothing").0, "HTTP/1.1 404 Not Found");
     for (series, least) in [
         ("kqd_requests_total{api=\"Produce\"}", 1.0),
         ("kqd_requests_total{api=\"Fetch\"}", 1.0),

@@ -84,7 +84,7 @@ fn sizes_and_times_of_segments() {
     with(&["log.segment.bytes=1048576", "log.index.interval.bytes=100"], |_, client, dir| {
         assert_eq!(client.create("t", 1, &[]), 0);
         for _ in 0..10 {
-            assert_eq!(client.put("t", &[&"x".repeat(300_000)]).0, 0);
+            assert_eq!(client.produce_values("t", &[&"x".repeat(300_000)]).0, 0);
         }
         assert_eq!(segments(dir, "t-0"), 4);
         let index = dir.join("data/t-0/00000000000000000000.index");
@@ -108,7 +108,7 @@ fn what_retention_takes_away() {
         assert_eq!(client.create("t", 1, &[]), 0);
         assert_eq!(client.produce("t", 0, -1, &batch_at(old, &["old"])).0, 0);
         eventually("the old record is gone", || client.offset("t", 0, -2) == 1);
-        assert_eq!(client.put("t", &["new"]), (0, 1));
+        assert_eq!(client.produce_values("t", &["new"]), (0, 1));
         assert_eq!(client.read_all("t", 0), [(1, "new".into())]);
         eventually("its file is gone", || !dir.join("data/t-0/00000000000000000000.log").exists());
     });
@@ -116,7 +116,7 @@ fn what_retention_takes_away() {
     with(&settings, |broker, client, _| {
         assert_eq!(client.create("t", 1, &[]), 0);
         for _ in 0..20 {
-            assert_eq!(client.put("t", &[&"x".repeat(500_000)]).0, 0);
+            assert_eq!(client.produce_values("t", &[&"x".repeat(500_000)]).0, 0);
         }
         let size = || broker.metric("kqd_log_size_bytes{topic=\"t\",partition=\"0\"}").unwrap();
         eventually("old segments are gone", || (2.5e6..3.5e6).contains(&size()) && client.offset("t", 0, -2) > 12);
@@ -154,13 +154,13 @@ fn compaction_keeps_the_last_record_of_a_key() {
 fn what_producers_may_do() {
     with(&["message.max.bytes=1000"], |_, client, _| {
         assert_eq!(client.create("t", 1, &[]), 0);
-        assert_eq!(client.put("t", &[&"x".repeat(1000)]).0, 10, "MESSAGE_TOO_LARGE");
-        assert_eq!(client.put("t", &[&"x".repeat(800)]).0, 0);
+        assert_eq!(client.produce_values("t", &[&"x".repeat(1000)]).0, 10, "MESSAGE_TOO_LARGE");
+        assert_eq!(client.produce_values("t", &[&"x".repeat(800)]).0, 0);
     });
     with(&["min.insync.replicas=2"], |_, client, _| {
         assert_eq!(client.create("t", 1, &[]), 0);
         // As in Kafka, min.insync.replicas is capped at the replication factor, which is 1 here.
-        assert_eq!(client.put("t", &["v"]).0, 0);
+        assert_eq!(client.produce_values("t", &["v"]).0, 0);
         let mut configs = Vec::new();
         let resource = DescribeConfigsResource {
             resource_type: 2,
@@ -182,7 +182,7 @@ fn what_producers_may_do() {
     });
     with(&["compression.type=gzip"], |_, client, _| {
         assert_eq!(client.create("t", 1, &[]), 0);
-        assert_eq!(client.put("t", &[&"x".repeat(10_000)]).0, 0);
+        assert_eq!(client.produce_values("t", &[&"x".repeat(10_000)]).0, 0);
         let fetched = client.fetch("t", 0, 0, 100_000, 0);
         assert!(fetched.bytes.len() < 1000, "{}", fetched.bytes.len());
         assert_eq!(client.read_all("t", 0), [(0, "x".repeat(10_000))]);
@@ -198,16 +198,16 @@ fn when_acknowledged_means_on_disk() {
         assert_eq!(client.create("t", 1, &[]), 0);
         let before = syncs(broker, dir);
         for _ in 0..5 {
-            assert_eq!(client.put("t", &["v"]).0, 0);
+            assert_eq!(client.produce_values("t", &["v"]).0, 0);
         }
         assert!(syncs(broker, dir) >= before + 5.0);
     });
     with(&["log.flush.interval.messages=9223372036854775807"], |broker, client, dir| {
-        assert!(broker.notes().contains("writes are acknowledged before fsync"), "{}", broker.notes());
+        assert!(broker.server_log().contains("writes are acknowledged before fsync"), "{}", broker.server_log());
         assert_eq!(client.create("t", 1, &[]), 0);
         let before = syncs(broker, dir);
         for _ in 0..5 {
-            assert_eq!(client.put("t", &["v"]).0, 0);
+            assert_eq!(client.produce_values("t", &["v"]).0, 0);
         }
         // The new partition directory is synced once, in the background.
         assert!(syncs(broker, dir) <= before + 1.0, "produce requests should not trigger an fsync");
@@ -215,7 +215,7 @@ fn when_acknowledged_means_on_disk() {
     with(&["log.flush.interval.messages=1000000", "log.flush.interval.ms=200"], |broker, client, dir| {
         assert_eq!(client.create("t", 1, &[]), 0);
         let before = syncs(broker, dir);
-        assert_eq!(client.put("t", &["v"]).0, 0);
+        assert_eq!(client.produce_values("t", &["v"]).0, 0);
         eventually("the flush interval triggers an fsync", || syncs(broker, dir) > before);
     });
 }
@@ -233,7 +233,7 @@ fn what_retention_removes_gives_its_room_back_whatever_the_promise() {
         assert_eq!(client.create("t", 1, &[]), 0);
         let value = "x".repeat(300_000);
         for _ in 0..40 {
-            assert_eq!(client.put("t", &[&value]).0, 0);
+            assert_eq!(client.produce_values("t", &[&value]).0, 0);
         }
         let files = || std::fs::read_dir(dir.join("data/t-0")).unwrap().flatten().map(|entry| entry.path());
         eventually("retention", || files().filter(|path| path.extension().is_some_and(|e| e == "log")).count() == 1);
@@ -255,7 +255,7 @@ fn socket_buffers_are_the_users_when_given() {
             assert_eq!(client.create("t", 1, &[]), 0);
             let value = "x".repeat(900_000);
             for _ in 0..10 {
-                assert_eq!(client.put("t", &[&value]).0, 0);
+                assert_eq!(client.produce_values("t", &[&value]).0, 0);
             }
             let before = broker.metric("kqd_bytes_out_total").unwrap();
             let mut deaf = broker.client();
@@ -362,11 +362,11 @@ fn bytes_that_large_requests_take() {
             })
             .collect();
         eventually("the other requests are waiting for memory", || waits() >= 3.0);
-        assert_eq!(client.put("t", &["small ones are served"]), (0, 0));
+        assert_eq!(client.produce_values("t", &["small ones are served"]), (0, 0));
         slow.write_all(&large[half..]).unwrap();
         assert!(!Client::new(slow).receive().unwrap().is_empty());
         senders.into_iter().for_each(|sender| sender.join().unwrap());
-        assert_eq!(client.put("t", &["after them"]), (0, 5));
+        assert_eq!(client.produce_values("t", &["after them"]), (0, 5));
         // A stalled request loses its memory to a waiting one.
         let mut stalled = TcpStream::connect(broker.address).unwrap();
         let before = broker.metric("kqd_bytes_in_total").unwrap();

@@ -1,6 +1,6 @@
 //! Startup, shutdown and startup failures.
 
-use crate::broker::{Broker, command, eventually, notes, refused};
+use crate::broker::{Broker, command, eventually, read_server_log, run_to_exit};
 use crate::client::fetch;
 use kq::api::fetch::Fetch;
 use rustix::process::{Signal, kill_process};
@@ -14,8 +14,8 @@ fn a_clean_stop_and_a_start_keep_everything() {
     let broker = Broker::start(dir.path(), &["num.partitions=2"]);
     let mut client = broker.client();
     assert_eq!(client.create("t", 1, &[]), 0);
-    assert_eq!(client.put("t", &["a", "b"]), (0, 0));
-    assert_eq!(client.put("t", &["c"]), (0, 2));
+    assert_eq!(client.produce_values("t", &["a", "b"]), (0, 0));
+    assert_eq!(client.produce_values("t", &["c"]), (0, 2));
     assert_eq!(broker.stop(), Some(0));
     let data = dir.path().join("data");
     assert!(data.join(".kafka_cleanshutdown").exists());
@@ -26,9 +26,9 @@ fn a_clean_stop_and_a_start_keep_everything() {
     assert!(!data.join(".kafka_cleanshutdown").exists());
     let mut client = broker.client();
     assert_eq!(client.read_all("t", 0), [(0, "a".into()), (1, "b".into()), (2, "c".into())]);
-    assert_eq!(client.put("t", &["d"]), (0, 3));
+    assert_eq!(client.produce_values("t", &["d"]), (0, 3));
     assert_eq!(broker.stop(), Some(0));
-    let notes = notes(dir.path());
+    let notes = read_server_log(dir.path());
     for text in [
         "kqd 0.1.0 is starting: node 1, cluster ",
         &format!("data is in {}: no logs yet", data.display()),
@@ -83,7 +83,7 @@ fn a_signal_that_comes_twice_at_once_is_one() {
 fn a_second_broker_on_the_same_directory_is_refused() {
     let dir = tempfile::tempdir().unwrap();
     let broker = Broker::start(dir.path(), &[]);
-    let (code, why) = refused(command(dir.path(), &[]));
+    let (code, why) = run_to_exit(command(dir.path(), &[]));
     assert_eq!(code, Some(1));
     let data = dir.path().join("data");
     let expected =
@@ -97,11 +97,11 @@ fn a_taken_port_is_named() {
     let dir = tempfile::tempdir().unwrap();
     let taken = TcpListener::bind("127.0.0.1:0").unwrap();
     let port = taken.local_addr().unwrap().port();
-    let (code, why) = refused(command(dir.path(), &[&format!("listeners=PLAINTEXT://127.0.0.1:{port}")]));
+    let (code, why) = run_to_exit(command(dir.path(), &[&format!("listeners=PLAINTEXT://127.0.0.1:{port}")]));
     assert_eq!(code, Some(1));
     let expected = format!("kqd: cannot listen on 127.0.0.1:{port}: port {port} is in use by pid ");
     assert!(why.starts_with(&expected) && why.lines().count() == 1, "{why}");
-    let (code, why) = refused(command(dir.path(), &[&format!("http.listener=127.0.0.1:{port}")]));
+    let (code, why) = run_to_exit(command(dir.path(), &[&format!("http.listener=127.0.0.1:{port}")]));
     assert_eq!(code, Some(1));
     assert!(why.starts_with("kqd: http.listener: cannot listen on "), "{why}");
 }
@@ -109,17 +109,17 @@ fn a_taken_port_is_named() {
 #[test]
 fn what_cannot_be_used_is_one_clear_line() {
     let dir = tempfile::tempdir().unwrap();
-    let (code, why) = refused(command(dir.path(), &["num.partitons=3"]));
+    let (code, why) = run_to_exit(command(dir.path(), &["num.partitons=3"]));
     assert_eq!(
         (code, why.as_str()),
         (Some(2), "kqd: --override: unknown setting num.partitons (hint: did you mean num.partitions?)\n")
     );
     let file = dir.path().join("file");
     std::fs::write(&file, "").unwrap();
-    let (code, why) = refused(command(dir.path(), &[&format!("log.dirs={}/data", file.display())]));
+    let (code, why) = run_to_exit(command(dir.path(), &[&format!("log.dirs={}/data", file.display())]));
     assert_eq!(code, Some(1));
     assert!(why.starts_with(&format!("kqd: cannot create the log directory {}/data: ", file.display())), "{why}");
-    let (code, why) = refused(command(dir.path(), &["num.partitions=many"]));
+    let (code, why) = run_to_exit(command(dir.path(), &["num.partitions=many"]));
     assert_eq!(code, Some(2));
     assert_eq!(why.lines().count(), 1, "{why}");
 }
@@ -128,7 +128,7 @@ fn what_cannot_be_used_is_one_clear_line() {
 fn a_directory_of_another_node_is_refused() {
     let dir = tempfile::tempdir().unwrap();
     assert_eq!(Broker::start(dir.path(), &["node.id=7"]).stop(), Some(0));
-    let (code, why) = refused(command(dir.path(), &["node.id=8"]));
+    let (code, why) = run_to_exit(command(dir.path(), &["node.id=8"]));
     assert_eq!(code, Some(1));
     assert!(why.contains("belongs to node 7, but node.id is 8 (hint: set node.id = 7)"), "{why}");
 }
@@ -155,7 +155,7 @@ fn a_server_properties_file_of_kafkas_starts_it_unchanged() {
     command.arg(&file).args(["--override", "http.listener=127.0.0.1:0", "--ready"]);
     let broker = Broker::run(command, dir.path());
     assert_eq!(broker.client().create("t", 1, &[]), 0);
-    assert!(broker.notes().contains("transaction.state.log.min.isr is accepted"), "{}", broker.notes());
+    assert!(broker.server_log().contains("transaction.state.log.min.isr is accepted"), "{}", broker.server_log());
     assert_eq!(broker.stop(), Some(0));
 }
 
@@ -196,7 +196,7 @@ fn a_stderr_that_nobody_reads_stops_nothing() {
     for _ in 0..1_000 {
         broker.connect().write_all(b"GET / HTTP/1.1\r\n\r\n").unwrap();
     }
-    eventually("the log output exceeds the pipe buffer", || broker.notes().len() > 100_000);
+    eventually("the log output exceeds the pipe buffer", || broker.server_log().len() > 100_000);
     assert_eq!(broker.client().create("t", 1, &[]), 0);
     assert_eq!(broker.stop(), Some(0));
 }

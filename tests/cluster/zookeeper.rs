@@ -1,7 +1,7 @@
 //! Three brokers with a real ZooKeeper (Debian's package). They form a cluster, and no acknowledged record is lost when
 //! controllers are killed or paused, or ZooKeeper is restarted.
 
-use crate::broker::{Broker, command, notes, refused};
+use crate::broker::{Broker, command, read_server_log, run_to_exit};
 use crate::client::{batch, fetch, frame, produce};
 use crate::roles::ports;
 use kq::api::Api;
@@ -26,7 +26,7 @@ const JAR: &str = "/usr/share/java/zookeeper.jar";
 /// The ZooKeeper session timeout, after which an unresponsive controller is replaced.
 const SESSION_MS: u64 = 1_500;
 /// The cluster must recover from any fault within this time.
-const PATIENCE: Duration = Duration::from_secs(40);
+const RECOVERY_TIMEOUT: Duration = Duration::from_secs(40);
 const TOPIC: &str = "kept";
 
 struct ZooKeeper {
@@ -75,10 +75,10 @@ impl ZooKeeper {
     }
 
     fn wait(&self) {
-        patiently("ZooKeeper responds", || self.says("Mode:"));
+        eventually("ZooKeeper responds", || self.status_contains("Mode:"));
     }
 
-    fn says(&self, text: &str) -> bool {
+    fn status_contains(&self, text: &str) -> bool {
         let Ok(mut stream) = TcpStream::connect(("127.0.0.1", self.port)) else { return false };
         // A server that is still starting may accept the command and never respond.
         stream.set_read_timeout(Some(Duration::from_millis(300))).unwrap();
@@ -124,7 +124,7 @@ struct Cluster {
     dir: PathBuf,
     brokers: Vec<Option<Broker>>,
     /// The broker that is paused by SIGSTOP. No requests are sent to it.
-    asleep: Option<usize>,
+    paused: Option<usize>,
     /// Records that were acknowledged.
     acked: BTreeSet<String>,
     sent: u32,
@@ -141,7 +141,7 @@ impl Cluster {
             session_ms,
             dir: dir.to_owned(),
             brokers: vec![None, None, None],
-            asleep: None,
+            paused: None,
             acked: BTreeSet::new(),
             sent: 0,
         };
@@ -171,12 +171,12 @@ impl Cluster {
     }
 
     fn addresses(&self) -> Vec<(usize, SocketAddr)> {
-        let all = self.brokers.iter().enumerate().filter(|(at, _)| self.is_awake(at + 1));
+        let all = self.brokers.iter().enumerate().filter(|(at, _)| self.is_running(at + 1));
         all.filter_map(|(at, broker)| Some((at + 1, broker.as_ref()?.address))).collect()
     }
 
-    fn is_awake(&self, id: usize) -> bool {
-        self.asleep != Some(id) && self.brokers[id - 1].is_some()
+    fn is_running(&self, id: usize) -> bool {
+        self.paused != Some(id) && self.brokers[id - 1].is_some()
     }
 
     /// The controller that all running brokers agree on. Broker `but` is neither queried nor accepted as the
@@ -190,7 +190,7 @@ impl Cluster {
         let asked = self.addresses().into_iter().filter(|(id, _)| Some(*id) != but);
         let leaders: Vec<i32> = asked
             .filter_map(|(_, address)| {
-                ask::<DescribeQuorum, _>(address, 2, &request, |response| {
+                try_call::<DescribeQuorum, _>(address, 2, &request, |response| {
                     let words = response.error_message.as_deref().unwrap_or_default();
                     assert!(words.contains("The metadata is stored in ZooKeeper at 127.0.0.1:"), "{words}");
                     response.topics[0].partitions[0].leader_id
@@ -203,7 +203,7 @@ impl Cluster {
 
     fn wait_for_controller(&self, but: Option<usize>) -> usize {
         let mut found = None;
-        patiently("a controller is elected", || {
+        eventually("a controller is elected", || {
             found = self.controller(but);
             found.is_some()
         });
@@ -211,17 +211,17 @@ impl Cluster {
     }
 
     /// The number of live brokers according to broker `asked`.
-    fn serving(&self, asked: usize) -> usize {
+    fn live_brokers(&self, asked: usize) -> usize {
         let request = MetadataRequest { topics: Some(Vec::new()), ..Default::default() };
-        ask::<Metadata, _>(self.broker(asked).address, 9, &request, |response| response.brokers.len()).unwrap_or(0)
+        try_call::<Metadata, _>(self.broker(asked).address, 9, &request, |response| response.brokers.len()).unwrap_or(0)
     }
 
     fn create(&self, asked: usize, name: &str) {
         let topic =
             CreatableTopic { name: name.into(), num_partitions: 2, replication_factor: 3, ..Default::default() };
         let request = CreateTopicsRequest { topics: vec![topic], timeout_ms: 10_000, ..Default::default() };
-        patiently(&format!("topic {name} is created"), || {
-            let code = ask::<CreateTopics, _>(self.broker(asked).address, 4, &request, |response| {
+        eventually(&format!("topic {name} is created"), || {
+            let code = try_call::<CreateTopics, _>(self.broker(asked).address, 4, &request, |response| {
                 response.topics[0].error_code
             });
             // The topic may already exist if an earlier response was lost.
@@ -233,19 +233,19 @@ impl Cluster {
     fn leader(&self, partition: i32) -> Option<(usize, usize)> {
         let request = MetadataRequest { topics: None, ..Default::default() };
         self.addresses().into_iter().find_map(|(_, address)| {
-            let (leader, isr) = ask::<Metadata, _>(address, 9, &request, |response| {
+            let (leader, isr) = try_call::<Metadata, _>(address, 9, &request, |response| {
                 let topic = response.topics.iter().find(|topic| topic.name.as_deref() == Some(TOPIC))?;
                 let found = topic.partitions.iter().find(|found| found.partition_index == partition)?;
                 Some((found.leader_id, found.isr_nodes.len()))
             })??;
-            Some((usize::try_from(leader).ok().filter(|id| self.is_awake(*id))?, isr))
+            Some((usize::try_from(leader).ok().filter(|id| self.is_running(*id))?, isr))
         })
     }
 
     /// Produces records until `more` additional ones are acknowledged.
-    fn put(&mut self, more: usize) {
+    fn produce(&mut self, more: usize) {
         let wanted = self.acked.len() + more;
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + RECOVERY_TIMEOUT;
         while self.acked.len() < wanted {
             assert!(Instant::now() < deadline, "only {} of {wanted} records were acknowledged", self.acked.len());
             self.sent += 1;
@@ -256,7 +256,7 @@ impl Cluster {
             };
             let bytes = batch(&[&value]);
             let request = produce(TOPIC, partition, -1, &bytes);
-            let code = ask::<Produce, _>(self.broker(leader).address, 7, &request, |response| {
+            let code = try_call::<Produce, _>(self.broker(leader).address, 7, &request, |response| {
                 response.responses[0].partition_responses[0].error_code
             });
             match code {
@@ -273,12 +273,12 @@ impl Cluster {
         let mut all = BTreeSet::new();
         for partition in 0..2 {
             let mut offset = 0;
-            let deadline = Instant::now() + PATIENCE;
+            let deadline = Instant::now() + RECOVERY_TIMEOUT;
             loop {
                 assert!(Instant::now() < deadline, "partition {partition} cannot be read beyond {offset}");
                 let Some((leader, _)) = self.leader(partition) else { continue };
                 let request = fetch(TOPIC, partition, offset, 8 << 20, 0);
-                let found = ask::<Fetch, _>(self.broker(leader).address, 6, &request, |response| {
+                let found = try_call::<Fetch, _>(self.broker(leader).address, 6, &request, |response| {
                     let found = &response.responses[0].partitions[0];
                     let bytes = match &found.records {
                         Some(Records::Bytes(bytes)) => bytes.to_vec(),
@@ -310,7 +310,7 @@ impl Cluster {
 }
 
 /// Sends one request on a new connection and reads the response. Returns `None` on an I/O error or timeout.
-fn ask<A: Api, T>(
+fn try_call<A: Api, T>(
     address: SocketAddr,
     version: i16,
     request: &A::Request<'_>,
@@ -329,8 +329,8 @@ fn ask<A: Api, T>(
     Some(look(&<A::Response<'_> as Message<'_>>::read(&bytes[reader.position()..], version).unwrap()))
 }
 
-fn patiently(what: &str, mut holds: impl FnMut() -> bool) {
-    let deadline = Instant::now() + PATIENCE;
+fn eventually(what: &str, mut holds: impl FnMut() -> bool) {
+    let deadline = Instant::now() + RECOVERY_TIMEOUT;
     while !holds() {
         assert!(Instant::now() < deadline, "timed out waiting until {what}");
         std::thread::sleep(Duration::from_millis(50));
@@ -342,45 +342,45 @@ fn brokers_of_one_ensemble_are_a_cluster_that_outlives_its_controllers() {
     let dir = tempfile::tempdir().unwrap();
     let mut zookeeper = ZooKeeper::start(dir.path());
     let mut cluster = Cluster::new(dir.path(), zookeeper.connect());
-    patiently("three brokers are live", || (1..=3).all(|id| cluster.serving(id) == 3));
+    eventually("three brokers are live", || (1..=3).all(|id| cluster.live_brokers(id) == 3));
     let first = cluster.wait_for_controller(None);
     // Any broker forwards requests to the controller.
     let other = first % 3 + 1;
     cluster.create(other, TOPIC);
-    cluster.put(20);
+    cluster.produce(20);
 
     // The controller dies.
     cluster.kill(first);
-    cluster.put(20);
+    cluster.produce(20);
     let second = cluster.wait_for_controller(Some(first));
     assert_ne!(second, first);
     cluster.start(first);
-    patiently("three brokers are live after the restart", || cluster.serving(second) == 3);
+    eventually("three brokers are live after the restart", || cluster.live_brokers(second) == 3);
     cluster.create(first, "made-later");
 
     // ZooKeeper is down for longer than the session timeout.
     zookeeper.restart(Duration::from_millis(2 * SESSION_MS));
-    cluster.put(20);
+    cluster.produce(20);
     let third = cluster.wait_for_controller(None);
     cluster.create(third % 3 + 1, "made-after-zookeeper");
 
     // The controller is paused for longer than its session timeout, and is no longer the controller when it resumes.
     let pid = cluster.broker(third).pid();
     kill_process(pid, Signal::STOP).unwrap();
-    cluster.asleep = Some(third);
+    cluster.paused = Some(third);
     cluster.wait_for_controller(Some(third));
-    cluster.put(20);
+    cluster.produce(20);
     kill_process(pid, Signal::CONT).unwrap();
-    cluster.asleep = None;
+    cluster.paused = None;
     let fourth = cluster.wait_for_controller(None);
-    patiently("three brokers are live after the pause", || (1..=3).all(|id| cluster.serving(id) == 3));
+    eventually("three brokers are live after the pause", || (1..=3).all(|id| cluster.live_brokers(id) == 3));
     cluster.create(third, "made-at-last");
-    cluster.put(20);
-    patiently("all replicas are in sync", || (0..2).all(|at| cluster.leader(at).is_some_and(|(_, isr)| isr == 3)));
+    cluster.produce(20);
+    eventually("all replicas are in sync", || (0..2).all(|at| cluster.leader(at).is_some_and(|(_, isr)| isr == 3)));
     cluster.check();
 
     // A clean shutdown hands over the controller role, and all records survive a restart of the whole cluster.
-    let notes_of = |cluster: &Cluster, id: usize| notes(&cluster.dir.join(format!("node-{id}")));
+    let notes_of = |cluster: &Cluster, id: usize| read_server_log(&cluster.dir.join(format!("node-{id}")));
     assert!(notes_of(&cluster, fourth).contains("elected controller in ZooKeeper with epoch"));
     assert_eq!(cluster.brokers[fourth - 1].take().unwrap().stop(), Some(0));
     cluster.wait_for_controller(Some(fourth));
@@ -388,8 +388,8 @@ fn brokers_of_one_ensemble_are_a_cluster_that_outlives_its_controllers() {
         assert_eq!(cluster.brokers[id - 1].take().unwrap().stop(), Some(0));
     }
     (1..=3).for_each(|id| cluster.start(id));
-    patiently("three brokers are live after the full restart", || (1..=3).all(|id| cluster.serving(id) == 3));
-    cluster.put(10);
+    eventually("three brokers are live after the full restart", || (1..=3).all(|id| cluster.live_brokers(id) == 3));
+    cluster.produce(10);
     cluster.check();
 }
 
@@ -400,12 +400,12 @@ fn the_leader_of_an_ensemble_of_three_dies_and_then_again_together_with_the_cont
     let addresses = servers.each_ref().map(|server| format!("127.0.0.1:{}", server.port));
     let mut cluster = Cluster::new(dir.path(), format!("zookeeper.connect={}/kq", addresses.join(",")));
     cluster.create(1, TOPIC);
-    cluster.put(10);
+    cluster.produce(10);
     for round in 0..2 {
         let controller = cluster.wait_for_controller(None);
         let mut leader = None;
-        patiently("the ensemble has a leader", || {
-            leader = servers.iter().position(|server| server.says("Mode: leader"));
+        eventually("the ensemble has a leader", || {
+            leader = servers.iter().position(|server| server.status_contains("Mode: leader"));
             leader.is_some()
         });
         let leader = &mut servers[leader.unwrap()];
@@ -413,7 +413,7 @@ fn the_leader_of_an_ensemble_of_three_dies_and_then_again_together_with_the_cont
         if round == 1 {
             cluster.kill(controller);
         }
-        cluster.put(10);
+        cluster.produce(10);
         cluster.create(controller % 3 + 1, &format!("made-in-round-{round}"));
         leader.restart(Duration::ZERO);
     }
@@ -428,16 +428,16 @@ fn the_controller_goes_on_with_its_session_after_an_outage() {
     let dir = tempfile::tempdir().unwrap();
     let mut zookeeper = ZooKeeper::start(dir.path());
     let mut cluster = Cluster::with_session(dir.path(), zookeeper.connect(), LONG_MS);
-    patiently("three brokers are live", || (1..=3).all(|id| cluster.serving(id) == 3));
+    eventually("three brokers are live", || (1..=3).all(|id| cluster.live_brokers(id) == 3));
     let controller = cluster.wait_for_controller(None);
     cluster.create(controller, TOPIC);
-    cluster.put(5);
+    cluster.produce(5);
     zookeeper.restart(Duration::from_millis(LONG_MS * 7 / 5 + 1_500));
     cluster.create(controller % 3 + 1, "made-after-the-outage");
     assert_eq!(cluster.wait_for_controller(None), controller);
-    let notes = notes(&dir.path().join(format!("node-{controller}")));
+    let notes = read_server_log(&dir.path().join(format!("node-{controller}")));
     assert!(!notes.contains("in ZooKeeper with epoch 2"), "the controller epoch should not change: {notes}");
-    cluster.put(5);
+    cluster.produce(5);
     cluster.check();
 }
 
@@ -449,18 +449,18 @@ fn directories_and_ensembles_that_do_not_belong_together_are_refused() {
     let connect = zookeeper.connect();
     assert_eq!(Broker::run(command(&one, &["node.id=1", &connect]), &one).stop(), Some(0));
     // The directory cannot be used without ZooKeeper.
-    let (code, why) = refused(command(&one, &["node.id=1"]));
+    let (code, why) = run_to_exit(command(&one, &["node.id=1"]));
     assert!(code == Some(1) && why.contains("(hint: set zookeeper.connect)"), "{why}");
     // It cannot be used with a different chroot either.
     let elsewhere = format!("zookeeper.connect=127.0.0.1:{}/other", zookeeper.port);
-    let (code, why) = refused(command(&one, &["node.id=1", &elsewhere]));
+    let (code, why) = run_to_exit(command(&one, &["node.id=1", &elsewhere]));
     assert!(code == Some(1) && why.contains("this ZooKeeper path holds no cluster"), "{why}");
     // A node with its own metadata log cannot switch to ZooKeeper.
     assert_eq!(Broker::run(command(&two, &["node.id=2"]), &two).stop(), Some(0));
-    let (code, why) = refused(command(&two, &["node.id=2", &connect]));
+    let (code, why) = run_to_exit(command(&two, &["node.id=2", &connect]));
     assert!(code == Some(1) && why.contains("belong to another cluster"), "{why}");
     let nobody = ["node.id=3", "zookeeper.connect=127.0.0.1:1", "zookeeper.connection.timeout.ms=300"];
-    let (code, why) = refused(command(&dir.path().join("three"), &nobody));
+    let (code, why) = run_to_exit(command(&dir.path().join("three"), &nobody));
     assert!(code == Some(1) && why.contains("did not respond within 300 ms"), "{why}");
     assert_eq!(Broker::run(command(&one, &["node.id=1", &connect]), &one).stop(), Some(0));
 }

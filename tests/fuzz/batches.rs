@@ -1,7 +1,7 @@
 //! Malformed record batches must not cause a panic or exceed the decompression limit.
 
 use crate::counting;
-use crate::damage::{Dice, damage};
+use crate::damage::{Rng, damage};
 use crate::lines::unhex;
 use kq::record::{Codec, batches, check, crc, decode, records::recompress};
 
@@ -26,7 +26,7 @@ fn golden() -> Vec<Vec<u8>> {
 #[test]
 fn damaged_batches() {
     let golden = golden();
-    let mut dice = Dice::new(0x6b71_0002);
+    let mut dice = Rng::new(0x6b71_0002);
     let mut readable = 0;
     for round in 0..ROUNDS {
         let mut bytes = golden[dice.below(golden.len())].clone();

@@ -1,14 +1,14 @@
 //! Deterministic mutation of frames. Shared with `tests/golden`.
 
 /// A seeded random number generator (splitmix64).
-pub struct Dice(u64);
+pub struct Rng(u64);
 
-impl Dice {
+impl Rng {
     pub fn new(seed: u64) -> Self {
-        Dice(seed)
+        Rng(seed)
     }
 
-    fn roll(&mut self) -> u64 {
+    fn next_u64(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let z = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
         let z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
@@ -17,28 +17,28 @@ impl Dice {
 
     /// Returns a number below `end`, or 0 if `end` is 0.
     pub fn below(&mut self, end: usize) -> usize {
-        (self.roll() % end.max(1) as u64) as usize
+        (self.next_u64() % end.max(1) as u64) as usize
     }
 }
 
 /// Boundary bytes for lengths, varints and signs.
-const SHARP: [u8; 8] = [0x00, 0x01, 0x02, 0x7f, 0x80, 0x81, 0xfe, 0xff];
+const BOUNDARY_BYTES: [u8; 8] = [0x00, 0x01, 0x02, 0x7f, 0x80, 0x81, 0xfe, 0xff];
 /// Boundary values for length fields.
-const CLAIMS: [i32; 8] = [-2, -1, 0, 1, 0xffff, 0x00ff_ffff, i32::MAX - 1, i32::MAX];
+const BOUNDARY_LENGTHS: [i32; 8] = [-2, -1, 0, 1, 0xffff, 0x00ff_ffff, i32::MAX - 1, i32::MAX];
 
 /// Applies one to four mutations to `bytes`. Some splice in parts of `other`.
-pub fn damage(dice: &mut Dice, bytes: &mut Vec<u8>, other: &[u8]) {
+pub fn damage(dice: &mut Rng, bytes: &mut Vec<u8>, other: &[u8]) {
     for _ in 0..=dice.below(4) {
         let at = dice.below(bytes.len());
         let to = at + dice.below(bytes.len() - at);
         match dice.below(9) {
             0 if !bytes.is_empty() => bytes[at] ^= 1 << dice.below(8),
-            1 if !bytes.is_empty() => bytes[at] = SHARP[dice.below(SHARP.len())],
+            1 if !bytes.is_empty() => bytes[at] = BOUNDARY_BYTES[dice.below(BOUNDARY_BYTES.len())],
             2 if bytes.len() >= at + 4 => {
-                bytes[at..at + 4].copy_from_slice(&CLAIMS[dice.below(CLAIMS.len())].to_be_bytes())
+                bytes[at..at + 4].copy_from_slice(&BOUNDARY_LENGTHS[dice.below(BOUNDARY_LENGTHS.len())].to_be_bytes())
             }
             3 if bytes.len() >= at + 5 => {
-                bytes[at..at + 5].copy_from_slice(&[0xff, 0xff, 0xff, 0xff, SHARP[dice.below(8)]])
+                bytes[at..at + 5].copy_from_slice(&[0xff, 0xff, 0xff, 0xff, BOUNDARY_BYTES[dice.below(8)]])
             }
             4 => bytes.truncate(to),
             5 => drop(bytes.drain(at..to)),
@@ -50,7 +50,7 @@ pub fn damage(dice: &mut Dice, bytes: &mut Vec<u8>, other: &[u8]) {
                 let from = dice.below(other.len());
                 bytes.splice(at..to, other[from..].iter().copied().take(32));
             }
-            _ => bytes.insert(at, SHARP[dice.below(SHARP.len())]),
+            _ => bytes.insert(at, BOUNDARY_BYTES[dice.below(BOUNDARY_BYTES.len())]),
         }
     }
 }

@@ -2,11 +2,11 @@
 //! or affect other groups.
 
 use crate::counting;
-use crate::damage::{Dice, damage};
+use crate::damage::{Rng, damage};
 use kq::config::{BrokerSettings, GroupSettings, parse_properties};
 use kq::error::ErrorCode;
 use kq::group::command::{Commit, CommitTopic, Identity, Join, Sync};
-use kq::group::{Command, Cx, NO_OWN, Record, Reply, Shard, Topics, replay_batches};
+use kq::group::{Command, Cx, NO_OVERRIDES, Record, Reply, Shard, Topics, replay_batches};
 use kq::record::{Builder, Codec};
 use kq::types::{Millis, TopicId, Uuid};
 use std::time::{Duration, Instant};
@@ -37,7 +37,7 @@ impl Topics for NoTopics {
 }
 
 /// A shard with its settings, its clock and the records it has written.
-struct Told {
+struct Harness {
     shard: Shard,
     settings: GroupSettings,
     now: Millis,
@@ -45,39 +45,39 @@ struct Told {
     records: Vec<Record<'static>>,
 }
 
-impl Told {
-    fn with(settings: &str) -> Told {
+impl Harness {
+    fn with(settings: &str) -> Harness {
         let entries = parse_properties(&format!("node.id=1\n{settings}")).expect("properties");
         let (settings, _) = BrokerSettings::load(&entries).expect("settings");
-        Told { shard: Shard::default(), settings: settings.groups, now: 1000, token: 0, records: Vec::new() }
+        Harness { shard: Shard::default(), settings: settings.groups, now: 1000, token: 0, records: Vec::new() }
     }
 
-    fn work(&mut self, work: impl FnOnce(&mut Shard, &Cx<'_>, u64) -> kq::group::Outcome) -> Vec<(u64, Reply)> {
+    fn with_shard(&mut self, work: impl FnOnce(&mut Shard, &Cx<'_>, u64) -> kq::group::Outcome) -> Vec<(u64, Reply)> {
         self.token += 1;
         let fresh = Uuid(u128::from(self.token).wrapping_mul(0x9e37_79b9_7f4a_7c15).to_be_bytes());
         let (now, settings, record_bytes_max) = (self.now, &self.settings, 1 << 20);
-        let cx = Cx { now, written_at: now, settings, own: NO_OWN, topics: &NoTopics, fresh, record_bytes_max };
+        let cx = Cx { now, written_at: now, settings, own: NO_OVERRIDES, topics: &NoTopics, fresh, record_bytes_max };
         let outcome = work(&mut self.shard, &cx, self.token);
         self.records.extend(outcome.records);
         outcome.replies
     }
 
     fn submit(&mut self, group: &str, command: Command) -> Vec<(u64, Reply)> {
-        self.work(|shard, cx, token| shard.submit(cx, token, group, command))
+        self.with_shard(|shard, cx, token| shard.submit(cx, token, group, command))
     }
 
     fn wake(&mut self, now: Millis) -> Vec<(u64, Reply)> {
         self.now = now;
-        self.work(|shard, cx, _| shard.wake(cx))
+        self.with_shard(|shard, cx, _| shard.wake(cx))
     }
 
     /// Creates a stable group with one member and returns the member id.
-    fn lonely(&mut self, group: &str) -> String {
+    fn create_single_member_group(&mut self, group: &str) -> String {
         self.submit(group, join("", b"\0\0"));
         let replies = self.wake(self.now + 10_000);
         let Some((_, Reply::Join(joined))) = replies.into_iter().next() else { panic!("no JoinGroup response") };
         assert_eq!(joined.code, ErrorCode::None);
-        let sync = Sync { who: who(&joined.member_id, 1), assignments: Vec::new(), ..Sync::default() };
+        let sync = Sync { who: identity(&joined.member_id, 1), assignments: Vec::new(), ..Sync::default() };
         let replies = self.submit(group, Command::Sync(sync));
         assert!(matches!(replies[..], [(_, Reply::Sync(_))]), "{replies:?}");
         joined.member_id
@@ -96,7 +96,7 @@ fn join(member_id: &str, metadata: &[u8]) -> Command {
     })
 }
 
-fn who(member_id: &str, generation: i32) -> Identity {
+fn identity(member_id: &str, generation: i32) -> Identity {
     Identity { member_id: member_id.to_owned(), instance_id: None, generation }
 }
 
@@ -120,8 +120,8 @@ fn code_of(replies: &[(u64, Reply)]) -> ErrorCode {
 #[allow(clippy::disallowed_methods, reason = "the test checks the elapsed time")]
 fn ten_thousand_members_join_one_group() {
     for (settings, room) in [("", 10_000), ("group.max.size=100", 100)] {
-        let mut told = Told::with(settings);
-        let other = told.lonely("other");
+        let mut told = Harness::with(settings);
+        let other = told.create_single_member_group("other");
         let began = Instant::now();
         let metadata = [0; 100];
         let (refused, peak) = counting::peak(|| {
@@ -138,7 +138,7 @@ fn ten_thousand_members_join_one_group() {
         assert_eq!(refused, 10_000 - room);
         assert!(peak <= room * (metadata.len() + MEMBER_BYTES_MAX) + (1 << 20), "{peak} bytes for {room} members");
         // Other groups are unaffected.
-        assert_eq!(code_of(&told.submit("other", Command::Heartbeat(who(&other, 1)))), ErrorCode::None);
+        assert_eq!(code_of(&told.submit("other", Command::Heartbeat(identity(&other, 1)))), ErrorCode::None);
         // The join phase is extended while members arrive. When it ends, every member gets a response and exactly one
         // is the leader.
         let mut joined = Vec::new();
@@ -155,8 +155,8 @@ fn ten_thousand_members_join_one_group() {
 
 #[test]
 fn ids_that_nobody_comes_back_with_are_forgotten() {
-    let mut told = Told::with("");
-    let asks = |told: &mut Told| {
+    let mut told = Harness::with("");
+    let asks = |told: &mut Harness| {
         let Command::Join(request) = join("", b"") else { unreachable!("a join") };
         code_of(&told.submit("g", Command::Join(Join { needs_member_id: true, ..request })))
     };
@@ -172,9 +172,9 @@ fn ids_that_nobody_comes_back_with_are_forgotten() {
 
 #[test]
 fn hostile_subscriptions_are_the_members_own_affair() {
-    let mut told = Told::with("");
-    let other = told.lonely("other");
-    let mut dice = Dice::new(0x6b71_0003);
+    let mut told = Harness::with("");
+    let other = told.create_single_member_group("other");
+    let mut dice = Rng::new(0x6b71_0003);
     let good = [0, 3, 0, 0, 0, 1, 0, 1, b't', 0xff, 0xff, 0xff, 0xff, 0, 0, 0, 0, 0, 0, 0, 1, 0xff, 0xff];
     for round in 0..ROUNDS {
         let mut metadata = good.to_vec();
@@ -190,38 +190,38 @@ fn hostile_subscriptions_are_the_members_own_affair() {
             // The leader sends malformed assignments, one of them for an unknown member.
             let assignments =
                 vec![(joined.member_id.clone(), metadata.clone()), ("nobody".to_owned(), metadata.clone())];
-            let sync = Sync { who: who(&joined.member_id, 1), assignments, ..Sync::default() };
+            let sync = Sync { who: identity(&joined.member_id, 1), assignments, ..Sync::default() };
             let replies = told.submit(&group, Command::Sync(sync));
             let [(_, Reply::Sync(synced))] = &replies[..] else { panic!("{replies:?}") };
             assert_eq!(synced.assignment, metadata, "the assignment is passed through unchanged");
             told.submit(&group, Command::Describe);
-            told.work(|shard, cx, _| shard.expire(cx));
-            told.submit("other", Command::Heartbeat(who(&other, 1)));
+            told.with_shard(|shard, cx, _| shard.expire(cx));
+            told.submit("other", Command::Heartbeat(identity(&other, 1)));
         });
         assert!(peak < 1 << 20, "{peak} bytes for {metadata:02x?}");
     }
-    assert_eq!(code_of(&told.submit("other", Command::Heartbeat(who(&other, 1)))), ErrorCode::None);
+    assert_eq!(code_of(&told.submit("other", Command::Heartbeat(identity(&other, 1)))), ErrorCode::None);
 }
 
 #[test]
 fn who_is_wrong_is_told_how() {
-    let mut told = Told::with("offset.metadata.max.bytes=10");
-    let id = told.lonely("g");
+    let mut told = Harness::with("offset.metadata.max.bytes=10");
+    let id = told.create_single_member_group("g");
     let cases = [
         ("metadata too large for a record", join("", &vec![0; 2 << 20]), ErrorCode::UnknownServerError),
         ("an unknown member joins", join("who?", b""), ErrorCode::UnknownMemberId),
-        ("heartbeat from an unknown member", Command::Heartbeat(who("who?", 1)), ErrorCode::UnknownMemberId),
-        ("heartbeat with a stale generation", Command::Heartbeat(who(&id, 0)), ErrorCode::IllegalGeneration),
-        ("heartbeat with a future generation", Command::Heartbeat(who(&id, 2)), ErrorCode::IllegalGeneration),
-        ("an unknown member commits", commit(who("who?", 1), 5, ""), ErrorCode::UnknownMemberId),
-        ("a stale generation commits", commit(who(&id, 0), 5, ""), ErrorCode::IllegalGeneration),
-        ("a non-member commits to an active group", commit(who("", -1), 5, ""), ErrorCode::UnknownMemberId),
-        ("offset metadata too long", commit(who(&id, 1), 5, "12345678901"), ErrorCode::OffsetMetadataTooLarge),
+        ("heartbeat from an unknown member", Command::Heartbeat(identity("who?", 1)), ErrorCode::UnknownMemberId),
+        ("heartbeat with a stale generation", Command::Heartbeat(identity(&id, 0)), ErrorCode::IllegalGeneration),
+        ("heartbeat with a future generation", Command::Heartbeat(identity(&id, 2)), ErrorCode::IllegalGeneration),
+        ("an unknown member commits", commit(identity("who?", 1), 5, ""), ErrorCode::UnknownMemberId),
+        ("a stale generation commits", commit(identity(&id, 0), 5, ""), ErrorCode::IllegalGeneration),
+        ("a non-member commits to an active group", commit(identity("", -1), 5, ""), ErrorCode::UnknownMemberId),
+        ("offset metadata too long", commit(identity(&id, 1), 5, "12345678901"), ErrorCode::OffsetMetadataTooLarge),
         ("a stale generation syncs", sync(&id, 0), ErrorCode::IllegalGeneration),
         ("an unknown member syncs", sync("who?", 1), ErrorCode::UnknownMemberId),
         ("deleting an active group", Command::Delete, ErrorCode::NonEmptyGroup),
-        ("a valid heartbeat", Command::Heartbeat(who(&id, 1)), ErrorCode::None),
-        ("offset metadata at the limit", commit(who(&id, 1), 5, "1234567890"), ErrorCode::None),
+        ("a valid heartbeat", Command::Heartbeat(identity(&id, 1)), ErrorCode::None),
+        ("offset metadata at the limit", commit(identity(&id, 1), 5, "1234567890"), ErrorCode::None),
     ];
     for (what, command, code) in cases {
         assert_eq!(code_of(&told.submit("g", command)), code, "{what}");
@@ -229,15 +229,15 @@ fn who_is_wrong_is_told_how() {
     // A second member joins. Syncs and commits are rejected until the leader has rejoined and sent an assignment.
     told.submit("g", join("", b"\0\0"));
     assert_eq!(code_of(&told.submit("g", sync(&id, 1))), ErrorCode::RebalanceInProgress);
-    assert_eq!(code_of(&told.submit("g", Command::Heartbeat(who(&id, 1)))), ErrorCode::RebalanceInProgress);
+    assert_eq!(code_of(&told.submit("g", Command::Heartbeat(identity(&id, 1)))), ErrorCode::RebalanceInProgress);
     told.submit("g", join(&id, b"\0\0"));
-    assert_eq!(code_of(&told.submit("g", commit(who(&id, 2), 6, ""))), ErrorCode::RebalanceInProgress);
-    let absent = told.submit("nowhere", Command::Heartbeat(who(&id, 1)));
+    assert_eq!(code_of(&told.submit("g", commit(identity(&id, 2), 6, ""))), ErrorCode::RebalanceInProgress);
+    let absent = told.submit("nowhere", Command::Heartbeat(identity(&id, 1)));
     assert_eq!(code_of(&absent), ErrorCode::UnknownMemberId);
 }
 
 fn sync(member_id: &str, generation: i32) -> Command {
-    Command::Sync(Sync { who: who(member_id, generation), ..Sync::default() })
+    Command::Sync(Sync { who: identity(member_id, generation), ..Sync::default() })
 }
 
 /// Encodes group and offset records as a log: one batch per record if `apart`, otherwise a single batch.
@@ -252,12 +252,12 @@ fn log(records: &[(Vec<u8>, Option<Vec<u8>>)], apart: bool) -> Vec<u8> {
 
 #[test]
 fn damaged_records_of_groups_are_left_out_and_counted() {
-    let mut told = Told::with("");
-    told.lonely("a");
-    told.submit("b", commit(who("", -1), 7, "so far"));
-    told.lonely("c");
+    let mut told = Harness::with("");
+    told.create_single_member_group("a");
+    told.submit("b", commit(identity("", -1), 7, "so far"));
+    told.create_single_member_group("c");
     let good: Vec<_> = told.records.iter().map(Record::encode).collect();
-    let mut dice = Dice::new(0x6b71_0004);
+    let mut dice = Rng::new(0x6b71_0004);
     let mut skipped = 0;
     for round in 0..ROUNDS {
         // Insert mutated copies among the valid records, so that the last record for each original key is still valid.
@@ -279,7 +279,7 @@ fn damaged_records_of_groups_are_left_out_and_counted() {
         assert_eq!(loaded.skipped > 0, loaded.first.is_some());
         skipped += loaded.skipped;
         // The valid records are all loaded.
-        let mut told = Told { shard, settings: told.settings.clone(), now: 2000, token: 0, records: Vec::new() };
+        let mut told = Harness { shard, settings: told.settings.clone(), now: 2000, token: 0, records: Vec::new() };
         for group in ["a", "c"] {
             let replies = told.submit(group, Command::Describe);
             let [(_, Reply::Described(described))] = &replies[..] else { panic!("round {round}: {replies:?}") };
@@ -287,7 +287,7 @@ fn damaged_records_of_groups_are_left_out_and_counted() {
         }
         let listed = told.shard.list().filter(|listed| ["a", "b", "c"].contains(&listed.id.as_str())).count();
         assert_eq!(listed, 3, "round {round}");
-        told.work(|shard, cx, _| shard.loaded(cx));
+        told.with_shard(|shard, cx, _| shard.loaded(cx));
         while let Some(at) = told.shard.deadline().filter(|at| *at < 1_000_000) {
             told.wake(at);
         }
@@ -297,9 +297,9 @@ fn damaged_records_of_groups_are_left_out_and_counted() {
 
 #[test]
 fn a_batch_that_does_not_unpack_costs_only_itself() {
-    let mut told = Told::with("");
-    told.submit("a", commit(who("", -1), 7, ""));
-    told.submit("b", commit(who("", -1), 8, ""));
+    let mut told = Harness::with("");
+    told.submit("a", commit(identity("", -1), 7, ""));
+    told.submit("b", commit(identity("", -1), 8, ""));
     let good: Vec<_> = told.records.iter().map(Record::encode).collect();
     let mut bytes = log(&good[..1], true);
     let at = bytes.len();
@@ -309,6 +309,6 @@ fn a_batch_that_does_not_unpack_costs_only_itself() {
     bytes.extend(log(&good[1..], true));
     let mut shard = Shard::default();
     let loaded = replay_batches(&mut shard, &bytes).expect("batches");
-    assert_eq!((loaded.skipped, shard.kept().offsets), (1, 2), "{:?}", loaded.first);
+    assert_eq!((loaded.skipped, shard.stats().offsets), (1, 2), "{:?}", loaded.first);
     assert!(loaded.first.is_some_and(|first| first.starts_with("at offset 0: ")));
 }

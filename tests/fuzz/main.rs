@@ -8,7 +8,7 @@ mod groups;
 #[path = "../golden/lines.rs"]
 mod lines;
 
-use damage::{Dice, damage};
+use damage::{Rng, damage};
 use kq::api::TABLE;
 use kq::wire::{Message, Writer};
 use lines::{Job, Kind, LISTS, lines, recode, with_type};
@@ -56,7 +56,7 @@ fn check(origin: &str, kind: Kind, key: i16, version: i16, bytes: &[u8]) -> bool
 #[test]
 fn damaged_frames() {
     let lines = lines();
-    let mut dice = Dice::new(0x6b71_6b71);
+    let mut dice = Rng::new(0x6b71_6b71);
     let mut readable = 0;
     for _ in 0..ROUNDS {
         let line = &lines[dice.below(lines.len())];

@@ -3,13 +3,13 @@
 //! That crate trusts the array lengths in a frame, so it only gets valid frames: golden ones, or ones that kq has
 //! re-encoded.
 
-use crate::damage::{Dice, damage};
-use crate::lines::{Kind, Line, lines, recode};
+use crate::damage::{Rng, damage};
+use crate::lines::{GoldenLine, Kind, lines, recode};
 use bytes::{Bytes, BytesMut};
 use kafka_protocol::messages::{ApiKey, RequestKind, ResponseKind};
 
 /// Decodes and re-encodes a message with the crate. Returns `None` if the crate does not support it.
-fn theirs(line: &Line, bytes: &[u8]) -> Option<Result<Vec<u8>, String>> {
+fn recode_with_crate(line: &GoldenLine, bytes: &[u8]) -> Option<Result<Vec<u8>, String>> {
     let key = ApiKey::try_from(line.key).ok()?;
     let versions = key.valid_versions();
     if line.version < versions.min || versions.max < line.version {
@@ -39,7 +39,7 @@ fn theirs(line: &Line, bytes: &[u8]) -> Option<Result<Vec<u8>, String>> {
 fn the_crate_reads_and_writes_the_golden_lines_as_we_do() {
     let mut compared = 0;
     for line in lines() {
-        let Some(theirs) = theirs(&line, &line.bytes) else { continue };
+        let Some(theirs) = recode_with_crate(&line, &line.bytes) else { continue };
         assert_eq!(
             theirs.as_ref(),
             Ok(&line.bytes),
@@ -57,7 +57,7 @@ fn the_crate_reads_and_writes_the_golden_lines_as_we_do() {
 #[test]
 fn what_we_read_from_damaged_frames_the_crate_reads_too() {
     let lines = lines();
-    let mut dice = Dice::new(0x6b71);
+    let mut dice = Rng::new(0x6b71);
     let mut compared = 0;
     for round in 0..100_000 {
         let line = &lines[dice.below(lines.len())];
@@ -65,7 +65,7 @@ fn what_we_read_from_damaged_frames_the_crate_reads_too() {
         let other = &lines[dice.below(lines.len())];
         damage(&mut dice, &mut bytes, &other.bytes);
         let Some(Ok(ours)) = recode(line.kind, line.key, line.version, &bytes) else { continue };
-        let Some(theirs) = theirs(line, &ours) else { continue };
+        let Some(theirs) = recode_with_crate(line, &ours) else { continue };
         assert_eq!(theirs.as_ref(), Ok(&ours), "round {round}: key {} v{} {:?}", line.key, line.version, line.kind);
         compared += 1;
     }

@@ -50,7 +50,7 @@ impl Kind {
 
 /// One message as encoded by Apache Kafka.
 #[derive(Debug)]
-pub struct Line {
+pub struct GoldenLine {
     pub key: i16,
     pub version: i16,
     pub kind: Kind,
@@ -60,19 +60,19 @@ pub struct Line {
 }
 
 /// Parses `messages.txt`.
-pub fn lines() -> Vec<Line> {
+pub fn lines() -> Vec<GoldenLine> {
     include_str!("messages.txt")
         .lines()
         .map(|text| parse(text).unwrap_or_else(|| panic!("malformed golden line: {text}")))
         .collect()
 }
 
-fn parse(text: &'static str) -> Option<Line> {
+fn parse(text: &'static str) -> Option<GoldenLine> {
     let parts: Vec<&str> = text.split(' ').collect();
     let &[key, version, kind, instance, hex] = parts.as_slice() else { return None };
     let kind = Kind::ALL.into_iter().find(|known| known.name() == kind)?;
     let bytes = unhex(if hex == "-" { "" } else { hex })?;
-    Some(Line { key: key.parse().ok()?, version: version.parse().ok()?, kind, instance, bytes })
+    Some(GoldenLine { key: key.parse().ok()?, version: version.parse().ok()?, kind, instance, bytes })
 }
 
 /// Decodes a hex string.

@@ -47,7 +47,7 @@ fn kafka_reads_every_codec_that_we_write() {
             }
         }
     }
-    let read = told(java, sent);
+    let read = read_with_kafka(java, sent);
     assert!(wanted.lines().count() > 100, "records.txt has batches");
     for (ours, kafkas) in wanted.lines().zip(read.lines()) {
         assert_eq!(ours, kafkas, "Kafka decoded different content");
@@ -69,12 +69,12 @@ fn kafka_loads_our_producer_snapshots() {
             producers.apply(&header, 100 * i64::from(number) + id, 1_700_000_000_000);
         }
     }
-    let read = told(java, format!("snapshot seven {}\n", crate::hex(&producers.encode())));
+    let read = read_with_kafka(java, format!("snapshot seven {}\n", crate::hex(&producers.encode())));
     assert_eq!(read, "snapshot seven\n  7/3 sequence 60..69 up to 616\n  8/3 sequence 6..6 up to 608\n");
 }
 
 /// Decodes `lines` with Kafka's classes and returns their output.
-fn told(mut java: Command, lines: String) -> String {
+fn read_with_kafka(mut java: Command, lines: String) -> String {
     let mut child = java
         .arg("read")
         .stdin(Stdio::piped())

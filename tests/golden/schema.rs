@@ -5,7 +5,7 @@ use crate::lines::{Job, Kind, LISTS, with_type};
 use kq::api::TABLE;
 use kq::wire::{FieldInfo, Message, StructInfo};
 
-const KAFKAS: &str = include_str!("schema.txt");
+const KAFKA_SCHEMAS: &str = include_str!("schema.txt");
 /// Suffix of the title line of a message whose latest version Kafka declares but does not serve.
 const UNSTABLE: &str = " latest unstable";
 
@@ -112,9 +112,9 @@ fn default(field: &FieldInfo) -> String {
 }
 
 /// Splits `schema.txt` into one string per message.
-fn kafkas() -> Vec<String> {
+fn kafka_schemas() -> Vec<String> {
     let mut messages: Vec<String> = Vec::new();
-    for line in KAFKAS.lines() {
+    for line in KAFKA_SCHEMAS.lines() {
         match messages.last_mut() {
             Some(message) if line.starts_with(' ') => *message += &format!("{line}\n"),
             _ => messages.push(format!("{line}\n")),
@@ -125,7 +125,7 @@ fn kafkas() -> Vec<String> {
 
 #[test]
 fn every_declaration_is_kafkas() {
-    let theirs = kafkas();
+    let theirs = kafka_schemas();
     let requests = TABLE.iter().map(|row| (Kind::Request, row.key));
     let responses = TABLE.iter().map(|row| (Kind::Response, row.key));
     let listed = LISTS.iter().flat_map(|(kind, keys)| keys.iter().map(|key| (*kind, *key)));
@@ -156,7 +156,8 @@ fn every_declaration_is_kafkas() {
 fn every_version_that_kafka_serves_is_served() {
     for row in TABLE {
         let title = format!("request {} {}Request versions ", row.key, row.name);
-        let theirs = KAFKAS.lines().find_map(|line| line.strip_prefix(&title)).expect("schema.txt has every key");
+        let theirs =
+            KAFKA_SCHEMAS.lines().find_map(|line| line.strip_prefix(&title)).expect("schema.txt has every key");
         let range = theirs.split(' ').next().unwrap_or_default();
         let (first, last) = range.split_once('-').expect("a version range");
         let unstable = i16::from(theirs.ends_with(UNSTABLE));
@@ -168,7 +169,7 @@ fn every_version_that_kafka_serves_is_served() {
 
 #[test]
 fn nothing_is_kept_of_keys_that_are_gone() {
-    for message in kafkas() {
+    for message in kafka_schemas() {
         let mut words = message.split(' ');
         let (kind, key) =
             (words.next().unwrap_or_default(), words.next().and_then(|key| key.parse().ok()).unwrap_or(-1));

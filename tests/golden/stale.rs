@@ -20,7 +20,7 @@ impl<'a> Job<'a> for Name {
 }
 
 /// The messages for `Golden.java` to generate, as `kind:key:Name:first:last`.
-fn wanted() -> Vec<String> {
+fn message_specs() -> Vec<String> {
     let mut wanted = vec!["header:0:RequestHeader:1:2".to_owned(), "header:1:ResponseHeader:0:1".to_owned()];
     for row in TABLE {
         let (first, last) = row.served;
@@ -44,7 +44,7 @@ pub fn kafka(program: &str) -> Option<Command> {
         return None;
     };
     let mut java = Command::new("java");
-    java.arg("-cp").arg(PathBuf::from(jars).join("*")).arg(here().join(program));
+    java.arg("-cp").arg(PathBuf::from(jars).join("*")).arg(golden_dir().join(program));
     Some(java)
 }
 
@@ -54,7 +54,7 @@ pub fn golden_java(output: Output) -> String {
     String::from_utf8(output.stdout).expect("the output is UTF-8")
 }
 
-fn here() -> PathBuf {
+fn golden_dir() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden")
 }
 
@@ -63,13 +63,15 @@ fn the_committed_files_are_what_kafka_says() {
     let Some(mut java) = kafka("Golden.java") else { return };
     let made = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join("golden");
     std::fs::create_dir_all(&made).expect("create the output directory");
-    golden_java(java.arg(&made).args(wanted()).output().expect("java must be installed where KAFKA_JARS is set"));
+    golden_java(
+        java.arg(&made).args(message_specs()).output().expect("java must be installed where KAFKA_JARS is set"),
+    );
     for name in ["messages.txt", "schema.txt"] {
         let fresh = std::fs::read(made.join(name)).expect("Golden.java wrote the file");
         if std::env::var_os("UPDATE_EXPECT").is_some() {
-            std::fs::write(here().join(name), &fresh).expect("the committed file can be written");
+            std::fs::write(golden_dir().join(name), &fresh).expect("the committed file can be written");
         }
-        let kept = std::fs::read(here().join(name)).expect("the committed file exists");
+        let kept = std::fs::read(golden_dir().join(name)).expect("the committed file exists");
         assert!(kept == fresh, "tests/golden/{name} is stale; {HINT}");
     }
 }

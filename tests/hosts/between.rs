@@ -8,10 +8,10 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
 
-static USED: AtomicU32 = AtomicU32::new(0);
+static NEXT_PROXY_ID: AtomicU32 = AtomicU32::new(0);
 
 /// The proxy host. Dropping it restores the direct routes between brokers.
-pub struct Between {
+pub struct Proxy {
     proxy: Child,
     netns: String,
     brokers: i32,
@@ -22,9 +22,9 @@ pub struct Between {
 ///
 /// # Errors
 /// Fails if the machine lacks a required tool or permission.
-pub fn put_between(brokers: i32, dir: &Path) -> Result<Between, String> {
+pub fn start_proxy(brokers: i32, dir: &Path) -> Result<Proxy, String> {
     // Never reuse an address, because peers cache the previous proxy's for a while.
-    let number = USED.fetch_add(1, Ordering::Relaxed);
+    let number = NEXT_PROXY_ID.fetch_add(1, Ordering::Relaxed);
     let (netns, port, own) =
         (format!("between{number}"), format!("portx{number}"), format!("10.77.0.{}", 200 + number));
     let (netns, port, own) = (netns.as_str(), port.as_str(), own.as_str());
@@ -62,10 +62,10 @@ pub fn put_between(brokers: i32, dir: &Path) -> Result<Between, String> {
     command.args((1..=brokers).map(address)).stdin(Stdio::null());
     command.stderr(File::create(dir.join("proxy.log")).map_err(|error| error.to_string())?);
     let proxy = command.spawn().map_err(|error| format!("python3: {error}"))?;
-    Ok(Between { proxy, netns: netns.to_owned(), brokers })
+    Ok(Proxy { proxy, netns: netns.to_owned(), brokers })
 }
 
-impl Drop for Between {
+impl Drop for Proxy {
     fn drop(&mut self) {
         let _ = self.proxy.kill();
         let _ = self.proxy.wait();

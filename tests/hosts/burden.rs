@@ -1,14 +1,14 @@
 //! Rows that need additional workloads: leader elections, reassignments, other topics and more group members.
 
-use crate::chance::Chance;
+use crate::chance::Rng;
 use crate::fault::{Fault, Role};
 use crate::history::History;
-use crate::link::Link;
+use crate::link::ClientConn;
 use crate::member;
 use crate::reader::read_all;
 use crate::rows::rounds;
-use crate::stage::{BROKERS, HEAL_PATIENCE, PARTITIONS, Stage, until};
-use crate::watcher::ask;
+use crate::stage::{BROKERS, HEAL_TIMEOUT, PARTITIONS, Stage, until};
+use crate::watcher::topic_metadata;
 use crate::writer::{PRODUCE_VERSION, TOPIC};
 use kq::api::alter_partition_reassignments::{
     AlterPartitionReassignments, AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic,
@@ -25,7 +25,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 const SECOND: Duration = Duration::from_secs(1);
-const PATIENCE: Duration = Duration::from_secs(2);
+const TIMEOUT: Duration = Duration::from_secs(2);
 /// Time limit for all partitions of the wide topics to get a new leader.
 const WIDE_LIMIT: Duration = Duration::from_secs(10);
 const WIDE_TOPICS: usize = 3;
@@ -46,10 +46,10 @@ impl Stage {
                     response.responses.first().map_or(response.error_code, |topic| topic.partitions[0].error_code)
                 });
                 if code != 0 {
-                    self.history.overcome("reassignment", ErrorCode::from_code(code).name());
+                    self.history.count_error("reassignment", ErrorCode::from_code(code).name());
                 }
             }
-            Err(why) => self.history.overcome("reassignment", &why),
+            Err(why) => self.history.count_error("reassignment", &why),
         }
     }
 
@@ -58,14 +58,14 @@ impl Stage {
         let parts = vec![TopicPartitions { topic: topic.into(), partitions: vec![partition] }];
         let request = ElectLeadersRequest { election_type: 0, topic_partitions: Some(parts), timeout_ms: 10_000 };
         if let Err(why) = self.call::<ElectLeaders>(&request, 2) {
-            self.history.overcome("election", &why);
+            self.history.count_error("election", &why);
         }
     }
 
     pub fn delete(&self, topic: &str) {
         let state = DeleteTopicState { name: Some(topic.into()), ..Default::default() };
         let request = DeleteTopicsRequest { topics: vec![state], timeout_ms: 10_000, ..Default::default() };
-        let gone = until(HEAL_PATIENCE, || {
+        let gone = until(HEAL_TIMEOUT, || {
             let Ok(answer) = self.call::<DeleteTopics>(&request, 6) else { return false };
             let code = answer.read().map_or(-1, |response| response.responses[0].error_code);
             matches!(ErrorCode::from_code(code), ErrorCode::None | ErrorCode::UnknownTopicOrPartition)
@@ -85,15 +85,16 @@ impl Stage {
 
 /// Rotates leadership through the ISR ten times a second (KIP-279). A second topic is written with `acks=1`: it may
 /// lose records, but its replicas must not diverge.
-pub fn transfers(stage: &mut Stage, chance: &mut Chance, time: Duration) {
+pub fn leader_transfers(stage: &mut Stage, chance: &mut Rng, time: Duration) {
     const HASTY: &str = "hasty";
     if let Err(why) = stage.create(HASTY, PARTITIONS) {
         return stage.history.wrong(why);
     }
     stage.compared.push(HASTY);
-    stage.employ(move |history| {
+    stage.spawn_client(move |history| {
         rounds(time, |number| {
-            put(HASTY, 1, &number.to_string()).unwrap_or_else(|why| history.wrong(format!("topic {HASTY}: {why}")));
+            produce_one(HASTY, 1, &number.to_string())
+                .unwrap_or_else(|why| history.wrong(format!("topic {HASTY}: {why}")));
             std::thread::sleep(Duration::from_millis(5));
         });
     });
@@ -107,7 +108,7 @@ pub fn transfers(stage: &mut Stage, chance: &mut Chance, time: Duration) {
         }
         stage.wait(Duration::from_millis(chance.below(120)));
         if round % 60 == 59 {
-            stage.make(Fault::Kill(Role::Leader(partition)));
+            stage.inject(Fault::Kill(Role::Leader(partition)));
             stage.wait(Duration::from_millis(chance.below(1500)));
             stage.heal(10 * SECOND);
         }
@@ -118,15 +119,15 @@ pub fn transfers(stage: &mut Stage, chance: &mut Chance, time: Duration) {
 }
 
 /// Repeatedly kills the group coordinator while members join and leave.
-pub fn coordinators(stage: &mut Stage, chance: &mut Chance, time: Duration) {
+pub fn coordinators(stage: &mut Stage, chance: &mut Rng, time: Duration) {
     let mut turn = 0;
     rounds(time, |round| {
         // Temporary members cause rebalances.
         let guests = 1 + chance.below(20) as usize;
-        stage.invite(guests, Duration::from_millis(2000 + chance.below(4000)));
+        stage.add_temporary_members(guests, Duration::from_millis(2000 + chance.below(4000)));
         if let Ok(link) = member::coordinator(member::GROUP, BROKERS, &mut turn) {
             let id = link.broker;
-            stage.note(&format!("round {round}: killing the coordinator, broker {id}; {guests} temporary members"));
+            stage.log(&format!("round {round}: killing the coordinator, broker {id}; {guests} temporary members"));
             stage.host(id).kill();
             stage.wait(Duration::from_millis(500 + chance.below(3000)));
         }
@@ -136,7 +137,7 @@ pub fn coordinators(stage: &mut Stage, chance: &mut Chance, time: Duration) {
 }
 
 /// Reassigns partitions while brokers fail. Each round also deletes and recreates a topic under the same name.
-pub fn moves(stage: &mut Stage, chance: &mut Chance, time: Duration) {
+pub fn reassignments(stage: &mut Stage, chance: &mut Rng, time: Duration) {
     let sets: [&[i32]; 4] = [&[1, 2], &[2, 3], &[3, 1], &[2, 3, 1]];
     rounds(time, |round| {
         for partition in 0..PARTITIONS {
@@ -145,13 +146,13 @@ pub fn moves(stage: &mut Stage, chance: &mut Chance, time: Duration) {
         let name = "again";
         let made = stage.create(name, 1);
         let text = format!("incarnation {round}");
-        if let Err(why) = made.and_then(|()| put(name, -1, &text)) {
+        if let Err(why) = made.and_then(|()| produce_one(name, -1, &text)) {
             stage.history.wrong(format!("topic {name}: {why}"));
         }
         match chance.below(4) {
-            0 => stage.make(Fault::Kill(Role::Leader(0))),
-            1 => stage.make(Fault::Isolate(Role::Follower(1))),
-            2 => stage.make(Fault::Kill(Role::Controller)),
+            0 => stage.inject(Fault::Kill(Role::Leader(0))),
+            1 => stage.inject(Fault::Isolate(Role::Follower(1))),
+            2 => stage.inject(Fault::Kill(Role::Controller)),
             _ => {}
         }
         stage.wait(Duration::from_millis(chance.below(2500)));
@@ -162,7 +163,7 @@ pub fn moves(stage: &mut Stage, chance: &mut Chance, time: Duration) {
             Err(why) => stage.history.wrong(format!("topic {name}, {text}: {why}")),
         }
         stage.delete(name);
-        stage.note(&format!("round {round}: replicas of partition 0 are {:?}", stage.replicas(TOPIC, 0)));
+        stage.log(&format!("round {round}: replicas of partition 0 are {:?}", stage.replicas(TOPIC, 0)));
     });
     for partition in 0..PARTITIONS {
         stage.reassign(TOPIC, partition, &[1, 2, 3]);
@@ -170,14 +171,14 @@ pub fn moves(stage: &mut Stage, chance: &mut Chance, time: Duration) {
 }
 
 /// Produces one record, retrying until it is acknowledged.
-fn put(topic: &str, acks: i16, text: &str) -> Result<(), String> {
+fn produce_one(topic: &str, acks: i16, text: &str) -> Result<(), String> {
     let mut builder = Builder::new(Codec::None, None);
     builder.push(0, None, Some(text.as_bytes()), &[]);
     let batch = builder.finish();
     let (mut turn, mut why) = (0, String::new());
-    let done = until(HEAL_PATIENCE, || {
-        let outcome = crate::writer::leader(topic, 0, BROKERS, &mut turn, PATIENCE)
-            .and_then(|leader| Link::open(leader, HEAL_PATIENCE))
+    let done = until(HEAL_TIMEOUT, || {
+        let outcome = crate::writer::leader(topic, 0, BROKERS, &mut turn, TIMEOUT)
+            .and_then(|leader| ClientConn::open(leader, HEAL_TIMEOUT))
             .and_then(|mut link| produce(&mut link, topic, acks, &batch));
         match outcome {
             Ok(()) => return true,
@@ -188,7 +189,7 @@ fn put(topic: &str, acks: i16, text: &str) -> Result<(), String> {
     if done { Ok(()) } else { Err(why) }
 }
 
-fn produce(link: &mut Link, topic: &str, acks: i16, batch: &[u8]) -> Result<(), String> {
+fn produce(link: &mut ClientConn, topic: &str, acks: i16, batch: &[u8]) -> Result<(), String> {
     let data = PartitionProduceData { index: 0, records: Some(Records::Bytes(batch.into())) };
     let topic = TopicProduceData { name: topic.into(), partition_data: vec![data], ..Default::default() };
     let request = ProduceRequest { transactional_id: None, acks, timeout_ms: 30_000, topic_data: vec![topic] };
@@ -201,35 +202,35 @@ fn produce(link: &mut Link, topic: &str, acks: i16, batch: &[u8]) -> Result<(), 
 }
 
 /// A follower that cannot keep up leaves the ISR once, and rejoins when it has caught up.
-pub fn narrow(stage: &mut Stage, _: &mut Chance, time: Duration) {
+pub fn slow_follower(stage: &mut Stage, _: &mut Rng, time: Duration) {
     let topic = "bulk";
     if let Err(why) = stage.create(topic, 1) {
         return stage.history.wrong(why);
     }
-    let leader = until_led(topic);
+    let leader = wait_for_leader(topic);
     let slow = stage.other(leader);
-    stage.note(&format!("broker {leader} leads {topic}, broker {slow} is throttled to 5 MB/s"));
+    stage.log(&format!("broker {leader} leads {topic}, broker {slow} is throttled to 5 MB/s"));
     stage.host(slow).slow_down("40mbit");
     let (writing, over) = (AtomicBool::new(true), AtomicBool::new(false));
     let (history, hosts) = (stage.history.clone(), &mut stage.hosts);
     let (changes, sent) = std::thread::scope(|scope| {
         // About twice the bandwidth of the throttled link.
         let bulk = scope.spawn(|| saturate(topic, Duration::from_millis(40), &writing));
-        let census = scope.spawn(|| census(topic, 0, &history, &over));
+        let census = scope.spawn(|| watch_isr_size(topic, 0, &history, &over));
         std::thread::sleep(time);
         writing.store(false, Ordering::Relaxed);
         hosts[slow as usize - 1].heal();
         let whole =
             |view: Cluster| view.topics.get(topic).is_some_and(|t| t.partitions.iter().all(|p| p.isr.len() == 3));
-        until(HEAL_PATIENCE, || {
+        until(HEAL_TIMEOUT, || {
             std::thread::sleep(Duration::from_millis(200));
-            Link::open(leader, PATIENCE).and_then(|mut link| ask(&mut link, topic)).is_ok_and(whole)
+            ClientConn::open(leader, TIMEOUT).and_then(|mut link| topic_metadata(&mut link, topic)).is_ok_and(whole)
         });
         std::thread::sleep(SECOND);
         over.store(true, Ordering::Relaxed);
         (census.join().unwrap_or_default(), bulk.join().unwrap_or_default())
     });
-    stage.note(&format!("{} MB written, ISR sizes {changes:?}", sent >> 20));
+    stage.log(&format!("{} MB written, ISR sizes {changes:?}", sent >> 20));
     // One shrink and one expansion are expected. A second pair is tolerated; more is flapping.
     if changes.len() > 4 || changes.last() != Some(&3) {
         stage.history.wrong(format!("the ISR did not shrink and expand once: {changes:?}"));
@@ -237,10 +238,11 @@ pub fn narrow(stage: &mut Stage, _: &mut Chance, time: Duration) {
 }
 
 /// Polls the ISR until `over` is set and returns its size after each change.
-pub fn census(topic: &str, partition: i32, history: &History, over: &AtomicBool) -> Vec<usize> {
+pub fn watch_isr_size(topic: &str, partition: i32, history: &History, over: &AtomicBool) -> Vec<usize> {
     let (mut changes, mut last) = (Vec::new(), 3);
     while !over.load(Ordering::Relaxed) {
-        let view = (1..=BROKERS).find_map(|broker| ask(&mut Link::open(broker, PATIENCE).ok()?, topic).ok());
+        let view =
+            (1..=BROKERS).find_map(|broker| topic_metadata(&mut ClientConn::open(broker, TIMEOUT).ok()?, topic).ok());
         let isr = view.and_then(|view| Some(view.topics.get(topic)?.partitions.get(partition as usize)?.isr.len()));
         if let Some(isr) = isr.filter(|isr| *isr != last) {
             eprintln!("  {:7.3} s  {isr} replicas of {topic}-{partition} in sync", history.clock());
@@ -252,10 +254,10 @@ pub fn census(topic: &str, partition: i32, history: &History, over: &AtomicBool)
     changes
 }
 
-fn until_led(topic: &str) -> i32 {
+fn wait_for_leader(topic: &str) -> i32 {
     let (mut turn, mut found) = (0, 1);
-    until(HEAL_PATIENCE, || {
-        crate::writer::leader(topic, 0, BROKERS, &mut turn, PATIENCE).is_ok_and(|leader| {
+    until(HEAL_TIMEOUT, || {
+        crate::writer::leader(topic, 0, BROKERS, &mut turn, TIMEOUT).is_ok_and(|leader| {
             found = leader;
             true
         })
@@ -272,8 +274,8 @@ pub fn saturate(topic: &str, pace: Duration, writing: &AtomicBool) -> usize {
     let batch = builder.finish();
     let (mut sent, mut turn) = (0, 0);
     while writing.load(Ordering::Relaxed) {
-        let leader = crate::writer::leader(topic, 0, BROKERS, &mut turn, PATIENCE);
-        let Ok(mut link) = leader.and_then(|leader| Link::open(leader, PATIENCE)) else { continue };
+        let leader = crate::writer::leader(topic, 0, BROKERS, &mut turn, TIMEOUT);
+        let Ok(mut link) = leader.and_then(|leader| ClientConn::open(leader, TIMEOUT)) else { continue };
         while writing.load(Ordering::Relaxed) && produce(&mut link, topic, 1, &batch).is_ok() {
             sent += batch.len();
             std::thread::sleep(pace);
@@ -285,14 +287,14 @@ pub fn saturate(topic: &str, pace: Duration, writing: &AtomicBool) -> usize {
 }
 
 /// With many partitions, all get a new leader soon after a broker dies, and are in sync again after it returns.
-pub fn wide(stage: &mut Stage, _: &mut Chance, time: Duration) {
+pub fn many_partitions(stage: &mut Stage, _: &mut Rng, time: Duration) {
     let names: Vec<String> = (0..WIDE_TOPICS).map(|index| format!("wide-{index}")).collect();
     for name in &names {
         let began = Instant::now();
         if let Err(why) = stage.create(name, WIDE_PARTITIONS) {
             return stage.history.wrong(why);
         }
-        stage.note(&format!("{name} created in {:.1?}", began.elapsed()));
+        stage.log(&format!("{name} created in {:.1?}", began.elapsed()));
     }
     let all = |stage: &Stage, broker: i32, holds: &dyn Fn(&Partition) -> bool| {
         names.iter().all(|name| {
@@ -302,29 +304,28 @@ pub fn wide(stage: &mut Stage, _: &mut Chance, time: Duration) {
             })
         })
     };
-    if !until(2 * HEAL_PATIENCE, || all(stage, 1, &|part| part.isr.len() == 3)) {
+    if !until(2 * HEAL_TIMEOUT, || all(stage, 1, &|part| part.isr.len() == 3)) {
         return stage.history.wrong("the 3,000 partitions never got in sync");
     }
-    stage.note("all in sync");
+    stage.log("all in sync");
     rounds(time, |round| {
         let id = round as i32 % BROKERS + 1;
         let other = stage.other(id);
-        stage.note(&format!("killing broker {id}"));
+        stage.log(&format!("killing broker {id}"));
         stage.host(id).kill();
         let began = Instant::now();
-        let led =
-            until(2 * HEAL_PATIENCE, || all(stage, other, &|part| part.leader.is_some_and(|leader| leader != id)));
+        let led = until(2 * HEAL_TIMEOUT, || all(stage, other, &|part| part.leader.is_some_and(|leader| leader != id)));
         let took = began.elapsed();
-        stage.note(&format!("all partitions have a leader after {took:.1?}"));
+        stage.log(&format!("all partitions have a leader after {took:.1?}"));
         if !led || took > WIDE_LIMIT {
             stage.history.wrong(format!("failover of 3,000 partitions took {took:.1?}, the limit is {WIDE_LIMIT:?}"));
         }
         stage.recover(5 * SECOND);
         stage.heal(10 * SECOND);
         let began = Instant::now();
-        if !until(2 * HEAL_PATIENCE, || all(stage, other, &|part| part.isr.len() == 3)) {
+        if !until(2 * HEAL_TIMEOUT, || all(stage, other, &|part| part.isr.len() == 3)) {
             stage.history.wrong("the 3,000 partitions were not back in sync within a minute");
         }
-        stage.note(&format!("all in sync again after {:.1?}", began.elapsed()));
+        stage.log(&format!("all in sync again after {:.1?}", began.elapsed()));
     });
 }

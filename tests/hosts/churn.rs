@@ -11,19 +11,19 @@ use kq::error::ErrorCode;
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
-const PATIENCE: Duration = Duration::from_secs(2);
+const TIMEOUT: Duration = Duration::from_secs(2);
 /// Number of concurrent admin clients.
-const OPERATORS: u32 = 20;
+const ADMIN_CLIENTS: u32 = 20;
 /// Target interval between one client's changes. A client catches up after a fault has delayed it.
-const CHANGE: Duration = Duration::from_millis(200);
+const CHANGE_INTERVAL: Duration = Duration::from_millis(200);
 /// Pause after a round that was late or got no response.
 const PAUSE_MIN: Duration = Duration::from_millis(5);
 /// A change is verified after this many later changes by the same client, so that faults can occur in between.
-const LATER: usize = 3;
+const VERIFY_AFTER_CHANGES: usize = 3;
 
 pub fn run(history: &History, time: Duration) {
     let changes: u32 = std::thread::scope(|scope| {
-        let operators: Vec<_> = (0..OPERATORS).map(|id| scope.spawn(move || operate(id, history, time))).collect();
+        let operators: Vec<_> = (0..ADMIN_CLIENTS).map(|id| scope.spawn(move || operate(id, history, time))).collect();
         operators.into_iter().map(|operator| operator.join().expect("an admin client panicked")).sum()
     });
     let rate = f64::from(changes) / time.as_secs_f64();
@@ -40,7 +40,7 @@ fn operate(id: u32, history: &History, time: Duration) -> u32 {
             made.push_back(name);
             changes += 1;
         }
-        if made.len() > LATER
+        if made.len() > VERIFY_AFTER_CHANGES
             && let Some(name) = made.pop_front()
         {
             match create(round + 1, &name) {
@@ -53,13 +53,13 @@ fn operate(id: u32, history: &History, time: Duration) -> u32 {
                 _ => {}
             }
         }
-        if deleted.len() > LATER
+        if deleted.len() > VERIFY_AFTER_CHANGES
             && let Some(name) = deleted.pop_front()
             && delete(round + 2, &name) == Some(ErrorCode::None)
         {
             history.wrong(format!("topic {name} was deleted twice"));
         }
-        std::thread::sleep((CHANGE * changes).saturating_sub(began.elapsed()).max(PAUSE_MIN));
+        std::thread::sleep((CHANGE_INTERVAL * changes).saturating_sub(began.elapsed()).max(PAUSE_MIN));
     });
     if deleted.is_empty() {
         history.wrong("no topic was created and deleted");
@@ -71,12 +71,12 @@ fn operate(id: u32, history: &History, time: Duration) -> u32 {
 fn create(turn: usize, name: &str) -> Option<ErrorCode> {
     let topic = CreatableTopic { name: name.into(), num_partitions: 1, replication_factor: 2, ..Default::default() };
     let request = CreateTopicsRequest { topics: vec![topic], timeout_ms: 10_000, ..Default::default() };
-    let answer = any(BROKERS, turn as u32, PATIENCE).ok()?.call::<CreateTopics>(&request, 7).ok()?;
+    let answer = any(BROKERS, turn as u32, TIMEOUT).ok()?.call::<CreateTopics>(&request, 7).ok()?;
     Some(ErrorCode::from_code(answer.read().ok()?.topics[0].error_code))
 }
 
 fn delete(turn: usize, name: &str) -> Option<ErrorCode> {
     let request = DeleteTopicsRequest { topic_names: vec![name.into()], timeout_ms: 10_000, ..Default::default() };
-    let answer = any(BROKERS, turn as u32, PATIENCE).ok()?.call::<DeleteTopics>(&request, 5).ok()?;
+    let answer = any(BROKERS, turn as u32, TIMEOUT).ok()?.call::<DeleteTopics>(&request, 5).ok()?;
     Some(ErrorCode::from_code(answer.read().ok()?.responses[0].error_code))
 }

@@ -1,11 +1,11 @@
 //! Rows with disk faults: power cuts that lose unsynced data, full disks, I/O errors and slow syncs.
 
-use crate::burden::{census, saturate};
-use crate::chance::Chance;
-use crate::link::Link;
+use crate::burden::{saturate, watch_isr_size};
+use crate::chance::Rng;
+use crate::link::ClientConn;
 use crate::reader::{latest, read_first};
 use crate::rows::rounds;
-use crate::stage::{BROKERS, HEAL_PATIENCE, PARTITIONS, Stage, until};
+use crate::stage::{BROKERS, HEAL_TIMEOUT, PARTITIONS, Stage, until};
 use crate::writer::TOPIC;
 use std::fs::File;
 use std::io;
@@ -13,14 +13,14 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 const SECOND: Duration = Duration::from_secs(1);
-const PATIENCE: Duration = Duration::from_secs(2);
+const TIMEOUT: Duration = Duration::from_secs(2);
 /// A disk with fewer free bytes than this counts as full for a producer of 512 KiB batches.
 const FULL_BYTES: u64 = 1 << 20;
 const STALL: Duration = Duration::from_secs(5);
 
 /// Cuts the power of several brokers at once. Their disks keep only the data already written to them.
 fn lose_power(stage: &mut Stage, ids: &[i32]) {
-    stage.note(&format!("brokers {ids:?} lose power"));
+    stage.log(&format!("brokers {ids:?} lose power"));
     ids.iter().for_each(|id| stage.host(*id).pause());
     for id in ids {
         if let Err(why) = stage.host(*id).cut_power() {
@@ -29,7 +29,7 @@ fn lose_power(stage: &mut Stage, ids: &[i32]) {
     }
 }
 
-pub fn power_cuts(stage: &mut Stage, chance: &mut Chance, time: Duration) {
+pub fn power_cuts(stage: &mut Stage, chance: &mut Rng, time: Duration) {
     rounds(time, |round| {
         let first = chance.below(BROKERS as u64) as i32;
         let ids: Vec<i32> = (first..=first + (round % 3) as i32).map(|id| id % BROKERS + 1).collect();
@@ -43,17 +43,17 @@ pub fn power_cuts(stage: &mut Stage, chance: &mut Chance, time: Duration) {
     });
 }
 
-pub fn power_cuts_of_one(stage: &mut Stage, chance: &mut Chance, time: Duration) {
+pub fn power_cuts_of_one(stage: &mut Stage, chance: &mut Rng, time: Duration) {
     rounds(time, |round| {
         stage.wait(Duration::from_millis(1000 + chance.below(2000)));
         lose_power(stage, &[stage.leader(round as i32 % PARTITIONS)]);
         stage.wait(Duration::from_millis(chance.below(1000)));
         stage.heal(10 * SECOND);
-        stage.settle();
+        stage.wait_for_full_isr();
     });
 }
 
-pub fn power_cuts_of_all(stage: &mut Stage, chance: &mut Chance, time: Duration) {
+pub fn power_cuts_of_all(stage: &mut Stage, chance: &mut Rng, time: Duration) {
     rounds(time, |_| {
         stage.wait(Duration::from_millis(1000 + chance.below(3000)));
         lose_power(stage, &[1, 2, 3]);
@@ -63,11 +63,11 @@ pub fn power_cuts_of_all(stage: &mut Stage, chance: &mut Chance, time: Duration)
 
 /// With two replicas, one is isolated and leaves the ISR. The last ISR member then loses power, and its unflushed data.
 /// Both replicas had the acknowledged records, so neither may be truncated by the one that returns first (KIP-966).
-pub fn last_standing(stage: &mut Stage, _: &mut Chance, time: Duration) {
+pub fn last_standing(stage: &mut Stage, _: &mut Rng, time: Duration) {
     for (partition, replicas) in (0..PARTITIONS).zip([[1, 2], [2, 3], [3, 1]]) {
         stage.reassign(TOPIC, partition, &replicas);
     }
-    let few = until(HEAL_PATIENCE, || (0..PARTITIONS).all(|partition| stage.replicas(TOPIC, partition).len() == 2));
+    let few = until(HEAL_TIMEOUT, || (0..PARTITIONS).all(|partition| stage.replicas(TOPIC, partition).len() == 2));
     if !few {
         return stage.history.wrong("the reassignment to two replicas did not complete");
     }
@@ -75,14 +75,14 @@ pub fn last_standing(stage: &mut Stage, _: &mut Chance, time: Duration) {
         let last = stage.leader(round as i32 % PARTITIONS);
         let replicas = stage.replicas(TOPIC, round as i32 % PARTITIONS);
         let first = replicas.into_iter().find(|id| *id != last).unwrap_or(1);
-        stage.note(&format!("broker {first} is isolated; broker {last} is the last ISR member"));
+        stage.log(&format!("broker {first} is isolated; broker {last} is the last ISR member"));
         for other in (1..=BROKERS).filter(|other| *other != first) {
             stage.cut_both(first, other);
         }
         stage.wait(6 * SECOND);
         lose_power(stage, &[last]);
         if round % 2 == 0 {
-            stage.note(&format!("broker {last} returns first, missing acknowledged records"));
+            stage.log(&format!("broker {last} returns first, missing acknowledged records"));
             stage.start(last);
             stage.wait(4 * SECOND);
         }
@@ -99,7 +99,7 @@ pub fn last_standing(stage: &mut Stage, _: &mut Chance, time: Duration) {
 
 /// One topic fills every disk. No broker may exit, existing records stay readable, and the topic can be deleted. Writes
 /// then resume without intervention.
-pub fn full_disks(stage: &mut Stage, _: &mut Chance, time: Duration) {
+pub fn full_disks(stage: &mut Stage, _: &mut Rng, time: Duration) {
     rounds(time, |round| {
         let topic = format!("ballast-{round}");
         if let Err(why) = stage.create(&topic, 1) {
@@ -109,13 +109,13 @@ pub fn full_disks(stage: &mut Stage, _: &mut Chance, time: Duration) {
         let hosts = &stage.hosts;
         let (full, sent) = std::thread::scope(|scope| {
             let ballast = scope.spawn(|| saturate(&topic, Duration::from_millis(5), &writing));
-            let full = until(HEAL_PATIENCE, || hosts.iter().all(|host| host.drives[0].free_bytes() < FULL_BYTES));
+            let full = until(HEAL_TIMEOUT, || hosts.iter().all(|host| host.drives[0].free_bytes() < FULL_BYTES));
             // Keep producing to the full disks for a while.
             std::thread::sleep(3 * SECOND);
             writing.store(false, Ordering::Relaxed);
             (full, ballast.join().unwrap_or_default())
         });
-        stage.note(&format!("disks are full: {full}, after {} MB of {topic}", sent >> 20));
+        stage.log(&format!("disks are full: {full}, after {} MB of {topic}", sent >> 20));
         stage.check_alive();
         if !full {
             stage.history.wrong("the disks did not fill up");
@@ -126,10 +126,10 @@ pub fn full_disks(stage: &mut Stage, _: &mut Chance, time: Duration) {
         // A topic created on full disks is served once space is freed.
         let late = format!("late-{round}");
         let made = stage.create(&late, 1);
-        stage.note(&format!("creating {late} on full disks: {made:?}"));
+        stage.log(&format!("creating {late} on full disks: {made:?}"));
         stage.delete(&topic);
         stage.recover(15 * SECOND);
-        let ends = |id: i32| Link::open(id, PATIENCE).and_then(|mut link| latest(&mut link, &late, 0));
+        let ends = |id: i32| ClientConn::open(id, TIMEOUT).and_then(|mut link| latest(&mut link, &late, 0));
         if made.is_ok() && !until(15 * SECOND, || (1..=BROKERS).any(|id| ends(id).is_ok())) {
             stage.history.wrong(format!("{late} is not served although space was freed"));
         }
@@ -140,16 +140,16 @@ pub fn full_disks(stage: &mut Stage, _: &mut Chance, time: Duration) {
 
 /// An unrelated file fills a leader's disk. Its replicas leave the ISR and all partitions accept writes without it. It
 /// catches up once space is freed.
-pub fn one_full_disk(stage: &mut Stage, _: &mut Chance, time: Duration) {
+pub fn one_full_disk(stage: &mut Stage, _: &mut Rng, time: Duration) {
     rounds(time, |round| {
         let id = stage.leader(round as i32 % PARTITIONS);
-        let ballast = stage.host(id).drives[0].at.join("ballast");
+        let ballast = stage.host(id).drives[0].mount_point.join("ballast");
         let fill = || io::copy(&mut io::repeat(0), &mut File::options().create(true).append(true).open(&ballast)?);
         let filled = fill();
         if !filled.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::StorageFull) {
             return stage.history.wrong(format!("cannot fill the disk of broker {id}: {filled:?}"));
         }
-        stage.note(&format!("the disk of broker {id} is full"));
+        stage.log(&format!("the disk of broker {id} is full"));
         let is_out = |stage: &Stage| {
             let view = stage.view(stage.other(id), TOPIC);
             view.is_ok_and(|view| view.topics[TOPIC].partitions.iter().all(|part| !part.isr.contains(&id)))
@@ -165,61 +165,61 @@ pub fn one_full_disk(stage: &mut Stage, _: &mut Chance, time: Duration) {
         stage.recover(5 * SECOND);
         stage.wait(2 * SECOND);
         std::fs::remove_file(&ballast).expect("remove the filler file");
-        stage.settle();
+        stage.wait_for_full_isr();
     });
 }
 
 /// Syncs in a leader's second log directory take 5 s, then the directory fails. Its partitions get new leaders and are
 /// no longer served from it, while the broker keeps serving the others. It catches up after a restart.
-pub fn bad_directory(stage: &mut Stage, _: &mut Chance, time: Duration) {
+pub fn bad_directory(stage: &mut Stage, _: &mut Rng, time: Duration) {
     rounds(time, |round| {
-        stage.settle();
+        stage.wait_for_full_isr();
         let Some((id, partition)) = on_second_disk(stage, round) else {
             return stage.history.wrong(format!("no partition of {TOPIC} is on a second disk"));
         };
         let others = (1..=BROKERS).filter(|other| *other != id);
         stage.reassign(TOPIC, partition, &[id].into_iter().chain(others).collect::<Vec<i32>>());
         stage.elect(TOPIC, partition);
-        until(PATIENCE, || stage.leader(partition) == id);
+        until(TIMEOUT, || stage.leader(partition) == id);
         stall(stage, id, partition);
-        stage.note(&format!("the second disk of broker {id} fails"));
+        stage.log(&format!("the second disk of broker {id} fails"));
         stage.host(id).drives[1].cut_power();
         stage.recover(5 * SECOND);
-        let served = Link::open(id, PATIENCE).and_then(|mut link| latest(&mut link, TOPIC, partition));
+        let served = ClientConn::open(id, TIMEOUT).and_then(|mut link| latest(&mut link, TOPIC, partition));
         if let Ok((end, _)) = served {
             stage.history.wrong(format!(
                 "I12: broker {id} reports end offset {end} for partition {partition} on its failed disk"
             ));
         }
-        let elsewhere = (0..PARTITIONS).filter(|other| !lies_on_second_disk(stage, id, *other)).count();
-        stage.note(&format!("broker {id} still has {elsewhere} of {PARTITIONS} partitions"));
+        let elsewhere = (0..PARTITIONS).filter(|other| !is_on_second_disk(stage, id, *other)).count();
+        stage.log(&format!("broker {id} still has {elsewhere} of {PARTITIONS} partitions"));
         stage.wait(SECOND);
         stage.host(id).kill();
-        if let Err(why) = stage.host(id).renew_disks() {
+        if let Err(why) = stage.host(id).remount_disks() {
             stage.history.wrong(format!("cannot remount the disk of broker {id}: {why}"));
         }
         stage.heal(10 * SECOND);
     });
 }
 
-fn lies_on_second_disk(stage: &Stage, id: i32, partition: i32) -> bool {
-    stage.hosts[id as usize - 1].drives[0].at.join(format!("{TOPIC}-{partition}")).exists()
+fn is_on_second_disk(stage: &Stage, id: i32, partition: i32) -> bool {
+    stage.hosts[id as usize - 1].drives[0].mount_point.join(format!("{TOPIC}-{partition}")).exists()
 }
 
 /// Picks a broker and a partition on its second disk.
 fn on_second_disk(stage: &Stage, round: usize) -> Option<(i32, i32)> {
     let all = (1..=BROKERS).flat_map(|id| (0..PARTITIONS).map(move |partition| (id, partition)));
-    let there: Vec<(i32, i32)> = all.filter(|(id, partition)| lies_on_second_disk(stage, *id, *partition)).collect();
+    let there: Vec<(i32, i32)> = all.filter(|(id, partition)| is_on_second_disk(stage, *id, *partition)).collect();
     there.get(round * 4 % there.len().max(1)).copied()
 }
 
 /// Blocks disk writes for a while. The ISR may shrink and expand, but must not flap.
 fn stall(stage: &mut Stage, id: i32, partition: i32) {
-    stage.note(&format!("syncs of partition {partition} take {STALL:?} on its leader, broker {id}"));
+    stage.log(&format!("syncs of partition {partition} take {STALL:?} on its leader, broker {id}"));
     let over = AtomicBool::new(false);
     let (history, hosts) = (stage.history.clone(), &stage.hosts);
     let changes = std::thread::scope(|scope| {
-        let census = scope.spawn(|| census(TOPIC, partition, &history, &over));
+        let census = scope.spawn(|| watch_isr_size(TOPIC, partition, &history, &over));
         let shelf = &hosts[id as usize - 1].drives[1];
         shelf.freeze();
         std::thread::sleep(STALL);

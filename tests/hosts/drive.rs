@@ -18,9 +18,9 @@ const THAW: Opcode = 0xc004_5878;
 /// A mounted disk.
 pub struct Drive {
     /// The backing file.
-    plates: PathBuf,
+    backing_file: PathBuf,
     /// The mount point.
-    pub at: PathBuf,
+    pub mount_point: PathBuf,
     is_mounted: bool,
 }
 
@@ -36,7 +36,7 @@ impl Drive {
         sized.and_then(|()| std::fs::create_dir_all(at)).map_err(|error| format!("{}: {error}", plates.display()))?;
         // Reserve no blocks for root, because the tests fill the disk as root.
         run("mkfs.ext4", &["-q", "-F", "-m", "0", &plates.display().to_string()])?;
-        let mut drive = Drive { plates, at: at.to_owned(), is_mounted: false };
+        let mut drive = Drive { backing_file: plates, mount_point: at.to_owned(), is_mounted: false };
         drive.mount()?;
         Ok(drive)
     }
@@ -57,7 +57,7 @@ impl Drive {
     }
 
     pub fn free_bytes(&self) -> u64 {
-        rustix::fs::statvfs(&self.at).map_or(0, |space| space.f_bavail * space.f_frsize)
+        rustix::fs::statvfs(&self.mount_point).map_or(0, |space| space.f_bavail * space.f_frsize)
     }
 
     /// Mounts the disk, with the data that reached its backing file.
@@ -65,7 +65,10 @@ impl Drive {
     /// # Errors
     /// Fails if the file system cannot be mounted.
     pub fn mount(&mut self) -> Result<(), String> {
-        run("mount", &["-o", "loop", &self.plates.display().to_string(), &self.at.display().to_string()])?;
+        run(
+            "mount",
+            &["-o", "loop", &self.backing_file.display().to_string(), &self.mount_point.display().to_string()],
+        )?;
         self.is_mounted = true;
         Ok(())
     }
@@ -76,13 +79,13 @@ impl Drive {
     /// Fails if a file on it is still open.
     pub fn unmount(&mut self) -> Result<(), String> {
         if std::mem::take(&mut self.is_mounted) {
-            run("umount", &[&self.at.display().to_string()])?;
+            run("umount", &[&self.mount_point.display().to_string()])?;
         }
         Ok(())
     }
 
     fn control<const CODE: Opcode>(&self, argument: u32) {
-        let root = File::open(&self.at).expect("a mounted disk");
+        let root = File::open(&self.mount_point).expect("a mounted disk");
         #[allow(unsafe_code, reason = "the standard library cannot shut down or freeze a file system")]
         // SAFETY: each of the three ioctls reads one int and writes nothing.
         unsafe {
@@ -96,6 +99,6 @@ impl Drop for Drive {
         if let Err(why) = self.unmount() {
             eprintln!("hosts: {why}");
         }
-        let _ = std::fs::remove_file(&self.plates);
+        let _ = std::fs::remove_file(&self.backing_file);
     }
 }

@@ -1,6 +1,6 @@
 //! Fault types and their injection.
 
-use crate::chance::Chance;
+use crate::chance::Rng;
 use crate::member;
 use crate::stage::{BROKERS, PARTITIONS, Stage};
 use std::time::Duration;
@@ -26,9 +26,9 @@ pub enum Fault {
     /// Drops traffic between the target and the other brokers in both directions.
     Isolate(Role),
     /// Drops traffic from the target to the other brokers.
-    Mute(Role),
+    DropOutbound(Role),
     /// Drops traffic from the other brokers to the target.
-    Deafen(Role),
+    DropInbound(Role),
     /// Drops traffic between the target and the next broker. Both still reach the third.
     Bridge(Role),
     /// Limits the target's inbound traffic to 5 MB/s.
@@ -38,7 +38,7 @@ pub enum Fault {
 }
 
 /// Picks a random fault.
-pub fn any(chance: &mut Chance) -> Fault {
+pub fn any(chance: &mut Rng) -> Fault {
     let partition = chance.below(PARTITIONS as u64) as i32;
     let role = *chance.pick(&[Role::Leader(partition), Role::Follower(partition), Role::Controller]);
     match chance.below(10) {
@@ -46,8 +46,8 @@ pub fn any(chance: &mut Chance) -> Fault {
         1 | 2 => Fault::Kill(role),
         3 => Fault::Pause(role),
         4 => Fault::Isolate(role),
-        5 => Fault::Mute(role),
-        6 => Fault::Deafen(role),
+        5 => Fault::DropOutbound(role),
+        6 => Fault::DropInbound(role),
         7 => Fault::Bridge(role),
         8 => Fault::Slow(role),
         _ => Fault::Restart(role),
@@ -56,7 +56,7 @@ pub fn any(chance: &mut Chance) -> Fault {
 
 impl Stage {
     /// Returns the broker that currently has `role`.
-    pub fn who(&self, role: Role) -> i32 {
+    pub fn broker_with_role(&self, role: Role) -> i32 {
         match role {
             Role::Leader(partition) => self.leader(partition),
             Role::Follower(partition) => self.other(self.leader(partition)),
@@ -66,13 +66,17 @@ impl Stage {
     }
 
     /// Injects a fault, which lasts until [`Stage::heal`].
-    pub fn make(&mut self, fault: Fault) {
+    pub fn inject(&mut self, fault: Fault) {
         let id = match fault {
             Fault::KillAll => 0,
-            Fault::Kill(role) | Fault::Pause(role) | Fault::Isolate(role) | Fault::Mute(role) => self.who(role),
-            Fault::Deafen(role) | Fault::Bridge(role) | Fault::Slow(role) | Fault::Restart(role) => self.who(role),
+            Fault::Kill(role) | Fault::Pause(role) | Fault::Isolate(role) | Fault::DropOutbound(role) => {
+                self.broker_with_role(role)
+            }
+            Fault::DropInbound(role) | Fault::Bridge(role) | Fault::Slow(role) | Fault::Restart(role) => {
+                self.broker_with_role(role)
+            }
         };
-        self.note(&format!("{fault:?}: broker {id}"));
+        self.log(&format!("{fault:?}: broker {id}"));
         if id > 0 && (!self.host(id).is_running() || self.host(id).is_paused()) {
             return;
         }
@@ -82,8 +86,8 @@ impl Stage {
             Fault::KillAll => self.hosts.iter_mut().for_each(|host| host.kill()),
             Fault::Pause(_) => self.host(id).pause(),
             Fault::Isolate(_) => others.iter().for_each(|other| self.cut_both(id, *other)),
-            Fault::Mute(_) => others.iter().for_each(|other| self.host(id).cut(*other)),
-            Fault::Deafen(_) => others.iter().for_each(|other| self.host(*other).cut(id)),
+            Fault::DropOutbound(_) => others.iter().for_each(|other| self.host(id).cut(*other)),
+            Fault::DropInbound(_) => others.iter().for_each(|other| self.host(*other).cut(id)),
             Fault::Bridge(_) => self.cut_both(id, self.other(id)),
             Fault::Slow(_) => self.host(id).slow_down("40mbit"),
             Fault::Restart(_) => self.stop_and_start(id),
@@ -106,7 +110,7 @@ impl Stage {
     /// Restarts a broker cleanly and waits until it is ready.
     pub fn restart(&mut self, id: i32) {
         self.stop_and_start(id);
-        let ready = crate::stage::until(crate::stage::HEAL_PATIENCE, || self.hosts[id as usize - 1].is_ready());
+        let ready = crate::stage::until(crate::stage::HEAL_TIMEOUT, || self.hosts[id as usize - 1].is_ready());
         if !ready {
             self.history.wrong(format!("broker {id} is not ready after a restart"));
         }

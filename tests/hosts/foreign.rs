@@ -6,7 +6,7 @@ use crate::host::PORT;
 use crate::net::address;
 use crate::reader::read_all;
 use crate::stage::{BROKERS, until};
-use crate::verifiable::is_its_end;
+use crate::verifiable::is_shutdown_error;
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::path::{Path, PathBuf};
@@ -29,10 +29,10 @@ pub enum Kind {
 }
 
 /// A running external producer.
-pub struct Foreign {
+pub struct ExternalProducer {
     kind: Kind,
     child: Child,
-    said: PathBuf,
+    stdout_path: PathBuf,
 }
 
 impl Kind {
@@ -44,7 +44,7 @@ impl Kind {
     }
 
     /// The environment variable that locates the client.
-    pub fn needs(self) -> &'static str {
+    pub fn env_var(self) -> &'static str {
         match self {
             Kind::Librdkafka => "KQ_PYTHON",
             Kind::Java => "KAFKA_JARS",
@@ -52,10 +52,10 @@ impl Kind {
     }
 }
 
-impl Foreign {
+impl ExternalProducer {
     /// Starts the producer. Returns `None` if it is not installed or its environment variable is not set.
-    pub fn start(kind: Kind, dir: &Path) -> Option<Foreign> {
-        let place = std::env::var(kind.needs()).ok()?;
+    pub fn start(kind: Kind, dir: &Path) -> Option<ExternalProducer> {
+        let place = std::env::var(kind.env_var()).ok()?;
         let brokers: Vec<String> = (1..=BROKERS).map(|id| format!("{}:{PORT}", address(id))).collect();
         let brokers = brokers.join(",");
         let script = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/hosts/librdkafka.py");
@@ -84,12 +84,12 @@ impl Foreign {
         let said = dir.join(format!("{}.out", kind.topic()));
         command.stdin(Stdio::piped()).stdout(File::create(&said).ok()?);
         command.stderr(File::create(dir.join(format!("{}.log", kind.topic()))).ok()?);
-        Some(Foreign { kind, child: command.spawn().ok()?, said })
+        Some(ExternalProducer { kind, child: command.spawn().ok()?, stdout_path: said })
     }
 
     /// Whether at least one record has been acknowledged.
-    pub fn is_at_work(&self) -> bool {
-        std::fs::read_to_string(&self.said).is_ok_and(|said| said.contains("producer_send_success"))
+    pub fn has_acks(&self) -> bool {
+        std::fs::read_to_string(&self.stdout_path).is_ok_and(|said| said.contains("producer_send_success"))
     }
 
     /// Stops the producer and waits for it to finish its in-flight records.
@@ -104,11 +104,11 @@ impl Foreign {
         if !until(Duration::from_secs(40), || matches!(self.child.try_wait(), Ok(Some(_)))) {
             history.wrong(format!("{:?} did not exit", self.kind));
         }
-        (self.kind, self.said.clone())
+        (self.kind, self.stdout_path.clone())
     }
 }
 
-impl Drop for Foreign {
+impl Drop for ExternalProducer {
     fn drop(&mut self) {
         let _ = self.child.kill();
         let _ = self.child.wait();
@@ -126,7 +126,7 @@ fn field<'a>(line: &'a str, name: &str) -> Option<&'a str> {
 /// Checks that every acknowledged number is at its reported offset (I1, I2), appears once (I3) and is in order (I5),
 /// that no send failed permanently, and that the producer never bumped its epoch. Returns the numbers of acknowledged
 /// and of lost records.
-pub fn judge(kind: Kind, said: &Path, partitions: i32, history: &History) -> (usize, usize) {
+pub fn check_records(kind: Kind, said: &Path, partitions: i32, history: &History) -> (usize, usize) {
     let text = std::fs::read_to_string(said).unwrap_or_default();
     let mut acks: Vec<(u64, i32, i64)> = Vec::new();
     let (mut failed, mut epoch) = (Vec::new(), 0);
@@ -140,7 +140,7 @@ pub fn judge(kind: Kind, said: &Path, partitions: i32, history: &History) -> (us
                     acks.push((value as u64, partition as i32, offset));
                 }
             }
-            Some("producer_send_error") if !is_its_end(line) => failed.push(line),
+            Some("producer_send_error") if !is_shutdown_error(line) => failed.push(line),
             Some("producer_epoch") => epoch = number("epoch").unwrap_or(epoch),
             _ => {}
         }

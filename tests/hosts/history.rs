@@ -6,26 +6,26 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 /// Maximum number of violations of each kind reported per run.
-const WRONG_MAX: usize = 10;
+const VIOLATIONS_MAX: usize = 10;
 
 /// Identifies a record by its writer and that writer's record number in the partition.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub struct Mark {
+pub struct RecordId {
     pub writer: u32,
     pub number: u64,
 }
 
-impl Mark {
+impl RecordId {
     /// Returns the record value: the id followed by padding.
     pub fn value(self) -> String {
         format!("{}:{}:{}", self.writer, self.number, "x".repeat(self.number as usize % 200))
     }
 
     /// Parses a record value. Returns `None` if the oracle's writers did not produce it.
-    pub fn of(value: &[u8]) -> Option<Mark> {
+    pub fn parse(value: &[u8]) -> Option<RecordId> {
         let text = std::str::from_utf8(value).ok()?;
         let mut words = text.split(':');
-        let mark = Mark { writer: words.next()?.parse().ok()?, number: words.next()?.parse().ok()? };
+        let mark = RecordId { writer: words.next()?.parse().ok()?, number: words.next()?.parse().ok()? };
         (mark.value() == text).then_some(mark)
     }
 }
@@ -33,14 +33,14 @@ impl Mark {
 /// One acknowledged record.
 #[derive(Clone, Copy, Debug)]
 pub struct Ack {
-    pub mark: Mark,
+    pub id: RecordId,
     /// `None` if a retry was acknowledged as a duplicate without an offset.
     pub offset: Option<i64>,
 }
 
 /// A record batch sent by a writer.
 pub struct Batch {
-    pub made: Instant,
+    pub created_at: Instant,
     pub numbers: std::ops::Range<u64>,
     pub bytes: Vec<u8>,
 }
@@ -52,10 +52,10 @@ fn kind(what: &str) -> &str {
 
 /// The observations for one partition.
 #[derive(Default)]
-pub struct Seen {
+pub struct PartitionHistory {
     pub acks: Vec<Ack>,
     /// The record read at each offset.
-    pub read: BTreeMap<i64, Mark>,
+    pub read: BTreeMap<i64, RecordId>,
     /// The leader of each leader epoch.
     pub leaders: BTreeMap<i32, i32>,
     /// The highest end offset reported, and the leader epoch that came with it.
@@ -66,17 +66,17 @@ pub struct Seen {
     pub owner: Option<(usize, Instant)>,
     pub last_ack: Option<Instant>,
     /// Creation time of the newest acknowledged batch.
-    pub fresh: Option<Instant>,
+    pub newest_acked_batch: Option<Instant>,
     pub longest_gap: Duration,
 }
 
 /// All observations of one run.
 pub struct History {
-    partitions: Vec<Mutex<Seen>>,
+    partitions: Vec<Mutex<PartitionHistory>>,
     wrong: Mutex<Vec<String>>,
     errors: Mutex<BTreeMap<String, u64>>,
     /// Tells writers to finish their in-flight batches and exit.
-    pub enough: AtomicBool,
+    pub draining: AtomicBool,
     /// Tells all clients to exit.
     pub over: AtomicBool,
     began: Instant,
@@ -88,7 +88,7 @@ impl History {
             partitions: (0..partitions).map(|_| Mutex::default()).collect(),
             wrong: Mutex::default(),
             errors: Mutex::default(),
-            enough: AtomicBool::new(false),
+            draining: AtomicBool::new(false),
             over: AtomicBool::new(false),
             began: Instant::now(),
         }
@@ -98,12 +98,12 @@ impl History {
         self.partitions.len() as i32
     }
 
-    pub fn of(&self, partition: i32) -> MutexGuard<'_, Seen> {
+    pub fn partition(&self, partition: i32) -> MutexGuard<'_, PartitionHistory> {
         self.partitions[partition as usize].lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub fn is_enough(&self) -> bool {
-        self.enough.load(Ordering::Relaxed)
+    pub fn is_draining(&self) -> bool {
+        self.draining.load(Ordering::Relaxed)
     }
 
     pub fn is_over(&self) -> bool {
@@ -120,18 +120,18 @@ impl History {
         let what = format!("{:.3} s: {}", self.clock(), what.into());
         let mut wrong = self.wrong.lock().unwrap_or_else(PoisonError::into_inner);
         let like = |told: &&String| kind(told) == kind(&what);
-        if wrong.iter().filter(like).count() < WRONG_MAX {
+        if wrong.iter().filter(like).count() < VIOLATIONS_MAX {
             eprintln!("  WRONG {what}");
             wrong.push(what);
         }
     }
 
-    pub fn wrongs(&self) -> Vec<String> {
+    pub fn violations(&self) -> Vec<String> {
         self.wrong.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     /// Counts an error that a client recovered from.
-    pub fn overcome(&self, who: &str, what: &str) {
+    pub fn count_error(&self, who: &str, what: &str) {
         let mut errors = self.errors.lock().unwrap_or_else(PoisonError::into_inner);
         *errors.entry(format!("{who}: {what}")).or_default() += 1;
     }
@@ -142,18 +142,18 @@ impl History {
 
     /// Records acknowledged so far.
     pub fn acknowledged(&self) -> usize {
-        (0..self.partitions()).map(|partition| self.of(partition).acks.len()).sum()
+        (0..self.partitions()).map(|partition| self.partition(partition).acks.len()).sum()
     }
 
     /// The longest time without an acknowledgement, over all partitions.
     pub fn longest_gap(&self) -> Duration {
-        (0..self.partitions()).map(|partition| self.of(partition).longest_gap).max().unwrap_or_default()
+        (0..self.partitions()).map(|partition| self.partition(partition).longest_gap).max().unwrap_or_default()
     }
 
     /// Records an acknowledged batch.
     pub fn acked(&self, partition: i32, writer: u32, batch: &Batch, base: Option<i64>) {
-        let mut seen = self.of(partition);
-        seen.fresh = seen.fresh.max(Some(batch.made));
+        let mut seen = self.partition(partition);
+        seen.newest_acked_batch = seen.newest_acked_batch.max(Some(batch.created_at));
         let now = Instant::now();
         if let Some(last) = seen.last_ack.replace(now) {
             seen.longest_gap = seen.longest_gap.max(now - last);
@@ -162,23 +162,23 @@ impl History {
             .numbers
             .clone()
             .zip(0..)
-            .map(|(number, delta)| Ack { mark: Mark { writer, number }, offset: base.map(|base| base + delta) });
+            .map(|(number, delta)| Ack { id: RecordId { writer, number }, offset: base.map(|base| base + delta) });
         seen.acks.extend(acks);
     }
 
     /// Records a read, and checks that the value at an offset never changes (I2).
     pub fn read(&self, partition: i32, offset: i64, value: &[u8]) {
-        let Some(mark) = Mark::of(value) else {
+        let Some(mark) = RecordId::parse(value) else {
             return self.wrong(format!("I2: partition {partition} has an unknown record at {offset}"));
         };
-        if let Some(before) = self.of(partition).read.insert(offset, mark).filter(|before| *before != mark) {
+        if let Some(before) = self.partition(partition).read.insert(offset, mark).filter(|before| *before != mark) {
             self.wrong(format!("I2: partition {partition} had {before:?} at {offset}, and has {mark:?} now"));
         }
     }
 
     /// Records a reported leader, and checks that no epoch has two (I8).
-    pub fn led(&self, partition: i32, epoch: i32, leader: i32) {
-        if let Some(other) = self.of(partition).leaders.insert(epoch, leader).filter(|other| *other != leader) {
+    pub fn record_leader(&self, partition: i32, epoch: i32, leader: i32) {
+        if let Some(other) = self.partition(partition).leaders.insert(epoch, leader).filter(|other| *other != leader) {
             self.wrong(format!("I8: partition {partition} has two leaders of epoch {epoch}: {other} and {leader}"));
         }
     }

@@ -16,7 +16,7 @@ pub const CONTROLLER_PORT: u16 = 9093;
 const DATA: &str = "data";
 const FAKETIME: &str = "/usr/lib/x86_64-linux-gnu/faketime/libfaketime.so.1";
 /// An unused MAC address. Packets sent to it are dropped.
-const NOWHERE: &str = "02:00:00:00:00:ff";
+const BLACKHOLE_MAC: &str = "02:00:00:00:00:ff";
 
 /// One host and its broker.
 pub struct Host {
@@ -75,7 +75,7 @@ impl Host {
         for setting in all.iter().chain(settings) {
             command.args(["--override", setting]);
         }
-        let out = File::create(self.said()).expect("a file for the broker's stdout");
+        let out = File::create(self.stdout_path()).expect("a file for the broker's stdout");
         let log = File::options()
             .create(true)
             .append(true)
@@ -91,7 +91,7 @@ impl Host {
 
     /// The broker's `log.dirs`.
     pub fn log_dirs(&self) -> Vec<PathBuf> {
-        let second = self.drives.first().map(|drive| drive.at.clone()).filter(|at| !at.ends_with(DATA));
+        let second = self.drives.first().map(|drive| drive.mount_point.clone()).filter(|at| !at.ends_with(DATA));
         [self.dir.join(DATA)].into_iter().chain(second).collect()
     }
 
@@ -99,7 +99,7 @@ impl Host {
     ///
     /// # Errors
     /// Fails if the machine lacks a required tool or permission.
-    pub fn give_disk(&mut self, megabytes: u64) -> Result<(), String> {
+    pub fn add_disk(&mut self, megabytes: u64) -> Result<(), String> {
         self.drives = vec![Drive::new(&self.dir, &self.dir.join(DATA), megabytes)?];
         Ok(())
     }
@@ -108,9 +108,9 @@ impl Host {
     ///
     /// # Errors
     /// Fails if the machine lacks a required tool or permission.
-    pub fn give_second_disk(&mut self, megabytes: u64) -> Result<(), String> {
+    pub fn add_second_disk(&mut self, megabytes: u64) -> Result<(), String> {
         let shelf = Drive::new(&self.dir, &self.dir.join("shelf"), megabytes * 2)?;
-        let second = Drive::new(&shelf.at, &self.dir.join("more"), megabytes)?;
+        let second = Drive::new(&shelf.mount_point, &self.dir.join("more"), megabytes)?;
         self.drives = vec![second, shelf];
         Ok(())
     }
@@ -124,14 +124,14 @@ impl Host {
         self.pause();
         self.drives.iter().for_each(Drive::cut_power);
         self.kill();
-        self.renew_disks()
+        self.remount_disks()
     }
 
     /// Remounts the disks, with the data that had reached them. The broker must be down.
     ///
     /// # Errors
     /// Fails if a disk cannot be remounted.
-    pub fn renew_disks(&mut self) -> Result<(), String> {
+    pub fn remount_disks(&mut self) -> Result<(), String> {
         // Order matters: each disk's backing file is on the next disk.
         self.drives.iter_mut().try_for_each(Drive::unmount)?;
         self.drives.iter_mut().rev().try_for_each(Drive::mount)
@@ -141,7 +141,7 @@ impl Host {
     ///
     /// # Errors
     /// Fails if libfaketime is not installed.
-    pub fn give_clock(&mut self) -> Result<(), String> {
+    pub fn enable_fake_clock(&mut self) -> Result<(), String> {
         if !Path::new(FAKETIME).exists() {
             return Err(format!("missing: {FAKETIME} (Debian package libfaketime)"));
         }
@@ -159,13 +159,13 @@ impl Host {
         }
     }
 
-    fn said(&self) -> PathBuf {
+    fn stdout_path(&self) -> PathBuf {
         self.dir.join(format!("ready-{}", self.starts))
     }
 
     /// Whether the broker has printed its `READY` line.
     pub fn is_ready(&self) -> bool {
-        self.child.is_some() && std::fs::read_to_string(self.said()).is_ok_and(|said| said.starts_with("READY"))
+        self.child.is_some() && std::fs::read_to_string(self.stdout_path()).is_ok_and(|said| said.starts_with("READY"))
     }
 
     /// Whether there is a process, paused or not.
@@ -179,7 +179,7 @@ impl Host {
     }
 
     /// Returns the exit status if the broker has exited unexpectedly.
-    pub fn ended(&mut self) -> Option<ExitStatus> {
+    pub fn exit_status(&mut self) -> Option<ExitStatus> {
         let ended = self.child.as_mut()?.try_wait().ok()??;
         self.child = None;
         Some(ended)
@@ -237,8 +237,19 @@ impl Host {
     /// Drops all packets from this host to `other`.
     pub fn cut(&mut self, other: i32) {
         let to = address(other);
-        let args =
-            ["-n", &netns(self.id), "neigh", "replace", &to, "lladdr", NOWHERE, "dev", "eth0", "nud", "permanent"];
+        let args = [
+            "-n",
+            &netns(self.id),
+            "neigh",
+            "replace",
+            &to,
+            "lladdr",
+            BLACKHOLE_MAC,
+            "dev",
+            "eth0",
+            "nud",
+            "permanent",
+        ];
         run("ip", &args).expect("cut the link");
         if !self.cut.contains(&other) {
             self.cut.push(other);

@@ -37,7 +37,7 @@ mod verifiable;
 mod watcher;
 mod writer;
 
-use chance::Chance;
+use chance::Rng;
 use foreign::Kind;
 use rows::{ROWS, Row};
 use stage::{BROKERS, Stage, Verdict};
@@ -53,7 +53,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 const VERDICT: &str = "verdict";
 
 /// The rows that are expected to lose acknowledged records.
-const LOSES: [&str; 2] = ["6u", "8o"];
+const LOSSY_ROWS: [&str; 2] = ["6u", "8o"];
 
 struct Plan {
     rows: Vec<&'static Row>,
@@ -144,7 +144,8 @@ fn perform(dir: &Path, task: &str) -> Result<(), String> {
         _ => &[Kind::Librdkafka, Kind::Java],
     };
     let time = Duration::from_secs(run.seconds);
-    let verdict = one(run.row, &dir.join("brokers"), run.seed, time, foreign).unwrap_or_else(Verdict::none);
+    let verdict =
+        execute_run(run.row, &dir.join("brokers"), run.seed, time, foreign).unwrap_or_else(Verdict::not_started);
     std::fs::write(dir.join(VERDICT), verdict.to_text()).map_err(|error| error.to_string())
 }
 
@@ -164,7 +165,7 @@ fn perform_all(plan: &Plan) -> Result<bool, String> {
         for _ in 0..plan.at_once {
             scope.spawn(|| {
                 while let Some(run) = next() {
-                    let verdict = outside(run, &home, &interrupted);
+                    let verdict = run_in_namespaces(run, &home, &interrupted);
                     if let Ok(mut verdicts) = verdicts.lock() {
                         verdicts.push((run.row.number, verdict));
                     }
@@ -181,13 +182,13 @@ fn perform_all(plan: &Plan) -> Result<bool, String> {
     let verdicts = verdicts.into_inner().unwrap_or_default();
     for row in &plan.rows {
         let of_row: Vec<&Verdict> = verdicts.iter().filter(|(of, _)| *of == row.number).map(|(_, v)| v).collect();
-        table.push(line(row, &of_row));
+        table.push(table_row(row, &of_row));
     }
     println!("{}", table.join("\n"));
-    Ok(!interrupted.load(Ordering::Relaxed) && verdicts.iter().all(|(_, verdict)| verdict.wrong.is_empty()))
+    Ok(!interrupted.load(Ordering::Relaxed) && verdicts.iter().all(|(_, verdict)| verdict.violations.is_empty()))
 }
 
-fn outside(run: Run, home: &Path, interrupted: &AtomicBool) -> Verdict {
+fn run_in_namespaces(run: Run, home: &Path, interrupted: &AtomicBool) -> Verdict {
     let Run { row, seed, seconds } = run;
     let dir = home.join(format!("row{}-seed{seed}", row.number));
     let created = std::fs::create_dir_all(&dir).and_then(|()| File::create(dir.join("story")));
@@ -195,29 +196,29 @@ fn outside(run: Run, home: &Path, interrupted: &AtomicBool) -> Verdict {
     let ended = ended.and_then(|story| private::enter(&dir, &run.to_text(), story.into(), interrupted));
     let story = std::fs::read_to_string(dir.join("story")).unwrap_or_default();
     let verdict = std::fs::read_to_string(dir.join(VERDICT)).ok().as_deref().and_then(Verdict::from_text);
-    let verdict =
-        verdict.unwrap_or_else(|| Verdict::none(ended.err().unwrap_or_else(|| "the run wrote no result".to_owned())));
+    let verdict = verdict
+        .unwrap_or_else(|| Verdict::not_started(ended.err().unwrap_or_else(|| "the run wrote no result".to_owned())));
     // Print in one piece, so that the output of concurrent runs does not interleave.
     let mut told = format!("row {}: {}, {seconds} s, seed {seed}\n{story}", row.number, row.name);
-    if verdict.wrong.is_empty() || interrupted.load(Ordering::Relaxed) {
+    if verdict.violations.is_empty() || interrupted.load(Ordering::Relaxed) {
         let _ = std::fs::remove_dir_all(&dir);
     } else {
         let again = format!("KQ_FAULT_ROWS={} KQ_FAULT_SEED={seed} KQ_FAULT_RUNS=1", row.number);
-        let wrong = verdict.wrong.len();
+        let wrong = verdict.violations.len();
         told += &format!("  {wrong} violations; to repeat: {again}; files in {}\n", dir.display());
     }
     eprint!("{told}");
     verdict
 }
 
-fn one(row: &Row, dir: &Path, seed: u64, time: Duration, foreign: &[Kind]) -> Result<Verdict, String> {
+fn execute_run(row: &Row, dir: &Path, seed: u64, time: Duration, foreign: &[Kind]) -> Result<Verdict, String> {
     let mut stage = Stage::open(dir, row, foreign)?;
-    let mut chance = Chance::new(seed);
-    stage.note("all brokers are ready");
+    let mut chance = Rng::new(seed);
+    stage.log("all brokers are ready");
     (row.script)(&mut stage, &mut chance, time);
     let errors = stage.history.clone();
     let mut verdict = stage.close();
-    if LOSES.contains(&row.number) {
+    if LOSSY_ROWS.contains(&row.number) {
         verdict = allow_loss(verdict);
     }
     for (error, count) in errors.errors() {
@@ -232,14 +233,14 @@ fn one(row: &Row, dir: &Path, seed: u64, time: Duration, foreign: &[Kind]) -> Re
 
 /// For rows that lose data on purpose: the loss must be detected, and the replicas must still agree.
 fn allow_loss(mut verdict: Verdict) -> Verdict {
-    verdict.wrong.retain(|what| what.contains("I7") || what.contains("I8"));
+    verdict.violations.retain(|what| what.contains("I7") || what.contains("I8"));
     if verdict.lost == 0 {
-        verdict.wrong.push("no records were lost, or the oracle did not detect the loss".to_owned());
+        verdict.violations.push("no records were lost, or the oracle did not detect the loss".to_owned());
     }
     verdict
 }
 
-fn line(row: &Row, verdicts: &[&Verdict]) -> String {
+fn table_row(row: &Row, verdicts: &[&Verdict]) -> String {
     let sum = |of: fn(&Verdict) -> usize| verdicts.iter().map(|verdict| of(verdict)).sum::<usize>();
     let longest = |of: fn(&Verdict) -> Duration| verdicts.iter().map(|verdict| of(verdict)).max().unwrap_or_default();
     let number = row.number;
@@ -249,7 +250,7 @@ fn line(row: &Row, verdicts: &[&Verdict]) -> String {
         verdicts.len(),
         sum(|verdict| verdict.acknowledged),
         sum(|verdict| verdict.lost),
-        sum(|verdict| verdict.wrong.len()),
+        sum(|verdict| verdict.violations.len()),
         longest(|verdict| verdict.longest_gap),
         longest(|verdict| verdict.slowest_recovery),
     )

@@ -2,7 +2,7 @@
 //! releases revoked partitions.
 
 use crate::history::History;
-use crate::link::{Link, any};
+use crate::link::{ClientConn, any};
 use crate::reader::fetch;
 use crate::writer::{TOPIC, leader};
 use kq::api::consumer_group_heartbeat::{ConsumerGroupHeartbeat, ConsumerGroupHeartbeatRequest, TopicPartitions};
@@ -23,7 +23,7 @@ const SESSION: Duration = Duration::from_millis(4500);
 /// The coordinator's session timeout.
 pub const SESSION_TIMEOUT_MS: u32 = 6000;
 const HEARTBEAT: Duration = Duration::from_millis(300);
-const PATIENCE: Duration = Duration::from_millis(1500);
+const TIMEOUT: Duration = Duration::from_millis(1500);
 /// The member epoch that leaves the group.
 const LEAVING: i32 = -1;
 
@@ -34,16 +34,16 @@ struct Member<'a> {
     brokers: i32,
     turn: u32,
     history: &'a History,
-    coordinator: Option<Link>,
-    heard: Instant,
+    coordinator: Option<ClientConn>,
+    last_heartbeat: Instant,
     topic: TopicId,
     /// The position in each owned partition, or `None` until the committed offset has been fetched.
     owned: BTreeMap<i32, Option<i64>>,
-    links: BTreeMap<i32, Link>,
+    links: BTreeMap<i32, ClientConn>,
 }
 
 /// Runs a member until the run ends, or until `time` has elapsed, in which case it leaves the group.
-pub fn take_part(index: usize, brokers: i32, history: &History, time: Duration) {
+pub fn run_member(index: usize, brokers: i32, history: &History, time: Duration) {
     let end = Instant::now() + time;
     let mut member = Member {
         index,
@@ -53,44 +53,44 @@ pub fn take_part(index: usize, brokers: i32, history: &History, time: Duration) 
         turn: index as u32,
         history,
         coordinator: None,
-        heard: Instant::now(),
+        last_heartbeat: Instant::now(),
         topic: TopicId::ZERO,
         owned: BTreeMap::new(),
         links: BTreeMap::new(),
     };
     while !history.is_over() && Instant::now() < end {
         if let Err(why) = member.round() {
-            history.overcome("member", &why);
+            history.count_error("member", &why);
             member.coordinator = None;
             std::thread::sleep(Duration::from_millis(50));
         }
-        if member.heard.elapsed() > SESSION && !member.owned.is_empty() {
-            member.give_up();
+        if member.last_heartbeat.elapsed() > SESSION && !member.owned.is_empty() {
+            member.release_all();
         }
     }
     if !history.is_over() {
-        member.give_up();
+        member.release_all();
         member.epoch = LEAVING;
         let _ = member.heartbeat();
     }
 }
 
 /// Connects to the group's coordinator.
-pub fn coordinator(group: &str, brokers: i32, turn: &mut u32) -> Result<Link, String> {
+pub fn coordinator(group: &str, brokers: i32, turn: &mut u32) -> Result<ClientConn, String> {
     *turn = turn.wrapping_add(1);
-    let mut link = any(brokers, *turn, PATIENCE)?;
+    let mut link = any(brokers, *turn, TIMEOUT)?;
     let request = FindCoordinatorRequest { coordinator_keys: vec![group.into()], ..Default::default() };
     let answer = link.call::<FindCoordinator>(&request, 4)?;
     let response = answer.read().map_err(|error| error.to_string())?;
     let found = &response.coordinators[0];
     match ErrorCode::from_code(found.error_code) {
-        ErrorCode::None => Link::open(found.node_id, PATIENCE),
+        ErrorCode::None => ClientConn::open(found.node_id, TIMEOUT),
         code => Err(code.to_string()),
     }
 }
 
 /// Fetches the group's committed offset for every partition, or -1 if there is none.
-pub fn committed(link: &mut Link, partitions: i32, who: Option<(&str, i32)>) -> Result<Vec<i64>, String> {
+pub fn committed(link: &mut ClientConn, partitions: i32, who: Option<(&str, i32)>) -> Result<Vec<i64>, String> {
     let topics = vec![OffsetFetchRequestTopics {
         name: TOPIC.into(),
         partition_indexes: (0..partitions).collect(),
@@ -141,7 +141,7 @@ impl Member<'_> {
         self.commit(&moved)
     }
 
-    fn coordinator(&mut self) -> Result<&mut Link, String> {
+    fn coordinator(&mut self) -> Result<&mut ClientConn, String> {
         if self.coordinator.is_none() {
             self.coordinator = Some(coordinator(GROUP, self.brokers, &mut self.turn)?);
         }
@@ -167,16 +167,16 @@ impl Member<'_> {
         match ErrorCode::from_code(response.error_code) {
             ErrorCode::None => {}
             code @ (ErrorCode::FencedMemberEpoch | ErrorCode::UnknownMemberId) => {
-                self.give_up();
+                self.release_all();
                 self.epoch = 0;
                 return Err(code.to_string());
             }
             code => return Err(code.to_string()),
         }
-        self.heard = asked;
+        self.last_heartbeat = asked;
         self.epoch = response.member_epoch;
         for partition in self.owned.keys() {
-            self.history.of(*partition).owner = Some((self.index, asked + SESSION));
+            self.history.partition(*partition).owner = Some((self.index, asked + SESSION));
         }
         if let Some(assignment) = response.assignment {
             let mut wanted = Vec::new();
@@ -201,8 +201,8 @@ impl Member<'_> {
             return;
         }
         self.owned.insert(partition, None);
-        let (index, until) = (self.index, self.heard + SESSION);
-        let other = self.history.of(partition).owner.replace((index, until));
+        let (index, until) = (self.index, self.last_heartbeat + SESSION);
+        let other = self.history.partition(partition).owner.replace((index, until));
         if let Some((other, _)) = other.filter(|(other, until)| *other != index && *until > Instant::now()) {
             self.history.wrong(format!("I10: members {other} and {index} own partition {partition} at the same time"));
         }
@@ -211,13 +211,13 @@ impl Member<'_> {
     fn disown(&mut self, partition: i32) {
         self.owned.remove(&partition);
         self.links.remove(&partition);
-        let mut seen = self.history.of(partition);
+        let mut seen = self.history.partition(partition);
         if seen.owner.is_some_and(|(owner, _)| owner == self.index) {
             seen.owner = None;
         }
     }
 
-    fn give_up(&mut self) {
+    fn release_all(&mut self) {
         for partition in self.owned.keys().copied().collect::<Vec<_>>() {
             self.disown(partition);
         }
@@ -228,7 +228,7 @@ impl Member<'_> {
             return Ok(());
         }
         let (id, epoch, partitions) = (self.id.clone(), self.epoch, self.history.partitions());
-        let known: Vec<i64> = (0..partitions).map(|partition| self.history.of(partition).committed).collect();
+        let known: Vec<i64> = (0..partitions).map(|partition| self.history.partition(partition).committed).collect();
         let offsets = committed(self.coordinator()?, partitions, Some((&id, epoch)))?;
         for (partition, position) in &mut self.owned {
             let (offset, known) = (offsets[*partition as usize].max(0), known[*partition as usize]);
@@ -246,8 +246,8 @@ impl Member<'_> {
     fn read(&mut self, partition: i32) -> bool {
         let Some(Some(offset)) = self.owned.get(&partition).copied() else { return false };
         if !self.links.contains_key(&partition) {
-            let found = leader(TOPIC, partition, self.brokers, &mut self.turn, PATIENCE);
-            match found.and_then(|leader| Link::open(leader, PATIENCE)) {
+            let found = leader(TOPIC, partition, self.brokers, &mut self.turn, TIMEOUT);
+            match found.and_then(|leader| ClientConn::open(leader, TIMEOUT)) {
                 Ok(link) => self.links.insert(partition, link),
                 Err(_) => return false,
             };
@@ -302,7 +302,7 @@ impl Member<'_> {
             match ErrorCode::from_code(part.error_code) {
                 ErrorCode::None => {
                     let offset = positions.iter().find(|(partition, _)| *partition == part.partition_index);
-                    let mut seen = self.history.of(part.partition_index);
+                    let mut seen = self.history.partition(part.partition_index);
                     seen.committed = seen.committed.max(offset.map_or(0, |(_, offset)| *offset));
                 }
                 code => return Err(code.to_string()),

@@ -1,10 +1,10 @@
 //! The metadata quorum row. While topics are being created, the quorum loses one node, two nodes or a disk, or a voter
 //! is removed and added again. No topic may be lost, and every node must be a voter at the end.
 
-use crate::chance::Chance;
+use crate::chance::Rng;
 use crate::fault::{Fault, Role};
 use crate::rows::rounds;
-use crate::stage::{BROKERS, HEAL_PATIENCE, Stage, until};
+use crate::stage::{BROKERS, HEAL_TIMEOUT, Stage, until};
 use kq::api::add_raft_voter::{AddRaftVoter, AddRaftVoterRequest, Listener};
 use kq::api::describe_quorum::{DescribeQuorum, DescribeQuorumRequest, PartitionData, ReplicaState, TopicData};
 use kq::api::remove_raft_voter::{RemoveRaftVoter, RemoveRaftVoterRequest};
@@ -24,90 +24,90 @@ struct Member {
 
 /// Topics created during the run, which must all exist at the end.
 #[derive(Default)]
-struct Lasting {
-    made: Vec<String>,
+struct CreatedTopics {
+    names: Vec<String>,
 }
 
-impl Lasting {
-    fn go_on(&mut self, stage: &Stage) {
+impl CreatedTopics {
+    fn create_more(&mut self, stage: &Stage) {
         for _ in 0..5 {
-            let name = format!("lasting-{}", self.made.len());
+            let name = format!("lasting-{}", self.names.len());
             match stage.create(&name, 1) {
-                Ok(()) => self.made.push(name),
+                Ok(()) => self.names.push(name),
                 Err(why) => stage.history.wrong(why),
             }
         }
     }
 }
 
-pub fn quorum(stage: &mut Stage, chance: &mut Chance, time: Duration) {
-    let mut lasting = Lasting::default();
-    stage.employ(move |history| crate::churn::run(history, time));
+pub fn quorum(stage: &mut Stage, chance: &mut Rng, time: Duration) {
+    let mut lasting = CreatedTopics::default();
+    stage.spawn_client(move |history| crate::churn::run(history, time));
     rounds(time, |round| {
         let controller = stage.controller();
         match round % 4 {
             0 => {
-                stage.make(Fault::Kill(Role::Controller));
-                lasting.go_on(stage);
+                stage.inject(Fault::Kill(Role::Controller));
+                lasting.create_more(stage);
             }
             1 => {
                 let id = stage.other(controller);
                 replace_disk(stage, id);
-                lasting.go_on(stage);
+                lasting.create_more(stage);
                 if chance.below(2) == 0 {
                     // The quorum must not count on the log that the wiped node has lost.
                     stage.start(id);
                     stage.wait(Duration::from_millis(50 + chance.below(400)));
-                    stage.note(&format!("killing broker {controller}"));
+                    stage.log(&format!("killing broker {controller}"));
                     stage.host(controller).kill();
                     stage.wait(Duration::from_millis(chance.below(3000)));
                 }
             }
             2 => {
                 let id = if chance.below(2) == 0 { controller } else { stage.other(controller) };
-                leave_and_come(stage, &mut lasting, id);
+                remove_and_add_voter(stage, &mut lasting, id);
             }
             _ => {
                 for id in [controller, stage.other(controller)] {
-                    stage.note(&format!("killing broker {id}"));
+                    stage.log(&format!("killing broker {id}"));
                     stage.host(id).kill();
                 }
                 stage.wait(Duration::from_millis(500 + chance.below(3000)));
             }
         }
         stage.heal(15 * SECOND);
-        lasting.go_on(stage);
-        stage.settle();
-        await_all_votes(stage);
+        lasting.create_more(stage);
+        stage.wait_for_full_isr();
+        wait_for_all_voters(stage);
     });
     for broker in 1..=BROKERS {
-        let lost: Vec<&String> = lasting.made.iter().filter(|name| !knows(stage, broker, name)).collect();
+        let lost: Vec<&String> = lasting.names.iter().filter(|name| !has_topic(stage, broker, name)).collect();
         if !lost.is_empty() {
             stage.history.wrong(format!("broker {broker} is missing confirmed topics: {lost:?}"));
         }
     }
-    stage.note(&format!("{} topics created", lasting.made.len()));
+    stage.log(&format!("{} topics created", lasting.names.len()));
 }
 
 fn replace_disk(stage: &mut Stage, id: i32) {
-    stage.note(&format!("killing broker {id} and wiping its disk"));
+    stage.log(&format!("killing broker {id} and wiping its disk"));
     stage.host(id).kill();
     stage.host(id).wipe();
 }
 
 /// Removes a voter, and adds it again after some time as an observer.
-fn leave_and_come(stage: &mut Stage, lasting: &mut Lasting, id: i32) {
-    stage.note(&format!("removing voter {id}"));
-    let removed = until(HEAL_PATIENCE, || {
+fn remove_and_add_voter(stage: &mut Stage, lasting: &mut CreatedTopics, id: i32) {
+    stage.log(&format!("removing voter {id}"));
+    let removed = until(HEAL_TIMEOUT, || {
         let request = RemoveRaftVoterRequest { cluster_id: None, voter_id: id, voter_directory_id: Uuid::ZERO };
         let code =
             stage.call::<RemoveRaftVoter>(&request, 0).ok().and_then(|answer| Some(answer.read().ok()?.error_code));
         matches!(code.map(ErrorCode::from_code), Some(ErrorCode::None | ErrorCode::VoterNotFound))
     });
-    lasting.go_on(stage);
-    stage.note(&format!("adding voter {id} again"));
+    lasting.create_more(stage);
+    stage.log(&format!("adding voter {id} again"));
     let mut state = String::new();
-    let added = until(HEAL_PATIENCE, || {
+    let added = until(HEAL_TIMEOUT, || {
         let (_, observers) = members(stage);
         let Some(Member { directory, listener: Some((name, host, port)), .. }) =
             observers.into_iter().find(|member| member.id == id && member.listener.is_some())
@@ -135,9 +135,9 @@ fn leave_and_come(stage: &mut Stage, lasting: &mut Lasting, id: i32) {
 }
 
 /// Waits until every node is in the voter set exactly once.
-fn await_all_votes(stage: &Stage) {
+fn wait_for_all_voters(stage: &Stage) {
     let mut voters = Vec::new();
-    let whole = until(HEAL_PATIENCE, || {
+    let whole = until(HEAL_TIMEOUT, || {
         let (all, observers) = members(stage);
         voters = all.into_iter().map(|member| member.id).collect();
         // An observer is a node with a new disk whose old directory id is still in the voter set.
@@ -173,7 +173,7 @@ fn members(stage: &Stage) -> (Vec<Member>, Vec<Member>) {
     (voters, quorum.observers.iter().map(member).collect())
 }
 
-fn knows(stage: &Stage, broker: i32, topic: &str) -> bool {
+fn has_topic(stage: &Stage, broker: i32, topic: &str) -> bool {
     until(5 * SECOND, || {
         let view = stage.view(broker, topic);
         view.is_ok_and(|cluster| cluster.topics.get(topic).is_some_and(|topic| topic.partitions.len() == 1))

@@ -1,7 +1,7 @@
 //! Consumers without a group. One per partition tails the log during the run, and one rereads everything at the end.
 
 use crate::history::History;
-use crate::link::Link;
+use crate::link::ClientConn;
 use crate::writer::{TOPIC, leader};
 use kq::api::fetch::{Fetch, FetchPartition, FetchRequest, FetchTopic};
 use kq::api::list_offsets::{ListOffsets, ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
@@ -26,7 +26,7 @@ pub struct Fetched {
 
 /// Fetches once. An error has a code and a description.
 pub fn fetch(
-    link: &mut Link,
+    link: &mut ClientConn,
     topic: &str,
     partition: i32,
     offset: i64,
@@ -69,7 +69,7 @@ pub fn fetch(
 }
 
 /// Returns the latest offset visible to consumers, and its leader epoch.
-pub fn latest(link: &mut Link, topic: &str, partition: i32) -> Result<(i64, i32), String> {
+pub fn latest(link: &mut ClientConn, topic: &str, partition: i32) -> Result<(i64, i32), String> {
     let part = ListOffsetsPartition { partition_index: partition, current_leader_epoch: -1, timestamp: -1 };
     let topics = vec![ListOffsetsTopic { name: topic.into(), partitions: vec![part] }];
     let request = ListOffsetsRequest { replica_id: -1, topics, ..Default::default() };
@@ -88,18 +88,18 @@ pub fn follow(partition: i32, brokers: i32, history: &History) {
     let patience = Duration::from_secs(2);
     while !history.is_over() {
         let outcome = leader(TOPIC, partition, brokers, &mut turn, patience)
-            .and_then(|leader| Link::open(leader, patience))
+            .and_then(|leader| ClientConn::open(leader, patience))
             .and_then(|mut link| follow_on(&mut link, partition, &mut offset, history));
         if let Err(why) = outcome {
-            history.overcome("reader", &why);
+            history.count_error("reader", &why);
             std::thread::sleep(Duration::from_millis(50));
         }
     }
 }
 
-fn follow_on(link: &mut Link, partition: i32, offset: &mut i64, history: &History) -> Result<(), String> {
+fn follow_on(link: &mut ClientConn, partition: i32, offset: &mut i64, history: &History) -> Result<(), String> {
     while !history.is_over() {
-        let (known, newest) = history.of(partition).latest;
+        let (known, newest) = history.partition(partition).latest;
         let (latest, epoch) = latest(link, TOPIC, partition)?;
         if epoch < newest {
             // A paused broker may not know yet that it was replaced as leader. Clients detect this by the epoch.
@@ -111,7 +111,7 @@ fn follow_on(link: &mut Link, partition: i32, offset: &mut i64, history: &Histor
                 link.broker
             ));
         } else {
-            history.of(partition).latest = (latest, epoch);
+            history.partition(partition).latest = (latest, epoch);
         }
         let fetched = match fetch(link, TOPIC, partition, *offset, 200) {
             Ok(fetched) => fetched,
@@ -141,8 +141,8 @@ pub fn read_first(topic: &str, partition: i32, brokers: i32) -> Result<(), Strin
     let (deadline, patience) = (Instant::now() + Duration::from_secs(20), Duration::from_secs(3));
     let mut turn = 0;
     loop {
-        let link =
-            leader(topic, partition, brokers, &mut turn, patience).and_then(|broker| Link::open(broker, patience));
+        let link = leader(topic, partition, brokers, &mut turn, patience)
+            .and_then(|broker| ClientConn::open(broker, patience));
         let fetched = link.and_then(|mut link| fetch(&mut link, topic, partition, 0, 500).map_err(|(_, why)| why));
         match fetched {
             Ok(fetched) if !fetched.records.is_empty() => return Ok(()),
@@ -174,7 +174,7 @@ pub fn read_all(topic: &str, partition: i32, brokers: i32) -> Result<Vec<(i64, V
 
 fn read_once(topic: &str, partition: i32, brokers: i32, turn: &mut u32) -> Result<Vec<(i64, Vec<u8>)>, String> {
     let patience = Duration::from_secs(3);
-    let mut link = Link::open(leader(topic, partition, brokers, turn, patience)?, patience)?;
+    let mut link = ClientConn::open(leader(topic, partition, brokers, turn, patience)?, patience)?;
     let (end, _) = latest(&mut link, topic, partition)?;
     let (mut all, mut offset) = (Vec::new(), 0);
     while offset < end {

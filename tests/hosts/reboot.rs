@@ -2,19 +2,19 @@
 //! restarts before the controller receives the request. A fetch from the follower's previous broker epoch must not
 //! count. A cut link delays the request. After each race, a random broker is killed and restarted.
 
-use crate::chance::Chance;
-use crate::link::Link;
+use crate::chance::Rng;
+use crate::link::ClientConn;
 use crate::net::{address, netns};
 use crate::private::run;
 use crate::rows::rounds;
-use crate::stage::{BROKERS, HEAL_PATIENCE, PARTITIONS, Stage, until};
-use crate::watcher::ask_all;
+use crate::stage::{BROKERS, HEAL_TIMEOUT, PARTITIONS, Stage, until};
+use crate::watcher::all_metadata;
 use crate::writer::TOPIC;
 use std::time::{Duration, Instant};
 
 const SECOND: Duration = Duration::from_secs(1);
 
-pub fn reboots(stage: &mut Stage, chance: &mut Chance, time: Duration) {
+pub fn reboots(stage: &mut Stage, chance: &mut Rng, time: Duration) {
     let (mut begun, mut ended) = (0, 0);
     rounds(time, |_| {
         let controller = stage.controller();
@@ -22,24 +22,24 @@ pub fn reboots(stage: &mut Stage, chance: &mut Chance, time: Duration) {
         let race = Race { partition: chance.below(PARTITIONS as u64) as i32, controller, leader, follower };
         begun += 1;
         match race.run(stage) {
-            Ok(End::Refused) => ended += 1,
-            Ok(End::Void) => stage.note("the leader was unreachable for too long and was replaced"),
+            Ok(RaceOutcome::Refused) => ended += 1,
+            Ok(RaceOutcome::Inconclusive) => stage.log("the leader was unreachable for too long and was replaced"),
             Err(why) => stage.history.wrong(why),
         }
-        race.join();
-        stage.heal(HEAL_PATIENCE);
-        stage.settle();
+        race.restore_route();
+        stage.heal(HEAL_TIMEOUT);
+        stage.wait_for_full_isr();
         let id = *chance.pick(&[leader, follower]);
-        stage.note(&format!("killing and restarting broker {id} three times"));
+        stage.log(&format!("killing and restarting broker {id} three times"));
         for _ in 0..3 {
             stage.host(id).kill();
             stage.start(id);
             stage.wait(Duration::from_millis(20 + chance.below(400)));
         }
         stage.recover(5 * SECOND);
-        stage.settle();
+        stage.wait_for_full_isr();
     });
-    stage.note(&format!("{ended} of {begun} races completed"));
+    stage.log(&format!("{ended} of {begun} races completed"));
     if ended == 0 {
         stage.history.wrong("no race completed");
     }
@@ -52,15 +52,15 @@ struct Race {
     follower: i32,
 }
 
-enum End {
+enum RaceOutcome {
     /// The leader continues without the follower in the ISR.
     Refused,
     /// Nodes close a silent connection after 4 s. On a busy machine, that can happen before the follower is back.
-    Void,
+    Inconclusive,
 }
 
 impl Race {
-    fn run(&self, stage: &mut Stage) -> Result<End, String> {
+    fn run(&self, stage: &mut Stage) -> Result<RaceOutcome, String> {
         let Race { partition, controller, leader, follower } = *self;
         stage.reassign(TOPIC, partition, &[leader, follower, controller]);
         stage.elect(TOPIC, partition);
@@ -72,30 +72,31 @@ impl Race {
             told_by(stage, leader).is_some_and(|it| it.leader == Some(leader))
         })?;
 
-        stage.note(&format!(
+        stage.log(&format!(
             "broker {follower} restarts, cut off from broker {leader}, the leader of partition {partition}"
         ));
-        self.reboot_apart(stage)?;
+        self.restart_follower_isolated(stage)?;
         let is_out = || told_by(stage, leader).is_some_and(|it| !it.isr.contains(&follower));
         wait_for("the leader sees the follower as live but out of the ISR", is_out)?;
 
-        stage.note(&format!(
+        stage.log(&format!(
             "broker {follower} catches up; packets from broker {leader} to controller {controller} are dropped"
         ));
         stage.host(leader).cut(controller);
-        self.join();
+        self.restore_route();
         wait_for("the follower catches up", || self.log_bytes(stage, follower) == self.log_bytes(stage, leader))?;
         // The leader learns this from the follower's next fetch.
         stage.wait(SECOND / 5);
 
-        stage.note(&format!(
-            "broker {follower} restarts, cut off again; then the link from broker {leader} is restored"
-        ));
-        self.reboot_apart(stage)?;
+        stage
+            .log(&format!("broker {follower} restarts, cut off again; then the link from broker {leader} is restored"));
+        self.restart_follower_isolated(stage)?;
         stage.host(leader).heal();
         let since = Instant::now();
-        wait_for("writes resume", || stage.history.of(partition).fresh.is_some_and(|made| made > since))
-            .or_else(|why| self.verdict().and(Err(why)))?;
+        wait_for("writes resume", || {
+            stage.history.partition(partition).newest_acked_batch.is_some_and(|made| made > since)
+        })
+        .or_else(|why| self.verdict().and(Err(why)))?;
         // Each TCP connection retransmits on its own timer.
         stage.wait(SECOND);
         self.verdict()
@@ -103,9 +104,9 @@ impl Race {
 
     /// Checks all of the leader's partitions. A leader has one AlterPartition request in flight at a time, and it may
     /// be for whichever partition caught up first.
-    fn verdict(&self) -> Result<End, String> {
+    fn verdict(&self) -> Result<RaceOutcome, String> {
         let Race { partition, controller, leader, follower } = *self;
-        let view = ask_all(&mut Link::open(controller, HEAL_PATIENCE)?)?;
+        let view = all_metadata(&mut ClientConn::open(controller, HEAL_TIMEOUT)?)?;
         for (name, topic) in &view.topics {
             if let Some(it) = topic.partitions.iter().find(|it| it.leader == Some(leader) && it.isr.contains(&follower))
             {
@@ -116,12 +117,16 @@ impl Race {
             }
         }
         let raced = view.topics.get(TOPIC).and_then(|topic| topic.partitions.get(partition as usize));
-        Ok(if raced.is_some_and(|it| it.leader == Some(leader)) { End::Refused } else { End::Void })
+        Ok(if raced.is_some_and(|it| it.leader == Some(leader)) {
+            RaceOutcome::Refused
+        } else {
+            RaceOutcome::Inconclusive
+        })
     }
 
     /// Kills and restarts the follower without a route to the leader. Its connections fail immediately instead of
     /// timing out.
-    fn reboot_apart(&self, stage: &mut Stage) -> Result<(), String> {
+    fn restart_follower_isolated(&self, stage: &mut Stage) -> Result<(), String> {
         stage.host(self.follower).kill();
         self.route("add")?;
         stage.start(self.follower);
@@ -129,7 +134,7 @@ impl Race {
     }
 
     /// Restores the follower's route to the leader.
-    fn join(&self) {
+    fn restore_route(&self) {
         let _ = self.route("del");
     }
 
@@ -147,9 +152,9 @@ impl Race {
 }
 
 fn wait_for(what: &str, holds: impl FnMut() -> bool) -> Result<(), String> {
-    if until(HEAL_PATIENCE, holds) {
+    if until(HEAL_TIMEOUT, holds) {
         Ok(())
     } else {
-        Err(format!("timed out after {HEAL_PATIENCE:?} waiting until {what}"))
+        Err(format!("timed out after {HEAL_TIMEOUT:?} waiting until {what}"))
     }
 }

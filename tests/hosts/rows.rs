@@ -1,14 +1,14 @@
 //! The rows of the fault matrix and their scripts.
 
-use crate::burden::{coordinators, moves, narrow, transfers, wide};
-use crate::chance::Chance;
+use crate::burden::{coordinators, leader_transfers, many_partitions, reassignments, slow_follower};
+use crate::chance::Rng;
 use crate::disks::{
     bad_directory, full_disks, last_standing, one_full_disk, power_cuts, power_cuts_of_all, power_cuts_of_one,
 };
 use crate::fault::{self, Fault, Role};
 use crate::quorum::quorum;
 use crate::reboot::reboots;
-use crate::stage::{BROKERS, HEAL_PATIENCE, PARTITIONS, Stage, until};
+use crate::stage::{BROKERS, HEAL_TIMEOUT, PARTITIONS, Stage, until};
 use crate::writer::TOPIC;
 use std::time::{Duration, Instant};
 
@@ -18,14 +18,14 @@ pub struct Row {
     pub name: &'static str,
     pub settings: &'static [&'static str],
     pub hosts: Hosts,
-    pub script: fn(&mut Stage, &mut Chance, Duration),
+    pub script: fn(&mut Stage, &mut Rng, Duration),
 }
 
 /// Special host features that a row needs.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct Hosts {
     /// Inter-broker traffic goes through `proxy.py`.
-    pub far: bool,
+    pub proxied: bool,
     /// Adjustable clocks (libfaketime).
     pub own_clocks: bool,
     pub disk: Disk,
@@ -42,9 +42,9 @@ pub enum Disk {
     Second(u64),
 }
 
-const PLAIN: Hosts = Hosts { far: false, own_clocks: false, disk: Disk::Shared };
+const PLAIN: Hosts = Hosts { proxied: false, own_clocks: false, disk: Disk::Shared };
 /// Large enough for everything that a row writes.
-const ROOMY: Disk = Disk::Own(1024);
+const LARGE_DISK: Disk = Disk::Own(1024);
 /// Acknowledge writes from the page cache without syncing, as Kafka does.
 const PAGE_CACHE: &str = "log.flush.interval.messages=9223372036854775807";
 
@@ -85,28 +85,28 @@ pub const ROWS: &[Row] = &[
         number: "7",
         name: "the last replica in sync loses its power, and what was not on disk",
         settings: &[PAGE_CACHE],
-        hosts: Hosts { disk: ROOMY, ..PLAIN },
+        hosts: Hosts { disk: LARGE_DISK, ..PLAIN },
         script: last_standing,
     },
     Row {
         number: "8",
         name: "power cut of one, two, three brokers",
         settings: &[],
-        hosts: Hosts { disk: ROOMY, ..PLAIN },
+        hosts: Hosts { disk: LARGE_DISK, ..PLAIN },
         script: power_cuts,
     },
     Row {
         number: "8p",
         name: "power cut of one at a time, acknowledged in the page cache",
         settings: &[PAGE_CACHE],
-        hosts: Hosts { disk: ROOMY, ..PLAIN },
+        hosts: Hosts { disk: LARGE_DISK, ..PLAIN },
         script: power_cuts_of_one,
     },
     Row {
         number: "8o",
         name: "the same of all three, acknowledged in the page cache: loses, and the oracle must see it",
         settings: &[PAGE_CACHE],
-        hosts: Hosts { disk: ROOMY, ..PLAIN },
+        hosts: Hosts { disk: LARGE_DISK, ..PLAIN },
         script: power_cuts_of_all,
     },
     Row {
@@ -114,7 +114,7 @@ pub const ROWS: &[Row] = &[
         name: "leaders change places ten times a second",
         settings: &[],
         hosts: PLAIN,
-        script: transfers,
+        script: leader_transfers,
     },
     Row {
         number: "10",
@@ -155,15 +155,15 @@ pub const ROWS: &[Row] = &[
         name: "a follower with 5 MB/s of a saturated topic",
         settings: &[],
         hosts: PLAIN,
-        script: narrow,
+        script: slow_follower,
     },
     Row {
         number: "16",
         name: "200 ms ± 100 between brokers, connections break",
         // A vote can take 600 ms, more than the default timeout of 500 ms.
         settings: &["controller.quorum.fetch.timeout.ms=3000"],
-        hosts: Hosts { far: true, ..PLAIN },
-        script: far,
+        hosts: Hosts { proxied: true, ..PLAIN },
+        script: high_latency,
     },
     Row {
         number: "19",
@@ -177,7 +177,7 @@ pub const ROWS: &[Row] = &[
         name: "reassignment, topics deleted and made again",
         settings: &[],
         hosts: PLAIN,
-        script: moves,
+        script: reassignments,
     },
     Row {
         number: "23",
@@ -195,7 +195,7 @@ pub const ROWS: &[Row] = &[
         hosts: Hosts { own_clocks: true, ..PLAIN },
         script: clocks,
     },
-    Row { number: "26", name: "3,000 partitions and kill -9", settings: &[], hosts: PLAIN, script: wide },
+    Row { number: "26", name: "3,000 partitions and kill -9", settings: &[], hosts: PLAIN, script: many_partitions },
 ];
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -210,19 +210,19 @@ pub fn rounds(time: Duration, mut round: impl FnMut(usize)) {
     }
 }
 
-fn mixed(stage: &mut Stage, chance: &mut Chance, time: Duration) {
+fn mixed(stage: &mut Stage, chance: &mut Rng, time: Duration) {
     rounds(time, |_| {
         for _ in 0..=chance.below(3) {
-            stage.make(fault::any(chance));
+            stage.inject(fault::any(chance));
             stage.wait(Duration::from_millis(200 + chance.below(1500)));
         }
         stage.wait(Duration::from_millis(500 + chance.below(6000)));
-        stage.heal(HEAL_PATIENCE);
+        stage.heal(HEAL_TIMEOUT);
         stage.wait(Duration::from_millis(500 + chance.below(2500)));
     });
 }
 
-fn kills(stage: &mut Stage, chance: &mut Chance, time: Duration) {
+fn kills(stage: &mut Stage, chance: &mut Rng, time: Duration) {
     rounds(time, |round| {
         let partition = chance.below(PARTITIONS as u64) as i32;
         let (fault, limit) = match round % 4 {
@@ -231,7 +231,7 @@ fn kills(stage: &mut Stage, chance: &mut Chance, time: Duration) {
             2 => (Fault::Kill(Role::Controller), 5),
             _ => (Fault::KillAll, 10),
         };
-        stage.make(fault);
+        stage.inject(fault);
         if round % 4 < 3 {
             // The other two brokers continue.
             stage.recover(limit * SECOND);
@@ -242,7 +242,7 @@ fn kills(stage: &mut Stage, chance: &mut Chance, time: Duration) {
     });
 }
 
-fn pauses(stage: &mut Stage, chance: &mut Chance, time: Duration) {
+fn pauses(stage: &mut Stage, chance: &mut Rng, time: Duration) {
     rounds(time, |round| {
         let partition = chance.below(PARTITIONS as u64) as i32;
         let roles = [Role::Leader(partition), Role::Controller, Role::Coordinator];
@@ -253,7 +253,7 @@ fn pauses(stage: &mut Stage, chance: &mut Chance, time: Duration) {
             4 => (*chance.pick(&roles), 60),
             each => (roles[each], 15),
         };
-        stage.make(Fault::Pause(role));
+        stage.inject(Fault::Pause(role));
         stage.wait(pause * SECOND);
         stage.heal(10 * SECOND);
         stage.wait(SECOND);
@@ -261,15 +261,15 @@ fn pauses(stage: &mut Stage, chance: &mut Chance, time: Duration) {
 }
 
 /// The other two brokers must continue during the fault, and all three after it heals.
-fn cut(stage: &mut Stage, fault: Fault, chance: &mut Chance) {
-    stage.make(fault);
+fn cut(stage: &mut Stage, fault: Fault, chance: &mut Rng) {
+    stage.inject(fault);
     stage.recover(12 * SECOND);
     stage.wait(Duration::from_millis(chance.below(4000)));
     stage.heal(10 * SECOND);
     stage.wait(Duration::from_millis(chance.below(2000)));
 }
 
-fn isolation(stage: &mut Stage, chance: &mut Chance, time: Duration) {
+fn isolation(stage: &mut Stage, chance: &mut Rng, time: Duration) {
     rounds(time, |round| {
         let partition = chance.below(PARTITIONS as u64) as i32;
         let role = [Role::Leader(partition), Role::Controller, Role::Follower(partition)][round % 3];
@@ -277,16 +277,16 @@ fn isolation(stage: &mut Stage, chance: &mut Chance, time: Duration) {
     });
 }
 
-fn one_way(stage: &mut Stage, chance: &mut Chance, time: Duration) {
+fn one_way(stage: &mut Stage, chance: &mut Rng, time: Duration) {
     rounds(time, |round| {
         let partition = chance.below(PARTITIONS as u64) as i32;
         let role = if round % 4 < 2 { Role::Leader(partition) } else { Role::Controller };
-        let fault = if round % 2 == 0 { Fault::Mute(role) } else { Fault::Deafen(role) };
+        let fault = if round % 2 == 0 { Fault::DropOutbound(role) } else { Fault::DropInbound(role) };
         cut(stage, fault, chance);
     });
 }
 
-fn bridge(stage: &mut Stage, chance: &mut Chance, time: Duration) {
+fn bridge(stage: &mut Stage, chance: &mut Rng, time: Duration) {
     rounds(time, |round| {
         let partition = chance.below(PARTITIONS as u64) as i32;
         let role = if round % 2 == 0 { Role::Leader(partition) } else { Role::Controller };
@@ -296,21 +296,21 @@ fn bridge(stage: &mut Stage, chance: &mut Chance, time: Duration) {
 
 /// With two replicas, one dies and leaves the ISR. The other continues alone (`min.insync.replicas=1`) and then dies.
 /// The first returns, and must not become leader unless unclean elections are enabled.
-fn jepsen_2013(stage: &mut Stage, _: &mut Chance, time: Duration) {
+fn jepsen_2013(stage: &mut Stage, _: &mut Rng, time: Duration) {
     for (partition, replicas) in (0..PARTITIONS).zip([[1, 2], [2, 3], [3, 1]]) {
         stage.reassign(TOPIC, partition, &replicas);
     }
-    let few = until(HEAL_PATIENCE, || (0..PARTITIONS).all(|partition| stage.replicas(TOPIC, partition).len() == 2));
+    let few = until(HEAL_TIMEOUT, || (0..PARTITIONS).all(|partition| stage.replicas(TOPIC, partition).len() == 2));
     if !few {
         return stage.history.wrong("the reassignment to two replicas did not complete");
     }
     rounds(time, |_| {
         let last = stage.leader(0);
         let first = stage.replicas(TOPIC, 0).into_iter().find(|id| *id != last).unwrap_or(1);
-        stage.note(&format!("killing broker {first}; broker {last} is the last ISR member"));
+        stage.log(&format!("killing broker {first}; broker {last} is the last ISR member"));
         stage.host(first).kill();
         stage.wait(3 * SECOND);
-        stage.note(&format!("killing broker {last} and restarting broker {first}"));
+        stage.log(&format!("killing broker {last} and restarting broker {first}"));
         stage.host(last).kill();
         stage.start(first);
         stage.wait(4 * SECOND);
@@ -323,12 +323,12 @@ fn jepsen_2013(stage: &mut Stage, _: &mut Chance, time: Duration) {
 }
 
 /// Kills and restarts brokers that are connected by high-latency links.
-fn far(stage: &mut Stage, chance: &mut Chance, time: Duration) {
+fn high_latency(stage: &mut Stage, chance: &mut Rng, time: Duration) {
     rounds(time, |round| {
         stage.recover(10 * SECOND);
         stage.wait(Duration::from_millis(2000 + chance.below(3000)));
         if round % 2 == 1 {
-            stage.make(Fault::Kill(Role::Leader(chance.below(PARTITIONS as u64) as i32)));
+            stage.inject(Fault::Kill(Role::Leader(chance.below(PARTITIONS as u64) as i32)));
             stage.wait(Duration::from_millis(chance.below(3000)));
             stage.heal(20 * SECOND);
         }
@@ -336,16 +336,16 @@ fn far(stage: &mut Stage, chance: &mut Chance, time: Duration) {
 }
 
 /// Every few seconds, a random broker's clock jumps forward or backward.
-fn clocks(stage: &mut Stage, chance: &mut Chance, time: Duration) {
+fn clocks(stage: &mut Stage, chance: &mut Rng, time: Duration) {
     rounds(time, |round| {
         let id = 1 + chance.below(BROKERS as u64) as i32;
         let offset = *chance.pick(&["+3600", "-3600", "+0", "+86400"]);
-        stage.note(&format!("the clock of broker {id} is off by {offset} s"));
+        stage.log(&format!("the clock of broker {id} is off by {offset} s"));
         stage.host(id).set_clock(offset);
         stage.wait(Duration::from_millis(1000 + chance.below(4000)));
         stage.recover(10 * SECOND);
         if round % 4 == 3 {
-            stage.make(Fault::Kill(Role::Leader(0)));
+            stage.inject(Fault::Kill(Role::Leader(0)));
             stage.wait(SECOND);
             stage.heal(10 * SECOND);
         }
@@ -355,13 +355,13 @@ fn clocks(stage: &mut Stage, chance: &mut Chance, time: Duration) {
     }
 }
 
-fn rolling(stage: &mut Stage, chance: &mut Chance, time: Duration) {
+fn rolling(stage: &mut Stage, chance: &mut Rng, time: Duration) {
     rounds(time, |_| {
         for id in 1..=BROKERS {
-            stage.note(&format!("broker {id} restarts"));
+            stage.log(&format!("broker {id} restarts"));
             stage.restart(id);
             stage.recover(5 * SECOND);
-            stage.settle();
+            stage.wait_for_full_isr();
             stage.wait(Duration::from_millis(chance.below(1000)));
         }
     });

@@ -1,19 +1,19 @@
 //! The environment of one run: three broker hosts, the oracle's clients and the final checks.
 
-use crate::between::{Between, put_between};
-use crate::foreign::{self, Foreign, Kind};
+use crate::between::{Proxy, start_proxy};
+use crate::foreign::{self, ExternalProducer, Kind};
 use crate::history::History;
 use crate::host::Host;
-use crate::link::{Link, any};
+use crate::link::{ClientConn, any};
 use crate::member;
 use crate::rows::{Disk, Row};
-use crate::watcher::ask;
-use crate::writer::{Style, TOPIC};
+use crate::watcher::topic_metadata;
+use crate::writer::{TOPIC, WriterConfig};
 use crate::{disk, reader, watcher, writer};
 use kq::api::Api;
 use kq::api::create_topics::{CreatableTopic, CreateTopics, CreateTopicsRequest};
 use kq::api::describe_quorum::{DescribeQuorum, DescribeQuorumRequest, PartitionData, TopicData};
-use kq::client::{Answer, Cluster};
+use kq::client::{Cluster, Response};
 use kq::error::ErrorCode;
 use std::path::Path;
 use std::sync::Arc;
@@ -28,10 +28,10 @@ pub const PARTITIONS: i32 = 3;
 const WRITERS: u32 = 2;
 const MEMBERS: usize = 3;
 /// A cluster that has not recovered within this time counts as stuck.
-pub const HEAL_PATIENCE: Duration = Duration::from_secs(30);
-const PATIENCE: Duration = Duration::from_secs(2);
+pub const HEAL_TIMEOUT: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(2);
 /// Timeout for finding a leader or the controller, which may not exist during a fault.
-const ROLE_PATIENCE: Duration = Duration::from_secs(3);
+const ROLE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The cluster and the clients of one run.
 pub struct Stage {
@@ -39,8 +39,8 @@ pub struct Stage {
     pub history: Arc<History>,
     settings: Vec<String>,
     threads: Vec<JoinHandle<()>>,
-    foreign: Vec<Foreign>,
-    between: Option<Between>,
+    external_producers: Vec<ExternalProducer>,
+    proxy: Option<Proxy>,
     /// Topics whose replicas must be identical at the end.
     pub compared: Vec<&'static str>,
     /// The longest recovery time, until every partition accepted a record.
@@ -53,7 +53,7 @@ pub struct Verdict {
     pub lost: usize,
     pub longest_gap: Duration,
     pub slowest_recovery: Duration,
-    pub wrong: Vec<String>,
+    pub violations: Vec<String>,
 }
 
 impl Verdict {
@@ -61,7 +61,7 @@ impl Verdict {
     pub fn to_text(&self) -> String {
         let (gap, recovery) = (self.longest_gap.as_millis(), self.slowest_recovery.as_millis());
         let figures = format!("{} {} {gap} {recovery}", self.acknowledged, self.lost);
-        let wrong = self.wrong.iter().map(|what| what.replace('\n', " "));
+        let wrong = self.violations.iter().map(|what| what.replace('\n', " "));
         std::iter::once(figures).chain(wrong).collect::<Vec<_>>().join("\n")
     }
 
@@ -74,15 +74,15 @@ impl Verdict {
             lost: usize::try_from(next()?).ok()?,
             longest_gap: Duration::from_millis(next()?),
             slowest_recovery: Duration::from_millis(next()?),
-            wrong: lines.map(str::to_owned).collect(),
+            violations: lines.map(str::to_owned).collect(),
         })
     }
 
     /// The result of a run that could not start.
-    pub fn none(why: String) -> Verdict {
+    pub fn not_started(why: String) -> Verdict {
         eprintln!("  WRONG {why}");
         let (longest_gap, slowest_recovery) = (Duration::ZERO, Duration::ZERO);
-        Verdict { acknowledged: 0, lost: 0, longest_gap, slowest_recovery, wrong: vec![why] }
+        Verdict { acknowledged: 0, lost: 0, longest_gap, slowest_recovery, violations: vec![why] }
     }
 }
 
@@ -138,80 +138,89 @@ impl Stage {
             history,
             settings,
             threads,
-            foreign: Vec::new(),
-            between: None,
+            external_producers: Vec::new(),
+            proxy: None,
             compared: vec![TOPIC],
             slowest_recovery,
         };
         if row.hosts.own_clocks {
-            stage.hosts.iter_mut().try_for_each(Host::give_clock)?;
+            stage.hosts.iter_mut().try_for_each(Host::enable_fake_clock)?;
         }
         match row.hosts.disk {
             Disk::Shared => {}
-            Disk::Own(size) => stage.hosts.iter_mut().try_for_each(|host| host.give_disk(size))?,
-            Disk::Second(size) => stage.hosts.iter_mut().try_for_each(|host| host.give_second_disk(size))?,
+            Disk::Own(size) => stage.hosts.iter_mut().try_for_each(|host| host.add_disk(size))?,
+            Disk::Second(size) => stage.hosts.iter_mut().try_for_each(|host| host.add_second_disk(size))?,
         }
-        if row.hosts.far {
-            stage.between = Some(put_between(BROKERS, dir)?);
+        if row.hosts.proxied {
+            stage.proxy = Some(start_proxy(BROKERS, dir)?);
         }
         for id in 1..=BROKERS {
             stage.start(id);
         }
-        if !until(HEAL_PATIENCE, || stage.hosts.iter().all(Host::is_ready)) {
+        if !until(HEAL_TIMEOUT, || stage.hosts.iter().all(Host::is_ready)) {
             return Err("the brokers did not become ready".into());
         }
         stage.create(TOPIC, PARTITIONS)?;
-        stage.put_to_work();
+        stage.start_clients();
         for kind in foreign {
             stage.create(kind.topic(), PARTITIONS)?;
-            match Foreign::start(*kind, dir) {
-                Some(at_work) => stage.foreign.push(at_work),
-                None => stage.note(&format!("skipping {kind:?}: {} is unset or invalid", kind.needs())),
+            match ExternalProducer::start(*kind, dir) {
+                Some(at_work) => stage.external_producers.push(at_work),
+                None => stage.log(&format!("skipping {kind:?}: {} is unset or invalid", kind.env_var())),
             }
         }
-        if !until(HEAL_PATIENCE, || (0..PARTITIONS).all(|partition| !stage.history.of(partition).acks.is_empty())) {
+        if !until(HEAL_TIMEOUT, || (0..PARTITIONS).all(|partition| !stage.history.partition(partition).acks.is_empty()))
+        {
             return Err("no record was acknowledged".into());
         }
         // On a busy machine, a JVM would otherwise miss the first faults.
-        if !until(4 * HEAL_PATIENCE, || stage.foreign.iter().all(Foreign::is_at_work)) {
+        if !until(4 * HEAL_TIMEOUT, || stage.external_producers.iter().all(ExternalProducer::has_acks)) {
             return Err("librdkafka or the Java client had no record acknowledged".into());
         }
         Ok(stage)
     }
 
-    fn put_to_work(&mut self) {
+    fn start_clients(&mut self) {
         for partition in 0..PARTITIONS {
             for writer in 0..WRITERS {
                 let patience = if writer == 0 { Duration::from_millis(2500) } else { Duration::from_secs(20) };
-                let style = Style { writer, partition, brokers: BROKERS, patience, pace: Duration::from_millis(5) };
-                self.employ(move |history| writer::write(style, history));
+                let style = WriterConfig {
+                    writer,
+                    partition,
+                    brokers: BROKERS,
+                    timeout: patience,
+                    pace: Duration::from_millis(5),
+                };
+                self.spawn_client(move |history| writer::write(style, history));
             }
-            self.employ(move |history| reader::follow(partition, BROKERS, history));
+            self.spawn_client(move |history| reader::follow(partition, BROKERS, history));
         }
         for index in 0..MEMBERS {
-            self.employ(move |history| member::take_part(index, BROKERS, history, Duration::from_secs(24 * 3600)));
+            self.spawn_client(move |history| {
+                member::run_member(index, BROKERS, history, Duration::from_secs(24 * 3600))
+            });
         }
         for broker in 1..=BROKERS {
-            self.employ(move |history| watcher::watch(broker, history));
+            self.spawn_client(move |history| watcher::watch(broker, history));
         }
     }
 
     /// Adds temporary group members.
-    pub fn invite(&mut self, guests: usize, time: Duration) {
+    pub fn add_temporary_members(&mut self, guests: usize, time: Duration) {
         for _ in 0..guests {
             let index = self.threads.len();
-            self.employ(move |history| member::take_part(index, BROKERS, history, time));
+            self.spawn_client(move |history| member::run_member(index, BROKERS, history, time));
         }
     }
 
     /// Runs another client on its own thread, which is joined at the end of the run.
-    pub fn employ(&mut self, work: impl FnOnce(&History) + Send + 'static) {
+    pub fn spawn_client(&mut self, work: impl FnOnce(&History) + Send + 'static) {
         let history = Arc::clone(&self.history);
         self.threads.push(std::thread::spawn(move || work(&history)));
     }
 
     /// Logs an event with the elapsed time.
-    pub fn note(&self, what: &str) {
+    pub fn log(&self, what: &str) {
         eprintln!("  {:7.3} s  {:6} acked  {what}", self.history.clock(), self.history.acknowledged());
     }
 
@@ -226,15 +235,15 @@ impl Stage {
     }
 
     /// Sends a request to any broker, with retries.
-    pub fn call<A: Api>(&self, request: &A::Request<'_>, version: i16) -> Result<Answer<A>, String> {
-        self.call_for::<A>(request, version, HEAL_PATIENCE)
+    pub fn call<A: Api>(&self, request: &A::Request<'_>, version: i16) -> Result<Response<A>, String> {
+        self.call_for::<A>(request, version, HEAL_TIMEOUT)
     }
 
-    fn call_for<A: Api>(&self, request: &A::Request<'_>, version: i16, time: Duration) -> Result<Answer<A>, String> {
+    fn call_for<A: Api>(&self, request: &A::Request<'_>, version: i16, time: Duration) -> Result<Response<A>, String> {
         let (deadline, mut turn) = (Instant::now() + time, 0);
         loop {
             turn += 1;
-            match any(BROKERS, turn, PATIENCE).and_then(|mut link| link.call::<A>(request, version)) {
+            match any(BROKERS, turn, TIMEOUT).and_then(|mut link| link.call::<A>(request, version)) {
                 Ok(answer) => return Ok(answer),
                 Err(why) if Instant::now() > deadline => return Err(why),
                 Err(_) => std::thread::sleep(Duration::from_millis(50)),
@@ -252,7 +261,7 @@ impl Stage {
         };
         let request = CreateTopicsRequest { topics: vec![topic], timeout_ms: 10_000, ..Default::default() };
         let mut code = ErrorCode::None;
-        let made = until(HEAL_PATIENCE, || {
+        let made = until(HEAL_TIMEOUT, || {
             let Ok(answer) = self.call::<CreateTopics>(&request, 7) else { return false };
             code = answer
                 .read()
@@ -265,8 +274,8 @@ impl Stage {
     /// Returns a partition's leader according to the first broker that responds, or broker 1 if it is unknown.
     pub fn leader(&self, partition: i32) -> i32 {
         let (mut turn, mut found) = (0, 1);
-        until(ROLE_PATIENCE, || {
-            writer::leader(TOPIC, partition, BROKERS, &mut turn, PATIENCE).is_ok_and(|leader| {
+        until(ROLE_TIMEOUT, || {
+            writer::leader(TOPIC, partition, BROKERS, &mut turn, TIMEOUT).is_ok_and(|leader| {
                 found = leader;
                 true
             })
@@ -280,8 +289,8 @@ impl Stage {
         let topics = vec![TopicData { topic_name: "__cluster_metadata".into(), partitions: vec![part] }];
         let request = DescribeQuorumRequest { topics };
         let mut found = 1;
-        until(ROLE_PATIENCE, || {
-            let Ok(answer) = self.call_for::<DescribeQuorum>(&request, 1, PATIENCE) else { return false };
+        until(ROLE_TIMEOUT, || {
+            let Ok(answer) = self.call_for::<DescribeQuorum>(&request, 1, TIMEOUT) else { return false };
             let Ok(response) = answer.read() else { return false };
             let leader = response.topics.first().and_then(|topic| topic.partitions.first());
             found = leader.map_or(-1, |part| part.leader_id);
@@ -297,13 +306,13 @@ impl Stage {
 
     /// Fetches a topic's metadata from one broker.
     pub fn view(&self, broker: i32, topic: &str) -> Result<Cluster, String> {
-        ask(&mut Link::open(broker, PATIENCE)?, topic)
+        topic_metadata(&mut ClientConn::open(broker, TIMEOUT)?, topic)
     }
 
     /// Checks that no broker has exited unexpectedly.
     pub fn check_alive(&mut self) {
         for host in &mut self.hosts {
-            if let Some(status) = host.ended() {
+            if let Some(status) = host.exit_status() {
                 self.history.wrong(format!(
                     "broker {} exited unexpectedly: {status}, see {}",
                     host.id,
@@ -321,7 +330,7 @@ impl Stage {
 
     /// Restores links, resumes paused brokers and restarts dead ones. Waits until every partition accepts writes (I9).
     pub fn heal(&mut self, limit: Duration) {
-        self.note("heal");
+        self.log("heal");
         for id in 1..=BROKERS {
             let host = self.host(id);
             host.heal();
@@ -338,8 +347,8 @@ impl Stage {
     /// Waits until every partition has acknowledged a batch created after this call.
     pub fn recover(&mut self, limit: Duration) {
         let since = Instant::now();
-        let fresh = |partition| self.history.of(partition).fresh.is_some_and(|made| made > since);
-        let recovered = until(HEAL_PATIENCE, || (0..PARTITIONS).all(fresh));
+        let fresh = |partition| self.history.partition(partition).newest_acked_batch.is_some_and(|made| made > since);
+        let recovered = until(HEAL_TIMEOUT, || (0..PARTITIONS).all(fresh));
         let took = since.elapsed();
         self.slowest_recovery = self.slowest_recovery.max(took);
         if !recovered || took > limit {
@@ -348,15 +357,15 @@ impl Stage {
                 "I9: recovery took {took:.1?}, the limit is {limit:?} (stalled partitions: {silent:?})"
             ));
         }
-        self.note(&format!("writes resumed after {took:.2?}"));
+        self.log(&format!("writes resumed after {took:.2?}"));
         self.check_alive();
     }
 
     /// Waits until every broker reports a full ISR for every partition.
-    pub fn settle(&mut self) {
+    pub fn wait_for_full_isr(&mut self) {
         let since = Instant::now();
         let mut state = String::new();
-        let settled = until(HEAL_PATIENCE, || {
+        let settled = until(HEAL_TIMEOUT, || {
             (1..=BROKERS).all(|broker| {
                 let view = self.view(broker, TOPIC);
                 state = format!("broker {broker} reports {view:?}");
@@ -367,20 +376,22 @@ impl Stage {
             })
         });
         if settled {
-            self.note(&format!("all in sync after {:.2?}", since.elapsed()));
+            self.log(&format!("all in sync after {:.2?}", since.elapsed()));
         } else {
-            self.history.wrong(format!("replicas are not in sync after {HEAL_PATIENCE:?}: {state}"));
+            self.history.wrong(format!("replicas are not in sync after {HEAL_TIMEOUT:?}: {state}"));
         }
     }
 
     /// Ends the run and performs the final checks.
     pub fn close(mut self) -> Verdict {
-        self.heal(HEAL_PATIENCE);
-        self.settle();
-        self.history.enough.store(true, Ordering::Relaxed);
-        let foreign: Vec<_> =
-            std::mem::take(&mut self.foreign).into_iter().map(|foreign| foreign.stop(&self.history)).collect();
-        let groups_end = self.group_comes_to_the_end();
+        self.heal(HEAL_TIMEOUT);
+        self.wait_for_full_isr();
+        self.history.draining.store(true, Ordering::Relaxed);
+        let foreign: Vec<_> = std::mem::take(&mut self.external_producers)
+            .into_iter()
+            .map(|foreign| foreign.stop(&self.history))
+            .collect();
+        let groups_end = self.wait_for_group_to_catch_up();
         self.history.over.store(true, Ordering::Relaxed);
         for thread in std::mem::take(&mut self.threads) {
             if thread.join().is_err() {
@@ -392,15 +403,15 @@ impl Stage {
         }
         let (mut acknowledged, mut lost) = (self.history.acknowledged(), 0);
         for partition in 0..PARTITIONS {
-            lost += crate::verdict::judge(partition, &self.history);
+            lost += crate::verdict::check_partition(partition, &self.history);
         }
         for (kind, said) in &foreign {
-            let (acked, gone) = foreign::judge(*kind, said, PARTITIONS, &self.history);
-            self.note(&format!("{kind:?}: {acked} acknowledged, {gone} lost"));
+            let (acked, gone) = foreign::check_records(*kind, said, PARTITIONS, &self.history);
+            self.log(&format!("{kind:?}: {acked} acknowledged, {gone} lost"));
             acknowledged += acked;
             lost += gone;
         }
-        self.note("stop");
+        self.log("stop");
         self.check_alive();
         std::thread::scope(|scope| {
             for host in &mut self.hosts {
@@ -425,25 +436,25 @@ impl Stage {
             lost,
             longest_gap: self.history.longest_gap(),
             slowest_recovery: self.slowest_recovery,
-            wrong: self.history.wrongs(),
+            violations: self.history.violations(),
         }
     }
 
     /// Waits until every partition has an owner and its end offset is committed (I10).
-    fn group_comes_to_the_end(&self) -> Result<(), String> {
+    fn wait_for_group_to_catch_up(&self) -> Result<(), String> {
         let mut turn = 0;
         let mut state = String::new();
-        let done = until(HEAL_PATIENCE, || {
+        let done = until(HEAL_TIMEOUT, || {
             let ends: Option<Vec<i64>> = (0..PARTITIONS)
                 .map(|partition| {
-                    let mut link = Link::open(self.leader(partition), PATIENCE).ok()?;
+                    let mut link = ClientConn::open(self.leader(partition), TIMEOUT).ok()?;
                     reader::latest(&mut link, TOPIC, partition).ok().map(|(end, _)| end)
                 })
                 .collect();
             let offsets = member::coordinator(member::GROUP, BROKERS, &mut turn)
                 .and_then(|mut link| member::committed(&mut link, PARTITIONS, None));
             state = format!("committed offsets {offsets:?}, end offsets {ends:?}");
-            let owned = (0..PARTITIONS).all(|partition| self.history.of(partition).owner.is_some());
+            let owned = (0..PARTITIONS).all(|partition| self.history.partition(partition).owner.is_some());
             owned && ends.is_some() && ends == offsets.ok()
         });
         if done { Ok(()) } else { Err(format!("I10: the group did not reach the end offsets: {state}")) }
@@ -454,6 +465,6 @@ impl Drop for Stage {
     fn drop(&mut self) {
         // Stop any clients that are still running.
         self.history.over.store(true, Ordering::Relaxed);
-        self.between = None;
+        self.proxy = None;
     }
 }

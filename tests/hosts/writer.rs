@@ -1,8 +1,8 @@
 //! An idempotent producer with acks=all and five batches in flight. Each batch is retried unchanged until it is
 //! acknowledged.
 
-use crate::history::{Batch, History, Mark};
-use crate::link::{Link, any};
+use crate::history::{Batch, History, RecordId};
+use crate::link::{ClientConn, any};
 use kq::api::init_producer_id::{InitProducerId, InitProducerIdRequest};
 use kq::api::metadata::{Metadata, MetadataRequest, MetadataRequestTopic};
 use kq::api::produce::{PartitionProduceData, Produce, ProduceRequest, TopicProduceData};
@@ -18,25 +18,25 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 pub const TOPIC: &str = "oracle";
 const IN_FLIGHT_MAX: usize = 5;
 /// If a batch keeps failing with OUT_OF_ORDER_SEQUENCE_NUMBER for this long, the broker has lost the batches before it.
-const GAP_PATIENCE: Duration = Duration::from_secs(15);
+const SEQUENCE_GAP_TIMEOUT: Duration = Duration::from_secs(15);
 /// Versions that identify topics by name.
 pub const PRODUCE_VERSION: i16 = 12;
 pub const METADATA_VERSION: i16 = 9;
 
 /// The configuration of a writer.
 #[derive(Clone, Copy)]
-pub struct Style {
+pub struct WriterConfig {
     pub writer: u32,
     pub partition: i32,
     pub brokers: i32,
     /// The response timeout. Some writers keep waiting for a paused broker.
-    pub patience: Duration,
+    pub timeout: Duration,
     /// The pause between batches.
     pub pace: Duration,
 }
 
 struct Writer<'a> {
-    style: Style,
+    config: WriterConfig,
     history: &'a History,
     producer: (i64, i16),
     window: VecDeque<Batch>,
@@ -48,9 +48,9 @@ struct Writer<'a> {
 }
 
 /// Produces until asked to stop and all batches are acknowledged, or until the run ends.
-pub fn write(style: Style, history: &History) {
+pub fn write(style: WriterConfig, history: &History) {
     let mut writer = Writer {
-        style,
+        config: style,
         history,
         producer: (-1, -1),
         window: VecDeque::new(),
@@ -60,8 +60,8 @@ pub fn write(style: Style, history: &History) {
         is_known: false,
     };
     while !history.is_over() && !writer.has_finished() {
-        if let Err(why) = writer.on_one_link() {
-            history.overcome("writer", &why);
+        if let Err(why) = writer.run_connection() {
+            history.count_error("writer", &why);
             std::thread::sleep(Duration::from_millis(50));
         }
     }
@@ -94,12 +94,12 @@ impl Writer<'_> {
     }
 
     fn has_finished(&self) -> bool {
-        self.history.is_enough() && self.window.is_empty()
+        self.history.is_draining() && self.window.is_empty()
     }
 
-    fn on_one_link(&mut self) -> Result<(), String> {
+    fn run_connection(&mut self) -> Result<(), String> {
         let patience = Duration::from_millis(1500);
-        let Style { partition, brokers, .. } = self.style;
+        let WriterConfig { partition, brokers, .. } = self.config;
         if self.producer.0 < 0 {
             let mut link = any(brokers, self.turn, patience)?;
             let request = InitProducerIdRequest { transactional_id: None, ..Default::default() };
@@ -111,29 +111,29 @@ impl Writer<'_> {
             self.producer = (given.producer_id, given.producer_epoch);
         }
         let leader = leader(TOPIC, partition, brokers, &mut self.turn, patience)?;
-        let mut link = Link::open(leader, self.style.patience)?;
+        let mut link = ClientConn::open(leader, self.config.timeout)?;
         for batch in &self.window {
             send(&mut link, partition, &batch.bytes)?;
         }
         while !self.history.is_over() && !self.has_finished() {
-            while self.window.len() < self.in_flight_max() && !self.history.is_enough() {
-                let batch = self.make();
+            while self.window.len() < self.in_flight_max() && !self.history.is_draining() {
+                let batch = self.build_batch();
                 self.window.push_back(batch);
                 send(&mut link, partition, &self.window[self.window.len() - 1].bytes)?;
-                std::thread::sleep(self.style.pace);
+                std::thread::sleep(self.config.pace);
             }
-            self.take_answer(&mut link)?;
+            self.handle_response(&mut link)?;
         }
         Ok(())
     }
 
-    fn make(&mut self) -> Batch {
+    fn build_batch(&mut self) -> Batch {
         let now = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |age| age.as_millis() as i64);
         let first = self.next;
         self.next += 1 + first % 4;
         let mut builder = Builder::new(Codec::None, None);
         for number in first..self.next {
-            let value = Mark { writer: self.style.writer, number }.value();
+            let value = RecordId { writer: self.config.writer, number }.value();
             builder.push(now, None, Some(value.as_bytes()), &[]);
         }
         builder.set_producer(
@@ -141,14 +141,14 @@ impl Writer<'_> {
             self.producer.1,
             i32::try_from(first).expect("the sequence fits in an i32"),
         );
-        Batch { made: Instant::now(), numbers: first..self.next, bytes: builder.finish() }
+        Batch { created_at: Instant::now(), numbers: first..self.next, bytes: builder.finish() }
     }
 
-    fn take_answer(&mut self, link: &mut Link) -> Result<(), String> {
+    fn handle_response(&mut self, link: &mut ClientConn) -> Result<(), String> {
         let answer = link.receive::<Produce>()?;
         let response = answer.read().map_err(|error| error.to_string())?;
         let part = &response.responses[0].partition_responses[0];
-        let Style { writer, partition, .. } = self.style;
+        let WriterConfig { writer, partition, .. } = self.config;
         match ErrorCode::from_code(part.error_code) {
             ErrorCode::None | ErrorCode::DuplicateSequenceNumber => {
                 let batch = self.window.pop_front().expect("a batch in flight");
@@ -159,7 +159,7 @@ impl Writer<'_> {
             }
             code @ ErrorCode::OutOfOrderSequenceNumber => {
                 let since = *self.gap_since.get_or_insert_with(Instant::now);
-                if since.elapsed() > GAP_PATIENCE {
+                if since.elapsed() > SEQUENCE_GAP_TIMEOUT {
                     let head = &self.window[0].numbers;
                     self.history.wrong(format!(
                         "I1: broker {} has lost the records that writer {writer} wrote to partition {partition} \
@@ -180,7 +180,7 @@ impl Writer<'_> {
     }
 }
 
-fn send(link: &mut Link, partition: i32, batch: &[u8]) -> Result<(), String> {
+fn send(link: &mut ClientConn, partition: i32, batch: &[u8]) -> Result<(), String> {
     let data = PartitionProduceData { index: partition, records: Some(Records::Bytes(batch.into())) };
     let topic = TopicProduceData { name: TOPIC.into(), partition_data: vec![data], ..Default::default() };
     let request = ProduceRequest { transactional_id: None, acks: -1, timeout_ms: 30_000, topic_data: vec![topic] };

@@ -8,7 +8,7 @@
 
 use crate::chance::Chance;
 use crate::world::{Summary, Telling};
-use kq::event::Loss;
+use kq::event::DisconnectReason;
 use kq::meta::quorum::{Entry, Index, Peer, Quorum, QuorumConfig, QuorumStatus, Ready, SnapshotData, Term, node_of};
 use kq::types::{Millis, NodeId, Uuid};
 use std::collections::{BTreeMap, BTreeSet};
@@ -189,7 +189,7 @@ impl World {
             20..=21 => {
                 let other = self.chance.below(count) as NodeId;
                 if let Some(quorum) = &mut self.nodes[id as usize].quorum {
-                    let loss = if self.chance.one_in(2) { Loss::Refused } else { Loss::Broken };
+                    let loss = if self.chance.one_in(2) { DisconnectReason::Refused } else { DisconnectReason::Broken };
                     quorum.unreachable(other, loss);
                     self.drive(id)?;
                 }

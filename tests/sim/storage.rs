@@ -5,7 +5,7 @@ use crate::chance::Chance;
 use crate::oracle::Place;
 use kq::api::alter_replica_log_dirs::{AlterReplicaLogDir, AlterReplicaLogDirTopic, AlterReplicaLogDirsRequest};
 use kq::config::BrokerSettings;
-use kq::event::{Answer, Effect, Input, LogName, Question, StorageFault};
+use kq::event::{Effect, Input, LogName, QueryResult, StorageError, StorageQuery};
 use kq::log::memory::MemoryDisk;
 use kq::log::{DiskFile, DiskResult, LogConfig};
 use kq::storage::{Job, JobResult, LogDir, LogManager, Pass, Worker};
@@ -117,9 +117,9 @@ impl Storage {
                 self.appending
                     .push((*log, Written { name, base_offset: *base_offset, epoch: *epoch, bytes: batch.to_vec() }));
             }
-            Effect::Ask { token, question: Question::Content(_) } if self.unreadable > 0 => {
+            Effect::Ask { token, question: StorageQuery::Content(_) } if self.unreadable > 0 => {
                 self.unreadable -= 1;
-                let answer = Answer::Content(Err(StorageFault::new("injected read error")));
+                let answer = QueryResult::Content(Err(StorageError::new("injected read error")));
                 self.manager.output().inputs.push(Input::Answer { token: *token, answer });
                 return None;
             }

@@ -32,7 +32,7 @@ pub struct Teller {
     slot: u64,
     asked: BTreeMap<u64, (i16, i16)>,
     logs: BTreeMap<LogId, Told>,
-    question: Option<(u64, Question)>,
+    question: Option<(u64, StorageQuery)>,
     session: i32,
     /// The timeout of Produce and DeleteRecords requests.
     timeout_ms: i32,
@@ -190,17 +190,17 @@ impl Teller {
 
     fn locate(&mut self, bytes: u32) {
         let (token, question) = self.question.take().expect("nothing was asked");
-        let Question::Locate { reads, .. } = question else { panic!("asked {question:?}") };
+        let StorageQuery::Locate { reads, .. } = question else { panic!("asked {question:?}") };
         let found = reads.iter().map(|read| {
             Ok(Some(FileRange { log: read.log, segment: 0, position: read.offset as u64, len: bytes, more: false }))
         });
-        self.step(Input::Answer { token, answer: Answer::Located(found.collect()) });
+        self.step(Input::Answer { token, answer: QueryResult::Located(found.collect()) });
     }
 
     fn complete(&mut self, verb: &str, topic: &str, end: Offset) {
         let (&log, told) = self.logs.iter().find(|(_, told)| told.name == format!("{topic}-0")).expect("no such log");
         let (generation, known_end) = (told.generation, told.end);
-        let fault = StorageFault::new("no luck".to_owned());
+        let fault = StorageError::new("no luck".to_owned());
         match verb {
             "appended" => {
                 let result = Ok(Appended { end: known_end, rolled: false });
@@ -251,7 +251,7 @@ impl Teller {
                     let end = told.end;
                     writeln!(self.out, "append {} at {base_offset}", told.name).unwrap();
                     if log == LogId(0) && std::mem::take(&mut self.metadata_is_full) {
-                        let fault = StorageFault::new("no space".to_owned());
+                        let fault = StorageError::new("no space".to_owned());
                         self.step(Input::Appended { log, generation, result: Err(fault) });
                     } else if log == LogId(0) {
                         let mut batch = batch.into_owned();
@@ -358,9 +358,9 @@ impl Teller {
     }
 }
 
-fn ask(question: &Question, logs: &BTreeMap<LogId, Told>) -> String {
+fn ask(question: &StorageQuery, logs: &BTreeMap<LogId, Told>) -> String {
     match question {
-        Question::Locate { reads, .. } => {
+        StorageQuery::Locate { reads, .. } => {
             let reads =
                 reads.iter().map(|read| format!("{} from {} below {}", logs[&read.log].name, read.offset, read.upto));
             format!("where is {}", reads.collect::<Vec<_>>().join(", "))

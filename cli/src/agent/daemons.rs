@@ -1,6 +1,6 @@
 //! Lists the kqd processes on a host, as `jps` does for Kafka.
 
-use super::{Ask, Link};
+use super::{AgentRequest, Link};
 use crate::failure::Failure;
 use crate::time::since_boot_s;
 use serde::{Deserialize, Serialize};
@@ -14,9 +14,9 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 /// Timeout for `kqd --version`. After it the version is reported as unknown.
-const PATIENCE: Duration = Duration::from_secs(2);
+const VERSION_TIMEOUT: Duration = Duration::from_secs(2);
 /// Interval between checks for the exit of `kqd --version`.
-const LOOK: Duration = Duration::from_millis(1);
+const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
 /// Request: list the running kqd processes.
 #[derive(Debug, Serialize, Deserialize)]
@@ -38,11 +38,11 @@ pub struct Daemon {
     pub command: String,
 }
 
-impl Ask for Daemons {
+impl AgentRequest for Daemons {
     const NAME: &'static str = "daemons";
-    type Answer = Vec<Daemon>;
+    type Response = Vec<Daemon>;
 
-    fn answer(self, _: &mut Link) -> Result<Vec<Daemon>, Failure> {
+    fn handle(self, _: &mut Link) -> Result<Vec<Daemon>, Failure> {
         let mut found: Vec<Daemon> = fs::read_dir("/proc")
             .map_err(|error| Failure::new("PROC", "cannot list processes").because(error))?
             .flatten()
@@ -58,7 +58,7 @@ fn daemon(pid: u32, dir: &Path) -> Option<Daemon> {
     let words: Vec<String> = line.split(|b| *b == 0).map(|word| String::from_utf8_lossy(word).into_owned()).collect();
     let name = Path::new(words.first()?).file_name()?.to_str()?.to_owned();
     // A playground broker is kq running in daemon mode.
-    if name != "kqd" && !(name == "kq" && words.get(1).is_some_and(|word| word == crate::DAEMON_WORD)) {
+    if name != "kqd" && !(name == "kq" && words.get(1).is_some_and(|word| word == crate::DAEMON_FLAG)) {
         return None;
     }
     let stat = fs::read_to_string(dir.join("stat")).ok()?;
@@ -93,11 +93,11 @@ fn version(dir: &Path) -> Option<String> {
     let mut said = asked.stdout.take()?;
     let began = Instant::now();
     while asked.try_wait().ok()?.is_none() {
-        if began.elapsed() > PATIENCE {
+        if began.elapsed() > VERSION_TIMEOUT {
             let _ = (asked.kill(), asked.wait());
             return None;
         }
-        sleep(LOOK);
+        sleep(POLL_INTERVAL);
     }
     // A child of that process may still hold the pipe open.
     rustix::io::ioctl_fionbio(&said, true).ok()?;
@@ -131,7 +131,7 @@ pub fn ports(dir: &Path) -> BTreeSet<u16> {
 }
 
 /// Describes the process that listens on `port`, such as `pid 4211 (nginx)`. `None` if it is not visible.
-pub fn listening(port: u16) -> Option<String> {
+pub fn port_owner(port: u16) -> Option<String> {
     fs::read_dir("/proc").ok()?.flatten().find_map(|entry| {
         let pid: u32 = entry.file_name().to_str()?.parse().ok()?;
         let name = fs::read_to_string(entry.path().join("comm")).ok()?;

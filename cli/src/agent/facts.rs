@@ -22,7 +22,7 @@ pub struct Facts {
 
 impl Facts {
     /// Collects the facts of the local machine.
-    pub fn here() -> Facts {
+    pub fn local() -> Facts {
         let uname = rustix::system::uname();
         Facts {
             hostname: uname.nodename().to_string_lossy().into_owned(),

@@ -1,13 +1,13 @@
 //! Reads counters from kqd's `/metrics` endpoint, which is only reachable from its own host.
 
-use super::service::{Place, http};
-use super::{Ask, Link};
+use super::service::{Deployment, http};
+use super::{AgentRequest, Link};
 use crate::failure::Failure;
 use serde::{Deserialize, Serialize};
 
 /// Request: read kqd's counters.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Figures(pub Place);
+pub struct ReadMetrics(pub Deployment);
 
 /// Totals since kqd started.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -22,11 +22,11 @@ pub struct Counts {
     pub connections: f64,
 }
 
-impl Ask for Figures {
+impl AgentRequest for ReadMetrics {
     const NAME: &'static str = "figures";
-    type Answer = Counts;
+    type Response = Counts;
 
-    fn answer(self, _: &mut Link) -> Result<Counts, Failure> {
+    fn handle(self, _: &mut Link) -> Result<Counts, Failure> {
         let silent = || {
             Failure::new("METRICS", "cannot read kqd's /metrics endpoint").hint("`kq ps` shows whether kqd is running")
         };
@@ -62,7 +62,7 @@ mod tests {
         metrics.answered(0, 10);
         metrics.answered(0, 10);
         metrics.answered(1, 10);
-        let text = metrics.render(&kqd::metrics::Moment { connections: 3, ..Default::default() });
+        let text = metrics.render(&kqd::metrics::MetricsSnapshot { connections: 3, ..Default::default() });
         assert_eq!(counts(&text), Counts { bytes_in: 7.0, bytes_out: 8.0, requests: 3.0, connections: 3.0 });
     }
 }

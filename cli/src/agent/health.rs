@@ -1,21 +1,21 @@
 //! Checks cluster health from one of its hosts, which works even if the operator's machine cannot reach the client
 //! ports.
 
-use super::{Ask, Link};
+use super::{AgentRequest, Link};
 use crate::args::ConnectArgs;
 use crate::failure::{Failure, Kind};
-use crate::kafka::health::{self, look_closely};
+use crate::kafka::health::{self, fetch_health_and_brokers};
 use crate::kafka::{Kafka, Settings};
 use crate::profile::Profiles;
-use crate::ui::Loudness;
+use crate::ui::Verbosity;
 use serde::{Deserialize, Serialize};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 /// Interval between health checks.
-const LOOK: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// Timeout of a single health check.
-const LOOK_WITHIN: Duration = Duration::from_secs(5);
+const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Request: report cluster health. With a non-zero `within`, wait until the cluster is healthy.
 #[derive(Debug, Serialize, Deserialize)]
@@ -30,7 +30,7 @@ pub struct Health {
 
 /// The result of a health check.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct Picture {
+pub struct HealthReport {
     pub id: Option<String>,
     pub health: health::Health,
     /// Reasons why the cluster is unhealthy.
@@ -39,23 +39,23 @@ pub struct Picture {
     pub load: Vec<(i32, usize, usize)>,
 }
 
-impl Ask for Health {
+impl AgentRequest for Health {
     const NAME: &'static str = "health";
-    type Answer = Picture;
+    type Response = HealthReport;
 
-    fn silence(&self) -> Duration {
-        self.within + 2 * LOOK_WITHIN
+    fn idle_timeout(&self) -> Duration {
+        self.within + 2 * CHECK_TIMEOUT
     }
 
-    fn answer(self, _: &mut Link) -> Result<Picture, Failure> {
+    fn handle(self, _: &mut Link) -> Result<HealthReport, Failure> {
         let args = ConnectArgs { bootstrap_server: Some(self.bootstrap.clone()), ..ConnectArgs::default() };
-        let settings = Settings::resolve(&args, Some(LOOK_WITHIN), &Profiles::default())?;
-        let mut kafka = Kafka::new(settings, Loudness::Quiet);
+        let settings = Settings::resolve(&args, Some(CHECK_TIMEOUT), &Profiles::default())?;
+        let mut kafka = Kafka::new(settings, Verbosity::Quiet);
         let deadline = Instant::now() + self.within;
         loop {
-            let look = if self.within.is_zero() { LOOK_WITHIN } else { self.within.max(Duration::from_secs(1)) };
-            kafka.set_deadline(Instant::now() + LOOK_WITHIN.min(look));
-            let picture = self.picture(&mut kafka);
+            let look = if self.within.is_zero() { CHECK_TIMEOUT } else { self.within.max(Duration::from_secs(1)) };
+            kafka.set_deadline(Instant::now() + CHECK_TIMEOUT.min(look));
+            let picture = self.report(&mut kafka);
             let over = Instant::now() > deadline;
             match picture {
                 Ok(picture) if picture.reasons.is_empty() || self.within.is_zero() => return Ok(picture),
@@ -66,20 +66,20 @@ impl Ask for Health {
                         .because(picture.reasons.join("; "))
                         .hint("`kq cluster status` shows which nodes are down; raise --wait to wait longer"));
                 }
-                _ => sleep(LOOK),
+                _ => sleep(POLL_INTERVAL),
             }
         }
     }
 }
 
 impl Health {
-    fn picture(&self, kafka: &mut Kafka) -> Result<Picture, Failure> {
-        let (health, rows) = look_closely(kafka)?;
+    fn report(&self, kafka: &mut Kafka) -> Result<HealthReport, Failure> {
+        let (health, rows) = fetch_health_and_brokers(kafka)?;
         let load: Vec<_> = rows.iter().map(|row| (row.broker.id, row.leaders, row.out_of_sync)).collect();
         let mut reasons = health.reasons();
         for id in self.brokers.iter().filter(|id| !load.iter().any(|(there, ..)| there == *id)) {
             reasons.push(format!("broker {id} has not registered yet"));
         }
-        Ok(Picture { id: kafka.cluster.id.clone(), health, reasons, load })
+        Ok(HealthReport { id: kafka.cluster.id.clone(), health, reasons, load })
     }
 }

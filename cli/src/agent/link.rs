@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use std::io::{self, BufReader, BufWriter, Read, Write};
 
 /// Maximum frame payload in bytes. Bounds the memory that the peer can make this side allocate.
-pub const PARCEL_MAX: usize = 8 << 20;
+pub const FRAME_BYTES_MAX: usize = 8 << 20;
 /// Prefix of the handshake line. The number is incremented for every incompatible protocol change.
 pub const HELLO: &str = "kq-agent 1 ";
 
@@ -51,22 +51,22 @@ impl Link {
     }
 
     /// Writes a frame header. Exactly `length` bytes must follow.
-    fn parcel(&mut self, kind: u8, length: usize) -> io::Result<()> {
-        assert!(length <= PARCEL_MAX, "frame of {length} bytes exceeds the limit");
+    fn write_frame_header(&mut self, kind: u8, length: usize) -> io::Result<()> {
+        assert!(length <= FRAME_BYTES_MAX, "frame of {length} bytes exceeds the limit");
         self.output.write_all(&[kind])?;
         self.output.write_all(&u32::try_from(length).unwrap_or(u32::MAX).to_be_bytes())
     }
 
     /// Reads the next frame, which must be of `kind`, into `buffer`. Returns `None` if the peer closed the connection
     /// between frames.
-    fn next(&mut self, kind: u8, buffer: &mut Vec<u8>) -> io::Result<Option<()>> {
+    fn read_frame(&mut self, kind: u8, buffer: &mut Vec<u8>) -> io::Result<Option<()>> {
         let mut head = [0; 5];
         if self.input.read(&mut head[..1])? == 0 {
             return Ok(None);
         }
         self.input.read_exact(&mut head[1..])?;
         let length = u32::from_be_bytes([head[1], head[2], head[3], head[4]]) as usize;
-        if head[0] != kind || length > PARCEL_MAX {
+        if head[0] != kind || length > FRAME_BYTES_MAX {
             let why =
                 format!("invalid frame of kind {} with {length} bytes (expected kind {})", head[0], char::from(kind));
             return Err(io::Error::new(io::ErrorKind::InvalidData, why));
@@ -80,14 +80,14 @@ impl Link {
     /// Sends a frame of at most [`FRAME_BYTES_MAX`] bytes. It is buffered until [`Link::flush`] or until the buffer
     /// fills.
     pub fn send(&mut self, bytes: &[u8]) -> io::Result<()> {
-        self.parcel(BYTES, bytes.len())?;
+        self.write_frame_header(BYTES, bytes.len())?;
         self.output.write_all(bytes)
     }
 
     /// Like [`Link::send`], but flushes every `part` bytes and calls `left` after each part, which may sleep to
     /// throttle.
     pub fn send_in_parts(&mut self, bytes: &[u8], part: usize, mut left: impl FnMut(usize)) -> io::Result<()> {
-        self.parcel(BYTES, bytes.len())?;
+        self.write_frame_header(BYTES, bytes.len())?;
         bytes.chunks(part).try_for_each(|part| {
             self.output.write_all(part)?;
             self.output.flush()?;
@@ -99,7 +99,7 @@ impl Link {
     /// Sends a JSON frame.
     pub fn send_json(&mut self, value: &impl serde::Serialize) -> io::Result<()> {
         let text = serde_json::to_vec(value)?;
-        self.parcel(JSON, text.len())?;
+        self.write_frame_header(JSON, text.len())?;
         self.output.write_all(&text)
     }
 
@@ -109,26 +109,26 @@ impl Link {
 
     /// Receives the next binary frame.
     pub fn receive(&mut self, buffer: &mut Vec<u8>) -> io::Result<()> {
-        self.next(BYTES, buffer)?.ok_or_else(|| io::ErrorKind::UnexpectedEof.into())
+        self.read_frame(BYTES, buffer)?.ok_or_else(|| io::ErrorKind::UnexpectedEof.into())
     }
 
     /// Receives the next JSON frame.
     pub fn receive_json<T: serde::de::DeserializeOwned>(&mut self) -> io::Result<T> {
         let mut buffer = Vec::new();
-        self.next(JSON, &mut buffer)?.ok_or(io::ErrorKind::UnexpectedEof)?;
+        self.read_frame(JSON, &mut buffer)?.ok_or(io::ErrorKind::UnexpectedEof)?;
         Ok(serde_json::from_slice(&buffer)?)
     }
 
     /// Sends a request and flushes.
-    pub fn ask(&mut self, name: &str, question: &impl serde::Serialize) -> io::Result<()> {
+    pub fn send_request(&mut self, name: &str, question: &impl serde::Serialize) -> io::Result<()> {
         self.send_json(&json!({ "ask": name, "with": question }))?;
         self.flush()
     }
 
     /// Reads the next request. Returns `None` once the peer has closed the connection.
-    pub(super) fn question(&mut self) -> io::Result<Option<(String, Value)>> {
+    pub(super) fn receive_request(&mut self) -> io::Result<Option<(String, Value)>> {
         let mut buffer = Vec::new();
-        if self.next(JSON, &mut buffer)?.is_none() {
+        if self.read_frame(JSON, &mut buffer)?.is_none() {
             return Ok(None);
         }
         let mut question: Value = serde_json::from_slice(&buffer)?;
@@ -136,7 +136,7 @@ impl Link {
         Ok(Some((name, question["with"].take())))
     }
 
-    pub(super) fn answer(&mut self, outcome: Result<Value, Failure>) -> io::Result<()> {
+    pub(super) fn send_response(&mut self, outcome: Result<Value, Failure>) -> io::Result<()> {
         self.send_json(&outcome)?;
         self.flush()
     }
@@ -151,10 +151,10 @@ mod tests {
     }
 
     #[test]
-    fn a_claim_reserves_nothing() {
+    fn a_declared_length_is_not_preallocated() {
         let mut buffer = Vec::new();
         let mut claim = vec![BYTES];
-        claim.extend_from_slice(&(PARCEL_MAX as u32).to_be_bytes());
+        claim.extend_from_slice(&(FRAME_BYTES_MAX as u32).to_be_bytes());
         claim.extend_from_slice(b"little");
         assert_eq!(reading(&claim).receive(&mut buffer).unwrap_err().kind(), io::ErrorKind::UnexpectedEof);
         assert!(buffer.capacity() < 1 << 16, "{}", buffer.capacity());
@@ -162,6 +162,6 @@ mod tests {
         assert_eq!(reading(&more).receive(&mut buffer).unwrap_err().kind(), io::ErrorKind::InvalidData);
         let other = [&[JSON][..], &2u32.to_be_bytes(), b"{}"].concat();
         assert_eq!(reading(&other).receive(&mut buffer).unwrap_err().kind(), io::ErrorKind::InvalidData);
-        assert!(reading(&[]).question().unwrap().is_none());
+        assert!(reading(&[]).receive_request().unwrap().is_none());
     }
 }

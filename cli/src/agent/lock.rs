@@ -2,7 +2,7 @@
 //! is released when the connection closes, and can be taken over if it has not been renewed for [`STALE`], as after a
 //! network partition.
 
-use super::{Ask, Link};
+use super::{AgentRequest, Link};
 use crate::failure::{Failure, Kind};
 use crate::time::format_time;
 use rustix::fs::{FlockOperation, flock};
@@ -40,20 +40,20 @@ pub struct Holder {
     pub since_ms: i64,
 }
 
-impl Ask for Lock {
+impl AgentRequest for Lock {
     const NAME: &'static str = "lock";
-    type Answer = ();
+    type Response = ();
 
-    fn silence(&self) -> Duration {
+    fn idle_timeout(&self) -> Duration {
         // The client must notice an unanswered renewal before the lock can be taken over.
         Duration::ZERO
     }
 
-    fn answer(self, link: &mut Link) -> Result<(), Failure> {
+    fn handle(self, link: &mut Link) -> Result<(), Failure> {
         let path = lock_dir().join(format!("kq-{}.lock", self.cluster));
         let failed = |error: io::Error| Failure::new("LOCK", format!("cannot write {}", path.display())).because(error);
         if let Some(other) = take(&path, &self.holder).map_err(failed)? {
-            return Err(held(&self.cluster, &other));
+            return Err(locked_failure(&self.cluster, &other));
         }
         let hung_up = |_| Failure::new("LOCK", "the connection closed");
         let mut wanted = true;
@@ -62,14 +62,16 @@ impl Ask for Lock {
             // Anything other than a renewal releases the lock.
             wanted = link.receive_json().unwrap_or(false);
             if wanted && let Some(other) = take(&path, &self.holder).map_err(failed)? {
-                return Err(held(&self.cluster, &other).hint("this run did not renew the lock in time and lost it"));
+                return Err(
+                    locked_failure(&self.cluster, &other).hint("this run did not renew the lock in time and lost it")
+                );
             }
         }
-        give_back(&path, &self.holder).map_err(failed)
+        release(&path, &self.holder).map_err(failed)
     }
 }
 
-fn held(cluster: &str, other: &Holder) -> Failure {
+fn locked_failure(cluster: &str, other: &Holder) -> Failure {
     let since = &format_time(other.since_ms)[11..19];
     let message = format!(
         "{} holds the lock on cluster {cluster}: {} (run {}, since {since} UTC)",
@@ -104,7 +106,7 @@ fn take(path: &Path, own: &Holder) -> io::Result<Option<Holder>> {
     Ok(None)
 }
 
-fn give_back(path: &Path, own: &Holder) -> io::Result<()> {
+fn release(path: &Path, own: &Holder) -> io::Result<()> {
     let mut file = open(path)?;
     flock(&file, FlockOperation::LockExclusive)?;
     if holder(&mut file)?.as_ref() == Some(own) { file.set_len(0) } else { Ok(()) }
@@ -136,25 +138,25 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_has_it_until_it_is_given_back_or_stale() {
+    fn the_lock_is_exclusive_until_released_or_stale() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("lock");
         let by = |who: &str| Holder { who: who.into(), run: who.into(), title: "start".into(), since_ms: 0 };
         assert_eq!(take(&path, &by("a@x")).unwrap(), None);
         assert_eq!(take(&path, &by("a@x")).unwrap(), None, "renewed");
         assert_eq!(take(&path, &by("b@y")).unwrap(), Some(by("a@x")));
-        give_back(&path, &by("b@y")).unwrap();
+        release(&path, &by("b@y")).unwrap();
         assert_eq!(take(&path, &by("b@y")).unwrap(), Some(by("a@x")), "only the holder can release the lock");
         let resumed = Holder { since_ms: 1, ..by("a@x") };
         assert_eq!(take(&path, &resumed).unwrap(), None, "a resumed run takes over its own lock");
-        give_back(&path, &by("a@x")).unwrap();
+        release(&path, &by("a@x")).unwrap();
         assert_eq!(
             take(&path, &by("b@y")).unwrap(),
             Some(resumed),
             "the earlier attempt cannot release the resumed run's lock"
         );
         assert_eq!(take(&path, &by("a@x")).unwrap(), None);
-        give_back(&path, &by("a@x")).unwrap();
+        release(&path, &by("a@x")).unwrap();
         assert_eq!(take(&path, &by("b@y")).unwrap(), None);
         let long_ago = SystemTime::now() - STALE - Duration::from_secs(1);
         File::options().write(true).open(&path).unwrap().set_modified(long_ago).unwrap();

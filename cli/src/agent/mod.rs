@@ -25,17 +25,17 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 /// The first argument that runs this executable as the agent.
-pub const WORD: &str = "--agent";
+pub const FLAG: &str = "--agent";
 
 /// A request to the agent on a host.
-pub trait Ask: Serialize + DeserializeOwned {
+pub trait AgentRequest: Serialize + DeserializeOwned {
     /// The request's name in the protocol.
     const NAME: &'static str;
-    type Answer: Serialize + DeserializeOwned;
+    type Response: Serialize + DeserializeOwned;
 
     /// How long the agent may work on the request without sending anything. The client times out after this plus the
     /// host's base timeout.
-    fn silence(&self) -> Duration {
+    fn idle_timeout(&self) -> Duration {
         Duration::from_secs(30)
     }
 
@@ -43,30 +43,30 @@ pub trait Ask: Serialize + DeserializeOwned {
     ///
     /// # Errors
     /// A failure to show to the user. The client adds the host name.
-    fn answer(self, link: &mut Link) -> Result<Self::Answer, Failure>;
+    fn handle(self, link: &mut Link) -> Result<Self::Response, Failure>;
 }
 
 /// Serves requests until the client closes the connection.
 pub fn main() -> ExitCode {
     let mut link = Link::new(Box::new(stdin()), Box::new(stdout()));
-    if link.hello(&facts::Facts::here()).is_err() {
+    if link.hello(&facts::Facts::local()).is_err() {
         return ExitCode::FAILURE;
     }
-    while let Ok(Some((name, question))) = link.question() {
-        let outcome = answer(&name, question, &mut link);
-        if link.answer(outcome).is_err() {
+    while let Ok(Some((name, question))) = link.receive_request() {
+        let outcome = dispatch(&name, question, &mut link);
+        if link.send_response(outcome).is_err() {
             return ExitCode::FAILURE;
         }
     }
     ExitCode::SUCCESS
 }
 
-fn answer(name: &str, question: Value, link: &mut Link) -> Result<Value, Failure> {
-    fn one<A: Ask>(question: Value, link: &mut Link) -> Result<Value, Failure> {
+fn dispatch(name: &str, question: Value, link: &mut Link) -> Result<Value, Failure> {
+    fn one<A: AgentRequest>(question: Value, link: &mut Link) -> Result<Value, Failure> {
         let garbled =
             |error: serde_json::Error| Failure::new("AGENT", format!("malformed {} request", A::NAME)).because(error);
         let question: A = serde_json::from_value(question).map_err(garbled)?;
-        serde_json::to_value(question.answer(link)?).map_err(garbled)
+        serde_json::to_value(question.handle(link)?).map_err(garbled)
     }
     match name {
         daemons::Daemons::NAME => one::<daemons::Daemons>(question, link),
@@ -77,8 +77,8 @@ fn answer(name: &str, question: Value, link: &mut Link) -> Result<Value, Failure
         service::State::NAME => one::<service::State>(question, link),
         service::Config::NAME => one::<service::Config>(question, link),
         service::Prepare::NAME => one::<service::Prepare>(question, link),
-        service::Own::NAME => one::<service::Own>(question, link),
-        service::HandOver::NAME => one::<service::HandOver>(question, link),
+        service::Chown::NAME => one::<service::Chown>(question, link),
+        service::FixOwnership::NAME => one::<service::FixOwnership>(question, link),
         service::Ports::NAME => one::<service::Ports>(question, link),
         service::Install::NAME => one::<service::Install>(question, link),
         service::Boot::NAME => one::<service::Boot>(question, link),
@@ -87,15 +87,15 @@ fn answer(name: &str, question: Value, link: &mut Link) -> Result<Value, Failure
         service::Probe::NAME => one::<service::Probe>(question, link),
         service::Stop::NAME => one::<service::Stop>(question, link),
         service::Releases::NAME => one::<service::Releases>(question, link),
-        service::Whole::NAME => one::<service::Whole>(question, link),
+        service::VerifyRelease::NAME => one::<service::VerifyRelease>(question, link),
         service::LastLines::NAME => one::<service::LastLines>(question, link),
         service::Remove::NAME => one::<service::Remove>(question, link),
-        crate::sync::Take::NAME => one::<crate::sync::Take>(question, link),
+        crate::sync::ReceiveFiles::NAME => one::<crate::sync::ReceiveFiles>(question, link),
         inspect::Inspect::NAME => one::<inspect::Inspect>(question, link),
-        inspect::Doors::NAME => one::<inspect::Doors>(question, link),
+        inspect::TryConnect::NAME => one::<inspect::TryConnect>(question, link),
         inspect::Tune::NAME => one::<inspect::Tune>(question, link),
         inspect::Clock::NAME => one::<inspect::Clock>(question, link),
-        figures::Figures::NAME => one::<figures::Figures>(question, link),
+        figures::ReadMetrics::NAME => one::<figures::ReadMetrics>(question, link),
         tail::Tail::NAME => one::<tail::Tail>(question, link),
         other => Err(Failure::new("AGENT", format!("unknown agent request {other}"))),
     }

@@ -70,7 +70,7 @@ pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
     if let Some(Verb::Cleanup { retain_days }) = args.verb {
         let oldest = now_ms() - i64::from(retain_days) * 86_400_000;
         let old: Vec<Run> = Run::all().into_iter().filter(|run| run.began.at_ms < oldest).collect();
-        old.iter().try_for_each(Run::forget)?;
+        old.iter().try_for_each(Run::delete)?;
         ui.note(format!("{} runs deleted", old.len()));
         return Ok(());
     }

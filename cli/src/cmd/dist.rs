@@ -1,12 +1,12 @@
 //! `kq dist` (alias `kq xsync`): copies paths to all hosts. Without paths, copies the release and each host's
 //! configuration.
 
-use crate::agent::service::{CONFIG_MODE, Own, Place, State};
+use crate::agent::service::{CONFIG_MODE, Chown, Deployment, State};
 use crate::args::OutputArgs;
 use crate::cmd::Ctx;
 use crate::failure::{Failure, Kind};
 use crate::host::{Agent, connect, each};
-use crate::plan::{Intent, Record, enter};
+use crate::plan::{Intent, Record, start_agent};
 use crate::release::{Home, Version};
 use crate::sync::{Excludes, Item, Options, Outcome, Source, Switch, put_with};
 use crate::topology::{HostArgs, Node, Target, Topology};
@@ -99,12 +99,12 @@ const COLUMNS: &[Column<Row>] = &[
 ];
 
 /// The content to distribute.
-struct Cargo {
+struct Payload {
     items: Vec<Item>,
     /// The topology that generates each host's configuration, and the release to switch to.
     cluster: Option<(Topology, Option<Version>)>,
     /// The release was chosen explicitly, so it may replace a different running release.
-    is_named: bool,
+    is_explicit: bool,
 }
 
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
@@ -113,7 +113,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     }
     let (cargo, targets) = match args.paths.is_empty() {
         true => args.cluster()?,
-        false => (Cargo { items: args.items()?, cluster: None, is_named: true }, args.hosts.targets()?),
+        false => (Payload { items: args.items()?, cluster: None, is_explicit: true }, args.hosts.targets()?),
     };
     // Changes to the cluster's own files take the cluster lock and are recorded in the journal.
     let record = match &cargo.cluster {
@@ -121,7 +121,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
             let what = version.as_ref().map_or("the configuration".to_owned(), |version| format!("release {version}"));
             let title = format!("distribute {what} to cluster {}", cluster.name);
             let steps = vec![(STEP.to_owned(), targets.iter().map(|target| target.host.clone()).collect())];
-            Some(Record::open(Intent { cluster, title: &title, steps, settled: &[] }, ctx.resumes.as_deref())?)
+            Some(Record::open(Intent { cluster, title: &title, steps, resume_args: &[] }, ctx.resumes.as_deref())?)
         }
         _ => None,
     };
@@ -132,7 +132,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     }
 }
 
-fn copy(ui: &mut Ui, args: &Args, cargo: &Cargo, targets: &[Target], record: Option<&Record>) -> Result<(), Failure> {
+fn copy(ui: &mut Ui, args: &Args, cargo: &Payload, targets: &[Target], record: Option<&Record>) -> Result<(), Failure> {
     let options = Options {
         checksum: args.checksum,
         delete: args.delete,
@@ -148,17 +148,17 @@ fn copy(ui: &mut Ui, args: &Args, cargo: &Cargo, targets: &[Target], record: Opt
             // Scan the local files while the connections are being set up.
             let source = source.get_or_init(|| Source::scan(&cargo.items, &excludes, &options, targets.len()));
             while let (Ok(source), false) = (source, ended.load(Ordering::Relaxed)) {
-                progress.at(source.passed.load(Ordering::Relaxed));
+                progress.at(source.bytes_sent.load(Ordering::Relaxed));
                 std::thread::park_timeout(Duration::from_millis(100));
             }
         });
         let answers = each(targets, args.hosts.concurrency(), |target| {
             let began = Instant::now();
-            let host = connect(&target.host, args.hosts.reach())?;
+            let host = connect(&target.host, args.hosts.connect_options())?;
             let (mut agent, place, _lock) = match &cargo.cluster {
                 None => (Agent::start(&host)?, None, None),
                 Some((cluster, _)) => {
-                    let (agent, place) = enter(cluster, node(cluster, target), &host)?;
+                    let (agent, place) = start_agent(cluster, node(cluster, target), &host)?;
                     (agent, Some(place), record.map(|record| record.lock(&host, cluster)).transpose()?)
                 }
             };
@@ -167,7 +167,7 @@ fn copy(ui: &mut Ui, args: &Args, cargo: &Cargo, targets: &[Target], record: Opt
             let outcome = cargo.deliver(&mut agent, source, target, place, &options);
             if let Some(record) = record {
                 let came = outcome.as_ref().map(|outcome| format!("{} changed", outcome.changed));
-                record.through(STEP, &target.host, came, began.elapsed())?;
+                record.record_step(STEP, &target.host, came, began.elapsed())?;
             }
             Ok(Some(Row { host: target.host.clone(), outcome: outcome?, took: began.elapsed() }))
         });
@@ -183,7 +183,7 @@ fn copy(ui: &mut Ui, args: &Args, cargo: &Cargo, targets: &[Target], record: Opt
             Err(failure) => failures.push(failure),
         }
     }
-    tell(ui, args, &rows)?;
+    print_changes(ui, args, &rows)?;
     ui.rows(COLUMNS, &rows)?;
     ui.flush()?;
     for dir in &source.data_dirs {
@@ -199,7 +199,7 @@ fn copy(ui: &mut Ui, args: &Args, cargo: &Cargo, targets: &[Target], record: Opt
     if args.delete && !source.complete {
         ui.warn("nothing was deleted, because some local files could not be read");
     }
-    let troubles = source.troubles();
+    let troubles = source.read_failures();
     troubles.iter().for_each(|trouble| ui.error(trouble));
     failures.extend(rows.iter().filter_map(|row| row.outcome.failure(ui, &row.host)));
     Failure::of_hosts(ui, failures, targets.len())?;
@@ -216,7 +216,7 @@ fn node<'a>(topology: &'a Topology, target: &Target) -> &'a Node {
 }
 
 /// Prints the per-path changes and diffs, if requested.
-fn tell(ui: &mut Ui, args: &Args, rows: &[Row]) -> Result<(), Failure> {
+fn print_changes(ui: &mut Ui, args: &Args, rows: &[Row]) -> Result<(), Failure> {
     for Row { host, outcome, .. } in rows {
         for path in &outcome.paths {
             if args.dry_run { ui.note(format!("{host}  {path}")) } else { ui.detail(format!("{host}  {path}")) }
@@ -262,7 +262,7 @@ impl Args {
         Ok(items)
     }
 
-    fn cluster(&self) -> Result<(Cargo, Vec<Target>), Failure> {
+    fn cluster(&self) -> Result<(Payload, Vec<Target>), Failure> {
         let topology = self.hosts.topology()?;
         let targets = self.hosts.choose(Some(&topology))?;
         if let Some(stranger) = targets.iter().find(|target| target.id.is_none()) {
@@ -270,7 +270,7 @@ impl Args {
             return Err(Failure::usage(message).hint("specify the paths to copy, or add the node to the topology file"));
         }
         if self.config_only {
-            return Ok((Cargo { items: Vec::new(), cluster: Some((topology, None)), is_named: true }, targets));
+            return Ok((Payload { items: Vec::new(), cluster: Some((topology, None)), is_explicit: true }, targets));
         }
         let home = Home::find(self.dir.as_deref());
         let named = self.release.as_ref().or(topology.version.as_ref()).map(|text| text.parse()).transpose()?;
@@ -281,24 +281,27 @@ impl Args {
         })?;
         let from = home.find_installed(&version)?;
         let to = Home::at(&topology.global.deploy_dir).release(&version);
-        Ok((Cargo { items: vec![Item { from, to }], cluster: Some((topology, Some(version))), is_named }, targets))
+        Ok((
+            Payload { items: vec![Item { from, to }], cluster: Some((topology, Some(version))), is_explicit: is_named },
+            targets,
+        ))
     }
 }
 
-impl Cargo {
+impl Payload {
     fn deliver(
         &self,
         agent: &mut Agent,
         source: &Source,
         target: &Target,
-        place: Option<Place>,
+        place: Option<Deployment>,
         options: &Options,
     ) -> Result<Outcome, Failure> {
         let (Some((topology, version)), Some(place)) = (&self.cluster, place) else {
             return source.push(agent, options);
         };
-        if let Some(version) = version.as_ref().filter(|_| !self.is_named) {
-            let running = agent.ask(&State(place.clone()))?.running.and_then(|running| running.release);
+        if let Some(version) = version.as_ref().filter(|_| !self.is_explicit) {
+            let running = agent.call(&State(place.clone()))?.running.and_then(|running| running.release);
             if let Some(other) = running.filter(|other| *other != version.to_string()) {
                 let message =
                     format!("the host runs kqd {other}, which would be replaced by the active local release {version}");
@@ -308,7 +311,7 @@ impl Cargo {
             }
         }
         let mut outcome = match version {
-            Some(_) => source.push_whole(agent, options)?,
+            Some(_) => source.push_atomic(agent, options)?,
             None => Outcome::default(),
         };
         if !outcome.failures.is_empty() || outcome.failed > 0 {
@@ -320,14 +323,14 @@ impl Cargo {
         let text = topology.server_properties(node);
         let (changed, diff) = put_with(agent, &config, text.as_bytes(), CONFIG_MODE, options)?;
         if changed && !options.dry_run {
-            agent.ask(&Own { place: place.clone(), path: config.clone() })?;
+            agent.call(&Chown { place: place.clone(), path: config.clone() })?;
         }
         outcome.diffs.extend(diff);
         outcome.count(changed, &format!("change {}", config.display()));
         if let Some(version) = version {
             let changed = match options.dry_run {
-                true => agent.ask(&State(place))?.release != Some(version.to_string()),
-                false => agent.ask(&Switch { dir: deploy_dir.clone(), version: version.clone() })?,
+                true => agent.call(&State(place))?.release != Some(version.to_string()),
+                false => agent.call(&Switch { dir: deploy_dir.clone(), version: version.clone() })?,
             };
             outcome.count(changed, &format!("switch {}/current to {version}", deploy_dir.display()));
         }

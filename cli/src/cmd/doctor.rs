@@ -62,7 +62,7 @@ const COLUMNS: &[Column<Row>] = &[
 ];
 
 /// API keys required to produce and consume.
-const NEEDED: &[i16] = &[0, 1, 2, 3, 18];
+const REQUIRED_APIS: &[i16] = &[0, 1, 2, 3, 18];
 
 #[derive(Default)]
 struct Report {
@@ -132,11 +132,11 @@ fn seeds(report: &mut Report, kafka: &Kafka, ui: &Ui) -> bool {
         }
         let began = Instant::now();
         let check = format!("connect {host}:{port}");
-        match Link::open(&host, port, kafka.settings(), ui.loudness(), kafka.deadline()) {
+        match Link::open(&host, port, kafka.settings(), ui.verbosity(), kafka.deadline()) {
             Ok(link) => {
                 report.pass(check, format!("{:.1?}, Kafka protocol", began.elapsed()));
                 let versions = link.connection().versions().cloned().unwrap_or_default();
-                let missing: Vec<&str> = NEEDED
+                let missing: Vec<&str> = REQUIRED_APIS
                     .iter()
                     .filter(|key| !versions.contains_key(key))
                     .filter_map(|&key| kq::api::find(key).map(|row| row.name))
@@ -199,7 +199,7 @@ fn cluster(report: &mut Report, kafka: &mut Kafka, topic: Option<&str>) {
 }
 
 fn leaders(report: &mut Report, kafka: &mut Kafka) {
-    let moves = kafka.moves_if_behind();
+    let moves = kafka.moves_if_under_replicated();
     let partitions: Vec<_> = kafka.cluster.topics.values().flat_map(|topic| &topic.partitions).collect();
     let leaderless = partitions.iter().filter(|partition| partition.leader.is_none()).count();
     let behind: usize = kafka.cluster.topics.values().map(|topic| under_replicated(topic, &moves)).sum();
@@ -220,8 +220,11 @@ fn leaders(report: &mut Report, kafka: &mut Kafka) {
 /// Writes one record to partition 0 with acks=all and reads it back; returns its offset.
 pub fn round_trip(kafka: &mut Kafka, topic: &str) -> Result<i64, Failure> {
     kafka.require_topics(&[topic])?;
-    let leader =
-        kafka.cluster.leader(topic, 0).map_err(|code| Failure::answered(code, format!("topic {topic}"), None))?.id;
+    let leader = kafka
+        .cluster
+        .leader(topic, 0)
+        .map_err(|code| Failure::from_error_code(code, format!("topic {topic}"), None))?
+        .id;
     let deadline = kafka.deadline();
     let timeout_ms = kafka.timeout_ms();
     let key: TopicPartition = (topic.to_string(), 0);
@@ -251,7 +254,7 @@ pub fn round_trip(kafka: &mut Kafka, topic: &str) -> Result<i64, Failure> {
         result.ok_or_else(|| Failure::new("BAD_ANSWER", "the broker's response does not include the partition"))?;
     let code = ErrorCode::from_code(result.error_code);
     if !code.is_none() {
-        return Err(Failure::answered(
+        return Err(Failure::from_error_code(
             code,
             format!("topic {topic}: the record was rejected"),
             result.error_message.as_deref(),

@@ -109,7 +109,7 @@ fn list(ui: &mut Ui, ctx: &Ctx, args: &ListArgs) -> Result<(), Failure> {
         return ui.rows(FEATURES, &[]);
     }
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
-    let features = known(&mut kafka)?;
+    let features = fetch_features(&mut kafka)?;
     ui.rows(FEATURES, &features)
 }
 
@@ -118,7 +118,7 @@ fn upgrade(ui: &mut Ui, ctx: &Ctx, args: &UpgradeArgs) -> Result<(), Failure> {
         return ui.rows(CHANGES, &[]);
     }
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
-    let features = known(&mut kafka)?;
+    let features = fetch_features(&mut kafka)?;
     let wanted = match &args.updates[..] {
         [] => features.iter().filter(|f| f.level < f.max).map(|f| (f.name.clone(), f.max)).collect(),
         updates => parse(updates)?,
@@ -135,11 +135,11 @@ fn downgrade(ui: &mut Ui, ctx: &Ctx, args: &DowngradeArgs) -> Result<(), Failure
     }
     let wanted = parse(&args.updates)?;
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
-    let features = known(&mut kafka)?;
+    let features = fetch_features(&mut kafka)?;
     if !args.change.dry_run {
         let names: Vec<&str> = wanted.iter().map(|(name, _)| name.as_str()).collect();
         args.change.confirm(ui, &format!("downgrade {} for the whole cluster?", names.join(", ")))?;
-        kafka.begin_anew();
+        kafka.reset_deadline();
     }
     change(ui, &mut kafka, &features, wanted, SAFE_DOWNGRADE, args.change.dry_run)
 }
@@ -153,14 +153,14 @@ fn parse(updates: &[String]) -> Result<Vec<(String, i16)>, Failure> {
     updates.iter().map(one).collect()
 }
 
-fn known(kafka: &mut Kafka) -> Result<Vec<Row>, Failure> {
+fn fetch_features(kafka: &mut Kafka) -> Result<Vec<Row>, Failure> {
     let version = env!("CARGO_PKG_VERSION");
     let request = ApiVersionsRequest { client_software_name: "kq".into(), client_software_version: version.into() };
     let answer = kafka.call::<ApiVersions>(To::Any, &request)?;
     let response = answer.read()?;
     let code = ErrorCode::from_code(response.error_code);
     if !code.is_none() {
-        return Err(Failure::answered(code, "the cluster's features", None));
+        return Err(Failure::from_error_code(code, "the cluster's features", None));
     }
     let level = |name: &str| {
         let chosen = response.finalized_features.iter().find(|feature| feature.name == name);
@@ -204,7 +204,7 @@ fn change(
             .chain(one_by_one)
             .find(|(code, _)| *code != 0);
         if let Some((code, words)) = refused {
-            return Err(Failure::answered(ErrorCode::from_code(code), "no features were changed", words));
+            return Err(Failure::from_error_code(ErrorCode::from_code(code), "no features were changed", words));
         }
     }
     let result = if dry_run { "valid" } else { "changed" };

@@ -1,9 +1,9 @@
 //! `kq install`: installs a release on this machine. `kq dist` and `kq cluster` copy it to other hosts from here.
 
-use super::releases::offered;
+use super::releases::list_remote;
 use crate::args::OutputArgs;
 use crate::failure::Failure;
-use crate::release::{Home, Keys, Mirror, Outcome, Version, Wanted, target, unpack};
+use crate::release::{Home, Keys, Mirror, Outcome, ReleaseRequirements, Version, target, unpack};
 use crate::ui::{Column, Ui};
 use serde_json::json;
 use std::fs::File;
@@ -63,22 +63,22 @@ const COLUMNS: &[Column<Row>] = &[
 pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
     let home = Home::find(args.dir.as_deref());
     if args.list {
-        return offered(ui, args.mirror.as_deref(), &home);
+        return list_remote(ui, args.mirror.as_deref(), &home);
     }
     if ui.wants_schema() {
         return ui.rows(COLUMNS, &[]);
     }
     let version = args.version.as_deref().filter(|text| *text != "latest").map(str::parse).transpose()?;
-    let wanted = Wanted { version, target: target() };
+    let wanted = ReleaseRequirements { version, target: target() };
     let (manifest, outcome) = match &args.from_file {
         Some(path) => from_file(ui, &home, path, &wanted)?,
         None => {
             let mirror = Mirror::find(args.mirror.as_deref())?;
             let offer = mirror.choose(wanted.version.as_ref())?;
-            let wanted = Wanted { version: Some(offer.version.clone()), ..wanted };
+            let wanted = ReleaseRequirements { version: Some(offer.version.clone()), ..wanted };
             let fetched = mirror.fetch(&offer, &home, ui)?;
             let installed = from_file(ui, &home, &fetched.path, &wanted);
-            fetched.done();
+            fetched.cleanup();
             installed?
         }
     };
@@ -89,7 +89,7 @@ pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
     let result = match outcome {
         Outcome::Installed => "installed",
         Outcome::Already => "already there",
-        Outcome::Mended => "mended",
+        Outcome::Repaired => "mended",
     };
     let row = Row { result, active: home.current().as_ref() == Some(&version), path: home.release(&version), version };
     if !row.active {
@@ -110,7 +110,7 @@ fn from_file(
     ui: &Ui,
     home: &Home,
     path: &Path,
-    wanted: &Wanted,
+    wanted: &ReleaseRequirements,
 ) -> Result<(crate::release::Manifest, Outcome), Failure> {
     let unreadable = |error| Failure::new("ARCHIVE", format!("cannot read {}", path.display())).because(error);
     let progress = ui.transfer("Unpacking", 0);

@@ -264,7 +264,7 @@ impl Ctx {
     pub fn kafka(&self, ui: &Ui, connect: &ConnectArgs, timeout: Option<Duration>) -> Result<Kafka, Failure> {
         let settings = Settings::resolve(connect, timeout, &Profiles::load()?)?;
         settings.warnings.iter().for_each(|warning| ui.warn(warning));
-        Ok(Kafka::new(settings, ui.loudness()))
+        Ok(Kafka::new(settings, ui.verbosity()))
     }
 }
 
@@ -291,8 +291,8 @@ pub fn stop_flag_on(signals: &[c_int]) -> Result<Arc<AtomicBool>, Failure> {
     let stop = Arc::default();
     // Register this before the handler that sets the flag, or the first Ctrl-C would exit. It applies only to SIGINT,
     // because `timeout` and a closing terminal may send their signals twice.
-    signal_hook::flag::register_conditional_shutdown(SIGINT, 130, Arc::clone(&stop)).map_err(deaf)?;
-    set_by(&stop, signals)?;
+    signal_hook::flag::register_conditional_shutdown(SIGINT, 130, Arc::clone(&stop)).map_err(signal_error)?;
+    register_signals(&stop, signals)?;
     Ok(stop)
 }
 
@@ -300,29 +300,32 @@ pub fn stop_flag_on(signals: &[c_int]) -> Result<Arc<AtomicBool>, Failure> {
 ///
 /// # Errors
 /// See [`stop_flag`].
-pub fn patient_stop_flag_on(signals: &[c_int]) -> Result<Arc<AtomicBool>, Failure> {
+pub fn graceful_stop_flag_on(signals: &[c_int]) -> Result<Arc<AtomicBool>, Failure> {
     let stop = Arc::default();
-    set_by(&stop, signals)?;
+    register_signals(&stop, signals)?;
     Ok(stop)
 }
 
-fn set_by(stop: &Arc<AtomicBool>, signals: &[c_int]) -> Result<(), Failure> {
-    signals.iter().try_for_each(|signal| signal_hook::flag::register(*signal, Arc::clone(stop)).map(drop)).map_err(deaf)
+fn register_signals(stop: &Arc<AtomicBool>, signals: &[c_int]) -> Result<(), Failure> {
+    signals
+        .iter()
+        .try_for_each(|signal| signal_hook::flag::register(*signal, Arc::clone(stop)).map(drop))
+        .map_err(signal_error)
 }
 
-fn deaf(error: std::io::Error) -> Failure {
+fn signal_error(error: std::io::Error) -> Failure {
     Failure::new("SIGNAL", "cannot install the Ctrl-C handler").because(error)
 }
 
 /// Handles the invocations that bypass clap: daemon, agent and supervisor modes, `--help-json` and `-X list`.
-pub fn early(words: &[OsString]) -> Option<ExitCode> {
-    if words.get(1).is_some_and(|word| word == crate::DAEMON_WORD) {
+pub fn run_before_parsing(words: &[OsString]) -> Option<ExitCode> {
+    if words.get(1).is_some_and(|word| word == crate::DAEMON_FLAG) {
         return Some(kqd::main(words.iter().skip(2).cloned()));
     }
-    if words.get(1).is_some_and(|word| word == crate::agent::WORD) {
+    if words.get(1).is_some_and(|word| word == crate::agent::FLAG) {
         return Some(crate::agent::main());
     }
-    if words.get(1).is_some_and(|word| word == crate::keeper::WORD) {
+    if words.get(1).is_some_and(|word| word == crate::keeper::FLAG) {
         return Some(crate::keeper::main(words.iter().skip(2).cloned()));
     }
     let mine: Vec<&OsString> = words.iter().skip(1).take_while(|word| *word != "--").collect();
@@ -363,7 +366,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_tree_is_sound() {
+    fn command_tree_is_valid() {
         Cli::command().debug_assert();
     }
 

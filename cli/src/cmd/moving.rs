@@ -3,7 +3,7 @@
 use crate::failure::Failure;
 use crate::kafka::Kafka;
 use crate::kafka::offsets::TopicPartition;
-use crate::placement::{Assignments, Site};
+use crate::placement::{Assignments, CandidateBroker};
 use crate::time::now_ms;
 use crate::ui::{Column, Ui};
 use serde_json::json;
@@ -11,13 +11,13 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 /// Interval between polls of the reassignments in progress.
-const LOOK_EVERY: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// Time allowed for the new replica set to appear in broker metadata after a reassignment ends.
-const SETTLED_WITHIN: Duration = Duration::from_secs(5);
+const METADATA_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A partition with its current and target replicas.
 pub struct Row {
-    pub place: TopicPartition,
+    pub partition: TopicPartition,
     pub before: Vec<i32>,
     pub after: Vec<i32>,
     pub result: String,
@@ -25,8 +25,8 @@ pub struct Row {
 
 /// Columns of the reassignment table.
 pub const COLUMNS: &[Column<Row>] = &[
-    Column::new("topic", "string: topic name", |r| json!(r.place.0)),
-    Column::new("partition", "integer: partition index", |r| json!(r.place.1)),
+    Column::new("topic", "string: topic name", |r| json!(r.partition.0)),
+    Column::new("partition", "integer: partition index", |r| json!(r.partition.1)),
     Column::new("replicas", "list of integers: current replicas, preferred leader first", |r| json!(r.before)),
     Column::new("target", "list of integers: replicas after the reassignment", |r| json!(r.after)),
     Column::new(
@@ -37,8 +37,8 @@ pub const COLUMNS: &[Column<Row>] = &[
 ];
 
 /// Returns the live brokers.
-pub fn sites(kafka: &Kafka) -> Vec<Site> {
-    kafka.cluster.brokers.values().map(|broker| Site { id: broker.id, rack: broker.rack.clone() }).collect()
+pub fn live_brokers(kafka: &Kafka) -> Vec<CandidateBroker> {
+    kafka.cluster.brokers.values().map(|broker| CandidateBroker { id: broker.id, rack: broker.rack.clone() }).collect()
 }
 
 /// Returns the current replica assignments of these topics.
@@ -77,15 +77,15 @@ pub fn wait(
             );
             return Err(failure);
         }
-        std::thread::sleep(LOOK_EVERY);
+        std::thread::sleep(POLL_INTERVAL);
     }
     drop(progress);
-    arrived(kafka, wanted)
+    outcomes(kafka, wanted)
 }
 
 /// Returns the outcome of each finished reassignment, which another client may have cancelled.
-fn arrived(kafka: &mut Kafka, wanted: &Assignments) -> Result<BTreeMap<TopicPartition, &'static str>, Failure> {
-    let until = now_ms().saturating_add(i64::try_from(SETTLED_WITHIN.as_millis()).unwrap_or(0));
+fn outcomes(kafka: &mut Kafka, wanted: &Assignments) -> Result<BTreeMap<TopicPartition, &'static str>, Failure> {
+    let until = now_ms().saturating_add(i64::try_from(METADATA_TIMEOUT.as_millis()).unwrap_or(0));
     let mut names: Vec<String> = wanted.keys().map(|place| place.0.clone()).collect();
     names.dedup();
     loop {
@@ -96,6 +96,6 @@ fn arrived(kafka: &mut Kafka, wanted: &Assignments) -> Result<BTreeMap<TopicPart
             let word = |place, target| if there(place, target) { "moved" } else { "called-off" };
             return Ok(wanted.iter().map(|(place, target)| (place.clone(), word(place, target))).collect());
         }
-        std::thread::sleep(LOOK_EVERY);
+        std::thread::sleep(POLL_INTERVAL);
     }
 }

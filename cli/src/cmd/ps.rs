@@ -47,15 +47,15 @@ pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
         return ui.rows(COLUMNS, &[]);
     }
     let targets = args.hosts.targets()?;
-    let reach = args.hosts.reach();
+    let reach = args.hosts.connect_options();
     let answers = each(&targets, args.hosts.concurrency(), |target: &Target| {
         let host = connect(&target.host, reach)?;
         let mut agent = Agent::start(&host)?;
-        let seen = agent.ask(&Daemons)?;
+        let seen = agent.call(&Daemons)?;
         // Only root can see the executable and ports of another user's process, so retry with sudo if possible.
         let hidden = agent.facts.uid != 0 && seen.iter().any(|daemon| daemon.version.is_none());
         match hidden.then(|| Agent::start_as_root(&host)) {
-            Some(Ok(mut root)) => root.ask(&Daemons),
+            Some(Ok(mut root)) => root.call(&Daemons),
             _ => Ok(seen),
         }
     });

@@ -55,7 +55,7 @@ const REMOTE: &[Column<Remote>] = &[
 pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
     let home = Home::find(args.dir.as_deref());
     if args.remote {
-        return offered(ui, args.mirror.as_deref(), &home);
+        return list_remote(ui, args.mirror.as_deref(), &home);
     }
     if ui.wants_schema() {
         return ui.rows(COLUMNS, &[]);
@@ -82,7 +82,7 @@ pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
 ///
 /// # Errors
 /// If the mirror cannot be read.
-pub fn offered(ui: &mut Ui, mirror: Option<&str>, home: &Home) -> Result<(), Failure> {
+pub fn list_remote(ui: &mut Ui, mirror: Option<&str>, home: &Home) -> Result<(), Failure> {
     if ui.wants_schema() {
         return ui.rows(REMOTE, &[]);
     }

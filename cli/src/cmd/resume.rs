@@ -44,7 +44,7 @@ fn find(ui: &Ui, args: &Args) -> Result<(Cli, Ctx), Failure> {
             .hint("run the command again to start a new run"));
     }
     if run.live {
-        return Err(run.is_going_on());
+        return Err(run.in_progress_failure());
     }
     let began = run.began;
     let mut words = began.argv.clone();

@@ -1,6 +1,6 @@
 //! `kq uninstall`: removes a release from this machine.
 
-use crate::args::{ChangeArgs, StoryArgs};
+use crate::args::{ChangeArgs, VerbosityArgs};
 use crate::failure::Failure;
 use crate::release::{Home, Version};
 use crate::ui::Ui;
@@ -19,7 +19,7 @@ pub struct Args {
     #[command(flatten)]
     change: ChangeArgs,
     #[command(flatten)]
-    pub story: StoryArgs,
+    pub story: VerbosityArgs,
 }
 
 pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {

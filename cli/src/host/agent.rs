@@ -1,12 +1,12 @@
 //! Starts and talks to the agent on a host. On first use the executable is compressed and uploaded to the user's cache
 //! directory; later runs reuse that copy. The agent exits when its connection closes.
 
-use super::patient::{Patience, Patient};
-use super::slim::slim;
-use super::{Ended, Host, Process, quoted};
+use super::patient::{IdleTimeout, TimeoutPipe};
+use super::slim::strip_debug_data;
+use super::{Host, Process, ProcessExit, quoted};
 use crate::agent::facts::Facts;
 use crate::agent::link::HELLO;
-use crate::agent::{Ask, Link, WORD};
+use crate::agent::{AgentRequest, FLAG, Link};
 use crate::failure::{Failure, Kind};
 use flate2::Compression;
 use flate2::write::GzEncoder;
@@ -21,7 +21,7 @@ use std::time::Duration;
 /// The shell script that starts the agent. `$1` is the agent's file name, and the remaining arguments are a command
 /// prefix such as `sudo -n`. If the agent is missing, the script prints `need MACHINE`, then reads a line with a size
 /// followed by that many bytes. It can run concurrently, including on hosts that share a home directory.
-const BEGIN: &str = r#"
+const BOOTSTRAP_SCRIPT: &str = r#"
 name=$1; shift
 for home in "${XDG_CACHE_HOME:-$HOME/.cache}/kq" "/tmp/kq-agent-$(id -u)"; do
   mkdir -p "$home" 2>/dev/null && [ -w "$home" ] && [ -O "$home" ] && break
@@ -44,19 +44,19 @@ fi
 exec "$@" "$agent" "#;
 
 /// How long to wait for the stderr and exit status of a failed agent.
-const LAST_WORDS: Duration = Duration::from_secs(2);
+const EXIT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Extra timeout for uploading the executable over a slow network.
-const UNPACKING: Duration = Duration::from_secs(60);
+const UPLOAD_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A running agent.
 pub struct Agent {
     host: Arc<dyn Host>,
     link: Link,
-    patience: Patience,
+    timeout: IdleTimeout,
     /// The name of the latest request.
-    asked: &'static str,
-    complaints: Patient<PipeReader>,
-    ended: Option<Box<dyn FnOnce() -> Result<Ended, Failure> + Send>>,
+    last_request: &'static str,
+    stderr: TimeoutPipe<PipeReader>,
+    wait: Option<Box<dyn FnOnce() -> Result<ProcessExit, Failure> + Send>>,
     pub facts: Facts,
 }
 
@@ -81,28 +81,29 @@ impl Agent {
     fn start_with(host: &Arc<dyn Host>, before: &[&str]) -> Result<Agent, Failure> {
         let (name, _) = program()?;
         let words: Vec<String> = std::iter::once(name.as_str()).chain(before.iter().copied()).map(quoted).collect();
-        let shell = format!("set -- {}\n{BEGIN}{WORD}", words.join(" "));
+        let shell = format!("set -- {}\n{BOOTSTRAP_SCRIPT}{FLAG}", words.join(" "));
         let (stdin, stdout, complaints, ended) = host.start(&shell).map(Process::into_parts)?;
-        let patience = Patience::new(host.patience());
+        let patience = IdleTimeout::new(host.response_timeout());
         let failed = |error: io::Error| Failure::new("AGENT", "cannot configure a pipe").because(error).on(host.name());
-        let stdout = Patient::new(stdout, &patience).map_err(failed)?;
-        let link = Link::new(Box::new(stdout), Box::new(Patient::new(stdin, &patience).map_err(failed)?));
+        let stdout = TimeoutPipe::new(stdout, &patience).map_err(failed)?;
+        let link = Link::new(Box::new(stdout), Box::new(TimeoutPipe::new(stdin, &patience).map_err(failed)?));
         let mut agent = Agent {
             host: Arc::clone(host),
             link,
-            complaints: Patient::new(complaints, &patience).map_err(failed)?,
-            patience,
-            asked: "handshake",
-            ended: Some(ended),
-            facts: Facts::here(),
+            stderr: TimeoutPipe::new(complaints, &patience).map_err(failed)?,
+            timeout: patience,
+            last_request: "handshake",
+            wait: Some(ended),
+            facts: Facts::local(),
         };
-        let mut line = agent.link.line().map_err(|error| agent.broken(error))?;
+        let mut line = agent.link.line().map_err(|error| agent.connection_failure(error))?;
         if let Some(machine) = line.strip_prefix("need ") {
             agent.send_program(machine)?;
-            line = agent.link.line().map_err(|error| agent.broken(error))?;
+            line = agent.link.line().map_err(|error| agent.connection_failure(error))?;
         }
         let facts = line.strip_prefix(HELLO).and_then(|text| serde_json::from_str(text).ok());
-        agent.facts = facts.ok_or_else(|| agent.broken(io::Error::other(format!("unexpected handshake `{line}`"))))?;
+        agent.facts = facts
+            .ok_or_else(|| agent.connection_failure(io::Error::other(format!("unexpected handshake `{line}`"))))?;
         Ok(agent)
     }
 
@@ -118,17 +119,17 @@ impl Agent {
                 .on(self.host.name()));
         }
         let packed = packed()?;
-        self.patience.set(self.host.patience() + UNPACKING);
+        self.timeout.set(self.host.response_timeout() + UPLOAD_TIMEOUT);
         let out = self.link.raw();
         let sent = writeln!(out, "{}", packed.len()).and_then(|()| out.write_all(packed)).and_then(|()| out.flush());
-        sent.map_err(|error| self.broken(error))
+        sent.map_err(|error| self.connection_failure(error))
     }
 
     /// Sends a request and waits for the response.
     ///
     /// # Errors
     /// The agent's failure, tagged with the host name, or a broken connection.
-    pub fn ask<A: Ask>(&mut self, question: &A) -> Result<A::Answer, Failure> {
+    pub fn call<A: AgentRequest>(&mut self, question: &A) -> Result<A::Response, Failure> {
         self.begin(question)?;
         self.end::<A>()
     }
@@ -137,10 +138,10 @@ impl Agent {
     ///
     /// # Errors
     /// The connection is broken.
-    pub fn begin<A: Ask>(&mut self, question: &A) -> Result<(), Failure> {
-        self.asked = A::NAME;
-        self.patience.set(self.host.patience() + question.silence());
-        self.link.ask(A::NAME, question).map_err(|error| self.broken(error))
+    pub fn begin<A: AgentRequest>(&mut self, question: &A) -> Result<(), Failure> {
+        self.last_request = A::NAME;
+        self.timeout.set(self.host.response_timeout() + question.idle_timeout());
+        self.link.send_request(A::NAME, question).map_err(|error| self.connection_failure(error))
     }
 
     /// The connection, for use between [`Agent::begin`] and [`Agent::end`].
@@ -152,8 +153,9 @@ impl Agent {
     ///
     /// # Errors
     /// As for [`Agent::call`].
-    pub fn end<A: Ask>(&mut self) -> Result<A::Answer, Failure> {
-        let answer: Result<A::Answer, Failure> = self.link.receive_json().map_err(|error| self.broken(error))?;
+    pub fn end<A: AgentRequest>(&mut self) -> Result<A::Response, Failure> {
+        let answer: Result<A::Response, Failure> =
+            self.link.receive_json().map_err(|error| self.connection_failure(error))?;
         answer.map_err(|failure| failure.on(self.host.name()))
     }
 
@@ -162,29 +164,32 @@ impl Agent {
     }
 
     /// Turns a connection error into a failure, preferring the agent's stderr as the more informative cause.
-    pub fn broken(&mut self, error: io::Error) -> Failure {
+    pub fn connection_failure(&mut self, error: io::Error) -> Failure {
         let name = self.host.name();
         let mut said = String::new();
-        let silence = self.patience.get();
-        self.patience.set(LAST_WORDS);
+        let silence = self.timeout.get();
+        self.timeout.set(EXIT_TIMEOUT);
         // Closing the connection makes the agent exit, if it has not already.
         self.link = Link::new(Box::new(io::empty()), Box::new(io::sink()));
         if error.kind() == io::ErrorKind::TimedOut {
-            let message = format!("{name} stopped responding: no reply to the {} request for {silence:?}", self.asked);
+            let message =
+                format!("{name} stopped responding: no reply to the {} request for {silence:?}", self.last_request);
             return Failure { kind: Kind::Unreachable, ..Failure::new("SILENT", message) }
                 .hint(format!("the host may be overloaded or blocked on a disk; check with `ssh {name} uptime`"))
                 .on(name);
         }
-        let _ = (&mut self.complaints).take(4096).read_to_string(&mut said);
-        let ended = self.ended.take().and_then(|ended| {
+        let _ = (&mut self.stderr).take(4096).read_to_string(&mut said);
+        let ended = self.wait.take().and_then(|ended| {
             let (tell, told) = channel();
             thread::spawn(move || tell.send(ended()));
-            told.recv_timeout(LAST_WORDS).ok()?.ok()
+            told.recv_timeout(EXIT_TIMEOUT).ok()?.ok()
         });
         let why = said.trim().lines().last().map_or_else(|| error.to_string(), str::to_owned);
         let failure = Failure::new("AGENT", format!("the kq agent on {name} exited")).because(why).on(name);
         match ended {
-            Some(Ended::Code(_)) => failure.hint(format!("check that the home directory on {name} has free space")),
+            Some(ProcessExit::Code(_)) => {
+                failure.hint(format!("check that the home directory on {name} has free space"))
+            }
             _ => Failure { kind: Kind::Unreachable, ..failure }
                 .hint(format!("the connection was lost; check with `ssh {name} true`")),
         }
@@ -213,7 +218,7 @@ fn packed() -> Result<&'static [u8], Failure> {
     let pack = || {
         let mut program = Vec::new();
         own_file()?.read_to_end(&mut program)?;
-        slim(&mut program)?;
+        strip_debug_data(&mut program)?;
         let mut packer = GzEncoder::new(Vec::with_capacity(program.len() / 2), Compression::fast());
         packer.write_all(&program)?;
         packer.finish()

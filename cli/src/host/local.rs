@@ -1,6 +1,6 @@
 //! The local machine as a host, without ssh, for single-node clusters.
 
-use super::{Ended, Host, Process};
+use super::{Host, Process, ProcessExit};
 use crate::failure::Failure;
 use std::io::pipe;
 use std::os::unix::process::CommandExt;
@@ -30,7 +30,7 @@ impl Host for Local {
         let mut child = command.spawn().map_err(failed)?;
         let ended = move || {
             let status = child.wait().map_err(failed)?;
-            Ok(status.code().map_or(Ended::Killed, Ended::Code))
+            Ok(status.code().map_or(ProcessExit::Killed, ProcessExit::Code))
         };
         Ok(Process { stdin, stdout, stderr, ended: Box::new(ended) })
     }

@@ -12,7 +12,7 @@ mod ssh;
 pub use agent::Agent;
 pub use fan::each;
 pub use quote::quoted;
-pub use slim::slim;
+pub use slim::strip_debug_data;
 
 use crate::failure::Failure;
 use std::io::{PipeReader, PipeWriter};
@@ -31,8 +31,8 @@ pub trait Host: Send + Sync {
     fn start(&self, shell: &str) -> Result<Process, Failure>;
 
     /// The timeout for requests that should complete immediately, so that a hung host does not block the others.
-    fn patience(&self) -> Duration {
-        Reach::default().patience()
+    fn response_timeout(&self) -> Duration {
+        ConnectOptions::default().response_timeout()
     }
 }
 
@@ -41,12 +41,12 @@ pub struct Process {
     pub stdin: PipeWriter,
     pub stdout: PipeReader,
     pub stderr: PipeReader,
-    ended: Box<dyn FnOnce() -> Result<Ended, Failure> + Send>,
+    ended: Box<dyn FnOnce() -> Result<ProcessExit, Failure> + Send>,
 }
 
 /// How a process ended.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Ended {
+pub enum ProcessExit {
     /// Exited with this code.
     Code(i32),
     /// Killed by a signal or disconnected; ssh does not distinguish the two.
@@ -58,28 +58,28 @@ impl Process {
     #[allow(clippy::type_complexity, reason = "callers destructure the tuple into named parts")]
     pub fn into_parts(
         self,
-    ) -> (PipeWriter, PipeReader, PipeReader, Box<dyn FnOnce() -> Result<Ended, Failure> + Send>) {
+    ) -> (PipeWriter, PipeReader, PipeReader, Box<dyn FnOnce() -> Result<ProcessExit, Failure> + Send>) {
         (self.stdin, self.stdout, self.stderr, self.ended)
     }
 }
 
 /// Options for connecting to hosts.
 #[derive(Clone, Copy, Debug)]
-pub struct Reach {
+pub struct ConnectOptions {
     /// A host that does not respond within this time is unreachable.
     pub connect_timeout: Duration,
 }
 
-impl Reach {
+impl ConnectOptions {
     /// Longer than the connect timeout, because a busy host may be slow to send its first response.
-    fn patience(self) -> Duration {
+    fn response_timeout(self) -> Duration {
         2 * self.connect_timeout + Duration::from_secs(5)
     }
 }
 
-impl Default for Reach {
+impl Default for ConnectOptions {
     fn default() -> Self {
-        Reach { connect_timeout: Duration::from_secs(5) }
+        ConnectOptions { connect_timeout: Duration::from_secs(5) }
     }
 }
 
@@ -87,7 +87,7 @@ impl Default for Reach {
 ///
 /// # Errors
 /// [`Kind::Unreachable`](crate::failure::Kind::Unreachable), with ssh's error message as the cause.
-pub fn connect(name: &str, reach: Reach) -> Result<Arc<dyn Host>, Failure> {
+pub fn connect(name: &str, reach: ConnectOptions) -> Result<Arc<dyn Host>, Failure> {
     Ok(match name {
         local::NAME => Arc::new(local::Local),
         _ => Arc::new(ssh::Ssh::connect(name, reach)?),

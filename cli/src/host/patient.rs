@@ -10,11 +10,11 @@ use std::time::Duration;
 
 /// An idle timeout shared by all pipes of a process. It is adjusted for each request.
 #[derive(Clone, Debug)]
-pub struct Patience(Arc<AtomicU64>);
+pub struct IdleTimeout(Arc<AtomicU64>);
 
-impl Patience {
-    pub fn new(silence: Duration) -> Patience {
-        let patience = Patience(Arc::default());
+impl IdleTimeout {
+    pub fn new(silence: Duration) -> IdleTimeout {
+        let patience = IdleTimeout(Arc::default());
         patience.set(silence);
         patience
     }
@@ -29,23 +29,23 @@ impl Patience {
 }
 
 /// One end of a pipe, with a timeout. The other end stays blocking.
-pub struct Patient<P> {
+pub struct TimeoutPipe<P> {
     pipe: P,
-    patience: Patience,
+    timeout: IdleTimeout,
 }
 
-impl<P: AsFd> Patient<P> {
+impl<P: AsFd> TimeoutPipe<P> {
     /// Wraps `pipe` and makes it non-blocking.
     ///
     /// # Errors
     /// The pipe's flags cannot be changed.
-    pub fn new(pipe: P, patience: &Patience) -> io::Result<Patient<P>> {
+    pub fn new(pipe: P, patience: &IdleTimeout) -> io::Result<TimeoutPipe<P>> {
         fcntl_setfl(&pipe, fcntl_getfl(&pipe)? | OFlags::NONBLOCK)?;
-        Ok(Patient { pipe, patience: patience.clone() })
+        Ok(TimeoutPipe { pipe, timeout: patience.clone() })
     }
 
     fn wait(&self, ready: PollFlags) -> io::Result<()> {
-        let silence = self.patience.get();
+        let silence = self.timeout.get();
         let most = Timespec { tv_sec: silence.as_secs() as i64, tv_nsec: i64::from(silence.subsec_nanos()) };
         match poll(&mut [PollFd::new(&self.pipe, ready)], Some(&most)) {
             Ok(0) => Err(io::Error::new(ErrorKind::TimedOut, format!("no activity for {silence:?}"))),
@@ -55,7 +55,7 @@ impl<P: AsFd> Patient<P> {
     }
 }
 
-impl Read for Patient<PipeReader> {
+impl Read for TimeoutPipe<PipeReader> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         loop {
             match self.pipe.read(buffer) {
@@ -66,7 +66,7 @@ impl Read for Patient<PipeReader> {
     }
 }
 
-impl Write for Patient<PipeWriter> {
+impl Write for TimeoutPipe<PipeWriter> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         loop {
             match self.pipe.write(bytes) {
@@ -86,10 +86,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_silence_ends_and_what_comes_in_time_arrives() {
+    fn reads_succeed_in_time_and_time_out_when_idle() {
         let (reader, mut far) = io::pipe().unwrap();
-        let patience = Patience::new(Duration::from_secs(60));
-        let mut reader = Patient::new(reader, &patience).unwrap();
+        let patience = IdleTimeout::new(Duration::from_secs(60));
+        let mut reader = TimeoutPipe::new(reader, &patience).unwrap();
         let writer = std::thread::spawn(move || {
             std::thread::sleep(Duration::from_millis(30));
             far.write_all(b"word").unwrap();
@@ -105,9 +105,9 @@ mod tests {
     }
 
     #[test]
-    fn nobody_who_reads_is_noticed_when_the_pipe_is_full() {
+    fn writes_time_out_when_the_pipe_is_full() {
         let (_far, writer) = io::pipe().unwrap();
-        let mut writer = Patient::new(writer, &Patience::new(Duration::from_millis(20))).unwrap();
+        let mut writer = TimeoutPipe::new(writer, &IdleTimeout::new(Duration::from_millis(20))).unwrap();
         assert_eq!(writer.write_all(&vec![0; 4 << 20]).unwrap_err().kind(), ErrorKind::TimedOut);
     }
 }

@@ -8,7 +8,7 @@ use std::io;
     clippy::little_endian_bytes,
     reason = "ELF files on the supported architectures are little-endian"
 )]
-pub fn slim(file: &mut Vec<u8>) -> io::Result<()> {
+pub fn strip_debug_data(file: &mut Vec<u8>) -> io::Result<()> {
     const HEADER: usize = 64;
     const LITTLE_64: &[u8] = b"\x7fELF\x02\x01";
     const LOADED: u32 = 1;
@@ -41,7 +41,7 @@ pub fn slim(file: &mut Vec<u8>) -> io::Result<()> {
 
 #[cfg(test)]
 mod tests {
-    use super::slim;
+    use super::strip_debug_data;
     use std::os::unix::fs::PermissionsExt;
 
     #[test]
@@ -49,7 +49,7 @@ mod tests {
         let own = std::env::current_exe().unwrap();
         let mut file = std::fs::read(own).unwrap();
         let whole = file.len();
-        slim(&mut file).unwrap();
+        strip_debug_data(&mut file).unwrap();
         assert!(file.len() < whole * 3 / 4, "{} of {whole}", file.len());
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("program");
@@ -63,10 +63,10 @@ mod tests {
     fn other_files_stay_as_they_are() {
         for text in [&b""[..], b"#!/bin/sh\n", &[b'x'; 100]] {
             let mut file = text.to_vec();
-            slim(&mut file).unwrap();
+            strip_debug_data(&mut file).unwrap();
             assert_eq!(file, text);
         }
         let mut short = [b"\x7fELF\x02\x01".to_vec(), vec![0xff; 100]].concat();
-        assert!(slim(&mut short).is_err());
+        assert!(strip_debug_data(&mut short).is_err());
     }
 }

@@ -2,7 +2,7 @@
 //! master connection per host carries all sessions. It persists for a minute after kq exits, for reuse by the next
 //! command.
 
-use super::{Ended, Host, Process, Reach};
+use super::{ConnectOptions, Host, Process, ProcessExit};
 use crate::failure::{Failure, Kind};
 use openssh::{ControlPersist, Error, KnownHosts, Session, SessionBuilder, Stdio};
 use sha2::{Digest, Sha256};
@@ -24,15 +24,15 @@ const RUNTIME_DIR_MAX: usize = 48;
 /// Seconds after which an idle master connection closes.
 const IDLE_S: NonZeroUsize = NonZeroUsize::new(60).unwrap();
 /// `ServerAliveInterval`. ssh disconnects after three missed keepalives.
-const ALIVE: Duration = Duration::from_secs(5);
+const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(5);
 /// Age at which the directory of an exited master is removed.
-const LEFT_BEHIND: Duration = Duration::from_secs(600);
+const STALE_AGE: Duration = Duration::from_secs(600);
 
 /// A host and its master connection.
 pub struct Ssh {
     name: String,
     session: Arc<Session>,
-    reach: Reach,
+    options: ConnectOptions,
 }
 
 /// The runtime that drives all master sockets.
@@ -45,22 +45,22 @@ fn runtime() -> &'static Runtime {
 
 impl Ssh {
     /// Reuses the master connection of an earlier command, or opens a new one.
-    pub fn connect(name: &str, reach: Reach) -> Result<Ssh, Failure> {
+    pub fn connect(name: &str, reach: ConnectOptions) -> Result<Ssh, Failure> {
         if name.is_empty() || name.starts_with('-') || name.chars().any(|c| c.is_whitespace() || c.is_control()) {
             return Err(Failure::usage(format!("`{}` is not a valid host name", name.escape_debug())));
         }
         let dir = control_dir()?;
         let config = std::env::var_os(CONFIG).map(PathBuf::from);
         let record = dir.join(record_name(name, config.as_deref()));
-        let session = match left_by_another(&record) {
+        let session = match resume_master(&record) {
             Some(session) => session,
             None => {
-                clear(&dir);
+                remove_stale_masters(&dir);
                 let mut builder = SessionBuilder::default();
                 builder
                     .known_hosts_check(known_hosts(name, config.as_deref()))
                     .connect_timeout(reach.connect_timeout.max(Duration::from_secs(1)))
-                    .server_alive_interval(ALIVE)
+                    .server_alive_interval(KEEPALIVE_INTERVAL)
                     .control_persist(ControlPersist::IdleFor(IDLE_S))
                     .control_directory(&dir);
                 if let Some(config) = &config {
@@ -69,13 +69,14 @@ impl Ssh {
                 // Covers the waits that ssh's own timeout does not, such as a hanging DNS lookup.
                 let patience = reach.connect_timeout.max(Duration::from_secs(1)) + Duration::from_secs(2);
                 let made = runtime().block_on(async { timeout(patience, builder.connect_mux(name)).await });
-                let made = made.map_err(|_| silent(name, reach))?.map_err(|error| refused(name, &error))?;
+                let made =
+                    made.map_err(|_| timeout_failure(name, reach))?.map_err(|error| ssh_failure(name, &error))?;
                 let (socket, log) = made.detach();
                 remember(&record, &socket);
                 Session::resume_mux(socket, log)
             }
         };
-        Ok(Ssh { name: name.to_owned(), session: Arc::new(session), reach })
+        Ok(Ssh { name: name.to_owned(), session: Arc::new(session), options: reach })
     }
 }
 
@@ -95,35 +96,36 @@ impl Host for Ssh {
             .stdin(Stdio::from(std::os::fd::OwnedFd::from(its_stdin)))
             .stdout(Stdio::from(std::os::fd::OwnedFd::from(its_stdout)))
             .stderr(Stdio::from(std::os::fd::OwnedFd::from(its_stderr)));
-        let spawned = runtime().block_on(async { timeout(self.reach.connect_timeout, command.spawn()).await });
-        let child =
-            spawned.map_err(|_| silent(&self.name, self.reach))?.map_err(|error| refused(&self.name, &error))?;
+        let spawned = runtime().block_on(async { timeout(self.options.connect_timeout, command.spawn()).await });
+        let child = spawned
+            .map_err(|_| timeout_failure(&self.name, self.options))?
+            .map_err(|error| ssh_failure(&self.name, &error))?;
         // The command holds the child's ends of the pipes, which would prevent EOF.
         drop(command);
         let name = self.name.clone();
         let ended = move || match runtime().block_on(child.wait()) {
-            Ok(status) => Ok(status.code().map_or(Ended::Killed, Ended::Code)),
+            Ok(status) => Ok(status.code().map_or(ProcessExit::Killed, ProcessExit::Code)),
             // The library reports exit code 127 as its own "command not found" error.
-            Err(Error::Remote(_)) => Ok(Ended::Code(127)),
-            Err(Error::RemoteProcessTerminated) => Ok(Ended::Killed),
-            Err(error) => Err(refused(&name, &error)),
+            Err(Error::Remote(_)) => Ok(ProcessExit::Code(127)),
+            Err(Error::RemoteProcessTerminated) => Ok(ProcessExit::Killed),
+            Err(error) => Err(ssh_failure(&name, &error)),
         };
         Ok(Process { stdin, stdout, stderr, ended: Box::new(ended) })
     }
 
-    fn patience(&self) -> Duration {
-        self.reach.patience()
+    fn response_timeout(&self) -> Duration {
+        self.options.response_timeout()
     }
 }
 
-fn silent(name: &str, reach: Reach) -> Failure {
+fn timeout_failure(name: &str, reach: ConnectOptions) -> Failure {
     let message = format!("{name} did not respond within {:?}", reach.connect_timeout);
     Failure { kind: Kind::Unreachable, ..Failure::new("UNREACHABLE", message) }
         .hint(format!("check that `ssh {name} true` works, or raise --connect-timeout"))
         .on(name)
 }
 
-fn refused(name: &str, error: &Error) -> Failure {
+fn ssh_failure(name: &str, error: &Error) -> Failure {
     let why = std::iter::successors(std::error::Error::source(error), |error| error.source()).last();
     let why = why.map_or_else(|| error.to_string(), ToString::to_string);
     // ssh prints the actual error last, after banners and warnings.
@@ -188,7 +190,7 @@ fn record_name(name: &str, config: Option<&Path>) -> String {
     hash.finalize().iter().take(8).map(|byte| format!("{byte:02x}")).collect()
 }
 
-fn left_by_another(record: &Path) -> Option<Session> {
+fn resume_master(record: &Path) -> Option<Session> {
     let socket = PathBuf::from(fs::read_to_string(record).ok()?);
     if !socket.exists() {
         return None;
@@ -208,12 +210,12 @@ fn remember(record: &Path, socket: &Path) {
 }
 
 /// Removes the directories of masters that exited long ago.
-fn clear(dir: &Path) {
+fn remove_stale_masters(dir: &Path) {
     for entry in fs::read_dir(dir).into_iter().flatten().flatten() {
         let old = entry
             .metadata()
             .and_then(|meta| meta.modified())
-            .is_ok_and(|at| SystemTime::now().duration_since(at).is_ok_and(|age| age > LEFT_BEHIND));
+            .is_ok_and(|at| SystemTime::now().duration_since(at).is_ok_and(|age| age > STALE_AGE));
         let path = entry.path();
         if old && path.is_dir() && !path.join("master").exists() {
             let _ = fs::remove_dir_all(path);

@@ -51,14 +51,14 @@ pub fn rows(kafka: &mut Kafka) -> Result<Vec<Row>, Failure> {
 ///
 /// # Errors
 /// If no broker is reachable.
-pub fn tells_of_fenced(kafka: &mut Kafka) -> Result<bool, Failure> {
+pub fn reports_fenced_brokers(kafka: &mut Kafka) -> Result<bool, Failure> {
     let version = kafka.link(To::Any)?.connection().version_of::<DescribeCluster>();
     Ok(version.is_ok_and(|version| version >= 2))
 }
 
 fn fenced(kafka: &mut Kafka) -> Result<Vec<Broker>, Failure> {
     let request = DescribeClusterRequest { include_fenced_brokers: true, ..Default::default() };
-    if !tells_of_fenced(kafka)? {
+    if !reports_fenced_brokers(kafka)? {
         return Ok(Vec::new());
     }
     let answer = kafka.call::<DescribeCluster>(To::Any, &request)?;

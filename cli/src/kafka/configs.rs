@@ -18,7 +18,7 @@ use kq::error::ErrorCode;
 use kq::types::NodeId;
 
 /// Maximum wait for a change to become visible.
-const SETTLE_MS_MAX: i64 = 1_000;
+const PROPAGATION_WAIT_MS_MAX: i64 = 1_000;
 
 /// A config resource.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -195,7 +195,7 @@ impl Kafka {
             };
             let code = ErrorCode::from_code(result.error_code);
             if !code.is_none() {
-                return Err(Failure::answered(code, entity, result.error_message.as_deref()));
+                return Err(Failure::from_error_code(code, entity, result.error_message.as_deref()));
             }
             let mut settings: Vec<Setting> = result
                 .configs
@@ -228,8 +228,8 @@ impl Kafka {
                 Entity::Topic(_) => topic::find(name).map(|setting| setting.usage),
                 Entity::Group(_) => group_config::find(name).map(|setting| setting.usage),
                 Entity::Broker(_) | Entity::Cluster => table::known(name).map(|known| match known {
-                    table::Known::Setting(setting) => setting.usage,
-                    table::Known::Prefix(why) => Use::Accepted(why),
+                    table::KnownName::Setting(setting) => setting.usage,
+                    table::KnownName::Prefix(why) => Use::Accepted(why),
                 }),
             };
             if let Some(Use::Accepted(why)) = usage
@@ -252,7 +252,7 @@ impl Kafka {
     ) -> Result<(), Failure> {
         match names.into_iter().find_map(|name| kq::config::change::check_broker_name(name).err()) {
             Some(error) if matches!(entity, Entity::Broker(_) | Entity::Cluster) && self.is_kqd() => {
-                Err(Failure::answered(ErrorCode::InvalidConfig, entity.to_string(), Some(&error.to_string())))
+                Err(Failure::from_error_code(ErrorCode::InvalidConfig, entity.to_string(), Some(&error.to_string())))
             }
             _ => Ok(()),
         }
@@ -295,16 +295,20 @@ impl Kafka {
         for result in &response.responses {
             let code = ErrorCode::from_code(result.error_code);
             if !code.is_none() {
-                return Err(Failure::answered(code, entity, result.error_message.as_deref()));
+                return Err(Failure::from_error_code(code, entity, result.error_message.as_deref()));
             }
         }
-        if validate_only == ValidateOnly::No { self.settle(entity, changes) } else { Ok(()) }
+        if validate_only == ValidateOnly::No { self.await_config_change(entity, changes) } else { Ok(()) }
     }
 
     /// Waits until DescribeConfigs shows the changes, which propagate asynchronously. The wait is bounded, because a
     /// broker may normalize a value so that it never matches.
-    fn settle(&mut self, entity: &Entity, changes: &[(Change, String, Option<String>)]) -> Result<(), Failure> {
-        let mut retry = Retry::until(now_ms().saturating_add(SETTLE_MS_MAX));
+    fn await_config_change(
+        &mut self,
+        entity: &Entity,
+        changes: &[(Change, String, Option<String>)],
+    ) -> Result<(), Failure> {
+        let mut retry = Retry::until(now_ms().saturating_add(PROPAGATION_WAIT_MS_MAX));
         loop {
             let settings = self.describe_configs(std::slice::from_ref(entity), Documented::No)?.remove(0)?;
             let value = |name: &str| settings.iter().find(|s| s.name == name).and_then(|s| s.value.as_deref());

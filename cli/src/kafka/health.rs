@@ -2,7 +2,7 @@
 
 use super::brokers::{Row, rows};
 use super::configs::{Documented, Entity, Setting};
-use super::moves::{Moves, is_under_min_isr, under_replicated};
+use super::moves::{Reassignments, is_under_min_isr, under_replicated};
 use super::{Kafka, quorum};
 use crate::failure::Failure;
 use serde::{Deserialize, Serialize};
@@ -62,15 +62,15 @@ impl Health {
 ///
 /// # Errors
 /// If the cluster is unreachable.
-pub fn look(kafka: &mut Kafka) -> Result<Health, Failure> {
-    look_closely(kafka).map(|(health, _)| health)
+pub fn fetch_health(kafka: &mut Kafka) -> Result<Health, Failure> {
+    fetch_health_and_brokers(kafka).map(|(health, _)| health)
 }
 
 /// Fetches the health summary and the per-broker partition counts.
 ///
 /// # Errors
 /// If the cluster is unreachable.
-pub fn look_closely(kafka: &mut Kafka) -> Result<(Health, Vec<Row>), Failure> {
+pub fn fetch_health_and_brokers(kafka: &mut Kafka) -> Result<(Health, Vec<Row>), Failure> {
     let brokers = rows(kafka)?;
     // ZooKeeper-mode Kafka brokers have no quorum, so take the controller from the metadata.
     let (controller, observers) = match quorum::leader(kafka) {
@@ -78,7 +78,7 @@ pub fn look_closely(kafka: &mut Kafka) -> Result<(Health, Vec<Row>), Failure> {
         leader => leader?,
     };
     // Only the controller can list reassignments.
-    let moves = if controller.is_some() { kafka.moves_if_told()? } else { Moves::new() };
+    let moves = if controller.is_some() { kafka.moves_if_supported()? } else { Reassignments::new() };
     let topics: Vec<String> = kafka.cluster.topics.keys().cloned().collect();
     let min_isr = min_isr(kafka, &topics)?;
     let mut health = Health {

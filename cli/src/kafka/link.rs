@@ -2,9 +2,9 @@
 
 use super::{DISCONNECTED, Settings, UNREACHABLE};
 use crate::failure::Failure;
-use crate::ui::Loudness;
+use crate::ui::Verbosity;
 use kq::api::Api;
-use kq::client::{Answer, Connection, Handshake, frame_length};
+use kq::client::{Connection, Handshake, Response, frame_length};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use std::io::{self, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpStream, ToSocketAddrs};
@@ -20,7 +20,7 @@ pub struct Link {
     out: Vec<u8>,
     connection: Connection,
     request_timeout: Duration,
-    loudness: Loudness,
+    loudness: Verbosity,
 }
 
 impl Link {
@@ -32,7 +32,7 @@ impl Link {
         host: &str,
         port: u16,
         settings: &Settings,
-        loudness: Loudness,
+        loudness: Verbosity,
         deadline: Instant,
     ) -> Result<Link, Failure> {
         let address = if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") };
@@ -51,7 +51,7 @@ impl Link {
         loop {
             link.write(&hello)?;
             let frame = link.frame(deadline, "ApiVersions")?;
-            match link.connection.negotiated(frame).map_err(|error| link.protocol(&error))? {
+            match link.connection.negotiated(frame).map_err(|error| link.protocol_failure(&error))? {
                 Handshake::Ready => return Ok(link),
                 Handshake::Again(older) => hello = older,
             }
@@ -77,8 +77,8 @@ impl Link {
     /// See [`Link::send`].
     pub fn send_up_to<A: Api>(&mut self, request: &A::Request<'_>, version_max: i16) -> Result<(), Failure> {
         let frame = self.connection.request_up_to::<A>(request, version_max);
-        let frame = frame.map_err(|error| self.protocol(&error))?;
-        if self.loudness >= Loudness::Chatty {
+        let frame = frame.map_err(|error| self.protocol_failure(&error))?;
+        if self.loudness >= Verbosity::Trace {
             eprintln!("{} <- {} ({} bytes)", self.address, A::NAME, frame.len());
         }
         if self.out.is_empty() && frame.len() >= OUT_BYTES_MAX {
@@ -92,7 +92,7 @@ impl Link {
     ///
     /// # Errors
     /// See [`Link::send`].
-    pub fn send_unanswered<A: Api>(&mut self, request: &A::Request<'_>, version_max: i16) -> Result<(), Failure> {
+    pub fn send_without_response<A: Api>(&mut self, request: &A::Request<'_>, version_max: i16) -> Result<(), Failure> {
         self.send_up_to::<A>(request, version_max)?;
         self.connection.forget_last();
         Ok(())
@@ -123,11 +123,11 @@ impl Link {
     ///
     /// # Errors
     /// On a timeout, a lost connection or a malformed response.
-    pub fn receive<A: Api>(&mut self, deadline: Instant) -> Result<Answer<A>, Failure> {
+    pub fn receive<A: Api>(&mut self, deadline: Instant) -> Result<Response<A>, Failure> {
         self.flush()?;
         let frame = self.frame(deadline, A::NAME)?;
-        let answer = self.connection.answer::<A>(frame).map_err(|error| self.protocol(&error))?;
-        if self.loudness >= Loudness::Chatty {
+        let answer = self.connection.answer::<A>(frame).map_err(|error| self.protocol_failure(&error))?;
+        if self.loudness >= Verbosity::Trace {
             eprintln!("{} -> {answer:?}", self.address);
         }
         Ok(answer)
@@ -137,7 +137,7 @@ impl Link {
     ///
     /// # Errors
     /// See [`Link::send`] and [`Link::receive`].
-    pub fn call<A: Api>(&mut self, request: &A::Request<'_>, deadline: Instant) -> Result<Answer<A>, Failure> {
+    pub fn call<A: Api>(&mut self, request: &A::Request<'_>, deadline: Instant) -> Result<Response<A>, Failure> {
         self.send::<A>(request)?;
         self.receive::<A>(deadline)
     }
@@ -151,7 +151,7 @@ impl Link {
         request: &A::Request<'_>,
         version_max: i16,
         deadline: Instant,
-    ) -> Result<Answer<A>, Failure> {
+    ) -> Result<Response<A>, Failure> {
         self.send_up_to::<A>(request, version_max)?;
         self.receive::<A>(deadline)
     }
@@ -160,7 +160,7 @@ impl Link {
     ///
     /// # Errors
     /// If the buffered requests cannot be sent.
-    pub fn has_answer(&mut self, patience: Duration) -> Result<bool, Failure> {
+    pub fn poll_response(&mut self, patience: Duration) -> Result<bool, Failure> {
         self.flush()?;
         if !self.reader.buffer().is_empty() {
             return Ok(true);
@@ -173,13 +173,13 @@ impl Link {
     fn write(&mut self, bytes: &[u8]) -> Result<(), Failure> {
         let stream = self.reader.get_ref();
         let _ = stream.set_write_timeout(Some(self.request_timeout));
-        (&mut &*stream).write_all(bytes).map_err(|error| self.broken("send to", error))
+        (&mut &*stream).write_all(bytes).map_err(|error| self.io_failure("send to", error))
     }
 
     fn frame(&mut self, deadline: Instant, what: &str) -> Result<Vec<u8>, Failure> {
         let mut length = [0; 4];
         self.fill(&mut length, deadline, what)?;
-        let length = frame_length(length).map_err(|error| self.protocol(&error))?;
+        let length = frame_length(length).map_err(|error| self.protocol_failure(&error))?;
         let mut frame = Vec::new();
         // Grow the buffer as bytes arrive, so that a bogus length cannot force a large allocation.
         while frame.len() < length {
@@ -198,7 +198,7 @@ impl Link {
                 let _ = self.reader.get_ref().set_read_timeout(Some(left));
             }
             match self.reader.read(bytes) {
-                Ok(0) => return Err(self.closed(what)),
+                Ok(0) => return Err(self.closed_failure(what)),
                 Ok(n) => bytes = &mut bytes[n..],
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
                 Err(error) if matches!(error.kind(), io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut) => {
@@ -206,13 +206,13 @@ impl Link {
                         return Err(Failure::timed_out(format!("{} did not respond to {what} in time", self.address)));
                     }
                 }
-                Err(error) => return Err(self.broken("read from", error)),
+                Err(error) => return Err(self.io_failure("read from", error)),
             }
         }
         Ok(())
     }
 
-    fn closed(&self, what: &str) -> Failure {
+    fn closed_failure(&self, what: &str) -> Failure {
         let failure =
             Failure::new(DISCONNECTED, format!("{} closed the connection without responding to {what}", self.address));
         match what {
@@ -222,14 +222,14 @@ impl Link {
         }
     }
 
-    fn broken(&self, what: &str, error: io::Error) -> Failure {
+    fn io_failure(&self, what: &str, error: io::Error) -> Failure {
         if matches!(error.kind(), io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut) {
             return Failure::timed_out(format!("cannot {what} {} in time", self.address));
         }
         Failure::new(DISCONNECTED, format!("cannot {what} {}", self.address)).because(error)
     }
 
-    fn protocol(&self, error: &kq::client::ClientError) -> Failure {
+    fn protocol_failure(&self, error: &kq::client::ClientError) -> Failure {
         Failure::new("PROTOCOL", format!("{}: {error}", self.address))
     }
 }

@@ -17,10 +17,10 @@ pub use settings::{BOOTSTRAP_DEFAULT, Settings, check_name, known_settings, pars
 
 use crate::failure::{Failure, Kind};
 use crate::time::now_ms;
-use crate::ui::Loudness;
+use crate::ui::Verbosity;
 use kq::api::metadata::{Metadata, MetadataRequest, MetadataRequestTopic};
-use kq::api::{Api, At};
-use kq::client::{Answer, Cluster, Retry, Topic, Verdict, verdict};
+use kq::api::{Api, ServedBy};
+use kq::client::{Cluster, Response, Retry, Topic, Verdict, verdict};
 use kq::error::ErrorCode;
 use kq::types::NodeId;
 use std::collections::BTreeMap;
@@ -38,7 +38,7 @@ pub enum To {
 }
 
 /// Number of brokers from the metadata to try after the bootstrap servers.
-const KNOWN_DOORS: usize = 3;
+const FALLBACK_BROKERS_MAX: usize = 3;
 
 /// Last Produce version that uses topic names. Later versions use topic ids.
 pub const PRODUCE_VERSION_MAX: i16 = 12;
@@ -55,13 +55,13 @@ pub const UNREACHABLE: &str = "UNREACHABLE";
 pub const DISCONNECTED: &str = "DISCONNECTED";
 /// Hint for a controller request without a response. A broker that cannot forward a request holds it and then
 /// disconnects.
-const NO_CONTROLLER: &str =
+const NO_CONTROLLER_HINT: &str =
     "the cluster may have no active controller, which needs a majority of the quorum voters; see `kq cluster health`";
 
 /// A blocking Kafka client for the duration of one command.
 pub struct Kafka {
     settings: Settings,
-    loudness: Loudness,
+    loudness: Verbosity,
     deadline: Instant,
     seed: Option<Link>,
     links: BTreeMap<NodeId, Link>,
@@ -71,7 +71,7 @@ pub struct Kafka {
 
 impl Kafka {
     /// Creates a client without connecting.
-    pub fn new(settings: Settings, loudness: Loudness) -> Kafka {
+    pub fn new(settings: Settings, loudness: Verbosity) -> Kafka {
         let deadline = Instant::now() + settings.timeout;
         Kafka { settings, loudness, deadline, seed: None, links: BTreeMap::new(), cluster: Cluster::default() }
     }
@@ -91,7 +91,7 @@ impl Kafka {
     }
 
     /// Restarts the timeout, so that time spent at a prompt does not count.
-    pub fn begin_anew(&mut self) {
+    pub fn reset_deadline(&mut self) {
         self.deadline = Instant::now() + self.settings.timeout;
     }
 
@@ -108,7 +108,7 @@ impl Kafka {
     }
 
     /// Runs `ask` with the deadline temporarily shortened to at most `most` from now.
-    pub fn within<T>(&mut self, most: Duration, ask: impl FnOnce(&mut Kafka) -> T) -> T {
+    pub fn with_timeout<T>(&mut self, most: Duration, ask: impl FnOnce(&mut Kafka) -> T) -> T {
         let whole = self.deadline;
         self.deadline = whole.min(Instant::now() + most);
         let answer = ask(self);
@@ -120,7 +120,7 @@ impl Kafka {
     ///
     /// # Errors
     /// If no broker is reachable, or no response arrives.
-    pub fn call<A: Api>(&mut self, to: To, request: &A::Request<'_>) -> Result<Answer<A>, Failure> {
+    pub fn call<A: Api>(&mut self, to: To, request: &A::Request<'_>) -> Result<Response<A>, Failure> {
         self.call_up_to::<A>(to, request, i16::MAX)
     }
 
@@ -133,12 +133,12 @@ impl Kafka {
         to: To,
         request: &A::Request<'_>,
         version_max: i16,
-    ) -> Result<Answer<A>, Failure> {
+    ) -> Result<Response<A>, Failure> {
         let deadline = self.deadline;
         let mut reused = self.is_connected(to);
         loop {
-            let failure = match self.way(to)?.call_up_to::<A>(request, version_max, deadline) {
-                Err(failure) if is_silence(&failure) => failure,
+            let failure = match self.link_with_fallback(to)?.call_up_to::<A>(request, version_max, deadline) {
+                Err(failure) if is_no_response(&failure) => failure,
                 answer => return answer,
             };
             // Drop the connection, so that a late response is not matched to the next request.
@@ -146,17 +146,17 @@ impl Kafka {
             if failure.code == DISCONNECTED && std::mem::take(&mut reused) {
                 continue;
             }
-            return Err(if A::AT == At::Controller { failure.hint(NO_CONTROLLER) } else { failure });
+            return Err(if A::AT == ServedBy::Controller { failure.hint(NO_CONTROLLER_HINT) } else { failure });
         }
     }
 
     /// Like [`Kafka::link`], but falls back to any broker if the controller is unreachable. Brokers forward controller
     /// requests, and the controller may have changed.
-    fn way(&mut self, to: To) -> Result<&mut Link, Failure> {
+    fn link_with_fallback(&mut self, to: To) -> Result<&mut Link, Failure> {
         if to == To::Controller && !self.is_connected(to) {
             let patience = self.settings.connect_timeout;
-            if let Err(failure) = self.within(patience, |kafka| kafka.link(to).map(drop)) {
-                if failure.code != UNREACHABLE && !is_silence(&failure) {
+            if let Err(failure) = self.with_timeout(patience, |kafka| kafka.link(to).map(drop)) {
+                if failure.code != UNREACHABLE && !is_no_response(&failure) {
                     return Err(failure);
                 }
                 self.cluster.controller = None;
@@ -235,7 +235,7 @@ impl Kafka {
     /// See [`Kafka::call`].
     pub fn refresh<S: AsRef<str>>(&mut self, topics: &[S]) -> Result<(), Failure> {
         self.refresh_with(&MetadataRequest {
-            topics: Some(named(topics)),
+            topics: Some(request_topics(topics)),
             allow_auto_topic_creation: false,
             ..Default::default()
         })
@@ -247,7 +247,7 @@ impl Kafka {
     /// See [`Kafka::call`].
     pub fn refresh_creating<S: AsRef<str>>(&mut self, topics: &[S]) -> Result<(), Failure> {
         self.refresh_with(&MetadataRequest {
-            topics: Some(named(topics)),
+            topics: Some(request_topics(topics)),
             allow_auto_topic_creation: true,
             ..Default::default()
         })
@@ -258,7 +258,7 @@ impl Kafka {
         let response = answer.read()?;
         let error = ErrorCode::from_code(response.error_code);
         if !error.is_none() {
-            return Err(Failure::answered(error, "cannot fetch cluster metadata", None));
+            return Err(Failure::from_error_code(error, "cannot fetch cluster metadata", None));
         }
         if request.topics.is_none() {
             self.cluster.topics.clear();
@@ -275,7 +275,7 @@ impl Kafka {
         let found = self.cluster.topics.get(name);
         found.filter(|topic| topic.error.is_none()).ok_or_else(|| {
             let code = found.map_or(ErrorCode::UnknownTopicOrPartition, |topic| topic.error);
-            Failure::answered(code, format!("topic {name}"), None)
+            Failure::from_error_code(code, format!("topic {name}"), None)
                 .hint("run `kq topic list` to see the existing topics")
         })
     }
@@ -292,7 +292,7 @@ impl Kafka {
             let what = partition.map_or(format!("topic {name}"), |index| format!("topic {name}, partition {index}"));
             let waits = code != ErrorCode::UnknownTopicOrPartition && verdict(code) != Verdict::Fail;
             if !waits || !self.pause(&mut retry) {
-                let mut failure = Failure::answered(code, what, None);
+                let mut failure = Failure::from_error_code(code, what, None);
                 if code == ErrorCode::UnknownTopicOrPartition {
                     failure = failure.hint(format!(
                         "create it with `kq topic create {name}`, or run `kq topic list` to \
@@ -375,7 +375,7 @@ impl Kafka {
         let mut known: Vec<(String, u16)> = known.filter(|door| !doors.contains(door)).collect();
         let first = usize::try_from(now_ms()).unwrap_or(0) % known.len().max(1);
         known.rotate_left(first);
-        doors.extend(known.into_iter().take(KNOWN_DOORS));
+        doors.extend(known.into_iter().take(FALLBACK_BROKERS_MAX));
         for (at, (host, port)) in doors.iter().enumerate() {
             // A broker that accepts the connection but never responds must leave time for the remaining candidates.
             let (now, behind) = (Instant::now(), (doors.len() - at - 1) as u32);
@@ -401,7 +401,7 @@ impl Kafka {
 }
 
 /// Whether the failure is a timeout or a lost connection.
-pub fn is_silence(failure: &Failure) -> bool {
+pub fn is_no_response(failure: &Failure) -> bool {
     failure.code == DISCONNECTED || failure.kind == Kind::TimedOut
 }
 
@@ -410,6 +410,6 @@ pub fn unknown_broker(id: NodeId) -> Failure {
     Failure::new("BROKER_NOT_AVAILABLE", format!("broker {id} is not part of the cluster")).hint("see `kq broker list`")
 }
 
-fn named<S: AsRef<str>>(topics: &[S]) -> Vec<MetadataRequestTopic<'_>> {
+fn request_topics<S: AsRef<str>>(topics: &[S]) -> Vec<MetadataRequestTopic<'_>> {
     topics.iter().map(|name| MetadataRequestTopic { name: Some(name.as_ref().into()), ..Default::default() }).collect()
 }

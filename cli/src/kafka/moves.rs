@@ -10,20 +10,20 @@ use kq::api::alter_partition_reassignments::{
 use kq::api::elect_leaders::{ElectLeaders, ElectLeadersRequest, TopicPartitions};
 use kq::api::list_partition_reassignments::{ListPartitionReassignments, ListPartitionReassignmentsRequest};
 use kq::api::unregister_broker::{UnregisterBroker, UnregisterBrokerRequest};
-use kq::client::{Answer, Partition, Retry, Topic, Verdict, verdict};
+use kq::client::{Partition, Response, Retry, Topic, Verdict, verdict};
 use kq::error::ErrorCode;
 use std::collections::BTreeMap;
 
 /// A reassignment in progress.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Moving {
+pub struct Reassignment {
     /// All replicas, including those being added and removed.
     pub replicas: Vec<i32>,
     pub adding: Vec<i32>,
     pub removing: Vec<i32>,
 }
 
-impl Moving {
+impl Reassignment {
     /// Returns the replicas after the reassignment.
     pub fn target(&self) -> Vec<i32> {
         self.replicas.iter().copied().filter(|id| !self.removing.contains(id)).collect()
@@ -36,13 +36,13 @@ impl Moving {
 }
 
 /// The reassignments in progress, by partition.
-pub type Moves = BTreeMap<TopicPartition, Moving>;
+pub type Reassignments = BTreeMap<TopicPartition, Reassignment>;
 
 /// Whether a reassignment may change the replication factor.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Factor {
+pub enum ReplicationFactorPolicy {
     /// Reject a change, which would mean that the plan is based on stale metadata.
-    Stays,
+    Fixed,
     /// Allow a change.
     MayChange,
 }
@@ -52,13 +52,13 @@ pub type Results = BTreeMap<TopicPartition, Result<(), Failure>>;
 
 /// Whether the ISR is smaller than the replication factor. Replicas being added by a reassignment do not count toward
 /// the factor, and any in-sync replica counts toward the ISR.
-pub fn is_under_replicated(partition: &Partition, moving: Option<&Moving>) -> bool {
+pub fn is_under_replicated(partition: &Partition, moving: Option<&Reassignment>) -> bool {
     let wanted = moving.map_or_else(|| partition.replicas.len(), |moving| moving.origin().len());
     partition.isr.len() < wanted
 }
 
 /// Counts a topic's under-replicated partitions.
-pub fn under_replicated(topic: &Topic, moves: &Moves) -> usize {
+pub fn under_replicated(topic: &Topic, moves: &Reassignments) -> usize {
     let moving = |index: i32| moves.get(&(topic.name.clone(), index));
     topic.partitions.iter().filter(|partition| is_under_replicated(partition, moving(partition.index))).count()
 }
@@ -79,13 +79,13 @@ fn by_topic<T>(parts: impl IntoIterator<Item = (TopicPartition, T)>) -> BTreeMap
 fn result(place: &TopicPartition, code: i16, words: Option<&str>) -> Result<(), Failure> {
     let code = ErrorCode::from_code(code);
     let what = || format!("topic {}, partition {}", place.0, place.1);
-    if code.is_none() { Ok(()) } else { Err(Failure::answered(code, what(), words)) }
+    if code.is_none() { Ok(()) } else { Err(Failure::from_error_code(code, what(), words)) }
 }
 
 impl Kafka {
     /// Sends an idempotent request to the controller. Retries after a lost connection, which happens on controller
     /// failover.
-    fn ask_controller<A: Api>(&mut self, request: &A::Request<'_>, retry: &mut Retry) -> Result<Answer<A>, Failure> {
+    fn call_controller<A: Api>(&mut self, request: &A::Request<'_>, retry: &mut Retry) -> Result<Response<A>, Failure> {
         loop {
             match self.call::<A>(To::Controller, request) {
                 Err(failure) if failure.code == DISCONNECTED && self.pause(retry) => self.cluster.controller = None,
@@ -98,33 +98,33 @@ impl Kafka {
     ///
     /// # Errors
     /// Any other error code, as a failure about `what` with the controller's message if there is one.
-    fn asks_again(&mut self, code: i16, what: &str, words: Option<&str>, retry: &mut Retry) -> Result<bool, Failure> {
+    fn should_retry(&mut self, code: i16, what: &str, words: Option<&str>, retry: &mut Retry) -> Result<bool, Failure> {
         let code = ErrorCode::from_code(code);
         if matches!(verdict(code), Verdict::Elsewhere | Verdict::Again) && self.pause(retry) {
             self.refresh::<&str>(&[])?;
             return Ok(true);
         }
-        if code.is_none() { Ok(false) } else { Err(Failure::answered(code, what, words)) }
+        if code.is_none() { Ok(false) } else { Err(Failure::from_error_code(code, what, words)) }
     }
 
     /// Lists all reassignments in progress.
     ///
     /// # Errors
     /// Those of [`Kafka::call`], or the controller's error.
-    pub fn moves(&mut self) -> Result<Moves, Failure> {
+    pub fn moves(&mut self) -> Result<Reassignments, Failure> {
         let mut retry = self.retry();
         loop {
             let request = ListPartitionReassignmentsRequest { timeout_ms: self.timeout_ms(), topics: None };
-            let answer = self.ask_controller::<ListPartitionReassignments>(&request, &mut retry)?;
+            let answer = self.call_controller::<ListPartitionReassignments>(&request, &mut retry)?;
             let response = answer.read()?;
             let (code, words) = (response.error_code, response.error_message.as_deref());
-            if self.asks_again(code, "cannot list partition reassignments", words, &mut retry)? {
+            if self.should_retry(code, "cannot list partition reassignments", words, &mut retry)? {
                 continue;
             }
-            let mut moves = Moves::new();
+            let mut moves = Reassignments::new();
             for topic in &response.topics {
                 for part in &topic.partitions {
-                    let moving = Moving {
+                    let moving = Reassignment {
                         replicas: part.replicas.clone(),
                         adding: part.adding_replicas.clone(),
                         removing: part.removing_replicas.clone(),
@@ -140,17 +140,21 @@ impl Kafka {
     ///
     /// # Errors
     /// See [`Kafka::call`].
-    pub fn moves_if_told(&mut self) -> Result<Moves, Failure> {
+    pub fn moves_if_supported(&mut self) -> Result<Reassignments, Failure> {
         let told = self.link(To::Any)?.connection().version_of::<ListPartitionReassignments>().is_ok();
-        if told { self.moves() } else { Ok(Moves::new()) }
+        if told { self.moves() } else { Ok(Reassignments::new()) }
     }
 
     /// Lists reassignments on a best-effort basis, for counting under-replicated partitions of the cached topics. Skips
     /// the request if all replicas are in sync, or if the quorum has no leader to respond.
-    pub fn moves_if_behind(&mut self) -> Moves {
+    pub fn moves_if_under_replicated(&mut self) -> Reassignments {
         let mut partitions = self.cluster.topics.values().flat_map(|topic| &topic.partitions);
         let behind = partitions.any(|partition| is_under_replicated(partition, None));
-        if behind && quorum::is_led(self) { self.moves_if_told().unwrap_or_default() } else { Moves::new() }
+        if behind && quorum::has_leader(self) {
+            self.moves_if_supported().unwrap_or_default()
+        } else {
+            Reassignments::new()
+        }
     }
 
     /// Reassigns partitions to these replicas. `None` cancels a reassignment.
@@ -160,7 +164,7 @@ impl Kafka {
     pub fn reassign(
         &mut self,
         wanted: &BTreeMap<TopicPartition, Option<Vec<i32>>>,
-        factor: Factor,
+        factor: ReplicationFactorPolicy,
     ) -> Result<Results, Failure> {
         let mut retry = self.retry();
         loop {
@@ -173,13 +177,13 @@ impl Kafka {
             });
             let request = AlterPartitionReassignmentsRequest {
                 timeout_ms: self.timeout_ms(),
-                allow_replication_factor_change: factor == Factor::MayChange,
+                allow_replication_factor_change: factor == ReplicationFactorPolicy::MayChange,
                 topics: topics.collect(),
             };
-            let answer = self.ask_controller::<AlterPartitionReassignments>(&request, &mut retry)?;
+            let answer = self.call_controller::<AlterPartitionReassignments>(&request, &mut retry)?;
             let response = answer.read()?;
             let (code, words) = (response.error_code, response.error_message.as_deref());
-            if self.asks_again(code, "cannot reassign partitions", words, &mut retry)? {
+            if self.should_retry(code, "cannot reassign partitions", words, &mut retry)? {
                 continue;
             }
             let mut results = Results::new();
@@ -211,9 +215,9 @@ impl Kafka {
                 topic_partitions: Some(topics.collect()),
                 timeout_ms: self.timeout_ms(),
             };
-            let answer = self.ask_controller::<ElectLeaders>(&request, &mut retry)?;
+            let answer = self.call_controller::<ElectLeaders>(&request, &mut retry)?;
             let response = answer.read()?;
-            if self.asks_again(response.error_code, "cannot elect leaders", None, &mut retry)? {
+            if self.should_retry(response.error_code, "cannot elect leaders", None, &mut retry)? {
                 continue;
             }
             let mut results = Results::new();
@@ -235,10 +239,11 @@ impl Kafka {
     pub fn unregister(&mut self, broker_id: i32) -> Result<(), Failure> {
         let mut retry = self.retry();
         loop {
-            let answer = self.ask_controller::<UnregisterBroker>(&UnregisterBrokerRequest { broker_id }, &mut retry)?;
+            let answer =
+                self.call_controller::<UnregisterBroker>(&UnregisterBrokerRequest { broker_id }, &mut retry)?;
             let response = answer.read()?;
             let (code, words) = (response.error_code, response.error_message.as_deref());
-            if self.asks_again(code, &format!("broker {broker_id}"), words, &mut retry)? {
+            if self.should_retry(code, &format!("broker {broker_id}"), words, &mut retry)? {
                 continue;
             }
             return Ok(());

@@ -19,10 +19,10 @@ pub const MAX_TIMESTAMP: i64 = -3;
 pub type TopicPartition = (String, i32);
 
 /// An offset and a timestamp. Each is -1 if there is none.
-pub type Found = (i64, i64);
+pub type OffsetAndTimestamp = (i64, i64);
 
 /// Per-partition results from one leader.
-type Answers = Vec<(TopicPartition, Result<Found, ErrorCode>)>;
+type PartitionResults = Vec<(TopicPartition, Result<OffsetAndTimestamp, ErrorCode>)>;
 
 impl Kafka {
     /// Looks up each partition's offset for `timestamp`: [`EARLIEST`], [`LATEST`], [`MAX_TIMESTAMP`], or a time in
@@ -34,7 +34,7 @@ impl Kafka {
         &mut self,
         partitions: &[TopicPartition],
         timestamp: i64,
-    ) -> Result<BTreeMap<TopicPartition, Result<Found, ErrorCode>>, Failure> {
+    ) -> Result<BTreeMap<TopicPartition, Result<OffsetAndTimestamp, ErrorCode>>, Failure> {
         let mut found = BTreeMap::new();
         let mut open: Vec<TopicPartition> = partitions.to_vec();
         let mut retry = self.retry();
@@ -58,7 +58,7 @@ impl Kafka {
                     Err(failure) => return Err(failure),
                 }
             }
-            let elsewhere = |result: &Result<Found, ErrorCode>| {
+            let elsewhere = |result: &Result<OffsetAndTimestamp, ErrorCode>| {
                 result.is_err_and(|code| matches!(verdict(code), Verdict::Elsewhere | Verdict::Again))
             };
             open.extend(found.iter().filter(|(_, result)| elsewhere(result)).map(|(partition, _)| partition.clone()));
@@ -74,7 +74,12 @@ impl Kafka {
         }
     }
 
-    fn offsets_at(&mut self, leader: NodeId, asked: &[TopicPartition], timestamp: i64) -> Result<Answers, Failure> {
+    fn offsets_at(
+        &mut self,
+        leader: NodeId,
+        asked: &[TopicPartition],
+        timestamp: i64,
+    ) -> Result<PartitionResults, Failure> {
         let mut topics: Vec<ListOffsetsTopic<'_>> = Vec::new();
         for (topic, partition_index) in asked {
             if topics.last().is_none_or(|last| last.name != topic.as_str()) {

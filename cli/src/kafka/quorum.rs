@@ -1,6 +1,6 @@
 //! Describes the metadata quorum: its leader and the replication progress of its members.
 
-use super::{Kafka, To, is_silence};
+use super::{Kafka, To, is_no_response};
 use crate::failure::Failure;
 use kq::api::describe_quorum::{
     DescribeQuorum, DescribeQuorumRequest, DescribeQuorumResponse, PartitionData, PartitionResult, TopicData,
@@ -11,7 +11,7 @@ use kq::types::Uuid;
 use std::time::{Duration, Instant};
 
 /// A live leader responds immediately, and electing a new one takes less than this.
-const ELECTION: Duration = Duration::from_secs(5);
+const ELECTION_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Failure code for a quorum without a leader.
 const NO_CONTROLLER: &str = "NO_CONTROLLER";
@@ -22,7 +22,7 @@ pub const OBSERVER: &str = "observer";
 /// Quorum-wide state.
 pub struct Summary {
     /// The broker's message if the metadata is stored in ZooKeeper instead of the quorum.
-    pub elsewhere: Option<String>,
+    pub zookeeper_message: Option<String>,
     /// The leader's node id, or -1 if there is none.
     pub leader: i32,
     /// The leader epoch.
@@ -52,14 +52,14 @@ pub struct Member {
 ///
 /// # Errors
 /// If no leader responds in time, or the cluster has no metadata quorum.
-pub fn ask(kafka: &mut Kafka) -> Result<(Vec<Summary>, Vec<Member>), Failure> {
+pub fn describe(kafka: &mut Kafka) -> Result<(Vec<Summary>, Vec<Member>), Failure> {
     let partitions = vec![PartitionData { partition_index: 0 }];
     let request = DescribeQuorumRequest { topics: vec![TopicData { topic_name: METADATA_TOPIC.into(), partitions }] };
     let answer = kafka.call::<DescribeQuorum>(To::Any, &request)?;
     let response = answer.read()?;
     let failed = |code: i16, words: Option<&str>| {
         let code = ErrorCode::from_code(code);
-        if code.is_none() { Ok(()) } else { Err(Failure::answered(code, "the metadata quorum", words)) }
+        if code.is_none() { Ok(()) } else { Err(Failure::from_error_code(code, "the metadata quorum", words)) }
     };
     failed(response.error_code, response.error_message.as_deref())?;
     let quorum = response.topics.first().and_then(|topic| topic.partitions.first());
@@ -68,7 +68,7 @@ pub fn ask(kafka: &mut Kafka) -> Result<(Vec<Summary>, Vec<Member>), Failure> {
     // Only the ZooKeeper backend adds a message to a successful response.
     let elsewhere = response.error_message.as_deref().filter(|words| words.contains("ZooKeeper")).map(str::to_owned);
     let summary = Summary {
-        elsewhere,
+        zookeeper_message: elsewhere,
         leader: quorum.leader_id,
         epoch: quorum.leader_epoch,
         high_watermark: quorum.high_watermark,
@@ -81,12 +81,12 @@ pub fn ask(kafka: &mut Kafka) -> Result<(Vec<Summary>, Vec<Member>), Failure> {
 ///
 /// # Errors
 /// See [`describe`].
-pub fn ask_soon(kafka: &mut Kafka) -> Result<(Vec<Summary>, Vec<Member>), Failure> {
+pub fn describe_with_short_timeout(kafka: &mut Kafka) -> Result<(Vec<Summary>, Vec<Member>), Failure> {
     kafka.link(To::Any)?;
     // Leave time for the caller's other requests.
     let left = kafka.deadline().saturating_duration_since(Instant::now());
-    kafka.within(ELECTION.min(left / 2), ask).map_err(|failure| {
-        if !is_silence(&failure) {
+    kafka.with_timeout(ELECTION_TIMEOUT.min(left / 2), describe).map_err(|failure| {
+        if !is_no_response(&failure) {
             return failure;
         }
         Failure::new(NO_CONTROLLER, "the metadata quorum has no leader, as far as this broker knows")
@@ -99,7 +99,7 @@ pub fn ask_soon(kafka: &mut Kafka) -> Result<(Vec<Summary>, Vec<Member>), Failur
 /// # Errors
 /// If no broker is reachable, or the cluster has no metadata quorum.
 pub fn leader(kafka: &mut Kafka) -> Result<(Option<i32>, Vec<i32>), Failure> {
-    let (summary, members) = match ask_soon(kafka) {
+    let (summary, members) = match describe_with_short_timeout(kafka) {
         Err(failure) if failure.code == NO_CONTROLLER => return Ok((None, Vec::new())),
         answer => answer?,
     };
@@ -108,13 +108,13 @@ pub fn leader(kafka: &mut Kafka) -> Result<(Option<i32>, Vec<i32>), Failure> {
 }
 
 /// Returns false only if the metadata quorum is known to have no leader.
-pub fn is_led(kafka: &mut Kafka) -> bool {
+pub fn has_leader(kafka: &mut Kafka) -> bool {
     !matches!(leader(kafka), Ok((None, _)))
 }
 
 /// Whether a node is a quorum voter. Returns false if the quorum cannot be described.
 pub fn is_voter(kafka: &mut Kafka, id: i32) -> bool {
-    ask(kafka).is_ok_and(|(_, members)| members.iter().any(|member| member.id == id && member.role != OBSERVER))
+    describe(kafka).is_ok_and(|(_, members)| members.iter().any(|member| member.id == id && member.role != OBSERVER))
 }
 
 fn members(response: &DescribeQuorumResponse<'_>, quorum: &PartitionResult<'_>) -> Vec<Member> {

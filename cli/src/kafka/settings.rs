@@ -73,7 +73,7 @@ impl Settings {
         let mut set = |name: &str, value: &str, from: &str| {
             all.insert(name.to_string(), Origin { value: value.to_string(), from: from.to_string() });
         };
-        if let Some((name, profile)) = chosen(args, profiles)? {
+        if let Some((name, profile)) = selected_profile(args, profiles)? {
             let from = format!("profile {name}");
             profile.settings.iter().for_each(|(name, value)| set(name, value, &from));
             if let Some(servers) = &profile.bootstrap_server {
@@ -183,7 +183,7 @@ impl Settings {
     }
 }
 
-fn chosen<'p>(args: &ConnectArgs, profiles: &'p Profiles) -> Result<Option<(&'p str, &'p Profile)>, Failure> {
+fn selected_profile<'p>(args: &ConnectArgs, profiles: &'p Profiles) -> Result<Option<(&'p str, &'p Profile)>, Failure> {
     let named = args.cluster.clone().or_else(|| env("KQ_CLUSTER"));
     let Some(name) = named.as_ref().or(profiles.current.as_ref()) else { return Ok(None) };
     match profiles.profiles.get_key_value(name) {

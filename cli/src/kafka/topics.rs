@@ -30,7 +30,13 @@ impl Kafka {
         for result in &answer.read()?.topics {
             match ErrorCode::from_code(result.error_code) {
                 ErrorCode::None | ErrorCode::TopicAlreadyExists => {}
-                code => return Err(Failure::answered(code, format!("topic {name}"), result.error_message.as_deref())),
+                code => {
+                    return Err(Failure::from_error_code(
+                        code,
+                        format!("topic {name}"),
+                        result.error_message.as_deref(),
+                    ));
+                }
             }
         }
         Ok(())

@@ -19,7 +19,7 @@ use std::time::Duration;
 #[serde(tag = "event", rename_all = "snake_case")]
 pub enum Entry {
     /// Always the first entry.
-    Began(Began),
+    Began(RunHeader),
     /// `kq resume` continued the run here.
     Resumed {
         /// Milliseconds since the Unix epoch.
@@ -40,7 +40,7 @@ pub enum Entry {
 
 /// The command and plan of a run.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Began {
+pub struct RunHeader {
     /// The run id.
     pub id: String,
     /// Milliseconds since the Unix epoch.
@@ -65,7 +65,7 @@ pub struct Outcome {
     /// The step's title.
     pub step: String,
     pub host: String,
-    pub result: Word,
+    pub result: StepResult,
     /// A short description, or the error message.
     pub detail: String,
     pub took_ms: u64,
@@ -74,7 +74,7 @@ pub struct Outcome {
 /// The result of a step.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Word {
+pub enum StepResult {
     /// The step was applied.
     Done,
     /// There was nothing to do.
@@ -122,7 +122,7 @@ impl Journal {
     ///
     /// # Errors
     /// The journal cannot be written. The run must not start in that case.
-    pub fn begin(mut began: Began) -> Result<Journal, Failure> {
+    pub fn begin(mut began: RunHeader) -> Result<Journal, Failure> {
         let dir = home();
         fs::create_dir_all(&dir).map_err(|error| failed(&dir, &error))?;
         let day = format_time(began.at_ms)[..10].replace('-', "");
@@ -158,7 +158,7 @@ impl Journal {
         while is_held(&file, FlockOperation::NonBlockingLockExclusive) {
             tries += 1;
             if tries == LOCK_TRIES {
-                return Err(run.is_going_on());
+                return Err(run.in_progress_failure());
             }
             std::thread::sleep(Duration::from_millis(10));
         }
@@ -189,7 +189,7 @@ impl Journal {
 /// A run, as read from its journal.
 #[derive(Clone, Debug)]
 pub struct Run {
-    pub began: Began,
+    pub began: RunHeader,
     /// The outcome of each step on each host, in completion order.
     pub outcomes: Vec<Outcome>,
     /// The end time and the failure, if any. `None` while the run is in progress or if kq was killed.
@@ -257,8 +257,8 @@ impl Run {
     }
 
     /// The failure for an attempt to resume a run that is still in progress.
-    pub fn is_going_on(&self) -> Failure {
-        let Began { id, title, who, .. } = &self.began;
+    pub fn in_progress_failure(&self) -> Failure {
+        let RunHeader { id, title, who, .. } = &self.began;
         let failure = Failure::new("RUNNING", format!("run {id} is still in progress: {title}, started by {who}"));
         Failure { kind: Kind::Preflight, ..failure }.hint(format!("`kq audit {id}` shows its progress"))
     }
@@ -267,7 +267,7 @@ impl Run {
     ///
     /// # Errors
     /// The file cannot be removed.
-    pub fn forget(&self) -> Result<(), Failure> {
+    pub fn delete(&self) -> Result<(), Failure> {
         let path = path(&home(), &self.began.id);
         fs::remove_file(&path).map_err(|error| failed(&path, &error))
     }

@@ -9,22 +9,22 @@ use std::thread;
 use std::time::Duration;
 
 /// How long to wait for a host to confirm the release of its lock. An unreachable host never does.
-const GIVE_BACK_WITHIN: Duration = Duration::from_secs(2);
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Holds the lock of one host until dropped.
-pub struct Held {
+pub struct HostLock {
     /// Dropped to release the lock.
     keep: Option<Sender<()>>,
-    given_back: Receiver<()>,
+    released: Receiver<()>,
     lost: Arc<Mutex<Option<Failure>>>,
 }
 
-impl Held {
+impl HostLock {
     /// Acquires the lock.
     ///
     /// # Errors
     /// Another run holds the lock. The failure names it.
-    pub fn take(host: &Arc<dyn Host>, cluster: &str, holder: &Holder) -> Result<Held, Failure> {
+    pub fn take(host: &Arc<dyn Host>, cluster: &str, holder: &Holder) -> Result<HostLock, Failure> {
         let mut agent = Agent::start(host)?;
         agent.begin(&Lock { cluster: cluster.to_owned(), holder: holder.clone() })?;
         granted(&mut agent)?;
@@ -35,7 +35,8 @@ impl Held {
         thread::spawn(move || {
             while let Err(RecvTimeoutError::Timeout) = kept.recv_timeout(RENEW) {
                 let renewed = agent.link().send_json(&true).and_then(|()| agent.link().flush());
-                let renewed = renewed.map_err(|error| agent.broken(error)).and_then(|()| granted(&mut agent));
+                let renewed =
+                    renewed.map_err(|error| agent.connection_failure(error)).and_then(|()| granted(&mut agent));
                 if let Err(failure) = renewed {
                     *tell.lock().unwrap_or_else(PoisonError::into_inner) = Some(failure);
                     return;
@@ -46,7 +47,7 @@ impl Held {
             }
             let _ = gives_back.send(());
         });
-        Ok(Held { keep: Some(keep), given_back, lost })
+        Ok(HostLock { keep: Some(keep), released: given_back, lost })
     }
 
     /// Checks that the lock is still held.
@@ -58,10 +59,10 @@ impl Held {
     }
 }
 
-impl Drop for Held {
+impl Drop for HostLock {
     fn drop(&mut self) {
         self.keep = None;
-        let _ = self.given_back.recv_timeout(GIVE_BACK_WITHIN);
+        let _ = self.released.recv_timeout(RELEASE_TIMEOUT);
     }
 }
 
@@ -69,7 +70,7 @@ impl Drop for Held {
 fn granted(agent: &mut Agent) -> Result<(), Failure> {
     let answer: serde_json::Value = match agent.link().receive_json() {
         Ok(answer) => answer,
-        Err(error) => return Err(agent.broken(error)),
+        Err(error) => return Err(agent.connection_failure(error)),
     };
     if answer == serde_json::Value::Bool(true) {
         return Ok(());
@@ -77,6 +78,6 @@ fn granted(agent: &mut Agent) -> Result<(), Failure> {
     let ended: Result<Result<(), Failure>, _> = serde_json::from_value(answer);
     Err(match ended {
         Ok(Err(failure)) => failure.on(agent.host().name()),
-        _ => agent.broken(std::io::Error::other("the agent released the lock unexpectedly")),
+        _ => agent.connection_failure(std::io::Error::other("the agent released the lock unexpectedly")),
     })
 }

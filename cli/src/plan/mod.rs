@@ -12,8 +12,8 @@ mod story;
 
 pub use record::{Intent, Record};
 pub use redact::HIDDEN;
-pub use run::{Order, run};
-pub use site::{Site, enter, visit};
+pub use run::{RunOptions, run};
+pub use site::{HostContext, start_agent, start_agent_read_only};
 
 use crate::failure::Failure;
 use crate::topology::{Node, Topology};
@@ -27,11 +27,11 @@ pub trait Step: Send + Sync {
     ///
     /// # Errors
     /// The host cannot be inspected, or its state makes the step unsafe.
-    fn done(&self, site: &mut Site<'_>) -> Result<Option<String>, Failure>;
+    fn done(&self, site: &mut HostContext<'_>) -> Result<Option<String>, Failure>;
 
     /// Whether the step can only complete on one host if it also runs on the others. If so, it starts on all hosts at
     /// once, ignoring the concurrency limit.
-    fn together(&self) -> bool {
+    fn needs_all_hosts(&self) -> bool {
         false
     }
 
@@ -39,14 +39,14 @@ pub trait Step: Send + Sync {
     ///
     /// # Errors
     /// The step failed.
-    fn apply(&self, site: &mut Site<'_>) -> Result<String, Failure>;
+    fn apply(&self, site: &mut HostContext<'_>) -> Result<String, Failure>;
 
     /// Replaces [`Step::apply`] in a dry run. Performs the same checks and records the effect in
     /// [`HostContext::planned`], so that later steps decide as they would in a real run.
     ///
     /// # Errors
     /// The failure that a real run would have.
-    fn rehearse(&self, _: &mut Site<'_>) -> Result<String, Failure> {
+    fn dry_run(&self, _: &mut HostContext<'_>) -> Result<String, Failure> {
         Ok(String::new())
     }
 }
@@ -62,7 +62,7 @@ pub struct Plan {
     /// A one-line summary: `start cluster prod`.
     title: String,
     /// Arguments appended to the command line on resume. They pin choices that the run made and might not make again.
-    settled: Vec<String>,
+    resume_args: Vec<String>,
     cluster: Topology,
     nodes: Vec<Node>,
     steps: Vec<Planned>,
@@ -73,13 +73,13 @@ impl Plan {
     pub fn new(title: impl Into<String>, cluster: &Topology, nodes: &[&Node]) -> Plan {
         assert!(!nodes.is_empty(), "a plan needs at least one host");
         let nodes = nodes.iter().map(|node| (*node).clone()).collect();
-        Plan { title: title.into(), settled: Vec::new(), cluster: cluster.clone(), nodes, steps: Vec::new() }
+        Plan { title: title.into(), resume_args: Vec::new(), cluster: cluster.clone(), nodes, steps: Vec::new() }
     }
 
     /// Records a choice that the run made, as an extra argument to use on resume.
     #[must_use]
-    pub fn settled(mut self, word: impl Into<String>) -> Plan {
-        self.settled.push(word.into());
+    pub fn resume_args(mut self, word: impl Into<String>) -> Plan {
+        self.resume_args.push(word.into());
         self
     }
 

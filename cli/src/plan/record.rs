@@ -1,8 +1,8 @@
 //! A run's journal and its identity as a lock holder. Also used by commands that change hosts without a plan and print
 //! their own output.
 
-use super::journal::{Began, Entry, Journal, Outcome, Word};
-use super::lock::Held;
+use super::journal::{Entry, Journal, Outcome, RunHeader, StepResult};
+use super::lock::HostLock;
 use crate::agent::facts::Facts;
 use crate::agent::lock::Holder;
 use crate::failure::Failure;
@@ -31,7 +31,7 @@ pub struct Intent<'a> {
     /// The title and hosts of each step.
     pub steps: Vec<(String, Vec<String>)>,
     /// Arguments appended to the command line on resume.
-    pub settled: &'a [String],
+    pub resume_args: &'a [String],
 }
 
 impl Record {
@@ -40,17 +40,17 @@ impl Record {
     /// # Errors
     /// The journal cannot be written. The run must not start in that case.
     pub fn open(intent: Intent<'_>, resumes: Option<&str>) -> Result<Record, Failure> {
-        let (title, facts) = (intent.title.to_owned(), Facts::here());
+        let (title, facts) = (intent.title.to_owned(), Facts::local());
         let who = format!("{}@{}", facts.user, facts.hostname);
         let (journal, earlier) = match resumes {
             Some(id) => Journal::resume(id, who.clone())?,
             None => {
                 let path = &intent.cluster.path;
-                let began = Began {
+                let began = RunHeader {
                     id: String::new(),
                     at_ms: now_ms(),
                     who: who.clone(),
-                    argv: std::env::args().skip(1).chain(intent.settled.iter().cloned()).collect(),
+                    argv: std::env::args().skip(1).chain(intent.resume_args.iter().cloned()).collect(),
                     directory: std::env::current_dir().unwrap_or_default(),
                     topology: std::path::absolute(path).unwrap_or_else(|_| path.clone()),
                     title: title.clone(),
@@ -69,22 +69,22 @@ impl Record {
     ///
     /// # Errors
     /// Another run holds the lock. The failure names it.
-    pub fn lock(&self, host: &Arc<dyn Host>, cluster: &Topology) -> Result<Held, Failure> {
-        Held::take(host, &cluster.name, &self.holder)
+    pub fn lock(&self, host: &Arc<dyn Host>, cluster: &Topology) -> Result<HostLock, Failure> {
+        HostLock::take(host, &cluster.name, &self.holder)
     }
 
     /// Records the outcome of a step on a host.
     ///
     /// # Errors
     /// The journal cannot be written.
-    pub fn through(
+    pub fn record_step(
         &self,
         step: &str,
         host: &str,
         came: Result<String, &Failure>,
         took: Duration,
     ) -> Result<(), Failure> {
-        let result = if came.is_ok() { Word::Done } else { Word::Failed };
+        let result = if came.is_ok() { StepResult::Done } else { StepResult::Failed };
         let detail = came.unwrap_or_else(|failure| failure.message.clone());
         let took_ms = u64::try_from(took.as_millis()).unwrap_or(u64::MAX);
         self.journal.write(&Entry::Step(Outcome {

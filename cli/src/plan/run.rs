@@ -1,10 +1,10 @@
 //! Executes a plan. Each step runs on its hosts in parallel, and the next starts when all have finished. The run stops
 //! after the first step that fails on any host.
 
-use super::journal::{Entry, Outcome, Word};
+use super::journal::{Entry, Outcome, StepResult};
 use super::record::{Intent, Record};
-use super::site::{Begin, Site};
-use super::story::Story;
+use super::site::{HostContext, RunParams};
+use super::story::RunReporter;
 use super::{Plan, Planned};
 use crate::failure::Failure;
 use crate::host::each;
@@ -16,7 +16,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Instant;
 
 /// Options for executing a plan.
-pub struct Order<'a> {
+pub struct RunOptions<'a> {
     /// Connection and concurrency flags.
     pub hosts: &'a HostArgs,
     /// Report what would happen without changing anything.
@@ -37,7 +37,7 @@ const OUTCOMES: &[Column<Outcome>] = &[
 ///
 /// # Errors
 /// The failure of the first step that failed, with its host, cause and hint.
-pub fn run(ui: &mut Ui, plan: &Plan, order: &Order<'_>) -> Result<(), Failure> {
+pub fn run(ui: &mut Ui, plan: &Plan, order: &RunOptions<'_>) -> Result<(), Failure> {
     if ui.wants_schema() {
         return ui.rows(OUTCOMES, &[]);
     }
@@ -53,30 +53,30 @@ pub fn run(ui: &mut Ui, plan: &Plan, order: &Order<'_>) -> Result<(), Failure> {
     }
 }
 
-fn open(plan: &Plan, order: &Order<'_>) -> Result<Record, Failure> {
+fn open(plan: &Plan, order: &RunOptions<'_>) -> Result<Record, Failure> {
     let steps = plan.steps.iter().map(|planned| (planned.step.title(), plan.hosts(planned))).collect();
-    let intent = Intent { cluster: &plan.cluster, title: &plan.title, steps, settled: &plan.settled };
+    let intent = Intent { cluster: &plan.cluster, title: &plan.title, steps, resume_args: &plan.resume_args };
     Record::open(intent, order.resumes)
 }
 
 fn perform(
     ui: &Ui,
     plan: &Plan,
-    order: &Order<'_>,
+    order: &RunOptions<'_>,
     record: Option<&Record>,
     outcomes: &mut Vec<Outcome>,
 ) -> Result<(), Failure> {
-    let story = Story::new(ui, plan);
+    let story = RunReporter::new(ui, plan);
     story.plan(plan, record.map(|record| record.journal.id.as_str()));
-    let begin = Begin {
-        reach: order.hosts.reach(),
+    let begin = RunParams {
+        reach: order.hosts.connect_options(),
         at_ms: record.map_or_else(now_ms, |record| record.journal.began_ms),
         resumed: order.resumes.is_some(),
         earlier: record.map(|record| record.earlier.as_slice()).unwrap_or_default(),
     };
     let (nodes, connecting): (Vec<_>, _) = (plan.nodes.iter().collect(), Instant::now());
     let opened = each(&nodes, order.hosts.concurrency(), |node| {
-        Site::open(&plan.cluster, node, begin, record.map(|record| &record.holder), &story).map(Mutex::new)
+        HostContext::open(&plan.cluster, node, begin, record.map(|record| &record.holder), &story).map(Mutex::new)
     });
     let (mut sites, mut failures) = (Vec::new(), Vec::new());
     for site in opened {
@@ -98,15 +98,15 @@ fn perform(
     for planned in &plan.steps {
         let title = planned.step.title();
         story.step(&title, planned.on.len());
-        let at_a_time = if planned.step.together() { planned.on.len() } else { order.hosts.concurrency() };
+        let at_a_time = if planned.step.needs_all_hosts() { planned.on.len() } else { order.hosts.concurrency() };
         let done = each(&planned.on, at_a_time, |at| {
             let mut site = sites[*at].lock().unwrap_or_else(PoisonError::into_inner);
-            let (outcome, failure) = one(planned, &mut site, order.dry_run);
+            let (outcome, failure) = run_step(planned, &mut site, order.dry_run);
             story.outcome(&outcome);
             let written = record.map_or(Ok(()), |record| record.journal.write(&Entry::Step(outcome.clone())));
             (outcome, failure.or(written.err()))
         });
-        story.step_over();
+        story.step_finished();
         let mut failures = Vec::new();
         for (outcome, failure) in done {
             outcomes.push(outcome);
@@ -118,20 +118,20 @@ fn perform(
 }
 
 /// Runs one step on one host.
-fn one(planned: &Planned, site: &mut Site<'_>, dry_run: bool) -> (Outcome, Option<Failure>) {
+fn run_step(planned: &Planned, site: &mut HostContext<'_>, dry_run: bool) -> (Outcome, Option<Failure>) {
     let began = Instant::now();
     let step = planned.step.as_ref();
     let result = site.check_lock().and_then(|()| match step.done(site)? {
-        Some(why) => Ok((Word::Already, why)),
-        None if dry_run => Ok((Word::Due, step.rehearse(site)?)),
-        None => Ok((Word::Done, step.apply(site)?)),
+        Some(why) => Ok((StepResult::Already, why)),
+        None if dry_run => Ok((StepResult::Due, step.dry_run(site)?)),
+        None => Ok((StepResult::Done, step.apply(site)?)),
     });
     let failure = result.as_ref().err().map(|failure| {
         let mut failure = failure.clone().on(&site.node.host);
         failure.message = format!("{}: {} failed: {}", site.node.host, step.title(), failure.message);
         failure
     });
-    let (result, detail) = result.unwrap_or_else(|failure| (Word::Failed, failure.message));
+    let (result, detail) = result.unwrap_or_else(|failure| (StepResult::Failed, failure.message));
     let took_ms = u64::try_from(began.elapsed().as_millis()).unwrap_or(u64::MAX);
     (Outcome { step: step.title(), host: site.node.host.clone(), result, detail, took_ms }, failure)
 }

@@ -1,33 +1,33 @@
 //! Per-host state during a run.
 
-use super::journal::{Outcome, Word};
-use super::lock::Held;
-use super::story::Story;
+use super::journal::{Outcome, StepResult};
+use super::lock::HostLock;
+use super::story::RunReporter;
 use crate::agent::lock::Holder;
-use crate::agent::service::{Config, Place, Standing, State};
+use crate::agent::service::{Config, Deployment, ServiceStatus, State};
 use crate::failure::{Failure, Kind};
-use crate::host::{Agent, Host, Reach, connect};
+use crate::host::{Agent, ConnectOptions, Host, connect};
 use crate::time::now_ms;
 use crate::topology::{Node, Service, Topology, cluster_of};
 use std::sync::Arc;
 
 /// A host in a run: its node and its agent.
-pub struct Site<'a> {
+pub struct HostContext<'a> {
     pub cluster: &'a Topology,
     /// The node on this host.
     pub node: &'a Node,
     /// Runs as root if necessary.
     pub agent: Agent,
-    pub place: Place,
+    pub deployment: Deployment,
     /// Whether the run is being resumed after an interruption.
     pub resumed: bool,
     /// In a dry run, what earlier steps would have changed.
     pub planned: PlannedChanges,
     /// Titles of the steps that this host completed before the run was resumed.
-    through: Vec<String>,
+    completed_steps: Vec<String>,
     began_ms: i64,
-    lock: Option<Held>,
-    story: &'a Story<'a>,
+    lock: Option<HostLock>,
+    reporter: &'a RunReporter<'a>,
 }
 
 /// Changes to a host that a dry run has simulated.
@@ -43,8 +43,8 @@ pub struct PlannedChanges {
 
 /// Parameters of the run that are the same for all hosts.
 #[derive(Clone, Copy)]
-pub(super) struct Begin<'a> {
-    pub reach: Reach,
+pub(super) struct RunParams<'a> {
+    pub reach: ConnectOptions,
     pub at_ms: i64,
     pub resumed: bool,
     /// The outcomes recorded before the run was resumed.
@@ -56,23 +56,31 @@ pub(super) struct Begin<'a> {
 ///
 /// # Errors
 /// The host is unusable, sudo requires a password, or another cluster is deployed there.
-pub fn enter(cluster: &Topology, node: &Node, host: &Arc<dyn Host>) -> Result<(Agent, Place), Failure> {
-    let (agent, place, as_root) = arrive(cluster, node, host)?;
-    only_ours(if as_root { Agent::start_as_root(host)? } else { agent }, place)
+pub fn start_agent(cluster: &Topology, node: &Node, host: &Arc<dyn Host>) -> Result<(Agent, Deployment), Failure> {
+    let (agent, place, as_root) = start_login_agent(cluster, node, host)?;
+    check_same_cluster(if as_root { Agent::start_as_root(host)? } else { agent }, place)
 }
 
 /// Like [`start_agent`], for read-only use. Falls back to the login user if sudo fails.
 ///
 /// # Errors
 /// The host is unusable, or another cluster is deployed there.
-pub fn visit(cluster: &Topology, node: &Node, reach: Reach) -> Result<(Agent, Place), Failure> {
+pub fn start_agent_read_only(
+    cluster: &Topology,
+    node: &Node,
+    reach: ConnectOptions,
+) -> Result<(Agent, Deployment), Failure> {
     let host = connect(&node.host, reach)?;
-    let (agent, place, as_root) = arrive(cluster, node, &host)?;
+    let (agent, place, as_root) = start_login_agent(cluster, node, &host)?;
     let root = if as_root { Agent::start_as_root(&host).ok() } else { None };
-    only_ours(root.unwrap_or(agent), place)
+    check_same_cluster(root.unwrap_or(agent), place)
 }
 
-fn arrive(cluster: &Topology, node: &Node, host: &Arc<dyn Host>) -> Result<(Agent, Place, bool), Failure> {
+fn start_login_agent(
+    cluster: &Topology,
+    node: &Node,
+    host: &Arc<dyn Host>,
+) -> Result<(Agent, Deployment, bool), Failure> {
     let agent = Agent::start(host)?;
     let systemd = match cluster.global.service {
         Service::Auto => agent.facts.systemd,
@@ -81,7 +89,7 @@ fn arrive(cluster: &Topology, node: &Node, host: &Arc<dyn Host>) -> Result<(Agen
     };
     let other_user = cluster.global.user.as_ref().is_some_and(|user| *user != agent.facts.user);
     let as_root = agent.facts.uid != 0 && (systemd || other_user);
-    let mut place = Place::of(cluster, node, systemd);
+    let mut place = Deployment::of(cluster, node, systemd);
     if as_root {
         // Root is only used for setup; kqd runs as the login user.
         place.user.get_or_insert_with(|| agent.facts.user.clone());
@@ -90,8 +98,8 @@ fn arrive(cluster: &Topology, node: &Node, host: &Arc<dyn Host>) -> Result<(Agen
 }
 
 /// Two clusters in the same directories would stop, overwrite and delete each other.
-fn only_ours(mut agent: Agent, place: Place) -> Result<(Agent, Place), Failure> {
-    let there = agent.ask(&Config(place.clone()))?;
+fn check_same_cluster(mut agent: Agent, place: Deployment) -> Result<(Agent, Deployment), Failure> {
+    let there = agent.call(&Config(place.clone()))?;
     match there.as_deref().and_then(cluster_of).filter(|other| *other != place.cluster) {
         None => Ok((agent, place)),
         Some(other) => {
@@ -107,33 +115,33 @@ fn only_ours(mut agent: Agent, place: Place) -> Result<(Agent, Place), Failure> 
     }
 }
 
-impl<'a> Site<'a> {
+impl<'a> HostContext<'a> {
     /// Connects to the host, and takes its lock if `holder` is given.
     pub(super) fn open(
         cluster: &'a Topology,
         node: &'a Node,
-        begin: Begin<'_>,
+        begin: RunParams<'_>,
         holder: Option<&Holder>,
-        story: &'a Story<'a>,
-    ) -> Result<Site<'a>, Failure> {
+        story: &'a RunReporter<'a>,
+    ) -> Result<HostContext<'a>, Failure> {
         let host = connect(&node.host, begin.reach)?;
-        let (agent, place) = enter(cluster, node, &host)?;
-        let lock = holder.map(|holder| Held::take(&host, &cluster.name, holder)).transpose()?;
+        let (agent, place) = start_agent(cluster, node, &host)?;
+        let lock = holder.map(|holder| HostLock::take(&host, &cluster.name, holder)).transpose()?;
         let of_host = begin.earlier.iter().filter(|outcome| outcome.host == node.host);
-        let through = of_host.filter(|outcome| matches!(outcome.result, Word::Done | Word::Already));
+        let through = of_host.filter(|outcome| matches!(outcome.result, StepResult::Done | StepResult::Already));
         let through = through.map(|outcome| outcome.step.clone()).collect();
         let resumed = begin.resumed;
-        Ok(Site {
+        Ok(HostContext {
             cluster,
             node,
             agent,
-            place,
+            deployment: place,
             resumed,
             planned: PlannedChanges::default(),
-            through,
+            completed_steps: through,
             began_ms: begin.at_ms,
             lock,
-            story,
+            reporter: story,
         })
     }
 
@@ -141,8 +149,8 @@ impl<'a> Site<'a> {
     ///
     /// # Errors
     /// The host does not respond.
-    pub fn state(&mut self) -> Result<Standing, Failure> {
-        let mut state = self.agent.ask(&State(self.place.clone()))?;
+    pub fn state(&mut self) -> Result<ServiceStatus, Failure> {
+        let mut state = self.agent.call(&State(self.deployment.clone()))?;
         let planned = &self.planned;
         state.release = planned.release.clone().or(state.release);
         state.whole |= state.release.is_some() && (planned.config || planned.release.is_some());
@@ -156,13 +164,13 @@ impl<'a> Site<'a> {
     }
 
     /// Prints a progress message in the middle of a step.
-    pub fn say(&self, text: &str) {
-        self.story.say(&self.node.host, text);
+    pub fn report(&self, text: &str) {
+        self.reporter.host_message(&self.node.host, text);
     }
 
     /// Whether the host completed a step whose title starts with `title` before the run was resumed.
-    pub fn was_through(&self, title: &str) -> bool {
-        self.through.iter().any(|step| step.starts_with(title))
+    pub fn completed_earlier(&self, title: &str) -> bool {
+        self.completed_steps.iter().any(|step| step.starts_with(title))
     }
 
     /// Milliseconds since the run was first started.
@@ -172,6 +180,6 @@ impl<'a> Site<'a> {
 
     /// Checks that the host's lock is still held.
     pub fn check_lock(&self) -> Result<(), Failure> {
-        self.lock.as_ref().map_or(Ok(()), Held::check)
+        self.lock.as_ref().map_or(Ok(()), HostLock::check)
     }
 }

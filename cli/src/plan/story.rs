@@ -1,22 +1,22 @@
 //! Progress output of a run: the plan, then one line per host and step. A terminal also shows a progress bar.
 
 use super::Plan;
-use super::journal::{Outcome, Word};
+use super::journal::{Outcome, StepResult};
 use crate::ui::{Progress, Ui};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 /// Prints the progress of a run. Shared by all of its threads.
-pub struct Story<'a> {
+pub struct RunReporter<'a> {
     ui: &'a Ui,
     width: usize,
     bar: Mutex<Option<(Progress, u64)>>,
 }
 
-impl<'a> Story<'a> {
-    pub fn new(ui: &'a Ui, plan: &Plan) -> Story<'a> {
+impl<'a> RunReporter<'a> {
+    pub fn new(ui: &'a Ui, plan: &Plan) -> RunReporter<'a> {
         let width = plan.nodes.iter().map(|node| node.host.chars().count()).max().unwrap_or(0);
-        Story { ui, width, bar: Mutex::new(None) }
+        RunReporter { ui, width, bar: Mutex::new(None) }
     }
 
     /// Prints the plan.
@@ -37,28 +37,28 @@ impl<'a> Story<'a> {
     }
 
     /// Removes the progress bar at the end of a step.
-    pub fn step_over(&self) {
+    pub fn step_finished(&self) {
         *self.bar() = None;
     }
 
     /// Prints a message about one host.
-    pub fn say(&self, host: &str, text: &str) {
+    pub fn host_message(&self, host: &str, text: &str) {
         self.line(&format!("  - {host:width$}  {text}", width = self.width));
     }
 
     /// Prints the outcome of the step on one host.
     pub fn outcome(&self, outcome: &Outcome) {
         let word = match outcome.result {
-            Word::Done => "done  ",
-            Word::Already => "ok    ",
-            Word::Failed => "FAILED",
-            Word::Due => "to do ",
+            StepResult::Done => "done  ",
+            StepResult::Already => "ok    ",
+            StepResult::Failed => "FAILED",
+            StepResult::Due => "to do ",
         };
         let took = match outcome.took_ms {
             0..50 => String::new(),
             ms => format!("  ({:.1} s)", Duration::from_millis(ms).as_secs_f32()),
         };
-        self.say(&outcome.host, format!("{word}  {}{took}", outcome.detail).trim_end());
+        self.host_message(&outcome.host, format!("{word}  {}{took}", outcome.detail).trim_end());
         if let Some((bar, at)) = self.bar().as_mut() {
             *at += 1;
             bar.at(*at);
@@ -67,7 +67,7 @@ impl<'a> Story<'a> {
 
     fn line(&self, text: &str) {
         match self.bar().as_ref() {
-            Some((bar, _)) if self.ui.tells() => bar.line(text),
+            Some((bar, _)) if self.ui.prints_notices() => bar.line(text),
             _ => self.ui.note(text),
         }
     }

@@ -12,7 +12,7 @@ use std::path::Path;
 use std::time::Duration;
 
 /// Connect and read timeout.
-const SILENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 /// Maximum size of a release list in bytes.
 const TEXT_MAX: u64 = 4 << 20;
 /// Maximum archive size in bytes, so that an endless response cannot fill the disk.
@@ -27,8 +27,8 @@ fn client(url: &str) -> Result<Client, Failure> {
     let builder = || {
         Client::builder()
             .user_agent(concat!("kq/", env!("CARGO_PKG_VERSION")))
-            .connect_timeout(SILENCE)
-            .timeout(SILENCE)
+            .connect_timeout(TIMEOUT)
+            .timeout(TIMEOUT)
     };
     // An http mirror may redirect to https. A machine without CA certificates can still use a plain one: releases are signed.
     let client = match builder().build() {
@@ -46,7 +46,7 @@ pub fn text(url: &str) -> Result<String, Failure> {
     let client = client(url)?;
     let get = || {
         let mut text = String::new();
-        let response = good(url, client.get(url).send().map_err(|error| failed(url, &error))?)?;
+        let response = check_status(url, client.get(url).send().map_err(|error| failed(url, &error))?)?;
         response.take(TEXT_MAX + 1).read_to_string(&mut text).map_err(|error| failed(url, &error))?;
         match text.len() as u64 > TEXT_MAX {
             true => Err(Failure::new("MIRROR", format!("{url} is larger than the limit of {} MiB", TEXT_MAX >> 20))),
@@ -71,7 +71,7 @@ pub fn file(url: &str, path: &Path, ui: &Ui, is_complete: impl Fn() -> bool) -> 
     let size = || fs::metadata(path).map_or(0, |meta| meta.len());
     let (mut fruitless, mut furthest) = (0, size());
     loop {
-        let result = piece(&client, url, path, size(), ui);
+        let result = fetch_range(&client, url, path, size(), ui);
         let now = size();
         fruitless = if now > furthest { 0 } else { fruitless + 1 };
         furthest = furthest.max(now);
@@ -98,7 +98,7 @@ fn back_off(failures: u32) {
 }
 
 /// Appends the body of one response. Returns the length of the whole file, if the server gives it.
-fn piece(client: &Client, url: &str, path: &Path, from: u64, ui: &Ui) -> Result<Option<u64>, Failure> {
+fn fetch_range(client: &Client, url: &str, path: &Path, from: u64, ui: &Ui) -> Result<Option<u64>, Failure> {
     let mut request = client.get(url);
     if from > 0 {
         request = request.header(RANGE, format!("bytes={from}-"));
@@ -108,7 +108,7 @@ fn piece(client: &Client, url: &str, path: &Path, from: u64, ui: &Ui) -> Result<
     if response.status() == StatusCode::RANGE_NOT_SATISFIABLE && from > 0 {
         return Ok(Some(from));
     }
-    let mut response = good(url, response)?;
+    let mut response = check_status(url, response)?;
     let range = response.headers().get(CONTENT_RANGE).and_then(|range| range.to_str().ok());
     let goes_on = response.status() == StatusCode::PARTIAL_CONTENT
         && range.is_some_and(|range| range.starts_with(&format!("bytes {from}-")));
@@ -135,7 +135,7 @@ fn piece(client: &Client, url: &str, path: &Path, from: u64, ui: &Ui) -> Result<
     }
 }
 
-fn good(url: &str, response: Response) -> Result<Response, Failure> {
+fn check_status(url: &str, response: Response) -> Result<Response, Failure> {
     let status = response.status();
     match status.is_success() {
         true => Ok(response),
@@ -144,7 +144,7 @@ fn good(url: &str, response: Response) -> Result<Response, Failure> {
                 || matches!(status, StatusCode::REQUEST_TIMEOUT | StatusCode::TOO_MANY_REQUESTS) =>
         {
             let seconds = response.headers().get(RETRY_AFTER).and_then(|value| value.to_str().ok()?.parse().ok());
-            std::thread::sleep(Duration::from_secs(seconds.unwrap_or(0)).min(SILENCE));
+            std::thread::sleep(Duration::from_secs(seconds.unwrap_or(0)).min(TIMEOUT));
             Err(failed(url, &io::Error::other(format!("the server returned {status}"))))
         }
         false => Err(Failure::new("MIRROR", format!("{url}: {status}"))
@@ -154,7 +154,7 @@ fn good(url: &str, response: Response) -> Result<Response, Failure> {
 
 fn failed(url: &str, error: &(dyn std::error::Error + 'static)) -> Failure {
     let chain = || std::iter::successors(Some(error), |error| error.source());
-    if let Some(why) = chain().find_map(refused) {
+    if let Some(why) = chain().find_map(certificate_error) {
         return Failure::new("CERTIFICATE", format!("{url}: the server's certificate is not trusted"))
             .because(why)
             .hint("check the server address, or set SSL_CERT_FILE to a file of trusted CA certificates");
@@ -167,9 +167,9 @@ fn failed(url: &str, error: &(dyn std::error::Error + 'static)) -> Failure {
 
 /// The reason why a certificate was rejected, if that is the error. I/O errors wrap it instead of exposing it as
 /// `source`.
-fn refused(error: &(dyn std::error::Error + 'static)) -> Option<String> {
+fn certificate_error(error: &(dyn std::error::Error + 'static)) -> Option<String> {
     if let Some(inside) = error.downcast_ref::<io::Error>().and_then(io::Error::get_ref) {
-        return refused(inside);
+        return certificate_error(inside);
     }
     let error = error.downcast_ref::<rustls::Error>()?;
     matches!(error, rustls::Error::InvalidCertificate(_)).then(|| error.to_string())

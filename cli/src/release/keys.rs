@@ -65,7 +65,7 @@ impl Keys {
     ///
     /// # Errors
     /// The key file cannot be read or written.
-    pub fn make(&self) -> Result<(Key, bool), Failure> {
+    pub fn load_or_generate(&self) -> Result<(Key, bool), Failure> {
         let path = self.secret_path();
         let made = !path.exists();
         if made {
@@ -201,8 +201,8 @@ mod tests {
     fn a_signature_holds_for_its_text_and_for_those_who_trust_its_key() {
         let (here, there) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
         let (here, there) = (Keys::in_dir(here.path().join("new")), Keys::in_dir(there.path().to_owned()));
-        let (key, made) = here.make().unwrap();
-        assert!(made && !here.make().unwrap().1);
+        let (key, made) = here.load_or_generate().unwrap();
+        assert!(made && !here.load_or_generate().unwrap().1);
         let signature = here.sign(b"text").unwrap();
         assert_eq!(here.verify(b"text", &signature).unwrap(), key);
         assert_eq!(here.verify(b"other", &signature).unwrap_err().code, "SIGNATURE");

@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn what_leaves_the_release_is_no_path() {
+    fn paths_outside_the_release_are_rejected() {
         for path in ["/etc/passwd", "../up", "bin/../../up", "./bin/kq", "bin//kq", "bin/", "", "a\tb", FILE, SIGNATURE]
         {
             let text = manifest().to_text().replace("config/server.toml", path);

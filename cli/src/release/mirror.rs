@@ -3,7 +3,7 @@
 
 use super::home::{cannot, sum_of};
 use super::manifest::Sum;
-use super::pack::whole;
+use super::pack::write_atomically;
 use super::{Home, Version, download, target};
 use crate::failure::Failure;
 use crate::ui::Ui;
@@ -38,7 +38,7 @@ pub struct Offer {
 pub struct Fetched {
     pub path: PathBuf,
     /// Whether it is a temporary download.
-    pub ours: bool,
+    pub temporary: bool,
 }
 
 impl Mirror {
@@ -106,7 +106,7 @@ impl Mirror {
     /// The archive cannot be fetched or does not match the listed checksum.
     pub fn fetch(&self, offer: &Offer, home: &Home, ui: &Ui) -> Result<Fetched, Failure> {
         let fetched = match self {
-            Mirror::Directory(dir) => Fetched { path: dir.join(&offer.file), ours: false },
+            Mirror::Directory(dir) => Fetched { path: dir.join(&offer.file), temporary: false },
             Mirror::Web(url) => {
                 let dir = home.dir().join("downloads");
                 fs::create_dir_all(&dir).map_err(|error| cannot("make", &dir, &error))?;
@@ -115,14 +115,14 @@ impl Mirror {
                 download::file(&format!("{url}/{}", offer.file), &path, ui, || {
                     sum_of(&path).is_ok_and(|sum| sum == offer.sum)
                 })?;
-                Fetched { path, ours: true }
+                Fetched { path, temporary: true }
             }
         };
         let sum = sum_of(&fetched.path).map_err(|error| cannot("read", &fetched.path, &error))?;
         if sum == offer.sum {
             return Ok(fetched);
         }
-        fetched.done();
+        fetched.cleanup();
         let message = format!("{} from {self} does not match its checksum in {LIST}", offer.file);
         Err(Failure::new("CHECKSUM", message)
             .because(format!("sha256 is {sum}, expected {}", offer.sum))
@@ -141,15 +141,15 @@ impl std::fmt::Display for Mirror {
 
 impl Fetched {
     /// Deletes the archive if it is a temporary download.
-    pub fn done(&self) {
-        if self.ours {
+    pub fn cleanup(&self) {
+        if self.temporary {
             let _ = fs::remove_file(&self.path);
         }
     }
 }
 
 /// Adds an archive to the list in its directory.
-pub fn enlist(dir: &Path, file: &str, sum: &str) -> io::Result<()> {
+pub fn add_to_list(dir: &Path, file: &str, sum: &str) -> io::Result<()> {
     let path = dir.join(LIST);
     let mut files = match fs::read_to_string(&path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => BTreeMap::new(),
@@ -157,7 +157,7 @@ pub fn enlist(dir: &Path, file: &str, sum: &str) -> io::Result<()> {
     };
     files.insert(file.to_owned(), sum.to_owned());
     let text: String = files.iter().map(|(file, sum)| format!("{sum}  {file}\n")).collect();
-    whole(&path, text.as_bytes())
+    write_atomically(&path, text.as_bytes())
 }
 
 /// Parses a list, ignoring lines that do not name a file in the same directory.
@@ -182,9 +182,9 @@ mod tests {
         let (one, two) = ("1".repeat(64), "2".repeat(64));
         let file = |version: &str| format!("kq-{version}-{}.tar.gz", target());
         for (name, sum) in [(file("0.2.0"), &one), (file("0.10.0"), &one), (file("0.10.0"), &two)] {
-            enlist(dir.path(), &name, sum).unwrap();
+            add_to_list(dir.path(), &name, sum).unwrap();
         }
-        enlist(dir.path(), "kq-0.11.0-other-machine.tar.gz", &one).unwrap();
+        add_to_list(dir.path(), "kq-0.11.0-other-machine.tar.gz", &one).unwrap();
         let there: Vec<String> = mirror.offers().unwrap().iter().map(|o| format!("{} {}", o.version, o.sum)).collect();
         assert_eq!(there, [format!("0.10.0 {two}"), format!("0.2.0 {one}")]);
         assert_eq!(mirror.choose(None).unwrap().version.as_str(), "0.10.0");

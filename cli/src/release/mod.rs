@@ -27,7 +27,7 @@ pub use keys::{Key, Keys};
 pub use manifest::Manifest;
 pub use mirror::{Mirror, Offer};
 pub use pack::{Packed, pack};
-pub use unpack::{Outcome, Wanted, unpack};
+pub use unpack::{Outcome, ReleaseRequirements, unpack};
 pub use version::Version;
 
 /// The platform that this executable was built for, such as `x86_64-linux`.

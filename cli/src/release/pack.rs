@@ -4,7 +4,7 @@
 use super::keys::hex;
 use super::{Keys, Manifest, Version, manifest, mirror};
 use crate::failure::Failure;
-use crate::host::slim;
+use crate::host::strip_debug_data;
 use flate2::{Compression, GzBuilder};
 use sha2::{Digest, Sha256};
 use std::collections::BTreeMap;
@@ -58,7 +58,7 @@ pub fn pack(to: &Path, more: Files, keys: &Keys) -> Result<Packed, Failure> {
     }
     for (name, path) in [("bin/kq", Path::new("/proc/self/exe")), ("bin/kqd", &broker)] {
         let mut program = fs::read(path).map_err(|error| unreadable(path, &error))?;
-        slim(&mut program).map_err(|error| unreadable(path, &error))?;
+        strip_debug_data(&mut program).map_err(|error| unreadable(path, &error))?;
         files.insert(name.to_owned(), program);
     }
     let manifest = manifest_of(version, super::target(), &files);
@@ -67,9 +67,9 @@ pub fn pack(to: &Path, more: Files, keys: &Keys) -> Result<Packed, Failure> {
     let archive = archive.map_err(|error| Failure::new("PACK", "cannot pack the release").because(error))?;
     let name = format!("{}.tar.gz", manifest.name());
     let (path, sum) = (to.join(&name), hex(&Sha256::digest(&archive)));
-    let written = fs::create_dir_all(to).and_then(|()| whole(&path, &archive));
+    let written = fs::create_dir_all(to).and_then(|()| write_atomically(&path, &archive));
     written
-        .and_then(|()| mirror::enlist(to, &name, &sum))
+        .and_then(|()| mirror::add_to_list(to, &name, &sum))
         .map_err(|error| super::home::cannot("write", &path, &error))?;
     Ok(Packed { path, manifest, sum, bytes: archive.len() as u64 })
 }
@@ -97,7 +97,7 @@ pub fn archive(folder: &str, manifest: &str, signature: &str, files: &Files) -> 
 }
 
 /// Writes a file atomically.
-pub fn whole(path: &Path, content: &[u8]) -> io::Result<()> {
+pub fn write_atomically(path: &Path, content: &[u8]) -> io::Result<()> {
     let mut partial = path.as_os_str().to_owned();
     partial.push(".partial");
     let mut file = fs::File::create(&partial)?;

@@ -8,7 +8,7 @@ use std::path::Path;
 use tempfile::TempDir;
 
 /// An installation directory, a signing key and a small release signed with it.
-struct Scene {
+struct Fixture {
     dir: TempDir,
     home: Home,
     keys: Keys,
@@ -16,26 +16,26 @@ struct Scene {
     manifest: Manifest,
 }
 
-fn scene(version: &str) -> Scene {
+fn fixture(version: &str) -> Fixture {
     let dir = tempfile::tempdir().unwrap();
     let (home, keys) = (Home::at(dir.path().join("home")), Keys::in_dir(dir.path().join("keys")));
-    keys.make().unwrap();
+    keys.load_or_generate().unwrap();
     let kqd = format!("#!/bin/sh\necho kqd {version}\n");
     let files: Files = [("bin/kqd", kqd.as_str()), ("config/server.toml", "# settings\n"), ("man/kq.1", "kq\n")]
         .map(|(path, text)| (path.to_owned(), text.as_bytes().to_vec()))
         .into();
     let manifest = manifest_of(version.parse().unwrap(), target(), &files);
-    Scene { dir, home, keys, files, manifest }
+    Fixture { dir, home, keys, files, manifest }
 }
 
-impl Scene {
+impl Fixture {
     fn archive(&self) -> Vec<u8> {
         let text = self.manifest.to_text();
         archive(&self.manifest.name(), &text, &self.keys.sign(text.as_bytes()).unwrap(), &self.files).unwrap()
     }
 
     fn install(&self, archive: &[u8]) -> Result<Outcome, Failure> {
-        let wanted = Wanted { version: None, target: target() };
+        let wanted = ReleaseRequirements { version: None, target: target() };
         unpack(archive, &self.home, &self.keys, &wanted, |_| ()).map(|(_, outcome)| outcome)
     }
 
@@ -56,7 +56,7 @@ impl Scene {
 
 #[test]
 fn a_release_is_installed_once() {
-    let scene = scene("0.4.0");
+    let scene = fixture("0.4.0");
     assert_eq!(scene.install(&scene.archive()).unwrap(), Outcome::Installed);
     let (version, at) = (scene.manifest.version.clone(), scene.home.release(&scene.manifest.version));
     assert_eq!(scene.home.manifest(&version).unwrap(), scene.manifest);
@@ -65,40 +65,40 @@ fn a_release_is_installed_once() {
     }
     assert_eq!(scene.install(&scene.archive()).unwrap(), Outcome::Already);
     fs::write(at.join("man/kq.1"), "other").unwrap();
-    assert_eq!(scene.install(&scene.archive()).unwrap(), Outcome::Mended);
+    assert_eq!(scene.install(&scene.archive()).unwrap(), Outcome::Repaired);
     assert_eq!(fs::read(at.join("man/kq.1")).unwrap(), b"kq\n");
     assert_eq!(scene.left(), ["0.4.0"]);
 }
 
 #[test]
 fn the_same_files_give_the_same_bytes() {
-    let scene = scene("0.4.0");
+    let scene = fixture("0.4.0");
     assert_eq!(scene.archive(), scene.archive());
 }
 
 #[test]
 fn a_version_is_one_release() {
-    let mut scene = scene("0.4.0");
+    let mut scene = fixture("0.4.0");
     scene.install(&scene.archive()).unwrap();
     scene.files.insert("more".into(), b"x".to_vec());
     scene.manifest = manifest_of(scene.manifest.version.clone(), target(), &scene.files);
     let failure = scene.install(&scene.archive()).unwrap_err();
     assert!(failure.message.starts_with("a different build of 0.4.0 is installed"), "{failure:?}");
-    let wanted = Wanted { version: Some("0.5.0".parse().unwrap()), target: target() };
+    let wanted = ReleaseRequirements { version: Some("0.5.0".parse().unwrap()), target: target() };
     let archive = scene.archive();
     let failure = unpack(archive.as_slice(), &scene.home, &scene.keys, &wanted, |_| ()).unwrap_err();
     assert_eq!(failure.message, "this is release 0.4.0, not 0.5.0");
 }
 
 #[test]
-fn what_is_for_others_is_refused() {
-    let mut other = scene("0.4.0");
+fn wrong_platform_or_version_is_rejected() {
+    let mut other = fixture("0.4.0");
     other.manifest.target = "pdp11-unix".into();
     other.refuses(&other.archive(), "is built for pdp11-unix, but this machine is");
-    let mut liar = scene("0.4.0");
+    let mut liar = fixture("0.4.0");
     liar.manifest.version = "0.5.0".parse().unwrap();
     liar.refuses(&liar.archive(), "its broker reports version kqd 0.4.0");
-    let mut broken = scene("0.4.0");
+    let mut broken = fixture("0.4.0");
     broken.files.insert("bin/kqd".into(), b"#!/bin/sh\necho no such library >&2; exit 127\n".to_vec());
     broken.manifest = manifest_of(broken.manifest.version.clone(), target(), &broken.files);
     broken.refuses(&broken.archive(), "does not run on this machine");
@@ -106,24 +106,24 @@ fn what_is_for_others_is_refused() {
 
 #[test]
 fn a_manifest_that_lies_is_found_out() {
-    let sum = |scene: &mut Scene, path: &str| scene.manifest.files.insert(path.into(), "0".repeat(64));
-    let mut other = scene("0.4.0");
+    let sum = |scene: &mut Fixture, path: &str| scene.manifest.files.insert(path.into(), "0".repeat(64));
+    let mut other = fixture("0.4.0");
     sum(&mut other, "man/kq.1");
     other.refuses(&other.archive(), "man/kq.1 does not match its checksum in the manifest");
-    let mut missing = scene("0.4.0");
+    let mut missing = fixture("0.4.0");
     sum(&mut missing, "more");
     missing.refuses(&missing.archive(), "more is missing");
-    let mut unnamed = scene("0.4.0");
+    let mut unnamed = fixture("0.4.0");
     unnamed.files.insert("more".into(), Vec::new());
     unnamed.refuses(&unnamed.archive(), "more` is not in its manifest");
-    let mut large = scene("0.4.0");
+    let mut large = fixture("0.4.0");
     large.manifest.bytes -= 1;
     large.refuses(&large.archive(), "bytes declared in the manifest");
 }
 
 #[test]
-fn nobody_signs_for_another() {
-    let (mine, theirs) = (scene("0.4.0"), scene("0.4.0"));
+fn untrusted_or_mismatched_signatures_are_rejected() {
+    let (mine, theirs) = (fixture("0.4.0"), fixture("0.4.0"));
     mine.refuses(&theirs.archive(), "signed by an untrusted key");
     let text = mine.manifest.to_text();
     let signature = mine.keys.sign(text.as_bytes()).unwrap();
@@ -136,7 +136,7 @@ fn nobody_signs_for_another() {
 
 #[test]
 fn an_archive_that_is_cut_leaves_nothing() {
-    let scene = scene("0.4.0");
+    let scene = fixture("0.4.0");
     let whole = scene.archive();
     let (mut refused, mut installed) = (0, 0);
     for end in 0..whole.len() {
@@ -156,7 +156,7 @@ fn an_archive_that_is_cut_leaves_nothing() {
 }
 
 /// Builds an archive with a valid manifest and signature, followed by an entry that `pack` would never write.
-fn with(scene: &Scene, change: impl FnOnce(&mut tar::Header)) -> Vec<u8> {
+fn with(scene: &Fixture, change: impl FnOnce(&mut tar::Header)) -> Vec<u8> {
     let text = scene.manifest.to_text();
     let signature = scene.keys.sign(text.as_bytes()).unwrap();
     let mut builder = tar::Builder::new(flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast()));
@@ -178,7 +178,7 @@ fn with(scene: &Scene, change: impl FnOnce(&mut tar::Header)) -> Vec<u8> {
 
 #[test]
 fn hostile_entries_are_refused() {
-    let scene = scene("0.4.0");
+    let scene = fixture("0.4.0");
     let outside = scene.dir.path().join("outside");
     fs::create_dir(&outside).unwrap();
     let kind = |kind: tar::EntryType| with(&scene, |header| header.set_entry_type(kind));
@@ -210,7 +210,7 @@ fn hostile_entries_are_refused() {
 
 #[test]
 fn a_bomb_is_not_read_to_its_end() {
-    let scene = scene("0.4.0");
+    let scene = fixture("0.4.0");
     let zeros = vec![0; 64 << 20];
     let bomb = archive("kq", &String::from_utf8(zeros).unwrap(), "", &Files::new()).unwrap();
     assert!(bomb.len() < 1 << 20);
@@ -220,13 +220,13 @@ fn a_bomb_is_not_read_to_its_end() {
 }
 
 #[test]
-fn current_leads_to_one_that_is_there() {
-    let (one, two) = (scene("0.4.0"), scene("0.5.0"));
+fn current_points_to_an_installed_release() {
+    let (one, two) = (fixture("0.4.0"), fixture("0.5.0"));
     one.install(&one.archive()).unwrap();
     let home = &one.home;
     let version = |text: &str| text.parse::<Version>().unwrap();
     assert!(home.current().is_none() && home.switch(&version("0.5.0")).is_err());
-    one.keys.trust(two.keys.make().unwrap().0, "a friend").unwrap();
+    one.keys.trust(two.keys.load_or_generate().unwrap().0, "a friend").unwrap();
     one.install(&two.archive()).unwrap();
     assert!(home.switch(&version("0.4.0")).unwrap() && home.switch(&version("0.5.0")).unwrap());
     assert!(!home.switch(&version("0.5.0")).unwrap());

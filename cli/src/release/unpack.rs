@@ -22,7 +22,7 @@ const SIGNATURE_MAX: u64 = 1 << 10;
 
 /// The requirements that an archive must meet.
 #[derive(Clone, Debug)]
-pub struct Wanted {
+pub struct ReleaseRequirements {
     /// The requested version, if any.
     pub version: Option<Version>,
     /// The target platform.
@@ -37,7 +37,7 @@ pub enum Outcome {
     /// The release was already installed and is intact.
     Already,
     /// A damaged installation was replaced.
-    Mended,
+    Repaired,
 }
 
 type Input<'a, R> = Entry<'a, GzDecoder<R>>;
@@ -51,21 +51,24 @@ pub fn unpack(
     archive: impl Read,
     home: &Home,
     keys: &Keys,
-    wanted: &Wanted,
+    wanted: &ReleaseRequirements,
     at: impl Fn(u64),
 ) -> Result<(Manifest, Outcome), Failure> {
     let _lock = home.lock()?;
     let mut archive = Archive::new(GzDecoder::new(archive));
     // Raw mode does not interpret or buffer extended headers for long names and links.
-    let mut entries = archive.entries().map_err(|error| cut(&error))?.raw(true);
-    let (folder, text) = first(&mut entries, manifest::FILE, manifest::BYTES_MAX)?;
-    let (other, signature) = first(&mut entries, manifest::SIGNATURE, SIGNATURE_MAX)?;
+    let mut entries = archive.entries().map_err(|error| truncated_archive(&error))?.raw(true);
+    let (folder, text) = read_header_entry(&mut entries, manifest::FILE, manifest::BYTES_MAX)?;
+    let (other, signature) = read_header_entry(&mut entries, manifest::SIGNATURE, SIGNATURE_MAX)?;
     keys.verify(text.as_bytes(), &signature)?;
     let manifest = Manifest::parse(&text)?;
     if folder != manifest.name() || other != folder {
-        return Err(lies(format!("its directory is named {folder}, but its manifest describes {}", manifest.name())));
+        return Err(invalid_archive(format!(
+            "its directory is named {folder}, but its manifest describes {}",
+            manifest.name()
+        )));
     }
-    fits(&manifest, wanted)?;
+    check_requirements(&manifest, wanted)?;
     let path = home.release(&manifest.version);
     let before = path.is_dir().then(|| fs::read_to_string(path.join(manifest::FILE)).is_ok_and(|old| old == text));
     let broken = before.and_then(|_| home.manifest(&manifest.version).map(|old| damaged(&path, &old)));
@@ -90,11 +93,11 @@ pub fn unpack(
         written.map_err(|error| cannot("write", &path, &error))?;
     }
     files(entries, &manifest, &partial.0, at)?;
-    answers(&partial.0, &manifest)?;
+    check_broker_runs(&partial.0, &manifest)?;
     let renamed = if before.is_some() { replace(&partial.0, &path) } else { fs::rename(&partial.0, &path) };
     let renamed = renamed.and_then(|()| sync(&home.releases()));
     renamed.map_err(|error| cannot("make", &path, &error))?;
-    Ok((manifest, if before.is_some() { Outcome::Mended } else { Outcome::Installed }))
+    Ok((manifest, if before.is_some() { Outcome::Repaired } else { Outcome::Installed }))
 }
 
 /// A staging directory that is removed on drop unless it was renamed.
@@ -134,7 +137,7 @@ fn folder(path: &Path) -> Result<(), Failure> {
 }
 
 /// Reads the manifest or signature entry. Returns its directory name and its contents.
-fn first<R: Read>(
+fn read_header_entry<R: Read>(
     entries: &mut Entries<'_, GzDecoder<R>>,
     name: &str,
     bytes_max: u64,
@@ -144,18 +147,18 @@ fn first<R: Read>(
             .hint("create a release with `kq release pack`")
     };
     let entry = entries.next().ok_or_else(other)?.map_err(|_| other())?;
-    let path = plain(&entry)?;
+    let path = regular_file_path(&entry)?;
     let folder = path.strip_suffix(name).and_then(|path| path.strip_suffix('/')).ok_or_else(other)?.to_owned();
     if entry.size() > bytes_max {
-        return Err(lies(format!("{name} has {} bytes, at most {bytes_max} are allowed", entry.size())));
+        return Err(invalid_archive(format!("{name} has {} bytes, at most {bytes_max} are allowed", entry.size())));
     }
     let mut text = String::new();
-    entry.take(bytes_max).read_to_string(&mut text).map_err(|error| cut(&error))?;
+    entry.take(bytes_max).read_to_string(&mut text).map_err(|error| truncated_archive(&error))?;
     Ok((folder, text))
 }
 
 /// The path of an entry, which must be a regular file.
-fn plain<R: Read>(entry: &Input<'_, R>) -> Result<String, Failure> {
+fn regular_file_path<R: Read>(entry: &Input<'_, R>) -> Result<String, Failure> {
     let path = String::from_utf8_lossy(&entry.path_bytes()).into_owned();
     let kind = match entry.header().entry_type() {
         EntryType::Regular => return Ok(path),
@@ -163,11 +166,11 @@ fn plain<R: Read>(entry: &Input<'_, R>) -> Result<String, Failure> {
         EntryType::Char | EntryType::Block | EntryType::Fifo => "a device",
         _ => "not a regular file",
     };
-    Err(lies(format!("`{}` is {kind}", path.escape_debug())))
+    Err(invalid_archive(format!("`{}` is {kind}", path.escape_debug())))
 }
 
 /// Checks that the release has the requested version and platform.
-fn fits(manifest: &Manifest, wanted: &Wanted) -> Result<(), Failure> {
+fn check_requirements(manifest: &Manifest, wanted: &ReleaseRequirements) -> Result<(), Failure> {
     if let Some(version) = wanted.version.as_ref().filter(|version| **version != manifest.version) {
         let message = format!("this is release {}, not {version}", manifest.version);
         return Err(Failure::new("VERSION", message).hint("a release can only be installed under its own version"));
@@ -194,16 +197,17 @@ fn files<R: Read>(
     let inside = format!("{}/", manifest.name());
     let (mut seen, mut folders, mut bytes) = (BTreeSet::new(), BTreeSet::from([to.to_owned()]), 0u64);
     for entry in entries {
-        let mut entry = entry.map_err(|error| cut(&error))?;
-        let path = plain(&entry)?;
+        let mut entry = entry.map_err(|error| truncated_archive(&error))?;
+        let path = regular_file_path(&entry)?;
         let known = path.strip_prefix(&inside).and_then(|path| manifest.files.get_key_value(path));
-        let (name, sum) = known.ok_or_else(|| lies(format!("`{}` is not in its manifest", path.escape_debug())))?;
+        let (name, sum) =
+            known.ok_or_else(|| invalid_archive(format!("`{}` is not in its manifest", path.escape_debug())))?;
         if !seen.insert(name) {
-            return Err(lies(format!("{name} appears twice")));
+            return Err(invalid_archive(format!("{name} appears twice")));
         }
         bytes = bytes.saturating_add(entry.size());
         if bytes > manifest.bytes {
-            return Err(lies(format!(
+            return Err(invalid_archive(format!(
                 "{name} takes the total size over the {} bytes declared in the manifest",
                 manifest.bytes
             )));
@@ -220,7 +224,7 @@ fn files<R: Read>(
         }
     }
     if let Some(missing) = manifest.files.keys().find(|name| !seen.contains(name)) {
-        return Err(lies(format!("{missing} is missing")));
+        return Err(invalid_archive(format!("{missing} is missing")));
     }
     folders.iter().try_for_each(|dir| sync(dir).map_err(|error| cannot("sync", dir, &error)))
 }
@@ -232,7 +236,7 @@ fn write<R: Read>(entry: &mut Input<'_, R>, path: &Path, at: &impl Fn(u64)) -> R
     let mut file = File::create_new(path).map_err(failed)?;
     let (mut hash, mut buffer) = (Sha256::new(), vec![0; 256 << 10]);
     loop {
-        let read = entry.read(&mut buffer).map_err(|error| cut(&error))?;
+        let read = entry.read(&mut buffer).map_err(|error| truncated_archive(&error))?;
         if read == 0 {
             break;
         }
@@ -245,7 +249,7 @@ fn write<R: Read>(entry: &mut Input<'_, R>, path: &Path, at: &impl Fn(u64)) -> R
 }
 
 /// Checks that the extracted kqd runs on this machine and reports the manifest's version.
-fn answers(dir: &Path, manifest: &Manifest) -> Result<(), Failure> {
+fn check_broker_runs(dir: &Path, manifest: &Manifest) -> Result<(), Failure> {
     let mut said = Command::new(dir.join("bin/kqd")).arg("--version").output();
     // A process forked concurrently by another thread briefly holds the new file open for writing.
     for _ in 0..100 {
@@ -266,15 +270,15 @@ fn answers(dir: &Path, manifest: &Manifest) -> Result<(), Failure> {
     let (out, complaint) = (String::from_utf8_lossy(&said.stdout), String::from_utf8_lossy(&said.stderr));
     match out.trim() == format!("kqd {}", manifest.version) {
         true => Ok(()),
-        false if said.status.success() => Err(lies(format!("its broker reports version {}", out.trim()))),
+        false if said.status.success() => Err(invalid_archive(format!("its broker reports version {}", out.trim()))),
         false => Err(wrong(&complaint.trim().lines().last().unwrap_or("it printed no error message"))),
     }
 }
 
-fn lies(what: String) -> Failure {
+fn invalid_archive(what: String) -> Failure {
     Failure::new("ARCHIVE", format!("invalid archive: {what}")).hint("do not use it; download the release again")
 }
 
-fn cut(error: &io::Error) -> Failure {
+fn truncated_archive(error: &io::Error) -> Failure {
     Failure::new("ARCHIVE", "the archive is truncated or corrupt").because(error).hint("download it again")
 }

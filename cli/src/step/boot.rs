@@ -2,7 +2,7 @@
 
 use crate::agent::service;
 use crate::failure::Failure;
-use crate::plan::{Site, Step};
+use crate::plan::{HostContext, Step};
 
 /// Whether kqd should start at boot.
 pub enum Boot {
@@ -11,9 +11,9 @@ pub enum Boot {
 }
 
 impl Boot {
-    fn ask(&self, site: &mut Site<'_>, dry_run: bool) -> Result<bool, Failure> {
+    fn ask(&self, site: &mut HostContext<'_>, dry_run: bool) -> Result<bool, Failure> {
         let wanted = matches!(self, Boot::Enabled);
-        site.agent.ask(&service::Boot { place: site.place.clone(), wanted, dry_run })
+        site.agent.call(&service::Boot { place: site.deployment.clone(), wanted, dry_run })
     }
 }
 
@@ -25,13 +25,13 @@ impl Step for Boot {
         }
     }
 
-    fn done(&self, site: &mut Site<'_>) -> Result<Option<String>, Failure> {
+    fn done(&self, site: &mut HostContext<'_>) -> Result<Option<String>, Failure> {
         Ok(self.ask(site, true)?.then(|| "already configured".to_owned()))
     }
 
-    fn apply(&self, site: &mut Site<'_>) -> Result<String, Failure> {
+    fn apply(&self, site: &mut HostContext<'_>) -> Result<String, Failure> {
         match self.ask(site, false)? {
-            true => Ok(if site.place.systemd { "by systemd" } else { "by cron" }.to_owned()),
+            true => Ok(if site.deployment.systemd { "by systemd" } else { "by cron" }.to_owned()),
             false => Err(Failure::new("BOOT", "the host accepted the boot setting, but it did not take effect")),
         }
     }

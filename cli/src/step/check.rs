@@ -2,7 +2,7 @@
 
 use crate::agent::service::Ports;
 use crate::failure::{Failure, Kind};
-use crate::plan::{Site, Step};
+use crate::plan::{HostContext, Step};
 use kq::config::BrokerSettings;
 
 /// Checks that the ports are free and that no other release is running.
@@ -16,7 +16,7 @@ impl Step for Check {
         "Check that kqd can run there".to_owned()
     }
 
-    fn done(&self, site: &mut Site<'_>) -> Result<Option<String>, Failure> {
+    fn done(&self, site: &mut HostContext<'_>) -> Result<Option<String>, Failure> {
         let state = site.state()?;
         if let Some(running) = state.running {
             let release = running.release.as_deref().unwrap_or("(unknown release)");
@@ -35,11 +35,11 @@ impl Step for Check {
         let http = settings.http_listener.iter().map(|(_, port)| *port);
         let ports: Vec<u16> = brokers.chain(http).filter(|port| *port != 0).collect();
         let told = ports.iter().map(u16::to_string).collect::<Vec<_>>().join(", ");
-        site.agent.ask(&Ports { place: site.place.clone(), ports })?;
+        site.agent.call(&Ports { place: site.deployment.clone(), ports })?;
         Ok(Some(format!("ports {told} are free")))
     }
 
-    fn apply(&self, _: &mut Site<'_>) -> Result<String, Failure> {
+    fn apply(&self, _: &mut HostContext<'_>) -> Result<String, Failure> {
         Ok(String::new())
     }
 }
@@ -52,7 +52,7 @@ impl Step for IsRelease {
         format!("Check that release {} is in place", self.0)
     }
 
-    fn done(&self, site: &mut Site<'_>) -> Result<Option<String>, Failure> {
+    fn done(&self, site: &mut HostContext<'_>) -> Result<Option<String>, Failure> {
         let state = site.state()?;
         let Some(other) = state.release.filter(|release| *release != self.0) else {
             return Ok(Some("no other release is active".to_owned()));
@@ -65,7 +65,7 @@ impl Step for IsRelease {
         )))
     }
 
-    fn apply(&self, _: &mut Site<'_>) -> Result<String, Failure> {
+    fn apply(&self, _: &mut HostContext<'_>) -> Result<String, Failure> {
         Ok(String::new())
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::agent::health::Health;
 use crate::failure::Failure;
-use crate::plan::{Site, Step};
+use crate::plan::{HostContext, Step};
 use crate::topology::Role;
 use std::time::Duration;
 
@@ -17,15 +17,15 @@ impl Step for Healthy {
         "Wait until the cluster is healthy".to_owned()
     }
 
-    fn done(&self, _: &mut Site<'_>) -> Result<Option<String>, Failure> {
+    fn done(&self, _: &mut HostContext<'_>) -> Result<Option<String>, Failure> {
         Ok(None)
     }
 
-    fn apply(&self, site: &mut Site<'_>) -> Result<String, Failure> {
+    fn apply(&self, site: &mut HostContext<'_>) -> Result<String, Failure> {
         let brokers: Vec<i32> = site.cluster.nodes.iter().filter(|n| n.is(Role::Broker)).map(|n| n.id).collect();
         let count = brokers.len();
         let question = Health { bootstrap: site.cluster.bootstrap(), brokers, within: self.within };
-        let health = site.agent.ask(&question)?.health;
+        let health = site.agent.call(&question)?.health;
         let controller = health.controller.map(|id| format!(", node {id} leads the quorum")).unwrap_or_default();
         Ok(format!("{count} brokers, {} partitions{controller}", health.partitions))
     }

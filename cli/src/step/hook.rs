@@ -2,7 +2,7 @@
 //! an alert.
 
 use crate::failure::{Failure, Kind};
-use crate::plan::Site;
+use crate::plan::HostContext;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
@@ -23,7 +23,7 @@ impl Hooks {
         self.pre_hook.is_some()
     }
 
-    pub(super) fn before(&self, site: &Site<'_>) -> Result<(), Failure> {
+    pub(super) fn before(&self, site: &HostContext<'_>) -> Result<(), Failure> {
         self.pre_hook.as_deref().map_or(Ok(()), |hook| run(hook, site))
     }
 
@@ -31,14 +31,14 @@ impl Hooks {
         self.post_hook.is_some()
     }
 
-    pub(super) fn after(&self, site: &Site<'_>) -> Result<(), Failure> {
+    pub(super) fn after(&self, site: &HostContext<'_>) -> Result<(), Failure> {
         self.post_hook.as_deref().map_or(Ok(()), |hook| run(hook, site))
     }
 }
 
-fn run(hook: &Path, site: &Site<'_>) -> Result<(), Failure> {
+fn run(hook: &Path, site: &HostContext<'_>) -> Result<(), Failure> {
     let name = hook.display();
-    site.say(&format!("running {name}"));
+    site.report(&format!("running {name}"));
     // A name without a slash would be looked up in PATH.
     let program = std::path::absolute(hook).unwrap_or_else(|_| hook.to_owned());
     let ended = Command::new(program)

@@ -2,7 +2,7 @@
 
 use crate::agent::service;
 use crate::failure::Failure;
-use crate::plan::{Site, Step};
+use crate::plan::{HostContext, Step};
 
 /// Creates the user and directories that are missing.
 pub struct Prepare;
@@ -12,13 +12,13 @@ impl Step for Prepare {
         "Prepare user and folders".to_owned()
     }
 
-    fn done(&self, site: &mut Site<'_>) -> Result<Option<String>, Failure> {
-        let missing = site.agent.ask(&service::Prepare { place: site.place.clone(), dry_run: true })?;
+    fn done(&self, site: &mut HostContext<'_>) -> Result<Option<String>, Failure> {
+        let missing = site.agent.call(&service::Prepare { place: site.deployment.clone(), dry_run: true })?;
         Ok(missing.is_empty().then(|| "already present".to_owned()))
     }
 
-    fn apply(&self, site: &mut Site<'_>) -> Result<String, Failure> {
-        let made = site.agent.ask(&service::Prepare { place: site.place.clone(), dry_run: false })?;
+    fn apply(&self, site: &mut HostContext<'_>) -> Result<String, Failure> {
+        let made = site.agent.call(&service::Prepare { place: site.deployment.clone(), dry_run: false })?;
         Ok(format!("set up {}", made.join(", ")))
     }
 }

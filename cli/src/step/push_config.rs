@@ -1,8 +1,8 @@
 //! Step: write each node's `server.properties`, generated from the topology.
 
-use crate::agent::service::{CONFIG_MODE, Config, Own};
+use crate::agent::service::{CONFIG_MODE, Chown, Config};
 use crate::failure::Failure;
-use crate::plan::{Site, Step};
+use crate::plan::{HostContext, Step};
 use crate::sync::put;
 use std::collections::BTreeSet;
 
@@ -14,22 +14,23 @@ impl Step for PushConfig {
         "Write the configuration".to_owned()
     }
 
-    fn done(&self, site: &mut Site<'_>) -> Result<Option<String>, Failure> {
-        let there = site.agent.ask(&Config(site.place.clone()))?;
+    fn done(&self, site: &mut HostContext<'_>) -> Result<Option<String>, Failure> {
+        let there = site.agent.call(&Config(site.deployment.clone()))?;
         Ok((there.as_deref() == Some(&site.cluster.server_properties(site.node))).then(|| "unchanged".to_owned()))
     }
 
-    fn rehearse(&self, site: &mut Site<'_>) -> Result<String, Failure> {
+    fn dry_run(&self, site: &mut HostContext<'_>) -> Result<String, Failure> {
         site.planned.config = true;
-        let (before, text) = (site.agent.ask(&Config(site.place.clone()))?, site.cluster.server_properties(site.node));
+        let (before, text) =
+            (site.agent.call(&Config(site.deployment.clone()))?, site.cluster.server_properties(site.node));
         Ok(before.map(|before| format!("changes {}", differing(&before, &text).join(", "))).unwrap_or_default())
     }
 
-    fn apply(&self, site: &mut Site<'_>) -> Result<String, Failure> {
-        let (path, text) = (site.place.config(), site.cluster.server_properties(site.node));
-        let before = site.agent.ask(&Config(site.place.clone()))?;
+    fn apply(&self, site: &mut HostContext<'_>) -> Result<String, Failure> {
+        let (path, text) = (site.deployment.config(), site.cluster.server_properties(site.node));
+        let before = site.agent.call(&Config(site.deployment.clone()))?;
         put(&mut site.agent, &path, text.as_bytes(), CONFIG_MODE)?;
-        site.agent.ask(&Own { place: site.place.clone(), path: path.clone() })?;
+        site.agent.call(&Chown { place: site.deployment.clone(), path: path.clone() })?;
         Ok(match before {
             Some(before) => format!("changed {}", differing(&before, &text).join(", ")),
             None => path.display().to_string(),

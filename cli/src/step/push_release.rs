@@ -1,7 +1,7 @@
 //! Step: copy a release to every host.
 
 use crate::failure::Failure;
-use crate::plan::{Site, Step};
+use crate::plan::{HostContext, Step};
 use crate::release::{Home, Release};
 use crate::sync::{Excludes, Item, Options, Outcome, Source};
 use crate::topology::Topology;
@@ -24,9 +24,9 @@ impl PushRelease {
         Ok(PushRelease { release, source })
     }
 
-    fn push(&self, site: &mut Site<'_>, dry_run: bool) -> Result<Outcome, Failure> {
-        let outcome = self.source.push_whole(&mut site.agent, &Options { dry_run, ..Options::default() })?;
-        let troubles = self.source.troubles().into_iter().chain(outcome.failures.iter().cloned());
+    fn push(&self, site: &mut HostContext<'_>, dry_run: bool) -> Result<Outcome, Failure> {
+        let outcome = self.source.push_atomic(&mut site.agent, &Options { dry_run, ..Options::default() })?;
+        let troubles = self.source.read_failures().into_iter().chain(outcome.failures.iter().cloned());
         troubles.take(1).try_for_each(Err)?;
         Ok(outcome)
     }
@@ -37,12 +37,12 @@ impl Step for PushRelease {
         format!("Distribute release {}", self.release.version)
     }
 
-    fn done(&self, site: &mut Site<'_>) -> Result<Option<String>, Failure> {
+    fn done(&self, site: &mut HostContext<'_>) -> Result<Option<String>, Failure> {
         let found = self.push(site, true)?;
         Ok((found.changed + found.deleted == 0).then(|| format!("{} files unchanged", found.unchanged)))
     }
 
-    fn apply(&self, site: &mut Site<'_>) -> Result<String, Failure> {
+    fn apply(&self, site: &mut HostContext<'_>) -> Result<String, Failure> {
         let done = self.push(site, false)?;
         Ok(format!("{} files, {:.1} MiB sent", done.changed, done.sent_bytes as f64 / f64::from(1 << 20)))
     }

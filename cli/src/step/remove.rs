@@ -2,7 +2,7 @@
 
 use crate::agent::service;
 use crate::failure::Failure;
-use crate::plan::{Site, Step};
+use crate::plan::{HostContext, Step};
 
 /// Removes the releases, configuration, service, data and server logs.
 pub struct Remove {
@@ -20,13 +20,13 @@ impl Step for Remove {
         }
     }
 
-    fn done(&self, _: &mut Site<'_>) -> Result<Option<String>, Failure> {
+    fn done(&self, _: &mut HostContext<'_>) -> Result<Option<String>, Failure> {
         Ok(None)
     }
 
-    fn apply(&self, site: &mut Site<'_>) -> Result<String, Failure> {
-        let (place, keep_data, keep_logs) = (site.place.clone(), self.keep_data, self.keep_logs);
-        let left = site.agent.ask(&service::Remove { place, keep_data, keep_logs })?;
+    fn apply(&self, site: &mut HostContext<'_>) -> Result<String, Failure> {
+        let (place, keep_data, keep_logs) = (site.deployment.clone(), self.keep_data, self.keep_logs);
+        let left = site.agent.call(&service::Remove { place, keep_data, keep_logs })?;
         Ok(if left.is_empty() { String::new() } else { format!("kept {}", left.join(", ")) })
     }
 }

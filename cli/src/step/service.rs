@@ -2,7 +2,7 @@
 
 use crate::agent::service::Install;
 use crate::failure::Failure;
-use crate::plan::{Site, Step};
+use crate::plan::{HostContext, Step};
 
 /// Registers kqd with the host's service manager.
 pub struct Service;
@@ -12,16 +12,16 @@ impl Step for Service {
         "Set up the service".to_owned()
     }
 
-    fn done(&self, site: &mut Site<'_>) -> Result<Option<String>, Failure> {
-        if !site.place.systemd {
+    fn done(&self, site: &mut HostContext<'_>) -> Result<Option<String>, Failure> {
+        if !site.deployment.systemd {
             return Ok(Some("no systemd: kq supervises kqd".to_owned()));
         }
-        let due = site.agent.ask(&Install { place: site.place.clone(), dry_run: true })?;
+        let due = site.agent.call(&Install { place: site.deployment.clone(), dry_run: true })?;
         Ok((!due).then(|| "the unit is up to date".to_owned()))
     }
 
-    fn apply(&self, site: &mut Site<'_>) -> Result<String, Failure> {
-        site.agent.ask(&Install { place: site.place.clone(), dry_run: false })?;
+    fn apply(&self, site: &mut HostContext<'_>) -> Result<String, Failure> {
+        site.agent.call(&Install { place: site.deployment.clone(), dry_run: false })?;
         Ok("kqd.service".to_owned())
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::agent::service::{self};
 use crate::failure::Failure;
-use crate::plan::{Site, Step};
+use crate::plan::{HostContext, Step};
 use std::time::Duration;
 
 /// Stops kqd and waits for it to exit.
@@ -20,7 +20,7 @@ impl Step for Stop {
         "Stop kqd".to_owned()
     }
 
-    fn done(&self, site: &mut Site<'_>) -> Result<Option<String>, Failure> {
+    fn done(&self, site: &mut HostContext<'_>) -> Result<Option<String>, Failure> {
         let state = site.state()?;
         let release = state.running.as_ref().and_then(|running| running.release.as_ref());
         if let Some(release) = release.filter(|release| self.unless.as_ref() == Some(release)) {
@@ -29,14 +29,14 @@ impl Step for Stop {
         Ok((state.running.is_none() && !state.kept && !state.restarting).then(|| "not running".to_owned()))
     }
 
-    fn rehearse(&self, site: &mut Site<'_>) -> Result<String, Failure> {
+    fn dry_run(&self, site: &mut HostContext<'_>) -> Result<String, Failure> {
         site.planned.stopped = true;
         Ok(String::new())
     }
 
-    fn apply(&self, site: &mut Site<'_>) -> Result<String, Failure> {
-        let (place, within, force) = (site.place.clone(), self.within, self.force);
-        let killed = site.agent.ask(&service::Stop { place, within, force, probe: false, returns: false })?;
+    fn apply(&self, site: &mut HostContext<'_>) -> Result<String, Failure> {
+        let (place, within, force) = (site.deployment.clone(), self.within, self.force);
+        let killed = site.agent.call(&service::Stop { place, within, force, probe: false, returns: false })?;
         Ok(if killed { "killed: the next start runs log recovery" } else { "stopped cleanly" }.to_owned())
     }
 }

@@ -1,7 +1,7 @@
 //! Step: select the release for the next start.
 
 use crate::failure::Failure;
-use crate::plan::{Site, Step};
+use crate::plan::{HostContext, Step};
 use crate::sync;
 
 /// Activates a release that is already on the hosts.
@@ -14,17 +14,17 @@ impl Step for Switch {
         format!("Use release {}", self.version)
     }
 
-    fn done(&self, site: &mut Site<'_>) -> Result<Option<String>, Failure> {
+    fn done(&self, site: &mut HostContext<'_>) -> Result<Option<String>, Failure> {
         let state = site.state()?;
         Ok((state.release.as_ref() == Some(&self.version)).then(|| "in use".to_owned()))
     }
 
-    fn rehearse(&self, site: &mut Site<'_>) -> Result<String, Failure> {
+    fn dry_run(&self, site: &mut HostContext<'_>) -> Result<String, Failure> {
         site.planned.release = Some(self.version.clone());
         Ok(String::new())
     }
 
-    fn apply(&self, site: &mut Site<'_>) -> Result<String, Failure> {
+    fn apply(&self, site: &mut HostContext<'_>) -> Result<String, Failure> {
         let before = site.state()?.release;
         switch(site, &self.version)?;
         Ok(before.map(|before| format!("instead of {before}")).unwrap_or_default())
@@ -32,7 +32,7 @@ impl Step for Switch {
 }
 
 /// Activates a release for the next start.
-pub fn switch(site: &mut Site<'_>, version: &str) -> Result<(), Failure> {
-    let question = sync::Switch { dir: site.place.deploy_dir.clone(), version: version.parse()? };
-    site.agent.ask(&question).map(drop)
+pub fn switch(site: &mut HostContext<'_>, version: &str) -> Result<(), Failure> {
+    let question = sync::Switch { dir: site.deployment.deploy_dir.clone(), version: version.parse()? };
+    site.agent.call(&question).map(drop)
 }

@@ -2,23 +2,23 @@
 
 use crate::agent::service;
 use crate::failure::Failure;
-use crate::plan::{Site, Step};
+use crate::plan::{HostContext, Step};
 use crate::release::Version;
 
 /// Verifies every file of the release. Makes no changes.
-pub struct Whole(pub Version);
+pub struct VerifyRelease(pub Version);
 
-impl Step for Whole {
+impl Step for VerifyRelease {
     fn title(&self) -> String {
         format!("Check release {}", self.0)
     }
 
-    fn done(&self, site: &mut Site<'_>) -> Result<Option<String>, Failure> {
-        site.agent.ask(&service::Whole { place: site.place.clone(), version: self.0.clone() })?;
+    fn done(&self, site: &mut HostContext<'_>) -> Result<Option<String>, Failure> {
+        site.agent.call(&service::VerifyRelease { place: site.deployment.clone(), version: self.0.clone() })?;
         Ok(Some("whole".to_owned()))
     }
 
-    fn apply(&self, _: &mut Site<'_>) -> Result<String, Failure> {
+    fn apply(&self, _: &mut HostContext<'_>) -> Result<String, Failure> {
         Ok(String::new())
     }
 }

@@ -8,16 +8,16 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 /// A directory that is being staged.
-pub struct Aside {
+pub struct StagedDir {
     /// The final path.
     pub place: PathBuf,
     partial: PathBuf,
     folder: File,
 }
 
-impl Aside {
+impl StagedDir {
     /// Locks the parent directory against concurrent installations.
-    pub fn begin(place: &Path) -> Result<Aside, Failure> {
+    pub fn begin(place: &Path) -> Result<StagedDir, Failure> {
         let above = place.parent().unwrap_or(Path::new("/"));
         let opened = fs::create_dir_all(above).and_then(|()| File::open(above));
         let folder = opened.map_err(|error| io_failure(place, &error))?;
@@ -32,11 +32,11 @@ impl Aside {
         }
         let mut partial = place.as_os_str().to_owned();
         partial.push(".partial");
-        Ok(Aside { place: place.to_owned(), partial: partial.into(), folder })
+        Ok(StagedDir { place: place.to_owned(), partial: partial.into(), folder })
     }
 
     /// Rewrites a path under the destination to its staging path.
-    pub fn lead(&self, path: &mut PathBuf) {
+    pub fn redirect(&self, path: &mut PathBuf) {
         if let Ok(below) = path.strip_prefix(&self.place) {
             // Joining an empty path would add a trailing slash.
             let whole = below.as_os_str().is_empty();

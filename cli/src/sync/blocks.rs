@@ -6,7 +6,7 @@ use sha2::{Digest, Sha256};
 use std::io::{self, Read};
 
 /// Files smaller than this are sent in full.
-pub const WORTH_BYTES: u64 = 256 << 10;
+pub const DELTA_BYTES_MIN: u64 = 256 << 10;
 const BLOCK_BYTES_MIN: u64 = 8 << 10;
 const BLOCK_BYTES_MAX: u64 = 16 << 20;
 /// Maximum number of blocks. Data beyond them is sent in full.
@@ -18,17 +18,17 @@ pub struct Block {
     /// CRC-32C.
     pub rolling: u32,
     /// The first 16 bytes of the SHA-256.
-    pub sure: [u8; 16],
+    pub strong: [u8; 16],
 }
 
 impl Block {
     pub fn of(bytes: &[u8]) -> Block {
-        Block { rolling: crc32c(bytes), sure: sure(bytes) }
+        Block { rolling: crc32c(bytes), strong: strong_checksum(bytes) }
     }
 }
 
 /// The first 16 bytes of the SHA-256 of `bytes`.
-pub fn sure(bytes: &[u8]) -> [u8; 16] {
+pub fn strong_checksum(bytes: &[u8]) -> [u8; 16] {
     let mut out = [0; 16];
     out.copy_from_slice(&Sha256::digest(bytes)[..16]);
     out
@@ -65,7 +65,7 @@ impl Blocks {
         to.varlong(self.size as i64);
         for block in &self.blocks {
             to.u32(block.rolling);
-            to.put(&block.sure);
+            to.put(&block.strong);
         }
         to.into_bytes()
     }
@@ -77,7 +77,7 @@ impl Blocks {
         while from.remaining() > 0 {
             let (rolling, mut sure) = (from.u32()?, [0; 16]);
             sure.copy_from_slice(from.take(16)?);
-            blocks.push(Block { rolling, sure });
+            blocks.push(Block { rolling, strong: sure });
         }
         match u64::from(block_bytes).max(1).checked_mul(blocks.len() as u64) {
             Some(most) if block_bytes > 0 && size <= most => Ok(Blocks { block_bytes, size, blocks }),

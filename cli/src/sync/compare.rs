@@ -1,6 +1,6 @@
 //! Compares entries with the host's file system. Makes no changes.
 
-use super::blocks::WORTH_BYTES;
+use super::blocks::DELTA_BYTES_MIN;
 use super::entry::{Entry, Kind, Meta, sum};
 use std::fs::{self, Metadata};
 use std::io::{self, ErrorKind};
@@ -8,7 +8,7 @@ use std::io::{self, ErrorKind};
 /// The data that a host needs from the sender for an entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
-pub enum Lack {
+pub enum Need {
     /// Nothing: the entry is up to date or can be created from the listing.
     Nothing = 0,
     /// The full content.
@@ -25,35 +25,35 @@ pub enum State {
     /// Same content, but different permissions or modification time.
     Touch,
     /// Missing or different.
-    Differs { new: bool, lack: Lack },
+    Differs { new: bool, lack: Need },
     /// A directory is in the way of a file or symlink.
     Blocked,
 }
 
 impl State {
     /// What to request from the sender.
-    pub fn lack(self) -> Lack {
-        if let State::Differs { lack, .. } = self { lack } else { Lack::Nothing }
+    pub fn need(self) -> Need {
+        if let State::Differs { lack, .. } = self { lack } else { Need::Nothing }
     }
 }
 
 /// Compares an entry with the metadata of the existing path. `there` is `None` if the path does not exist.
 pub fn state(entry: &Entry, there: Option<&Metadata>, checksum: bool) -> io::Result<State> {
     let Some(meta) = there else {
-        let lack = if matches!(entry.kind, Kind::File { .. }) { Lack::Content } else { Lack::Nothing };
+        let lack = if matches!(entry.kind, Kind::File { .. }) { Need::Content } else { Need::Nothing };
         return Ok(State::Differs { new: true, lack });
     };
     let own = Meta::of(meta);
     let same_mode = own.mode == entry.meta.mode;
     Ok(match &entry.kind {
-        Kind::Folder if meta.is_dir() && same_mode => State::Same,
-        Kind::Folder if meta.is_dir() => State::Touch,
-        Kind::Folder => State::Differs { new: false, lack: Lack::Nothing },
+        Kind::Directory if meta.is_dir() && same_mode => State::Same,
+        Kind::Directory if meta.is_dir() => State::Touch,
+        Kind::Directory => State::Differs { new: false, lack: Need::Nothing },
         _ if meta.is_dir() => State::Blocked,
         Kind::Link(target) => match meta.is_symlink() && fs::read_link(&entry.path)? == *target {
             true if own.same_time(&entry.meta) => State::Same,
             true => State::Touch,
-            false => State::Differs { new: false, lack: Lack::Nothing },
+            false => State::Differs { new: false, lack: Need::Nothing },
         },
         Kind::File { size, stored, sum: wanted } => {
             let alike = meta.is_file() && meta.len() == *size;
@@ -63,18 +63,18 @@ pub fn state(entry: &Entry, there: Option<&Metadata>, checksum: bool) -> io::Res
                 None if checksum => false,
                 _ => alike && own.same_time(&entry.meta),
             };
-            let whole = stored == size && meta.is_file() && meta.len() >= WORTH_BYTES && *size >= WORTH_BYTES;
+            let whole = stored == size && meta.is_file() && meta.len() >= DELTA_BYTES_MIN && *size >= DELTA_BYTES_MIN;
             match same {
                 true if same_mode && own.same_time(&entry.meta) => State::Same,
                 true => State::Touch,
-                false => State::Differs { new: false, lack: if whole { Lack::Blocks } else { Lack::Content } },
+                false => State::Differs { new: false, lack: if whole { Need::Blocks } else { Need::Content } },
             }
         }
     })
 }
 
 /// The metadata of the entry's path, if it exists.
-pub fn there(entry: &Entry) -> io::Result<Option<Metadata>> {
+pub fn existing_metadata(entry: &Entry) -> io::Result<Option<Metadata>> {
     match fs::symlink_metadata(&entry.path) {
         Ok(meta) => Ok(Some(meta)),
         Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => Ok(None),

@@ -2,19 +2,19 @@
 //! the old file.
 
 use super::blocks::{Block, Blocks};
-use super::compare::{Lack, State};
+use super::compare::{Need, State};
 use super::entry::{Entry, Kind, Meta};
 use super::op::{Op, PIECE_BYTES, unpacked};
 use super::place::{touch, with_parent};
 use super::replace::Partial;
-use super::take::Taking;
+use super::take::FileReceiver;
 use crate::agent::Link;
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Seek, SeekFrom, Write};
 use std::os::unix::fs::FileExt;
 
 /// A file that is being received.
-struct Coming<'a> {
+struct IncomingFile<'a> {
     entry: &'a Entry,
     new: bool,
     partial: Partial,
@@ -23,7 +23,7 @@ struct Coming<'a> {
     holes: bool,
 }
 
-impl Taking {
+impl FileReceiver {
     /// Receives the contents of a batch, up to [`Op::End`].
     pub(super) fn contents(
         &mut self,
@@ -32,7 +32,7 @@ impl Taking {
         states: &[State],
         lacks: &[u8],
     ) -> io::Result<()> {
-        let (mut parcel, mut coming) = (Vec::new(), None::<Coming>);
+        let (mut parcel, mut coming) = (Vec::new(), None::<IncomingFile>);
         let garbled = |error: &dyn std::fmt::Display| io::Error::new(ErrorKind::InvalidData, error.to_string());
         loop {
             link.receive(&mut parcel)?;
@@ -42,7 +42,7 @@ impl Taking {
                     drop(coming.take());
                     let at = number as usize;
                     let entry = entries.get(at).ok_or_else(|| garbled(&"the file is not in the listing"))?;
-                    coming = self.begin(link, entry, states[at], lacks[at] == Lack::Blocks as u8)?;
+                    coming = self.begin(link, entry, states[at], lacks[at] == Need::Blocks as u8)?;
                     continue;
                 }
                 Op::Show(number) => {
@@ -63,7 +63,7 @@ impl Taking {
                     self.commit();
                     return Ok(());
                 }
-                Op::Leave => {
+                Op::Abort => {
                     coming = None;
                     continue;
                 }
@@ -81,7 +81,7 @@ impl Taking {
                 Op::Done(meta) => coming.take().map(|file| self.done(file, &meta)),
                 Op::Keep(meta) => coming.take().map(|file| {
                     touch(&file.entry.path, &file.entry.kind, &meta)?;
-                    self.did("touch", &file.entry.path);
+                    self.record_change("touch", &file.entry.path);
                     Ok(())
                 }),
             };
@@ -100,7 +100,7 @@ impl Taking {
         entry: &'a Entry,
         state: State,
         blocks: bool,
-    ) -> io::Result<Option<Coming<'a>>> {
+    ) -> io::Result<Option<IncomingFile<'a>>> {
         let mut old = None;
         if blocks {
             let size = if let Kind::File { size, .. } = entry.kind { size } else { 0 };
@@ -119,7 +119,7 @@ impl Taking {
         }
         let partial = with_parent(&entry.path, || self.replacing.begin(&entry.path));
         Ok(match partial {
-            Ok(partial) => Some(Coming { entry, new, partial, old: old.map(|(b, f)| (f, b)), holes: false }),
+            Ok(partial) => Some(IncomingFile { entry, new, partial, old: old.map(|(b, f)| (f, b)), holes: false }),
             Err(error) => {
                 self.fail(&entry.path, &error);
                 None
@@ -127,7 +127,7 @@ impl Taking {
         })
     }
 
-    fn done(&mut self, mut coming: Coming, meta: &Meta) -> io::Result<()> {
+    fn done(&mut self, mut coming: IncomingFile, meta: &Meta) -> io::Result<()> {
         if coming.holes {
             let end = coming.partial.file.stream_position()?;
             coming.partial.file.set_len(end)?;
@@ -148,7 +148,7 @@ impl Taking {
     }
 }
 
-impl Coming<'_> {
+impl IncomingFile<'_> {
     /// Copies blocks from the old file, verifying that their checksums have not changed.
     fn copy(&mut self, first: u32, count: u32) -> io::Result<()> {
         let changed = || io::Error::new(ErrorKind::ResourceBusy, "the existing file changed during the transfer");

@@ -2,7 +2,7 @@
 //! file. The sender searches for those blocks at every byte offset of the new file, so data shifted by an insertion or
 //! deletion is not resent.
 
-use super::blocks::{Blocks, sure};
+use super::blocks::{Blocks, strong_checksum};
 use super::op::{Op, PIECE_BYTES, packed};
 use kq::record::crc::crc32c;
 use std::collections::HashMap;
@@ -72,7 +72,7 @@ pub fn differences(
             same.push(number as u32);
         }
     }
-    let mut said = Said { run: None, silent: true };
+    let mut said = DeltaEncoder { run: None, nothing_emitted: true };
     let (mut window, mut start, mut at, mut ended) = (Vec::new(), 0, 0, false);
     let (mut rolling, mut rolls) = (Rolling::new(block), false);
     loop {
@@ -89,14 +89,16 @@ pub fn differences(
         let here = &window[at..at + block];
         // The next block in sequence is the most likely match.
         let next = said.next();
-        let found = if !rolls && next < full && theirs.blocks[next].sure == sure(here) {
+        let found = if !rolls && next < full && theirs.blocks[next].strong == strong_checksum(here) {
             Some(next as u32)
         } else {
             if !rolls {
                 rolling.begin(here);
             }
-            let alike = by_sum.get(&rolling.value()).map(|numbers| (numbers, sure(here)));
-            alike.and_then(|(numbers, sure)| numbers.iter().find(|n| theirs.blocks[**n as usize].sure == sure).copied())
+            let alike = by_sum.get(&rolling.value()).map(|numbers| (numbers, strong_checksum(here)));
+            alike.and_then(|(numbers, sure)| {
+                numbers.iter().find(|n| theirs.blocks[**n as usize].strong == sure).copied()
+            })
         };
         match found {
             Some(number) => {
@@ -121,12 +123,12 @@ pub fn differences(
     // A short last block can only match the end of the file.
     let rest = &window[start..];
     let (before, last) = rest.split_at(rest.len().saturating_sub(tail));
-    let ends_alike = tail > 0 && last.len() == tail && theirs.blocks[full].sure == sure(last);
+    let ends_alike = tail > 0 && last.len() == tail && theirs.blocks[full].strong == strong_checksum(last);
     said.content(if ends_alike { before } else { rest }, &mut say)?;
     if ends_alike {
         said.copy(full as u32, &mut say)?;
     }
-    if said.silent && said.run == Some((0, theirs.blocks.len() as u32)) {
+    if said.nothing_emitted && said.run == Some((0, theirs.blocks.len() as u32)) {
         return Ok(true);
     }
     said.flush(&mut say)?;
@@ -134,12 +136,12 @@ pub fn differences(
 }
 
 /// Emits delta operations. Consecutive blocks are merged into one `Copy`, emitted when the run ends.
-struct Said {
+struct DeltaEncoder {
     run: Option<(u32, u32)>,
-    silent: bool,
+    nothing_emitted: bool,
 }
 
-impl Said {
+impl DeltaEncoder {
     /// The block that would extend the current run.
     fn next(&self) -> usize {
         self.run.map_or(0, |(first, count)| first + count) as usize
@@ -161,13 +163,13 @@ impl Said {
             return Ok(());
         }
         self.flush(say)?;
-        self.silent = false;
+        self.nothing_emitted = false;
         bytes.chunks(PIECE_BYTES).try_for_each(|piece| say(&packed(piece)))
     }
 
     fn flush(&mut self, say: &mut impl FnMut(&[u8]) -> io::Result<()>) -> io::Result<()> {
         let Some((first, count)) = self.run.take() else { return Ok(()) };
-        self.silent = false;
+        self.nothing_emitted = false;
         say(&Op::Copy { first, count }.encode())
     }
 }
@@ -242,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn a_claim_that_does_not_fit_is_refused() {
+    fn inconsistent_block_lists_are_rejected() {
         let mut bytes = Blocks { block_bytes: 8, size: 64, blocks: Vec::new() }.encode();
         assert!(Blocks::decode(&bytes).is_err());
         bytes.truncate(3);

@@ -9,7 +9,7 @@ use std::io;
 use std::path::Path;
 
 /// Number of context lines.
-const AROUND: usize = 3;
+const CONTEXT_LINES: usize = 3;
 /// Above this number of line pairs, the differing region is shown as one replacement.
 const PAIRS_MAX: usize = 4_000_000;
 
@@ -29,7 +29,7 @@ pub fn show(link: &mut Link, number: u32, from: &Path, entry: &Entry) -> io::Res
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Line<'a> {
+enum DiffLine<'a> {
     Both(&'a str),
     Old(&'a str),
     New(&'a str),
@@ -39,16 +39,19 @@ enum Line<'a> {
 pub fn unified(path: &str, old: &str, new: &str) -> Option<String> {
     let lines =
         compared(&old.split_inclusive('\n').collect::<Vec<_>>(), &new.split_inclusive('\n').collect::<Vec<_>>());
-    let differs: Vec<usize> = (0..lines.len()).filter(|at| !matches!(lines[*at], Line::Both(_))).collect();
+    let differs: Vec<usize> = (0..lines.len()).filter(|at| !matches!(lines[*at], DiffLine::Both(_))).collect();
     let mut out = format!("--- {path}\n+++ {path}\n");
     let mut rest = differs.as_slice();
     while let Some(first) = rest.first() {
-        let together = rest.windows(2).take_while(|pair| pair[1] - pair[0] <= 2 * AROUND).count() + 1;
-        let (from, to) = (first.saturating_sub(AROUND), (rest[together - 1] + AROUND + 1).min(lines.len()));
+        let together = rest.windows(2).take_while(|pair| pair[1] - pair[0] <= 2 * CONTEXT_LINES).count() + 1;
+        let (from, to) =
+            (first.saturating_sub(CONTEXT_LINES), (rest[together - 1] + CONTEXT_LINES + 1).min(lines.len()));
         rest = &rest[together..];
-        let count = |lines: &[Line]| {
-            let (old, new) =
-                (|line: &&Line| !matches!(line, Line::New(_)), |line: &&Line| !matches!(line, Line::Old(_)));
+        let count = |lines: &[DiffLine]| {
+            let (old, new) = (
+                |line: &&DiffLine| !matches!(line, DiffLine::New(_)),
+                |line: &&DiffLine| !matches!(line, DiffLine::Old(_)),
+            );
             (lines.iter().filter(old).count(), lines.iter().filter(new).count())
         };
         let (starts, lengths) = (count(&lines[..from]), count(&lines[from..to]));
@@ -63,9 +66,9 @@ pub fn unified(path: &str, old: &str, new: &str) -> Option<String> {
         );
         for line in &lines[from..to] {
             let (sign, text) = match line {
-                Line::Both(text) => (' ', text),
-                Line::Old(text) => ('-', text),
-                Line::New(text) => ('+', text),
+                DiffLine::Both(text) => (' ', text),
+                DiffLine::Old(text) => ('-', text),
+                DiffLine::New(text) => ('+', text),
             };
             let end = if text.ends_with('\n') { "" } else { "\n\\ No newline at end of file\n" };
             let _ = write!(out, "{sign}{text}{end}");
@@ -75,11 +78,11 @@ pub fn unified(path: &str, old: &str, new: &str) -> Option<String> {
 }
 
 /// Aligns the lines by their longest common subsequence.
-fn compared<'a>(old: &[&'a str], new: &[&'a str]) -> Vec<Line<'a>> {
+fn compared<'a>(old: &[&'a str], new: &[&'a str]) -> Vec<DiffLine<'a>> {
     let head = old.iter().zip(new).take_while(|(a, b)| a == b).count();
     let tail = old[head..].iter().rev().zip(new[head..].iter().rev()).take_while(|(a, b)| a == b).count();
     let (was, is) = (&old[head..old.len() - tail], &new[head..new.len() - tail]);
-    let mut lines: Vec<Line> = old[..head].iter().map(|line| Line::Both(line)).collect();
+    let mut lines: Vec<DiffLine> = old[..head].iter().map(|line| DiffLine::Both(line)).collect();
     let (mut i, mut j) = (0, 0);
     if was.len().saturating_mul(is.len()) <= PAIRS_MAX {
         // The length of the longest common subsequence of each pair of suffixes.
@@ -95,20 +98,20 @@ fn compared<'a>(old: &[&'a str], new: &[&'a str]) -> Vec<Line<'a>> {
         }
         while i < was.len() && j < is.len() {
             if was[i] == is[j] {
-                lines.push(Line::Both(was[i]));
+                lines.push(DiffLine::Both(was[i]));
                 (i, j) = (i + 1, j + 1);
             } else if common[(i + 1) * width + j] >= common[i * width + j + 1] {
-                lines.push(Line::Old(was[i]));
+                lines.push(DiffLine::Old(was[i]));
                 i += 1;
             } else {
-                lines.push(Line::New(is[j]));
+                lines.push(DiffLine::New(is[j]));
                 j += 1;
             }
         }
     }
-    lines.extend(was[i..].iter().map(|line| Line::Old(line)));
-    lines.extend(is[j..].iter().map(|line| Line::New(line)));
-    lines.extend(old[old.len() - tail..].iter().map(|line| Line::Both(line)));
+    lines.extend(was[i..].iter().map(|line| DiffLine::Old(line)));
+    lines.extend(is[j..].iter().map(|line| DiffLine::New(line)));
+    lines.extend(old[old.len() - tail..].iter().map(|line| DiffLine::Both(line)));
     lines
 }
 

@@ -28,7 +28,7 @@ pub struct Entry {
 /// The type of an entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Kind {
-    Folder,
+    Directory,
     /// A symlink and its target.
     Link(PathBuf),
     /// A file of `size` bytes that needs `stored` bytes on disk. `sum` is only set when comparing by checksum.
@@ -103,7 +103,7 @@ pub fn encode(entry: &Entry, before: &Path, to: &mut Writer) {
     put(&path[shared..], to);
     entry.meta.encode(to);
     match &entry.kind {
-        Kind::Folder => to.i8(FOLDER),
+        Kind::Directory => to.i8(FOLDER),
         Kind::Link(target) => {
             to.i8(LINK);
             put(target.as_os_str().as_bytes(), to);
@@ -125,7 +125,7 @@ pub fn decode(before: &Path, from: &mut Reader) -> Result<Entry, WireError> {
     path.extend_from_slice(take(from)?);
     let meta = Meta::decode(from)?;
     let kind = match from.i8()? {
-        FOLDER => Kind::Folder,
+        FOLDER => Kind::Directory,
         LINK => Kind::Link(OsStr::from_bytes(take(from)?).into()),
         kind @ (FILE | SUMMED_FILE) => {
             let (size, stored) = (from.varlong()? as u64, from.varlong()? as u64);
@@ -163,12 +163,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn entries_come_back() {
+    fn entries_round_trip() {
         let meta = Meta { mode: 0o4755, mtime_s: -5, mtime_ns: 999_999_999 };
         let name = |bytes: &[u8]| PathBuf::from(OsStr::from_bytes(bytes));
         let file = |sum| Kind::File { size: 1 << 40, stored: 0, sum };
         let entries = [
-            Entry { path: name(b"/a"), kind: Kind::Folder, meta },
+            Entry { path: name(b"/a"), kind: Kind::Directory, meta },
             Entry { path: name(b"/a/\xff\n"), kind: file(None), meta },
             Entry { path: name(b"/a/\xff\n2"), kind: file(Some([7; 32])), meta },
             Entry { path: name(b"/b"), kind: Kind::Link(name(b"../\xfe")), meta },

@@ -17,7 +17,7 @@ pub struct Extras {
 
 impl Extras {
     /// `keep` holds paths that were deliberately left out of the listing.
-    pub fn but(keep: Vec<PathBuf>) -> Extras {
+    pub fn except(keep: Vec<PathBuf>) -> Extras {
         Extras { keep: keep.into_iter().collect(), ..Extras::default() }
     }
 
@@ -34,7 +34,7 @@ impl Extras {
         if let (Some((_, names)), Some(name)) = (self.open.last_mut(), entry.path.file_name()) {
             names.insert(name.to_owned());
         }
-        if entry.kind == Kind::Folder {
+        if entry.kind == Kind::Directory {
             self.open.push((entry.path.clone(), BTreeSet::new()));
         }
     }
@@ -71,24 +71,24 @@ mod tests {
     use crate::sync::entry::Meta;
 
     #[test]
-    fn what_was_told_is_no_extra_however_often_and_in_whatever_order() {
+    fn listed_entries_are_never_extraneous() {
         let dir = tempfile::tempdir().unwrap();
         let at = |name: &str| dir.path().join(name);
         fs::create_dir(at("conf")).unwrap();
         for name in ["a", "b", "conf/x", "conf/old", "e", "old", "socket"] {
             fs::write(at(name), "").unwrap();
         }
-        let mut extras = Extras::but(vec![at("socket")]);
+        let mut extras = Extras::except(vec![at("socket")]);
         let meta = Meta { mode: 0, mtime_s: 0, mtime_ns: 0 };
         let file = Kind::File { size: 0, stored: 0, sum: None };
         for (name, kind) in [
-            ("", Kind::Folder),
+            ("", Kind::Directory),
             ("a", file.clone()),
             ("b", file.clone()),
-            ("conf", Kind::Folder),
+            ("conf", Kind::Directory),
             ("conf/x", file.clone()),
             ("e", file.clone()),
-            ("conf", Kind::Folder),
+            ("conf", Kind::Directory),
             ("conf/x", file),
         ] {
             let path = if name.is_empty() { dir.path().to_owned() } else { at(name) };

@@ -30,7 +30,7 @@ pub use protect::Excludes;
 pub use put::{Put, put, put_with};
 pub use source::Source;
 pub use switch::Switch;
-pub use take::Take;
+pub use take::ReceiveFiles;
 
 use crate::failure::Failure;
 use crate::ui::Ui;

@@ -30,7 +30,7 @@ pub enum Op<'a> {
     /// The host's file already has this content. Only its permissions and modification time may differ.
     Keep(Meta),
     /// The source cannot be read completely, so the old file is kept.
-    Leave,
+    Abort,
     /// Requests the old content of this file, if it is small.
     Show(u32),
     /// Moves the completed files into place, to bound the space used by temporary files.
@@ -72,7 +72,7 @@ impl Op<'_> {
                 to.put(b"k");
                 meta.encode(&mut to);
             }
-            Op::Leave => to.put(b"l"),
+            Op::Abort => to.put(b"l"),
             Op::Show(number) => {
                 to.put(b"s");
                 to.u32(*number);
@@ -94,7 +94,7 @@ impl Op<'_> {
             b'c' => Op::Copy { first: from.u32()?, count: from.u32()? },
             b'f' => Op::Done(Meta::decode(&mut from)?),
             b'k' => Op::Keep(Meta::decode(&mut from)?),
-            b'l' => Op::Leave,
+            b'l' => Op::Abort,
             b's' => Op::Show(from.u32()?),
             b'C' => Op::Commit,
             b'E' => Op::End,
@@ -123,7 +123,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn words_come_back() {
+    fn operations_round_trip() {
         let meta = Meta { mode: 0o644, mtime_s: 1, mtime_ns: 2 };
         let words = [
             Op::Begin(7),
@@ -133,7 +133,7 @@ mod tests {
             Op::Copy { first: 1, count: 2 },
             Op::Done(meta),
             Op::Keep(meta),
-            Op::Leave,
+            Op::Abort,
             Op::Show(9),
             Op::Commit,
             Op::End,

@@ -10,50 +10,50 @@ use std::os::unix::fs::{FileExt, MetadataExt};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 /// Capacity of the cache, in uncompressed bytes.
-const KEPT_BYTES: u64 = 64 << 20;
+const CACHE_BYTES: u64 = 64 << 20;
 
 /// Identifies a chunk of one version of a file: device, inode, ctime in seconds and nanoseconds, and offset.
 type Key = (u64, u64, i64, i64, u64);
 
 /// A chunk as an encoded operation, and the number of file bytes that it covers.
 #[derive(Clone)]
-pub struct Piece {
-    pub word: Arc<[u8]>,
+pub struct Chunk {
+    pub encoded: Arc<[u8]>,
     pub length: u64,
 }
 
-type Making = Arc<OnceLock<Result<Piece, (io::ErrorKind, String)>>>;
+type ChunkSlot = Arc<OnceLock<Result<Chunk, (io::ErrorKind, String)>>>;
 
-pub struct Pieces {
+pub struct ChunkCache {
     hosts: usize,
-    kept: Mutex<Kept>,
+    kept: Mutex<CacheState>,
 }
 
 #[derive(Default)]
-struct Kept {
-    pieces: BTreeMap<Key, (Making, usize)>,
+struct CacheState {
+    pieces: BTreeMap<Key, (ChunkSlot, usize)>,
     order: VecDeque<(Key, u64)>,
     bytes: u64,
 }
 
-impl Pieces {
+impl ChunkCache {
     /// Creates a cache shared by `hosts` senders.
-    pub fn new(hosts: usize) -> Pieces {
-        Pieces { hosts, kept: Mutex::default() }
+    pub fn new(hosts: usize) -> ChunkCache {
+        ChunkCache { hosts, kept: Mutex::default() }
     }
 
     /// The chunk of `file` at `offset`. `meta` is from when the file was opened; its length may have changed since.
-    pub fn get(&self, file: &File, meta: &Metadata, offset: u64) -> io::Result<Piece> {
+    pub fn get(&self, file: &File, meta: &Metadata, offset: u64) -> io::Result<Chunk> {
         if self.hosts == 1 {
             return make(file, meta, offset);
         }
         let key = (meta.dev(), meta.ino(), meta.ctime(), meta.ctime_nsec(), offset);
-        let making = self.making(key, meta.len().saturating_sub(offset).min(PIECE_BYTES as u64));
+        let making = self.slot(key, meta.len().saturating_sub(offset).min(PIECE_BYTES as u64));
         let made = making.get_or_init(|| make(file, meta, offset).map_err(|error| (error.kind(), error.to_string())));
         made.clone().map_err(|(kind, text)| io::Error::new(kind, text))
     }
 
-    fn making(&self, key: Key, length: u64) -> Making {
+    fn slot(&self, key: Key, length: u64) -> ChunkSlot {
         let mut kept = self.kept.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some((making, left)) = kept.pieces.get_mut(&key) {
             let making = Arc::clone(making);
@@ -63,14 +63,14 @@ impl Pieces {
             }
             return making;
         }
-        let making = Making::default();
+        let making = ChunkSlot::default();
         kept.pieces.insert(key, (Arc::clone(&making), self.hosts - 1));
         // Add the bookkeeping overhead.
         let length = length + 256;
         kept.order.push_back((key, length));
         kept.bytes += length;
         // Chunks that all hosts have consumed stay in `order` and still count, so this is an upper bound.
-        while kept.bytes > KEPT_BYTES
+        while kept.bytes > CACHE_BYTES
             && let Some((oldest, length)) = kept.order.pop_front()
         {
             kept.bytes -= length;
@@ -80,7 +80,7 @@ impl Pieces {
     }
 }
 
-fn make(file: &File, meta: &Metadata, offset: u64) -> io::Result<Piece> {
+fn make(file: &File, meta: &Metadata, offset: u64) -> io::Result<Chunk> {
     let mut most = PIECE_BYTES as u64;
     if meta.blocks() * 512 < meta.len() {
         let data = match seek(file, SeekFrom::Data(offset)) {
@@ -92,7 +92,7 @@ fn make(file: &File, meta: &Metadata, offset: u64) -> io::Result<Piece> {
         };
         if data > offset {
             let length = data.min(meta.len()) - offset;
-            return Ok(Piece { word: Op::Hole(length).encode().into(), length });
+            return Ok(Chunk { encoded: Op::Hole(length).encode().into(), length });
         }
         most = seek(file, SeekFrom::Hole(offset)).map_or(most, |hole| (hole - offset).clamp(1, most));
     }
@@ -106,5 +106,5 @@ fn make(file: &File, meta: &Metadata, offset: u64) -> io::Result<Piece> {
             Err(error) => return Err(error),
         }
     }
-    Ok(Piece { word: packed(&buffer).into(), length: read as u64 })
+    Ok(Chunk { encoded: packed(&buffer).into(), length: read as u64 })
 }

@@ -3,8 +3,8 @@
 use super::Options;
 use super::diff::unified;
 use super::entry::Meta;
-use super::replace::{Replacing, io_failure};
-use crate::agent::{Ask, Link};
+use super::replace::{PendingReplacements, io_failure};
+use crate::agent::{AgentRequest, Link};
 use crate::failure::Failure;
 use crate::host::Agent;
 use serde::{Deserialize, Serialize};
@@ -49,17 +49,17 @@ pub fn put_with(
     let link = agent.link();
     let mut parcels = content.chunks(1 << 20).chain([&[][..]]);
     let sent = parcels.try_for_each(|part| link.send(part)).and_then(|()| link.flush());
-    sent.map_err(|error| agent.broken(error))?;
+    sent.map_err(|error| agent.connection_failure(error))?;
     let (changed, old) = agent.end::<Put>()?;
     let diff = old.and_then(|old| unified(&to.display().to_string(), &old, &String::from_utf8_lossy(content)));
     Ok((changed, diff))
 }
 
-impl Ask for Put {
+impl AgentRequest for Put {
     const NAME: &'static str = "put";
-    type Answer = (bool, Option<String>);
+    type Response = (bool, Option<String>);
 
-    fn answer(self, link: &mut Link) -> Result<(bool, Option<String>), Failure> {
+    fn handle(self, link: &mut Link) -> Result<(bool, Option<String>), Failure> {
         let (mut content, mut part) = (Vec::new(), Vec::new());
         loop {
             link.receive(&mut part)
@@ -88,7 +88,7 @@ impl Put {
         fs::create_dir_all(self.to.parent().unwrap_or(Path::new("/")))?;
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         let meta = Meta { mode: self.mode, mtime_s: now.as_secs() as i64, mtime_ns: now.subsec_nanos() };
-        let mut replacing = Replacing::default();
+        let mut replacing = PendingReplacements::default();
         let mut partial = replacing.begin(&self.to)?;
         partial.file.write_all(content)?;
         replacing.finish(partial, &meta)?;

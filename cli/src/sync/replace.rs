@@ -35,7 +35,7 @@ impl Drop for Partial {
 
 /// Completed temporary files that are waiting to be committed.
 #[derive(Default)]
-pub struct Replacing {
+pub struct PendingReplacements {
     ready: Vec<Ready>,
     /// Kept open while there are few, so that they can be synced regardless of their mode.
     files: Vec<File>,
@@ -49,9 +49,9 @@ struct Ready {
     device: u64,
 }
 
-impl Replacing {
+impl PendingReplacements {
     /// Returns an unused temporary path next to `place`.
-    pub fn beside(&mut self, place: &Path) -> PathBuf {
+    pub fn temp_path(&mut self, place: &Path) -> PathBuf {
         let folder = place.parent().unwrap_or(Path::new("/"));
         if !self.cleared.contains(folder) {
             clear(folder);
@@ -63,7 +63,7 @@ impl Replacing {
 
     /// Creates a temporary file for `place`.
     pub fn begin(&mut self, place: &Path) -> io::Result<Partial> {
-        let path = self.beside(place);
+        let path = self.temp_path(place);
         // Keep the file private until its final mode is set.
         let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&path)?;
         Ok(Partial { file, path, place: place.to_owned(), placed: false })
@@ -136,7 +136,7 @@ impl Ready {
     }
 }
 
-impl Drop for Replacing {
+impl Drop for PendingReplacements {
     fn drop(&mut self) {
         self.ready.iter().for_each(Ready::abandon);
     }

@@ -1,12 +1,12 @@
 //! The sending side: sends the listing, then the contents that the host requests.
 
 use super::blocks::Blocks;
-use super::compare::Lack;
+use super::compare::Need;
 use super::delta::differences;
 use super::entry::{Entry, Kind, Meta, decode};
 use super::op::{Op, PIECE_BYTES};
 use super::source::{Batch, Source};
-use super::take::Take;
+use super::take::ReceiveFiles;
 use super::{Options, Outcome, diff};
 use crate::agent::Link;
 use crate::failure::Failure;
@@ -40,7 +40,7 @@ impl Source {
     ///
     /// # Errors
     /// As for [`Source::push`].
-    pub fn push_whole(&self, agent: &mut Agent, options: &Options) -> Result<Outcome, Failure> {
+    pub fn push_atomic(&self, agent: &mut Agent, options: &Options) -> Result<Outcome, Failure> {
         let places = self.items.iter().map(|item| item.to.clone()).collect();
         self.push_with(agent, &Options { delete: true, ..*options }, places)
     }
@@ -50,7 +50,7 @@ impl Source {
         let keep = if delete { self.kept.clone() } else { Vec::new() };
         let (roots, excludes) =
             (self.items.iter().map(|item| item.to.clone()).collect(), self.excludes.patterns().to_vec());
-        agent.begin(&Take {
+        agent.begin(&ReceiveFiles {
             checksum: options.checksum,
             delete,
             dry_run: options.dry_run,
@@ -69,8 +69,8 @@ impl Source {
             }
         }
         let said = said.and_then(|()| agent.link().send(&[])).and_then(|()| agent.link().flush());
-        said.map_err(|error| agent.broken(error))?;
-        let outcome = agent.end::<Take>()?;
+        said.map_err(|error| agent.connection_failure(error))?;
+        let outcome = agent.end::<ReceiveFiles>()?;
         let name = agent.host().name();
         let failures = outcome.failures.into_iter().map(|failure| failure.on(name)).collect();
         let failed =
@@ -91,22 +91,22 @@ impl Sender<'_> {
         link.send(&batch.listing)?;
         link.flush()?;
         link.receive(&mut lacks)?;
-        if lacks.iter().all(|lack| *lack == Lack::Nothing as u8) {
+        if lacks.iter().all(|lack| *lack == Need::Nothing as u8) {
             return Ok(());
         }
         let (mut listing, mut before) = (Reader::new(&batch.listing), PathBuf::new());
         for (number, (item, lack)) in (0..).zip(batch.items.iter().zip(&lacks)) {
             let entry = decode(&before, &mut listing).expect("a locally encoded listing is valid");
             before.clone_from(&entry.path);
-            if *lack == Lack::Nothing as u8 {
+            if *lack == Need::Nothing as u8 {
                 continue;
             }
-            let from = self.source.here(*item, &entry.path);
+            let from = self.source.local_path(*item, &entry.path);
             if options.diff && matches!(entry.kind, Kind::File { size, .. } if size <= PIECE_BYTES as u64) {
                 diffs.extend(diff::show(link, number, &from, &entry)?);
             }
             if !options.dry_run {
-                self.file(link, number, &from, &entry, *lack == Lack::Blocks as u8)?;
+                self.file(link, number, &from, &entry, *lack == Need::Blocks as u8)?;
             }
         }
         self.pending = 0;
@@ -129,21 +129,21 @@ impl Sender<'_> {
                 Ok((file, meta)) if meta.is_file() => (file, meta),
                 opened => {
                     let error = opened.err().unwrap_or_else(|| io::Error::other("it is no longer a regular file"));
-                    self.source.trouble(from, &error);
+                    self.source.record_read_failure(from, &error);
                     return Ok(());
                 }
             };
             link.send(&Op::Begin(number).encode())?;
             let kept = match blocks {
-                true => self.blocks(link, &mut file)?,
-                false => self.whole(link, &file, &meta)?,
+                true => self.send_delta(link, &mut file)?,
+                false => self.send_full(link, &file, &meta)?,
             };
             let kept = match kept {
                 Ok(kept) => kept,
                 Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => continue,
                 Err(error) => {
-                    self.source.trouble(from, &error);
-                    return link.send(&Op::Leave.encode());
+                    self.source.record_read_failure(from, &error);
+                    return link.send(&Op::Abort.encode());
                 }
             };
             let version = |meta: &std::fs::Metadata| (meta.len(), Meta::of(meta), meta.ctime(), meta.ctime_nsec());
@@ -158,44 +158,47 @@ impl Sender<'_> {
                 return Ok(());
             }
         }
-        self.source.trouble(from, &io::Error::new(io::ErrorKind::ResourceBusy, "it changed while it was being read"));
-        link.send(&Op::Leave.encode())
+        self.source.record_read_failure(
+            from,
+            &io::Error::new(io::ErrorKind::ResourceBusy, "it changed while it was being read"),
+        );
+        link.send(&Op::Abort.encode())
     }
 
     /// Sends the full content. The outer error is a connection error, and the inner one a read error.
-    fn whole(&mut self, link: &mut Link, file: &File, meta: &std::fs::Metadata) -> io::Result<io::Result<bool>> {
+    fn send_full(&mut self, link: &mut Link, file: &File, meta: &std::fs::Metadata) -> io::Result<io::Result<bool>> {
         let mut offset = 0;
         while offset < meta.len() {
             let piece = match self.source.pieces.get(file, meta, offset) {
                 Ok(piece) => piece,
                 Err(error) => return Ok(Err(error)),
             };
-            self.say(link, &piece.word)?;
+            self.send(link, &piece.encoded)?;
             offset += piece.length;
-            self.source.passed.fetch_add(piece.length, Ordering::Relaxed);
+            self.source.bytes_sent.fetch_add(piece.length, Ordering::Relaxed);
         }
         Ok(Ok(false))
     }
 
     /// Sends a delta against the host's file. Returns true if the files are identical.
-    fn blocks(&mut self, link: &mut Link, file: &mut File) -> io::Result<io::Result<bool>> {
+    fn send_delta(&mut self, link: &mut Link, file: &mut File) -> io::Result<io::Result<bool>> {
         let mut theirs = Vec::new();
         link.flush()?;
         link.receive(&mut theirs)?;
         let theirs = Blocks::decode(&theirs).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
         let mut line = Ok(());
         let same = differences(file, &theirs, |word| {
-            line = self.say(link, word);
+            line = self.send(link, word);
             line.as_ref().map_err(|error| error.kind().into()).copied()
         });
         line.map(|()| same)
     }
 
-    fn say(&mut self, link: &mut Link, word: &[u8]) -> io::Result<()> {
+    fn send(&mut self, link: &mut Link, word: &[u8]) -> io::Result<()> {
         self.sent += word.len() as u64;
         match &self.source.pace {
             None => link.send(word),
-            Some(pace) => link.send_in_parts(word, PART_BYTES, |bytes| pace.hold(bytes as u64)),
+            Some(pace) => link.send_in_parts(word, PART_BYTES, |bytes| pace.throttle(bytes as u64)),
         }
     }
 }

@@ -1,10 +1,10 @@
 //! The files to copy, scanned once for all hosts. The listing is encoded once, and each chunk of content is read and
 //! compressed once as long as the hosts keep pace with each other.
 
-use super::blocks::WORTH_BYTES;
+use super::blocks::DELTA_BYTES_MIN;
 use super::entry::{Entry, Kind, Meta, encode, sum};
-use super::pace::Pace;
-use super::pieces::Pieces;
+use super::pace::RateLimiter;
+use super::pieces::ChunkCache;
 use super::protect::{Excludes, enclosing_data_dir, is_data_dir};
 use super::replace::PARTIAL;
 use super::{Item, Options};
@@ -29,9 +29,9 @@ const BATCH_BYTES: usize = 4 << 20;
 pub struct Source {
     pub(super) items: Vec<Item>,
     pub(super) batches: Vec<Batch>,
-    pub(super) pieces: Pieces,
+    pub(super) pieces: ChunkCache,
     /// The bandwidth limit, if any.
-    pub(super) pace: Option<Pace>,
+    pub(super) pace: Option<RateLimiter>,
     /// The number of files, symlinks and directories.
     pub entries: u64,
     /// Whether the listing is complete, which makes it safe to delete extraneous files on the hosts.
@@ -44,8 +44,8 @@ pub struct Source {
     /// The destination paths of everything that was skipped. They are never deleted.
     pub(super) kept: Vec<PathBuf>,
     /// Bytes of file content sent to hosts.
-    pub passed: AtomicU64,
-    troubles: Mutex<BTreeMap<PathBuf, Failure>>,
+    pub bytes_sent: AtomicU64,
+    read_failures: Mutex<BTreeMap<PathBuf, Failure>>,
 }
 
 /// A part of the listing.
@@ -66,16 +66,16 @@ impl Source {
         let mut source = Source {
             items: items.to_vec(),
             batches: Vec::new(),
-            pieces: Pieces::new(hosts),
-            pace: options.bytes_per_s.map(Pace::new),
+            pieces: ChunkCache::new(hosts),
+            pace: options.bytes_per_s.map(RateLimiter::new),
             entries: 0,
             complete: true,
             special: Vec::new(),
             data_dirs: Vec::new(),
             excludes: excludes.clone(),
             kept: Vec::new(),
-            passed: AtomicU64::new(0),
-            troubles: Mutex::default(),
+            bytes_sent: AtomicU64::new(0),
+            read_failures: Mutex::default(),
         };
         let mut found = Vec::new();
         for (number, item) in (0..).zip(items) {
@@ -90,7 +90,7 @@ impl Source {
             }
         }
         if options.checksum {
-            source.sum_up(&mut found);
+            source.compute_checksums(&mut found);
         }
         source.entries = found.len() as u64;
         let mut rest = found.as_slice();
@@ -123,23 +123,23 @@ impl Source {
             }
             let own = Meta::of(&meta);
             let kind = if meta.is_dir() {
-                match within(&from) {
+                match sorted_entries(&from) {
                     Ok(names) => open.extend(names.into_iter().rev().map(|(name, meta)| {
                         let (from, path) = (from.join(&name), path.join(&name));
                         (from, path, meta)
                     })),
                     Err(error) => {
                         self.complete = false;
-                        self.trouble(&from, &error);
+                        self.record_read_failure(&from, &error);
                     }
                 }
-                Kind::Folder
+                Kind::Directory
             } else if meta.is_symlink() {
                 match fs::read_link(&from) {
                     Ok(target) => Kind::Link(target),
                     Err(error) => {
                         self.complete = false;
-                        self.trouble(&from, &error);
+                        self.record_read_failure(&from, &error);
                         continue;
                     }
                 }
@@ -155,12 +155,12 @@ impl Source {
         }
     }
 
-    fn sum_up(&self, found: &mut [(Entry, u32)]) {
+    fn compute_checksums(&self, found: &mut [(Entry, u32)]) {
         let files: Vec<usize> = (0..found.len()).filter(|at| matches!(found[*at].0.kind, Kind::File { .. })).collect();
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
         let sums = each(&files, cores, |at| {
             let (entry, item) = &found[*at];
-            sum(&self.here(*item, &entry.path))
+            sum(&self.local_path(*item, &entry.path))
         });
         for (at, sum) in files.into_iter().zip(sums) {
             // An unreadable file is reported when it is about to be sent.
@@ -171,7 +171,7 @@ impl Source {
     }
 
     /// The local path that corresponds to the destination path `there`.
-    pub(super) fn here(&self, item: u32, there: &Path) -> PathBuf {
+    pub(super) fn local_path(&self, item: u32, there: &Path) -> PathBuf {
         let item = &self.items[item as usize];
         match there.strip_prefix(&item.to) {
             Ok(below) if !below.as_os_str().is_empty() => item.from.join(below),
@@ -180,7 +180,7 @@ impl Source {
     }
 
     /// Records a local read error, once per path regardless of the number of hosts.
-    pub(super) fn trouble(&self, path: &Path, error: &io::Error) {
+    pub(super) fn record_read_failure(&self, path: &Path, error: &io::Error) {
         let failure = Failure::new("FILE", format!("cannot read {}", path.display())).because(error);
         let hint = match error.kind() {
             io::ErrorKind::PermissionDenied => "run as a user who can read it; everything else was copied",
@@ -189,13 +189,13 @@ impl Source {
             }
             _ => "everything else was copied",
         };
-        let mut troubles = self.troubles.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut troubles = self.read_failures.lock().unwrap_or_else(PoisonError::into_inner);
         troubles.entry(path.to_owned()).or_insert_with(|| failure.hint(hint));
     }
 
     /// The local paths that could not be read.
-    pub fn troubles(&self) -> Vec<Failure> {
-        self.troubles.lock().unwrap_or_else(PoisonError::into_inner).values().cloned().collect()
+    pub fn read_failures(&self) -> Vec<Failure> {
+        self.read_failures.lock().unwrap_or_else(PoisonError::into_inner).values().cloned().collect()
     }
 }
 
@@ -212,11 +212,11 @@ fn check(item: &Item) -> Result<(), Failure> {
 /// Whether a file has holes. A low block count alone may be due to a compressing file system.
 fn sparse(path: &Path, meta: &Metadata) -> bool {
     let hole = || Some(seek(File::open(path).ok()?, SeekFrom::Hole(0)).ok()? < meta.len());
-    meta.len() >= WORTH_BYTES && meta.blocks() * 512 < meta.len() && hole().unwrap_or(false)
+    meta.len() >= DELTA_BYTES_MIN && meta.blocks() * 512 < meta.len() && hole().unwrap_or(false)
 }
 
 /// The entries of a directory, sorted by name.
-fn within(folder: &Path) -> io::Result<Vec<(std::ffi::OsString, Metadata)>> {
+fn sorted_entries(folder: &Path) -> io::Result<Vec<(std::ffi::OsString, Metadata)>> {
     let mut names = Vec::new();
     for entry in fs::read_dir(folder)? {
         let entry = entry?;

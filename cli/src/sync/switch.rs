@@ -1,6 +1,6 @@
 //! Switches the active release on a host.
 
-use crate::agent::{Ask, Link};
+use crate::agent::{AgentRequest, Link};
 use crate::failure::Failure;
 use crate::release::{Home, Version};
 use serde::{Deserialize, Serialize};
@@ -15,11 +15,11 @@ pub struct Switch {
     pub version: Version,
 }
 
-impl Ask for Switch {
+impl AgentRequest for Switch {
     const NAME: &'static str = "switch";
-    type Answer = bool;
+    type Response = bool;
 
-    fn answer(self, _: &mut Link) -> Result<bool, Failure> {
+    fn handle(self, _: &mut Link) -> Result<bool, Failure> {
         Home::at(self.dir).switch(&self.version)
     }
 }

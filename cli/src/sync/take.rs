@@ -2,15 +2,15 @@
 //! writes them. After an error that would affect every file, it makes no more changes and only drains the stream.
 
 use super::Outcome;
-use super::aside::Aside;
-use super::compare::{Lack, State, state, there};
+use super::aside::StagedDir;
+use super::compare::{Need, State, existing_metadata, state};
 use super::entry::{Entry, Kind, Meta, decode};
 use super::extra::Extras;
 use super::place::{make_folder, remove, touch, with_parent};
 use super::protect::{Excludes, Protected, enclosing_data_dir, find_protected, is_data_dir};
-use super::replace::{Replacing, io_failure, is_fatal};
-use super::room::full;
-use crate::agent::{Ask, Link};
+use super::replace::{PendingReplacements, io_failure, is_fatal};
+use super::room::check_free_space;
+use crate::agent::{AgentRequest, Link};
 use crate::failure::Failure;
 use kq::wire::{Reader, WireError};
 use serde::{Deserialize, Serialize};
@@ -27,7 +27,7 @@ const PATHS_MAX: (usize, usize) = (1_000, 20_000);
 
 /// Request: receive the files whose listing follows.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct Take {
+pub struct ReceiveFiles {
     pub checksum: bool,
     pub delete: bool,
     pub dry_run: bool,
@@ -41,26 +41,26 @@ pub struct Take {
     pub excludes: Vec<String>,
 }
 
-impl Ask for Take {
+impl AgentRequest for ReceiveFiles {
     const NAME: &'static str = "take";
-    type Answer = Outcome;
+    type Response = Outcome;
 
-    fn silence(&self) -> Duration {
+    fn idle_timeout(&self) -> Duration {
         // The agent sends nothing while it compares and syncs files. With `checksum` it reads all their contents.
         Duration::from_secs(if self.checksum { 3600 } else { 600 })
     }
 
-    fn answer(mut self, link: &mut Link) -> Result<Outcome, Failure> {
-        let extras = Extras::but(std::mem::take(&mut self.keep));
+    fn handle(mut self, link: &mut Link) -> Result<Outcome, Failure> {
+        let extras = Extras::except(std::mem::take(&mut self.keep));
         let whole: Vec<PathBuf> = self.whole.iter().filter(|place| !self.dry_run && !place.exists()).cloned().collect();
-        let mut taking = Taking {
-            aside: Vec::new(),
+        let mut taking = FileReceiver {
+            staged: Vec::new(),
             seen: 0,
             excludes: Excludes::new(&self.excludes)?,
             skipping: None,
-            how: self,
+            request: self,
             outcome: Outcome::default(),
-            replacing: Replacing::default(),
+            replacing: PendingReplacements::default(),
             folders: Vec::new(),
             extras,
             missing: None,
@@ -68,12 +68,12 @@ impl Ask for Take {
             stopped: false,
         };
         for place in whole {
-            match Aside::begin(&place) {
-                Ok(aside) => taking.aside.push(aside),
+            match StagedDir::begin(&place) {
+                Ok(aside) => taking.staged.push(aside),
                 Err(failure) => taking.stop(failure),
             }
         }
-        taking.listen(link).map_err(|error| Failure::new("AGENT", "the copy was interrupted").because(error))?;
+        taking.receive(link).map_err(|error| Failure::new("AGENT", "the copy was interrupted").because(error))?;
         taking.finish();
         taking.place_folders();
         Ok(taking.outcome)
@@ -81,12 +81,12 @@ impl Ask for Take {
 }
 
 /// The receiver's state during a copy.
-pub(super) struct Taking {
-    pub(super) how: Take,
+pub(super) struct FileReceiver {
+    pub(super) request: ReceiveFiles,
     pub(super) outcome: Outcome,
-    pub(super) replacing: Replacing,
+    pub(super) replacing: PendingReplacements,
     folders: Vec<(PathBuf, Meta)>,
-    aside: Vec<Aside>,
+    staged: Vec<StagedDir>,
     seen: u64,
     extras: Extras,
     excludes: Excludes,
@@ -99,8 +99,8 @@ pub(super) struct Taking {
     pub(super) stopped: bool,
 }
 
-impl Taking {
-    fn listen(&mut self, link: &mut Link) -> io::Result<()> {
+impl FileReceiver {
+    fn receive(&mut self, link: &mut Link) -> io::Result<()> {
         let mut parcel = Vec::new();
         loop {
             link.receive(&mut parcel)?;
@@ -110,22 +110,22 @@ impl Taking {
             let mut entries = entries(&parcel).map_err(|error| io::Error::new(ErrorKind::InvalidData, error))?;
             self.seen += entries.len() as u64;
             for entry in &mut entries {
-                self.aside.iter().for_each(|aside| aside.lead(&mut entry.path));
+                self.staged.iter().for_each(|aside| aside.redirect(&mut entry.path));
             }
             let mut states: Vec<State> = entries.iter().map(|entry| self.compare(entry)).collect();
-            if let Some(failure) = full(&entries, &states) {
+            if let Some(failure) = check_free_space(&entries, &states) {
                 self.stop(failure);
             }
             if self.stopped {
                 states.fill(State::Blocked);
             }
-            let lacks: Vec<u8> = states.iter().map(|state| state.lack() as u8).collect();
+            let lacks: Vec<u8> = states.iter().map(|state| state.need() as u8).collect();
             link.send(&lacks)?;
             link.flush()?;
             for (entry, state) in entries.iter().zip(&mut states) {
                 self.prepare(entry, state);
             }
-            if lacks.iter().any(|lack| *lack != Lack::Nothing as u8) {
+            if lacks.iter().any(|lack| *lack != Need::Nothing as u8) {
                 self.contents(link, &entries, &states, &lacks)?;
             }
         }
@@ -137,10 +137,10 @@ impl Taking {
         if self.skipping.as_ref().is_some_and(|skipped| path.starts_with(skipped)) {
             return true;
         }
-        let enclosing = if self.how.roots.contains(path) { enclosing_data_dir(path) } else { None };
+        let enclosing = if self.request.roots.contains(path) { enclosing_data_dir(path) } else { None };
         let protected = match enclosing {
             Some(dir) => Some(Protected::Data(dir)),
-            None if entry.kind == Kind::Folder => is_data_dir(path).then(|| Protected::Data(path.clone())),
+            None if entry.kind == Kind::Directory => is_data_dir(path).then(|| Protected::Data(path.clone())),
             None if path.is_dir() => self.find_protected(path),
             None => None,
         };
@@ -153,7 +153,7 @@ impl Taking {
 
     fn find_protected(&self, path: &Path) -> Option<Protected> {
         find_protected(path, &|path| {
-            self.how.roots.iter().any(|root| path != root && self.excludes.matches(root, path))
+            self.request.roots.iter().any(|root| path != root && self.excludes.matches(root, path))
         })
     }
 
@@ -170,14 +170,14 @@ impl Taking {
             self.outcome.skipped += 1;
             return State::Blocked;
         }
-        if self.how.delete {
+        if self.request.delete {
             self.extras.see(entry);
         }
         if self.missing.as_ref().is_some_and(|missing| !entry.path.starts_with(missing)) {
             self.missing = None;
         }
-        let there = if self.missing.is_some() { Ok(None) } else { there(entry) };
-        let found = there.and_then(|there| Ok((state(entry, there.as_ref(), self.how.checksum)?, there)));
+        let there = if self.missing.is_some() { Ok(None) } else { existing_metadata(entry) };
+        let found = there.and_then(|there| Ok((state(entry, there.as_ref(), self.request.checksum)?, there)));
         let (state, there) = match found {
             Ok(found) => found,
             Err(error) => {
@@ -185,18 +185,18 @@ impl Taking {
                 return State::Blocked;
             }
         };
-        if entry.kind == Kind::Folder && !there.is_some_and(|there| there.is_dir()) && self.missing.is_none() {
+        if entry.kind == Kind::Directory && !there.is_some_and(|there| there.is_dir()) && self.missing.is_none() {
             self.missing = Some(entry.path.clone());
         }
         match state {
-            State::Blocked if self.how.delete => {
-                let lack = if matches!(entry.kind, Kind::File { .. }) { Lack::Content } else { Lack::Nothing };
+            State::Blocked if self.request.delete => {
+                let lack = if matches!(entry.kind, Kind::File { .. }) { Need::Content } else { Need::Nothing };
                 State::Differs { new: false, lack }
             }
             State::Blocked => {
                 let failure =
                     Failure::new("FILE", format!("cannot write {}: a directory is in the way", entry.path.display()));
-                self.tell(failure.hint("remove it on the host, or use --delete"));
+                self.record_failure(failure.hint("remove it on the host, or use --delete"));
                 State::Blocked
             }
             state => state,
@@ -215,12 +215,12 @@ impl Taking {
         match *state {
             State::Same => self.outcome.unchanged += 1,
             State::Blocked => return,
-            _ if !self.how.dry_run => {}
-            State::Touch => return self.did("touch", path),
-            State::Differs { new, .. } => return self.did(if new { "new" } else { "change" }, path),
+            _ if !self.request.dry_run => {}
+            State::Touch => return self.record_change("touch", path),
+            State::Differs { new, .. } => return self.record_change(if new { "new" } else { "change" }, path),
         }
         let done = match (kind, *state) {
-            (Kind::Folder, state) => {
+            (Kind::Directory, state) => {
                 self.folders.push((path.clone(), *meta));
                 if matches!(state, State::Differs { .. }) { make_folder(path) } else { Ok(()) }
             }
@@ -229,11 +229,11 @@ impl Taking {
             _ => return,
         };
         match (done, *state) {
-            (Ok(()), State::Touch) => self.did("touch", path),
-            (Ok(()), State::Differs { new, .. }) => self.did(if new { "new" } else { "change" }, path),
+            (Ok(()), State::Touch) => self.record_change("touch", path),
+            (Ok(()), State::Differs { new, .. }) => self.record_change(if new { "new" } else { "change" }, path),
             (Ok(()), _) => {}
             (Err(error), _) => {
-                if *kind == Kind::Folder {
+                if *kind == Kind::Directory {
                     self.lost = Some(path.clone());
                 }
                 self.fail(path, &error);
@@ -243,7 +243,7 @@ impl Taking {
     }
 
     fn make_link(&mut self, path: &Path, target: &Path, meta: &Meta) -> io::Result<()> {
-        let partial = self.replacing.beside(path);
+        let partial = self.replacing.temp_path(path);
         with_parent(path, || symlink(target, &partial))?;
         let placed = touch(&partial, &Kind::Link(PathBuf::new()), meta)
             .and_then(|()| self.make_way(path))
@@ -255,7 +255,7 @@ impl Taking {
 
     /// Removes a directory that is in the way of a file, if deletion is enabled.
     pub(super) fn make_way(&self, path: &Path) -> io::Result<()> {
-        let folder = self.how.delete && fs::symlink_metadata(path).is_ok_and(|meta| meta.is_dir());
+        let folder = self.request.delete && fs::symlink_metadata(path).is_ok_and(|meta| meta.is_dir());
         if folder { fs::remove_dir_all(path) } else { Ok(()) }
     }
 
@@ -270,7 +270,7 @@ impl Taking {
                 self.report(protected);
                 continue;
             }
-            match if self.how.dry_run { Ok(()) } else { remove(&path) } {
+            match if self.request.dry_run { Ok(()) } else { remove(&path) } {
                 Ok(()) => {
                     self.note("delete", &path);
                     self.outcome.deleted += 1;
@@ -284,14 +284,14 @@ impl Taking {
         for (path, meta) in std::mem::take(&mut self.folders).iter().rev() {
             let there = fs::symlink_metadata(path).map(|there| Meta::of(&there));
             if there.is_ok_and(|there| there.mode != meta.mode || !there.same_time(meta))
-                && let Err(error) = touch(path, &Kind::Folder, meta)
+                && let Err(error) = touch(path, &Kind::Directory, meta)
             {
                 self.fail(path, &error);
             }
         }
     }
 
-    pub(super) fn did(&mut self, what: &str, path: &Path) {
+    pub(super) fn record_change(&mut self, what: &str, path: &Path) {
         self.outcome.changed += 1;
         self.note(what, path);
     }
@@ -300,8 +300,8 @@ impl Taking {
     fn place_folders(&mut self) {
         let complete = self.outcome.failures.is_empty()
             && self.outcome.changed + self.outcome.unchanged == self.seen
-            && !self.how.dry_run;
-        let aside = std::mem::take(&mut self.aside);
+            && !self.request.dry_run;
+        let aside = std::mem::take(&mut self.staged);
         for aside in aside.iter().filter(|_| complete) {
             if let Err(error) = aside.place() {
                 self.fail(&aside.place, &error);
@@ -310,7 +310,7 @@ impl Taking {
     }
 
     pub(super) fn note(&mut self, what: &str, path: &Path) {
-        let most = if self.how.dry_run { PATHS_MAX.1 } else { PATHS_MAX.0 };
+        let most = if self.request.dry_run { PATHS_MAX.1 } else { PATHS_MAX.0 };
         if self.outcome.paths.len() < most {
             self.outcome.paths.push(format!("{what} {}", path.display()));
         }
@@ -319,10 +319,10 @@ impl Taking {
     /// Records a write error.
     pub(super) fn fail(&mut self, path: &Path, error: &io::Error) {
         let failure = io_failure(path, error);
-        if is_fatal(error) { self.stop(failure) } else { self.tell(failure) }
+        if is_fatal(error) { self.stop(failure) } else { self.record_failure(failure) }
     }
 
-    pub(super) fn tell(&mut self, failure: Failure) {
+    pub(super) fn record_failure(&mut self, failure: Failure) {
         if self.outcome.failures.len() < FAILURES_MAX {
             self.outcome.failures.push(failure);
         }
@@ -334,7 +334,7 @@ impl Taking {
         }
         self.stopped = true;
         // Discard uncommitted files to free their disk space.
-        self.replacing = Replacing::default();
+        self.replacing = PendingReplacements::default();
     }
 }
 

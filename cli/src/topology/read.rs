@@ -71,18 +71,18 @@ impl Source<'_> {
         self.lines.line_of(at)
     }
 
-    fn wrong(&self, line: usize, what: impl std::fmt::Display) -> Failure {
+    fn error(&self, line: usize, what: impl std::fmt::Display) -> Failure {
         Failure { code: "TOPOLOGY".into(), ..Failure::usage(format!("{}:{line}: {what}", self.path.display())) }
     }
 
     fn absolute(&self, paths: &Spanned<Vec<PathBuf>>) -> Result<(), Failure> {
         let line = self.line(paths.span().start);
         if paths.get_ref().is_empty() {
-            return Err(self.wrong(line, "at least one directory is required"));
+            return Err(self.error(line, "at least one directory is required"));
         }
         match paths.get_ref().iter().find(|path| !path.is_absolute()) {
             None => Ok(()),
-            Some(path) => Err(self.wrong(line, format!("`{}` is not an absolute path", path.display()))),
+            Some(path) => Err(self.error(line, format!("`{}` is not an absolute path", path.display()))),
         }
     }
 
@@ -101,18 +101,18 @@ pub fn read(path: &Path, text: &str) -> Result<Topology, Failure> {
     let file: File = toml::from_str(text).map_err(|error| {
         let line = source.line(error.span().map_or(0, |span| span.start));
         source
-            .wrong(line, excerpt(error.message().trim()))
+            .error(line, excerpt(error.message().trim()))
             .hint("`kq cluster init --help` describes the topology format")
     })?;
     let name = file.cluster.name;
     if name.get_ref().is_empty() || !name.get_ref().chars().all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c)) {
         let line = source.line(name.span().start);
-        return Err(source.wrong(line, "a cluster name may only contain letters, digits, `-`, `_` and `.`"));
+        return Err(source.error(line, "a cluster name may only contain letters, digits, `-`, `_` and `.`"));
     }
     if let Some(id) = file.cluster.id.filter(|id| id.get_ref() != "auto") {
         let what =
             format!("cannot set the cluster id to `{}`: the nodes generate it on their first start", id.get_ref());
-        return Err(source.wrong(source.line(id.span().start), what).hint("set id = \"auto\", or remove the line"));
+        return Err(source.error(source.line(id.span().start), what).hint("set id = \"auto\", or remove the line"));
     }
     let global = file.global;
     if let Some(dirs) = &global.data_dirs {
@@ -133,19 +133,19 @@ pub fn read(path: &Path, text: &str) -> Result<Topology, Failure> {
         },
         nodes: Vec::with_capacity(file.nodes.len()),
     };
-    check_twice(&source, &file.nodes)?;
+    check_duplicates(&source, &file.nodes)?;
     let shared = entries(&source, &file.server)?;
     let lines: Vec<usize> = file.nodes.iter().map(|node| source.line(node.get_ref().host.span().start)).collect();
     for table in file.nodes {
         topology.nodes.push(node(&source, table, &shared, &data_dirs, port, controller_port)?);
     }
-    check_places(&source, &topology, &lines)?;
-    check_whole(&source, &topology)?;
+    check_addresses(&source, &topology, &lines)?;
+    check_cluster(&source, &topology)?;
     Ok(topology)
 }
 
 /// Rejects duplicate node ids and hosts, citing the line of the first occurrence.
-fn check_twice(source: &Source<'_>, nodes: &[Spanned<NodeTable>]) -> Result<(), Failure> {
+fn check_duplicates(source: &Source<'_>, nodes: &[Spanned<NodeTable>]) -> Result<(), Failure> {
     let mut ids: BTreeMap<i32, usize> = BTreeMap::new();
     let mut hosts: BTreeMap<&str, usize> = BTreeMap::new();
     for node in nodes.iter().map(Spanned::get_ref) {
@@ -153,12 +153,12 @@ fn check_twice(source: &Source<'_>, nodes: &[Spanned<NodeTable>]) -> Result<(), 
         let (id_line, host_line) = (source.line(node.id.span().start), source.line(node.host.span().start));
         if let Some(first) = ids.insert(id, id_line) {
             return Err(source
-                .wrong(id_line, format!("id {id} is already used by the node on line {first}"))
+                .error(id_line, format!("id {id} is already used by the node on line {first}"))
                 .hint("every node needs a unique, permanent id"));
         }
         if let Some(first) = hosts.insert(host, host_line) {
             return Err(source
-                .wrong(host_line, format!("host {host} is already listed on line {first}"))
+                .error(host_line, format!("host {host} is already listed on line {first}"))
                 .hint("use one node per host: nodes on the same host would fail together"));
         }
     }
@@ -166,14 +166,14 @@ fn check_twice(source: &Source<'_>, nodes: &[Spanned<NodeTable>]) -> Result<(), 
 }
 
 /// Rejects nodes with the same address and port, such as two names for one machine.
-fn check_places(source: &Source<'_>, topology: &Topology, lines: &[usize]) -> Result<(), Failure> {
+fn check_addresses(source: &Source<'_>, topology: &Topology, lines: &[usize]) -> Result<(), Failure> {
     let mut taken: BTreeMap<(&str, u16), usize> = BTreeMap::new();
     for (node, line) in topology.nodes.iter().zip(lines) {
         for (_, port) in node.ports() {
             if let Some(first) = taken.insert((&node.address, port), *line) {
                 let what = format!("{}:{port} is already used by the node on line {first}", node.address);
                 return Err(source
-                    .wrong(*line, what)
+                    .error(*line, what)
                     .hint("use one node per machine: nodes on the same machine would fail together"));
             }
         }
@@ -193,7 +193,7 @@ fn node(
     let table = table.into_inner();
     let roles = table.roles.map_or_else(|| vec![Role::Broker, Role::Controller], Spanned::into_inner);
     if roles.is_empty() || (roles.len() == 2 && roles[0] == roles[1]) || roles.len() > 2 {
-        return Err(source.wrong(line, "roles must be \"broker\", \"controller\", or both"));
+        return Err(source.error(line, "roles must be \"broker\", \"controller\", or both"));
     }
     if let Some(dirs) = &table.data_dirs {
         source.absolute(dirs)?;
@@ -206,12 +206,12 @@ fn node(
             let at = source.line(own.span().start);
             if let Some(port) = &table.port {
                 let what = format!("listeners conflicts with port on line {}", source.line(port.span().start));
-                return Err(source.wrong(at, what).hint("remove `port`"));
+                return Err(source.error(at, what).hint("remove `port`"));
             }
             let port = own.get_ref().first().and_then(|first| first.rsplit_once(':')?.1.parse().ok());
             let port = port.ok_or_else(|| {
                 source
-                    .wrong(at, "at least one listener with a port is required")
+                    .error(at, "at least one listener with a port is required")
                     .hint("listeners = [\"PLAINTEXT://10.0.0.1:9092\"]")
             })?;
             (port, Some((at, own.into_inner().join(","))))
@@ -221,7 +221,7 @@ fn node(
         let at = table.port.as_ref().or(table.controller_port.as_ref()).map_or(line, |p| source.line(p.span().start));
         let what =
             format!("port {port} is both the client port and the controller port of node {}", table.id.get_ref());
-        return Err(source.wrong(at, what).hint("port and controller_port must differ"));
+        return Err(source.error(at, what).hint("port and controller_port must differ"));
     }
     let mut settings = shared.to_vec();
     for own in entries(source, &table.server)? {
@@ -237,7 +237,7 @@ fn node(
         }
         Some(told) => {
             let what = format!("`{}` is not a valid advertised address", told.get_ref());
-            return Err(source.wrong(source.line(told.span().start), what).hint("use the form NAME:PORT"));
+            return Err(source.error(source.line(told.span().start), what).hint("use the form NAME:PORT"));
         }
     };
     Ok(Node {
@@ -283,11 +283,11 @@ fn entries(source: &Source<'_>, settings: &Settings) -> Result<Vec<Entry>, Failu
     for (key, value) in settings {
         let line = source.line(value.span().start);
         if let Some((_, by)) = DECIDED.iter().find(|(name, _)| name == key) {
-            return Err(source.wrong(line, format!("{key} is set by {by}")).hint("remove this setting"));
+            return Err(source.error(line, format!("{key} is set by {by}")).hint("remove this setting"));
         }
         let value = text(value.get_ref()).ok_or_else(|| {
             source
-                .wrong(line, format!("{key} has an unsupported value type"))
+                .error(line, format!("{key} has an unsupported value type"))
                 .hint("setting names that contain dots must be quoted")
         })?;
         entries.push(Entry { line, key: key.clone(), value });
@@ -307,16 +307,16 @@ fn text(value: &Value) -> Option<String> {
 }
 
 /// Checks that need the whole topology. Each node's configuration is validated with kqd's own parser.
-fn check_whole(source: &Source<'_>, topology: &Topology) -> Result<(), Failure> {
+fn check_cluster(source: &Source<'_>, topology: &Topology) -> Result<(), Failure> {
     let brokers = topology.nodes.iter().filter(|node| node.is(Role::Broker)).count();
     if brokers == 0 || !topology.nodes.iter().any(|node| node.is(Role::Controller)) {
-        return Err(source.wrong(1, "the cluster needs at least one broker and one controller"));
+        return Err(source.error(1, "the cluster needs at least one broker and one controller"));
     }
     for node in &topology.nodes {
         let entries = topology.entries(node);
         let (settings, _) = BrokerSettings::load(&entries).map_err(|error| {
             let line = error.line.filter(|line| *line > 0).unwrap_or(1);
-            let failure = source.wrong(line, format!("node {} ({}): {}", node.id, node.host, error.message));
+            let failure = source.error(line, format!("node {} ({}): {}", node.id, node.host, error.message));
             match error.hint {
                 Some(hint) => failure.hint(hint),
                 None => failure,
@@ -328,7 +328,7 @@ fn check_whole(source: &Source<'_>, topology: &Topology) -> Result<(), Failure> 
             let wanted = count(name);
             let Some(entry) = given(name).filter(|_| wanted > brokers) else { continue };
             let what = format!("{name} = {wanted}, but there are only {brokers} brokers");
-            return Err(source.wrong(entry.line, what).hint("add brokers, or lower the value"));
+            return Err(source.error(entry.line, what).hint("add brokers, or lower the value"));
         }
         let (copies, in_sync) = ("default.replication.factor", "min.insync.replicas");
         if let (Some(less), Some(more)) = (given(copies), given(in_sync))
@@ -337,7 +337,7 @@ fn check_whole(source: &Source<'_>, topology: &Topology) -> Result<(), Failure> 
             let what =
                 format!("{in_sync} = {} exceeds {copies} = {} on line {}", count(in_sync), count(copies), less.line);
             return Err(source
-                .wrong(more.line, what)
+                .error(more.line, what)
                 .hint("topics would reject acks=all: lower min.insync.replicas or raise the replication factor"));
         }
     }

@@ -2,7 +2,7 @@
 
 use super::{Node, Role, Topology};
 use crate::failure::Failure;
-use crate::host::Reach;
+use crate::host::ConnectOptions;
 use crate::time::parse_duration;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -44,8 +44,8 @@ pub struct Target {
 }
 
 impl HostArgs {
-    pub fn reach(&self) -> Reach {
-        self.connect_timeout.map_or_else(Reach::default, |connect_timeout| Reach { connect_timeout })
+    pub fn connect_options(&self) -> ConnectOptions {
+        self.connect_timeout.map_or_else(ConnectOptions::default, |connect_timeout| ConnectOptions { connect_timeout })
     }
 
     /// The number of hosts to work on in parallel.

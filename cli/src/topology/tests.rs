@@ -64,7 +64,7 @@ log.retention.hours=72
 }
 
 #[test]
-fn what_is_wrong_is_told_with_its_line() {
+fn errors_cite_their_line() {
     assert_eq!(wrong("id = 2", "id = 1"), "cluster.toml:14: id 1 is already used by the node on line 10");
     assert_eq!(wrong("\"kq3\"", "\"kq1\""), "cluster.toml:21: host kq1 is already listed on line 11");
     let unknown = wrong("rack = \"b\"", "rock = \"b\"");
@@ -88,7 +88,7 @@ fn what_is_wrong_is_told_with_its_line() {
 }
 
 #[test]
-fn what_cannot_be_together_is_told_with_both_lines() {
+fn conflicts_cite_both_lines() {
     assert_eq!(
         wrong("\"kq3\"\naddress = \"10.0.0.3\"\nport = 19092", "\"root@kq1\""),
         "cluster.toml:21: kq1:9092 is already used by the node on line 11"

@@ -17,7 +17,7 @@ pub use text::printable;
 #[cfg(test)]
 pub use text::table as text_table;
 
-use crate::failure::{Failure, TOLD};
+use crate::failure::{ALREADY_REPORTED, Failure};
 use clap::ValueEnum;
 use serde_json::{Map, Value, json};
 use std::io::{self, BufWriter, IsTerminal, Write};
@@ -54,7 +54,7 @@ pub enum Color {
 
 /// How much is printed to stderr.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
-pub enum Loudness {
+pub enum Verbosity {
     /// Errors only.
     Quiet,
     /// Also notices and warnings.
@@ -63,7 +63,7 @@ pub enum Loudness {
     /// Also progress details.
     Verbose,
     /// Also every request.
-    Chatty,
+    Trace,
 }
 
 /// Output settings from the command line.
@@ -71,7 +71,7 @@ pub enum Loudness {
 pub struct Settings {
     pub format: Format,
     pub color: Color,
-    pub loudness: Loudness,
+    pub verbosity: Verbosity,
 }
 
 /// A command's interface for output and prompts.
@@ -126,8 +126,8 @@ impl Ui {
         }
     }
 
-    pub fn loudness(&self) -> Loudness {
-        self.settings.loudness
+    pub fn verbosity(&self) -> Verbosity {
+        self.settings.verbosity
     }
 
     /// Prints rows in the selected format.
@@ -221,7 +221,7 @@ impl Ui {
 
     /// Prints a notice to stderr.
     pub fn note(&self, text: impl AsRef<str>) {
-        if self.settings.loudness >= Loudness::Normal {
+        if self.settings.verbosity >= Verbosity::Normal {
             eprintln!("{}", printable(text.as_ref()));
         }
     }
@@ -232,20 +232,20 @@ impl Ui {
     }
 
     /// Whether notices are printed.
-    pub fn tells(&self) -> bool {
-        self.settings.loudness >= Loudness::Normal
+    pub fn prints_notices(&self) -> bool {
+        self.settings.verbosity >= Verbosity::Normal
     }
 
     /// Prints a warning to stderr.
     pub fn warn(&self, text: impl AsRef<str>) {
-        if self.settings.loudness >= Loudness::Normal {
+        if self.settings.verbosity >= Verbosity::Normal {
             eprintln!("{} {}", self.painted("33", "warning:"), printable(text.as_ref()));
         }
     }
 
     /// Prints a progress detail to stderr, with `-v`.
     pub fn detail(&self, text: impl AsRef<str>) {
-        if self.settings.loudness >= Loudness::Verbose {
+        if self.settings.verbosity >= Verbosity::Verbose {
             eprintln!("{}", self.painted("2", &printable(text.as_ref())));
         }
     }
@@ -263,12 +263,12 @@ impl Ui {
 
     /// A progress bar on stderr, hidden unless stderr is a terminal.
     pub fn progress(&self, what: &str, total: u64) -> Progress {
-        Progress::new(what, total, self.settings.loudness > Loudness::Quiet && io::stderr().is_terminal())
+        Progress::new(what, total, self.settings.verbosity > Verbosity::Quiet && io::stderr().is_terminal())
     }
 
     /// Like [`Ui::progress`], for a byte count.
     pub fn transfer(&self, what: &str, total: u64) -> Progress {
-        Progress::bytes(what, total, self.settings.loudness > Loudness::Quiet && io::stderr().is_terminal())
+        Progress::bytes(what, total, self.settings.verbosity > Verbosity::Quiet && io::stderr().is_terminal())
     }
 
     /// Asks for confirmation of an irreversible action. The default is no.
@@ -313,7 +313,7 @@ impl Ui {
         };
         let result = quiet(result.and_then(|()| self.flush()));
         if let Err(failure) = result.as_ref()
-            && failure.code != TOLD
+            && failure.code != ALREADY_REPORTED
         {
             self.error(failure);
         }

@@ -1,6 +1,6 @@
 //! `RealDisk`: one log directory on a real file system. Every error names the operation and the full path.
 
-use crate::helpers::Helpers;
+use crate::helpers::ThreadPool;
 use kq::log::{Disk, DiskError, DiskErrorKind, DiskFile, DiskResult, DiskSpace};
 use kq::types::Millis;
 use rustix::fd::{AsFd, BorrowedFd, OwnedFd};
@@ -24,7 +24,7 @@ pub struct RealDisk {
     root: Arc<PathBuf>,
     dir: Arc<OwnedFd>,
     /// Closes removed files in the background, because freeing the blocks of a large file is slow.
-    reaper: Helpers,
+    reaper: ThreadPool,
     /// Whether a successful `syncfs` is as good as an `fdatasync` of every file.
     trusts_syncfs: bool,
     opened: Instant,
@@ -38,7 +38,7 @@ pub struct RealFile {
 }
 
 /// Converts the `errno` of an operation on `path` to a [`DiskError`].
-fn fault(errno: Errno, operation: &str, path: &Path) -> DiskError {
+fn disk_error(errno: Errno, operation: &str, path: &Path) -> DiskError {
     let kind = match errno {
         Errno::NOENT => DiskErrorKind::NotFound,
         Errno::EXIST | Errno::NOTEMPTY => DiskErrorKind::Exists,
@@ -58,10 +58,10 @@ impl RealDisk {
     /// Fails if the directory cannot be opened.
     pub fn open_root(root: &Path) -> DiskResult<RealDisk> {
         let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC;
-        let dir = rustix::fs::open(root, flags, Mode::empty()).map_err(|e| fault(e, "open", root))?;
+        let dir = rustix::fs::open(root, flags, Mode::empty()).map_err(|e| disk_error(e, "open", root))?;
         let magic = rustix::fs::fstatfs(&dir).map_or(0, |stat| stat.f_type as u32);
         let trusts_syncfs = is_syncfs_reliable(magic, &rustix::system::uname().release().to_string_lossy());
-        let (root, reaper) = (Arc::new(root.to_owned()), Helpers::new("kqd-reap", 1));
+        let (root, reaper) = (Arc::new(root.to_owned()), ThreadPool::new("kqd-reap", 1));
         Ok(RealDisk { root, dir: Arc::new(dir), reaper, trusts_syncfs, opened: Instant::now() })
     }
 
@@ -69,14 +69,14 @@ impl RealDisk {
         let whole = self.root.join(path);
         let mode = Mode::from_raw_mode(0o644);
         let fd = retry_on_intr(|| openat(&*self.dir, path, OFlags::RDWR | OFlags::CLOEXEC | flags, mode))
-            .map_err(|e| fault(e, operation, &whole))?;
+            .map_err(|e| disk_error(e, operation, &whole))?;
         Ok(RealFile { fd: Arc::new(fd), path: Arc::new(whole) })
     }
 
     fn open_dir(&self, path: &str) -> DiskResult<OwnedFd> {
         let path = if path.is_empty() { "." } else { path };
         openat(&*self.dir, path, OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC, Mode::empty())
-            .map_err(|e| fault(e, "open", &self.root.join(path)))
+            .map_err(|e| disk_error(e, "open", &self.root.join(path)))
     }
 }
 
@@ -96,16 +96,16 @@ impl Disk for RealDisk {
     fn create_dir(&self, path: &str) -> DiskResult<()> {
         match rustix::fs::mkdirat(&*self.dir, path, Mode::from_raw_mode(0o755)) {
             Ok(()) | Err(Errno::EXIST) => Ok(()),
-            Err(e) => Err(fault(e, "make", &self.root.join(path))),
+            Err(e) => Err(disk_error(e, "make", &self.root.join(path))),
         }
     }
 
     fn list(&self, path: &str) -> DiskResult<Vec<String>> {
         let whole = self.root.join(path);
-        let dir = Dir::new(self.open_dir(path)?).map_err(|e| fault(e, "list", &whole))?;
+        let dir = Dir::new(self.open_dir(path)?).map_err(|e| disk_error(e, "list", &whole))?;
         let mut names = Vec::new();
         for entry in dir {
-            let entry = entry.map_err(|e| fault(e, "list", &whole))?;
+            let entry = entry.map_err(|e| disk_error(e, "list", &whole))?;
             // Logs never create names that are not UTF-8.
             if let Ok(name) = entry.file_name().to_str()
                 && name != "."
@@ -128,14 +128,14 @@ impl Disk for RealDisk {
 
     fn rename(&self, from: &str, to: &str) -> DiskResult<()> {
         rustix::fs::renameat(&*self.dir, from, &*self.dir, to)
-            .map_err(|e| fault(e, &format!("rename to {to}:"), &self.root.join(from)))
+            .map_err(|e| disk_error(e, &format!("rename to {to}:"), &self.root.join(from)))
     }
 
     fn remove(&self, path: &str) -> DiskResult<()> {
         // The last close frees the blocks, so hold the file open and close it on the reaper thread.
         let held = self.open_with(path, OFlags::empty(), "open").ok();
         rustix::fs::unlinkat(&*self.dir, path, AtFlags::empty())
-            .map_err(|e| fault(e, "remove", &self.root.join(path)))?;
+            .map_err(|e| disk_error(e, "remove", &self.root.join(path)))?;
         if let Some(held) = held {
             self.reaper.run(move || drop(held));
         }
@@ -145,12 +145,12 @@ impl Disk for RealDisk {
     fn remove_dir(&self, path: &str) -> DiskResult<()> {
         let whole = self.root.join(path);
         std::fs::remove_dir_all(&whole)
-            .map_err(|e| fault(Errno::from_io_error(&e).unwrap_or(Errno::IO), "remove", &whole))
+            .map_err(|e| disk_error(Errno::from_io_error(&e).unwrap_or(Errno::IO), "remove", &whole))
     }
 
     fn sync_dir(&self, path: &str) -> DiskResult<()> {
         match self.open_dir(path) {
-            Ok(dir) => rustix::fs::fsync(&dir).map_err(|e| fault(e, "sync", &self.root.join(path))),
+            Ok(dir) => rustix::fs::fsync(&dir).map_err(|e| disk_error(e, "sync", &self.root.join(path))),
             // Out of file descriptors: `syncfs` does not need a new one.
             Err(error) if error.kind == DiskErrorKind::Full && self.try_sync_file_system() => Ok(()),
             Err(error) => Err(error),
@@ -167,7 +167,7 @@ impl Disk for RealDisk {
     }
 
     fn space(&self) -> DiskResult<Option<DiskSpace>> {
-        let stat = rustix::fs::statvfs(&*self.root).map_err(|e| fault(e, "stat", &self.root))?;
+        let stat = rustix::fs::statvfs(&*self.root).map_err(|e| disk_error(e, "stat", &self.root))?;
         let bytes = |blocks: u64| blocks.saturating_mul(stat.f_frsize);
         Ok(Some(DiskSpace { total_bytes: bytes(stat.f_blocks), usable_bytes: bytes(stat.f_bavail) }))
     }
@@ -192,12 +192,12 @@ impl AsFd for RealFile {
 
 impl DiskFile for RealFile {
     fn len(&self) -> DiskResult<u64> {
-        let stat = rustix::fs::fstat(&*self.fd).map_err(|e| fault(e, "stat", &self.path))?;
+        let stat = rustix::fs::fstat(&*self.fd).map_err(|e| disk_error(e, "stat", &self.path))?;
         Ok(u64::try_from(stat.st_size).unwrap_or(0))
     }
 
     fn modified(&self) -> DiskResult<Option<Millis>> {
-        let stat = rustix::fs::fstat(&*self.fd).map_err(|e| fault(e, "stat", &self.path))?;
+        let stat = rustix::fs::fstat(&*self.fd).map_err(|e| disk_error(e, "stat", &self.path))?;
         Ok(Some(stat.st_mtime.saturating_mul(1000).saturating_add((stat.st_mtime_nsec / 1_000_000) as i64)))
     }
 
@@ -208,7 +208,7 @@ impl DiskFile for RealFile {
             match retry_on_intr(|| rustix::io::pread(&*self.fd, &mut buffer[done..], at)) {
                 Ok(0) => break,
                 Ok(n) => done += n,
-                Err(e) => return Err(fault(e, "read", &self.path)),
+                Err(e) => return Err(disk_error(e, "read", &self.path)),
             }
         }
         Ok(done)
@@ -227,12 +227,12 @@ impl DiskFile for RealFile {
             let mut rest = &mut slices[..];
             while !rest.is_empty() {
                 match retry_on_intr(|| rustix::io::pwritev(&*self.fd, rest, position)) {
-                    Ok(0) => return Err(fault(Errno::NOSPC, "write", &self.path)),
+                    Ok(0) => return Err(disk_error(Errno::NOSPC, "write", &self.path)),
                     Ok(n) => {
                         position += n as u64;
                         IoSlice::advance_slices(&mut rest, n);
                     }
-                    Err(e) => return Err(fault(e, "write", &self.path)),
+                    Err(e) => return Err(disk_error(e, "write", &self.path)),
                 }
             }
         }
@@ -240,11 +240,11 @@ impl DiskFile for RealFile {
     }
 
     fn set_len(&self, bytes: u64) -> DiskResult<()> {
-        rustix::fs::ftruncate(&*self.fd, bytes).map_err(|e| fault(e, "cut", &self.path))
+        rustix::fs::ftruncate(&*self.fd, bytes).map_err(|e| disk_error(e, "cut", &self.path))
     }
 
     fn sync(&self) -> DiskResult<()> {
-        rustix::fs::fdatasync(&*self.fd).map_err(|e| fault(e, "sync", &self.path))
+        rustix::fs::fdatasync(&*self.fd).map_err(|e| disk_error(e, "sync", &self.path))
     }
 
     fn drop_cache(&self) {

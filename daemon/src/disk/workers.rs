@@ -2,7 +2,7 @@
 
 use super::RealDisk;
 use crate::completion::Completion;
-use crate::helpers::Helpers;
+use crate::helpers::ThreadPool;
 use crate::mailbox::Mailbox;
 use kq::config::BrokerSettings;
 use kq::storage::{Job, Worker};
@@ -14,17 +14,17 @@ const VALIDATORS: usize = 2;
 
 pub struct StorageWorkers {
     dirs: Vec<DirWorkers>,
-    cleaner: Helpers,
-    readers: Helpers,
-    validators: Helpers,
+    cleaner: ThreadPool,
+    readers: ThreadPool,
+    validators: ThreadPool,
     mailbox: Mailbox<Completion>,
 }
 
 struct DirWorkers {
     flush_queue: Sender<Job<RealDisk>>,
     flusher: JoinHandle<()>,
-    recovery: Helpers,
-    mover: Helpers,
+    recovery: ThreadPool,
+    mover: ThreadPool,
 }
 
 impl StorageWorkers {
@@ -44,15 +44,15 @@ impl StorageWorkers {
             Ok(DirWorkers {
                 flush_queue,
                 flusher: flusher.map_err(|e| format!("cannot start a thread: {e}"))?,
-                recovery: Helpers::new(&format!("kqd-open-{dir}"), recovery_threads),
-                mover: Helpers::new(&format!("kqd-move-{dir}"), 1),
+                recovery: ThreadPool::new(&format!("kqd-open-{dir}"), recovery_threads),
+                mover: ThreadPool::new(&format!("kqd-move-{dir}"), 1),
             })
         };
         let workers = StorageWorkers {
             dirs: (0..dirs).map(start_dir).collect::<Result<_, String>>()?,
-            cleaner: Helpers::new("kqd-clean", 1),
-            readers: Helpers::new("kqd-read", 1),
-            validators: Helpers::new("kqd-inspect", VALIDATORS),
+            cleaner: ThreadPool::new("kqd-clean", 1),
+            readers: ThreadPool::new("kqd-read", 1),
+            validators: ThreadPool::new("kqd-inspect", VALIDATORS),
             mailbox: mailbox.clone(),
         };
         workers.configure(settings);
@@ -60,11 +60,11 @@ impl StorageWorkers {
     }
 
     pub fn configure(&self, settings: &BrokerSettings) {
-        self.readers.limit(usize::try_from(settings.num_io_threads).unwrap_or(1));
+        self.readers.set_thread_limit(usize::try_from(settings.num_io_threads).unwrap_or(1));
     }
 
     /// The threads for blocking reads.
-    pub fn readers(&self) -> &Helpers {
+    pub fn readers(&self) -> &ThreadPool {
         &self.readers
     }
 

@@ -1,9 +1,9 @@
 //! Accepts Kafka and HTTP connections, subject to `max.connections`, `max.connections.per.ip`, readiness and shutdown.
 
-use super::{Drive, KIND_HTTP, KIND_LISTENER, ListenSocket};
+use super::{EventLoop, KIND_HTTP, KIND_LISTENER, ListenSocket};
 use crate::inbound::Inbound;
 use crate::links::index_of;
-use crate::peers::watch_for_silence;
+use crate::peers::configure_peer_socket;
 use crate::timers::Timer;
 use kq::config::BrokerSettings;
 use kq::event::Peer;
@@ -18,34 +18,34 @@ use std::net::{IpAddr, SocketAddr};
 /// Maximum number of connections accepted from one listener per pass.
 const ACCEPTS_MAX: usize = 64;
 /// Connections that may use the file descriptors reserved for logs, so that an administrator can still delete topics.
-const WELCOME_ALWAYS: usize = 64;
+const CONNECTIONS_GUARANTEED: usize = 64;
 /// The file descriptor limit divided by this number is reserved for logs.
-const LEFT_TO_LOGS: u64 = 8;
+const LOG_FD_RESERVE_DIVISOR: u64 = 8;
 /// Maximum number of file descriptors reserved for logs.
-const LEFT_TO_LOGS_MAX: u64 = 4_096;
+const LOG_FD_RESERVE_MAX: u64 = 4_096;
 /// Delay before accepting again after running out of file descriptors.
 const ACCEPT_PAUSE_MS: i64 = 100;
 
-impl Drive {
+impl EventLoop {
     /// Enables or disables the listeners according to `max.connections`, readiness and shutdown. Controller and HTTP
     /// listeners accept from startup to exit, because the node cannot become ready without a quorum.
-    pub(super) fn mind_the_door(&mut self) {
-        let open = !self.shell.accept_paused;
-        let serves = open && self.shell.ready && self.signals_seen == 0;
-        let wanted = [open, serves, serves && self.shell.links.has_room(&self.shell.settings)];
-        for visitor in [Visitor::Anybody, Visitor::Broker, Visitor::Client] {
+    pub(super) fn update_accept_interest(&mut self) {
+        let open = !self.executor.accept_paused;
+        let serves = open && self.executor.ready && self.signals_seen == 0;
+        let wanted = [open, serves, serves && self.executor.connections.is_below_limit(&self.executor.settings)];
+        for visitor in [ListenerKind::ControllerOrHttp, ListenerKind::Broker, ListenerKind::Client] {
             let open = wanted[visitor as usize];
-            if open != self.open_doors[visitor as usize] {
+            if open != self.accepting[visitor as usize] {
                 self.watch_listeners(open, visitor);
-                self.open_doors[visitor as usize] = open;
+                self.accepting[visitor as usize] = open;
             }
         }
     }
 
-    fn watch_listeners(&mut self, open: bool, visitor: Visitor) {
-        let Drive { shell, sockets, epoll, .. } = self;
+    fn watch_listeners(&mut self, open: bool, visitor: ListenerKind) {
+        let EventLoop { executor: shell, sockets, epoll, .. } = self;
         for (i, socket) in sockets.iter().enumerate() {
-            if Visitor::of(&shell.settings, socket) != visitor {
+            if ListenerKind::of(&shell.settings, socket) != visitor {
                 continue;
             }
             let changed = match open {
@@ -73,16 +73,16 @@ impl Drive {
         for _ in 0..ACCEPTS_MAX {
             let Some(ListenSocket { listener, socket, .. }) = self.sockets.get(index) else { return };
             let http = listener.is_none();
-            let limited = listener.is_some_and(|listener| !self.shell.settings.is_for_nodes(listener));
-            if limited && !self.shell.links.has_room(&self.shell.settings) {
+            let limited = listener.is_some_and(|listener| !self.executor.settings.is_for_nodes(listener));
+            if limited && !self.executor.connections.is_below_limit(&self.executor.settings) {
                 return;
             }
-            let gives_way = limited && self.shell.links.len() >= WELCOME_ALWAYS;
+            let gives_way = limited && self.executor.connections.len() >= CONNECTIONS_GUARANTEED;
             let flags = SocketFlags::NONBLOCK | SocketFlags::CLOEXEC;
             match acceptfrom_with(socket, flags) {
                 // Drop the client: it can reconnect, whereas a log that cannot open a file goes offline.
-                Ok((client, _)) if gives_way && is_wanted_by_logs(&client) => return self.run_out_of_files(),
-                Ok((client, _)) if http => self.accept_page(client),
+                Ok((client, _)) if gives_way && is_reserved_for_logs(&client) => return self.handle_fd_exhaustion(),
+                Ok((client, _)) if http => self.accept_http(client),
                 Ok((client, address)) => {
                     let address = address.and_then(|any| SocketAddr::try_from(any).ok());
                     let Some(ip) = address.map(|address| address.ip().to_canonical()) else { continue };
@@ -90,22 +90,22 @@ impl Drive {
                     self.admit(client, ip, listener);
                 }
                 Err(Errno::AGAIN) => return,
-                Err(Errno::MFILE | Errno::NFILE | Errno::NOBUFS | Errno::NOMEM) => return self.run_out_of_files(),
+                Err(Errno::MFILE | Errno::NFILE | Errno::NOBUFS | Errno::NOMEM) => return self.handle_fd_exhaustion(),
                 // The client aborted the connection before it was accepted.
                 Err(_) => {}
             }
         }
     }
 
-    fn run_out_of_files(&mut self) {
+    fn handle_fd_exhaustion(&mut self) {
         let what = "no file descriptor is left for a new connection (hint: raise the nofile limit)";
-        self.shell.pause_accepting(ACCEPT_PAUSE_MS, what);
+        self.executor.pause_accepting(ACCEPT_PAUSE_MS, what);
     }
 
     fn admit(&mut self, client: OwnedFd, ip: IpAddr, listener: usize) {
-        let shell = &mut self.shell;
+        let shell = &mut self.executor;
         let node = shell.settings.is_controller_listener(listener);
-        if !shell.settings.is_for_nodes(listener) && !shell.links.admits(ip, &shell.settings) {
+        if !shell.settings.is_for_nodes(listener) && !shell.connections.admits(ip, &shell.settings) {
             shell.metrics.connections_refused += 1;
             let message = format!("refused a connection from {ip}: max.connections.per.ip reached");
             tracing::debug!("{message}");
@@ -115,17 +115,17 @@ impl Drive {
         let _ = (set_tcp_nodelay(&client, true), set_socket_keepalive(&client, true));
         if node {
             // Also best effort: it only shortens the time to detect a dead host.
-            let _ = watch_for_silence(&client);
+            let _ = configure_peer_socket(&client);
         }
         if let Some(name) = &self.congestion {
             let _ = set_tcp_congestion(&client, name);
         }
-        let id = shell.links.insert(client, ip, shell.now);
-        let Some(link) = shell.links.get(id) else { return };
+        let id = shell.connections.insert(client, ip, shell.now);
+        let Some(link) = shell.connections.get(id) else { return };
         let data = EventData::new_u64(id.0);
         if let Err(e) = epoll::add(&self.epoll, &link.out.socket, data, link.interest) {
             tracing::error!("cannot register a connection from {ip} with epoll: {e}");
-            shell.links.remove(id);
+            shell.connections.remove(id);
             return;
         }
         shell.metrics.connections_accepted += 1;
@@ -141,19 +141,19 @@ impl Drive {
         self.inbounds[index] = Some(if from_node { Inbound::from_node(peer) } else { Inbound::new(peer) });
     }
 
-    fn accept_page(&mut self, client: OwnedFd) {
+    fn accept_http(&mut self, client: OwnedFd) {
         let number = self.pages.insert(client);
         let data = EventData::new_u64(KIND_HTTP | number);
         let added = self.pages.socket(number).map(|socket| epoll::add(&self.epoll, socket, data, EventFlags::IN));
         if !matches!(added, Some(Ok(()))) {
             return self.pages.remove(number);
         }
-        self.shell.timers.add(self.shell.now + crate::http::HTTP_TIME_MS_MAX, Timer::Http(number));
-        self.advance_page(number);
+        self.executor.timers.add(self.executor.now + crate::http::HTTP_TIME_MS_MAX, Timer::Http(number));
+        self.advance_http(number);
     }
 
-    pub(super) fn advance_page(&mut self, number: u64) {
-        let wants_write = self.pages.advance(number, |page| self.shell.page(page, &self.node));
+    pub(super) fn advance_http(&mut self, number: u64) {
+        let wants_write = self.pages.advance(number, |page| self.executor.http_response(page, &self.node));
         if let Some(socket) = self.pages.socket(number).filter(|_| wants_write) {
             let data = EventData::new_u64(KIND_HTTP | number);
             if epoll::modify(&self.epoll, socket, data, EventFlags::OUT).is_err() {
@@ -165,27 +165,27 @@ impl Drive {
 
 /// The kind of peer that a listener serves.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Visitor {
+enum ListenerKind {
     /// Controller and HTTP listeners, which accept even when the node is not ready.
-    Anybody,
+    ControllerOrHttp,
     /// A dedicated inter-broker listener. It accepts only while this broker is serving, but ignores connection limits.
     Broker,
     Client,
 }
 
-impl Visitor {
-    fn of(settings: &BrokerSettings, socket: &ListenSocket) -> Visitor {
+impl ListenerKind {
+    fn of(settings: &BrokerSettings, socket: &ListenSocket) -> ListenerKind {
         match socket.listener {
-            Some(listener) if !settings.is_for_nodes(listener) => Visitor::Client,
-            Some(listener) if !settings.is_controller_listener(listener) => Visitor::Broker,
-            _ => Visitor::Anybody,
+            Some(listener) if !settings.is_for_nodes(listener) => ListenerKind::Client,
+            Some(listener) if !settings.is_controller_listener(listener) => ListenerKind::Broker,
+            _ => ListenerKind::ControllerOrHttp,
         }
     }
 }
 
 /// Whether the socket got one of the descriptors reserved for logs. The kernel assigns the lowest free number.
-fn is_wanted_by_logs(client: &OwnedFd) -> bool {
+fn is_reserved_for_logs(client: &OwnedFd) -> bool {
     let Some(limit) = getrlimit(Resource::Nofile).current else { return false };
-    let left = (limit / LEFT_TO_LOGS).min(LEFT_TO_LOGS_MAX);
+    let left = (limit / LOG_FD_RESERVE_DIVISOR).min(LOG_FD_RESERVE_MAX);
     u64::try_from(client.as_raw_fd()).is_ok_and(|number| number >= limit - left)
 }

@@ -1,10 +1,10 @@
 //! A connection to another node on one channel. It connects when there is something to send and reconnects with
 //! exponential backoff. When it fails, queued frames and unanswered requests are dropped.
 
-use super::{Around, patience_ms};
+use super::{PeerContext, request_timeout_ms};
 use crate::inbound::Inbound;
 use crate::outbound::{Outbound, WriteEnd};
-use kq::event::{Lane, Loss, Peer};
+use kq::event::{DisconnectReason, Peer, PeerChannel};
 use kq::types::{Millis, NodeId};
 use rustix::event::epoll::{self, EventData, EventFlags};
 use rustix::fd::{AsFd, OwnedFd};
@@ -26,17 +26,17 @@ const CONNECT_MS_MAX: i64 = 2000;
 const BACKOFF_MS: i64 = 20;
 const BACKOFF_MS_MAX: i64 = 1000;
 /// A connection that stayed open this long resets the backoff.
-const GOOD_MS: i64 = 1000;
+const STABLE_MS: i64 = 1000;
 /// `TCP_USER_TIMEOUT`: how long a host may leave data unacknowledged. Keepalive probes cover idle connections.
-const SILENT_MS_MAX: u32 = 4000;
+const TCP_USER_TIMEOUT_MS: u32 = 4000;
 const KEEPALIVE_SECONDS: u64 = 1;
 const KEEPALIVES_MAX: u32 = 3;
 
 /// The connection to one node on one channel, with its send queue and reconnect state.
 #[derive(Debug)]
-pub struct Line {
+pub struct PeerConnection {
     pub node: NodeId,
-    pub lane: Lane,
+    pub channel: PeerChannel,
     /// Identifies the current attempt or connection. Ids are never reused.
     pub id: u64,
     host: String,
@@ -48,12 +48,12 @@ pub struct Line {
     /// Send times of the requests that are waiting for a response, oldest first.
     unanswered: VecDeque<Millis>,
     /// The result of resolving the hostname, once available.
-    found: Option<Result<Vec<SocketAddr>, String>>,
+    addresses: Option<Result<Vec<SocketAddr>, String>>,
     resolving: bool,
     failures: u32,
     retry_at: Millis,
     /// The disconnect reason implied by the last connection attempt.
-    loss: Loss,
+    disconnect_reason: DisconnectReason,
 }
 
 #[derive(Debug)]
@@ -73,11 +73,11 @@ struct Open {
     since: Millis,
 }
 
-impl Line {
-    pub fn new(node: NodeId, lane: Lane, host: String, port: u16) -> Line {
-        Line {
+impl PeerConnection {
+    pub fn new(node: NodeId, lane: PeerChannel, host: String, port: u16) -> PeerConnection {
+        PeerConnection {
             node,
-            lane,
+            channel: lane,
             id: 0,
             host,
             port,
@@ -85,31 +85,31 @@ impl Line {
             waiting: Vec::new(),
             waiting_bytes: 0,
             unanswered: VecDeque::new(),
-            found: None,
+            addresses: None,
             resolving: false,
             failures: 0,
             retry_at: 0,
-            loss: Loss::Broken,
+            disconnect_reason: DisconnectReason::Broken,
         }
     }
 
     /// Whether the connection targets this host and port.
-    pub fn leads_to(&self, host: &str, port: u16) -> bool {
+    pub fn has_address(&self, host: &str, port: u16) -> bool {
         self.host == host && self.port == port
     }
 
     /// Whether the connection targets this hostname.
-    pub fn is_at(&self, host: &str) -> bool {
+    pub fn has_host(&self, host: &str) -> bool {
         self.host == host
     }
 
     /// A description for log messages: `node 2 at host:9093 (control)`.
     pub fn name(&self) -> String {
-        let lane = match self.lane {
-            Lane::Quorum => "quorum",
-            Lane::Observe => "observer",
-            Lane::Control => "control",
-            Lane::Fetch => "fetch",
+        let lane = match self.channel {
+            PeerChannel::Quorum => "quorum",
+            PeerChannel::Observe => "observer",
+            PeerChannel::Control => "control",
+            PeerChannel::Fetch => "fetch",
         };
         format!("node {} at {}:{} ({lane})", self.node, self.host, self.port)
     }
@@ -140,7 +140,7 @@ impl Line {
         if queued > 0 && queued + frame.len() > QUEUE_BYTES_MAX {
             return Err(format!("the send queue is full ({queued} bytes)"));
         }
-        if self.lane != Lane::Quorum {
+        if self.channel != PeerChannel::Quorum {
             self.unanswered.push_back(now);
         }
         match &mut self.state {
@@ -167,11 +167,11 @@ impl Line {
     /// Stores the result of resolving the hostname.
     pub fn resolved(&mut self, result: Result<Vec<SocketAddr>, String>) {
         self.resolving = false;
-        self.found = Some(result);
+        self.addresses = Some(result);
     }
 
     /// The next deadline: a retry, a connect timeout or a request timeout.
-    pub fn next(&self, around: &Around<'_>) -> Option<Millis> {
+    pub fn deadline(&self, around: &PeerContext<'_>) -> Option<Millis> {
         let step = match &self.state {
             State::Idle if self.waiting.is_empty() => None,
             State::Idle => Some(self.retry_at),
@@ -179,7 +179,7 @@ impl Line {
             State::Open(_) => None,
         };
         let oldest = self.unanswered.front();
-        let given_up = oldest.map(|since| since.saturating_add(patience_ms(self.lane, around.settings)));
+        let given_up = oldest.map(|since| since.saturating_add(request_timeout_ms(self.channel, around.settings)));
         [step, given_up].into_iter().flatten().min()
     }
 
@@ -187,8 +187,8 @@ impl Line {
     ///
     /// # Errors
     /// Returns the reason why the caller must disconnect.
-    pub fn settle(&mut self, now: Millis, next_id: &mut u64, around: &Around<'_>) -> Result<(), String> {
-        let patience_ms = patience_ms(self.lane, around.settings);
+    pub fn poll(&mut self, now: Millis, next_id: &mut u64, around: &PeerContext<'_>) -> Result<(), String> {
+        let patience_ms = request_timeout_ms(self.channel, around.settings);
         if self.unanswered.front().is_some_and(|since| since.saturating_add(patience_ms) <= now) {
             return Err(format!("a request timed out after {patience_ms} ms"));
         }
@@ -201,7 +201,7 @@ impl Line {
                     self.resolve(around);
                     self.state = State::Resolving { until: now + CONNECT_MS_MAX };
                 }
-                State::Resolving { until } => match self.found.take() {
+                State::Resolving { until } => match self.addresses.take() {
                     Some(found) => {
                         let until = *until;
                         let mut left: VecDeque<SocketAddr> = found?.into();
@@ -218,7 +218,7 @@ impl Line {
                         false => Ok(()),
                     };
                 }
-                State::Connecting { .. } => self.state = self.connected(now, around)?,
+                State::Connecting { .. } => self.state = self.finish_connect(now, around)?,
                 State::Open(open) => return open.flush(self.id, around),
             }
         }
@@ -226,9 +226,9 @@ impl Line {
 
     /// Closes the connection, drops queued frames and pending requests, and starts the backoff. Returns the reason to
     /// report to the core.
-    pub fn lose(&mut self, now: Millis) -> Loss {
+    pub fn disconnect(&mut self, now: Millis) -> DisconnectReason {
         if let State::Open(open) = &self.state
-            && now - open.since >= GOOD_MS
+            && now - open.since >= STABLE_MS
         {
             self.failures = 0;
         }
@@ -238,7 +238,7 @@ impl Line {
         self.waiting.clear();
         self.waiting_bytes = 0;
         self.unanswered.clear();
-        std::mem::replace(&mut self.loss, Loss::Broken)
+        std::mem::replace(&mut self.disconnect_reason, DisconnectReason::Broken)
     }
 
     /// Lends out the receive state if the socket is readable. Return it with [`PeerConnection::put_inbound`].
@@ -268,19 +268,19 @@ impl Line {
     }
 
     /// Completes the oldest pending request. Returns false if there is none.
-    pub fn answered(&mut self) -> bool {
+    pub fn complete_request(&mut self) -> bool {
         self.unanswered.pop_front().is_some()
     }
 
     /// Uses an IP address directly, or resolves a hostname on a worker thread.
-    fn resolve(&mut self, around: &Around<'_>) {
+    fn resolve(&mut self, around: &PeerContext<'_>) {
         if let Ok(ip) = self.host.parse::<IpAddr>() {
-            self.found = Some(Ok(vec![SocketAddr::new(ip, self.port)]));
-        } else if !self.resolving && !matches!(self.found, Some(Ok(_))) {
+            self.addresses = Some(Ok(vec![SocketAddr::new(ip, self.port)]));
+        } else if !self.resolving && !matches!(self.addresses, Some(Ok(_))) {
             // A result that arrived too late for the last attempt is reused instead of starting a new lookup.
             self.resolving = true;
-            self.found = None;
-            (around.resolve)(self.node, self.lane, self.host.clone(), self.port);
+            self.addresses = None;
+            (around.resolve)(self.node, self.channel, self.host.clone(), self.port);
         }
     }
 
@@ -290,17 +290,17 @@ impl Line {
         mut left: VecDeque<SocketAddr>,
         until: Millis,
         mut why: String,
-        around: &Around<'_>,
+        around: &PeerContext<'_>,
     ) -> Result<State, String> {
         while let Some(address) = left.pop_front() {
-            match begin(address, self.id, around) {
+            match start_connect(address, self.id, around) {
                 Ok(socket) => {
                     // An error from a previous address does not apply to this one.
-                    self.loss = Loss::Broken;
+                    self.disconnect_reason = DisconnectReason::Broken;
                     return Ok(State::Connecting { socket, address, left, until, woken: false });
                 }
                 Err(e) => {
-                    self.loss = loss_of(e);
+                    self.disconnect_reason = disconnect_reason(e);
                     why = format!("cannot connect to {address}: {e}");
                 }
             }
@@ -309,12 +309,12 @@ impl Line {
     }
 
     /// Completes a non-blocking connect. On failure, tries the next address.
-    fn connected(&mut self, now: Millis, around: &Around<'_>) -> Result<State, String> {
+    fn finish_connect(&mut self, now: Millis, around: &PeerContext<'_>) -> Result<State, String> {
         let state = std::mem::replace(&mut self.state, State::Idle);
         let State::Connecting { socket, address, left, until, .. } = state else { return Ok(state) };
-        let outcome = socket_error(&socket).and_then(|result| result).and_then(|()| not_to_itself(&socket));
+        let outcome = socket_error(&socket).and_then(|result| result).and_then(|()| reject_self_connect(&socket));
         if let Err(e) = outcome {
-            self.loss = loss_of(e);
+            self.disconnect_reason = disconnect_reason(e);
             return self.connect(left, until, format!("cannot connect to {address}: {e}"), around);
         }
         let mut out = Outbound::new(socket);
@@ -328,7 +328,7 @@ impl Line {
 }
 
 impl Open {
-    fn flush(&mut self, id: u64, around: &Around<'_>) -> Result<(), String> {
+    fn flush(&mut self, id: u64, around: &PeerContext<'_>) -> Result<(), String> {
         if let (_, WriteEnd::Broken(why)) = self.out.write() {
             return Err(why);
         }
@@ -343,10 +343,10 @@ impl Open {
     }
 }
 
-fn begin(address: SocketAddr, id: u64, around: &Around<'_>) -> Result<OwnedFd, Errno> {
+fn start_connect(address: SocketAddr, id: u64, around: &PeerContext<'_>) -> Result<OwnedFd, Errno> {
     let family = if address.is_ipv6() { AddressFamily::INET6 } else { AddressFamily::INET };
     let socket = socket_with(family, SocketType::STREAM, SocketFlags::CLOEXEC | SocketFlags::NONBLOCK, None)?;
-    watch_for_silence(&socket)?;
+    configure_peer_socket(&socket)?;
     if let Some(name) = around.congestion {
         let _ = set_tcp_congestion(&socket, name);
     }
@@ -362,23 +362,23 @@ fn begin(address: SocketAddr, id: u64, around: &Around<'_>) -> Result<OwnedFd, E
 ///
 /// # Errors
 /// Fails if a socket option cannot be set.
-pub fn watch_for_silence(socket: impl AsFd) -> Result<(), Errno> {
+pub fn configure_peer_socket(socket: impl AsFd) -> Result<(), Errno> {
     let socket = socket.as_fd();
     set_tcp_nodelay(socket, true)?;
     set_socket_keepalive(socket, true)?;
     set_tcp_keepidle(socket, Duration::from_secs(KEEPALIVE_SECONDS))?;
     set_tcp_keepintvl(socket, Duration::from_secs(KEEPALIVE_SECONDS))?;
     set_tcp_keepcnt(socket, KEEPALIVES_MAX)?;
-    set_tcp_user_timeout(socket, SILENT_MS_MAX)
+    set_tcp_user_timeout(socket, TCP_USER_TIMEOUT_MS)
 }
 
 /// A refused connection shows that the host is up but the node is not listening.
-fn loss_of(error: Errno) -> Loss {
-    if error == Errno::CONNREFUSED { Loss::Refused } else { Loss::Broken }
+fn disconnect_reason(error: Errno) -> DisconnectReason {
+    if error == Errno::CONNREFUSED { DisconnectReason::Refused } else { DisconnectReason::Broken }
 }
 
 /// Rejects a TCP self-connection, which can occur when the target is an unused port in the local ephemeral range.
-fn not_to_itself(socket: &OwnedFd) -> Result<(), Errno> {
+fn reject_self_connect(socket: &OwnedFd) -> Result<(), Errno> {
     match getsockname(socket)? == getpeername(socket)?.ok_or(Errno::NOTCONN)? {
         true => Err(Errno::CONNREFUSED),
         false => Ok(()),

@@ -7,14 +7,14 @@ mod line;
 #[cfg(test)]
 mod tests;
 
-pub use line::watch_for_silence;
+pub use line::configure_peer_socket;
 
-use crate::buffers::Buffers;
-use crate::inbound::{Inbound, Next, ReadEnd};
+use crate::buffers::BufferPool;
+use crate::inbound::{Inbound, NextFrame, ReadEnd};
 use kq::config::BrokerSettings;
-use kq::event::{Lane, Level, Loss};
+use kq::event::{DisconnectReason, Level, PeerChannel};
 use kq::types::{Millis, NodeId};
-use line::Line;
+use line::PeerConnection;
 use rustix::event::epoll::EventFlags;
 use rustix::fd::OwnedFd;
 use std::net::SocketAddr;
@@ -24,7 +24,7 @@ use std::ops::Range;
 pub const NODE_FRAME_BYTES_MAX: i32 = 100 << 20;
 
 /// The event loop resources that a connection to another node needs.
-pub struct Around<'a> {
+pub struct PeerContext<'a> {
     pub epoll: &'a OwnedFd,
     /// Bits that are combined with a connection id to form its epoll token.
     pub token: u64,
@@ -33,118 +33,118 @@ pub struct Around<'a> {
     /// TCP congestion control algorithm, if not the system default.
     pub congestion: Option<&'a str>,
     /// Starts a hostname lookup. The result is passed to [`Peers::resolved`].
-    pub resolve: &'a dyn Fn(NodeId, Lane, String, u16),
+    pub resolve: &'a dyn Fn(NodeId, PeerChannel, String, u16),
 }
 
 /// All outgoing connections.
 #[derive(Debug, Default)]
 pub struct Peers {
-    lines: Vec<Line>,
+    connections: Vec<PeerConnection>,
     next_id: u64,
-    lost: Vec<(NodeId, Lane, Loss)>,
-    notes: Vec<(Level, String)>,
+    disconnects: Vec<(NodeId, PeerChannel, DisconnectReason)>,
+    log_messages: Vec<(Level, String)>,
     /// There is new work since the last call to [`Peers::poll`].
-    unsettled: bool,
+    needs_poll: bool,
 }
 
 /// Data received on a connection. It stays in `inbound` until this value is passed to [`Peers::finish_receive`].
 pub struct Received {
     pub node: NodeId,
-    pub lane: Lane,
+    pub channel: PeerChannel,
     pub inbound: Inbound,
     id: u64,
     closed: bool,
 }
 
 /// The request timeout of a channel.
-fn patience_ms(lane: Lane, settings: &BrokerSettings) -> i64 {
+fn request_timeout_ms(lane: PeerChannel, settings: &BrokerSettings) -> i64 {
     match lane {
         // These channels may be silent indefinitely. TCP keepalive detects a dead host.
-        Lane::Quorum | Lane::Observe => i64::MAX,
-        Lane::Control => settings.cluster.controller_socket_timeout_ms.max(1),
-        Lane::Fetch => settings.cluster.replica.socket_timeout_ms.max(1),
+        PeerChannel::Quorum | PeerChannel::Observe => i64::MAX,
+        PeerChannel::Control => settings.cluster.controller_socket_timeout_ms.max(1),
+        PeerChannel::Fetch => settings.cluster.replica.socket_timeout_ms.max(1),
     }
 }
 
 impl Peers {
     /// Sets a node's address on a channel. `None` removes the connection without reporting a disconnect.
-    pub fn direct(&mut self, now: Millis, node: NodeId, lane: Lane, address: Option<(String, u16)>) {
+    pub fn set_address(&mut self, now: Millis, node: NodeId, lane: PeerChannel, address: Option<(String, u16)>) {
         let at = self.position(node, lane);
         let Some((host, port)) = address else {
             if let Some(at) = at {
-                self.lines.swap_remove(at);
+                self.connections.swap_remove(at);
             }
             return;
         };
         match at {
-            None => self.lines.push(Line::new(node, lane, host, port)),
-            Some(at) if self.lines[at].leads_to(&host, port) => {}
+            None => self.connections.push(PeerConnection::new(node, lane, host, port)),
+            Some(at) if self.connections[at].has_address(&host, port) => {}
             Some(at) => {
-                if !self.lines[at].is_idle() {
-                    self.give_up(at, now, "its address changed");
+                if !self.connections[at].is_idle() {
+                    self.disconnect(at, now, "its address changed");
                 }
-                self.lines[at] = Line::new(node, lane, host, port);
+                self.connections[at] = PeerConnection::new(node, lane, host, port);
             }
         }
     }
 
     /// Queues a frame for a node. It is sent at the end of the pass, or once the connection is open.
-    pub fn send(&mut self, now: Millis, node: NodeId, lane: Lane, frame: Vec<u8>) {
-        self.unsettled = true;
+    pub fn send(&mut self, now: Millis, node: NodeId, lane: PeerChannel, frame: Vec<u8>) {
+        self.needs_poll = true;
         let Some(at) = self.position(node, lane) else {
             // The node's address is unknown.
-            self.lost.push((node, lane, Loss::Broken));
+            self.disconnects.push((node, lane, DisconnectReason::Broken));
             return;
         };
-        if let Err(why) = self.lines[at].send(now, frame) {
-            self.give_up(at, now, &why);
+        if let Err(why) = self.connections[at].send(now, frame) {
+            self.disconnect(at, now, &why);
         }
     }
 
     /// Records an epoll event for the connection with this id.
     pub fn event(&mut self, id: u64, flags: EventFlags) {
-        if let Some(line) = self.lines.iter_mut().find(|line| line.id == id) {
+        if let Some(line) = self.connections.iter_mut().find(|line| line.id == id) {
             line.event(flags);
         }
     }
 
     /// Delivers the result of [`PeerContext::resolve`].
-    pub fn resolved(&mut self, node: NodeId, lane: Lane, host: &str, found: Result<Vec<SocketAddr>, String>) {
-        self.unsettled = true;
+    pub fn resolved(&mut self, node: NodeId, lane: PeerChannel, host: &str, found: Result<Vec<SocketAddr>, String>) {
+        self.needs_poll = true;
         // The node's address may have changed during the lookup.
-        if let Some(at) = self.position(node, lane).filter(|at| self.lines[*at].is_at(host)) {
-            self.lines[at].resolved(found);
+        if let Some(at) = self.position(node, lane).filter(|at| self.connections[*at].has_host(host)) {
+            self.connections[at].resolved(found);
         }
     }
 
     /// The earliest time at which [`Peers::poll`] must be called.
-    pub fn next(&self, around: &Around<'_>) -> Option<Millis> {
-        let at_once = (self.unsettled || !self.lost.is_empty()).then_some(0);
-        self.lines.iter().filter_map(|line| line.next(around)).chain(at_once).min()
+    pub fn deadline(&self, around: &PeerContext<'_>) -> Option<Millis> {
+        let at_once = (self.needs_poll || !self.disconnects.is_empty()).then_some(0);
+        self.connections.iter().filter_map(|line| line.deadline(around)).chain(at_once).min()
     }
 
     /// Connects, sends, and closes connections that have failed or timed out.
-    pub fn settle(&mut self, now: Millis, around: &Around<'_>) {
-        self.unsettled = false;
-        for at in 0..self.lines.len() {
-            let line = &mut self.lines[at];
+    pub fn poll(&mut self, now: Millis, around: &PeerContext<'_>) {
+        self.needs_poll = false;
+        for at in 0..self.connections.len() {
+            let line = &mut self.connections[at];
             let was_open = line.is_open();
-            if let Err(why) = line.settle(now, &mut self.next_id, around) {
-                self.give_up(at, now, &why);
+            if let Err(why) = line.poll(now, &mut self.next_id, around) {
+                self.disconnect(at, now, &why);
             } else if !was_open && line.is_open() {
                 // The first failure was logged, so log the recovery too.
                 let level = if line.failures() > 0 { Level::Info } else { Level::Debug };
-                self.notes.push((level, format!("connected to {}", line.name())));
+                self.log_messages.push((level, format!("connected to {}", line.name())));
             }
         }
     }
 
     /// Reads the next readable connection, up to the per-pass limit.
-    pub fn receive(&mut self, buffers: &mut Buffers) -> Option<Received> {
-        self.lines.iter_mut().find_map(|line| {
+    pub fn receive(&mut self, buffers: &mut BufferPool) -> Option<Received> {
+        self.connections.iter_mut().find_map(|line| {
             let mut inbound = line.take_inbound()?;
             let closed = line.socket().is_none_or(|socket| inbound.read(socket, buffers).1 == ReadEnd::Closed);
-            Some(Received { node: line.node, lane: line.lane, id: line.id, inbound, closed })
+            Some(Received { node: line.node, channel: line.channel, id: line.id, inbound, closed })
         })
     }
 
@@ -158,16 +158,16 @@ impl Peers {
         settings: &BrokerSettings,
     ) -> Result<Option<Range<usize>>, String> {
         // A leader sends a whole batch regardless of the fetch size, and old batches may exceed the current size limit.
-        let most = match received.lane {
-            Lane::Fetch => i32::MAX,
+        let most = match received.channel {
+            PeerChannel::Fetch => i32::MAX,
             _ => settings.socket_request_max_bytes.max(NODE_FRAME_BYTES_MAX),
         };
         match received.inbound.next(most) {
-            Next::Partial => Ok(None),
-            Next::BadLength(length) => Err(format!("a response of {length} bytes is not allowed")),
-            Next::Frame(_, bytes) => {
-                let line = self.lines.iter_mut().find(|line| line.id == received.id);
-                match line.map(Line::answered) {
+            NextFrame::Partial => Ok(None),
+            NextFrame::BadLength(length) => Err(format!("a response of {length} bytes is not allowed")),
+            NextFrame::Frame(_, bytes) => {
+                let line = self.connections.iter_mut().find(|line| line.id == received.id);
+                match line.map(PeerConnection::complete_request) {
                     Some(true) => Ok(Some(bytes)),
                     Some(false) => Err("received a response without a pending request".into()),
                     None => Ok(None),
@@ -177,48 +177,48 @@ impl Peers {
     }
 
     /// Hands the receive state back, or disconnects if `trouble` is set or the other node closed the connection.
-    pub fn read_on(&mut self, now: Millis, received: Received, trouble: Option<String>) {
+    pub fn finish_receive(&mut self, now: Millis, received: Received, trouble: Option<String>) {
         let Received { id, inbound, closed, .. } = received;
-        let Some(at) = self.lines.iter().position(|line| line.id == id && line.is_open()) else { return };
+        let Some(at) = self.connections.iter().position(|line| line.id == id && line.is_open()) else { return };
         match trouble {
-            Some(why) => self.give_up(at, now, &why),
-            None if closed => self.give_up(at, now, "the connection was closed"),
-            None => self.lines[at].put_inbound(inbound),
+            Some(why) => self.disconnect(at, now, &why),
+            None if closed => self.disconnect(at, now, "the connection was closed"),
+            None => self.connections[at].put_inbound(inbound),
         }
     }
 
     /// Takes the disconnects since the last call.
-    pub fn take_lost(&mut self) -> Vec<(NodeId, Lane, Loss)> {
-        std::mem::take(&mut self.lost)
+    pub fn take_disconnects(&mut self) -> Vec<(NodeId, PeerChannel, DisconnectReason)> {
+        std::mem::take(&mut self.disconnects)
     }
 
     /// Takes the log messages since the last call.
-    pub fn take_notes(&mut self) -> Vec<(Level, String)> {
-        std::mem::take(&mut self.notes)
+    pub fn take_log_messages(&mut self) -> Vec<(Level, String)> {
+        std::mem::take(&mut self.log_messages)
     }
 
     /// Number of open connections.
-    pub fn open(&self) -> usize {
-        self.lines.iter().filter(|line| line.is_open()).count()
+    pub fn open_count(&self) -> usize {
+        self.connections.iter().filter(|line| line.is_open()).count()
     }
 
-    fn position(&self, node: NodeId, lane: Lane) -> Option<usize> {
-        self.lines.iter().position(|line| line.node == node && line.lane == lane)
+    fn position(&self, node: NodeId, lane: PeerChannel) -> Option<usize> {
+        self.connections.iter().position(|line| line.node == node && line.channel == lane)
     }
 
-    fn give_up(&mut self, at: usize, now: Millis, why: &str) {
-        let line = &mut self.lines[at];
+    fn disconnect(&mut self, at: usize, now: Millis, why: &str) {
+        let line = &mut self.connections[at];
         let (name, was_open) = (line.name(), line.is_open());
-        let loss = match line.lose(now) {
-            Loss::Broken if !was_open => Loss::Unreached,
+        let loss = match line.disconnect(now) {
+            DisconnectReason::Broken if !was_open => DisconnectReason::Unreached,
             loss => loss,
         };
-        self.lost.push((line.node, line.lane, loss));
+        self.disconnects.push((line.node, line.channel, loss));
         // Warn once per series of failures, and log the rest at debug level.
         match (was_open, line.failures()) {
-            (true, _) => self.notes.push((Level::Warn, format!("lost the connection to {name}: {why}"))),
-            (false, 1) => self.notes.push((Level::Warn, format!("cannot reach {name}: {why}; trying again"))),
-            (false, _) => self.notes.push((Level::Debug, format!("cannot reach {name}: {why}"))),
+            (true, _) => self.log_messages.push((Level::Warn, format!("lost the connection to {name}: {why}"))),
+            (false, 1) => self.log_messages.push((Level::Warn, format!("cannot reach {name}: {why}; trying again"))),
+            (false, _) => self.log_messages.push((Level::Debug, format!("cannot reach {name}: {why}"))),
         }
     }
 }

@@ -7,9 +7,9 @@ use crate::api::assign_replicas_to_dirs::{self as assign, AssignReplicasToDirs};
 use crate::api::broker_heartbeat::{BrokerHeartbeat, BrokerHeartbeatRequest, LogEnd};
 use crate::api::broker_registration::{self as registration, BrokerRegistration, BrokerRegistrationRequest};
 use crate::api::create_topics::{self, CreateTopics, CreateTopicsRequest};
-use crate::broker::{Answered, Broker, Wanted};
+use crate::broker::{Broker, RequestBody, ResponseMatch};
 use crate::error::ErrorCode;
-use crate::event::{Effect, Lane};
+use crate::event::{Effect, PeerChannel};
 use crate::meta::{
     Command, Created, DryRun, Heartbeat, IsrChange, NewTopic, PRODUCER_ID_BLOCK, PartitionState, Refusal, Registration,
     Reply,
@@ -24,7 +24,7 @@ const CREATE_TOPICS_MS: i32 = 30_000;
 const PLAINTEXT: i16 = 0;
 
 /// The decoded response to a command.
-enum Said {
+enum DecodedReply {
     Reply(Reply),
     /// The node is not the active controller.
     NotController,
@@ -32,17 +32,17 @@ enum Said {
 
 pub(super) fn pump(broker: &mut Broker, now: Millis, out: &mut Vec<Effect<'_>>) {
     while let Some((node, frame)) = next(broker, now) {
-        out.push(Effect::Send { node, lane: Lane::Control, frame });
+        out.push(Effect::Send { node, lane: PeerChannel::Control, frame });
     }
 }
 
 fn next(broker: &mut Broker, now: Millis) -> Option<(NodeId, Vec<u8>)> {
     // Moved out temporarily to avoid a clone, since this runs after every step.
     let cluster_id = std::mem::take(&mut broker.cluster_id);
-    let next = broker.next_errand(now).map(|(node, errand)| {
-        let frame = match &errand.wanted {
-            Wanted::Relay(frame) => frame.bytes.clone(),
-            Wanted::Command(command) => encode(command, &cluster_id, errand.correlation_id),
+    let next = broker.next_controller_request(now).map(|(node, errand)| {
+        let frame = match &errand.body {
+            RequestBody::Relay(frame) => frame.bytes.clone(),
+            RequestBody::Command(command) => encode(command, &cluster_id, errand.correlation_id),
         };
         (node, frame)
     });
@@ -51,21 +51,23 @@ fn next(broker: &mut Broker, now: Millis) -> Option<(NodeId, Vec<u8>)> {
 }
 
 pub(super) fn reply(broker: &mut Broker, now: Millis, node: NodeId, bytes: &[u8], out: &mut Vec<Effect<'_>>) {
-    let errand = match broker.errand_answered(now, node) {
-        Answered::Errand(errand) => errand,
-        Answered::Late => return,
-        Answered::Nobody => return broker.distrust(now, node, Lane::Control, "no request is in flight", out),
+    let errand = match broker.match_controller_response(now, node) {
+        ResponseMatch::Errand(errand) => errand,
+        ResponseMatch::Late => return,
+        ResponseMatch::Nobody => {
+            return broker.on_invalid_response(now, node, PeerChannel::Control, "no request is in flight", out);
+        }
     };
     // A response with only a correlation id means that the node is not the controller.
     if bytes.len() == size_of::<i32>() {
-        return broker.errand_again(now, errand);
+        return broker.retry_controller_request(now, errand);
     }
-    let said = match &errand.wanted {
-        Wanted::Relay(frame) => {
+    let said = match &errand.body {
+        RequestBody::Relay(frame) => {
             // The client's correlation id: bytes 4 to 8 of the request, and the first four of the response.
             if bytes.first_chunk::<4>().map(<[u8; 4]>::as_slice) == frame.bytes.get(4..8) {
                 let (conn, slot) = (frame.conn, frame.slot);
-                if broker.relay_done(&errand) {
+                if broker.complete_forwarded_request(&errand) {
                     let chunks = vec![Chunk::Bytes(bytes.to_vec())];
                     out.push(Effect::Reply { conn, slot, chunks, throttle_ms: 0 });
                 }
@@ -73,14 +75,14 @@ pub(super) fn reply(broker: &mut Broker, now: Millis, node: NodeId, bytes: &[u8]
             }
             Err("the correlation id does not match the forwarded request".to_owned())
         }
-        Wanted::Command(command) => decode(command, errand.correlation_id, bytes),
+        RequestBody::Command(command) => decode(command, errand.correlation_id, bytes),
     };
     match said {
-        Ok(Said::Reply(reply)) => broker.errand_done(errand, reply, out),
-        Ok(Said::NotController) => broker.errand_again(now, errand),
+        Ok(DecodedReply::Reply(reply)) => broker.complete_controller_request(errand, reply, out),
+        Ok(DecodedReply::NotController) => broker.retry_controller_request(now, errand),
         Err(why) => {
-            broker.distrust(now, node, Lane::Control, &why, out);
-            broker.errand_again(now, errand);
+            broker.on_invalid_response(now, node, PeerChannel::Control, &why, out);
+            broker.retry_controller_request(now, errand);
         }
     }
 }
@@ -88,7 +90,7 @@ pub(super) fn reply(broker: &mut Broker, now: Millis, node: NodeId, bytes: &[u8]
 fn encode(command: &Command, cluster_id: &str, number: i32) -> Vec<u8> {
     match command {
         Command::RegisterBroker(wanted) => request::<BrokerRegistration>(number, &register(wanted, cluster_id)),
-        Command::Heartbeat(heartbeat) => request::<BrokerHeartbeat>(number, &beat(heartbeat)),
+        Command::Heartbeat(heartbeat) => request::<BrokerHeartbeat>(number, &heartbeat_request(heartbeat)),
         Command::AlterPartition { broker, epoch, parts } => {
             let topics = by_topic(parts);
             let body = AlterPartitionRequest { broker_id: *broker, broker_epoch: *epoch, topics };
@@ -138,7 +140,7 @@ fn register<'m>(wanted: &'m Registration, cluster_id: &'m str) -> BrokerRegistra
     }
 }
 
-fn beat(heartbeat: &Heartbeat) -> BrokerHeartbeatRequest {
+fn heartbeat_request(heartbeat: &Heartbeat) -> BrokerHeartbeatRequest {
     let log_ends = heartbeat.log_ends.iter().map(|(&(topic_id, partition_index), &(last_epoch, end_offset))| LogEnd {
         topic_id,
         partition_index,
@@ -197,15 +199,15 @@ fn new_topic(topic: &NewTopic) -> create_topics::CreatableTopic<'_> {
     }
 }
 
-fn decode(command: &Command, number: i32, bytes: &[u8]) -> Result<Said, String> {
+fn decode(command: &Command, number: i32, bytes: &[u8]) -> Result<DecodedReply, String> {
     match command {
         Command::RegisterBroker(_) => {
             let said = response::<BrokerRegistration>(number, bytes)?;
-            Ok(unless(said.error_code, "BrokerRegistration", || Reply::Registered { epoch: said.broker_epoch }))
+            Ok(reply_or_error(said.error_code, "BrokerRegistration", || Reply::Registered { epoch: said.broker_epoch }))
         }
         Command::Heartbeat(_) => {
             let said = response::<BrokerHeartbeat>(number, bytes)?;
-            Ok(unless(said.error_code, "BrokerHeartbeat", || Reply::Heartbeat {
+            Ok(reply_or_error(said.error_code, "BrokerHeartbeat", || Reply::Heartbeat {
                 caught_up: said.is_caught_up,
                 fenced: said.is_fenced,
                 should_shutdown: said.should_shut_down,
@@ -213,18 +215,20 @@ fn decode(command: &Command, number: i32, bytes: &[u8]) -> Result<Said, String> 
         }
         Command::AlterPartition { parts, .. } => {
             let said = response::<AlterPartition>(number, bytes)?;
-            Ok(unless(said.error_code, "AlterPartition", || Reply::Altered(altered(parts, said.topics))))
+            Ok(reply_or_error(said.error_code, "AlterPartition", || Reply::Altered(altered(parts, said.topics))))
         }
         Command::AssignDirectories { replicas, .. } => {
             let said = response::<AssignReplicasToDirs>(number, bytes)?;
-            Ok(unless(said.error_code, "AssignReplicasToDirs", || Reply::Assigned(assign::results(replicas, said))))
+            Ok(reply_or_error(said.error_code, "AssignReplicasToDirs", || {
+                Reply::Assigned(assign::results(replicas, said))
+            }))
         }
         Command::AllocateProducerIds { .. } => {
             let said = response::<AllocateProducerIds>(number, bytes)?;
             if said.error_code == 0 && i64::from(said.producer_id_len) < PRODUCER_ID_BLOCK {
                 return Err(format!("the producer id block has only {} ids", said.producer_id_len));
             }
-            Ok(unless(said.error_code, "AllocateProducerIds", || Reply::ProducerIds(said.producer_id_start)))
+            Ok(reply_or_error(said.error_code, "AllocateProducerIds", || Reply::ProducerIds(said.producer_id_start)))
         }
         Command::CreateTopics { .. } => created(response::<CreateTopics>(number, bytes)?),
         other => unreachable!("brokers never send {other:?} to the controller"),
@@ -232,11 +236,11 @@ fn decode(command: &Command, number: i32, bytes: &[u8]) -> Result<Said, String> 
 }
 
 /// The reply built by `done`, unless `error_code` is an error.
-fn unless(error_code: i16, what: &str, done: impl FnOnce() -> Reply) -> Said {
+fn reply_or_error(error_code: i16, what: &str, done: impl FnOnce() -> Reply) -> DecodedReply {
     match ErrorCode::from_code(error_code) {
-        ErrorCode::None => Said::Reply(done()),
-        ErrorCode::NotController => Said::NotController,
-        code => Said::Reply(Reply::Refused(Refusal::new(code, format!("{what} failed with {code}")))),
+        ErrorCode::None => DecodedReply::Reply(done()),
+        ErrorCode::NotController => DecodedReply::NotController,
+        code => DecodedReply::Reply(Reply::Refused(Refusal::new(code, format!("{what} failed with {code}")))),
     }
 }
 
@@ -262,7 +266,7 @@ fn altered(parts: &[IsrChange], topics: Vec<alter::TopicResult>) -> Vec<Result<P
     parts.iter().map(one).map(|result| result.unwrap_or(Err(ErrorCode::UnknownServerError))).collect()
 }
 
-fn created(said: create_topics::CreateTopicsResponse<'_>) -> Result<Said, String> {
+fn created(said: create_topics::CreateTopicsResponse<'_>) -> Result<DecodedReply, String> {
     let mut results = Vec::with_capacity(said.topics.len());
     for topic in said.topics {
         let result = match ErrorCode::from_code(topic.error_code) {
@@ -271,10 +275,10 @@ fn created(said: create_topics::CreateTopicsResponse<'_>) -> Result<Said, String
                 partitions: topic.num_partitions,
                 replication_factor: topic.replication_factor,
             }),
-            ErrorCode::NotController => return Ok(Said::NotController),
+            ErrorCode::NotController => return Ok(DecodedReply::NotController),
             code => Err(Refusal::new(code, topic.error_message.unwrap_or_default())),
         };
         results.push((topic.name.into_owned(), result));
     }
-    Ok(Said::Reply(Reply::Topics(results)))
+    Ok(DecodedReply::Reply(Reply::Topics(results)))
 }

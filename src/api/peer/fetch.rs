@@ -2,11 +2,13 @@
 //! responses.
 
 use super::{request, response};
-use crate::api::fetch::{Fetch, FetchPartition, FetchRequest, FetchTopic, PartitionData, ReplicaState, ends_ask};
-use crate::broker::{Broker, FetchPart, Said, SentFetch, State};
+use crate::api::fetch::{
+    Fetch, FetchPartition, FetchRequest, FetchTopic, PartitionData, ReplicaState, completes_fetch,
+};
+use crate::broker::{Broker, FetchPart, ResponseFreshness, SentFetch, State};
 use crate::error::ErrorCode;
-use crate::event::{Effect, Lane};
-use crate::replica::Heard;
+use crate::event::{Effect, PeerChannel};
+use crate::replica::FetchPartitionResponse;
 use crate::types::{Millis, NodeId};
 use crate::wire::Records;
 use std::borrow::Cow;
@@ -14,7 +16,7 @@ use std::sync::Arc;
 
 pub(super) fn pump(broker: &mut Broker, now: Millis, out: &mut Vec<Effect<'_>>) {
     while let Some((node, frame)) = next(broker, now) {
-        out.push(Effect::Send { node, lane: Lane::Fetch, frame });
+        out.push(Effect::Send { node, lane: PeerChannel::Fetch, frame });
     }
 }
 
@@ -62,15 +64,15 @@ fn by_topic(parts: &[FetchPart]) -> Vec<FetchTopic<'static>> {
 }
 
 pub(super) fn reply<'a>(broker: &mut Broker, now: Millis, node: NodeId, bytes: &'a [u8], out: &mut Vec<Effect<'a>>) {
-    let Some(sent) = broker.fetch_answered(now, node) else {
-        return broker.distrust(now, node, Lane::Fetch, "no request is in flight", out);
+    let Some(sent) = broker.take_sent_fetch(now, node) else {
+        return broker.on_invalid_response(now, node, PeerChannel::Fetch, "no request is in flight", out);
     };
-    if let Err(why) = take(broker, now, node, &sent, bytes, out) {
-        broker.distrust(now, node, Lane::Fetch, &why, out);
+    if let Err(why) = handle_response(broker, now, node, &sent, bytes, out) {
+        broker.on_invalid_response(now, node, PeerChannel::Fetch, &why, out);
     }
 }
 
-fn take<'a>(
+fn handle_response<'a>(
     broker: &mut Broker,
     now: Millis,
     node: NodeId,
@@ -81,16 +83,16 @@ fn take<'a>(
     let said = response::<Fetch>(sent.correlation_id, bytes)?;
     if said.error_code != 0 {
         let code = ErrorCode::from_code(said.error_code);
-        broker.fetch_refused(now, node, code, out);
+        broker.on_fetch_error(now, node, code, out);
         return Ok(());
     }
-    broker.fetch_session(node, sent, said.session_id);
+    broker.set_fetch_session_id(node, sent, said.session_id);
     for topic in said.responses {
         for data in topic.partitions {
             let key = (topic.topic_id, data.partition_index);
-            match broker.fetch_said(node, sent, key) {
-                Some(Said::Holds(part)) => hear(broker, now, node, &part, data, out),
-                Some(Said::Anew) => {}
+            match broker.match_fetch_response(node, sent, key) {
+                Some(ResponseFreshness::Holds(part)) => handle_partition(broker, now, node, &part, data, out),
+                Some(ResponseFreshness::Anew) => {}
                 None => return Err(format!("partition {} of {} was not requested", key.1, key.0)),
             }
         }
@@ -98,7 +100,7 @@ fn take<'a>(
     Ok(())
 }
 
-fn hear<'a>(
+fn handle_partition<'a>(
     broker: &mut Broker,
     now: Millis,
     node: NodeId,
@@ -106,14 +108,14 @@ fn hear<'a>(
     data: PartitionData<'a>,
     out: &mut Vec<Effect<'a>>,
 ) {
-    let ends = ends_ask(&data);
+    let ends = completes_fetch(&data);
     let batches: &'a [u8] = match data.records {
         Some(Records::Bytes(Cow::Borrowed(bytes))) => bytes,
         _ => &[],
     };
     let error = ErrorCode::from_code(data.error_code);
     let diverging = &data.diverging_epoch;
-    let heard = Heard {
+    let heard = FetchPartitionResponse {
         error,
         high_watermark: data.high_watermark,
         start: data.log_start_offset,
@@ -126,8 +128,8 @@ fn hear<'a>(
         State::Following(follower) => follower.position(now).is_some(),
         _ => false,
     });
-    broker.heard_from_leader(now, part.log, part.position, heard, out);
+    broker.apply_fetch_response(now, part.log, part.position, heard, out);
     if ends || !hears {
-        broker.fetched(now, node, part, ends);
+        broker.reschedule_fetch(now, node, part, ends);
     }
 }

@@ -8,7 +8,7 @@ mod fetch;
 
 use super::{Api, observe_quorum, quorum_message};
 use crate::broker::Broker;
-use crate::event::{Effect, Lane, Loss};
+use crate::event::{DisconnectReason, Effect, PeerChannel};
 use crate::types::{Millis, NodeId};
 use crate::wire::header::{RequestHeader, decode_response};
 use crate::wire::{Message, Reader, Writer};
@@ -32,34 +32,40 @@ pub fn reply<'a>(
     broker: &mut Broker,
     now: Millis,
     node: NodeId,
-    lane: Lane,
+    lane: PeerChannel,
     bytes: &'a [u8],
     out: &mut Vec<Effect<'a>>,
 ) {
     match lane {
-        Lane::Quorum => broker.distrust(now, node, lane, "no request is in flight", out),
-        Lane::Observe => observe_quorum::reply(broker, now, node, bytes, out),
-        Lane::Control => control::reply(broker, now, node, bytes, out),
-        Lane::Fetch => fetch::reply(broker, now, node, bytes, out),
+        PeerChannel::Quorum => broker.on_invalid_response(now, node, lane, "no request is in flight", out),
+        PeerChannel::Observe => observe_quorum::reply(broker, now, node, bytes, out),
+        PeerChannel::Control => control::reply(broker, now, node, bytes, out),
+        PeerChannel::Fetch => fetch::reply(broker, now, node, bytes, out),
     }
 }
 
 /// Handles a channel failure. Its in-flight requests get no response.
-pub fn lost(broker: &mut Broker, now: Millis, node: NodeId, (lane, loss): (Lane, Loss), out: &mut Vec<Effect<'_>>) {
-    broker.look_elsewhere(now, node, lane);
+pub fn lost(
+    broker: &mut Broker,
+    now: Millis,
+    node: NodeId,
+    (lane, loss): (PeerChannel, DisconnectReason),
+    out: &mut Vec<Effect<'_>>,
+) {
+    broker.switch_voter_address(now, node, lane);
     match lane {
-        Lane::Quorum => {
-            broker.quorum_lost(now, node, loss, out);
-            broker.broker_may_be_gone(now, node, loss, out);
+        PeerChannel::Quorum => {
+            broker.on_quorum_disconnect(now, node, loss, out);
+            broker.report_broker_disconnect(now, node, loss, out);
         }
-        Lane::Observe => broker.asks_lost(node, loss),
-        Lane::Control => {
-            if loss == Loss::Broken {
-                broker.suspect_relay(node, out);
+        PeerChannel::Observe => broker.on_observer_disconnect(node, loss),
+        PeerChannel::Control => {
+            if loss == DisconnectReason::Broken {
+                broker.count_forwarding_failure(node, out);
             }
-            broker.control_lost(now, node);
+            broker.on_control_disconnect(now, node);
         }
-        Lane::Fetch => broker.fetch_lost(now, node),
+        PeerChannel::Fetch => broker.on_fetch_disconnect(now, node),
     }
 }
 

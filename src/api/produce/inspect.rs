@@ -1,18 +1,18 @@
 //! Validation of batches that need a codec. Small ones are validated inline. The others go to a worker thread while the
 //! request blocks later Produce requests on its connection. Nothing is appended until all of its batches are validated.
 
-use super::{PartitionProduceData, ProduceRequest, Sender, TopicProduceData, carry_out, topic_of};
-use crate::broker::{Broker, Line};
+use super::{PartitionProduceData, ProduceRequest, Sender, TopicProduceData, append_and_respond, topic_of};
+use crate::broker::{Broker, OrderingClass};
 use crate::config::{CompressionType, TimestampType, TopicSettings};
-use crate::event::{Answer, Effect, Question};
-use crate::record::inspect::{Demands, Finding, Inspection, Unfit};
+use crate::event::{Effect, QueryResult, StorageQuery};
+use crate::record::inspect::{LogValidator, ValidationError, ValidationResult, ValidationRules};
 use crate::record::{BatchHeader, Codec, RecordError};
 use crate::types::Millis;
 use crate::wire::Records;
 use std::collections::BTreeMap;
 
 /// Validation results by topic and partition index in the request.
-pub(super) type Findings = BTreeMap<(usize, usize), Finding>;
+pub(super) type ValidationResults = BTreeMap<(usize, usize), ValidationResult>;
 
 /// Bytes that one request may decompress on the event loop. Below this, a thread handoff costs more than it saves.
 const INLINE_BYTES_MAX: usize = 128 << 10;
@@ -27,7 +27,11 @@ pub(super) fn clocks(broker: &Broker) -> (Millis, Millis) {
 }
 
 /// The validation rules for a batch, from its topic's settings.
-pub(super) fn demands(settings: &TopicSettings, header: &BatchHeader, (earliest, latest): (Millis, Millis)) -> Demands {
+pub(super) fn validation_rules(
+    settings: &TopicSettings,
+    header: &BatchHeader,
+    (earliest, latest): (Millis, Millis),
+) -> ValidationRules {
     let wanted = match settings.compression {
         CompressionType::Producer => None,
         CompressionType::Uncompressed => Some((Codec::None, None)),
@@ -38,7 +42,7 @@ pub(super) fn demands(settings: &TopicSettings, header: &BatchHeader, (earliest,
     };
     let is_create_time = settings.timestamp_type == TimestampType::CreateTime;
     let is_read = settings.validate_compressed_batches || settings.compact || header.codec() == Ok(Codec::None);
-    Demands {
+    ValidationRules {
         keys: settings.compact,
         codec: wanted.filter(|(codec, _)| header.codec() != Ok(*codec)),
         // A header that is plainly wrong is corrected even without validation: retention depends on it.
@@ -56,31 +60,31 @@ pub(super) fn demands(settings: &TopicSettings, header: &BatchHeader, (earliest,
 }
 
 /// Validates a batch on the event loop; `None` if that would exceed `budget` or needs recompression.
-fn validate_inline(batch: &[u8], demands: &Demands, budget: &mut usize) -> Option<Finding> {
+fn validate_inline(batch: &[u8], demands: &ValidationRules, budget: &mut usize) -> Option<ValidationResult> {
     if demands.codec.is_some() || batch.len() + DECODER_COST_BYTES > *budget {
         return None;
     }
     *budget -= DECODER_COST_BYTES;
-    match demands.meet(batch, budget) {
-        Err(Unfit::Unreadable(RecordError::TooLarge { .. })) => None,
+    match demands.validate(batch, budget) {
+        Err(ValidationError::Unreadable(RecordError::TooLarge { .. })) => None,
         finding => Some(finding),
     }
 }
 
 /// Validates the batches that have no result yet, inline or on a worker thread, and then appends.
-pub(super) fn then_carry_out<'a>(
+pub(super) fn validate_and_append<'a>(
     broker: &mut Broker,
     sender: Sender,
     request: ProduceRequest<'a>,
-    mut findings: Findings,
+    mut findings: ValidationResults,
     out: &mut Vec<Effect<'a>>,
 ) {
     let to = sender.to;
-    if request.acks != 0 && broker.turns.is_deserted(to.conn) {
+    if request.acks != 0 && broker.sequencer.is_orphaned(to.conn) {
         // The client has disconnected, and may have sent later records on another connection.
-        return broker.turns.pass(to.conn, to.slot, out);
+        return broker.sequencer.release(to.conn, to.slot, out);
     }
-    let (mut places, mut inspection, mut bytes) = (Vec::new(), Inspection::default(), 0);
+    let (mut places, mut inspection, mut bytes) = (Vec::new(), LogValidator::default(), 0);
     let mut budget = INLINE_BYTES_MAX;
     for (t, topic) in request.topic_data.iter().enumerate() {
         let id = topic_of(broker, to.version, topic);
@@ -90,7 +94,7 @@ pub(super) fn then_carry_out<'a>(
             bytes += size_of_val(data) + batch.len();
             let hosted = id.and_then(|id| broker.log_of(id, data.index)).ok().and_then(|log| broker.hosted(log));
             let (Some(hosted), Ok(header)) = (hosted, BatchHeader::peek(batch)) else { continue };
-            let demands = demands(&hosted.settings, &header, clocks(broker));
+            let demands = validation_rules(&hosted.settings, &header, clocks(broker));
             let may_be_taken = hosted.leader().is_ok() && batch.len() <= demands.max_bytes;
             if demands.need_codec(&header) && may_be_taken && !findings.contains_key(&(t, p)) {
                 if let Some(finding) = validate_inline(batch, &demands, &mut budget) {
@@ -103,19 +107,21 @@ pub(super) fn then_carry_out<'a>(
             }
         }
     }
-    if places.is_empty() || broker.turns.is_overrun() {
-        carry_out(broker, sender, request, findings, out);
-        return broker.turns.pass(to.conn, to.slot, out);
+    if places.is_empty() || broker.sequencer.is_overloaded() {
+        append_and_respond(broker, sender, request, findings, out);
+        return broker.sequencer.release(to.conn, to.slot, out);
     }
-    broker.turns.take(Line::Produce, to.conn, to.slot, bytes);
+    broker.sequencer.acquire(OrderingClass::Produce, to.conn, to.slot, bytes);
     let request = owned(request);
-    let then = move |broker: &mut Broker, answer: Answer, out: &mut Vec<Effect<'_>>| {
-        let Answer::Inspected(found) = answer else { unreachable!("a validation query returns validation results") };
+    let then = move |broker: &mut Broker, answer: QueryResult, out: &mut Vec<Effect<'_>>| {
+        let QueryResult::Inspected(found) = answer else {
+            unreachable!("a validation query returns validation results")
+        };
         findings.extend(places.into_iter().zip(found));
         // This node may have become the leader of more of the request's partitions meanwhile.
-        then_carry_out(broker, sender, request, findings, out);
+        validate_and_append(broker, sender, request, findings, out);
     };
-    broker.ask(Question::Inspect(inspection), Box::new(then), out);
+    broker.query_storage(StorageQuery::Inspect(inspection), Box::new(then), out);
 }
 
 /// Copies the request so that it can outlive its frame.

@@ -1,8 +1,8 @@
 //! Loads a shard of groups from the committed part of its log, in chunks, and retries after a read failure.
 
-use super::super::{Broker, Hosted};
-use super::{Coordinator, REPLIES_LOOK};
-use crate::event::{Answer, Effect, Level, Question, Read, StorageFault};
+use super::super::{Broker, HostedPartition};
+use super::{Coordinator, REPLY_PURGE_THRESHOLD_MIN};
+use crate::event::{Effect, Level, QueryResult, Read, StorageError, StorageQuery};
 use crate::group::{self, OFFSETS_TOPIC, Shard, replay_batches};
 use crate::types::{LogId, Millis, Offset, Partition};
 use std::collections::VecDeque;
@@ -10,9 +10,9 @@ use std::collections::VecDeque;
 /// Maximum size of one read. Other work runs between reads.
 const LOAD_BYTES_MAX: i32 = 1 << 20;
 /// Initial backoff after a failed load. It doubles with each failure.
-const LOAD_AGAIN_MS_MIN: Millis = 1_000;
+const LOAD_BACKOFF_MS_MIN: Millis = 1_000;
 /// Maximum backoff after a failed load.
-const LOAD_AGAIN_MS_MAX: Millis = 300_000;
+const LOAD_BACKOFF_MS_MAX: Millis = 300_000;
 
 impl Broker {
     /// Starts loading groups if this is a `__consumer_offsets` log that this node leads and has not loaded yet.
@@ -23,22 +23,22 @@ impl Broker {
         if self.groups.by_log.contains_key(&log) {
             return;
         }
-        self.groups.coordinated += 1;
+        self.groups.last_coordinator_id += 1;
         let coordinator = Coordinator {
             log,
-            number: self.groups.coordinated,
+            id: self.groups.last_coordinator_id,
             shard: Shard::default(),
             loading: Some(start),
             load_end: end,
             reading: false,
-            again_at: None,
-            pause_ms: 0,
-            decided: 0,
+            retry_at: None,
+            backoff_ms: 0,
+            produced: 0,
             committed: 0,
-            flight: None,
-            open: VecDeque::new(),
+            in_flight: None,
+            queued: VecDeque::new(),
             replies: VecDeque::new(),
-            look_at_replies: REPLIES_LOOK,
+            reply_purge_threshold: REPLY_PURGE_THRESHOLD_MIN,
         };
         self.groups.coordinators.insert(partition, coordinator);
         self.groups.by_log.insert(log, partition);
@@ -57,9 +57,9 @@ impl Broker {
     /// Reads the next chunk of a loading log, up to the high watermark.
     fn load_groups(&mut self, partition: Partition, out: &mut Vec<Effect<'_>>) {
         let Some(coordinator) = self.groups.coordinators.get(&partition).filter(|c| !c.reading) else { return };
-        let (log, number, end) = (coordinator.log, coordinator.number, coordinator.load_end);
+        let (log, number, end) = (coordinator.log, coordinator.id, coordinator.load_end);
         let Some(offset) = coordinator.loading else { return };
-        let Some(Ok(leader)) = self.hosted(log).map(Hosted::leader) else { return };
+        let Some(Ok(leader)) = self.hosted(log).map(HostedPartition::leader) else { return };
         if offset >= end {
             return self.groups_loaded(partition, out);
         }
@@ -72,25 +72,25 @@ impl Broker {
         if let Some(coordinator) = self.groups.coordinators.get_mut(&partition) {
             coordinator.reading = true;
         }
-        let then = move |broker: &mut Broker, answer: Answer, out: &mut Vec<Effect<'_>>| {
-            let current = broker.groups.coordinators.get_mut(&partition).filter(|c| c.number == number);
-            let (Answer::Content(content), Some(coordinator)) = (answer, current) else { return };
+        let then = move |broker: &mut Broker, answer: QueryResult, out: &mut Vec<Effect<'_>>| {
+            let current = broker.groups.coordinators.get_mut(&partition).filter(|c| c.id == number);
+            let (QueryResult::Content(content), Some(coordinator)) = (answer, current) else { return };
             coordinator.reading = false;
-            broker.take_group_records(partition, upto, content, out);
+            broker.replay_group_records(partition, upto, content, out);
         };
-        self.ask(Question::Content(read), Box::new(then), out);
+        self.query_storage(StorageQuery::Content(read), Box::new(then), out);
     }
 
-    fn take_group_records(
+    fn replay_group_records(
         &mut self,
         partition: Partition,
         upto: Offset,
-        content: Result<Vec<u8>, StorageFault>,
+        content: Result<Vec<u8>, StorageError>,
         out: &mut Vec<Effect<'_>>,
     ) {
         let Some(coordinator) = self.groups.coordinators.get_mut(&partition) else { return };
         let loaded = content.and_then(|content| {
-            replay_batches(&mut coordinator.shard, &content).map_err(|e| StorageFault::new(e.to_string()))
+            replay_batches(&mut coordinator.shard, &content).map_err(|e| StorageError::new(e.to_string()))
         });
         match loaded {
             // Compaction may have left no batches in the remaining range.
@@ -108,10 +108,10 @@ impl Broker {
             // A partially loaded coordinator must not serve requests.
             Err(fault) => {
                 coordinator.reading = true;
-                let pause_ms = coordinator.pause_ms.saturating_mul(2).clamp(LOAD_AGAIN_MS_MIN, LOAD_AGAIN_MS_MAX);
-                coordinator.pause_ms = pause_ms;
+                let pause_ms = coordinator.backoff_ms.saturating_mul(2).clamp(LOAD_BACKOFF_MS_MIN, LOAD_BACKOFF_MS_MAX);
+                coordinator.backoff_ms = pause_ms;
                 let again_at = self.now.saturating_add(pause_ms);
-                coordinator.again_at = Some(again_at);
+                coordinator.retry_at = Some(again_at);
                 self.groups.load_at = Some(self.groups.load_at.map_or(again_at, |at| at.min(again_at)));
                 let message = format!(
                     "cannot load {OFFSETS_TOPIC}-{partition}: {}; its groups are unavailable, retrying in \
@@ -125,33 +125,33 @@ impl Broker {
 
     fn groups_loaded(&mut self, partition: Partition, out: &mut Vec<Effect<'_>>) {
         let Some(coordinator) = self.groups.coordinators.get_mut(&partition) else { return };
-        (coordinator.loading, coordinator.pause_ms) = (None, 0);
-        let group::Kept { groups, offsets, .. } = coordinator.shard.kept();
+        (coordinator.loading, coordinator.backoff_ms) = (None, 0);
+        let group::CoordinatorStats { groups, offsets, .. } = coordinator.shard.stats();
         if groups > 0 {
             let message = format!("loaded {groups} groups and {offsets} offsets from {OFFSETS_TOPIC}-{partition}");
             out.push(Effect::Note { level: Level::Info, message });
         }
         if self.is_ready() {
-            self.begin_shard(partition, out);
+            self.activate_shard(partition, out);
         }
     }
 
     /// Restarts failed loads whose backoff has expired.
-    pub(super) fn load_groups_again(&mut self, now: Millis, out: &mut Vec<Effect<'_>>) {
+    pub(super) fn retry_group_loads(&mut self, now: Millis, out: &mut Vec<Effect<'_>>) {
         if self.groups.load_at.is_none_or(|at| at > now) {
             return;
         }
-        let due = |(_, c): &(&Partition, &Coordinator)| c.again_at.is_some_and(|at| at <= now);
+        let due = |(_, c): &(&Partition, &Coordinator)| c.retry_at.is_some_and(|at| at <= now);
         let due: Vec<(Partition, LogId)> =
             self.groups.coordinators.iter().filter(due).map(|(partition, c)| (*partition, c.log)).collect();
         for (partition, log) in due {
             let start = self.hosted(log).and_then(|hosted| Some(hosted.leader().ok()?.start()));
             let Some(coordinator) = self.groups.coordinators.get_mut(&partition) else { continue };
-            coordinator.again_at = None;
+            coordinator.retry_at = None;
             let Some(start) = start else { continue };
             (coordinator.shard, coordinator.loading, coordinator.reading) = (Shard::default(), Some(start), false);
             self.load_groups(partition, out);
         }
-        self.groups.load_at = self.groups.coordinators.values().filter_map(|c| c.again_at).min();
+        self.groups.load_at = self.groups.coordinators.values().filter_map(|c| c.retry_at).min();
     }
 }

@@ -39,7 +39,7 @@ const DIFFERENT_DEFAULTS: &[(&str, &str)] = &[
 ];
 
 /// Kafka can change listeners dynamically. kqd cannot, so it rejects the change instead of ignoring it.
-const ONLY_BEFORE_THE_START: &[&str] = &["listener.security.protocol.map", "listeners"];
+const STATIC_IN_KQ: &[&str] = &["listener.security.protocol.map", "listeners"];
 
 #[test]
 fn kafkas_own_table_is_known_and_only_reasoned_defaults_differ() {
@@ -60,7 +60,7 @@ fn kafkas_own_table_is_known_and_only_reasoned_defaults_differ() {
             Dynamic::PerBroker => "perbroker",
             Dynamic::ClusterWide => "cluster",
         };
-        let dynamic = if ONLY_BEFORE_THE_START.contains(&name) { "ro" } else { dynamic };
+        let dynamic = if STATIC_IN_KQ.contains(&name) { "ro" } else { dynamic };
         assert!(of == "t" || where_dynamic == dynamic, "{name}: {dynamic}");
         seen += 1;
     }
@@ -320,7 +320,7 @@ fn unknown_names_and_wrong_values_say_what_where_and_what_next() {
 }
 
 #[test]
-fn what_would_open_the_door_is_refused() {
+fn insecure_or_unusable_listener_settings_are_rejected() {
     assert!(bad("authorizer.class.name=org.example.Authorizer").contains("allow every request"));
     assert!(bad("listeners=SASL_SSL://:9092").contains("does not support yet"));
     assert!(bad("process.roles=controller").contains("is a client listener"));
@@ -367,13 +367,13 @@ fn dynamic_values_take_effect_and_the_rest_is_refused() {
 
 /// A stored value that a later version rejects is skipped alone, even if only the combined settings reveal the error.
 #[test]
-fn a_dynamic_value_that_does_not_hold_is_left_out_alone() {
+fn only_invalid_dynamic_values_are_skipped() {
     let (settings, none) = (BrokerSettings::default(), BTreeMap::new());
     let map = |all: &[(&str, &str)]| -> BTreeMap<String, String> {
         all.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect()
     };
     let cluster = map(&[("log.retention.ms", "0"), ("min.insync.replicas", "2"), ("message.max.bytes", "x")]);
-    let (held, refused) = settings.with_dynamic_that_holds(&cluster, &none);
+    let (held, refused) = settings.with_valid_dynamic(&cluster, &none);
     assert!(refused.is_some());
     assert_eq!(held, settings.with_dynamic(&map(&[("min.insync.replicas", "2")]), &none).ok());
     // A per-broker value masks the invalid cluster-wide value on this broker only.

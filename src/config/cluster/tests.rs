@@ -84,7 +84,7 @@ fn loopback_is_enough_when_every_voter_is_on_this_machine() {
 }
 
 #[test]
-fn a_port_that_is_mapped_is_told_by_advertised_listeners() {
+fn a_mapped_port_is_taken_from_advertised_listeners() {
     let text = "listeners=PLAINTEXT://:9092,CONTROLLER://:19093\n\
                 advertised.listeners=PLAINTEXT://10.0.0.1:9092,CONTROLLER://10.0.0.1:9093";
     node(text).expect("valid");

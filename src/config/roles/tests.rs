@@ -42,7 +42,7 @@ fn a_broker_finds_the_quorum() {
 }
 
 #[test]
-fn who_names_only_itself_begins_a_cluster() {
+fn a_sole_bootstrap_server_creates_a_cluster() {
     let node = |server: &str, controller: &str| {
         load(&format!("node.id=4\n{SERVERS}={server}\nlisteners=PLAINTEXT://:9092,CONTROLLER://{controller}"))
     };

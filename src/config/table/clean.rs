@@ -5,17 +5,17 @@ use crate::config::setting::{Kind, Rule, Setting};
 /// Sorted by name.
 #[rustfmt::skip] // one row per line
 pub(super) const ROWS: &[Setting] = &[
-    Setting::new("log.cleaner.backoff.ms", Kind::Long, Some("15000"), Rule::AtLeast(0), "How long the log cleaner sleeps when no log needs compaction.").cluster_wide().accepted("compaction is checked together with retention; see log.retention.check.interval.ms"),
-    Setting::new("log.cleaner.dedupe.buffer.size", Kind::Long, Some("134217728"), Rule::Any, "Total memory for the key maps of all cleaner threads.").cluster_wide().accepted("kq sizes the key map for each log"),
+    Setting::new("log.cleaner.backoff.ms", Kind::Long, Some("15000"), Rule::AtLeast(0), "How long the log cleaner sleeps when no log needs compaction.").cluster_wide().ignored("compaction is checked together with retention; see log.retention.check.interval.ms"),
+    Setting::new("log.cleaner.dedupe.buffer.size", Kind::Long, Some("134217728"), Rule::Any, "Total memory for the key maps of all cleaner threads.").cluster_wide().ignored("kq sizes the key map for each log"),
     Setting::new("log.cleaner.delete.retention.ms", Kind::Long, Some("86400000"), Rule::AtLeast(0), "How long compaction retains a tombstone, so that lagging consumers can still read it.").cluster_wide().topic("delete.retention.ms"),
     Setting::new("log.cleaner.enable", Kind::Boolean, Some("true"), Rule::Any, "Whether log compaction runs."),
-    Setting::new("log.cleaner.io.buffer.load.factor", Kind::Double, Some("0.9"), Rule::Any, "Maximum load factor of the cleaner's key map.").cluster_wide().accepted("kq sizes the key map for each log"),
-    Setting::new("log.cleaner.io.buffer.size", Kind::Int, Some("524288"), Rule::AtLeast(0), "Total memory for the I/O buffers of all cleaner threads.").cluster_wide().accepted("kq sizes the compaction buffers for each log"),
-    Setting::new("log.cleaner.io.max.bytes.per.second", Kind::Double, Some("1.7976931348623157E308"), Rule::Any, "Rate limit for compaction reads and writes.").cluster_wide().accepted("compaction is not throttled yet"),
+    Setting::new("log.cleaner.io.buffer.load.factor", Kind::Double, Some("0.9"), Rule::Any, "Maximum load factor of the cleaner's key map.").cluster_wide().ignored("kq sizes the key map for each log"),
+    Setting::new("log.cleaner.io.buffer.size", Kind::Int, Some("524288"), Rule::AtLeast(0), "Total memory for the I/O buffers of all cleaner threads.").cluster_wide().ignored("kq sizes the compaction buffers for each log"),
+    Setting::new("log.cleaner.io.max.bytes.per.second", Kind::Double, Some("1.7976931348623157E308"), Rule::Any, "Rate limit for compaction reads and writes.").cluster_wide().ignored("compaction is not throttled yet"),
     Setting::new("log.cleaner.max.compaction.lag.ms", Kind::Long, Some("9223372036854775807"), Rule::AtLeast(1), "Age at which a record makes its log due for compaction, regardless of the dirty ratio.").cluster_wide().topic("max.compaction.lag.ms"),
     Setting::new("log.cleaner.min.cleanable.ratio", Kind::Double, Some("0.5"), Rule::Fraction(0.0, 1.0), "Fraction of a log that must be uncompacted before the log is compacted.").cluster_wide().topic("min.cleanable.dirty.ratio"),
     Setting::new("log.cleaner.min.compaction.lag.ms", Kind::Long, Some("0"), Rule::AtLeast(0), "Minimum age of a record before compaction may remove it.").cluster_wide().topic("min.compaction.lag.ms"),
-    Setting::new("log.cleaner.threads", Kind::Int, Some("1"), Rule::AtLeast(0), "Number of compaction threads.").cluster_wide().accepted("kq uses one compaction thread"),
+    Setting::new("log.cleaner.threads", Kind::Int, Some("1"), Rule::AtLeast(0), "Number of compaction threads.").cluster_wide().ignored("kq uses one compaction thread"),
     Setting::new("log.cleanup.policy", Kind::List, Some("delete"), Rule::OneOf(&["compact", "delete"]), "How old records are removed: delete (by retention limits), compact (keep the latest record per key), or both.").cluster_wide().topic("cleanup.policy"),
     Setting::new("log.retention.bytes", Kind::Long, Some("-1"), Rule::Any, "Size limit per partition, above which its oldest segments are deleted; -1 for no limit.").cluster_wide().topic("retention.bytes"),
     Setting::new("log.retention.check.interval.ms", Kind::Long, Some("300000"), Rule::AtLeast(1), "How often logs are checked for retention and compaction."),

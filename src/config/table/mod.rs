@@ -22,9 +22,9 @@ use super::nearest::nearest;
 use super::setting::{Kind, Setting};
 use std::sync::LazyLock;
 
-type Theme = (&'static str, &'static [Setting]);
+type Category = (&'static str, &'static [Setting]);
 
-const THEMES: [Theme; 10] = [
+const CATEGORIES: [Category; 10] = [
     ("Connections, threads, topics", node::ROWS),
     ("Node, quorum, replication", cluster::ROWS),
     ("Log storage", log::ROWS),
@@ -38,8 +38,8 @@ const THEMES: [Theme; 10] = [
 ];
 
 /// The categories, each with its title and its rows sorted by name.
-pub fn themes() -> &'static [Theme] {
-    &THEMES
+pub fn themes() -> &'static [Category] {
+    &CATEGORIES
 }
 
 /// Groups of synonyms. Within a layer, the first one that is set wins (KIP-226).
@@ -64,7 +64,7 @@ const PREFIXES: &[(&str, &str)] = &[
 
 /// How a setting name was recognized.
 #[derive(Clone, Copy, Debug)]
-pub enum Known {
+pub enum KnownName {
     /// The name has a definition.
     Setting(&'static Setting),
     /// The name has a known prefix. The text explains why it has no effect.
@@ -73,7 +73,7 @@ pub enum Known {
 
 /// All broker setting definitions, by category.
 pub fn all() -> impl Iterator<Item = &'static Setting> {
-    THEMES.iter().flat_map(|(_, rows)| *rows)
+    CATEGORIES.iter().flat_map(|(_, rows)| *rows)
 }
 
 /// Looks up a broker setting's definition.
@@ -103,9 +103,9 @@ pub fn unknown(kind: &str, rows: &'static [Setting], name: &str) -> ConfigError 
 }
 
 /// Looks up a name, first among the definitions and then by prefix.
-pub fn known(name: &str) -> Option<Known> {
+pub fn known(name: &str) -> Option<KnownName> {
     let prefix = || PREFIXES.iter().find(|(start, _)| name.len() > start.len() && name.starts_with(start));
-    find(name).map(Known::Setting).or_else(|| prefix().map(|(_, why)| Known::Prefix(why)))
+    find(name).map(KnownName::Setting).or_else(|| prefix().map(|(_, why)| KnownName::Prefix(why)))
 }
 
 /// The synonyms of a setting, including itself, in order of precedence.
@@ -117,19 +117,19 @@ pub fn family(name: &str) -> Option<&'static [&'static str]> {
 /// True when the value must not be shown: a password, or a setting whose type is not known.
 pub fn is_sensitive(name: &str) -> bool {
     match known(name) {
-        Some(Known::Setting(setting)) => setting.kind == Kind::Password,
-        Some(Known::Prefix(_)) | None => true,
+        Some(KnownName::Setting(setting)) => setting.kind == Kind::Password,
+        Some(KnownName::Prefix(_)) | None => true,
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{THEMES, all, family, find, group, is_sensitive, topic};
+    use super::{CATEGORIES, all, family, find, group, is_sensitive, topic};
     use crate::config::setting::Use;
 
     #[test]
     fn every_theme_is_sorted_and_no_name_is_there_twice() {
-        for (title, rows) in THEMES {
+        for (title, rows) in CATEGORIES {
             assert!(rows.is_sorted_by(|a, b| a.name < b.name), "sort the rows of {title:?}");
         }
         let mut names: Vec<_> = all().map(|row| row.name).collect();

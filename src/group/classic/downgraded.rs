@@ -20,9 +20,9 @@ impl ClassicGroup {
         group.protocol_type = Some(CONSUMER_PROTOCOL.to_owned());
         group.protocol = Some(protocol);
         members.for_each(|(id, member)| group.insert(id, member));
-        group.enter(now, State::Stable);
+        group.transition_to(now, State::Stable);
         group.was_empty = false;
-        group.understand();
+        group.update_subscribed_topics();
         group
     }
 
@@ -32,7 +32,7 @@ impl ClassicGroup {
     }
 
     /// Makes the first member the leader if the group has none.
-    pub fn lead(&mut self) {
+    pub fn ensure_leader(&mut self) {
         self.leader = self.leader.take().or_else(|| self.members.keys().next().cloned());
     }
 }

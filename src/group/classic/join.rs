@@ -17,13 +17,13 @@ impl ClassicGroup {
             return refuse(out, ErrorCode::UnknownServerError, &request.member_id);
         }
         // A returning static member does not count as an additional member.
-        let statics = request.instance_id.as_ref().and_then(|instance| self.statics.get(instance)).cloned();
+        let statics = request.instance_id.as_ref().and_then(|instance| self.static_members.get(instance)).cloned();
         let known = if request.member_id.is_empty() { statics.as_deref() } else { None };
-        if !self.has_room(cx, known.unwrap_or(&request.member_id)) {
+        if !self.has_capacity_for(cx, known.unwrap_or(&request.member_id)) {
             self.remove(&request.member_id);
             refuse(out, ErrorCode::GroupMaxSizeReached, "");
             // The removed member may have been the last one the rebalance was waiting for.
-            return self.complete_if_all(cx, out);
+            return self.maybe_complete_join(cx, out);
         }
         if !self.supports(&request.protocol_type, &request.protocols) {
             return refuse(out, ErrorCode::InconsistentGroupProtocol, &request.member_id);
@@ -45,7 +45,7 @@ impl ClassicGroup {
         self.rejoin(cx, token, request, out);
     }
 
-    fn has_room(&self, cx: &Cx<'_>, member_id: &str) -> bool {
+    fn has_capacity_for(&self, cx: &Cx<'_>, member_id: &str) -> bool {
         let max = cx.settings.max_size.max(1) as usize;
         let known = self.members.get(member_id);
         match self.state {
@@ -59,7 +59,9 @@ impl ClassicGroup {
     fn join_new(&mut self, cx: &Cx<'_>, token: Token, request: Join, out: &mut Outcome) {
         let name = request.instance_id.as_ref().unwrap_or(&request.client_id);
         let id: Arc<str> = format!("{name}-{}", hyphenated(cx.fresh)).into();
-        if let Some(known) = request.instance_id.as_ref().and_then(|instance| self.statics.get(instance)).cloned() {
+        if let Some(known) =
+            request.instance_id.as_ref().and_then(|instance| self.static_members.get(instance)).cloned()
+        {
             return self.replace_static(cx, token, &known, id, request, out);
         }
         if request.instance_id.is_some() || !request.needs_member_id {
@@ -83,13 +85,13 @@ impl ClassicGroup {
             State::Empty => out.replies.push((token, Joined::refused(ErrorCode::UnknownMemberId, &id))),
             // The member missed the JoinGroup response for the current generation.
             State::CompletingRebalance if same => {
-                self.touch(cx, &id, out);
-                out.replies.push((token, self.joined(&id, is_leader)));
+                self.renew_session(cx, &id, out);
+                out.replies.push((token, self.join_response(&id, is_leader)));
             }
             // A rejoining leader always triggers a rebalance, because topic metadata may have changed.
             State::Stable if same && !is_leader => {
-                self.touch(cx, &id, out);
-                out.replies.push((token, self.joined(&id, false)));
+                self.renew_session(cx, &id, out);
+                out.replies.push((token, self.join_response(&id, false)));
             }
             State::PreparingRebalance | State::CompletingRebalance | State::Stable => {
                 self.update(&id, token, request, out);
@@ -99,7 +101,7 @@ impl ClassicGroup {
     }
 
     fn add(&mut self, cx: &Cx<'_>, token: Token, id: Arc<str>, request: Join, out: &mut Outcome) {
-        self.grew |= self.state == State::PreparingRebalance && self.was_empty;
+        self.new_member_added |= self.state == State::PreparingRebalance && self.was_empty;
         if self.members.is_empty() {
             self.protocol_type = Some(request.protocol_type.clone());
         }
@@ -163,11 +165,11 @@ impl ClassicGroup {
         member.rebalance_timeout_ms = request.rebalance_timeout_ms;
         member.armed = Millis::MAX;
         self.insert(Arc::clone(&id), member);
-        self.touch(cx, &id, out);
+        self.renew_session(cx, &id, out);
         match self.state {
             State::Stable if self.elect_protocol() == self.protocol => {
                 out.records.push(self.record());
-                let Reply::Join(mut joined) = self.joined(&id, was_leader && may_skip) else { return };
+                let Reply::Join(mut joined) = self.join_response(&id, was_leader && may_skip) else { return };
                 joined.skip_assignment = was_leader && may_skip;
                 if was_leader && !may_skip {
                     // An older client would run the assignor if it were the leader, so report the old id as leader.
@@ -179,7 +181,7 @@ impl ClassicGroup {
             State::Stable => self.rebalance_or_complete(cx, out),
             // The leader may already have the old id, and an assignment to that id would be lost.
             State::CompletingRebalance => self.prepare_rebalance(cx, out),
-            State::Empty | State::PreparingRebalance => self.complete_if_all(cx, out),
+            State::Empty | State::PreparingRebalance => self.maybe_complete_join(cx, out),
         }
     }
 
@@ -191,7 +193,7 @@ impl ClassicGroup {
     }
 
     /// Builds a member's JoinGroup response for the current generation.
-    pub(super) fn joined(&self, id: &str, with_members: bool) -> Reply {
+    pub(super) fn join_response(&self, id: &str, with_members: bool) -> Reply {
         let protocol = self.protocol.as_deref().unwrap_or_default();
         let member = |(id, m): (&Arc<str>, &Member)| JoinedMember {
             member_id: id.to_string(),
@@ -211,7 +213,7 @@ impl ClassicGroup {
     }
 
     /// Builds a SyncGroup response.
-    pub(super) fn synced(&self, assignment: &[u8]) -> Reply {
+    pub(super) fn sync_response(&self, assignment: &[u8]) -> Reply {
         Reply::Sync(Synced {
             protocol_type: self.protocol_type.clone(),
             protocol: self.protocol.clone(),

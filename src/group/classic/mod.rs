@@ -133,14 +133,14 @@ pub struct ClassicGroup {
     id: GroupId,
     state: State,
     /// Time of the last state change. Unknown for records written in an older version.
-    since: Option<Millis>,
+    state_timestamp: Option<Millis>,
     generation: i32,
     protocol_type: Option<String>,
     protocol: Option<String>,
     leader: Option<Arc<str>>,
     members: BTreeMap<Arc<str>, Member>,
     /// Member ids of static members, by instance id.
-    statics: BTreeMap<String, Arc<str>>,
+    static_members: BTreeMap<String, Arc<str>>,
     /// Subscribed topics, or `None` if the member metadata cannot be parsed.
     subscribed: Option<BTreeSet<String>>,
     /// Member ids that were issued but not yet used, with their expiry times (KIP-394).
@@ -151,7 +151,7 @@ pub struct ClassicGroup {
     supported: BTreeMap<String, usize>,
     joining: usize,
     was_empty: bool,
-    grew: bool,
+    new_member_added: bool,
     phase: Option<JoinPhase>,
     sync_until: Option<Millis>,
 }
@@ -162,28 +162,28 @@ impl ClassicGroup {
         ClassicGroup {
             id,
             state: State::Empty,
-            since: None,
+            state_timestamp: None,
             generation: 0,
             protocol_type: None,
             protocol: None,
             leader: None,
             members: BTreeMap::new(),
-            statics: BTreeMap::new(),
+            static_members: BTreeMap::new(),
             subscribed: None,
             pending: BTreeMap::new(),
             unsynced: BTreeSet::new(),
             supported: BTreeMap::new(),
             joining: 0,
             was_empty: true,
-            grew: false,
+            new_member_added: false,
             phase: None,
             sync_until: None,
         }
     }
 
     /// Sets the time of the last state change to `now`.
-    pub fn began(self, now: Millis) -> ClassicGroup {
-        ClassicGroup { since: Some(now), ..self }
+    pub fn with_state_timestamp(self, now: Millis) -> ClassicGroup {
+        ClassicGroup { state_timestamp: Some(now), ..self }
     }
 
     pub fn state(&self) -> State {
@@ -222,14 +222,14 @@ impl ClassicGroup {
     /// Applies a snapshot record. Soft state is kept for members whose subscription matches the snapshot.
     pub fn replay(&mut self, value: &GroupMetadataValue<'_>) {
         let mut known = std::mem::take(&mut self.members);
-        self.statics.clear();
+        self.static_members.clear();
         self.supported.clear();
         self.joining = 0;
         self.generation = value.generation;
         self.protocol_type = (!value.protocol_type.is_empty()).then(|| value.protocol_type.to_string());
         self.protocol = value.protocol.as_ref().map(ToString::to_string);
         self.leader = value.leader.as_ref().map(|leader| Arc::from(&**leader));
-        self.since = (value.current_state_timestamp != -1).then_some(value.current_state_timestamp);
+        self.state_timestamp = (value.current_state_timestamp != -1).then_some(value.current_state_timestamp);
         self.state = if value.members.is_empty() { State::Empty } else { State::Stable };
         for m in &value.members {
             let timeout = if m.rebalance_timeout == -1 { m.session_timeout } else { m.rebalance_timeout };
@@ -248,7 +248,7 @@ impl ClassicGroup {
             let is_outdated = false;
             self.insert(id, Member { assignment, is_outdated, rebalance_timeout_ms, session_timeout_ms, ..member });
         }
-        self.understand();
+        self.update_subscribed_topics();
     }
 
     /// Builds the group's record, taking each member's assignment from `assignment`.
@@ -269,7 +269,7 @@ impl ClassicGroup {
             generation: self.generation,
             protocol: self.protocol.clone().map(Into::into),
             leader: self.leader.as_ref().map(|leader| leader.to_string().into()),
-            current_state_timestamp: self.since.unwrap_or(-1),
+            current_state_timestamp: self.state_timestamp.unwrap_or(-1),
             members: self.members.iter().map(member).collect(),
         };
         Record::Group(GroupMetadataKey { group: self.id.to_string().into() }, Some(value))
@@ -283,20 +283,20 @@ impl ClassicGroup {
     /// Starts every member's session timer after a load. Also starts a rebalance if the group exceeds its maximum size
     /// or was downgraded and has not rebalanced yet.
     pub fn loaded(&mut self, cx: &Cx<'_>, out: &mut Outcome) {
-        self.give_time(cx, out);
+        self.extend_sessions(cx, out);
         if self.members.len() > cx.settings.max_size.max(1) as usize || self.needs_rebalance() {
             self.prepare_rebalance(cx, out);
         }
     }
 
     /// Extends every member's deadline to at least a full session timeout from now.
-    pub fn give_time(&mut self, cx: &Cx<'_>, out: &mut Outcome) {
+    pub fn extend_sessions(&mut self, cx: &Cx<'_>, out: &mut Outcome) {
         // A member loaded from the log has no deadline yet.
         let until = |m: &Member| cx.now.saturating_add(Millis::from(m.session_timeout_ms));
         let has_less = |m: &Member| m.deadline == Millis::MAX || m.deadline < until(m);
         let ids: Vec<Arc<str>> =
             self.members.iter().filter(|(_, m)| has_less(m)).map(|(id, _)| Arc::clone(id)).collect();
-        ids.iter().for_each(|id| self.touch(cx, id, out));
+        ids.iter().for_each(|id| self.renew_session(cx, id, out));
     }
 
     /// Takes the tokens of all pending JoinGroup and SyncGroup requests, for the caller to fail.
@@ -338,9 +338,9 @@ impl ClassicGroup {
     pub fn expiry(&self) -> Expiry {
         match (&self.protocol_type, self.state) {
             // The group had another type until `since`.
-            (None, State::Empty) if self.since.is_some() => Expiry::SinceEmpty(self.since),
+            (None, State::Empty) if self.state_timestamp.is_some() => Expiry::SinceEmpty(self.state_timestamp),
             (None, _) => Expiry::SinceCommit,
-            (Some(_), State::Empty) => Expiry::SinceEmpty(self.since),
+            (Some(_), State::Empty) => Expiry::SinceEmpty(self.state_timestamp),
             (Some(kind), State::Stable) if kind == CONSUMER_PROTOCOL && self.subscribed.is_some() => {
                 Expiry::SinceCommit
             }
@@ -376,7 +376,7 @@ impl ClassicGroup {
     /// Checks that the member exists and owns `instance_id`, if one is given.
     fn check_member(&self, member_id: &str, instance_id: Option<&str>) -> Result<(), ErrorCode> {
         if let Some(instance) = instance_id {
-            match self.statics.get(instance) {
+            match self.static_members.get(instance) {
                 None => return Err(ErrorCode::UnknownMemberId),
                 Some(known) if **known != *member_id => return Err(ErrorCode::FencedInstanceId),
                 Some(_) => {}
@@ -388,7 +388,7 @@ impl ClassicGroup {
     /// Adds a member and updates the protocol and join counts.
     pub(super) fn insert(&mut self, id: Arc<str>, member: Member) {
         if let Some(instance) = &member.instance_id {
-            self.statics.insert(instance.clone(), Arc::clone(&id));
+            self.static_members.insert(instance.clone(), Arc::clone(&id));
         }
         self.count(&member.protocols);
         self.joining += usize::from(member.joining.is_some());
@@ -422,7 +422,7 @@ impl ClassicGroup {
             self.uncount(&member.protocols);
             self.joining -= usize::from(member.joining.is_some());
             if let Some(instance) = &member.instance_id {
-                self.statics.remove(instance);
+                self.static_members.remove(instance);
             }
         }
         if self.leader.as_deref() == Some(id) {
@@ -457,7 +457,7 @@ impl ClassicGroup {
     }
 
     /// Recomputes the subscribed topics from the members' metadata.
-    fn understand(&mut self) {
+    fn update_subscribed_topics(&mut self) {
         if self.protocol_type.as_deref() != Some(CONSUMER_PROTOCOL) {
             self.subscribed = None;
             return;
@@ -471,16 +471,16 @@ impl ClassicGroup {
     }
 
     /// Restarts the member's session timer.
-    fn touch(&mut self, cx: &Cx<'_>, id: &Arc<str>, out: &mut Outcome) {
+    fn renew_session(&mut self, cx: &Cx<'_>, id: &Arc<str>, out: &mut Outcome) {
         let Some(member) = self.members.get_mut(id) else { return };
         member.deadline = cx.now.saturating_add(Millis::from(member.session_timeout_ms));
         arm(member, id, out);
     }
 
-    fn enter(&mut self, now: Millis, state: State) {
+    fn transition_to(&mut self, now: Millis, state: State) {
         self.was_empty = self.state == State::Empty;
         self.state = state;
-        self.since = Some(now);
+        self.state_timestamp = Some(now);
     }
 
     fn reply(out: &mut Outcome, token: Option<Token>, reply: impl FnOnce() -> Reply) {

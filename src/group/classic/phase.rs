@@ -10,7 +10,7 @@ use std::sync::Arc;
 impl ClassicGroup {
     pub(super) fn rebalance_or_complete(&mut self, cx: &Cx<'_>, out: &mut Outcome) {
         if self.state == State::PreparingRebalance {
-            self.complete_if_all(cx, out);
+            self.maybe_complete_join(cx, out);
         } else {
             self.prepare_rebalance(cx, out);
         }
@@ -21,7 +21,7 @@ impl ClassicGroup {
         // Session timeouts are not enforced while a member waits for its assignment, so restart those timers.
         let unwatched = self.members.iter().filter(|(_, m)| m.syncing.is_some() || m.armed == Millis::MAX);
         for id in unwatched.map(|(id, _)| Arc::clone(id)).collect::<Vec<_>>() {
-            self.touch(cx, &id, out);
+            self.renew_session(cx, &id, out);
         }
         if self.state == State::CompletingRebalance {
             // Keep the last assignment, but hide it from DescribeGroups. A cooperative member may still hold it, which
@@ -32,15 +32,15 @@ impl ClassicGroup {
                 Self::reply(out, member.syncing.take(), again);
             }
         }
-        self.lead();
+        self.ensure_leader();
         self.unsynced.clear();
         self.sync_until = None;
         let initial = self.state == State::Empty;
-        self.enter(cx.written_at, State::PreparingRebalance);
+        self.transition_to(cx.written_at, State::PreparingRebalance);
         if initial {
             let delay_ms = Millis::from(cx.settings.initial_rebalance_delay_ms.max(0));
             let remaining_ms = (self.rebalance_timeout_ms() - delay_ms).max(0);
-            self.grew = false;
+            self.new_member_added = false;
             self.set_phase(JoinPhase::Initial { at: cx.now.saturating_add(delay_ms), delay_ms, remaining_ms }, out);
         } else if self.all_joined() {
             self.complete_join(cx, out);
@@ -51,7 +51,7 @@ impl ClassicGroup {
     }
 
     /// Ends the join phase if all members have joined, except during the initial rebalance delay.
-    pub(super) fn complete_if_all(&mut self, cx: &Cx<'_>, out: &mut Outcome) {
+    pub(super) fn maybe_complete_join(&mut self, cx: &Cx<'_>, out: &mut Outcome) {
         if self.state == State::PreparingRebalance && !self.was_empty && self.all_joined() {
             self.complete_join(cx, out);
         }
@@ -90,20 +90,20 @@ impl ClassicGroup {
         if self.members.is_empty() {
             self.protocol = None;
             self.leader = None;
-            self.enter(cx.written_at, State::Empty);
-            self.understand();
+            self.transition_to(cx.written_at, State::Empty);
+            self.update_subscribed_topics();
             return out.records.push(self.record());
         }
         self.protocol = self.elect_protocol();
-        self.enter(cx.written_at, State::CompletingRebalance);
-        self.understand();
+        self.transition_to(cx.written_at, State::CompletingRebalance);
+        self.update_subscribed_topics();
         let ids: Vec<Arc<str>> = self.members.keys().cloned().collect();
         for id in ids {
             let is_leader = self.leader.as_ref() == Some(&id);
             if let Some(token) = self.take_join(&id) {
-                out.replies.push((token, self.joined(&id, is_leader)));
+                out.replies.push((token, self.join_response(&id, is_leader)));
             }
-            self.touch(cx, &id, out);
+            self.renew_session(cx, &id, out);
             if let Some(member) = self.members.get_mut(&id) {
                 member.is_new = false;
             }
@@ -134,10 +134,10 @@ impl ClassicGroup {
         match self.phase {
             Some(JoinPhase::Until(at)) if at <= cx.now => self.complete_join(cx, out),
             Some(JoinPhase::Initial { at, delay_ms, remaining_ms }) if at <= cx.now => {
-                if !self.grew || remaining_ms == 0 {
+                if !self.new_member_added || remaining_ms == 0 {
                     return self.complete_join(cx, out);
                 }
-                self.grew = false;
+                self.new_member_added = false;
                 let next_ms = Millis::from(cx.settings.initial_rebalance_delay_ms.max(0)).min(remaining_ms);
                 let phase = JoinPhase::Initial {
                     at: cx.now.saturating_add(next_ms),
@@ -164,7 +164,7 @@ impl ClassicGroup {
         if let Some(until) = self.pending.get(id) {
             if *until <= cx.now {
                 self.pending.remove(id);
-                self.complete_if_all_were_awaited(cx, out);
+                self.maybe_complete_join_after_removal(cx, out);
             }
             return;
         }
@@ -174,22 +174,22 @@ impl ClassicGroup {
             return super::arm(member, id, out);
         }
         if !member.is_waiting() {
-            self.expel(cx, id, out);
+            self.remove_and_rebalance(cx, id, out);
         }
     }
 
     /// Removes a member and starts or advances the rebalance.
-    pub(super) fn expel(&mut self, cx: &Cx<'_>, id: &Arc<str>, out: &mut Outcome) {
-        self.dismiss(id, out);
+    pub(super) fn remove_and_rebalance(&mut self, cx: &Cx<'_>, id: &Arc<str>, out: &mut Outcome) {
+        self.remove_and_fail_requests(id, out);
         match self.state {
             State::Stable | State::CompletingRebalance => self.prepare_rebalance(cx, out),
-            State::PreparingRebalance => self.complete_if_all_were_awaited(cx, out),
+            State::PreparingRebalance => self.maybe_complete_join_after_removal(cx, out),
             State::Empty => {}
         }
     }
 
     /// Removes a member and fails its pending requests with UNKNOWN_MEMBER_ID.
-    pub(super) fn dismiss(&mut self, id: &Arc<str>, out: &mut Outcome) {
+    pub(super) fn remove_and_fail_requests(&mut self, id: &Arc<str>, out: &mut Outcome) {
         let join = self.take_join(id);
         Self::reply(out, join, || Joined::refused(ErrorCode::UnknownMemberId, ""));
         let sync = self.members.get_mut(id).and_then(|member| member.syncing.take());
@@ -198,7 +198,7 @@ impl ClassicGroup {
     }
 
     /// Ends the join phase if all remaining members have joined. As in Kafka, this also cuts the initial delay short.
-    fn complete_if_all_were_awaited(&mut self, cx: &Cx<'_>, out: &mut Outcome) {
+    fn maybe_complete_join_after_removal(&mut self, cx: &Cx<'_>, out: &mut Outcome) {
         if self.state == State::PreparingRebalance && self.all_joined() {
             self.complete_join(cx, out);
         }

@@ -19,9 +19,9 @@ impl ClassicGroup {
             State::Empty => out.replies.push((token, ErrorCode::UnknownMemberId.into())),
             State::PreparingRebalance => out.replies.push((token, ErrorCode::RebalanceInProgress.into())),
             State::Stable => {
-                let reply = self.synced(&member.assignment);
+                let reply = self.sync_response(&member.assignment);
                 self.unsynced.remove(&id);
-                self.touch(cx, &id, out);
+                self.renew_session(cx, &id, out);
                 out.replies.push((token, reply));
             }
             State::CompletingRebalance => {
@@ -63,7 +63,7 @@ impl ClassicGroup {
             }
             return self.prepare_rebalance(cx, out);
         }
-        self.since = Some(cx.written_at);
+        self.state_timestamp = Some(cx.written_at);
         let record = self.snapshot(|_, _| &[]);
         let Record::Group(key, Some(mut value)) = record else { return };
         for member in &mut value.members {
@@ -74,8 +74,8 @@ impl ClassicGroup {
         for id in ids {
             let token = self.members.get_mut(&id).and_then(|member| member.syncing.take());
             if let Some(token) = token {
-                out.replies.push((token, self.synced(share(&id))));
-                self.touch(cx, &id, out);
+                out.replies.push((token, self.sync_response(share(&id))));
+                self.renew_session(cx, &id, out);
             }
         }
     }
@@ -88,7 +88,7 @@ impl ClassicGroup {
         if who.generation != self.generation {
             return ErrorCode::IllegalGeneration;
         }
-        self.heard_of(cx, &who.member_id, out);
+        self.renew_session_by_id(cx, &who.member_id, out);
         match self.state {
             State::Empty => ErrorCode::UnknownMemberId,
             State::PreparingRebalance => ErrorCode::RebalanceInProgress,
@@ -96,9 +96,9 @@ impl ClassicGroup {
         }
     }
 
-    fn heard_of(&mut self, cx: &Cx<'_>, member_id: &str, out: &mut Outcome) {
+    fn renew_session_by_id(&mut self, cx: &Cx<'_>, member_id: &str, out: &mut Outcome) {
         let Some(id) = self.members.get_key_value(member_id).map(|(id, _)| Arc::clone(id)) else { return };
-        self.touch(cx, &id, out);
+        self.renew_session(cx, &id, out);
     }
 
     /// Handles LeaveGroup. Returns an error code for each leaving member.
@@ -107,7 +107,7 @@ impl ClassicGroup {
         if codes.contains(&ErrorCode::None) {
             match self.state {
                 State::Stable | State::CompletingRebalance => self.prepare_rebalance(cx, out),
-                State::PreparingRebalance => self.complete_if_all(cx, out),
+                State::PreparingRebalance => self.maybe_complete_join(cx, out),
                 State::Empty => {}
             }
         }
@@ -118,7 +118,7 @@ impl ClassicGroup {
         let instance = leaver.instance_id.as_deref();
         let id = if leaver.member_id.is_empty() {
             // An admin client identifies a static member by its instance id alone.
-            match instance.and_then(|instance| self.statics.get(instance)) {
+            match instance.and_then(|instance| self.static_members.get(instance)) {
                 Some(id) => Arc::clone(id),
                 None => return ErrorCode::UnknownMemberId,
             }
@@ -130,7 +130,7 @@ impl ClassicGroup {
             }
             leaver.member_id.as_str().into()
         };
-        self.dismiss(&id, out);
+        self.remove_and_fail_requests(&id, out);
         ErrorCode::None
     }
 
@@ -153,7 +153,7 @@ impl ClassicGroup {
         if self.state == State::CompletingRebalance {
             return Err(ErrorCode::RebalanceInProgress);
         }
-        self.heard_of(cx, &who.member_id, out);
+        self.renew_session_by_id(cx, &who.member_id, out);
         Ok(())
     }
 }

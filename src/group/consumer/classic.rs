@@ -5,7 +5,7 @@
 //! A cooperative member revokes the partitions it lost before its next join; an eager member joins owning nothing.
 
 use super::convert::{assignment_bytes, by_id, classic_group, downgrades_by_replacing, tombstones_after, version_of};
-use super::draft::{Draft, check_instance, check_size, find, find_static, is_target_young};
+use super::draft::{MemberUpdate, check_instance, check_size, find, find_static, is_within_assignment_interval};
 use super::member::{ClassicMetadata, Member, MemberState, holds, without_epochs};
 use super::soft::Timer;
 use super::state::State;
@@ -69,7 +69,7 @@ impl ConsumerGroup {
             // before it continues. Kafka instead admits it as a new member.
             find(state, &self.id, &id)?;
         }
-        let mut draft = Draft::new(state, cx, &self.seen, &id);
+        let mut draft = MemberUpdate::new(state, cx, &self.seen, &id);
         let before = request.instance_id.as_deref().and_then(|instance| state.static_member(instance));
         match (&request.instance_id, before) {
             (Some(_), Some(old)) if is_unknown => draft.replace(old),
@@ -124,7 +124,7 @@ impl ConsumerGroup {
             draft.timers.push((id, Timer::Sync(i64::from(request.rebalance_timeout_ms.max(0)))));
         }
         reply.generation = draft.member.epoch;
-        let Draft { records, timers, now_seen, .. } = draft;
+        let MemberUpdate { records, timers, now_seen, .. } = draft;
         self.seen = now_seen;
         Ok(self.decided(cx, records, &timers, Answer { reply, becomes }))
     }
@@ -182,13 +182,13 @@ impl ConsumerGroup {
         let mut error = ErrorCode::None;
         let has_news = match member.state {
             MemberState::UnrevokedPartitions => true,
-            MemberState::UnreleasedPartitions => !self.waits(member),
+            MemberState::UnreleasedPartitions => !self.has_unreleased_partitions(member),
             _ => false,
         };
         let has_target = member.epoch < self.state.target_epoch;
         let (id, rebalance_timeout_ms) = (member.id.clone(), member.rebalance_timeout_ms);
         // Kafka leaves the last two checks to consumer protocol members, but the group may have none.
-        if has_target || has_news || self.needs_target(cx) || self.is_picture_old(cx) {
+        if has_target || has_news || self.needs_target(cx) || self.is_metadata_stale(cx) {
             error = ErrorCode::RebalanceInProgress;
             timers.push((id, Timer::Join(i64::from(rebalance_timeout_ms.max(0)))));
         } else {
@@ -226,7 +226,7 @@ impl ConsumerGroup {
     }
 
     /// Whether another member still holds a partition of this member's target assignment.
-    fn waits(&self, member: &Member) -> bool {
+    fn has_unreleased_partitions(&self, member: &Member) -> bool {
         self.state.target(&member.id).iter().any(|(topic, partitions)| {
             partitions.iter().any(|partition| {
                 !holds(&member.assigned, *topic, *partition) && self.state.owners.contains_key(&(*topic, *partition))
@@ -236,11 +236,11 @@ impl ConsumerGroup {
 
     /// Whether a new target assignment is due. The next join computes it.
     fn needs_target(&self, cx: &Cx<'_>) -> bool {
-        self.state.epoch > self.state.target_epoch && !is_target_young(&self.state, cx)
+        self.state.epoch > self.state.target_epoch && !is_within_assignment_interval(&self.state, cx)
     }
 
     /// Whether topic metadata has changed since the group epoch was last bumped. The next join bumps it.
-    fn is_picture_old(&mut self, cx: &Cx<'_>) -> bool {
+    fn is_metadata_stale(&mut self, cx: &Cx<'_>) -> bool {
         let version = Some(cx.topics.version());
         if self.seen.metadata == version {
             return false;

@@ -56,7 +56,7 @@ pub fn upgrade(cx: &Cx<'_>, group_id: &str, group: &ClassicGroup) -> Result<Vec<
         let target = by_id(assigned(&assignment), cx.topics);
         let owned = said.owned_partitions.iter().map(|of| (&*of.topic, of.partitions.as_slice()));
         claims.add(members.len(), said.generation_id, &by_id(owned, cx.topics));
-        claims.settled.extend(each(&target));
+        claims.assigned.extend(each(&target));
         let member = Member {
             instance_id: of.instance_id.clone(),
             rack_id: said.rack_id.filter(|rack| !rack.is_empty()).map(|rack| rack.into_owned()),
@@ -75,7 +75,7 @@ pub fn upgrade(cx: &Cx<'_>, group_id: &str, group: &ClassicGroup) -> Result<Vec<
         };
         members.push((member, target));
     }
-    for (at, revoking) in claims.open() {
+    for (at, revoking) in claims.pending_revocations() {
         let (member, _) = &mut members[at];
         (member.state, member.revoking) = (MemberState::UnrevokedPartitions, with_epoch(&revoking, generation));
     }
@@ -93,15 +93,15 @@ pub fn upgrade(cx: &Cx<'_>, group_id: &str, group: &ClassicGroup) -> Result<Vec<
 #[derive(Default)]
 struct Claims {
     /// Generation and member index of the claim with the highest generation (KIP-792).
-    by: BTreeMap<(TopicId, Partition), (Epoch, usize)>,
+    claimants: BTreeMap<(TopicId, Partition), (Epoch, usize)>,
     /// Partitions that the last assignment gave to some member.
-    settled: BTreeSet<(TopicId, Partition)>,
+    assigned: BTreeSet<(TopicId, Partition)>,
 }
 
 impl Claims {
     fn add(&mut self, at: usize, generation: Epoch, owned: &Partitions) {
         for part in each(owned) {
-            let best = self.by.entry(part).or_insert((generation, at));
+            let best = self.claimants.entry(part).or_insert((generation, at));
             if best.0 < generation {
                 *best = (generation, at);
             }
@@ -109,10 +109,10 @@ impl Claims {
     }
 
     /// Claimed partitions that are assigned to no member, by claimant. The claimant may not have revoked them yet.
-    fn open(self) -> BTreeMap<usize, Partitions> {
+    fn pending_revocations(self) -> BTreeMap<usize, Partitions> {
         let mut open: BTreeMap<usize, Partitions> = BTreeMap::new();
-        for ((topic, partition), (_, at)) in self.by {
-            if !self.settled.contains(&(topic, partition)) {
+        for ((topic, partition), (_, at)) in self.claimants {
+            if !self.assigned.contains(&(topic, partition)) {
                 open.entry(at).or_default().entry(topic).or_default().insert(partition);
             }
         }
@@ -146,7 +146,7 @@ pub(super) fn downgrade(state: &State, cx: &Cx<'_>, id: &str, leaving: &BTreeSet
 
 /// Builds a classic group from classic protocol members, each with the partitions it may hold. All must rejoin.
 pub(super) fn classic_group(cx: &Cx<'_>, id: &str, generation: Epoch, members: &[&Member]) -> ClassicGroup {
-    let protocol = choose(members);
+    let protocol = select_protocol(members);
     let members = members.iter().filter_map(|member| {
         let said = member.classic.as_ref()?;
         let chosen = said.protocols.iter().find(|(name, _)| *name == protocol).or(said.protocols.first());
@@ -162,7 +162,7 @@ pub(super) fn classic_group(cx: &Cx<'_>, id: &str, generation: Epoch, members: &
 }
 
 /// Selects the assignor that most members prefer among those that all members support.
-fn choose(members: &[&Member]) -> String {
+fn select_protocol(members: &[&Member]) -> String {
     let known_to_all = |name: &str| members.iter().all(|member| member.protocols().any(|other| other == name));
     let mut votes = BTreeMap::new();
     for member in members {

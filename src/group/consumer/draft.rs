@@ -5,7 +5,7 @@ use super::assign::{Assignor, Subscriber};
 use super::member::{JOIN_EPOCH, Member, Partitions, STATIC_LEAVE_EPOCH};
 use super::reconcile::Reconcile;
 use super::record::{Current, Record, Resolved};
-use super::soft::Seen;
+use super::soft::SeenVersions;
 use super::state::{State, add, sub};
 use super::{regex, soft::Timer};
 use crate::error::ErrorCode;
@@ -22,16 +22,16 @@ const REFRESH_INTERVAL_MS_MIN: i64 = 10_000;
 const RESOLVE_INTERVAL_MS_MIN: i64 = 1_000;
 
 /// The pending changes from one member's request.
-pub(super) struct Draft<'a> {
+pub(super) struct MemberUpdate<'a> {
     state: &'a State,
     cx: &'a Cx<'a>,
-    seen: &'a Seen,
+    seen: &'a SeenVersions,
     /// Records produced so far.
     pub records: Vec<Record>,
     /// Changes to member deadlines.
     pub timers: Vec<(String, Timer)>,
     /// The topic metadata versions seen after this request.
-    pub now_seen: Seen,
+    pub now_seen: SeenVersions,
     /// The entry being replaced: the member itself or the previous static member. `None` for a new member.
     pub old: Option<&'a Member>,
     /// The member before this request, under its current id.
@@ -42,15 +42,15 @@ pub(super) struct Draft<'a> {
     /// The group epoch, including any bump by this request.
     pub epoch: Epoch,
     subscription_changed: bool,
-    raise: bool,
+    bump_epoch: bool,
 }
 
-impl<'a> Draft<'a> {
+impl<'a> MemberUpdate<'a> {
     /// Starts an update for an existing or new member.
-    pub fn new(state: &'a State, cx: &'a Cx<'a>, seen: &'a Seen, id: &str) -> Self {
+    pub fn new(state: &'a State, cx: &'a Cx<'a>, seen: &'a SeenVersions, id: &str) -> Self {
         let old = state.members.get(id);
         let base = old.cloned().unwrap_or_else(|| Member::new(id));
-        Draft {
+        MemberUpdate {
             state,
             cx,
             seen,
@@ -64,7 +64,7 @@ impl<'a> Draft<'a> {
             epoch: state.epoch,
             subscription_changed: false,
             // Epoch 0 means "joining", so always move past it, whatever the subscription.
-            raise: state.epoch == 0,
+            bump_epoch: state.epoch == 0,
         }
     }
 
@@ -74,8 +74,8 @@ impl<'a> Draft<'a> {
         self.base = Member { id: id.clone(), epoch: JOIN_EPOCH, previous_epoch: JOIN_EPOCH, ..old.clone() };
         self.member = self.base.clone();
         self.old = Some(old);
-        self.records.extend(gone(&old.id));
-        self.timers.push((old.id.clone(), Timer::Gone));
+        self.records.extend(member_tombstones(&old.id));
+        self.timers.push((old.id.clone(), Timer::Removed));
         self.records.push(Record::Member(id.clone(), Some(Box::new(self.base.clone()))));
         self.records.push(Record::Target(id.clone(), Some(self.state.target(&old.id).clone())));
         self.records.push(Record::Current(id, Some(Current::from(&self.base))));
@@ -100,7 +100,7 @@ impl<'a> Draft<'a> {
         }
         if self.member.topic_names != self.base.topic_names {
             self.subscription_changed = true;
-            self.raise = true;
+            self.bump_epoch = true;
         }
     }
 
@@ -115,18 +115,18 @@ impl<'a> Draft<'a> {
             self.subscription_changed = true;
             if let Some(left) = self.base.regex() {
                 // The member loses the old expression's topics even while the new expression is unresolved.
-                self.raise = true;
+                self.bump_epoch = true;
                 if !regexes.contains_key(left) {
                     self.records.push(Record::Regex(left.to_owned(), None));
                     self.resolved.to_mut().remove(left);
                 }
             }
             match self.member.regex() {
-                Some(regex) if self.resolved.contains_key(regex) => self.raise = true,
+                Some(regex) if self.resolved.contains_key(regex) => self.bump_epoch = true,
                 Some(regex) => {
                     regex::compile(regex)?;
                 }
-                None => self.raise = true,
+                None => self.bump_epoch = true,
             }
         }
         let unresolved = regexes.keys().any(|regex| !self.resolved.contains_key(regex));
@@ -146,7 +146,7 @@ impl<'a> Draft<'a> {
             let topics = regex::compile(regex).map(|regex| regex::resolve(&regex, self.cx.topics)).unwrap_or_default();
             let is_news = known.is_none_or(|known| known.topics != topics);
             if is_news || is_old {
-                self.raise |= is_news && !(known.is_none() && topics.is_empty());
+                self.bump_epoch |= is_news && !(known.is_none() && topics.is_empty());
                 self.subscription_changed |= is_news && self.member.regex() == Some(regex);
                 let resolved = Resolved { topics, version: version as i64, timestamp: now };
                 self.records.push(Record::Regex(regex.clone(), Some(resolved.clone())));
@@ -169,7 +169,7 @@ impl<'a> Draft<'a> {
     /// Bumps the group epoch if the subscriptions or a subscribed topic changed.
     pub fn write_epoch(&mut self) {
         let version = self.cx.topics.version();
-        if !self.raise && self.seen.metadata == Some(version) {
+        if !self.bump_epoch && self.seen.metadata == Some(version) {
             return;
         }
         self.now_seen.metadata = Some(version);
@@ -179,7 +179,7 @@ impl<'a> Draft<'a> {
         self.base.regex().into_iter().for_each(|regex| sub(&mut regexes, regex));
         self.member.regex().into_iter().for_each(|regex| add(&mut regexes, regex));
         let hash = State::hash(&names, &regexes, &self.resolved, self.cx.topics);
-        if self.raise || hash != self.state.metadata_hash {
+        if self.bump_epoch || hash != self.state.metadata_hash {
             self.epoch = self.state.epoch.saturating_add(1);
             self.records.push(Record::Epoch(Some((self.epoch, hash))));
         }
@@ -192,7 +192,7 @@ impl<'a> Draft<'a> {
     /// (KIP-1263). Returns the assignment epoch and this member's target.
     pub fn write_target(&mut self) -> (Epoch, Partitions) {
         let last = self.old.map(|old| self.state.target(&old.id)).cloned().unwrap_or_default();
-        if self.state.target_epoch >= self.epoch || is_target_young(self.state, self.cx) {
+        if self.state.target_epoch >= self.epoch || is_within_assignment_interval(self.state, self.cx) {
             return (self.state.target_epoch, last);
         }
         let others = self.state.members.values().filter(|member| self.old.is_none_or(|old| old.id != member.id));
@@ -286,14 +286,14 @@ impl<'a> Draft<'a> {
 }
 
 /// Whether the assignment interval delays the next target (KIP-1263). An upgraded group's target has no timestamp.
-pub(super) fn is_target_young(state: &State, cx: &Cx<'_>) -> bool {
+pub(super) fn is_within_assignment_interval(state: &State, cx: &Cx<'_>) -> bool {
     let interval = i64::from(cx.settings.consumer.assignment_interval_ms);
     // A future timestamp comes from a coordinator with a wrong clock and is ignored.
     state.target_time != 0 && (0..interval).contains(&cx.now.saturating_sub(state.target_time))
 }
 
 /// The tombstones that remove a member from the group.
-pub(super) fn gone(id: &str) -> [Record; 3] {
+pub(super) fn member_tombstones(id: &str) -> [Record; 3] {
     [Record::Current(id.to_owned(), None), Record::Target(id.to_owned(), None), Record::Member(id.to_owned(), None)]
 }
 

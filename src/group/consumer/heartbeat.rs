@@ -1,7 +1,7 @@
 //! ConsumerGroupHeartbeat: joining, heartbeating and leaving with the consumer protocol (KIP-848).
 
 use super::assign::Assignor;
-use super::draft::{Draft, check_instance, check_released, check_size, find, find_static};
+use super::draft::{MemberUpdate, check_instance, check_released, check_size, find, find_static};
 use super::member::{
     Held, JOIN_EPOCH, LEAVE_EPOCH, Member, Partitions, STATIC_LEAVE_EPOCH, holds, with_epoch, without_epochs,
 };
@@ -103,15 +103,15 @@ impl ConsumerGroup {
     pub fn heartbeat(&mut self, cx: &Cx<'_>, request: &Heartbeat) -> Result<Decision<HeartbeatReply>, Refusal> {
         match request.member_epoch {
             LEAVE_EPOCH | STATIC_LEAVE_EPOCH => self.leave_with_heartbeat(cx, request),
-            _ => self.stay(cx, request),
+            _ => self.join_or_heartbeat(cx, request),
         }
     }
 
-    fn stay(&mut self, cx: &Cx<'_>, request: &Heartbeat) -> Result<Decision<HeartbeatReply>, Refusal> {
+    fn join_or_heartbeat(&mut self, cx: &Cx<'_>, request: &Heartbeat) -> Result<Decision<HeartbeatReply>, Refusal> {
         let state = &self.state;
         check_size(state, cx, &request.member_id, request.instance_id.as_deref())?;
         let joins = request.member_epoch == JOIN_EPOCH;
-        let mut draft = Draft::new(state, cx, &self.seen, &request.member_id);
+        let mut draft = MemberUpdate::new(state, cx, &self.seen, &request.member_id);
         match &request.instance_id {
             None if joins => {}
             None => check_epoch(find(state, &self.id, &request.member_id)?, request)?,
@@ -163,7 +163,7 @@ impl ConsumerGroup {
         };
         let session = i64::from(cx.settings.consumer.session_timeout_ms);
         draft.timers.push((reply.member_id.clone(), Timer::Session(session)));
-        let Draft { records, timers, now_seen, .. } = draft;
+        let MemberUpdate { records, timers, now_seen, .. } = draft;
         self.seen = now_seen;
         Ok(self.decided(cx, records, &timers, Answer::plain(reply)))
     }

@@ -55,8 +55,8 @@ use crate::group::classic::ClassicGroup;
 use crate::group::{Alarm, Cx};
 use crate::types::Millis;
 use convert::downgrade;
-use draft::gone;
-use soft::{Deadlines, Overdue, Seen, Timer};
+use draft::member_tombstones;
+use soft::{Deadlines, Overdue, SeenVersions, Timer};
 use state::{State, sub};
 use std::collections::BTreeSet;
 
@@ -81,7 +81,7 @@ impl<A> Answer<A> {
 pub struct ConsumerGroup {
     id: String,
     state: State,
-    seen: Seen,
+    seen: SeenVersions,
     deadlines: Deadlines,
     /// When the last member left, if this coordinator knows.
     pub empty_since: Option<Millis>,
@@ -90,7 +90,7 @@ pub struct ConsumerGroup {
 impl ConsumerGroup {
     /// Creates an empty group.
     pub fn new(id: &str) -> ConsumerGroup {
-        let (state, seen, deadlines) = (State::default(), Seen::default(), Deadlines::default());
+        let (state, seen, deadlines) = (State::default(), SeenVersions::default(), Deadlines::default());
         ConsumerGroup { id: id.to_owned(), state, seen, deadlines, empty_since: None }
     }
 
@@ -119,7 +119,7 @@ impl ConsumerGroup {
     pub fn alarm(&mut self, cx: &Cx<'_>, alarm: &Alarm) -> Decision<()> {
         let nothing = |alarms| Decision { records: Vec::new(), alarms, reply: Answer::plain(()) };
         let Alarm::Member(id) = alarm else { return nothing(Vec::new()) };
-        let (overdue, next) = self.deadlines.look(cx.now, id);
+        let (overdue, next) = self.deadlines.check(cx.now, id);
         let is_out = match (overdue, self.state.members.get(&**id)) {
             (Overdue::No, _) | (_, None) => false,
             (Overdue::Yes, Some(_)) => true,
@@ -161,7 +161,7 @@ impl ConsumerGroup {
             let records = state.tombstones();
             return self.decided(cx, records, &[], Answer { reply, becomes });
         }
-        let mut records: Vec<Record> = ids.iter().flat_map(|id| gone(id)).collect();
+        let mut records: Vec<Record> = ids.iter().flat_map(|id| member_tombstones(id)).collect();
         let (mut names, mut regexes) = (state.names.clone(), state.regexes.clone());
         for member in ids.iter().filter_map(|id| state.members.get(id)) {
             member.topic_names.iter().for_each(|name| sub(&mut names, name));
@@ -171,7 +171,7 @@ impl ConsumerGroup {
         records.extend(unused.map(|regex| Record::Regex(regex.clone(), None)));
         let hash = State::hash(&names, &regexes, &state.resolved, cx.topics);
         records.push(Record::Epoch(Some((state.epoch.saturating_add(1), hash))));
-        let timers: Vec<_> = ids.iter().map(|id| (id.clone(), Timer::Gone)).collect();
+        let timers: Vec<_> = ids.iter().map(|id| (id.clone(), Timer::Removed)).collect();
         self.decided(cx, records, &timers, Answer::plain(reply))
     }
 }

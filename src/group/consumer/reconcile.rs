@@ -197,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn a_target_that_comes_back_is_taken_back() {
+    fn revoked_partition_can_be_reassigned_to_the_same_member() {
         let mut case = Case::new(UnrevokedPartitions, Held::new(), held(&[(T, 0, 3)]));
         (case.target, case.owned) = (parts(&[(T, 0)]), Some(Partitions::new()));
         case.check(Stable, 11, held(&[(T, 0, 11)]), Held::new());
@@ -224,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn a_state_of_the_future_starts_over() {
+    fn unknown_state_requires_a_rejoin() {
         let mut case = Case::new(Unknown, held(&[(T, 0, 3)]), Held::new());
         (case.target, case.owned) = (parts(&[(T, 0)]), Some(Partitions::new()));
         case.check(Stable, 11, held(&[(T, 0, 3)]), Held::new());

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 /// The topic metadata versions that the group last processed. Unset after a restart.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(super) struct Seen {
+pub(super) struct SeenVersions {
     /// The version against which the metadata hash was last checked.
     pub metadata: Option<u64>,
     /// The version and time at which regular expressions were last resolved.
@@ -33,11 +33,11 @@ pub(super) enum Timer {
     /// Cancels the SyncGroup deadline.
     NoSync,
     /// Drops all deadlines of a removed member.
-    Gone,
+    Removed,
 }
 
 #[derive(Clone, Debug, Default)]
-struct Due {
+struct MemberDeadlines {
     session: Option<Millis>,
     rebalance: Option<(Millis, Epoch)>,
     join: Option<Millis>,
@@ -46,7 +46,7 @@ struct Due {
     alarm: Option<Millis>,
 }
 
-impl Due {
+impl MemberDeadlines {
     fn earliest(&self) -> Option<Millis> {
         [self.session, self.rebalance.map(|(at, _)| at), self.join, self.sync].into_iter().flatten().min()
     }
@@ -54,7 +54,7 @@ impl Due {
 
 /// Deadlines by member id.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Deadlines(BTreeMap<String, Due>);
+pub(super) struct Deadlines(BTreeMap<String, MemberDeadlines>);
 
 /// The result of checking a member's deadlines.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -72,7 +72,7 @@ impl Deadlines {
     pub fn apply(&mut self, now: Millis, timers: &[(String, Timer)]) -> Vec<(Millis, Alarm)> {
         let mut alarms = Vec::new();
         for (id, timer) in timers {
-            if *timer == Timer::Gone {
+            if *timer == Timer::Removed {
                 self.0.remove(id);
                 continue;
             }
@@ -85,7 +85,7 @@ impl Deadlines {
                 Timer::NoJoin => due.join = None,
                 Timer::Sync(ms) => due.sync = Some(now.saturating_add(ms)),
                 Timer::NoSync => due.sync = None,
-                Timer::Gone => {}
+                Timer::Removed => {}
             }
             alarms.extend(due.set_alarm(id));
         }
@@ -93,7 +93,7 @@ impl Deadlines {
     }
 
     /// Checks a member's deadlines when its alarm fires. Also returns the next alarm to set, if any.
-    pub fn look(&mut self, now: Millis, id: &str) -> (Overdue, Option<(Millis, Alarm)>) {
+    pub fn check(&mut self, now: Millis, id: &str) -> (Overdue, Option<(Millis, Alarm)>) {
         let Some(due) = self.0.get_mut(id) else { return (Overdue::No, None) };
         if due.alarm.is_some_and(|at| at <= now) {
             due.alarm = None;
@@ -109,7 +109,7 @@ impl Deadlines {
     }
 }
 
-impl Due {
+impl MemberDeadlines {
     fn set_alarm(&mut self, id: &str) -> Option<(Millis, Alarm)> {
         let at = self.earliest().filter(|at| self.alarm.is_none_or(|set| *at < set))?;
         self.alarm = Some(at);
@@ -128,8 +128,8 @@ mod tests {
         let alarm = |at| (at, Alarm::Member(Arc::from("m")));
         assert_eq!(deadlines.apply(0, &beat), [alarm(100)]);
         assert_eq!(deadlines.apply(60, &beat), []);
-        assert_eq!(deadlines.look(100, "m"), (Overdue::No, Some(alarm(160))));
-        assert_eq!(deadlines.look(160, "m"), (Overdue::Yes, None));
+        assert_eq!(deadlines.check(100, "m"), (Overdue::No, Some(alarm(160))));
+        assert_eq!(deadlines.check(160, "m"), (Overdue::Yes, None));
     }
 
     #[test]
@@ -142,9 +142,9 @@ mod tests {
         assert_eq!(apply(10, Timer::Join(30)), [alarm(40)]);
         assert_eq!(apply(20, Timer::Join(30)), []);
         assert_eq!(apply(30, Timer::NoJoin), []);
-        assert_eq!(deadlines.look(40, "m"), (Overdue::No, Some(alarm(50))));
-        assert_eq!(deadlines.look(50, "m"), (Overdue::InEpoch(3), Some(alarm(100))));
-        assert_eq!(deadlines.apply(60, &[("m".to_owned(), Timer::Gone)]), []);
-        assert_eq!(deadlines.look(100, "m"), (Overdue::No, None));
+        assert_eq!(deadlines.check(40, "m"), (Overdue::No, Some(alarm(50))));
+        assert_eq!(deadlines.check(50, "m"), (Overdue::InEpoch(3), Some(alarm(100))));
+        assert_eq!(deadlines.apply(60, &[("m".to_owned(), Timer::Removed)]), []);
+        assert_eq!(deadlines.check(100, "m"), (Overdue::No, None));
     }
 }

@@ -1,6 +1,6 @@
 //! Group requests other than membership: offset commit, fetch and delete, and describing and deleting groups.
 
-use super::{Group, Shard, gone, not_found};
+use super::{Group, Shard, classic_group_tombstone, not_found};
 use crate::error::ErrorCode;
 use crate::group::command::{Commit, FetchOffsets, Reply};
 use crate::group::consumer::Committer;
@@ -84,7 +84,7 @@ impl Shard {
                 .into_iter()
                 .map(|(topic, partitions)| {
                     let named = named.entry(topic.clone()).or_default();
-                    let one = |p: Partition| (p, self.offsets.get(id, &topic, p).map(offsets::Stored::told));
+                    let one = |p: Partition| (p, self.offsets.get(id, &topic, p).map(offsets::Stored::to_committed));
                     let partitions = partitions.into_iter().filter(|p| named.insert(*p)).map(one).collect();
                     (topic, partitions)
                 })
@@ -92,7 +92,7 @@ impl Shard {
             None => self
                 .offsets
                 .of_group(id)
-                .map(|(topic, at)| (topic.to_owned(), at.iter().map(|(p, at)| (*p, Some(at.told()))).collect()))
+                .map(|(topic, at)| (topic.to_owned(), at.iter().map(|(p, at)| (*p, Some(at.to_committed()))).collect()))
                 .collect(),
         };
         Ok(Reply::Offsets(told))
@@ -122,7 +122,7 @@ impl Shard {
                 }
                 codes.push(ErrorCode::None);
                 if self.offsets.get(id, topic, *partition).is_some() {
-                    out.records.push(offsets::gone(id, topic, *partition));
+                    out.records.push(offsets::tombstone(id, topic, *partition));
                 }
             }
         }
@@ -158,7 +158,7 @@ impl Shard {
             Group::Classic(group) => {
                 group.check_delete()?;
                 self.offsets.forget_group(id, &mut out.records);
-                out.records.push(gone(id));
+                out.records.push(classic_group_tombstone(id));
             }
             Group::Consumer(group) => {
                 group.check_delete()?;

@@ -1,6 +1,6 @@
 //! Requests to consumer groups (KIP-848), including those of classic protocol members, and online migration.
 
-use super::{ConsumerGroup, Group, Shard, consumer, gone, not_found};
+use super::{ConsumerGroup, Group, Shard, classic_group_tombstone, consumer, not_found};
 use crate::error::ErrorCode;
 use crate::group::classic::State;
 use crate::group::command::{Identity, Join, Joined, Leaver, Reply, Sync};
@@ -10,7 +10,7 @@ use std::sync::Arc;
 impl Shard {
     /// Handles ConsumerGroupHeartbeat. The first one creates the group, converts an empty classic group, or upgrades an
     /// active classic group if the settings allow it.
-    pub(super) fn consume(
+    pub(super) fn consumer_heartbeat(
         &mut self,
         cx: &Cx<'_>,
         id: &GroupId,
@@ -24,7 +24,7 @@ impl Shard {
         }
         if let Some(Group::Consumer(group)) = self.groups.get_mut(id) {
             let decision = group.heartbeat(cx, &request)?;
-            let reply = self.take(cx, id, decision, all);
+            let reply = self.apply_decision(cx, id, decision, all);
             return Ok(Reply::Consuming(Box::new(reply)));
         }
         let joins = request.member_epoch == consumer::JOIN_EPOCH;
@@ -54,7 +54,7 @@ impl Shard {
         decision.records.iter().for_each(|record| group.replay(record));
         alarms.extend(decision.alarms);
         if let Some(old) = waiting.pop() {
-            all.records.push(gone(id));
+            all.records.push(classic_group_tombstone(id));
             let again = ErrorCode::RebalanceInProgress;
             let told = |token| (token, Reply::Refused(again.into()));
             all.replies.extend(old.abandon().into_iter().map(told));
@@ -67,7 +67,7 @@ impl Shard {
     }
 
     /// Applies a consumer group's decision, including a downgrade to a classic group.
-    pub(super) fn take<A>(
+    pub(super) fn apply_decision<A>(
         &mut self,
         cx: &Cx<'_>,
         id: &GroupId,
@@ -76,13 +76,13 @@ impl Shard {
     ) -> A {
         let records = decision.records.into_iter().map(|record| Record::Consumer(Arc::clone(id), record));
         let out = Outcome { records: records.collect(), replies: Vec::new(), alarms: decision.alarms };
-        self.settle(id, out, all);
+        self.apply_outcome(id, out, all);
         if let Some(mut group) = decision.reply.becomes {
             all.records.push(group.record());
             let mut out = Outcome::default();
             group.loaded(cx, &mut out);
             self.groups.insert(Arc::clone(id), Group::Classic(group));
-            self.settle(id, out, all);
+            self.apply_outcome(id, out, all);
         }
         decision.reply.reply
     }
@@ -94,7 +94,7 @@ impl Shard {
         };
         match group.join(cx, &request) {
             Err(refusal) => Joined::refused(refusal.code, ""),
-            Ok(decision) => Reply::Join(Box::new(self.take(cx, id, decision, all))),
+            Ok(decision) => Reply::Join(Box::new(self.apply_decision(cx, id, decision, all))),
         }
     }
 
@@ -105,7 +105,7 @@ impl Shard {
         };
         match group.sync(cx, &request) {
             Err(refusal) => Reply::Refused(refusal),
-            Ok(decision) => self.take(cx, id, decision, all),
+            Ok(decision) => self.apply_decision(cx, id, decision, all),
         }
     }
 
@@ -116,7 +116,7 @@ impl Shard {
         };
         match group.classic_heartbeat(cx, &who) {
             Err(refusal) => Reply::Refused(refusal),
-            Ok(decision) => self.take(cx, id, decision, all).into(),
+            Ok(decision) => self.apply_decision(cx, id, decision, all).into(),
         }
     }
 
@@ -126,6 +126,6 @@ impl Shard {
             unreachable!("the caller checked the group type")
         };
         let decision = group.leave(cx, leavers);
-        Reply::Leave(self.take(cx, id, decision, all))
+        Reply::Leave(self.apply_decision(cx, id, decision, all))
     }
 }

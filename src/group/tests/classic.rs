@@ -4,7 +4,7 @@ use super::{TWO, after_two, check, check_with};
 use expect_test::expect;
 
 #[test]
-fn two_members_come_to_share() {
+fn two_members_join_and_sync() {
     check(
         &format!("{TWO}; beat a gen=1; beat b gen=1; describe; list"),
         expect![[r#"
@@ -37,7 +37,7 @@ fn two_members_come_to_share() {
 
 /// As in Kafka, a rebalance that starts before the leader's SyncGroup hides the previous assignment.
 #[test]
-fn what_was_shared_out_last_is_shown_until_a_rebalance_is_interrupted() {
+fn last_assignment_is_described_until_a_rebalance_is_interrupted() {
     after_two(
         "describe; join c v=3; describe; join a; join b; describe; sync b gen=2; join d v=3; describe; \
          join a; join b; join c; describe; sync a gen=3 gives=a:0,b:1; describe",
@@ -99,7 +99,7 @@ fn a_group_waits_for_more_members_while_they_come() {
 }
 
 #[test]
-fn all_is_over_when_the_rebalance_timeout_is() {
+fn rebalance_timeout_caps_the_initial_delay() {
     check_with(
         "group.initial.rebalance.delay.ms=3000\n",
         "join a v=3 rebalance=4000; time 1000; join b v=3 rebalance=4000; time 3000; time 4000",
@@ -263,7 +263,7 @@ fn a_new_member_makes_everybody_join_again() {
 }
 
 #[test]
-fn who_does_not_join_in_time_is_out() {
+fn member_that_misses_the_join_deadline_is_removed() {
     check(
         "join a v=3 rebalance=6000; join b v=3 rebalance=6000; time 0; sync b gen=1; \
          sync a gen=1 gives=a:0,b:1; join a rebalance=6000; time 5999; beat b gen=1; time 6000; \
@@ -332,7 +332,7 @@ fn the_leader_that_is_late_hands_over() {
 }
 
 #[test]
-fn who_does_not_sync_in_time_is_out() {
+fn member_that_misses_the_sync_deadline_is_removed() {
     check(
         "join a v=3 rebalance=8000; join b v=3 rebalance=8000; time 0; sync a gen=1 gives=a:0,b:1; \
          time 7000; beat a gen=1; beat b gen=1; time 8000; beat a gen=1; beat b gen=1",

@@ -30,7 +30,7 @@ fn a_full_group_takes_nobody() {
 
 /// A new member joins a full group before an existing one rejoins. Rejecting the latter completes the join phase.
 #[test]
-fn who_is_left_out_holds_nobody_up() {
+fn rejected_member_does_not_block_the_rebalance() {
     check_with(
         "group.max.size=2\n",
         "join a v=3; join b v=3; time 0; sync a gen=1 gives=a:0,b:1; sync b gen=1; join a v=3; join c v=3; join b v=3",

@@ -9,7 +9,7 @@ mod statics;
 mod teller;
 
 use expect_test::Expect;
-use teller::Teller;
+use teller::ScriptRunner;
 
 /// Disables the initial rebalance delay.
 const AT_ONCE: &str = "group.initial.rebalance.delay.ms=0\n";
@@ -17,18 +17,18 @@ const AT_ONCE: &str = "group.initial.rebalance.delay.ms=0\n";
 const TWO: &str = "join a; join b; join a; join b; time 0; sync b gen=1; sync a gen=1 gives=a:0,b:1";
 
 fn check(story: &str, expected: Expect) {
-    expected.assert_eq(&Teller::new(AT_ONCE).tell(story));
+    expected.assert_eq(&ScriptRunner::new(AT_ONCE).run(story));
 }
 
 /// Runs a script after [`TWO`] and checks only that script's output.
 fn after_two(story: &str, expected: Expect) {
-    let whole = Teller::new(AT_ONCE).tell(&format!("{TWO}; time 0; {story}"));
+    let whole = ScriptRunner::new(AT_ONCE).run(&format!("{TWO}; time 0; {story}"));
     let told = whole.split_once("> time 0\n").and_then(|(_, rest)| rest.split_once("> time 0\n"));
     expected.assert_eq(told.map_or("", |(_, rest)| rest));
 }
 
 fn check_with(properties: &str, story: &str, expected: Expect) {
-    expected.assert_eq(&Teller::new(&format!("{AT_ONCE}{properties}")).tell(story));
+    expected.assert_eq(&ScriptRunner::new(&format!("{AT_ONCE}{properties}")).run(story));
 }
 
 #[test]

@@ -103,7 +103,7 @@ fn a_commit_during_a_rebalance() {
 }
 
 #[test]
-fn text_that_is_too_long() {
+fn oversized_offset_metadata_is_rejected() {
     check_with(
         "offset.metadata.max.bytes=3\n",
         "commit admin t-0=5/abc; commit admin t-0=6/abcd t-1=1; fetch",
@@ -243,7 +243,7 @@ fn offsets_of_a_group_that_only_commits_expire_one_by_one() {
 }
 
 #[test]
-fn a_client_of_old_says_how_long() {
+fn old_client_sets_its_own_retention() {
     check_with(
         "offsets.retention.minutes=1\n",
         "commit admin t-0=5 keep=1000 v=3; time 999; expire; time 1000; expire; describe",

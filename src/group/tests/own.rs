@@ -4,7 +4,7 @@ use super::teller::TwoTopics;
 use crate::config::{BrokerSettings, group_config};
 use crate::error::ErrorCode;
 use crate::group::consumer::{Heartbeat, JOIN_EPOCH, Partitions};
-use crate::group::{Command, Cx, NO_OWN, OwnSettings, Reply, Shard};
+use crate::group::{Command, Cx, GroupOverrides, NO_OVERRIDES, Reply, Shard};
 use crate::types::{Epoch, Millis, Uuid};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 struct World {
     shard: Shard,
     broker: BrokerSettings,
-    own: OwnSettings,
+    overrides: GroupOverrides,
     epochs: BTreeMap<String, Epoch>,
 }
 
@@ -21,18 +21,18 @@ impl World {
         World {
             shard: Shard::default(),
             broker: BrokerSettings::default(),
-            own: NO_OWN.clone(),
+            overrides: NO_OVERRIDES.clone(),
             epochs: BTreeMap::new(),
         }
     }
 
     fn tune(&mut self, group: &str, configs: &[(&str, &str)]) {
         let own: BTreeMap<_, _> = configs.iter().map(|(name, value)| (name.to_string(), value.to_string())).collect();
-        self.own.insert(group.to_owned(), group_config::effective(&self.broker.groups, &own));
+        self.overrides.insert(group.to_owned(), group_config::effective(&self.broker.groups, &own));
     }
 
     fn at<T>(&mut self, now: Millis, what: impl FnOnce(&mut Shard, &Cx<'_>) -> T) -> T {
-        let (settings, own) = (&self.broker.groups, &self.own);
+        let (settings, own) = (&self.broker.groups, &self.overrides);
         let cx = Cx {
             now,
             written_at: now,
@@ -76,7 +76,7 @@ impl World {
 }
 
 #[test]
-fn a_living_group_has_them_with_its_next_heartbeat() {
+fn overrides_apply_at_the_next_heartbeat() {
     let mut world = World::new();
     assert_eq!((world.beat(0, "tuned"), world.beat(0, "plain")), (Ok(5_000), Ok(5_000)));
     world.tune("tuned", &[("consumer.session.timeout.ms", "50000"), ("consumer.heartbeat.interval.ms", "6000")]);
@@ -85,14 +85,14 @@ fn a_living_group_has_them_with_its_next_heartbeat() {
     assert_eq!(world.beat(46_000, "plain"), Err(ErrorCode::UnknownMemberId), "45 s without a heartbeat");
     world.wake(50_999);
     assert_eq!(world.beat(50_999, "tuned"), Ok(6_000));
-    world.own.clear();
+    world.overrides.clear();
     assert_eq!(world.beat(51_000, "tuned"), Ok(5_000), "the broker's interval applies again");
     world.wake(96_000);
     assert_eq!(world.beat(96_000, "tuned"), Err(ErrorCode::UnknownMemberId), "the broker's 45 s timeout applies again");
 }
 
 #[test]
-fn after_a_load_silence_is_measured_by_them() {
+fn session_timeout_override_applies_after_a_load() {
     let mut world = World::new();
     world.tune("tuned", &[("consumer.session.timeout.ms", "50000")]);
     assert_eq!(world.beat(0, "tuned"), Ok(5_000));

@@ -5,7 +5,7 @@ use crate::config::{BrokerSettings, parse_properties};
 use crate::error::ErrorCode;
 use crate::group::command::*;
 use crate::group::consumer::Heartbeat;
-use crate::group::{Command, Cx, NO_OWN, Outcome, Record, Shard, Token, Topics};
+use crate::group::{Command, Cx, NO_OVERRIDES, Outcome, Record, Shard, Token, Topics};
 use crate::types::{Millis, TopicId, Uuid};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
@@ -32,14 +32,14 @@ impl Topics for TwoTopics {
 }
 
 /// The state of one script run.
-pub struct Teller {
+pub struct ScriptRunner {
     settings: BrokerSettings,
     shard: Shard,
     now: Millis,
     token: Token,
     ids: BTreeMap<String, String>,
     /// The sender of each pending request.
-    asked: BTreeMap<Token, String>,
+    pending: BTreeMap<Token, String>,
     log: Vec<(Millis, Vec<u8>, Option<Vec<u8>>)>,
     out: String,
 }
@@ -56,25 +56,25 @@ impl<'a> Words<'a> {
     }
 }
 
-impl Teller {
+impl ScriptRunner {
     /// Creates an empty shard with `properties` applied over the default settings.
-    pub fn new(properties: &str) -> Teller {
+    pub fn new(properties: &str) -> ScriptRunner {
         let entries = parse_properties(properties).expect("properties");
         let (settings, _) = BrokerSettings::load(&entries).expect("settings");
-        Teller {
+        ScriptRunner {
             settings,
             shard: Shard::default(),
             now: 0,
             token: 0,
             ids: BTreeMap::new(),
-            asked: BTreeMap::new(),
+            pending: BTreeMap::new(),
             log: Vec::new(),
             out: String::new(),
         }
     }
 
     /// Runs a script and returns its transcript.
-    pub fn tell(mut self, story: &str) -> String {
+    pub fn run(mut self, story: &str) -> String {
         for line in story.split(';').map(str::trim) {
             writeln!(self.out, "> {line}").unwrap();
             let mut words = line.split_whitespace();
@@ -108,7 +108,7 @@ impl Teller {
             now: self.now,
             written_at: self.now,
             settings: &self.settings.groups,
-            own: NO_OWN,
+            own: NO_OVERRIDES,
             topics: &TwoTopics,
             fresh: Uuid([self.token as u8; 16]),
             record_bytes_max: 10_000,
@@ -124,7 +124,7 @@ impl Teller {
             self.log.push((self.now, key, value));
         }
         for (token, reply) in outcome.replies {
-            let who = self.asked.remove(&token).expect("each request gets exactly one reply");
+            let who = self.pending.remove(&token).expect("each request gets exactly one reply");
             let line = self.reply(&who, reply);
             writeln!(self.out, "{who}: {line}").unwrap();
         }
@@ -133,8 +133,8 @@ impl Teller {
     /// Replaces the shard with one loaded from the log. Pending requests are dropped.
     fn restart(&mut self) {
         let waiting: Vec<Token> = self.shard.abandon();
-        waiting.iter().for_each(|token| drop(self.asked.remove(token)));
-        assert!(self.asked.is_empty(), "requests are still pending: {:?}", self.asked);
+        waiting.iter().for_each(|token| drop(self.pending.remove(token)));
+        assert!(self.pending.is_empty(), "requests are still pending: {:?}", self.pending);
         self.shard = Shard::default();
         for (written_at, key, value) in &self.log {
             let record =
@@ -223,7 +223,7 @@ impl Teller {
         };
         self.token += 1;
         let token = self.token;
-        self.asked.insert(token, if name.is_empty() { "admin".to_owned() } else { name });
+        self.pending.insert(token, if name.is_empty() { "admin".to_owned() } else { name });
         self.decide(|shard, cx| shard.submit(cx, token, "g", command));
     }
 

@@ -51,7 +51,7 @@ fn latest_in_model(model: &Model) -> Latest {
     latest(model.batches.iter().map(|(_, bytes)| bytes.as_slice()))
 }
 
-fn append_some(model: &mut Model, chance: &mut Chance, batches: usize) {
+fn append_some(model: &mut Model, chance: &mut Rng, batches: usize) {
     for _ in 0..batches {
         model.now += 1;
         let mut builder = Builder::new(if chance.below(3) == 0 { Codec::Zstd } else { Codec::None }, None);
@@ -81,7 +81,7 @@ fn compact(model: &mut Model) -> DiskResult<bool> {
 #[test]
 fn the_last_value_of_each_key_stays() {
     for seed in 0..60 {
-        let mut chance = Chance(seed);
+        let mut chance = Rng(seed);
         let mut model = Model::new(config());
         for round in 0..6 {
             append_some(&mut model, &mut chance, 30);
@@ -106,7 +106,7 @@ fn the_last_value_of_each_key_stays() {
 
 /// Some clients advance their position only when a fetch returns a record.
 #[test]
-fn who_counts_records_gets_past_batches_without_any() {
+fn skip_empty_reads_pass_empty_batches() {
     let mut model = Model::new(config());
     for round in 0..200 {
         model.now += 1;
@@ -132,7 +132,7 @@ fn who_counts_records_gets_past_batches_without_any() {
 /// Each partial round frees space for the next.
 #[test]
 fn a_disk_that_is_nearly_full_is_enough_to_compact_on() {
-    let (mut model, mut chance) = (Model::new(config()), Chance(1));
+    let (mut model, mut chance) = (Model::new(config()), Rng(1));
     append_some(&mut model, &mut chance, 300);
     model.sync().unwrap();
     let used = |model: &Model| model.disk.image().values().map(Vec::len).sum::<usize>() as u64;
@@ -152,7 +152,7 @@ fn a_disk_that_is_nearly_full_is_enough_to_compact_on() {
 fn rule_21_a_crash_at_any_step_of_the_swap_is_harmless() {
     for seed in 0..12 {
         for n in 1.. {
-            let mut chance = Chance(seed);
+            let mut chance = Rng(seed);
             let mut model = Model::new(config());
             append_some(&mut model, &mut chance, 60);
             model.sync().unwrap();
@@ -160,7 +160,7 @@ fn rule_21_a_crash_at_any_step_of_the_swap_is_harmless() {
             model.disk.freeze_at_change(n);
             let crashed = compact(&mut model).is_err();
             for cut in 0..3 {
-                let mut chance = Chance(seed << 40 | n << 8 | cut);
+                let mut chance = Rng(seed << 40 | n << 8 | cut);
                 let disk = if cut == 0 { model.disk.kill() } else { model.disk.power_cut(&mut || chance.next()) };
                 let found = model.reopen(disk, Opening { recovery_point: 1, ..Opening::default() });
                 assert_eq!((found.end, found.truncated_bytes), (end, 0), "{:?}", found.notes);
@@ -313,7 +313,7 @@ fn many_keys_take_several_rounds() {
 #[test]
 fn retention_may_win_the_race() {
     let mut model = Model::new(LogConfig { delete: true, retention_bytes: 0, ..config() });
-    append_some(&mut model, &mut Chance(1), 60);
+    append_some(&mut model, &mut Rng(1), 60);
     model.sync().unwrap();
     let plan = model.log.compaction_plan(model.now, i64::MAX).unwrap().unwrap();
     model.log.retain(model.now, model.now, model.log.end()).unwrap();

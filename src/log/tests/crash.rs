@@ -7,7 +7,7 @@ use crate::record::producer::Producers;
 
 struct Workload {
     model: Model,
-    chance: Chance,
+    chance: Rng,
     /// All lower offsets were acknowledged as durable.
     acked: Offset,
     /// The checkpointed log start offset.
@@ -18,7 +18,7 @@ struct Workload {
 
 impl Workload {
     fn new(seed: u64) -> Workload {
-        let mut chance = Chance(seed);
+        let mut chance = Rng(seed);
         let config = LogConfig {
             segment_bytes: 1000 + chance.below(3000) as u32,
             index_interval_bytes: 1 + chance.below(600) as u32,
@@ -150,7 +150,7 @@ fn what_was_synced_survives_a_power_cut_at_every_sync() {
             workload.model.disk.freeze_at_sync(n);
             let frozen = (0..STEPS).any(|_| workload.step().is_err());
             for cut in 0..3 {
-                let mut chance = Chance(seed << 32 | n << 8 | cut);
+                let mut chance = Rng(seed << 32 | n << 8 | cut);
                 let disk = workload.model.disk.power_cut(&mut || chance.next());
                 workload.recover(disk);
                 for _ in 0..20 {
@@ -248,10 +248,10 @@ fn a_full_disk_stops_appends_and_nothing_else() {
     model.disk.set_capacity(Some(used as u64 + 500));
     assert_eq!(model.append(&[batch.clone(), batch.clone()]).unwrap_err().kind, DiskErrorKind::Full);
     model.forget_above(model.log.end());
-    model.check(&mut Chance(1));
+    model.check(&mut Rng(1));
     model.disk.set_capacity(None);
     model.append(&[batch]).unwrap();
-    model.check(&mut Chance(1));
+    model.check(&mut Rng(1));
     let found = model.reopen(model.disk.kill(), Opening::default());
     assert_eq!((found.end, found.truncated_bytes), (3, 0));
     model.disk.set_capacity(Some(0));
@@ -259,7 +259,7 @@ fn a_full_disk_stops_appends_and_nothing_else() {
     model.forget_above(model.log.end());
     model.disk.set_capacity(None);
     model.append(&[batch_of(&[(1, None, None)])]).unwrap();
-    model.check(&mut Chance(2));
+    model.check(&mut Rng(2));
 }
 
 #[test]
@@ -276,5 +276,5 @@ fn a_clean_stop_does_not_rely_on_a_sync_under_way() {
     let how = Opening { clean: true, recovery_point: end, log_start: 0 };
     let found = model.reopen(model.disk.power_cut_all_lost(), how);
     assert_eq!((found.end, found.scanned), (end, false));
-    model.check(&mut Chance(1));
+    model.check(&mut Rng(1));
 }

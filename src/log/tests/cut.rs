@@ -2,15 +2,15 @@
 //! that includes everything below the truncation offset, and never data that was truncated and overwritten.
 
 use super::*;
-use crate::log::Cut;
+use crate::log::Truncation;
 use crate::log::checkpoint::{Offsets, RECOVERY_POINTS, read_offsets, write_offsets};
 use crate::record::producer::Producers;
 use crate::types::Epoch;
 
 /// A follower's workload: appends with increasing leader epochs, and truncations.
-struct Story {
+struct FollowerWorkload {
     model: Model,
-    chance: Chance,
+    chance: Rng,
     epoch: Epoch,
     /// All lower offsets were acknowledged as durable.
     safe: Offset,
@@ -18,15 +18,15 @@ struct Story {
     cutting: Option<Offset>,
 }
 
-impl Story {
-    fn new(seed: u64) -> Story {
-        let mut chance = Chance(seed);
+impl FollowerWorkload {
+    fn new(seed: u64) -> FollowerWorkload {
+        let mut chance = Rng(seed);
         let config = LogConfig {
             segment_bytes: 600 + chance.below(1500) as u32,
             index_interval_bytes: 1 + chance.below(300) as u32,
             ..LogConfig::default()
         };
-        Story { model: Model::new(config), chance, epoch: 1, safe: 0, cutting: None }
+        FollowerWorkload { model: Model::new(config), chance, epoch: 1, safe: 0, cutting: None }
     }
 
     fn step(&mut self) -> DiskResult<()> {
@@ -86,18 +86,20 @@ impl Story {
         let (start, end) = (self.model.log.start(), self.model.log.end());
         let all = self.chance.below(12) == 0;
         let to = start + self.chance.below((end - start + 1) as u64) as i64;
-        let cut = if all { Cut::All(end + self.chance.below(50) as i64 - 10.min(end)) } else { Cut::From(to) };
+        let cut =
+            if all { Truncation::All(end + self.chance.below(50) as i64 - 10.min(end)) } else { Truncation::From(to) };
         self.cutting = Some(if all { 0 } else { to });
         // Reset the recovery point, so that recovery scans the whole log.
         self.checkpoint(0)?;
-        self.model.log.cut(cut, self.model.now)?;
+        self.model.log.apply_truncation(cut, self.model.now)?;
         self.cutting = None;
         self.model.batches.retain(|(_, bytes)| !all && BatchHeader::peek(bytes).unwrap().next_offset() <= to);
         let model_end = self.model.batches.last().map(|(_, bytes)| BatchHeader::peek(bytes).unwrap().next_offset());
-        let expected = if let Cut::All(start) = cut { start } else { model_end.unwrap_or(start).max(start).min(end) };
+        let expected =
+            if let Truncation::All(start) = cut { start } else { model_end.unwrap_or(start).max(start).min(end) };
         assert_eq!(self.model.log.end(), expected);
         self.safe = expected;
-        let found = self.model.log.stand()?;
+        let found = self.model.log.reload_state()?;
         self.same_producers(&found.producers);
         self.same_epochs(&found.epochs);
         self.epoch += 1;
@@ -151,7 +153,7 @@ impl Story {
 #[test]
 fn a_power_cut_at_any_change_leaves_a_first_part_of_what_was_there() {
     for seed in 0..300 {
-        let mut story = Story::new(seed);
+        let mut story = FollowerWorkload::new(seed);
         for _ in 0..5 {
             let n = 1 + story.chance.below(80);
             story.model.disk.freeze_at_change(n);
@@ -172,7 +174,7 @@ fn a_power_cut_at_any_change_leaves_a_first_part_of_what_was_there() {
 #[test]
 fn what_is_cut_stays_cut_after_a_clean_stop() {
     for seed in 0..100 {
-        let mut story = Story::new(seed);
+        let mut story = FollowerWorkload::new(seed);
         for _ in 0..200 {
             story.step().unwrap();
         }
@@ -188,10 +190,10 @@ fn a_cut_within_a_batch_takes_the_whole_batch() {
     let mut model = Model::new(small());
     let three = batch_of(&[(1, None, Some("a")), (2, None, Some("b")), (3, None, Some("c"))]);
     model.append(&[three.clone(), three]).unwrap();
-    model.log.cut(Cut::From(4), 0).unwrap();
+    model.log.apply_truncation(Truncation::From(4), 0).unwrap();
     assert_eq!((model.log.end(), model.log.recovery_point()), (3, 3));
     model.forget_above(3);
-    model.check(&mut Chance(1));
-    model.log.cut(Cut::All(77), 0).unwrap();
+    model.check(&mut Rng(1));
+    model.log.apply_truncation(Truncation::All(77), 0).unwrap();
     assert_eq!((model.log.start(), model.log.end(), model.log.segments().count()), (77, 77, 1));
 }

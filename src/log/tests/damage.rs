@@ -46,10 +46,10 @@ fn rule_19_damaged_tails_are_cut() {
         let found = model.reopen(model.disk.kill(), scan());
         assert_eq!(found.end, end, "{what}");
         assert!(found.truncated_bytes > 0, "{what}");
-        model.check(&mut Chance(1));
+        model.check(&mut Rng(1));
         model.append(&[batch_of(&[(1, None, None)])]).unwrap();
         assert_eq!(model.reopen(model.disk.kill(), scan()).truncated_bytes, 0, "{what}");
-        model.check(&mut Chance(2));
+        model.check(&mut Rng(2));
     }
 }
 
@@ -61,7 +61,7 @@ fn a_torn_last_batch_goes() {
     let found = model.reopen(model.disk.kill(), scan());
     assert_eq!(found.end, last);
     model.forget_above(last);
-    model.check(&mut Chance(1));
+    model.check(&mut Rng(1));
 }
 
 #[test]
@@ -74,7 +74,7 @@ fn a_flipped_bit_above_the_recovery_point_cuts_the_log_there() {
     assert!(found.end >= second && found.end < second + 3, "{} of {second}: {:?}", found.end, found.notes);
     assert!(!found.damaged, "{:?}", found.notes);
     model.forget_above(found.end);
-    model.check(&mut Chance(1));
+    model.check(&mut Rng(1));
 }
 
 #[test]
@@ -88,7 +88,7 @@ fn a_flipped_bit_in_a_base_offset_is_seen() {
             assert!(model.disk.tamper(&log_file(&model, segment), |file| file[at + byte] ^= 1));
             assert_eq!(model.reopen(model.disk.kill(), scan()).end, second);
             model.forget_above(second);
-            model.check(&mut Chance(1));
+            model.check(&mut Rng(1));
         }
     }
     let mut model = four_segments();
@@ -131,7 +131,7 @@ fn a_missing_segment_above_the_recovery_point_ends_the_log() {
     let found = model.reopen(model.disk.kill(), scan());
     assert_eq!((found.end, found.dropped_segments), (third, 1));
     model.forget_above(third);
-    model.check(&mut Chance(1));
+    model.check(&mut Rng(1));
 }
 
 #[test]
@@ -154,7 +154,7 @@ fn rule_19_index_files_are_made_anew_when_missing_short_or_wrong() {
                     assert!(model.disk.tamper(&index_files(&model, segment)[which], damage));
                     let how = Opening { clean, recovery_point: end, log_start: 0 };
                     assert_eq!(model.reopen(model.disk.kill(), how).end, end, "{what}");
-                    model.check(&mut Chance(1));
+                    model.check(&mut Rng(1));
                     assert_eq!(model.log.max_timestamp(end).unwrap(), Some((end - 1, newest)), "{what} {segment}");
                 }
                 let mut model = four_segments();
@@ -163,7 +163,7 @@ fn rule_19_index_files_are_made_anew_when_missing_short_or_wrong() {
                 assert!(model.disk.take_away(&index_files(&model, segment)[which]));
                 let how = Opening { clean, recovery_point: end, log_start: 0 };
                 assert_eq!(model.reopen(model.disk.kill(), how).end, end);
-                model.check(&mut Chance(1));
+                model.check(&mut Rng(1));
             }
         }
     }
@@ -178,7 +178,7 @@ fn a_clean_start_that_finds_a_torn_file_scans_after_all() {
     let found = model.reopen(model.disk.kill(), Opening { clean: true, recovery_point: end, log_start: 0 });
     assert!(found.scanned);
     assert_eq!((found.end, found.truncated_bytes), (end, 100));
-    model.check(&mut Chance(1));
+    model.check(&mut Rng(1));
 }
 
 #[test]
@@ -227,7 +227,7 @@ fn a_log_that_lost_what_is_above_its_start_begins_there() {
     assert_eq!((found.start, found.end), (end + 50, end + 50));
     model.batches.clear();
     model.append(&[batch_of(&[(1, None, None)])]).unwrap();
-    model.check(&mut Chance(1));
+    model.check(&mut Rng(1));
     let found = model.reopen(model.disk.kill(), Opening { log_start: end + 50, ..scan() });
     assert_eq!((found.start, found.end), (end + 50, end + 51));
 }
@@ -241,7 +241,7 @@ fn leftovers_of_other_files_do_no_harm() {
         model.disk.create(&format!("{DIR}/{name}")).unwrap();
     }
     assert_eq!(model.reopen(model.disk.kill(), scan()).end, end);
-    model.check(&mut Chance(1));
+    model.check(&mut Rng(1));
     let names: Vec<String> = model.disk.image().into_keys().collect();
     assert!(
         !names.iter().any(|n| n.ends_with(".cleaned") || n.ends_with(".deleted") || n.ends_with(".tmp")),

@@ -62,7 +62,7 @@ proptest! {
 
     #[test]
     fn reads_return_whole_batches(seed in any::<u64>(), segment_bytes in 200u32..4000, interval in 1u32..900) {
-        let mut chance = Chance(seed);
+        let mut chance = Rng(seed);
         let mut model = Model::new(LogConfig { segment_bytes, index_interval_bytes: interval, ..small() });
         for _ in 0..40 {
             let mut run = Vec::new();
@@ -119,7 +119,7 @@ fn segments_close_by_size_time_and_index() {
     let run = vec![batch_of(&[(1000, None, Some(&long))]); 5];
     assert!(model.append(&run).unwrap());
     assert_eq!(model.log.segments().count(), 9, "each of the five batches needs its own segment");
-    model.check(&mut Chance(1));
+    model.check(&mut Rng(1));
 
     let full_index = LogConfig { segment_index_bytes: 120, index_interval_bytes: 0, ..LogConfig::default() };
     let mut model = Model::new(full_index);
@@ -127,5 +127,5 @@ fn segments_close_by_size_time_and_index() {
         model.append(&[at(5)]).unwrap();
     }
     assert!(model.log.segments().count() >= 4, "by the index");
-    model.check(&mut Chance(1));
+    model.check(&mut Rng(1));
 }

@@ -24,9 +24,9 @@ pub(super) fn name() -> LogName {
 }
 
 /// A seeded random number generator (splitmix64).
-pub(super) struct Chance(pub u64);
+pub(super) struct Rng(pub u64);
 
-impl Chance {
+impl Rng {
     pub(super) fn next(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut z = self.0;
@@ -125,7 +125,7 @@ impl Model {
     }
 
     /// Reads the whole log and compares it with the expected contents.
-    pub(super) fn check(&mut self, chance: &mut Chance) {
+    pub(super) fn check(&mut self, chance: &mut Rng) {
         let mut offset = self.log.start();
         let mut expected =
             self.batches.iter().filter(|(_, bytes)| BatchHeader::peek(bytes).unwrap().next_offset() > offset);

@@ -30,7 +30,7 @@ fn old_segments_go_by_their_newest_record() {
     assert_eq!(model.log.retain(2101, 2101, 10).unwrap(), None);
     assert_eq!(model.log.retain(2501, 2501, 5).unwrap(), Some(4), "nothing above the high watermark");
     assert_eq!(bases(&model), [4, 6, 8]);
-    model.check(&mut Chance(1));
+    model.check(&mut Rng(1));
     model.restart();
     assert_eq!(model.log.retain(2501, 2501, 10).unwrap(), Some(6), "timestamps survive a restart");
 }
@@ -48,7 +48,7 @@ fn when_all_is_too_old_the_end_stays() {
     }
     model.batches.clear();
     model.append(&[at(9999)]).unwrap();
-    model.check(&mut Chance(1));
+    model.check(&mut Rng(1));
 }
 
 #[test]
@@ -69,7 +69,7 @@ fn rule_22_deleted_records_stay_deleted() {
     assert_eq!(model.log.trim(3), 5, "the start only moves up");
     assert_eq!((model.log.start(), bases(&model).len()), (5, 5));
     assert_eq!(model.log.find_time(0, 10).unwrap(), Some((5, 1500)));
-    model.check(&mut Chance(1));
+    model.check(&mut Rng(1));
     assert_eq!(model.log.retain(0, 0, 10).unwrap(), Some(5), "segments below the start are removed");
     assert_eq!(bases(&model), [4, 6, 8]);
     assert_eq!(model.log.sweep(0).unwrap(), 2);
@@ -81,14 +81,17 @@ fn rule_22_deleted_records_stay_deleted() {
 }
 
 #[test]
-fn a_start_that_only_memory_knows_is_not_told_after_a_full_disk() {
+fn resume_requires_a_durable_log_start() {
     let mut model = five_segments(LogConfig { retention_ms: -1, ..LogConfig::default() });
     model.log.trim(6);
     assert_eq!(model.log.retain(0, 0, 10).unwrap(), Some(6));
-    assert!(model.log.go_on(0).unwrap().is_none(), "the old segments still exist and the checkpoint is 0");
-    assert_eq!(model.log.go_on(6).unwrap().map(|found| (found.start, found.end)), Some((6, 10)));
+    assert!(
+        model.log.resume_after_failed_append(0).unwrap().is_none(),
+        "the old segments still exist and the checkpoint is 0"
+    );
+    assert_eq!(model.log.resume_after_failed_append(6).unwrap().map(|found| (found.start, found.end)), Some((6, 10)));
     model.log.sweep(0).unwrap();
-    assert!(model.log.go_on(0).unwrap().is_some(), "the old segments are deleted");
+    assert!(model.log.resume_after_failed_append(0).unwrap().is_some(), "the old segments are deleted");
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use super::*;
 use crate::log::{Disk, Transfer};
 
-fn more(model: &mut Model, chance: &mut Chance) {
+fn more(model: &mut Model, chance: &mut Rng) {
     for _ in 0..3 + chance.below(20) {
         let value = "x".repeat(1 + chance.below(300) as usize);
         model.now += 1;
@@ -17,7 +17,7 @@ fn more(model: &mut Model, chance: &mut Chance) {
 #[test]
 fn a_log_is_copied_while_it_grows() {
     for seed in 0..50 {
-        let mut chance = Chance(seed);
+        let mut chance = Rng(seed);
         let mut model = Model::new(small());
         more(&mut model, &mut chance);
         let target = MemoryDisk::new();
@@ -43,7 +43,7 @@ fn a_log_is_copied_while_it_grows() {
 #[test]
 fn half_a_copy_is_removed_at_a_start() {
     let mut model = Model::new(small());
-    more(&mut model, &mut Chance(1));
+    more(&mut model, &mut Rng(1));
     let target = MemoryDisk::new();
     let mut copy = Transfer::begin(model.disk.clone(), target.clone(), &name()).unwrap();
     copy.catch_up().unwrap();

@@ -5,7 +5,7 @@
 
 use super::Controller;
 use super::command::{IsrChange, PartitionState, Reply};
-use super::elect::{Change, How};
+use super::elect::{ElectionMode, PartitionChangeBuilder};
 use crate::error::ErrorCode;
 use crate::meta::image::PartitionImage;
 use crate::meta::record::{PartitionChangeRecord, Record};
@@ -47,12 +47,12 @@ impl Controller {
             return Err(ErrorCode::IneligibleReplica);
         }
         let name = topic.name.clone();
-        let rules = self.rules(&name);
-        let mut change = Change::of(part.topic, part.partition, partition, &rules);
+        let rules = self.replication_policy(&name);
+        let mut change = PartitionChangeBuilder::new(part.topic, part.partition, partition, &rules);
         change.isr = part.isr.iter().map(|(id, _)| *id).collect();
         change.recovering = part.recovering;
         if rules.settings.unclean_leader_election_enable {
-            change.how = How::Unclean;
+            change.mode = ElectionMode::Unclean;
         }
         let built = change.build(&|id, directory| self.may_serve(id, directory));
         let (mut state, leader) = (partition.clone(), partition.leader);

@@ -12,10 +12,10 @@
 
 use super::Controller;
 use super::command::{Heartbeat, Refusal, Registration, Reply};
-use super::elect::Change;
-use super::rules::Rules;
+use super::elect::PartitionChangeBuilder;
+use super::rules::ReplicationPolicy;
 use crate::error::ErrorCode;
-use crate::event::{Level, Loss};
+use crate::event::{DisconnectReason, Level};
 use crate::flaw::Flaw;
 use crate::meta::image::{BrokerImage, PartitionImage};
 use crate::meta::record::Record;
@@ -24,9 +24,9 @@ use crate::types::{Millis, NodeId, Offset, Partition, Uuid};
 use std::sync::Arc;
 
 /// How long a broker has to reconnect after losing its connection before it is fenced.
-const GONE_MS: i64 = 500;
+const RECONNECT_GRACE_MS: i64 = 500;
 /// If a session expiry is handled this late, the controller itself was paused and may have unread heartbeats.
-const LATE_MS: i64 = 1_000;
+const PAUSE_THRESHOLD_MS: i64 = 1_000;
 /// Interval between unclean election attempts for leaderless partitions that allow them (Kafka's
 /// `unclean.leader.election.interval.ms`).
 const UNCLEAN_INTERVAL_MS: i64 = 300_000;
@@ -35,11 +35,11 @@ const UNCLEAN_INTERVAL_MS: i64 = 300_000;
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Session {
     epoch: i64,
-    heard: Millis,
+    last_contact: Millis,
     /// Whether this controller has heard from the broker, as opposed to inheriting the session on activation.
     confirmed: bool,
     /// Reconnect deadline after a lost connection. A heartbeat clears it.
-    gone_at: Option<Millis>,
+    reconnect_deadline: Option<Millis>,
     /// The metadata offset that the broker must reach to see that it is fenced (on registration or session expiry) and
     /// which brokers took over its leaderships. `None` until those records are committed.
     fenced_below: Option<Offset>,
@@ -51,24 +51,24 @@ pub(super) struct Session {
 
 /// Why a broker is removed from leaderships and ISRs.
 #[derive(Clone, Copy, Debug)]
-enum Leave<'a> {
+enum RemovalReason<'a> {
     /// Its session expired, or it is fenced or unregistered without a shutdown.
-    Silent,
+    Fenced,
     /// It is in controlled shutdown.
-    Stops,
+    ControlledShutdown,
     /// It registers again after a clean shutdown.
-    Returns(&'a Registration),
+    CleanRestart(&'a Registration),
     /// It registers again after an unclean shutdown. The previous registration, if any, determines which data survived.
-    Crashed(Option<&'a BrokerImage>, &'a Registration),
+    UncleanRestart(Option<&'a BrokerImage>, &'a Registration),
 }
 
 impl Controller {
     pub(super) fn begin_sessions(&mut self, now: Millis, end: Offset) {
         let session = |broker: &BrokerImage| Session {
             epoch: broker.epoch,
-            heard: now,
+            last_contact: now,
             confirmed: false,
-            gone_at: None,
+            reconnect_deadline: None,
             fenced_below: Some(end),
             stopping_below: Some(end),
             caught_up: 0,
@@ -77,8 +77,8 @@ impl Controller {
     }
 
     fn expires(&self, session: &Session) -> Millis {
-        let silent = session.heard.saturating_add(self.settings.cluster.broker_session_timeout_ms.max(1));
-        session.gone_at.map_or(silent, |gone| gone.min(silent))
+        let silent = session.last_contact.saturating_add(self.settings.cluster.broker_session_timeout_ms.max(1));
+        session.reconnect_deadline.map_or(silent, |gone| gone.min(silent))
     }
 
     /// Sessions of unfenced brokers.
@@ -89,13 +89,13 @@ impl Controller {
 
     /// Sessions that can time out. The session of the controller's own broker does not, once that broker has made
     /// contact or if the node is standalone and no other node could take over.
-    fn mortal_sessions(&self) -> impl Iterator<Item = (NodeId, &Session)> {
+    fn expirable_sessions(&self) -> impl Iterator<Item = (NodeId, &Session)> {
         let alone = !self.settings.cluster.is_cluster();
         self.live_sessions().filter(move |(id, session)| *id != self.node || (!session.confirmed && !alone))
     }
 
     pub(super) fn session_deadline(&self) -> Option<Millis> {
-        self.mortal_sessions().map(|(_, session)| self.expires(session)).min()
+        self.expirable_sessions().map(|(_, session)| self.expires(session)).min()
     }
 
     pub(super) fn unclean_interval_ms(&self) -> i64 {
@@ -103,41 +103,44 @@ impl Controller {
     }
 
     /// Fences brokers whose sessions have expired.
-    pub(super) fn end_sessions(&mut self, now: Millis) {
-        if self.session_deadline().is_some_and(|at| now.saturating_sub(at) > LATE_MS) {
+    pub(super) fn expire_sessions(&mut self, now: Millis) {
+        if self.session_deadline().is_some_and(|at| now.saturating_sub(at) > PAUSE_THRESHOLD_MS) {
             // This process was paused, possibly along with the others, so their heartbeats may still be unread.
             for session in self.sessions.values_mut() {
-                let gone_at = session.gone_at.map(|_| now.saturating_add(GONE_MS));
-                (session.heard, session.gone_at) = (now, gone_at);
+                let gone_at = session.reconnect_deadline.map(|_| now.saturating_add(RECONNECT_GRACE_MS));
+                (session.last_contact, session.reconnect_deadline) = (now, gone_at);
             }
             return;
         }
         let silent = |session: &Session| self.expires(session) <= now;
-        let ended: Vec<(NodeId, Session)> =
-            self.mortal_sessions().filter(|(_, session)| silent(session)).map(|(id, session)| (id, *session)).collect();
+        let ended: Vec<(NodeId, Session)> = self
+            .expirable_sessions()
+            .filter(|(_, session)| silent(session))
+            .map(|(id, session)| (id, *session))
+            .collect();
         for (id, session) in ended {
-            let why = match session.gone_at {
+            let why = match session.reconnect_deadline {
                 Some(gone) if gone <= now => "it disconnected and did not reconnect".to_owned(),
-                _ => format!("no heartbeat for {} ms", now.saturating_sub(session.heard)),
+                _ => format!("no heartbeat for {} ms", now.saturating_sub(session.last_contact)),
             };
-            self.note(Level::Warn, format!("broker {id} is fenced: {why}"));
-            let records = self.fence(id, Leave::Silent);
+            self.log(Level::Warn, format!("broker {id} is fenced: {why}"));
+            let records = self.fence(id, RemovalReason::Fenced);
             self.apply(records);
         }
     }
 
     /// Records that the broker's connection was lost, or that connecting to it was refused.
-    pub fn broker_gone(&mut self, now: Millis, id: NodeId, loss: Loss) {
+    pub fn broker_gone(&mut self, now: Millis, id: NodeId, loss: DisconnectReason) {
         let Some(session) = self.sessions.get_mut(&id) else { return };
         // Repeated reports do not extend the deadline.
-        let gone_at = session.gone_at.get_or_insert(now.saturating_add(GONE_MS));
-        if loss == Loss::Refused {
+        let gone_at = session.reconnect_deadline.get_or_insert(now.saturating_add(RECONNECT_GRACE_MS));
+        if loss == DisconnectReason::Refused {
             *gone_at = now.min(*gone_at);
         }
     }
 
     /// Records the end offset of a committed batch: a broker that reaches `end` has seen `record`.
-    pub(super) fn note_committed(&mut self, record: &Record, end: Offset) {
+    pub(super) fn on_record_committed(&mut self, record: &Record, end: Offset) {
         let (id, epoch) = match record {
             Record::RegisterBroker(r) => (r.broker_id, r.broker_epoch),
             Record::BrokerChange(r) if r.in_controlled_shutdown > 0 || r.fenced > 0 => (r.broker_id, r.broker_epoch),
@@ -157,7 +160,7 @@ impl Controller {
             if before.incarnation == registration.incarnation {
                 return (Vec::new(), Reply::Registered { epoch: before.epoch });
             }
-            if self.has_spoken(id) && before.is_active() {
+            if self.has_recent_heartbeat(id) && before.is_active() {
                 let message = "Another broker is registered with that broker id. If the broker was recently restarted \
                                this should self-resolve once the heartbeat manager expires the broker's session.";
                 return (Vec::new(), Reply::Refused(Refusal::new(ErrorCode::DuplicateBrokerRegistration, message)));
@@ -165,14 +168,19 @@ impl Controller {
         }
         let epoch = self.state.last_broker_epoch() + 1;
         let clean = before.as_ref().is_some_and(|before| before.epoch == registration.previous_epoch);
-        let leave = if clean { Leave::Returns(&registration) } else { Leave::Crashed(before.as_ref(), &registration) };
-        let mut records = if Flaw::OldEpochResumed.is_planted() { Vec::new() } else { self.leave(id, leave) };
+        let leave = if clean {
+            RemovalReason::CleanRestart(&registration)
+        } else {
+            RemovalReason::UncleanRestart(before.as_ref(), &registration)
+        };
+        let mut records =
+            if Flaw::OldEpochResumed.is_planted() { Vec::new() } else { self.remove_from_partitions(id, leave) };
         records.insert(0, Record::register(&registration, epoch));
         let session = Session {
             epoch,
-            heard: now,
+            last_contact: now,
             confirmed: true,
-            gone_at: None,
+            reconnect_deadline: None,
             fenced_below: None,
             stopping_below: None,
             caught_up: 0,
@@ -190,14 +198,14 @@ impl Controller {
         Arc::make_mut(&mut self.log_ends).insert(id, log_ends);
         let session = self.sessions.entry(id).or_insert(Session {
             epoch,
-            heard: now,
+            last_contact: now,
             confirmed: true,
-            gone_at: None,
+            reconnect_deadline: None,
             fenced_below: Some(0),
             stopping_below: Some(0),
             caught_up,
         });
-        (session.heard, session.confirmed, session.gone_at) = (now, true, None);
+        (session.last_contact, session.confirmed, session.reconnect_deadline) = (now, true, None);
         session.caught_up = session.caught_up.max(caught_up);
         let session = *session;
         let knows_itself = session.fenced_below.is_some_and(|below| session.caught_up >= below);
@@ -216,18 +224,18 @@ impl Controller {
                 (false, false) => (self.unfence(id, epoch), false, false),
             }
         } else if want_fence {
-            let leave = if want_shutdown { Leave::Stops } else { Leave::Silent };
+            let leave = if want_shutdown { RemovalReason::ControlledShutdown } else { RemovalReason::Fenced };
             (self.fence(id, leave), true, want_shutdown)
         } else if broker.shutting_down {
-            if self.all_know_below(session.stopping_below) {
-                (self.fence(id, Leave::Stops), true, true)
+            if self.all_caught_up_to(session.stopping_below) {
+                (self.fence(id, RemovalReason::ControlledShutdown), true, true)
             } else {
                 (Vec::new(), false, false)
             }
         } else if want_shutdown {
-            let moves = self.leave(id, Leave::Stops);
+            let moves = self.remove_from_partitions(id, RemovalReason::ControlledShutdown);
             if moves.is_empty() {
-                (self.fence(id, Leave::Stops), true, true)
+                (self.fence(id, RemovalReason::ControlledShutdown), true, true)
             } else {
                 let mut records = vec![Record::shutting_down(id, epoch)];
                 records.extend(moves);
@@ -244,19 +252,19 @@ impl Controller {
             let message = format!("Broker ID {id} is not currently registered");
             return (Vec::new(), Reply::Refused(Refusal::new(ErrorCode::BrokerIdNotRegistered, message)));
         };
-        let mut records = self.leave(id, Leave::Silent);
+        let mut records = self.remove_from_partitions(id, RemovalReason::Fenced);
         records.push(Record::unregister(id, epoch));
         self.sessions.remove(&id);
         (records, Reply::Done)
     }
 
-    fn fence(&mut self, id: NodeId, leave: Leave<'_>) -> Vec<Record> {
+    fn fence(&mut self, id: NodeId, leave: RemovalReason<'_>) -> Vec<Record> {
         let Some(epoch) = self.state.broker(id).map(|broker| broker.epoch) else { return Vec::new() };
         if let Some(session) = self.sessions.get_mut(&id) {
             session.fenced_below = None;
         }
         let mut records = vec![Record::fence(id, epoch)];
-        records.extend(self.leave(id, leave));
+        records.extend(self.remove_from_partitions(id, leave));
         records
     }
 
@@ -268,32 +276,34 @@ impl Controller {
     }
 
     /// Whether every active broker has replayed the metadata up to `below` and so knows the new leaders.
-    fn all_know_below(&self, below: Option<Offset>) -> bool {
+    fn all_caught_up_to(&self, below: Option<Offset>) -> bool {
         let Some(below) = below else { return false };
         let serves = |id: NodeId| self.state.broker(id).is_some_and(BrokerImage::is_active);
         self.live_sessions().all(|(id, session)| !serves(id) || session.caught_up >= below)
     }
 
     /// Whether the broker has recently sent a heartbeat to this controller.
-    fn has_spoken(&self, id: NodeId) -> bool {
-        let lives = |s: &Session| s.confirmed && s.gone_at.is_none() && self.expires(s) > self.now;
+    fn has_recent_heartbeat(&self, id: NodeId) -> bool {
+        let lives = |s: &Session| s.confirmed && s.reconnect_deadline.is_none() && self.expires(s) > self.now;
         self.sessions.get(&id).is_some_and(lives)
     }
 
     /// Removes a broker from its leaderships and ISRs.
-    fn leave(&mut self, id: NodeId, leave: Leave<'_>) -> Vec<Record> {
-        let mut records = self.alone(id, leave);
-        let crashed = matches!(leave, Leave::Crashed(..));
+    fn remove_from_partitions(&mut self, id: NodeId, leave: RemovalReason<'_>) -> Vec<Record> {
+        let mut records = self.update_single_replica_partitions(id, leave);
+        let crashed = matches!(leave, RemovalReason::UncleanRestart(..));
         let concerned = |p: &PartitionImage| {
             let counted = p.leader == id || p.isr.contains(&id) || (crashed && p.elr.contains(&id));
-            counted && (p.replicas != [id] || matches!(leave, Leave::Silent))
+            counted && (p.replicas != [id] || matches!(leave, RemovalReason::Fenced))
         };
         let here: Vec<NodeId> =
-            self.sessions.keys().copied().filter(|other| *other != id && self.has_spoken(*other)).collect();
-        let alter = |change: &mut Change<'_>, rules: &Rules| {
+            self.sessions.keys().copied().filter(|other| *other != id && self.has_recent_heartbeat(*other)).collect();
+        let alter = |change: &mut PartitionChangeBuilder<'_>, rules: &ReplicationPolicy| {
             let lost = match leave {
-                Leave::Crashed(before, registration) => !kept(before, registration, rules, change.directory(id)),
-                Leave::Silent | Leave::Stops | Leave::Returns(_) => false,
+                RemovalReason::UncleanRestart(before, registration) => {
+                    !has_acknowledged_records(before, registration, rules, change.directory(id))
+                }
+                RemovalReason::Fenced | RemovalReason::ControlledShutdown | RemovalReason::CleanRestart(_) => false,
             };
             change.lost = lost.then_some(id);
             // All replicas may have crashed together. The first to return with all its data stays in the ISR, in case
@@ -309,11 +319,11 @@ impl Controller {
 
     /// Handles single-replica partitions. They keep their leader across a clean shutdown and need a new leader epoch
     /// after an unclean one. They have no leader while their log directory is missing.
-    fn alone(&self, id: NodeId, leave: Leave<'_>) -> Vec<Record> {
+    fn update_single_replica_partitions(&self, id: NodeId, leave: RemovalReason<'_>) -> Vec<Record> {
         let (crashed, registration) = match leave {
-            Leave::Crashed(_, registration) => (true, registration),
-            Leave::Returns(registration) => (false, registration),
-            Leave::Silent | Leave::Stops => return Vec::new(),
+            RemovalReason::UncleanRestart(_, registration) => (true, registration),
+            RemovalReason::CleanRestart(registration) => (false, registration),
+            RemovalReason::Fenced | RemovalReason::ControlledShutdown => return Vec::new(),
         };
         let mut records = Vec::new();
         for topic in self.state.topics() {
@@ -331,12 +341,17 @@ impl Controller {
 
 /// Whether a crashed broker still has every record it acknowledged for a partition: the records were flushed, and the
 /// log directory is the same.
-fn kept(before: Option<&BrokerImage>, registration: &Registration, rules: &Rules, dir: Uuid) -> bool {
+fn has_acknowledged_records(
+    before: Option<&BrokerImage>,
+    registration: &Registration,
+    rules: &ReplicationPolicy,
+    dir: Uuid,
+) -> bool {
     let Some(before) = before else { return false };
     let is_there = |dir: &Uuid| registration.log_dirs.contains(dir);
     let same = match directory::is_known(dir) {
         true => is_there(&dir),
         false => !before.log_dirs.is_empty() && before.log_dirs.iter().all(is_there),
     };
-    same && (rules.was_on_disk(before) || Flaw::UncleanStopTrusted.is_planted())
+    same && (rules.flushed_before_ack(before) || Flaw::UncleanStopTrusted.is_planted())
 }

@@ -1,7 +1,7 @@
 //! Controller commands and replies.
 
 use crate::error::ErrorCode;
-use crate::event::Loss;
+use crate::event::DisconnectReason;
 use crate::meta::image::ResourceType;
 use crate::meta::record::Record;
 use crate::types::{Epoch, NodeId, Offset, Partition, ProducerId, TopicId, Uuid};
@@ -82,7 +82,7 @@ pub type LogEnds = BTreeMap<(TopicId, Partition), (Epoch, Offset)>;
 
 /// Assignment of a replica to a log directory on its broker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Placing {
+pub struct DirectoryAssignment {
     pub topic: TopicId,
     pub partition: Partition,
     /// The log directory; see [`directory`](crate::meta::directory).
@@ -162,7 +162,7 @@ pub enum FactorChange {
 
 /// A reassignment in progress.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Ongoing {
+pub struct OngoingReassignment {
     pub topic: String,
     pub partition: Partition,
     /// All replicas, including those being added and removed.
@@ -174,7 +174,7 @@ pub struct Ongoing {
 }
 
 /// A selection of partitions by topic name and index. `None` selects all partitions.
-pub type Chosen = Option<Vec<(String, Partition)>>;
+pub type PartitionSelection = Option<Vec<(String, Partition)>>;
 
 /// A committed batch: records to publish, and replies keyed by command token.
 pub type Committed = (Vec<Record>, Vec<(u64, Reply)>);
@@ -219,12 +219,12 @@ pub enum Command {
         parts: Vec<IsrChange>,
     },
     /// Assign replicas to log directories of their broker (KIP-858).
-    AssignDirectories { broker: NodeId, epoch: i64, replicas: Vec<Placing> },
+    AssignDirectories { broker: NodeId, epoch: i64, replicas: Vec<DirectoryAssignment> },
     /// Elect leaders.
     ElectLeaders {
         election: Election,
         /// If all partitions are selected, the reply omits those that need no election.
-        partitions: Chosen,
+        partitions: PartitionSelection,
     },
     /// Start or cancel reassignments.
     Reassign {
@@ -239,12 +239,12 @@ pub enum Command {
         dry_run: DryRun,
     },
     /// List reassignments in progress.
-    ListReassignments(Chosen),
+    ListReassignments(PartitionSelection),
     /// Permanently remove a broker's registration.
     UnregisterBroker(NodeId),
     /// A broker's connection to the controller was lost. The broker is fenced unless it reconnects soon, or immediately
     /// if its port refuses connections.
-    BrokerGone(NodeId, Loss),
+    BrokerGone(NodeId, DisconnectReason),
 }
 
 /// Whether a command only validates and changes nothing (`validate_only`).
@@ -325,7 +325,7 @@ pub enum Reply {
     /// For `UpdateFeatures`: name and result. If any update is rejected, nothing is changed.
     Features(Vec<(String, Result<(), Refusal>)>),
     /// For `ListReassignments`.
-    Reassignments(Vec<Ongoing>),
+    Reassignments(Vec<OngoingReassignment>),
     /// For any command: the whole command was rejected.
     Refused(Refusal),
     /// For all other commands.

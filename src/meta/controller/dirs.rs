@@ -5,9 +5,9 @@
 //! treated as new and empty.
 
 use super::Controller;
-use super::command::{Placing, Reply};
-use super::elect::{Change, How};
-use super::rules::Rules;
+use super::command::{DirectoryAssignment, Reply};
+use super::elect::{ElectionMode, PartitionChangeBuilder};
+use super::rules::ReplicationPolicy;
 use crate::error::ErrorCode;
 use crate::event::Level;
 use crate::meta::NO_LEADER;
@@ -18,13 +18,13 @@ use crate::types::{NodeId, Uuid};
 
 impl Controller {
     /// Whether a broker's log directory is online, as far as the controller knows.
-    pub(super) fn is_in_service(&self, id: NodeId, directory: Uuid) -> bool {
+    pub(super) fn is_directory_online(&self, id: NodeId, directory: Uuid) -> bool {
         self.state.broker(id).is_none_or(|broker| is_online(directory, &broker.log_dirs))
     }
 
     /// Whether a replica may lead and be in sync.
     pub(super) fn may_serve(&self, id: NodeId, directory: Uuid) -> bool {
-        self.is_active_broker(id) && self.is_in_service(id, directory)
+        self.is_active_broker(id) && self.is_directory_online(id, directory)
     }
 
     /// The directory of a new replica if the broker has only one, and `UNASSIGNED` otherwise.
@@ -46,17 +46,22 @@ impl Controller {
         let mut records = vec![Record::log_dirs(id, *epoch, left)];
         let lies_there =
             |p: &PartitionImage| (p.leader == id || p.isr.contains(&id)) && gone.contains(&p.directory(id));
-        let leave = |change: &mut Change<'_>, _: &Rules| leave_isr(change, id);
+        let leave = |change: &mut PartitionChangeBuilder<'_>, _: &ReplicationPolicy| leave_isr(change, id);
         records.extend(self.change_without(&|_, p| lies_there(p), leave, None, Some(id)));
         let (count, moved) = (gone.len(), records.len() - 1);
-        self.note(
+        self.log(
             Level::Warn,
             format!("broker {id} reported log directory failures (directories: {count}, offline replicas: {moved})"),
         );
         records
     }
 
-    pub(super) fn decide_assign(&mut self, id: NodeId, epoch: i64, replicas: Vec<Placing>) -> (Vec<Record>, Reply) {
+    pub(super) fn decide_assign(
+        &mut self,
+        id: NodeId,
+        epoch: i64,
+        replicas: Vec<DirectoryAssignment>,
+    ) -> (Vec<Record>, Reply) {
         if let Err(refusal) = self.check_broker_epoch(id, epoch) {
             return (Vec::new(), Reply::Refused(refusal));
         }
@@ -69,7 +74,7 @@ impl Controller {
         (records, Reply::Assigned(results))
     }
 
-    fn assign_one(&mut self, id: NodeId, placing: Placing) -> Result<Option<Record>, ErrorCode> {
+    fn assign_one(&mut self, id: NodeId, placing: DirectoryAssignment) -> Result<Option<Record>, ErrorCode> {
         let topic = self.state.topic_by_id(placing.topic).ok_or(ErrorCode::UnknownTopicId)?;
         let known = self.state.partition(placing.topic, placing.partition).ok_or(ErrorCode::UnknownTopicOrPartition)?;
         if !known.replicas.contains(&id) {
@@ -79,9 +84,10 @@ impl Controller {
         if before == placing.directory {
             return Ok(None);
         }
-        let begins_anew = !self.is_in_service(id, before) && self.is_in_service(id, placing.directory);
-        let may_have_more =
-            |other: NodeId| self.state.broker(other).is_some() && self.is_in_service(other, known.directory(other));
+        let begins_anew = !self.is_directory_online(id, before) && self.is_directory_online(id, placing.directory);
+        let may_have_more = |other: NodeId| {
+            self.state.broker(other).is_some() && self.is_directory_online(other, known.directory(other))
+        };
         if begins_anew
             && known.leader == NO_LEADER
             && known.replicas.iter().any(|other| *other != id && may_have_more(*other))
@@ -90,13 +96,13 @@ impl Controller {
             // logs.
             return Err(ErrorCode::LeaderNotAvailable);
         }
-        let rules = self.rules(&name);
-        let mut change = Change::of(placing.topic, placing.partition, known, &rules);
+        let rules = self.replication_policy(&name);
+        let mut change = PartitionChangeBuilder::new(placing.topic, placing.partition, known, &rules);
         if rules.settings.unclean_leader_election_enable {
-            change.how = How::Unclean;
+            change.mode = ElectionMode::Unclean;
         }
-        change.places = vec![(id, placing.directory)];
-        match (self.is_in_service(id, before), self.is_in_service(id, placing.directory)) {
+        change.new_directories = vec![(id, placing.directory)];
+        match (self.is_directory_online(id, before), self.is_directory_online(id, placing.directory)) {
             // A damaged replica that an unclean election made the leader.
             (false, true) if known.leader == id => {}
             (false, true) => {
@@ -112,7 +118,7 @@ impl Controller {
 }
 
 /// Removes `id` from the ISR unless it is the last member.
-fn leave_isr(change: &mut Change<'_>, id: NodeId) {
+fn leave_isr(change: &mut PartitionChangeBuilder<'_>, id: NodeId) {
     if change.isr != [id] {
         change.isr.retain(|member| *member != id);
     }

@@ -9,8 +9,8 @@
 //! ELR members have every acknowledged record, and the first of them to return may lead.
 
 use super::Controller;
-use super::command::{Chosen, Election, PartitionResult, Refusal, Reply};
-use super::rules::Rules;
+use super::command::{Election, PartitionResult, PartitionSelection, Refusal, Reply};
+use super::rules::ReplicationPolicy;
 use crate::error::ErrorCode;
 use crate::event::Level;
 use crate::meta::image::{PartitionImage, TopicImage};
@@ -21,35 +21,35 @@ use std::collections::BTreeSet;
 
 /// How a change chooses the leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum How {
+pub(super) enum ElectionMode {
     /// The current leader, or else the first eligible replica.
-    Stay,
+    KeepLeader,
     /// The preferred replica, or else like `KeepLeader`.
     Preferred,
     /// Like `KeepLeader`, falling back to any live replica that is not being added by a reassignment.
     Unclean,
     /// Like `Unclean`, falling back to replicas that are being added.
-    Whoever,
+    UncleanAnyReplica,
 }
 
 /// The outcome of an election.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Found {
+enum ElectionResult {
     InSync(NodeId),
     Eligible(NodeId),
     /// The replica may lack acknowledged records.
     Unclean(NodeId),
-    Nobody,
+    NoLeader,
 }
 
 /// The target state of a partition.
 #[derive(Debug)]
-pub(super) struct Change<'a> {
+pub(super) struct PartitionChangeBuilder<'a> {
     topic: TopicId,
     index: Partition,
-    was: &'a PartitionImage,
-    rules: &'a Rules,
-    pub how: How,
+    current: &'a PartitionImage,
+    policy: &'a ReplicationPolicy,
+    pub mode: ElectionMode,
     pub isr: Vec<NodeId>,
     pub replicas: Vec<NodeId>,
     pub adding: Vec<NodeId>,
@@ -58,27 +58,32 @@ pub(super) struct Change<'a> {
     /// A broker whose data cannot be trusted because it restarted after an unclean shutdown.
     pub lost: Option<NodeId>,
     /// Log directory assignments that are not in the image yet.
-    pub places: Vec<(NodeId, Uuid)>,
+    pub new_directories: Vec<(NodeId, Uuid)>,
     elr: Vec<NodeId>,
     last_known: Vec<NodeId>,
 }
 
-impl<'a> Change<'a> {
+impl<'a> PartitionChangeBuilder<'a> {
     /// Starts from the current state of the partition.
-    pub fn of(topic: TopicId, index: Partition, was: &'a PartitionImage, rules: &'a Rules) -> Change<'a> {
-        Change {
+    pub fn new(
+        topic: TopicId,
+        index: Partition,
+        was: &'a PartitionImage,
+        rules: &'a ReplicationPolicy,
+    ) -> PartitionChangeBuilder<'a> {
+        PartitionChangeBuilder {
             topic,
             index,
-            was,
-            rules,
-            how: How::Stay,
+            current: was,
+            policy: rules,
+            mode: ElectionMode::KeepLeader,
             isr: was.isr.clone(),
             replicas: was.replicas.clone(),
             adding: was.adding.clone(),
             removing: was.removing.clone(),
             recovering: was.recovering,
             lost: None,
-            places: Vec::new(),
+            new_directories: Vec::new(),
             elr: was.elr.clone(),
             last_known: was.last_known_elr.clone(),
         }
@@ -86,9 +91,9 @@ impl<'a> Change<'a> {
 
     /// The log directory of a broker's replica.
     pub fn directory(&self, id: NodeId) -> Uuid {
-        let placed = self.places.iter().find(|(other, _)| *other == id).map(|(_, directory)| *directory);
-        placed.unwrap_or_else(|| match self.was.replicas.contains(&id) {
-            true => self.was.directory(id),
+        let placed = self.new_directories.iter().find(|(other, _)| *other == id).map(|(_, directory)| *directory);
+        placed.unwrap_or_else(|| match self.current.replicas.contains(&id) {
+            true => self.current.directory(id),
             false => directory::UNASSIGNED,
         })
     }
@@ -97,25 +102,25 @@ impl<'a> Change<'a> {
     /// and the log directory of its replica.
     pub fn build(mut self, may_lead: &dyn Fn(NodeId, Uuid) -> bool) -> Option<(PartitionChangeRecord, Cleanness)> {
         self.complete_reassignment();
-        self.keep_eligible();
+        self.update_elr();
         let mut leader = LEADER_UNCHANGED;
         let mut cleanness = Cleanness::Clean;
         let found = self.elect(may_lead);
         let elected = match found {
-            Found::InSync(id) | Found::Eligible(id) | Found::Unclean(id) => id,
-            Found::Nobody => NO_LEADER,
+            ElectionResult::InSync(id) | ElectionResult::Eligible(id) | ElectionResult::Unclean(id) => id,
+            ElectionResult::NoLeader => NO_LEADER,
         };
-        if elected != self.was.leader {
+        if elected != self.current.leader {
             leader = elected;
             match found {
-                Found::Eligible(id) => {
+                ElectionResult::Eligible(id) => {
                     // The new leader may lack unacknowledged records that the other replicas have.
                     let others = self.isr.iter().filter(|other| !self.elr.contains(other)).copied().collect::<Vec<_>>();
                     self.elr.extend(others);
                     self.elr.retain(|other| *other != id);
                     self.isr = vec![id];
                 }
-                Found::Unclean(id) => {
+                ElectionResult::Unclean(id) => {
                     self.isr = vec![id];
                     self.elr.clear();
                     self.last_known.clear();
@@ -124,17 +129,17 @@ impl<'a> Change<'a> {
                     // The replicas that a reassignment was waiting for may never catch up.
                     self.complete_reassignment();
                 }
-                Found::InSync(_) | Found::Nobody => {}
+                ElectionResult::InSync(_) | ElectionResult::NoLeader => {}
             }
             if elected != NO_LEADER {
-                self.forget_eligible_if_enough(elected);
+                self.clear_elr_if_min_isr_met(elected);
             }
         }
-        if leader == LEADER_UNCHANGED && self.was.leader != NO_LEADER && self.drops_a_replica() {
+        if leader == LEADER_UNCHANGED && self.current.leader != NO_LEADER && self.drops_a_replica() {
             // Bump the leader epoch so that a removed replica cannot keep acting in the current one.
-            leader = self.was.leader;
+            leader = self.current.leader;
         }
-        let was = self.was;
+        let was = self.current;
         let directories: Vec<Uuid> = self.replicas.iter().map(|id| self.directory(*id)).collect();
         let same_place =
             self.replicas == was.replicas && self.replicas.iter().all(|id| self.directory(*id) == was.directory(*id));
@@ -183,44 +188,49 @@ impl<'a> Change<'a> {
     /// Whether keeping only `replicas` would leave acknowledged records on fewer brokers than were guaranteed. ISR and
     /// ELR members have all acknowledged records, even while they are down.
     pub fn leaves_too_few(&self, replicas: &[NodeId]) -> bool {
-        let mut whole: Vec<NodeId> = self.was.isr.iter().chain(&self.was.elr).chain(&self.isr).copied().collect();
+        let mut whole: Vec<NodeId> =
+            self.current.isr.iter().chain(&self.current.elr).chain(&self.isr).copied().collect();
         whole.retain(|id| Some(*id) != self.lost);
         whole.sort_unstable();
         whole.dedup();
         let stay = whole.iter().filter(|id| replicas.contains(id)).count();
-        stay < whole.len().min(self.rules.enough_under(self.was.leader)).min(replicas.len())
+        stay < whole.len().min(self.policy.min_isr_for(self.current.leader)).min(replicas.len())
     }
 
     /// Updates the ELR. A replica that leaves the ISR while the ISR is below the minimum has every acknowledged record,
     /// because nothing more is acknowledged until the ISR recovers (KIP-966).
-    fn keep_eligible(&mut self) {
+    fn update_elr(&mut self) {
         let gone = |id: &NodeId| self.isr.contains(id) || Some(*id) == self.lost || !self.replicas.contains(id);
         let mut elr: Vec<NodeId> = Vec::new();
-        for id in self.elr.iter().chain(&self.was.isr) {
+        for id in self.elr.iter().chain(&self.current.isr) {
             if !gone(id) && !elr.contains(id) {
                 elr.push(*id);
             }
         }
         self.elr = elr;
-        if self.isr.is_empty() && !self.was.isr.is_empty() {
-            let last = if self.was.leader != NO_LEADER { Some(self.was.leader) } else { self.was.isr.first().copied() };
+        if self.isr.is_empty() && !self.current.isr.is_empty() {
+            let last = if self.current.leader != NO_LEADER {
+                Some(self.current.leader)
+            } else {
+                self.current.isr.first().copied()
+            };
             self.last_known = last.into_iter().collect();
         }
         // Without a leader nothing is acknowledged, so the ELR stays valid.
-        if self.was.leader != NO_LEADER {
-            self.forget_eligible_if_enough(self.was.leader);
+        if self.current.leader != NO_LEADER {
+            self.clear_elr_if_min_isr_met(self.current.leader);
         }
     }
 
-    fn forget_eligible_if_enough(&mut self, leader: NodeId) {
+    fn clear_elr_if_min_isr_met(&mut self, leader: NodeId) {
         // Must match the leader's calculation in `PartitionImage::effective_min_isr`.
-        if self.isr.len() >= self.rules.enough_under(leader).min(self.replicas.len() - self.adding.len()) {
+        if self.isr.len() >= self.policy.min_isr_for(leader).min(self.replicas.len() - self.adding.len()) {
             self.elr.clear();
             self.last_known.clear();
         }
     }
 
-    fn elect(&self, may_lead: &dyn Fn(NodeId, Uuid) -> bool) -> Found {
+    fn elect(&self, may_lead: &dyn Fn(NodeId, Uuid) -> bool) -> ElectionResult {
         let may_lead = |id: NodeId| may_lead(id, self.directory(id));
         let in_sync = |id: NodeId| self.isr.contains(&id) && self.replicas.contains(&id) && may_lead(id);
         // A replica that is being removed leads only if no other replica can.
@@ -228,13 +238,14 @@ impl<'a> Change<'a> {
             let stays = self.replicas.iter().copied().find(|id| !self.removing.contains(id) && wanted(*id));
             stays.or_else(|| self.replicas.iter().copied().find(|id| wanted(*id)))
         };
-        let preferred = self.replicas.first().copied().filter(|id| self.how == How::Preferred && in_sync(*id));
-        let leader = Some(self.was.leader).filter(|id| in_sync(*id));
+        let preferred =
+            self.replicas.first().copied().filter(|id| self.mode == ElectionMode::Preferred && in_sync(*id));
+        let leader = Some(self.current.leader).filter(|id| in_sync(*id));
         if let Some(id) = preferred.or(leader).or_else(|| first(&in_sync)) {
-            return Found::InSync(id);
+            return ElectionResult::InSync(id);
         }
         if let Some(id) = first(&|id| self.elr.contains(&id) && may_lead(id)) {
-            return Found::Eligible(id);
+            return ElectionResult::Eligible(id);
         }
         if self.isr.is_empty()
             && self.elr.is_empty()
@@ -242,24 +253,24 @@ impl<'a> Change<'a> {
             && self.replicas.contains(&last)
             && may_lead(last)
         {
-            return Found::Unclean(last);
+            return ElectionResult::Unclean(last);
         }
         let has_copy = |id: NodeId| !self.adding.contains(&id) && may_lead(id);
-        let log_end = |id: NodeId| self.rules.log_ends.get(&id)?.get(&(self.topic, self.index));
+        let log_end = |id: NodeId| self.policy.log_ends.get(&id)?.get(&(self.topic, self.index));
         let longest = |wanted: &dyn Fn(NodeId) -> bool| {
             let most = self.replicas.iter().copied().filter(|id| wanted(*id)).map(log_end).max()?;
             first(&|id| wanted(id) && log_end(id) == most)
         };
-        let anybody = match self.how {
-            How::Stay | How::Preferred => None,
-            How::Unclean => longest(&has_copy),
-            How::Whoever => longest(&has_copy).or_else(|| longest(&may_lead)),
+        let anybody = match self.mode {
+            ElectionMode::KeepLeader | ElectionMode::Preferred => None,
+            ElectionMode::Unclean => longest(&has_copy),
+            ElectionMode::UncleanAnyReplica => longest(&has_copy).or_else(|| longest(&may_lead)),
         };
-        anybody.map_or(Found::Nobody, Found::Unclean)
+        anybody.map_or(ElectionResult::NoLeader, ElectionResult::Unclean)
     }
 
     fn drops_a_replica(&self) -> bool {
-        self.was.replicas.iter().any(|id| !self.replicas.contains(id))
+        self.current.replicas.iter().any(|id| !self.replicas.contains(id))
     }
 }
 
@@ -284,13 +295,13 @@ impl Controller {
                  not have are lost",
                 record.leader, record.partition_id
             );
-            self.note(Level::Error, message);
+            self.log(Level::Error, message);
             self.unclean_elections += 1;
         }
         Some(record)
     }
 
-    pub(super) fn decide_elect(&mut self, election: Election, chosen: Chosen) -> (Vec<Record>, Reply) {
+    pub(super) fn decide_elect(&mut self, election: Election, chosen: PartitionSelection) -> (Vec<Record>, Reply) {
         let all = chosen.is_none();
         let partitions = chosen.unwrap_or_else(|| self.every_partition());
         let mut records = Vec::new();
@@ -323,11 +334,11 @@ impl Controller {
             let message = "Leader election not needed for topic partition.";
             return Err(Refusal::new(ErrorCode::ElectionNotNeeded, message));
         }
-        let rules = self.rules(name);
-        let mut change = Change::of(topic.id, index, partition, &rules);
-        change.how = match election {
-            Election::Preferred => How::Preferred,
-            Election::Unclean => How::Unclean,
+        let rules = self.replication_policy(name);
+        let mut change = PartitionChangeBuilder::new(topic.id, index, partition, &rules);
+        change.mode = match election {
+            Election::Preferred => ElectionMode::Preferred,
+            Election::Unclean => ElectionMode::Unclean,
         };
         let mut built = change.build(&|id, directory| self.may_serve(id, directory));
         if built.is_none() && election == Election::Unclean {
@@ -336,15 +347,15 @@ impl Controller {
             let is_damaged = |id: NodeId| partition.directory(id) == directory::LOST && !partition.adding.contains(&id);
             let is_there = |id: &NodeId| self.is_active_broker(*id) && is_damaged(*id);
             built = partition.replicas.iter().copied().find(is_there).and_then(|damaged| {
-                let mut change = Change::of(topic.id, index, partition, &rules);
-                (change.how, change.lost) = (How::Unclean, Some(damaged));
+                let mut change = PartitionChangeBuilder::new(topic.id, index, partition, &rules);
+                (change.mode, change.lost) = (ElectionMode::Unclean, Some(damaged));
                 (change.isr, change.elr) = (Vec::new(), Vec::new());
                 change.build(&|id, _| id == damaged)
             });
         }
         if built.is_none() && election == Election::Unclean {
-            let mut change = Change::of(topic.id, index, partition, &rules);
-            change.how = How::Whoever;
+            let mut change = PartitionChangeBuilder::new(topic.id, index, partition, &rules);
+            change.mode = ElectionMode::UncleanAnyReplica;
             built = change.build(&|id, directory| self.may_serve(id, directory));
         }
         match (self.build(name, built), election) {
@@ -363,7 +374,7 @@ impl Controller {
     /// Moves leadership back to the preferred replicas (`auto.leader.rebalance.enable`).
     pub(super) fn elect_preferred_everywhere(&mut self) -> Vec<Record> {
         let away = |_: &TopicImage, p: &PartitionImage| p.leader != NO_LEADER && p.replicas.first() != Some(&p.leader);
-        self.change_where(&away, |change, _| change.how = How::Preferred, None)
+        self.change_where(&away, |change, _| change.mode = ElectionMode::Preferred, None)
     }
 
     /// Elects leaders for leaderless partitions whose topics allow unclean election.
@@ -376,7 +387,7 @@ impl Controller {
     pub(super) fn change_where(
         &mut self,
         wanted: &dyn Fn(&TopicImage, &PartitionImage) -> bool,
-        alter: impl Fn(&mut Change<'_>, &Rules),
+        alter: impl Fn(&mut PartitionChangeBuilder<'_>, &ReplicationPolicy),
         also: Option<NodeId>,
     ) -> Vec<Record> {
         self.change_without(wanted, alter, also, None)
@@ -386,22 +397,22 @@ impl Controller {
     pub(super) fn change_without(
         &mut self,
         wanted: &dyn Fn(&TopicImage, &PartitionImage) -> bool,
-        alter: impl Fn(&mut Change<'_>, &Rules),
+        alter: impl Fn(&mut PartitionChangeBuilder<'_>, &ReplicationPolicy),
         also: Option<NodeId>,
         without: Option<NodeId>,
     ) -> Vec<Record> {
         let may_lead = |id: NodeId, directory: Uuid| {
             let lives = Some(id) == also || self.is_active_broker(id);
-            Some(id) != without && lives && self.is_in_service(id, directory)
+            Some(id) != without && lives && self.is_directory_online(id, directory)
         };
         let mut built = Vec::new();
         for topic in self.state.topics() {
             let mut known = None;
             for (index, partition) in topic.partitions.iter().enumerate().filter(|(_, p)| wanted(topic, p)) {
-                let rules = known.get_or_insert_with(|| self.rules(&topic.name));
-                let mut change = Change::of(topic.id, index as Partition, partition, rules);
+                let rules = known.get_or_insert_with(|| self.replication_policy(&topic.name));
+                let mut change = PartitionChangeBuilder::new(topic.id, index as Partition, partition, rules);
                 if rules.settings.unclean_leader_election_enable {
-                    change.how = How::Unclean;
+                    change.mode = ElectionMode::Unclean;
                 }
                 alter(&mut change, rules);
                 if let Some(change) = change.build(&may_lead) {

@@ -3,7 +3,7 @@
 use super::Controller;
 use super::command::{DryRun, FeatureUpdate, LevelChange, Refusal, Reply};
 use crate::error::ErrorCode;
-use crate::meta::feature::{Feature, reason_against};
+use crate::meta::feature::{Feature, unsupported_reason};
 use crate::meta::record::Record;
 
 impl Controller {
@@ -41,7 +41,7 @@ impl Controller {
             (format!("Broker {}", broker.id), known)
         });
         let everybody = std::iter::once((controller, here.map(|known| (known.min, known.max)))).chain(brokers);
-        if let Some(reason) = everybody.into_iter().find_map(|(who, range)| reason_against(&who, range, *level)) {
+        if let Some(reason) = everybody.into_iter().find_map(|(who, range)| unsupported_reason(&who, range, *level)) {
             return Err(reason);
         }
         let now = here.map_or(0, |known| known.level(&self.state));

@@ -24,11 +24,11 @@ mod topics;
 mod tests;
 
 pub use command::{
-    Chosen, Command, Committed, ConfigChange, Created, DryRun, Election, FactorChange, FeatureUpdate, Heartbeat,
-    IsrChange, LevelChange, LogEnds, MorePartitions, NewTopic, Ongoing, PartitionResult, PartitionState, Placing,
-    Reassignment, Refusal, Registration, Reply,
+    Command, Committed, ConfigChange, Created, DirectoryAssignment, DryRun, Election, FactorChange, FeatureUpdate,
+    Heartbeat, IsrChange, LevelChange, LogEnds, MorePartitions, NewTopic, OngoingReassignment, PartitionResult,
+    PartitionSelection, PartitionState, Reassignment, Refusal, Registration, Reply,
 };
-pub use rules::told_by_file;
+pub use rules::static_config_features;
 pub use topics::{TOPIC_NAME_BYTES_MAX, TOPIC_PARTITIONS_MAX, check_topic_name};
 
 use super::NO_LEADER;
@@ -54,10 +54,10 @@ pub struct Controller {
     settings: Arc<BrokerSettings>,
     state: Image,
     /// Records and replies that have not been proposed to the log yet.
-    open: Vec<Record>,
-    open_replies: Vec<(u64, Reply)>,
+    pending_records: Vec<Record>,
+    pending_replies: Vec<(u64, Reply)>,
     /// The batch in flight.
-    flight: Option<Flight>,
+    in_flight: Option<InFlightBatch>,
     /// Seed for topic ids.
     seed: [u64; 2],
     /// Seed for breaking ties in replica placement.
@@ -75,11 +75,11 @@ pub struct Controller {
     balance_at: Option<Millis>,
     /// Time of the next unclean election attempt for leaderless partitions that allow it.
     unclean_at: Option<Millis>,
-    notes: Vec<(Level, String)>,
+    log_messages: Vec<(Level, String)>,
 }
 
 #[derive(Debug)]
-struct Flight {
+struct InFlightBatch {
     records: Vec<Record>,
     replies: Vec<(u64, Reply)>,
 }
@@ -92,9 +92,9 @@ impl Controller {
             settings,
             now: 0,
             state: Image::default(),
-            open: Vec::new(),
-            open_replies: Vec::new(),
-            flight: None,
+            pending_records: Vec::new(),
+            pending_replies: Vec::new(),
+            in_flight: None,
             seed,
             place_seed: seed[0].rotate_left(29) ^ seed[1],
             active: false,
@@ -103,7 +103,7 @@ impl Controller {
             unclean_elections: 0,
             balance_at: None,
             unclean_at: None,
-            notes: Vec::new(),
+            log_messages: Vec::new(),
         }
     }
 
@@ -119,7 +119,10 @@ impl Controller {
     /// Makes this node the active controller, starting from the state committed below `end`. Every broker gets a full
     /// session timeout to find the new controller.
     pub fn activate(&mut self, now: Millis, state: Image, end: Offset) {
-        assert!(self.flight.is_none() && self.open.is_empty(), "pending commands must be abandoned before activation");
+        assert!(
+            self.in_flight.is_none() && self.pending_records.is_empty(),
+            "pending commands must be abandoned before activation"
+        );
         self.state = state;
         self.active = true;
         self.begin_sessions(now, end);
@@ -160,7 +163,7 @@ impl Controller {
         self.now = now;
         let (records, reply) = self.decide(now, command);
         self.apply(records);
-        self.open_replies.push((token, reply));
+        self.pending_replies.push((token, reply));
     }
 
     /// Expires sessions and runs periodic leader elections.
@@ -169,7 +172,7 @@ impl Controller {
             return;
         }
         self.now = now;
-        self.end_sessions(now);
+        self.expire_sessions(now);
         if self.unclean_at.is_some_and(|at| at <= now) {
             self.unclean_at = Some(now.saturating_add(self.unclean_interval_ms()));
             let records = self.elect_where_unclean_is_allowed();
@@ -194,44 +197,44 @@ impl Controller {
     /// Returns the next batch to propose, unless one is in flight. A batch may hold only replies, in which case
     /// [`Controller::committed`] can be called immediately.
     pub fn take_batch(&mut self) -> Option<&[Record]> {
-        if self.flight.is_some() || (self.open.is_empty() && self.open_replies.is_empty()) {
+        if self.in_flight.is_some() || (self.pending_records.is_empty() && self.pending_replies.is_empty()) {
             return None;
         }
-        let records = std::mem::take(&mut self.open);
-        let flight = Flight { records, replies: std::mem::take(&mut self.open_replies) };
-        Some(&self.flight.insert(flight).records)
+        let records = std::mem::take(&mut self.pending_records);
+        let flight = InFlightBatch { records, replies: std::mem::take(&mut self.pending_replies) };
+        Some(&self.in_flight.insert(flight).records)
     }
 
     /// Marks the batch in flight as committed. A broker that has replayed the log up to `end` has seen it.
     pub fn committed(&mut self, end: Offset) -> Option<Committed> {
-        let flight = self.flight.take()?;
+        let flight = self.in_flight.take()?;
         for record in &flight.records {
-            self.note_committed(record, end);
+            self.on_record_committed(record, end);
         }
         Some((flight.records, flight.replies))
     }
 
     /// Discards uncommitted records. Returns the tokens of the commands that will get no reply.
     pub fn abandon(&mut self) -> Vec<u64> {
-        self.open.clear();
-        let flight = self.flight.take().map(|flight| flight.replies).unwrap_or_default();
-        flight.into_iter().chain(self.open_replies.drain(..)).map(|(token, _)| token).collect()
+        self.pending_records.clear();
+        let flight = self.in_flight.take().map(|flight| flight.replies).unwrap_or_default();
+        flight.into_iter().chain(self.pending_replies.drain(..)).map(|(token, _)| token).collect()
     }
 
     /// Takes the log messages produced since the last call.
     pub fn take_notes(&mut self) -> Vec<(Level, String)> {
-        std::mem::take(&mut self.notes)
+        std::mem::take(&mut self.log_messages)
     }
 
-    fn note(&mut self, level: Level, message: String) {
-        self.notes.push((level, message));
+    fn log(&mut self, level: Level, message: String) {
+        self.log_messages.push((level, message));
     }
 
     fn apply(&mut self, records: Vec<Record>) {
         for record in &records {
             self.state.replay(record);
         }
-        self.open.extend(records);
+        self.pending_records.extend(records);
     }
 
     fn decide(&mut self, now: Millis, command: Command) -> (Vec<Record>, Reply) {
@@ -274,7 +277,7 @@ impl Controller {
     }
 
     fn decide_configs(&mut self, now: Millis, changes: Vec<ConfigChange>) -> (Vec<Record>, Reply) {
-        if let Some(refusal) = self.refuse_volume(&changes).or_else(|| self.refuse_flush(&changes)) {
+        if let Some(refusal) = self.check_config_size(&changes).or_else(|| self.check_flush_change(&changes)) {
             return (Vec::new(), Reply::Refused(refusal));
         }
         let mut records = Vec::new();
@@ -286,7 +289,8 @@ impl Controller {
                     "min.insync.replicas" => {
                         let topic = if resource == ResourceType::Topic { name.as_str() } else { "" };
                         let wanted = value.as_deref().and_then(|value| value.trim().parse::<usize>().ok());
-                        let falls = wanted.is_none_or(|wanted| wanted < self.rules(topic).enough_under(NO_LEADER));
+                        let falls =
+                            wanted.is_none_or(|wanted| wanted < self.replication_policy(topic).min_isr_for(NO_LEADER));
                         records.extend((falls && self.has_elr(topic)).then(|| Record::clear_elr(topic)));
                     }
                     "unclean.leader.election.enable" => self.unclean_at = self.unclean_at.map(|_| now),

@@ -2,9 +2,11 @@
 //! sync. Until then a reassignment can be cancelled, which restores the original replicas.
 
 use super::Controller;
-use super::command::{Chosen, FactorChange, Ongoing, PartitionResult, Reassignment, Refusal, Reply};
-use super::elect::{Change, How};
-use super::room::Room;
+use super::command::{
+    FactorChange, OngoingReassignment, PartitionResult, PartitionSelection, Reassignment, Refusal, Reply,
+};
+use super::elect::{ElectionMode, PartitionChangeBuilder};
+use super::room::ReplicaBudget;
 use crate::error::ErrorCode;
 use crate::meta::image::PartitionImage;
 use crate::meta::record::Record;
@@ -20,7 +22,7 @@ impl Controller {
         let mut records = Vec::new();
         let mut results: Vec<PartitionResult> = Vec::new();
         let mut seen: BTreeSet<(String, Partition)> = BTreeSet::new();
-        let mut room = Room::default();
+        let mut room = ReplicaBudget::default();
         for wanted in partitions {
             let (topic, partition) = (wanted.topic.clone(), wanted.partition);
             let result = if seen.insert((topic.clone(), partition)) {
@@ -38,7 +40,7 @@ impl Controller {
         &mut self,
         wanted: Reassignment,
         factor_change: FactorChange,
-        room: &mut Room,
+        room: &mut ReplicaBudget,
     ) -> Result<Option<Record>, Refusal> {
         let Reassignment { topic: name, partition: index, replicas } = wanted;
         let unknown = |message: String| Refusal::new(ErrorCode::UnknownTopicOrPartition, message);
@@ -47,10 +49,10 @@ impl Controller {
             .state
             .partition(topic.id, index)
             .ok_or_else(|| unknown(format!("Unable to find partition {name}:{index}.")))?;
-        let rules = self.rules(&name);
-        let mut change = Change::of(topic.id, index, partition, &rules);
+        let rules = self.replication_policy(&name);
+        let mut change = PartitionChangeBuilder::new(topic.id, index, partition, &rules);
         if rules.settings.unclean_leader_election_enable {
-            change.how = How::Unclean;
+            change.mode = ElectionMode::Unclean;
         }
         let original = original(partition);
         let target = match replicas {
@@ -77,8 +79,8 @@ impl Controller {
         change.replicas = target;
         change.replicas.extend(change.removing.iter().copied());
         let come: Vec<NodeId> = change.replicas.iter().copied().filter(|id| !partition.replicas.contains(id)).collect();
-        change.places = come.iter().map(|id| (*id, self.only_directory(*id))).collect();
-        room.take(self, &[(come, Vec::new())])?;
+        change.new_directories = come.iter().map(|id| (*id, self.only_directory(*id))).collect();
+        room.reserve(self, &[(come, Vec::new())])?;
         let stays = change.replicas.clone();
         change.isr.retain(|id| stays.contains(id));
         if change.isr.is_empty() && !partition.isr.is_empty() {
@@ -95,7 +97,7 @@ impl Controller {
                 "Unable to revert partition assignment for {name}:{index} because too few of the remaining replicas \
                  have every acknowledged record; min.insync.replicas requires {}. Bring the other replicas back in \
                  sync first, or choose different replicas.",
-                rules.enough_under(partition.leader)
+                rules.min_isr_for(partition.leader)
             );
             return Err(Refusal::new(ErrorCode::InvalidReplicaAssignment, message));
         }
@@ -103,11 +105,11 @@ impl Controller {
         Ok(self.build(&name, built).map(Record::PartitionChange))
     }
 
-    pub(super) fn ongoing(&self, chosen: Chosen) -> Vec<Ongoing> {
+    pub(super) fn ongoing(&self, chosen: PartitionSelection) -> Vec<OngoingReassignment> {
         let chosen = chosen.unwrap_or_else(|| self.every_partition());
         let moving = |(topic, index): (String, Partition)| {
             let partition = self.state.partition(self.state.topic(&topic)?.id, index)?;
-            partition.is_moving().then(|| Ongoing {
+            partition.is_moving().then(|| OngoingReassignment {
                 topic,
                 partition: index,
                 replicas: partition.replicas.clone(),

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 
 /// A broker that may hold replicas.
 #[derive(Clone, Debug)]
-pub(super) struct Usable {
+pub(super) struct UsableBroker {
     pub id: NodeId,
     pub rack: Option<String>,
     /// Whether it may lead.
@@ -30,7 +30,7 @@ struct Candidate {
 /// # Errors
 /// Kafka's error message if there are too few brokers.
 pub(super) fn place(
-    brokers: Vec<Usable>,
+    brokers: Vec<UsableBroker>,
     partitions: usize,
     factor: usize,
     seed: &mut u64,
@@ -55,17 +55,17 @@ pub(super) fn place(
         leaders.iter().for_each(|leader| ring[*leader].replicas += 1);
         // A different step in each round gives a broker's partitions different followers, which spreads its load if it
         // fails.
-        let step = 1 + below(total - 1, seed);
+        let step = 1 + random_below(total - 1, seed);
         placed.extend(leaders.iter().map(|leader| with_followers(&mut ring, *leader, factor, step)));
     }
     Ok(placed)
 }
 
 /// The brokers in random order, with neighbours from different racks as far as possible.
-fn alternate_racks(brokers: Vec<Usable>, seed: &mut u64) -> Vec<Candidate> {
-    let mut by_name: BTreeMap<Option<String>, Vec<Usable>> = BTreeMap::new();
+fn alternate_racks(brokers: Vec<UsableBroker>, seed: &mut u64) -> Vec<Candidate> {
+    let mut by_name: BTreeMap<Option<String>, Vec<UsableBroker>> = BTreeMap::new();
     brokers.into_iter().for_each(|broker| by_name.entry(broker.rack.clone()).or_default().push(broker));
-    let mut racks: Vec<Vec<Usable>> = by_name.into_values().collect();
+    let mut racks: Vec<Vec<UsableBroker>> = by_name.into_values().collect();
     shuffle(&mut racks, seed);
     let mut ring = Vec::new();
     for (rack, mut members) in racks.into_iter().enumerate() {
@@ -98,13 +98,13 @@ fn with_followers(ring: &mut [Candidate], leader: usize, factor: usize, step: us
 }
 
 /// A random number below `count`, or 0 if `count` is 0.
-fn below(count: usize, seed: &mut u64) -> usize {
+fn random_below(count: usize, seed: &mut u64) -> usize {
     if count < 2 { 0 } else { (splitmix(seed) % count as u64) as usize }
 }
 
 fn shuffle<T>(items: &mut [T], seed: &mut u64) {
     for at in (1..items.len()).rev() {
-        items.swap(at, below(at + 1, seed));
+        items.swap(at, random_below(at + 1, seed));
     }
 }
 
@@ -113,8 +113,8 @@ mod tests {
     use super::*;
     use std::collections::BTreeSet;
 
-    fn brokers(racks: &[Option<&str>], fenced: &[NodeId]) -> Vec<Usable> {
-        let broker = |(id, rack): (usize, &Option<&str>)| Usable {
+    fn brokers(racks: &[Option<&str>], fenced: &[NodeId]) -> Vec<UsableBroker> {
+        let broker = |(id, rack): (usize, &Option<&str>)| UsableBroker {
             id: id as NodeId,
             rack: rack.map(str::to_owned),
             active: !fenced.contains(&(id as NodeId)),
@@ -177,7 +177,7 @@ mod tests {
     fn every_broker_leads_once_before_any_leads_twice() {
         for (count, racks, factor, mut seed) in [(3, 1, 3, 1), (3, 1, 1, 2), (4, 2, 2, 3), (5, 2, 3, 4), (6, 3, 3, 5)] {
             for _ in 0..50 {
-                let broker = |id: NodeId| Usable { id, rack: Some((id % racks).to_string()), active: true };
+                let broker = |id: NodeId| UsableBroker { id, rack: Some((id % racks).to_string()), active: true };
                 let placed = place((0..count).map(broker).collect(), 2 * count as usize, factor, &mut seed).unwrap();
                 for cycle in placed.chunks(count as usize) {
                     let leaders: BTreeSet<NodeId> = cycle.iter().map(|replicas| replicas[0]).collect();
@@ -193,7 +193,7 @@ mod tests {
             [(4, 2, 2, 8), (6, 3, 3, 6), (6, 3, 3, 60), (3, 1, 2, 30), (5, 1, 3, 50)]
         {
             for mut seed in 0..50 {
-                let broker = |id: NodeId| Usable { id, rack: Some((id % racks).to_string()), active: true };
+                let broker = |id: NodeId| UsableBroker { id, rack: Some((id % racks).to_string()), active: true };
                 let placed = place((0..count).map(broker).collect(), partitions, factor, &mut seed).unwrap();
                 let even = partitions * factor / count as usize;
                 for id in 0..count {

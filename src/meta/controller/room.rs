@@ -3,7 +3,7 @@
 
 use super::Controller;
 use super::command::{ConfigChange, Refusal};
-use super::topics::Placed;
+use super::topics::Placement;
 use crate::error::ErrorCode;
 use crate::meta::image::Overrides;
 use crate::types::NodeId;
@@ -16,21 +16,21 @@ const CONFIG_BYTES_MAX: usize = 64 << 20;
 
 /// The replica capacity reserved so far by one command.
 #[derive(Default)]
-pub(super) struct Room {
+pub(super) struct ReplicaBudget {
     /// New partitions so far.
     partitions: usize,
     /// New replicas so far, by broker.
-    taken: BTreeMap<NodeId, usize>,
+    reserved: BTreeMap<NodeId, usize>,
     /// Existing replicas per broker, counted on first use.
-    held: Option<BTreeMap<NodeId, usize>>,
+    existing: Option<BTreeMap<NodeId, usize>>,
 }
 
-impl Room {
+impl ReplicaBudget {
     /// Reserves capacity for these new partitions.
     ///
     /// # Errors
     /// POLICY_VIOLATION if a broker would exceed its limit. Nothing is reserved in that case.
-    pub fn take(&mut self, controller: &Controller, new: &[Placed]) -> Result<(), Refusal> {
+    pub fn reserve(&mut self, controller: &Controller, new: &[Placement]) -> Result<(), Refusal> {
         let (each, state) = (controller.settings.max_partitions_per_log_dir, &controller.state);
         let each = usize::try_from(each).unwrap_or(usize::MAX);
         let mut wanted: BTreeMap<NodeId, usize> = BTreeMap::new();
@@ -39,7 +39,7 @@ impl Room {
         }
         // A broker has at most one replica per partition, so only very large clusters need the per-broker count.
         if state.partition_count() + self.partitions + new.len() > each {
-            let held = self.held.get_or_insert_with(|| {
+            let held = self.existing.get_or_insert_with(|| {
                 let mut held = BTreeMap::new();
                 let partitions = state.topics().flat_map(|topic| &topic.partitions);
                 partitions.flat_map(|partition| &partition.replicas).for_each(|id| *held.entry(*id).or_default() += 1);
@@ -47,7 +47,7 @@ impl Room {
             });
             for (id, more) in &wanted {
                 let has = |of: &BTreeMap<NodeId, usize>| of.get(id).copied().unwrap_or_default();
-                let count = has(held) + has(&self.taken) + more;
+                let count = has(held) + has(&self.reserved) + more;
                 let dirs = state.broker(*id).map_or(1, |broker| broker.log_dirs.len().max(1));
                 if count > each.saturating_mul(dirs) {
                     let message = format!(
@@ -59,7 +59,7 @@ impl Room {
             }
         }
         self.partitions += new.len();
-        wanted.into_iter().for_each(|(id, more)| *self.taken.entry(id).or_default() += more);
+        wanted.into_iter().for_each(|(id, more)| *self.reserved.entry(id).or_default() += more);
         Ok(())
     }
 }
@@ -67,7 +67,7 @@ impl Room {
 impl Controller {
     /// Rejects config changes that exceed the size limits. The resource name counts toward every entry, because it is
     /// stored with each one and group names are arbitrary.
-    pub(super) fn refuse_volume(&self, changes: &[ConfigChange]) -> Option<Refusal> {
+    pub(super) fn check_config_size(&self, changes: &[ConfigChange]) -> Option<Refusal> {
         let size = |of: &str, name: &str, value: &str| of.len() + name.len() + value.len();
         let (mut all, mut new) = (0, 0);
         for change in changes {

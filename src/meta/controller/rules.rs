@@ -16,77 +16,83 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 const MIN_ISR: &str = "min.insync.replicas";
-const TOLD_MIN_ISR: &str = "kq.min.insync.replicas";
-const TOLD_ON_DISK: &str = "kq.acknowledged.on.disk";
+const MIN_ISR_FEATURE: &str = "kq.min.insync.replicas";
+const FLUSH_BEFORE_ACK_FEATURE: &str = "kq.acknowledged.on.disk";
 /// The `flush.messages` value at which records are flushed before they are acknowledged.
-const ON_DISK: i64 = 1;
+const FLUSH_EVERY_MESSAGE: i64 = 1;
 /// The topic-level and broker-level names of that setting.
 const FLUSH: [&str; 2] = ["flush.messages", "log.flush.interval.messages"];
 
 type Features = [(String, i16, i16)];
 
 /// The features that a broker uses to register its static replication settings.
-pub fn told_by_file(file: &BrokerSettings) -> [(String, i16, i16); 2] {
+pub fn static_config_features(file: &BrokerSettings) -> [(String, i16, i16); 2] {
     let min_isr = i16::try_from(file.topic.min_insync_replicas).unwrap_or(i16::MAX);
-    let on_disk = i16::from(file.topic.flush_messages == ON_DISK);
-    [(TOLD_MIN_ISR.to_owned(), min_isr, min_isr), (TOLD_ON_DISK.to_owned(), on_disk, on_disk)]
+    let on_disk = i16::from(file.topic.flush_messages == FLUSH_EVERY_MESSAGE);
+    [(MIN_ISR_FEATURE.to_owned(), min_isr, min_isr), (FLUSH_BEFORE_ACK_FEATURE.to_owned(), on_disk, on_disk)]
 }
 
-fn told(features: &Features, what: &str) -> Option<usize> {
+fn feature_level(features: &Features, what: &str) -> Option<usize> {
     let (.., level) = features.iter().find(|(name, ..)| name == what)?;
     usize::try_from(*level).ok()
 }
 
 /// The replication policy of one topic.
 #[derive(Clone, Debug)]
-pub(super) struct Rules {
+pub(super) struct ReplicationPolicy {
     pub settings: TopicSettings,
     /// The log ends reported by each broker.
     pub log_ends: Arc<BTreeMap<NodeId, LogEnds>>,
     /// Each broker's static `min.insync.replicas`. Empty if a dynamic override applies.
-    by_file: Vec<(NodeId, usize)>,
+    static_min_isr: Vec<(NodeId, usize)>,
     /// Whether the flush setting comes from the brokers' static configs.
-    flush_by_file: bool,
+    flush_is_static: bool,
 }
 
-impl Rules {
+impl ReplicationPolicy {
     /// The minimum ISR size that this leader needs to acknowledge writes. For `NO_LEADER`, the maximum over all
     /// brokers.
-    pub fn enough_under(&self, leader: NodeId) -> usize {
-        let told = self.by_file.iter().filter(|(id, _)| *id == leader || leader == NO_LEADER).map(|(_, told)| *told);
+    pub fn min_isr_for(&self, leader: NodeId) -> usize {
+        let told =
+            self.static_min_isr.iter().filter(|(id, _)| *id == leader || leader == NO_LEADER).map(|(_, told)| *told);
         told.max().unwrap_or_else(|| usize::try_from(self.settings.min_insync_replicas).unwrap_or(1)).max(1)
     }
 
     /// Whether the broker's previous incarnation flushed records before acknowledging them.
-    pub fn was_on_disk(&self, before: &BrokerImage) -> bool {
-        match told(&before.features, TOLD_ON_DISK).filter(|_| self.flush_by_file) {
+    pub fn flushed_before_ack(&self, before: &BrokerImage) -> bool {
+        match feature_level(&before.features, FLUSH_BEFORE_ACK_FEATURE).filter(|_| self.flush_is_static) {
             Some(told) => told == 1,
-            None => self.settings.flush_messages == ON_DISK,
+            None => self.settings.flush_messages == FLUSH_EVERY_MESSAGE,
         }
     }
 }
 
 impl Controller {
     /// The replication policy of a topic.
-    pub(super) fn rules(&self, topic: &str) -> Rules {
+    pub(super) fn replication_policy(&self, topic: &str) -> ReplicationPolicy {
         let settings = self.topic_settings(topic);
         let (own, all) =
             (self.state.overrides(ResourceType::Topic, topic), self.state.overrides(ResourceType::Broker, ""));
         let by_file = |names: &[&str]| !names.iter().any(|name| own.contains_key(*name) || all.contains_key(*name));
-        let in_sync = |broker: &BrokerImage| Some((broker.id, told(&broker.features, TOLD_MIN_ISR)?));
+        let in_sync = |broker: &BrokerImage| Some((broker.id, feature_level(&broker.features, MIN_ISR_FEATURE)?));
         let told = if by_file(&[MIN_ISR]) { self.state.brokers().filter_map(in_sync).collect() } else { Vec::new() };
-        Rules { settings, log_ends: self.log_ends.clone(), by_file: told, flush_by_file: by_file(&FLUSH) }
+        ReplicationPolicy {
+            settings,
+            log_ends: self.log_ends.clone(),
+            static_min_isr: told,
+            flush_is_static: by_file(&FLUSH),
+        }
     }
 
     /// Rejects enabling flush-before-acknowledge while an ISR or ELR member that acknowledged without flushing is down.
     /// That broker would be assumed to have all its records on disk, and could be elected without them.
-    pub(super) fn refuse_flush(&self, changes: &[ConfigChange]) -> Option<Refusal> {
+    pub(super) fn check_flush_change(&self, changes: &[ConfigChange]) -> Option<Refusal> {
         let by_file = || {
-            let told = |broker: &BrokerImage| told(&broker.features, TOLD_ON_DISK) == Some(1);
-            self.settings.topic.flush_messages == ON_DISK || self.state.brokers().any(told)
+            let told = |broker: &BrokerImage| feature_level(&broker.features, FLUSH_BEFORE_ACK_FEATURE) == Some(1);
+            self.settings.topic.flush_messages == FLUSH_EVERY_MESSAGE || self.state.brokers().any(told)
         };
         let to_disk = |(name, value): &(String, Option<String>)| {
-            let is_one = |value: &str| value.trim().parse() == Ok(ON_DISK);
+            let is_one = |value: &str| value.trim().parse() == Ok(FLUSH_EVERY_MESSAGE);
             FLUSH.contains(&name.as_str()) && value.as_deref().map_or_else(by_file, is_one)
         };
         let mut down = BTreeSet::new();
@@ -96,9 +102,11 @@ impl Controller {
                 _ => !self.state.overrides(ResourceType::Topic, &topic.name).contains_key(FLUSH[0]),
             };
             for topic in self.state.topics().filter(concerns) {
-                let rules = self.rules(&topic.name);
+                let rules = self.replication_policy(&topic.name);
                 let lost = |id: &NodeId| {
-                    self.state.broker(*id).is_some_and(|broker| !broker.is_active() && !rules.was_on_disk(broker))
+                    self.state
+                        .broker(*id)
+                        .is_some_and(|broker| !broker.is_active() && !rules.flushed_before_ack(broker))
                 };
                 let eligible = topic.partitions.iter().flat_map(|p| p.isr.iter().chain(&p.elr)).copied();
                 down.extend(eligible.filter(lost));

@@ -2,8 +2,8 @@
 
 use super::command::{Created, DryRun, MorePartitions, NewTopic, Refusal, Reply};
 use super::cordon::is_fully_cordoned;
-use super::place::{Usable, place};
-use super::room::Room;
+use super::place::{UsableBroker, place};
+use super::room::ReplicaBudget;
 use super::{Controller, splitmix};
 use crate::config::{TopicSettings, check_length};
 use crate::error::ErrorCode;
@@ -21,14 +21,14 @@ const TOPICS_PER_REQUEST_MAX: usize = 10_000;
 pub const TOPIC_NAME_BYTES_MAX: usize = 249;
 
 /// The replicas and initial ISR of a new partition.
-pub(super) type Placed = (Vec<NodeId>, Vec<NodeId>);
+pub(super) type Placement = (Vec<NodeId>, Vec<NodeId>);
 
 impl Controller {
     pub(super) fn decide_create(&mut self, topics: Vec<NewTopic>, dry_run: DryRun) -> (Vec<Record>, Reply) {
         let mut records = Vec::new();
         let mut results = Vec::new();
         let mut names: BTreeSet<String> = BTreeSet::new();
-        let mut room = Room::default();
+        let mut room = ReplicaBudget::default();
         for topic in topics {
             let name = topic.name.clone();
             let result = if !names.insert(name.clone()) {
@@ -53,7 +53,7 @@ impl Controller {
     fn decide_one_topic(
         &mut self,
         topic: NewTopic,
-        room: &mut Room,
+        room: &mut ReplicaBudget,
         records: &mut Vec<Record>,
     ) -> Result<Created, Refusal> {
         if topic.name == crate::meta::METADATA_TOPIC {
@@ -84,7 +84,7 @@ impl Controller {
         }
         TopicSettings::resolve(&self.settings, &overrides)
             .map_err(|e| Refusal::new(ErrorCode::InvalidConfig, e.to_string()))?;
-        room.take(self, &partitions)?;
+        room.reserve(self, &partitions)?;
 
         let id = self.new_topic_id();
         records.push(Record::topic(&topic.name, id));
@@ -101,7 +101,7 @@ impl Controller {
         Ok(created)
     }
 
-    fn decide_assignment(&mut self, topic: &NewTopic) -> Result<Vec<Placed>, Refusal> {
+    fn decide_assignment(&mut self, topic: &NewTopic) -> Result<Vec<Placement>, Refusal> {
         if !topic.assignments.is_empty() {
             return self.manual_assignment(topic);
         }
@@ -129,7 +129,7 @@ impl Controller {
         self.place(partitions as usize, factor as usize).map_err(why)
     }
 
-    fn manual_assignment(&self, topic: &NewTopic) -> Result<Vec<Placed>, Refusal> {
+    fn manual_assignment(&self, topic: &NewTopic) -> Result<Vec<Placement>, Refusal> {
         let refuse = |message: String| Err(Refusal::new(ErrorCode::InvalidReplicaAssignment, message));
         if topic.partitions != -1 || topic.replication_factor != -1 {
             let message = "A manual partition assignment was specified, but numPartitions or replicationFactor was not set to -1.";
@@ -155,7 +155,7 @@ impl Controller {
     }
 
     /// A manually assigned partition. At least one of its brokers must be active to lead it.
-    fn manual(&self, index: Partition, replicas: Vec<NodeId>) -> Result<Placed, Refusal> {
+    fn manual(&self, index: Partition, replicas: Vec<NodeId>) -> Result<Placement, Refusal> {
         let isr = self.active_of(&replicas);
         if isr.is_empty() {
             let message = format!(
@@ -167,7 +167,7 @@ impl Controller {
         Ok((replicas, isr))
     }
 
-    fn new_partition(&self, id: TopicId, index: Partition, (replicas, isr): Placed) -> Record {
+    fn new_partition(&self, id: TopicId, index: Partition, (replicas, isr): Placement) -> Record {
         let directories = replicas.iter().map(|id| self.only_directory(*id)).collect();
         Record::new_partition(id, index, replicas, isr, directories)
     }
@@ -189,16 +189,16 @@ impl Controller {
     }
 
     /// Places the replicas of new partitions as evenly as possible.
-    fn place(&mut self, partitions: usize, factor: usize) -> Result<Vec<Placed>, String> {
-        let usable = |broker: &crate::meta::BrokerImage| Usable {
+    fn place(&mut self, partitions: usize, factor: usize) -> Result<Vec<Placement>, String> {
+        let usable = |broker: &crate::meta::BrokerImage| UsableBroker {
             id: broker.id,
             rack: broker.rack.clone(),
             active: broker.is_active(),
         };
-        let mut brokers: Vec<Usable> = self.state.brokers().map(usable).collect();
+        let mut brokers: Vec<UsableBroker> = self.state.brokers().map(usable).collect();
         if brokers.is_empty() {
             // The local node is the only broker until it registers. See `is_active_broker`.
-            brokers.push(Usable { id: self.node, rack: None, active: true });
+            brokers.push(UsableBroker { id: self.node, rack: None, active: true });
         }
         let total = brokers.len();
         brokers.retain(|broker| !self.is_cordoned(broker.id));
@@ -264,7 +264,7 @@ impl Controller {
         let mut records = Vec::new();
         let mut results = Vec::new();
         let mut names: BTreeSet<String> = BTreeSet::new();
-        let mut room = Room::default();
+        let mut room = ReplicaBudget::default();
         for more in topics {
             let name = more.topic.clone();
             let result = match names.insert(name.clone()) {
@@ -285,7 +285,7 @@ impl Controller {
     fn decide_more_partitions(
         &mut self,
         more: MorePartitions,
-        room: &mut Room,
+        room: &mut ReplicaBudget,
         records: &mut Vec<Record>,
     ) -> Result<(), Refusal> {
         let MorePartitions { topic: name, total, assignments } = more;
@@ -330,10 +330,10 @@ impl Controller {
                     self.check_not_cordoned(replicas.iter().copied())?;
                     self.manual(index, replicas)
                 });
-                placed.collect::<Result<Vec<Placed>, Refusal>>()?
+                placed.collect::<Result<Vec<Placement>, Refusal>>()?
             }
         };
-        room.take(self, &new)?;
+        room.reserve(self, &new)?;
         for (index, placed) in (have..).zip(new) {
             records.push(self.new_partition(id, index, placed));
         }

@@ -25,19 +25,19 @@ mod tests;
 pub use text::{CLUSTER_ID, Endpoint, cluster_id_node, cluster_id_of};
 
 use super::quorum::{self, Entry, Index, NotLeader, QuorumStatus, Ready, SnapshotData, Term};
-use crate::event::{Ask, Change, EnsembleFault, Found, Heard, Level, Life};
+use crate::event::{Level, ZkCreateMode, ZkError, ZkEvent, ZkOp, ZkRequest, ZkResponse};
 use crate::types::{Millis, NodeId};
-use log::Reading;
-use snapshot::Job;
+use log::ReadState;
+use snapshot::SnapshotJob;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use text::Pointer;
+use text::SnapshotPointer;
 
 /// Delay before all state is read again after an error that is not followed by a disconnect.
-const AGAIN_MS: i64 = 500;
+const RESYNC_BACKOFF_MS: i64 = 500;
 
 /// Startup parameters of the ZooKeeper backend.
 #[derive(Clone, Debug)]
-pub struct EnsembleConfig {
+pub struct ZkMetadataLogConfig {
     /// This node's id.
     pub node: NodeId,
     /// This node's advertised listeners.
@@ -47,56 +47,56 @@ pub struct EnsembleConfig {
 }
 
 /// The ZooKeeper backend of the metadata log. See the module documentation.
-pub struct Ensemble {
-    config: EnsembleConfig,
+pub struct ZkMetadataLog {
+    config: ZkMetadataLogConfig,
     now: Millis,
-    asks: Vec<Ask>,
-    asked: u64,
+    requests: Vec<ZkRequest>,
+    last_request_id: u64,
     /// The purpose of each pending request, by id. Responses to other ids are stale.
     pending: BTreeMap<u64, Purpose>,
     /// The session id, while connected.
     session: Option<i64>,
     /// When the connection to ZooKeeper was lost.
-    silent_since: Option<Millis>,
-    standing: Standing,
+    disconnected_since: Option<Millis>,
+    candidacy: Candidacy,
     /// The last seen holder of `/controller`.
     controller: Option<NodeId>,
     claim: Option<Claim>,
     /// When to read all state again.
-    again_at: Option<Millis>,
+    resync_at: Option<Millis>,
     /// Index of the last known log chunk.
     known: Index,
     /// Index of the last chunk delivered.
-    handed: Index,
+    delivered: Index,
     /// The term and data of an entry whose remaining chunks have not been read yet.
-    begun: Option<(i32, Vec<u8>)>,
-    reading: Reading,
+    partial_entry: Option<(i32, Vec<u8>)>,
+    reading: ReadState,
     /// Whether the log has been read to its end at least once.
     loaded: bool,
     /// Chunks waiting to be appended. The first is in flight.
-    flight: VecDeque<Vec<u8>>,
+    append_queue: VecDeque<Vec<u8>>,
     /// The latest snapshot in ZooKeeper.
-    pointer: Pointer,
-    job: Job,
+    pointer: SnapshotPointer,
+    snapshot_job: SnapshotJob,
     /// Brokers whose znodes the controller watches. `gone` lists those whose znode is missing.
     watched: BTreeSet<NodeId>,
     gone: Vec<NodeId>,
     bytes_since: i64,
-    pieces_since: u64,
+    chunks_since: u64,
     installed: Option<SnapshotData>,
     committed: Vec<Entry>,
     confirmed: u64,
-    notes: Vec<(Level, String)>,
+    log_messages: Vec<(Level, String)>,
     broken: Option<String>,
     /// Whether the duplicate broker id warning has been logged.
-    told_of_other: bool,
+    duplicate_id_logged: bool,
 }
 
 /// Whether this node is a candidate for controller.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Standing {
+enum Candidacy {
     NotYet,
-    Yes,
+    Candidate,
     Leaving,
 }
 
@@ -108,7 +108,7 @@ struct Claim {
     /// The znode version of `/controller_epoch` while the claim is valid.
     version: i32,
     /// Whether a response in this session has confirmed the claim.
-    sure: bool,
+    verified: bool,
     /// The log end when the claim was confirmed. This node becomes active once it has delivered that index.
     caught_up: Option<Index>,
 }
@@ -121,54 +121,54 @@ enum Purpose {
     Published,
     Broker(NodeId),
     Controller,
-    EpochToStand,
+    EpochForElection,
     EpochOfClaim,
-    Stand,
+    Elect,
     Resign,
     Pointer,
     Entry(Index),
-    Piece(u32),
+    SnapshotChunk(u32),
     Append,
     Confirm(u64),
-    PutPiece,
+    PutChunk,
     PutPointer,
     ListOld,
     Trim,
 }
 
-impl Ensemble {
+impl ZkMetadataLog {
     /// Creates a backend that has not connected yet.
-    pub fn new(config: EnsembleConfig, now: Millis) -> Ensemble {
-        Ensemble {
+    pub fn new(config: ZkMetadataLogConfig, now: Millis) -> ZkMetadataLog {
+        ZkMetadataLog {
             config,
             now,
-            asks: vec![Ask::Begin],
-            asked: 0,
+            requests: vec![ZkRequest::Begin],
+            last_request_id: 0,
             pending: BTreeMap::new(),
             session: None,
-            silent_since: None,
-            standing: Standing::NotYet,
+            disconnected_since: None,
+            candidacy: Candidacy::NotYet,
             controller: None,
             claim: None,
-            again_at: None,
+            resync_at: None,
             known: 0,
-            handed: 0,
-            begun: None,
-            reading: Reading::default(),
+            delivered: 0,
+            partial_entry: None,
+            reading: ReadState::default(),
             loaded: false,
-            flight: VecDeque::new(),
-            pointer: Pointer::default(),
-            job: Job::Idle,
+            append_queue: VecDeque::new(),
+            pointer: SnapshotPointer::default(),
+            snapshot_job: SnapshotJob::Idle,
             watched: BTreeSet::new(),
             gone: Vec::new(),
             bytes_since: 0,
-            pieces_since: 0,
+            chunks_since: 0,
             installed: None,
             committed: Vec::new(),
             confirmed: 0,
-            notes: Vec::new(),
+            log_messages: Vec::new(),
             broken: None,
-            told_of_other: false,
+            duplicate_id_logged: false,
         }
     }
 
@@ -179,14 +179,14 @@ impl Ensemble {
 
     /// Index of the last entry delivered.
     pub fn applied(&self) -> Index {
-        self.handed
+        self.delivered
     }
 
     /// The controller, reported as the only voter. Its log end is included if it is this node.
     pub fn status(&self) -> QuorumStatus {
         let leader = self.leader();
         let own = leader.filter(|leader| *leader == self.config.node);
-        let standing = |node| quorum::Standing { node, end: own.map(|_| self.known), ..Default::default() };
+        let standing = |node| quorum::NodeProgress { node, end: own.map(|_| self.known), ..Default::default() };
         let voters = leader.map(standing).into_iter().collect();
         let term = self.claim.map_or(0, |claim| term_of(claim.term));
         QuorumStatus { leader, term, committed: self.known, voters, observers: Vec::new() }
@@ -194,49 +194,49 @@ impl Ensemble {
 
     /// When [`ZkMetadataLog::tick`] is next due.
     pub fn deadline(&self) -> Option<Millis> {
-        self.again_at
+        self.resync_at
     }
 
     /// Fires the retry timer if it is due.
     pub fn tick(&mut self, now: Millis) {
         self.now = now;
-        if self.again_at.is_some_and(|at| at <= now) {
-            self.again_at = None;
+        if self.resync_at.is_some_and(|at| at <= now) {
+            self.resync_at = None;
             if let Some(session) = self.session {
-                self.begin_again(session);
+                self.resync(session);
             }
         }
     }
 
     /// How long ZooKeeper has been unreachable.
     pub fn silent_ms(&self, now: Millis) -> Millis {
-        self.silent_since.map_or(0, |since| now.saturating_sub(since))
+        self.disconnected_since.map_or(0, |since| now.saturating_sub(since))
     }
 
     /// Handles an event from the ZooKeeper client.
-    pub fn hear(&mut self, now: Millis, heard: Heard) {
+    pub fn handle_event(&mut self, now: Millis, heard: ZkEvent) {
         self.now = now;
         match heard {
-            Heard::Session { id } => self.begin_again(id),
-            Heard::Silence => {
-                self.silent_since.get_or_insert(now);
-                self.forget_questions();
+            ZkEvent::Session { id } => self.resync(id),
+            ZkEvent::Silence => {
+                self.disconnected_since.get_or_insert(now);
+                self.clear_pending();
                 self.session = None;
-                self.doubt();
+                self.unverify_claim();
             }
-            Heard::Expired => {
-                if self.claim.is_some_and(|claim| claim.sure) {
-                    self.note(Level::Warn, "resigned as controller: the ZooKeeper session has expired");
+            ZkEvent::Expired => {
+                if self.claim.is_some_and(|claim| claim.verified) {
+                    self.log(Level::Warn, "resigned as controller: the ZooKeeper session has expired");
                 }
-                self.forget_questions();
+                self.clear_pending();
                 (self.session, self.controller, self.claim) = (None, None, None);
             }
-            Heard::Answer { id, result } => {
+            ZkEvent::Answer { id, result } => {
                 if let Some(purpose) = self.pending.remove(&id) {
-                    self.answered(purpose, result);
+                    self.on_response(purpose, result);
                 }
             }
-            Heard::Changed { path } => self.changed(&path),
+            ZkEvent::Changed { path } => self.changed(&path),
         }
     }
 
@@ -247,7 +247,7 @@ impl Ensemble {
         if snapshot.is_none() && committed.is_empty() && confirmed == 0 {
             return None;
         }
-        self.handed = self.known;
+        self.delivered = self.known;
         Some(Ready { snapshot, committed, confirmed, ..Ready::default() })
     }
 
@@ -255,19 +255,19 @@ impl Ensemble {
     /// Check ids must increase.
     pub fn confirm(&mut self, question: u64) {
         if let Some(claim) = self.claim {
-            let check = Change::Check { path: text::EPOCH.to_owned(), version: claim.version };
+            let check = ZkOp::Check { path: text::EPOCH.to_owned(), version: claim.version };
             self.write(Purpose::Confirm(question), vec![check]);
         }
     }
 
     /// Takes the requests to send to ZooKeeper, in order.
-    pub fn take_asks(&mut self) -> Vec<Ask> {
-        std::mem::take(&mut self.asks)
+    pub fn take_requests(&mut self) -> Vec<ZkRequest> {
+        std::mem::take(&mut self.requests)
     }
 
     /// Takes the log messages produced since the last call.
     pub fn take_notes(&mut self) -> Vec<(Level, String)> {
-        std::mem::take(&mut self.notes)
+        std::mem::take(&mut self.log_messages)
     }
 
     /// The fatal error that stopped reading of the log, if any.
@@ -276,56 +276,56 @@ impl Ensemble {
     }
 
     /// Reads all state again after connecting or reconnecting, because earlier observations may be stale.
-    fn begin_again(&mut self, session: i64) {
-        self.forget_questions();
-        (self.session, self.silent_since) = (Some(session), None);
+    fn resync(&mut self, session: i64) {
+        self.clear_pending();
+        (self.session, self.disconnected_since) = (Some(session), None);
         self.claim = self.claim.filter(|claim| claim.session == session);
-        self.doubt();
+        self.unverify_claim();
         for (path, data) in text::PATHS {
-            let make = Change::Make { path: path.to_owned(), data: data.into(), life: Life::Lasting };
+            let make = ZkOp::Make { path: path.to_owned(), data: data.into(), life: ZkCreateMode::Lasting };
             self.write(Purpose::Path, vec![make]);
         }
         self.publish();
-        self.look_at_controller();
-        self.look_at_log();
+        self.check_controller();
+        self.restart_reading();
     }
 
-    fn forget_questions(&mut self) {
+    fn clear_pending(&mut self) {
         self.pending.clear();
-        self.flight.clear();
-        self.job = Job::Idle;
+        self.append_queue.clear();
+        self.snapshot_job = SnapshotJob::Idle;
         self.watched.clear();
         self.gone.clear();
-        self.reading = Reading::default();
-        self.again_at = None;
+        self.reading = ReadState::default();
+        self.resync_at = None;
     }
 
     /// Marks the controller claim as unverified.
-    fn doubt(&mut self) {
+    fn unverify_claim(&mut self) {
         if let Some(claim) = &mut self.claim {
-            (claim.sure, claim.caught_up) = (false, None);
+            (claim.verified, claim.caught_up) = (false, None);
         }
     }
 
-    fn look_again_later(&mut self) {
-        if self.again_at.is_none() {
-            self.again_at = Some(self.now.saturating_add(AGAIN_MS));
+    fn schedule_resync(&mut self) {
+        if self.resync_at.is_none() {
+            self.resync_at = Some(self.now.saturating_add(RESYNC_BACKOFF_MS));
         }
     }
 
-    fn answered(&mut self, purpose: Purpose, result: Result<Found, EnsembleFault>) {
-        use EnsembleFault::{Exists, Missing, Version};
+    fn on_response(&mut self, purpose: Purpose, result: Result<ZkResponse, ZkError>) {
+        use ZkError::{Exists, Missing, Version};
         match (purpose, result) {
             (Purpose::Path, Ok(_) | Err(Exists)) => {}
             (Purpose::Publish, Ok(_)) => {}
             // The znode usually belongs to an earlier session of this node and disappears when that session expires.
             (Purpose::Publish, Err(Exists)) => self.watch(Purpose::Published, text::broker_path(self.config.node)),
-            (Purpose::Published, Ok(Found::Nothing)) => self.publish(),
-            (Purpose::Published, Ok(Found::Node { owner, .. })) => {
+            (Purpose::Published, Ok(ZkResponse::Nothing)) => self.publish(),
+            (Purpose::Published, Ok(ZkResponse::Node { owner, .. })) => {
                 let is_ours = self.session == Some(owner);
-                if !is_ours && !std::mem::replace(&mut self.told_of_other, true) {
+                if !is_ours && !std::mem::replace(&mut self.duplicate_id_logged, true) {
                     let id = self.config.node;
-                    self.note(
+                    self.log(
                         Level::Warn,
                         &format!(
                             "node.id {id} is already registered in ZooKeeper, by another broker or by a session \
@@ -337,32 +337,34 @@ impl Ensemble {
             (Purpose::Published, Ok(_)) => {}
             (Purpose::Broker(id), Ok(found)) => {
                 // The watch stays set, because the broker may return.
-                self.gone.extend((found == Found::Nothing && self.watched.contains(&id)).then_some(id));
+                self.gone.extend((found == ZkResponse::Nothing && self.watched.contains(&id)).then_some(id));
             }
-            (Purpose::Controller, Ok(found)) => self.controller_seen(found),
-            (Purpose::EpochToStand, Ok(Found::Node { data, version, .. })) => self.stand_with(&data, version),
-            (Purpose::EpochOfClaim, Ok(Found::Node { version, .. })) => self.verify_claim(version),
-            (Purpose::Stand, Ok(_)) => self.elected(),
-            (Purpose::Stand, Err(Exists | Version)) => {
+            (Purpose::Controller, Ok(found)) => self.on_controller_read(found),
+            (Purpose::EpochForElection, Ok(ZkResponse::Node { data, version, .. })) => {
+                self.try_become_controller(&data, version)
+            }
+            (Purpose::EpochOfClaim, Ok(ZkResponse::Node { version, .. })) => self.verify_claim(version),
+            (Purpose::Elect, Ok(_)) => self.elected(),
+            (Purpose::Elect, Err(Exists | Version)) => {
                 self.claim = None;
-                self.look_at_controller();
+                self.check_controller();
             }
             (Purpose::Resign, Ok(_) | Err(Missing | Version)) => {
                 self.claim = None;
-                self.look_at_controller();
+                self.check_controller();
             }
-            (Purpose::Pointer, Ok(found)) => self.pointer_seen(found),
-            (Purpose::Entry(index), Ok(found)) => self.entry_seen(index, found),
-            (Purpose::Piece(number), Ok(found)) => self.piece_seen(number, found),
+            (Purpose::Pointer, Ok(found)) => self.on_pointer_read(found),
+            (Purpose::Entry(index), Ok(found)) => self.on_entry_read(index, found),
+            (Purpose::SnapshotChunk(number), Ok(found)) => self.on_snapshot_chunk_read(number, found),
             (Purpose::Append, Ok(_)) => self.appended(),
             (Purpose::Confirm(question), Ok(_)) => self.confirmed = self.confirmed.max(question),
-            (Purpose::PutPiece | Purpose::PutPointer | Purpose::ListOld, Ok(found)) => self.job_goes_on(found),
+            (Purpose::PutChunk | Purpose::PutPointer | Purpose::ListOld, Ok(found)) => self.advance_snapshot_job(found),
             (Purpose::Trim, Ok(_) | Err(Missing)) => self.trimmed(),
             (
-                Purpose::Append | Purpose::Confirm(_) | Purpose::PutPiece | Purpose::PutPointer | Purpose::Trim,
+                Purpose::Append | Purpose::Confirm(_) | Purpose::PutChunk | Purpose::PutPointer | Purpose::Trim,
                 Err(Version),
             ) => self.fenced(),
-            (Purpose::Append | Purpose::PutPiece, Err(Exists)) => self.fenced(),
+            (Purpose::Append | Purpose::PutChunk, Err(Exists)) => self.fenced(),
             (Purpose::Append, Err(Missing)) => {
                 // Another controller may have just deleted the chunk, in which case the next read finds its snapshot.
                 let message = format!(
@@ -370,34 +372,34 @@ impl Ensemble {
                      backup, restart all brokers)",
                     self.known
                 );
-                self.note(Level::Warn, &message);
-                self.lost();
+                self.log(Level::Warn, &message);
+                self.on_unknown_outcome();
             }
-            (_, Err(EnsembleFault::Lost)) => self.lost(),
+            (_, Err(ZkError::Lost)) => self.on_unknown_outcome(),
             (purpose, Err(fault)) => {
-                self.note(Level::Error, &format!("ZooKeeper request {purpose:?} failed: {fault:?}"));
-                self.lost();
+                self.log(Level::Error, &format!("ZooKeeper request {purpose:?} failed: {fault:?}"));
+                self.on_unknown_outcome();
             }
             (purpose, Ok(found)) => {
-                self.note(Level::Error, &format!("unexpected ZooKeeper response to request {purpose:?}: {found:?}"));
-                self.lost();
+                self.log(Level::Error, &format!("unexpected ZooKeeper response to request {purpose:?}: {found:?}"));
+                self.on_unknown_outcome();
             }
         }
     }
 
     /// Handles a request with an unknown outcome. A disconnect event usually follows. If not, all state is read again.
-    fn lost(&mut self) {
+    fn on_unknown_outcome(&mut self) {
         self.stop_writing();
-        self.doubt();
-        self.look_again_later();
+        self.unverify_claim();
+        self.schedule_resync();
     }
 
     /// Abandons the controller's in-flight writes. Reading the log shows whether they were applied.
     fn stop_writing(&mut self) {
-        use Purpose::{Append, ListOld, PutPiece, PutPointer, Trim};
-        self.flight.clear();
-        self.job = Job::Idle;
-        self.pending.retain(|_, purpose| !matches!(purpose, Append | PutPiece | PutPointer | ListOld | Trim));
+        use Purpose::{Append, ListOld, PutChunk, PutPointer, Trim};
+        self.append_queue.clear();
+        self.snapshot_job = SnapshotJob::Idle;
+        self.pending.retain(|_, purpose| !matches!(purpose, Append | PutChunk | PutPointer | ListOld | Trim));
     }
 
     fn changed(&mut self, path: &str) {
@@ -405,13 +407,13 @@ impl Ensemble {
             return;
         }
         if path == text::CONTROLLER {
-            self.look_at_controller();
+            self.check_controller();
         } else if path == text::SNAPSHOT {
             self.snapshot_changed();
         } else if path == text::log_path(self.known + 1) {
             // The chunk was created, since only missing chunks are watched.
-            self.reading.run = self.reading.run.max(2);
-            self.read_on();
+            self.reading.batch_size = self.reading.batch_size.max(2);
+            self.read_next();
         } else if path == text::broker_path(self.config.node) {
             self.publish();
         } else if let Some(id) = self.watched.iter().copied().find(|id| path == text::broker_path(*id)) {
@@ -420,45 +422,45 @@ impl Ensemble {
     }
 
     fn publish(&mut self) {
-        if !self.is_asked(&[Purpose::Publish, Purpose::Published]) {
+        if !self.is_pending(&[Purpose::Publish, Purpose::Published]) {
             let data = text::broker(&self.config.endpoints, self.config.rack.as_deref(), self.now);
             let path = text::broker_path(self.config.node);
-            self.write(Purpose::Publish, vec![Change::Make { path, data, life: Life::Session }]);
+            self.write(Purpose::Publish, vec![ZkOp::Make { path, data, life: ZkCreateMode::Session }]);
         }
     }
 
-    fn is_asked(&self, purposes: &[Purpose]) -> bool {
+    fn is_pending(&self, purposes: &[Purpose]) -> bool {
         self.pending.values().any(|purpose| purposes.contains(purpose))
     }
 
-    fn ask(&mut self, purpose: Purpose, ask: impl FnOnce(u64) -> Ask) {
-        self.asked += 1;
-        self.pending.insert(self.asked, purpose);
-        self.asks.push(ask(self.asked));
+    fn send(&mut self, purpose: Purpose, ask: impl FnOnce(u64) -> ZkRequest) {
+        self.last_request_id += 1;
+        self.pending.insert(self.last_request_id, purpose);
+        self.requests.push(ask(self.last_request_id));
     }
 
     fn read(&mut self, purpose: Purpose, path: String) {
-        self.ask(purpose, |id| Ask::Read { id, path });
+        self.send(purpose, |id| ZkRequest::Read { id, path });
     }
 
     fn watch(&mut self, purpose: Purpose, path: String) {
-        self.ask(purpose, |id| Ask::Watch { id, path });
+        self.send(purpose, |id| ZkRequest::Watch { id, path });
     }
 
-    fn write(&mut self, purpose: Purpose, changes: Vec<Change>) {
-        self.ask(purpose, |id| Ask::Write { id, changes });
+    fn write(&mut self, purpose: Purpose, changes: Vec<ZkOp>) {
+        self.send(purpose, |id| ZkRequest::Write { id, changes });
     }
 
     /// Writes `changes` on condition that the claimed controller epoch is still current.
-    fn write_fenced(&mut self, purpose: Purpose, changes: Vec<Change>) {
+    fn write_fenced(&mut self, purpose: Purpose, changes: Vec<ZkOp>) {
         let Some(claim) = self.claim else { return };
-        let mut all = vec![Change::Check { path: text::EPOCH.to_owned(), version: claim.version }];
+        let mut all = vec![ZkOp::Check { path: text::EPOCH.to_owned(), version: claim.version }];
         all.extend(changes);
         self.write(purpose, all);
     }
 
-    fn note(&mut self, level: Level, message: &str) {
-        self.notes.push((level, message.to_owned()));
+    fn log(&mut self, level: Level, message: &str) {
+        self.log_messages.push((level, message.to_owned()));
     }
 }
 
@@ -466,9 +468,9 @@ fn term_of(epoch: i32) -> Term {
     Term::try_from(epoch).unwrap_or(0)
 }
 
-impl std::fmt::Debug for Ensemble {
+impl std::fmt::Debug for ZkMetadataLog {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let Ensemble { session, controller, claim, known, handed, .. } = self;
+        let ZkMetadataLog { session, controller, claim, known, delivered: handed, .. } = self;
         write!(f, "ZkMetadataLog({session:?}, controller {controller:?}, {claim:?}, known {known}, delivered {handed})")
     }
 }

@@ -27,9 +27,9 @@ pub(super) const SNAPSHOT: &str = "/kq/snapshot";
 pub(super) const PATHS: [(&str, &str); 6] =
     [("/brokers", ""), (BROKERS, ""), (EPOCH, "0"), ("/kq", ""), (LOG, ""), (SNAPSHOT, "")];
 
-const FORM: u8 = 1;
-const GOES_ON: u8 = 1;
-const BEGAN_BEFORE: u8 = 2;
+const FORMAT: u8 = 1;
+const CONTINUES: u8 = 1;
+const IS_CONTINUATION: u8 = 2;
 const HEADER_BYTES: usize = 6;
 
 /// An advertised listener.
@@ -43,30 +43,30 @@ pub struct Endpoint {
 
 /// A chunk of the log.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Piece<'a> {
-    pub goes_on: bool,
-    pub began_before: bool,
+pub(super) struct LogChunk<'a> {
+    pub continues: bool,
+    pub is_continuation: bool,
     pub term: i32,
     pub data: &'a [u8],
 }
 
-impl<'a> Piece<'a> {
+impl<'a> LogChunk<'a> {
     pub fn encode(&self) -> Vec<u8> {
-        let mut flags = if self.goes_on { GOES_ON } else { 0 };
-        flags |= if self.began_before { BEGAN_BEFORE } else { 0 };
+        let mut flags = if self.continues { CONTINUES } else { 0 };
+        flags |= if self.is_continuation { IS_CONTINUATION } else { 0 };
         let mut bytes = Vec::with_capacity(HEADER_BYTES + self.data.len());
-        bytes.extend([FORM, flags]);
+        bytes.extend([FORMAT, flags]);
         bytes.extend(self.term.to_be_bytes());
         bytes.extend(self.data);
         bytes
     }
 
-    pub fn decode(bytes: &'a [u8]) -> Option<Piece<'a>> {
+    pub fn decode(bytes: &'a [u8]) -> Option<LogChunk<'a>> {
         let ([form, flags, term @ ..], data) = bytes.split_first_chunk::<HEADER_BYTES>()?;
-        let known = *form == FORM && flags & !(GOES_ON | BEGAN_BEFORE) == 0;
-        known.then(|| Piece {
-            goes_on: flags & GOES_ON != 0,
-            began_before: flags & BEGAN_BEFORE != 0,
+        let known = *form == FORMAT && flags & !(CONTINUES | IS_CONTINUATION) == 0;
+        known.then(|| LogChunk {
+            continues: flags & CONTINUES != 0,
+            is_continuation: flags & IS_CONTINUATION != 0,
             term: i32::from_be_bytes(*term),
             data,
         })
@@ -75,7 +75,7 @@ impl<'a> Piece<'a> {
 
 /// Identifies the latest snapshot.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Pointer {
+pub(super) struct SnapshotPointer {
     /// Index of the last entry included, or 0 if there is no snapshot.
     pub index: Index,
     /// The epoch of the controller that wrote it.
@@ -88,21 +88,21 @@ pub(super) struct Pointer {
     pub first: Index,
 }
 
-impl Pointer {
+impl SnapshotPointer {
     pub fn encode(&self) -> Vec<u8> {
-        let Pointer { index, term, pieces, bytes, first } = self;
+        let SnapshotPointer { index, term, pieces, bytes, first } = self;
         format!(
             "{{\"version\":1,\"index\":{index},\"epoch\":{term},\"pieces\":{pieces},\"bytes\":{bytes},\"first\":{first}}}"
         )
         .into_bytes()
     }
 
-    pub fn decode(json: &[u8]) -> Option<Pointer> {
+    pub fn decode(json: &[u8]) -> Option<SnapshotPointer> {
         if json.is_empty() {
-            return Some(Pointer::default());
+            return Some(SnapshotPointer::default());
         }
         (number(json, "version")? == 1).then_some(())?;
-        Some(Pointer {
+        Some(SnapshotPointer {
             index: number(json, "index")?.try_into().ok()?,
             term: number(json, "epoch")?.try_into().ok()?,
             pieces: number(json, "pieces")?.try_into().ok()?,
@@ -116,7 +116,7 @@ impl Pointer {
         format!("{:020}-{}-", self.index, self.term)
     }
 
-    pub fn piece(&self, number: u32) -> String {
+    pub fn chunk_path(&self, number: u32) -> String {
         format!("{SNAPSHOT}/{}{number:05}", self.prefix())
     }
 }
@@ -141,7 +141,7 @@ pub fn cluster_id_node(id: Uuid) -> Vec<u8> {
 
 /// Parses the cluster id from the contents of `/cluster/id`.
 pub fn cluster_id_of(json: &[u8]) -> Option<Uuid> {
-    let text = behind(json, "id")?.strip_prefix('"')?;
+    let text = value_after_key(json, "id")?.strip_prefix('"')?;
     Uuid::from_text(text.split_once('"')?.0)
 }
 
@@ -179,14 +179,14 @@ fn quoted(text: &str) -> String {
 
 /// The numeric value of a JSON key, quoted or not.
 pub(super) fn number(json: &[u8], key: &str) -> Option<i64> {
-    let rest = behind(json, key)?;
+    let rest = value_after_key(json, key)?;
     let rest = rest.strip_prefix('"').unwrap_or(rest);
     let end = rest.find(|c: char| !c.is_ascii_digit() && c != '-').unwrap_or(rest.len());
     rest[..end].parse().ok()
 }
 
 /// The text that follows a JSON key and its colon.
-fn behind<'a>(json: &'a [u8], key: &str) -> Option<&'a str> {
+fn value_after_key<'a>(json: &'a [u8], key: &str) -> Option<&'a str> {
     let (_, rest) = std::str::from_utf8(json).ok()?.split_once(&format!("\"{key}\""))?;
     Some(rest.trim_start().strip_prefix(':')?.trim_start())
 }
@@ -221,16 +221,16 @@ mod tests {
     #[test]
     fn pieces_and_pointers_survive() {
         for (goes_on, began_before) in [(false, false), (true, false), (true, true), (false, true)] {
-            let piece = Piece { goes_on, began_before, term: 77, data: b"abc" };
-            assert_eq!(Piece::decode(&piece.encode()), Some(piece));
+            let piece = LogChunk { continues: goes_on, is_continuation: began_before, term: 77, data: b"abc" };
+            assert_eq!(LogChunk::decode(&piece.encode()), Some(piece));
         }
         for bad in [&b"\x01\x00\x00\x00\x00"[..], b"\x02\x00\x00\x00\x00\x00", b"\x01\x04\x00\x00\x00\x00"] {
-            assert_eq!(Piece::decode(bad), None, "{bad:?}");
+            assert_eq!(LogChunk::decode(bad), None, "{bad:?}");
         }
-        let pointer = Pointer { index: 12, term: 3, pieces: 2, bytes: 9, first: 4 };
-        assert_eq!(Pointer::decode(&pointer.encode()), Some(pointer.clone()));
-        assert_eq!(pointer.piece(1), "/kq/snapshot/00000000000000000012-3-00001");
-        assert_eq!(Pointer::decode(b""), Some(Pointer::default()));
-        assert_eq!(Pointer::decode(br#"{"version":2}"#), None);
+        let pointer = SnapshotPointer { index: 12, term: 3, pieces: 2, bytes: 9, first: 4 };
+        assert_eq!(SnapshotPointer::decode(&pointer.encode()), Some(pointer.clone()));
+        assert_eq!(pointer.chunk_path(1), "/kq/snapshot/00000000000000000012-3-00001");
+        assert_eq!(SnapshotPointer::decode(b""), Some(SnapshotPointer::default()));
+        assert_eq!(SnapshotPointer::decode(br#"{"version":2}"#), None);
     }
 }

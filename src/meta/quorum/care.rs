@@ -5,8 +5,8 @@
 //! leader.
 
 use super::message::Hello;
-use super::voters::{Voter, joins, leaves};
-use super::{Peer, Quorum, Standing, node_of};
+use super::voters::{Voter, add_voter_change, remove_voter_change};
+use super::{NodeProgress, Peer, Quorum, node_of};
 use crate::config::VOTERS_MAX;
 use crate::types::{Millis, NodeId, Uuid};
 use raft::eraftpb::{ConfChange, ConfChangeType};
@@ -15,22 +15,22 @@ use raft::{Progress, ProgressState, StateRole};
 /// Maximum number of observers.
 const OBSERVERS_MAX: usize = 1000;
 /// An observer is dropped after this many election timeouts without contact.
-const FORGET_ELECTIONS: i64 = 10;
+const OBSERVER_EXPIRY_ELECTION_TIMEOUTS: i64 = 10;
 /// Maximum number of entries that a new voter may lag behind, to allow for entries in flight.
-const LACKS_MAX: u64 = 100;
+const NEW_VOTER_LAG_MAX: u64 = 100;
 
 /// The leader's view of another node.
 #[derive(Debug, Default)]
 pub(super) struct Contact {
     /// The last `Hello` received from the node.
     pub hello: Option<Hello>,
-    pub heard: Option<Millis>,
+    pub last_contact: Option<Millis>,
     pub caught_up: Option<Millis>,
 }
 
 /// Why a voter change was rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum NotChanged {
+pub enum VoterChangeError {
     /// This node is not the leader, or has not yet applied an entry of its own term.
     NotLeader,
     /// A voter with this node id already exists.
@@ -45,32 +45,32 @@ pub enum NotChanged {
 
 impl Quorum {
     /// Handles a `Hello`, in which a node identifies itself.
-    pub(super) fn hear_hello(&mut self, hello: Hello) {
-        self.note_term();
+    pub(super) fn handle_hello(&mut self, hello: Hello) {
+        self.reset_contacts_on_new_term();
         let peer = hello.peer;
         let votes = self.voters.iter().any(|voter| voter.peer == peer);
         if self.leads() && peer != self.peer && (votes || self.contacts.len() < OBSERVERS_MAX + VOTERS_MAX) {
             let contact = self.contacts.entry(peer).or_default();
-            (contact.hello, contact.heard) = (Some(hello), Some(self.clock));
-            self.tend();
+            (contact.hello, contact.last_contact) = (Some(hello), Some(self.clock));
+            self.maintain_membership();
         }
         if !votes {
-            self.answers.push((peer, self.codec.known(&self.known(peer))));
+            self.responses.push((peer, self.codec.hello_response(&self.hello_response(peer))));
         }
     }
 
     /// Records that a message was received from another node.
-    pub(super) fn note_contact(&mut self, peer: Peer) {
-        self.note_term();
+    pub(super) fn record_contact(&mut self, peer: Peer) {
+        self.reset_contacts_on_new_term();
         if !self.leads() {
             return;
         }
         let Some(progress) = self.node.raft.prs().get(peer) else { return };
         let has_all = progress.matched >= self.node.raft.raft_log.last_index();
         let contact = self.contacts.entry(peer).or_default();
-        contact.heard = Some(self.clock);
+        contact.last_contact = Some(self.clock);
         if has_all {
-            contact.caught_up = contact.heard;
+            contact.caught_up = contact.last_contact;
         }
     }
 
@@ -85,42 +85,52 @@ impl Quorum {
     ///
     /// # Errors
     /// The reason why the change was rejected.
-    pub fn add_voter(&mut self, id: NodeId, directory: Uuid, address: Option<(String, u16)>) -> Result<(), NotChanged> {
+    pub fn add_voter(
+        &mut self,
+        id: NodeId,
+        directory: Uuid,
+        address: Option<(String, u16)>,
+    ) -> Result<(), VoterChangeError> {
         self.may_change()?;
         if self.voters.iter().any(|voter| voter.node() == id) {
-            return Err(NotChanged::Duplicate);
+            return Err(VoterChangeError::Duplicate);
         }
         if self.voters.len() >= VOTERS_MAX {
-            return Err(NotChanged::Impossible);
+            return Err(VoterChangeError::Impossible);
         }
         let observers = self.contacts.values().filter_map(|contact| contact.hello.as_ref());
         let wanted = |hello: &&Hello| node_of(hello.peer) == Some(id) && hello.directory == directory;
-        let hello = observers.filter(wanted).max_by_key(|hello| self.contacts[&hello.peer].heard);
-        let hello = hello.ok_or(NotChanged::NotFound)?.clone();
-        if !self.has_caught_up(hello.peer) || self.is_gone(hello.peer) {
-            return Err(NotChanged::NotYet);
+        let hello = observers.filter(wanted).max_by_key(|hello| self.contacts[&hello.peer].last_contact);
+        let hello = hello.ok_or(VoterChangeError::NotFound)?.clone();
+        if !self.has_caught_up(hello.peer) || self.is_unresponsive(hello.peer) {
+            return Err(VoterChangeError::NotYet);
         }
-        self.change_voters(&joins(&Voter { peer: hello.peer, directory, address: address.or(hello.address), was: 0 }))
+        self.change_voters(&add_voter_change(&Voter {
+            peer: hello.peer,
+            directory,
+            address: address.or(hello.address),
+            was: 0,
+        }))
     }
 
     /// Removes the voter with this node id and directory id. A zero directory id matches any.
     ///
     /// # Errors
     /// The reason why the change was rejected.
-    pub fn remove_voter(&mut self, id: NodeId, directory: Uuid) -> Result<(), NotChanged> {
+    pub fn remove_voter(&mut self, id: NodeId, directory: Uuid) -> Result<(), VoterChangeError> {
         self.may_change()?;
         let wanted = |voter: &&Voter| voter.node() == id && (directory.is_zero() || voter.directory == directory);
-        let peer = self.voters.iter().find(wanted).ok_or(NotChanged::NotFound)?.peer;
+        let peer = self.voters.iter().find(wanted).ok_or(VoterChangeError::NotFound)?.peer;
         if self.voters.len() == 1 {
-            return Err(NotChanged::Impossible);
+            return Err(VoterChangeError::Impossible);
         }
         let rest: Vec<Peer> = self.voters.iter().map(|voter| voter.peer).filter(|other| *other != peer).collect();
-        let there = rest.iter().filter(|other| self.is_here(**other)).count();
+        let there = rest.iter().filter(|other| self.is_responsive(**other)).count();
         // A majority of the remaining voters must be reachable, so that the quorum can still commit and add voters.
         if there <= rest.len() / 2 {
-            return Err(NotChanged::NotYet);
+            return Err(VoterChangeError::NotYet);
         }
-        self.change_voters(&leaves(peer))
+        self.change_voters(&remove_voter_change(peer))
     }
 
     /// Whether the leader has a voter change in progress.
@@ -132,27 +142,27 @@ impl Quorum {
     ///
     /// # Errors
     /// The reason why the transfer was rejected.
-    pub fn transfer_to(&mut self, id: NodeId) -> Result<(), NotChanged> {
+    pub fn transfer_to(&mut self, id: NodeId) -> Result<(), VoterChangeError> {
         if !self.leads() {
-            return Err(NotChanged::NotLeader);
+            return Err(VoterChangeError::NotLeader);
         }
         let voters = self.voters.iter().filter(|voter| voter.node() == id);
-        let voter = voters.max_by_key(|voter| self.contacts.get(&voter.peer).and_then(|contact| contact.heard));
-        let peer = voter.ok_or(NotChanged::NotFound)?.peer;
+        let voter = voters.max_by_key(|voter| self.contacts.get(&voter.peer).and_then(|contact| contact.last_contact));
+        let peer = voter.ok_or(VoterChangeError::NotFound)?.peer;
         if peer != self.peer {
             self.node.transfer_leader(peer);
-            self.retime();
+            self.reset_election_timeout();
         }
         Ok(())
     }
 
     /// On the leader, updates the observers and proposes the next voter change, if one is needed.
-    pub(super) fn tend(&mut self) {
-        self.note_term();
+    pub(super) fn maintain_membership(&mut self) {
+        self.reset_contacts_on_new_term();
         if !self.leads() {
             return;
         }
-        self.mind_observers();
+        self.update_observers();
         if self.may_change().is_ok()
             && let Some(change) = self.wanted_change()
         {
@@ -161,7 +171,7 @@ impl Quorum {
     }
 
     /// Clears the contacts when leadership changes, because they are valid for one term only.
-    fn note_term(&mut self) {
+    fn reset_contacts_on_new_term(&mut self) {
         let term = self.leads().then_some(self.node.raft.term);
         if self.led != term {
             (self.led, self.led_since) = (term, self.clock);
@@ -170,8 +180,8 @@ impl Quorum {
     }
 
     /// Starts replication to new observers and stops it for those that have timed out.
-    fn mind_observers(&mut self) {
-        let patience = self.config.election_ms.saturating_mul(FORGET_ELECTIONS);
+    fn update_observers(&mut self) {
+        let patience = self.config.election_ms.saturating_mul(OBSERVER_EXPIRY_ELECTION_TIMEOUTS);
         let mut changes = Vec::new();
         for peer in self.contacts.keys().copied().collect::<Vec<_>>() {
             let is_followed = self.node.raft.prs().get(peer).is_some();
@@ -193,70 +203,71 @@ impl Quorum {
     fn wanted_change(&self) -> Option<ConfChange> {
         let replaced = |voter: &Voter| self.voters.iter().any(|other| other.node() == voter.node() && other != voter);
         // If a node has two voters, remove the one whose journal no longer responds.
-        if let Some(gone) = self.voters.iter().find(|voter| replaced(voter) && self.is_gone(voter.peer)) {
-            return Some(leaves(gone.peer));
+        if let Some(gone) = self.voters.iter().find(|voter| replaced(voter) && self.is_unresponsive(voter.peer)) {
+            return Some(remove_voter_change(gone.peer));
         }
         if let Some(own) = self.voters.iter().find(|voter| voter.peer == self.peer)
-            && !self.is_known()
+            && !self.is_own_voter_current()
         {
             let (directory, address) = (self.config.directory, self.config.address.clone());
-            return Some(joins(&Voter { directory, address, ..own.clone() }));
+            return Some(add_voter_change(&Voter { directory, address, ..own.clone() }));
         }
         self.contacts.values().filter_map(|contact| contact.hello.as_ref()).find_map(|hello| {
             let Hello { peer, directory, address, .. } = hello;
             let told = Voter { peer: *peer, directory: *directory, address: address.clone(), was: 0 };
             if let Some(known) = self.voters.iter().find(|voter| voter.peer == *peer) {
                 let is_new = known.directory != told.directory || known.address != told.address;
-                return is_new.then(|| joins(&Voter { was: known.was, ..told }));
+                return is_new.then(|| add_voter_change(&Voter { was: known.was, ..told }));
             }
             let mut before = self.voters.iter().filter(|voter| voter.node() == told.node()).peekable();
             let wanted = match before.peek() {
-                Some(_) => address.is_some() && before.all(|voter| self.is_gone(voter.peer)),
-                None => hello.joins && self.voters.len() < VOTERS_MAX,
+                Some(_) => address.is_some() && before.all(|voter| self.is_unresponsive(voter.peer)),
+                None => hello.auto_join && self.voters.len() < VOTERS_MAX,
             };
-            (wanted && self.has_caught_up(*peer) && !self.is_gone(*peer)).then(|| joins(&told))
+            (wanted && self.has_caught_up(*peer) && !self.is_unresponsive(*peer)).then(|| add_voter_change(&told))
         })
     }
 
-    fn may_change(&self) -> Result<(), NotChanged> {
+    fn may_change(&self) -> Result<(), VoterChangeError> {
         let raft = &self.node.raft;
         if !self.leads() || !raft.apply_to_current_term() {
-            return Err(NotChanged::NotLeader);
+            return Err(VoterChangeError::NotLeader);
         }
         if self.is_changing() || raft.lead_transferee.is_some() {
-            return Err(NotChanged::NotYet);
+            return Err(VoterChangeError::NotYet);
         }
         Ok(())
     }
 
-    fn change_voters(&mut self, change: &ConfChange) -> Result<(), NotChanged> {
-        self.node.propose_conf_change(Vec::new(), change.clone()).map_err(|_| NotChanged::NotYet)
+    fn change_voters(&mut self, change: &ConfChange) -> Result<(), VoterChangeError> {
+        self.node.propose_conf_change(Vec::new(), change.clone()).map_err(|_| VoterChangeError::NotYet)
     }
 
     /// Whether the peer has the snapshot and nearly all later entries.
     fn has_caught_up(&self, peer: Peer) -> bool {
         let raft = &self.node.raft;
         let last = raft.raft_log.last_index();
-        let has = |p: &Progress| p.state != ProgressState::Snapshot && p.matched > 0 && p.matched + LACKS_MAX >= last;
+        let has =
+            |p: &Progress| p.state != ProgressState::Snapshot && p.matched > 0 && p.matched + NEW_VOTER_LAG_MAX >= last;
         raft.prs().get(peer).is_some_and(has)
     }
 
     /// Whether the peer has been silent for an election timeout.
-    fn is_gone(&self, peer: Peer) -> bool {
+    fn is_unresponsive(&self, peer: Peer) -> bool {
         peer != self.peer && self.silent_ms(peer) >= self.config.election_ms
     }
 
     /// Whether this leader heard from the peer recently, and not more recently from another journal of the same node.
-    pub(super) fn is_here(&self, peer: Peer) -> bool {
-        let heard = self.contacts.get(&peer).and_then(|contact| contact.heard);
+    pub(super) fn is_responsive(&self, peer: Peer) -> bool {
+        let heard = self.contacts.get(&peer).and_then(|contact| contact.last_contact);
         let mut others = self.contacts.iter().filter(|(other, _)| **other != peer && node_of(**other) == node_of(peer));
-        let is_replaced = others.any(|(_, contact)| contact.heard > heard);
+        let is_replaced = others.any(|(_, contact)| contact.last_contact > heard);
         let is_near = heard.is_some() && self.silent_ms(peer) <= self.config.heartbeat_ms.saturating_mul(2);
         peer == self.peer || (is_near && !is_replaced)
     }
 
     fn silent_ms(&self, peer: Peer) -> Millis {
-        let heard = self.contacts.get(&peer).and_then(|contact| contact.heard);
+        let heard = self.contacts.get(&peer).and_then(|contact| contact.last_contact);
         self.clock.saturating_sub(heard.unwrap_or(self.led_since).max(self.led_since))
     }
 
@@ -265,7 +276,7 @@ impl Quorum {
     }
 
     /// The replication progress of a voter or observer.
-    pub(super) fn standing(&self, voter: &Voter) -> Standing {
+    pub(super) fn node_progress(&self, voter: &Voter) -> NodeProgress {
         let raft = &self.node.raft;
         let (contact, own) = (self.contacts.get(&voter.peer), voter.peer == self.peer);
         let now = (own && self.leads()).then_some(self.clock);
@@ -274,23 +285,23 @@ impl Quorum {
             Some(progress) if self.leads() => Some(progress.matched),
             _ => None,
         };
-        Standing {
+        NodeProgress {
             node: voter.node(),
             directory: voter.directory,
             address: voter.address.clone(),
             end,
-            heard: now.or_else(|| contact?.heard),
+            heard: now.or_else(|| contact?.last_contact),
             caught_up: now.or_else(|| contact?.caught_up),
         }
     }
 
     /// The replication progress of all observers.
-    pub(super) fn observers(&self) -> Vec<Standing> {
+    pub(super) fn observers(&self) -> Vec<NodeProgress> {
         let hellos = self.contacts.values().filter_map(|contact| contact.hello.as_ref());
         let others = hellos.filter(|hello| self.voters.iter().all(|voter| voter.peer != hello.peer));
         let observer = |hello: &Hello| {
             let Hello { peer, directory, address, .. } = hello.clone();
-            self.standing(&Voter { peer, directory, address, was: 0 })
+            self.node_progress(&Voter { peer, directory, address, was: 0 })
         };
         others.map(observer).collect()
     }

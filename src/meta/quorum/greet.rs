@@ -11,58 +11,58 @@
 //!   started, a second has its disk replaced and the third is down, because the first two cannot tell that a cluster
 //!   exists. Starting all voters of a new cluster once rules this out.
 
-use super::message::{Hello, Known};
+use super::message::{Hello, HelloResponse};
 use super::store::{Base, Store, conf};
-use super::voters::{Voter, founder, node_of};
+use super::voters::{Voter, initial_peer_id, node_of};
 use super::{Peer, Quorum, QuorumConfig, raft_node};
 use crate::config::VOTERS_MAX;
-use crate::event::{Level, Loss};
+use crate::event::{DisconnectReason, Level};
 use crate::types::{Millis, NodeId};
 use raft::eraftpb::HardState;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Number of election timeouts after which a majority forms a cluster without the other initial voters.
-const FOUNDING_ELECTIONS: i64 = 4;
+const BOOTSTRAP_ELECTION_TIMEOUTS: i64 = 4;
 
 /// State of a node that does not know yet whether a cluster exists.
 #[derive(Debug)]
-pub(super) struct Founding {
+pub(super) struct Bootstrap {
     since: Millis,
     /// Initial voters that do not know of a cluster either.
-    others: BTreeMap<NodeId, Known>,
+    others: BTreeMap<NodeId, HelloResponse>,
     /// Nodes that accept and then close the connection. They may belong to a cluster that this node does not know.
     closed: BTreeSet<NodeId>,
-    is_told: bool,
+    error_logged: bool,
 }
 
-impl Founding {
-    pub fn new(now: Millis) -> Founding {
-        Founding { since: now, others: BTreeMap::new(), closed: BTreeSet::new(), is_told: false }
+impl Bootstrap {
+    pub fn new(now: Millis) -> Bootstrap {
+        Bootstrap { since: now, others: BTreeMap::new(), closed: BTreeSet::new(), error_logged: false }
     }
 }
 
 impl Quorum {
     /// When the next `Hello` is due, or `None` if none is needed.
-    pub(super) fn greet_deadline(&self) -> Option<Millis> {
+    pub(super) fn hello_deadline(&self) -> Option<Millis> {
         let alone = self.config.alone || (self.votes() && self.voters.len() == 1);
         // A node without a leader may have been removed as a voter, in which case no node contacts it unprompted.
         let wants = match self.leader() {
-            Some(id) => id != self.config.node && self.votes() && !self.is_known(),
+            Some(id) => id != self.config.node && self.votes() && !self.is_own_voter_current(),
             None => true,
         };
-        (wants && !alone).then_some(self.greet_at)
+        (wants && !alone).then_some(self.hello_at)
     }
 
-    pub(super) fn greet_if_due(&mut self, now: Millis) {
-        if self.greet_deadline().is_none_or(|at| at > now) {
+    pub(super) fn send_hello_if_due(&mut self, now: Millis) {
+        if self.hello_deadline().is_none_or(|at| at > now) {
             return;
         }
-        self.greet_at = now.saturating_add((self.config.heartbeat_ms / 2).max(1));
+        self.hello_at = now.saturating_add((self.config.heartbeat_ms / 2).max(1));
         let hello = self.codec.hello(&Hello {
             peer: self.peer,
             directory: self.config.directory,
             address: self.config.address.clone(),
-            joins: self.config.joins && self.config.address.is_some(),
+            auto_join: self.config.joins && self.config.address.is_some(),
         });
         if let Some(leader) = self.leader() {
             return self.messages.push((leader, hello));
@@ -72,22 +72,22 @@ impl Quorum {
         let mut all: Vec<NodeId> = founders.iter().chain(servers).copied().chain(voters).collect();
         all.sort_unstable();
         all.dedup();
-        self.asks.extend(all.into_iter().filter(|id| id != node).map(|id| (id, hello.clone())));
-        self.found_if_ready(now);
+        self.requests.extend(all.into_iter().filter(|id| id != node).map(|id| (id, hello.clone())));
+        self.form_cluster_if_ready(now);
     }
 
     /// Records the loss of a connection on which this node sent a `Hello`.
-    pub fn turned_away(&mut self, node: NodeId, loss: Loss) {
-        let Some(founding) = &mut self.founding else { return };
+    pub fn on_request_connection_lost(&mut self, node: NodeId, loss: DisconnectReason) {
+        let Some(founding) = &mut self.bootstrap else { return };
         match loss {
-            Loss::Broken => founding.closed.insert(node),
-            Loss::Refused | Loss::Unreached => founding.closed.remove(&node),
+            DisconnectReason::Broken => founding.closed.insert(node),
+            DisconnectReason::Refused | DisconnectReason::Unreached => founding.closed.remove(&node),
         };
     }
 
     /// Builds this node's response to a `Hello`.
-    pub(super) fn known(&self, to: Peer) -> Known {
-        Known {
+    pub(super) fn hello_response(&self, to: Peer) -> HelloResponse {
+        HelloResponse {
             to,
             peer: self.peer,
             directory: self.config.directory,
@@ -98,10 +98,10 @@ impl Quorum {
     }
 
     /// Handles another node's description of the quorum.
-    pub(super) fn hear_known(&mut self, known: Known) {
+    pub(super) fn handle_hello_response(&mut self, known: HelloResponse) {
         let Some(node) = node_of(known.peer).filter(|_| known.to == self.peer) else { return };
-        self.note_where(&known);
-        let Some(founding) = &mut self.founding else {
+        self.record_voter_address(&known);
+        let Some(founding) = &mut self.bootstrap else {
             if !self.votes() && self.node.raft.raft_log.last_index() == 0 && !known.voters.is_empty() {
                 self.voters = known.voters;
             } else if self.leader().is_none() {
@@ -114,49 +114,49 @@ impl Quorum {
             }
             return;
         };
-        let own = founder(self.config.node);
+        let own = initial_peer_id(self.config.node);
         let was_there = known.voters.iter().any(|voter| voter.peer == own && voter.was == self.peer);
         if (known.empty || was_there) && self.config.founders.contains(&node) {
             founding.others.insert(node, known);
         } else if !known.empty {
             let message =
                 "joining an existing cluster: this node has no metadata and will fetch it from the other nodes";
-            self.notes.push((Level::Info, message.to_owned()));
-            self.founding = None;
+            self.log_messages.push((Level::Info, message.to_owned()));
+            self.bootstrap = None;
             self.voters = known.voters;
             return;
         }
         match was_there {
-            true => self.found(),
-            false => self.found_if_ready(self.clock),
+            true => self.form_cluster(),
+            false => self.form_cluster_if_ready(self.clock),
         }
     }
 
     /// Remembers the address that a voter reports, which may not be in the log yet.
-    fn note_where(&mut self, known: &Known) {
+    fn record_voter_address(&mut self, known: &HelloResponse) {
         let is_voter = known.voters.iter().any(|voter| voter.peer == known.peer);
         let mut all = self.voters.iter().chain(&self.heard_of);
         let is_known = all.any(|voter| node_of(known.peer) == Some(voter.node()) && voter.address.is_some());
         if is_voter && !is_known && known.address.is_some() && self.heard_of.len() < VOTERS_MAX {
-            let Known { peer, directory, address, .. } = known.clone();
+            let HelloResponse { peer, directory, address, .. } = known.clone();
             self.heard_of.push(Voter { peer, directory, address, was: 0 });
         }
     }
 
     /// Drops voters learned from other nodes in favor of the log. The leader is kept, because it must stay reachable
     /// until the log catches up.
-    pub(super) fn forget_hearsay(&mut self) {
+    pub(super) fn clear_reported_voters(&mut self) {
         let leader = self.leader();
         self.heard_of.retain(|voter| Some(voter.node()) == leader);
     }
 
-    fn found_if_ready(&mut self, now: Millis) {
-        let Some(founding) = &mut self.founding else { return };
+    fn form_cluster_if_ready(&mut self, now: Millis) {
+        let Some(founding) = &mut self.bootstrap else { return };
         let (there, all) = (founding.others.len() + 1, self.config.founders.len());
         if there == all {
-            return self.found();
+            return self.form_cluster();
         }
-        let patience = self.config.election_ms.saturating_mul(FOUNDING_ELECTIONS);
+        let patience = self.config.election_ms.saturating_mul(BOOTSTRAP_ELECTION_TIMEOUTS);
         if there > all / 2 && now.saturating_sub(founding.since) >= patience {
             let is_absent = |id: &&NodeId| **id != self.config.node && !founding.others.contains_key(id);
             if let Some(id) = self.config.founders.iter().filter(is_absent).find(|id| founding.closed.contains(id)) {
@@ -165,8 +165,8 @@ impl Quorum {
                      another cluster (hint: to join that cluster, stop this node, empty its log directories and \
                      start it again)"
                 );
-                if !std::mem::replace(&mut founding.is_told, true) {
-                    self.notes.push((Level::Error, message));
+                if !std::mem::replace(&mut founding.error_logged, true) {
+                    self.log_messages.push((Level::Error, message));
                 }
                 return;
             }
@@ -176,37 +176,37 @@ impl Quorum {
                  cluster)",
                 absent.join(" and ")
             );
-            self.notes.push((Level::Warn, message));
-            self.found();
+            self.log_messages.push((Level::Warn, message));
+            self.form_cluster();
         }
     }
 
     /// Forms a new cluster with this node as one of the initial voters.
-    fn found(&mut self) {
-        let Some(Founding { others, .. }) = self.founding.take() else { return };
-        let me = self.known(0);
+    fn form_cluster(&mut self) {
+        let Some(Bootstrap { others, .. }) = self.bootstrap.take() else { return };
+        let me = self.hello_response(0);
         let voter = |id: &NodeId| {
             let Some(known) = (if *id == self.config.node { Some(&me) } else { others.get(id) }) else {
                 // Another node may have been in contact with it.
                 let mut told = others.values().flat_map(|known| &known.voters);
-                let told = told.find(|voter| voter.peer == founder(*id)).cloned();
-                return told.unwrap_or(Voter { peer: founder(*id), ..Voter::default() });
+                let told = told.find(|voter| voter.peer == initial_peer_id(*id)).cloned();
+                return told.unwrap_or(Voter { peer: initial_peer_id(*id), ..Voter::default() });
             };
             // A node that has already formed the cluster reports its new peer id, and knows its earlier one itself.
-            let was = if known.peer == founder(*id) { 0 } else { known.peer };
-            Voter { peer: founder(*id), directory: known.directory, address: known.address.clone(), was }
+            let was = if known.peer == initial_peer_id(*id) { 0 } else { known.peer };
+            Voter { peer: initial_peer_id(*id), directory: known.directory, address: known.address.clone(), was }
         };
         let voters: Vec<Voter> = self.config.founders.iter().map(voter).collect();
         // The journal may hold an earlier attempt under a different peer id.
-        (self.peer, self.unmarked) = (founder(self.config.node), true);
+        (self.peer, self.base_unwritten) = (initial_peer_id(self.config.node), true);
         let base = Base { voters: voters.clone(), ..Base::default() };
         let store = Store::new(HardState::default(), conf(&voters, None), base, Vec::new());
         self.node = raft_node(&self.config, self.peer, 0, store);
         self.voters = voters;
-        self.retime();
-        self.hurry_election(0);
+        self.reset_election_timeout();
+        self.expedite_election(0);
         for (id, other) in &others {
-            self.messages.push((*id, self.codec.known(&self.known(other.peer))));
+            self.messages.push((*id, self.codec.hello_response(&self.hello_response(other.peer))));
         }
         // The lowest node id campaigns immediately, to avoid waiting for an election timeout.
         if others.keys().all(|id| *id > self.config.node) {
@@ -215,7 +215,7 @@ impl Quorum {
     }
 
     /// Whether the log has this voter's current directory id and address.
-    pub(super) fn is_known(&self) -> bool {
+    pub(super) fn is_own_voter_current(&self) -> bool {
         let own = self.voters.iter().find(|voter| voter.peer == self.peer);
         own.is_none_or(|own| own.directory == self.config.directory && own.address == self.config.address)
     }

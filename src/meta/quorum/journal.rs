@@ -22,7 +22,7 @@
 //! with a single voter.
 
 use super::store::Base;
-use super::voters::{self, Peer, Voter, founder};
+use super::voters::{self, Peer, Voter, initial_peer_id};
 use super::{Index, Term};
 use crate::meta::record::BadRecord;
 use crate::record::builder::Builder;
@@ -36,36 +36,36 @@ use raft::eraftpb::{Entry, EntryType, HardState};
 const BATCH_BYTES_MAX: usize = 1 << 30;
 
 const ENTRY: u8 = 1;
-const PROMISES: u8 = 2;
+const HARD_STATE: u8 = 2;
 const SNAPSHOT: u8 = 3;
-const ELSEWHERE: u8 = 4;
+const ZOOKEEPER_MARKER: u8 = 4;
 const CHANGE: u8 = 5;
 const BASE: u8 = 6;
 /// Size of the index and term that precede the data of an entry or snapshot.
-const NUMBERS_BYTES: usize = 16;
+const INDEX_AND_TERM_BYTES: usize = 16;
 
 /// The decoded contents of a journal.
 #[derive(Debug, Default)]
 pub(super) struct Content {
     /// The last entry whose predecessor is missing, unless a later snapshot covers it.
-    pub headless: Option<Index>,
+    pub orphan_index: Option<Index>,
     pub hard: HardState,
     pub base: Base,
     pub entries: Vec<Entry>,
     /// This journal's peer id. 0 if the journal is new or predates peer ids.
-    pub me: Peer,
+    pub peer: Peer,
     /// The voter set from the hard state of an older version.
-    named: Vec<NodeId>,
+    legacy_voters: Vec<NodeId>,
     /// Whether the journal has only the oldest, keyless format.
-    pub old: bool,
+    pub keyless: bool,
     /// Whether the metadata is in ZooKeeper.
-    pub elsewhere: bool,
+    pub in_zookeeper: bool,
 }
 
 /// The only batch in the journal of a node whose metadata is in ZooKeeper.
-pub fn elsewhere(now: Millis) -> Vec<u8> {
+pub fn zookeeper_marker(now: Millis) -> Vec<u8> {
     let mut builder = Builder::new(Codec::None, None);
-    builder.push(now, Some(&[ELSEWHERE]), Some(&[]), &[]);
+    builder.push(now, Some(&[ZOOKEEPER_MARKER]), Some(&[]), &[]);
     builder.finish()
 }
 
@@ -73,15 +73,15 @@ pub fn elsewhere(now: Millis) -> Vec<u8> {
 ///
 /// # Errors
 /// The journal cannot be read, or contains metadata.
-pub fn is_elsewhere(content: &[u8]) -> Result<bool, BadRecord> {
+pub fn has_zookeeper_marker(content: &[u8]) -> Result<bool, BadRecord> {
     let content = decode(content)?;
-    if content.old || !content.base.voters.is_empty() {
+    if content.keyless || !content.base.voters.is_empty() {
         return Err(BadRecord::new(
             "it contains the metadata of an embedded quorum, but zookeeper.connect is set; a cluster cannot be \
              migrated to ZooKeeper (hint: remove zookeeper.connect, or start with empty directories)",
         ));
     }
-    Ok(content.elsewhere)
+    Ok(content.in_zookeeper)
 }
 
 /// Encodes one write as a record batch.
@@ -106,7 +106,7 @@ pub(super) fn encode(now: Millis, base: Option<(Peer, &Base)>, entries: &[Entry]
         w.i64(number as i64);
     }
     w.i32(0);
-    put(PROMISES, w);
+    put(HARD_STATE, w);
     builder.finish()
 }
 
@@ -136,8 +136,8 @@ pub(super) fn decode(content: &[u8]) -> Result<Content, BadRecord> {
         for (at, record) in decoded.iter().enumerate() {
             let record = record?;
             match record.key {
-                Some(&[key]) => all.take(JournalRecord::read(key, record.value.unwrap_or_default())?)?,
-                None if all.named.is_empty() && all.me == 0 => {
+                Some(&[key]) => all.apply(JournalRecord::read(key, record.value.unwrap_or_default())?)?,
+                None if all.legacy_voters.is_empty() && all.peer == 0 => {
                     if at == 0 {
                         old.extend_from_slice(bytes);
                         all.base = Base { index: 1, term: 1, ..Base::default() };
@@ -151,15 +151,15 @@ pub(super) fn decode(content: &[u8]) -> Result<Content, BadRecord> {
             }
         }
     }
-    if let Some(index) = all.headless {
+    if let Some(index) = all.orphan_index {
         return Err(BadRecord::new(format!("the entries before entry {index} are missing")));
     }
     if all.base.index == 1 && !old.is_empty() && all.base.data.is_empty() {
         all.base.data = old;
-        all.old = all.named.is_empty() && all.me == 0;
+        all.keyless = all.legacy_voters.is_empty() && all.peer == 0;
     }
     if all.base.voters.is_empty() {
-        let named = all.named.iter().map(|id| Voter { peer: founder(*id), ..Voter::default() });
+        let named = all.legacy_voters.iter().map(|id| Voter { peer: initial_peer_id(*id), ..Voter::default() });
         all.base.voters = named.collect();
     }
     all.hard.term = all.hard.term.max(all.base.term);
@@ -225,10 +225,14 @@ impl<'a> JournalRecord<'a> {
         let mut r = Reader::new(value);
         let mut number = || r.i64().map(|number| number as u64).map_err(bad);
         match key {
-            ENTRY => Ok(JournalRecord::Entry { index: number()?, term: number()?, data: &value[NUMBERS_BYTES..] }),
-            CHANGE => Ok(JournalRecord::Change { index: number()?, term: number()?, data: &value[NUMBERS_BYTES..] }),
+            ENTRY => {
+                Ok(JournalRecord::Entry { index: number()?, term: number()?, data: &value[INDEX_AND_TERM_BYTES..] })
+            }
+            CHANGE => {
+                Ok(JournalRecord::Change { index: number()?, term: number()?, data: &value[INDEX_AND_TERM_BYTES..] })
+            }
             SNAPSHOT => {
-                let (index, term, data) = (number()?, number()?, &value[NUMBERS_BYTES..]);
+                let (index, term, data) = (number()?, number()?, &value[INDEX_AND_TERM_BYTES..]);
                 Ok(JournalRecord::Snapshot { me: 0, index, term, voters: Vec::new(), data })
             }
             BASE => {
@@ -236,14 +240,14 @@ impl<'a> JournalRecord<'a> {
                 let voters = voters::take(&mut r).map_err(bad)?;
                 Ok(JournalRecord::Snapshot { me, index, term, voters, data: &value[r.position()..] })
             }
-            PROMISES => {
+            HARD_STATE => {
                 let (term, vote, commit) = (number()?, number()?, number()?);
                 let count = r.i32().map_err(bad)?;
                 let voters = (0..count).map(|_| r.i32()).collect::<Result<_, _>>().map_err(bad)?;
                 r.finish().map_err(bad)?;
                 Ok(JournalRecord::Promises { term, vote, commit, voters })
             }
-            ELSEWHERE => Ok(JournalRecord::Elsewhere),
+            ZOOKEEPER_MARKER => Ok(JournalRecord::Elsewhere),
             other => Err(BadRecord::new(format!(
                 "unknown journal record type {other} (it may have been written by a newer kqd)"
             ))),
@@ -252,21 +256,21 @@ impl<'a> JournalRecord<'a> {
 }
 
 impl Content {
-    fn take(&mut self, record: JournalRecord<'_>) -> Result<(), BadRecord> {
+    fn apply(&mut self, record: JournalRecord<'_>) -> Result<(), BadRecord> {
         match record {
             JournalRecord::Snapshot { me, index, term, voters, data } => {
-                self.me = me;
+                self.peer = me;
                 self.base = Base { index, term, voters, data: data.to_vec() };
                 self.entries.clear();
-                self.headless = None;
+                self.orphan_index = None;
             }
             JournalRecord::Entry { index, term, data } => self.put(index, term, data, EntryType::EntryNormal)?,
             JournalRecord::Change { index, term, data } => self.put(index, term, data, EntryType::EntryConfChange)?,
             JournalRecord::Promises { term, vote, commit, voters } => {
                 self.hard = HardState { term, vote, commit, ..HardState::default() };
-                self.named = voters;
+                self.legacy_voters = voters;
             }
-            JournalRecord::Elsewhere => self.elsewhere = true,
+            JournalRecord::Elsewhere => self.in_zookeeper = true,
         }
         Ok(())
     }
@@ -278,7 +282,7 @@ impl Content {
         let Some(place) = place else {
             if self.base.index == 0 && self.entries.is_empty() {
                 // If the log start offset was lost, the log may begin with entries that a later snapshot covers.
-                self.headless = Some(index);
+                self.orphan_index = Some(index);
                 return Ok(());
             }
             let last = self.base.index + have;

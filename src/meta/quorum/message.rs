@@ -20,10 +20,10 @@ use std::fmt;
 
 const RAFT: i8 = 0;
 const OFFER: i8 = 1;
-const WANT: i8 = 2;
-const PIECE: i8 = 3;
+const FETCH_CHUNK: i8 = 2;
+const CHUNK: i8 = 3;
 const HELLO: i8 = 4;
-const KNOWN: i8 = 5;
+const HELLO_RESPONSE: i8 = 5;
 
 /// Why a message was rejected.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -42,29 +42,29 @@ impl fmt::Display for BadMessage {
 }
 
 /// A decoded message.
-pub(super) enum Told {
+pub(super) enum QuorumMessage {
     Raft(Box<Message>),
     Offer { size: usize, message: Box<Message> },
-    Want(Place),
-    Piece { at: Place, data: Vec<u8> },
+    FetchChunk(ChunkPosition),
+    Chunk { at: ChunkPosition, data: Vec<u8> },
     Hello(Hello),
-    Known(Known),
+    HelloResponse(HelloResponse),
 }
 
-impl Told {
-    pub fn from(&self) -> Peer {
+impl QuorumMessage {
+    pub fn sender(&self) -> Peer {
         match self {
-            Told::Raft(message) | Told::Offer { message, .. } => message.from,
-            Told::Want(at) | Told::Piece { at, .. } => at.from,
-            Told::Hello(hello) => hello.peer,
-            Told::Known(known) => known.peer,
+            QuorumMessage::Raft(message) | QuorumMessage::Offer { message, .. } => message.from,
+            QuorumMessage::FetchChunk(at) | QuorumMessage::Chunk { at, .. } => at.from,
+            QuorumMessage::Hello(hello) => hello.peer,
+            QuorumMessage::HelloResponse(known) => known.peer,
         }
     }
 }
 
 /// A position in the data of a snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Place {
+pub(super) struct ChunkPosition {
     pub from: Peer,
     /// The snapshot's last entry.
     pub index: Index,
@@ -80,12 +80,12 @@ pub(super) struct Hello {
     /// Its controller listener, or `None` for a broker without one.
     pub address: Option<(String, u16)>,
     /// Whether it asks to become a voter automatically (`controller.quorum.auto.join.enable`).
-    pub joins: bool,
+    pub auto_join: bool,
 }
 
 /// A node's view of the quorum.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Known {
+pub(super) struct HelloResponse {
     /// The recipient's peer id, so that a response meant for a replaced journal is ignored.
     pub to: Peer,
     pub peer: Peer,
@@ -132,15 +132,15 @@ impl Codec {
         Codec::with_message(w, message)
     }
 
-    pub fn want(self, place: Place) -> Vec<u8> {
-        let mut w = self.begin(WANT);
-        put_place(&mut w, place);
+    pub fn fetch_chunk(self, place: ChunkPosition) -> Vec<u8> {
+        let mut w = self.begin(FETCH_CHUNK);
+        put_position(&mut w, place);
         w.into_bytes()
     }
 
-    pub fn piece(self, place: Place, data: &[u8]) -> Vec<u8> {
-        let mut w = self.begin(PIECE);
-        put_place(&mut w, place);
+    pub fn chunk(self, place: ChunkPosition, data: &[u8]) -> Vec<u8> {
+        let mut w = self.begin(CHUNK);
+        put_position(&mut w, place);
         w.put(data);
         w.into_bytes()
     }
@@ -150,12 +150,12 @@ impl Codec {
         w.i64(hello.peer as i64);
         w.put(&hello.directory.0);
         put_address(&mut w, hello.address.as_ref());
-        w.i8(i8::from(hello.joins));
+        w.i8(i8::from(hello.auto_join));
         w.into_bytes()
     }
 
-    pub fn known(self, known: &Known) -> Vec<u8> {
-        let mut w = self.begin(KNOWN);
+    pub fn hello_response(self, known: &HelloResponse) -> Vec<u8> {
+        let mut w = self.begin(HELLO_RESPONSE);
         w.i64(known.to as i64);
         w.i64(known.peer as i64);
         w.put(&known.directory.0);
@@ -165,7 +165,7 @@ impl Codec {
         w.into_bytes()
     }
 
-    pub fn decode(self, bytes: &[u8]) -> Result<Told, BadMessage> {
+    pub fn decode(self, bytes: &[u8]) -> Result<QuorumMessage, BadMessage> {
         let bad = |e: WireError| BadMessage::new(e.to_string());
         let mut r = Reader::new(bytes);
         let (kind, cluster) = (r.i8().map_err(bad)?, r.i64().map_err(bad)?);
@@ -181,48 +181,48 @@ impl Codec {
             Err(e) => Err(BadMessage::new(e.to_string())),
         };
         match kind {
-            RAFT => Ok(Told::Raft(raft(&bytes[r.position()..])?)),
+            RAFT => Ok(QuorumMessage::Raft(raft(&bytes[r.position()..])?)),
             OFFER => {
                 let size =
                     usize::try_from(r.i64().map_err(bad)?).map_err(|_| BadMessage::new("negative snapshot size"))?;
-                Ok(Told::Offer { size, message: raft(&bytes[r.position()..])? })
+                Ok(QuorumMessage::Offer { size, message: raft(&bytes[r.position()..])? })
             }
-            WANT | PIECE => {
-                let at = take_place(&mut r).map_err(bad)?;
+            FETCH_CHUNK | CHUNK => {
+                let at = take_position(&mut r).map_err(bad)?;
                 let data = bytes[r.position()..].to_vec();
-                Ok(if kind == WANT { Told::Want(at) } else { Told::Piece { at, data } })
+                Ok(if kind == FETCH_CHUNK { QuorumMessage::FetchChunk(at) } else { QuorumMessage::Chunk { at, data } })
             }
-            HELLO => take_hello(&mut r).map(Told::Hello).map_err(bad),
-            KNOWN => take_known(&mut r).map(Told::Known).map_err(bad),
+            HELLO => take_hello(&mut r).map(QuorumMessage::Hello).map_err(bad),
+            HELLO_RESPONSE => take_hello_response(&mut r).map(QuorumMessage::HelloResponse).map_err(bad),
             _ => Err(BadMessage::new(format!("unknown message type {kind} (it may have been sent by a newer kqd)"))),
         }
     }
 }
 
-fn put_place(w: &mut Writer, place: Place) {
+fn put_position(w: &mut Writer, place: ChunkPosition) {
     w.i64(place.from as i64);
     w.i64(place.index as i64);
     w.i64(place.position as i64);
 }
 
-fn take_place(r: &mut Reader<'_>) -> Result<Place, WireError> {
+fn take_position(r: &mut Reader<'_>) -> Result<ChunkPosition, WireError> {
     let (from, index, position) = (r.i64()? as u64, r.i64()? as u64, r.i64()?);
-    Ok(Place { from, index, position: usize::try_from(position).unwrap_or(usize::MAX) })
+    Ok(ChunkPosition { from, index, position: usize::try_from(position).unwrap_or(usize::MAX) })
 }
 
 fn take_hello(r: &mut Reader<'_>) -> Result<Hello, WireError> {
     let (peer, directory, address) = (r.i64()? as u64, take_uuid(r)?, take_address(r)?);
     let joins = r.i8()? != 0;
     r.finish()?;
-    Ok(Hello { peer, directory, address, joins })
+    Ok(Hello { peer, directory, address, auto_join: joins })
 }
 
-fn take_known(r: &mut Reader<'_>) -> Result<Known, WireError> {
+fn take_hello_response(r: &mut Reader<'_>) -> Result<HelloResponse, WireError> {
     let to = r.i64()? as u64;
     let (peer, directory, address) = (r.i64()? as u64, take_uuid(r)?, take_address(r)?);
     let (empty, voters) = (r.i8()? != 0, voters::take(r)?);
     r.finish()?;
-    Ok(Known { to, peer, directory, address, empty, voters })
+    Ok(HelloResponse { to, peer, directory, address, empty, voters })
 }
 
 /// Validates a message for peer `me`, whose log ends at `last` and which has sent entries up to `sent`.

@@ -26,20 +26,20 @@ mod ready;
 mod store;
 mod voters;
 
-pub use care::NotChanged;
-pub use journal::{JournalRecord, elsewhere, is_elsewhere};
+pub use care::VoterChangeError;
+pub use journal::{JournalRecord, has_zookeeper_marker, zookeeper_marker};
 pub use message::BadMessage;
-pub use ready::{Entry, NotLeader, QuorumConfig, QuorumStatus, Ready, Restored, SnapshotData, Standing, Write};
+pub use ready::{Entry, NodeProgress, NotLeader, QuorumConfig, QuorumStatus, Ready, Restored, SnapshotData, Write};
 pub use voters::{Peer, Voter, node_of};
 
 use super::record::BadRecord;
 use crate::event::Level;
 use crate::types::{Millis, NodeId};
 use care::Contact;
-use greet::Founding;
-use message::{Codec, Told};
+use greet::Bootstrap;
+use message::{Codec, QuorumMessage};
 use open::raft_node;
-use pieces::Incoming;
+use pieces::IncomingSnapshot;
 use raft::eraftpb::{ConfChange, ConfChangeType, EntryType, Message, MessageType, Snapshot};
 use raft::{RawNode, ReadState};
 use std::collections::{BTreeMap, VecDeque};
@@ -67,38 +67,38 @@ pub struct Quorum {
     clock: Millis,
     snapshot_retry_ms: i64,
     marks: u64,
-    writing: VecDeque<Writing>,
+    pending_writes: VecDeque<PendingWrite>,
     /// Whether the voter set and this node's peer id still have to be written to the journal.
-    unmarked: bool,
+    base_unwritten: bool,
     /// Whether the journal is non-empty.
     written: bool,
     released: Vec<Message>,
     messages: Vec<(NodeId, Vec<u8>)>,
-    asks: Vec<(NodeId, Vec<u8>)>,
-    answers: Vec<(Peer, Vec<u8>)>,
+    requests: Vec<(NodeId, Vec<u8>)>,
+    responses: Vec<(Peer, Vec<u8>)>,
     installed: Option<SnapshotData>,
     /// Confirmed leadership checks, each with the commit index at its start. A check is reported once that index is
     /// applied locally, because other nodes may have applied it already.
-    certain: VecDeque<(Index, u64)>,
+    confirmed_checks: VecDeque<(Index, u64)>,
     /// Number of elections started before this process first saw a leader. `None` afterwards.
-    young: Option<u32>,
+    startup_elections: Option<u32>,
     /// When each follower started waiting for a snapshot or its next chunk.
     installing: BTreeMap<Peer, Millis>,
     /// The snapshot being sent to other nodes in chunks.
-    lent: Option<Snapshot>,
-    incoming: Option<Incoming>,
-    founding: Option<Founding>,
-    greet_at: Millis,
+    outgoing_snapshot: Option<Snapshot>,
+    incoming: Option<IncomingSnapshot>,
+    bootstrap: Option<Bootstrap>,
+    hello_at: Millis,
     /// The leader's view of the other nodes.
     contacts: BTreeMap<Peer, Contact>,
     /// The term in which this node was last seen as the leader. `led_since` is when that began.
     led: Option<Term>,
     led_since: Millis,
-    notes: Vec<(Level, String)>,
+    log_messages: Vec<(Level, String)>,
 }
 
 /// A write that is not known to be on disk yet, and the work that waits for it.
-struct Writing {
+struct PendingWrite {
     mark: u64,
     /// The last raft-rs `Ready` number that this write covers.
     number: u64,
@@ -161,7 +161,7 @@ impl Quorum {
             leader: self.leader(),
             term: raft.term,
             committed: raft.raft_log.committed,
-            voters: self.voters.iter().map(|voter| self.standing(voter)).collect(),
+            voters: self.voters.iter().map(|voter| self.node_progress(voter)).collect(),
             observers: self.observers(),
         }
     }
@@ -172,8 +172,8 @@ impl Quorum {
             return None;
         }
         let raft = self.ticked.saturating_add(self.ticks_to_event().saturating_mul(self.tick_ms));
-        let piece = self.incoming.as_ref().map(|incoming| incoming.ask_at);
-        [self.greet_deadline(), piece].into_iter().flatten().chain([raft]).min()
+        let piece = self.incoming.as_ref().map(|incoming| incoming.retry_at);
+        [self.hello_deadline(), piece].into_iter().flatten().chain([raft]).min()
     }
 
     /// Fires the timers that are due.
@@ -185,8 +185,8 @@ impl Quorum {
         if now < self.ticked {
             self.ticked = now;
         }
-        self.greet_if_due(now);
-        self.ask_if_late(now);
+        self.send_hello_if_due(now);
+        self.retry_chunk_if_due(now);
         let passed = (now - self.ticked) / self.tick_ms;
         if passed == 0 {
             return;
@@ -199,12 +199,12 @@ impl Quorum {
             if self.voters.len() > 1 || !self.votes() || !self.is_writing() {
                 self.node.tick();
             }
-            self.miss_leader();
-            self.retime();
-            self.hurry_while_young();
+            self.expire_observed_leader();
+            self.reset_election_timeout();
+            self.expedite_startup_election();
         }
         self.retry_snapshots(now);
-        self.tend();
+        self.maintain_membership();
     }
 
     /// Handles a message from another node and returns the sender.
@@ -214,8 +214,8 @@ impl Quorum {
     pub fn receive(&mut self, now: Millis, bytes: &[u8]) -> Result<Option<NodeId>, BadMessage> {
         let told = self.codec.decode(bytes)?;
         self.count_time(now);
-        let from = node_of(told.from());
-        self.hear(told)?;
+        let from = node_of(told.sender());
+        self.handle_message(told)?;
         Ok(from)
     }
 
@@ -232,36 +232,40 @@ impl Quorum {
         raft.election_elapsed = raft.election_elapsed.saturating_add(passed as usize).min(most);
     }
 
-    fn hear(&mut self, told: Told) -> Result<(), BadMessage> {
+    fn handle_message(&mut self, told: QuorumMessage) -> Result<(), BadMessage> {
         match told {
             // The sender is connected to a different node than it expects.
-            Told::Raft(message) | Told::Offer { message, .. } if node_of(message.to) != Some(self.config.node) => {
+            QuorumMessage::Raft(message) | QuorumMessage::Offer { message, .. }
+                if node_of(message.to) != Some(self.config.node) =>
+            {
                 let whose = node_of(message.to).unwrap_or(-1);
                 Err(BadMessage::new(format!("a message for node {whose} was delivered to node {}", self.config.node)))
             }
             // The message is for another journal of this node, or this node is still bootstrapping.
-            Told::Raft(message) | Told::Offer { message, .. } if message.to != self.peer || self.founding.is_some() => {
+            QuorumMessage::Raft(message) | QuorumMessage::Offer { message, .. }
+                if message.to != self.peer || self.bootstrap.is_some() =>
+            {
                 Ok(())
             }
-            Told::Raft(message) => self.hear_raft(*message),
-            Told::Offer { size, message } => self.hear_offer(size, *message),
-            Told::Want(place) => {
-                self.hear_want(place);
+            QuorumMessage::Raft(message) => self.handle_raft_message(*message),
+            QuorumMessage::Offer { size, message } => self.handle_offer(size, *message),
+            QuorumMessage::FetchChunk(place) => {
+                self.handle_fetch_chunk(place);
                 Ok(())
             }
-            Told::Piece { at, data } => self.hear_piece(at, &data),
-            Told::Hello(hello) => {
-                self.hear_hello(hello);
+            QuorumMessage::Chunk { at, data } => self.handle_chunk(at, &data),
+            QuorumMessage::Hello(hello) => {
+                self.handle_hello(hello);
                 Ok(())
             }
-            Told::Known(known) => {
-                self.hear_known(known);
+            QuorumMessage::HelloResponse(known) => {
+                self.handle_hello_response(known);
                 Ok(())
             }
         }
     }
 
-    fn hear_raft(&mut self, message: Message) -> Result<(), BadMessage> {
+    fn handle_raft_message(&mut self, message: Message) -> Result<(), BadMessage> {
         let last = self.node.raft.raft_log.last_index();
         // The current leader has every entry that others acknowledge. Entries sent before a crash may have been lost.
         let sent = if self.leads() && self.node.raft.term == message.term { last } else { Index::MAX };
@@ -276,16 +280,16 @@ impl Quorum {
         }
         // Errors here are for stale or irrelevant messages, which raft-rs ignores.
         let _ = self.node.step(message);
-        self.retime();
-        self.hurry_while_young();
-        self.note_contact(from);
+        self.reset_election_timeout();
+        self.expedite_startup_election();
+        self.record_contact(from);
         Ok(())
     }
 
     /// Starts an election immediately. A sole voter is the leader when this returns.
     pub fn campaign(&mut self) {
         let _ = self.node.campaign();
-        self.retime();
+        self.reset_election_timeout();
     }
 
     /// Transfers leadership to the most up-to-date follower, if there is one, before this node stops.
@@ -293,9 +297,9 @@ impl Quorum {
         if !self.leads() {
             return;
         }
-        if let Some(peer) = self.best_other() {
+        if let Some(peer) = self.best_successor() {
             self.node.transfer_leader(peer);
-            self.retime();
+            self.reset_election_timeout();
         }
     }
 
@@ -337,17 +341,17 @@ impl Quorum {
     /// entries or a snapshot is being installed.
     pub fn compact(&mut self, now: Millis, index: Index, data: impl FnOnce() -> Vec<u8>) -> Option<Write> {
         assert!(index <= self.applied(), "a snapshot may only cover delivered entries");
-        let busy = self.writing.iter().any(|writing| writing.snapshot.is_some());
+        let busy = self.pending_writes.iter().any(|writing| writing.snapshot.is_some());
         if busy || index <= self.node.store().base().index {
             return None;
         }
         self.node.mut_store().compact(index, data());
-        Some(self.write(now, 0, Vec::new(), None, Wrote::Everything))
+        Some(self.write(now, 0, Vec::new(), None, WriteContents::Everything))
     }
 
     /// Reports that the write with this mark and all earlier writes are on disk.
     pub fn persisted(&mut self, mark: u64) {
-        while let Some(done) = self.writing.pop_front_if(|writing| writing.mark <= mark) {
+        while let Some(done) = self.pending_writes.pop_front_if(|writing| writing.mark <= mark) {
             self.released.extend(done.messages);
             if done.snapshot.is_some() {
                 self.installed = done.snapshot;
@@ -360,7 +364,7 @@ impl Quorum {
 
     /// Takes the log messages produced since the last call.
     pub fn take_notes(&mut self) -> Vec<(Level, String)> {
-        std::mem::take(&mut self.notes)
+        std::mem::take(&mut self.log_messages)
     }
 
     /// Returns pending work, or `None` if there is none.
@@ -372,7 +376,7 @@ impl Quorum {
             self.take_ready(now, &mut ready, &mut messages);
         }
         let applied = self.applied();
-        while let Some((_, question)) = self.certain.pop_front_if(|(index, _)| *index <= applied) {
+        while let Some((_, question)) = self.confirmed_checks.pop_front_if(|(index, _)| *index <= applied) {
             ready.confirmed = question;
         }
         for message in messages {
@@ -387,8 +391,8 @@ impl Quorum {
             self.send(message.to, bytes);
         }
         ready.messages = std::mem::take(&mut self.messages);
-        ready.asks = std::mem::take(&mut self.asks);
-        ready.answers = std::mem::take(&mut self.answers);
+        ready.asks = std::mem::take(&mut self.requests);
+        ready.answers = std::mem::take(&mut self.responses);
         (ready != Ready::default()).then_some(ready)
     }
 
@@ -400,7 +404,7 @@ impl Quorum {
         let entries = raft.take_entries();
         messages.append(&mut raft.take_messages());
         let question = |state: &ReadState| Some((state.index, u64::from_be_bytes(*state.request_ctx.first_chunk()?)));
-        self.certain.extend(raft.take_read_states().iter().filter_map(question));
+        self.confirmed_checks.extend(raft.take_read_states().iter().filter_map(question));
         let promises = raft.take_persisted_messages();
         let committed = raft.take_committed_entries();
         ready.committed = committed.iter().map(entry).collect();
@@ -411,7 +415,7 @@ impl Quorum {
         let installs = snapshot.as_ref().map(|base| SnapshotData { index: base.index, data: base.data.clone() });
         if let Some(base) = snapshot {
             self.voters.clone_from(&base.voters);
-            self.forget_hearsay();
+            self.clear_reported_voters();
             self.node.mut_store().restart(base);
         }
         self.node.mut_store().append(&entries);
@@ -427,9 +431,9 @@ impl Quorum {
             self.node.advance_apply_to(last.index);
         }
         if must_write {
-            let wrote = if installs.is_some() { Wrote::Everything } else { Wrote::These(&entries) };
+            let wrote = if installs.is_some() { WriteContents::Everything } else { WriteContents::Entries(&entries) };
             ready.journal = Some(self.write(now, number, promises, installs, wrote));
-        } else if let Some(last) = self.writing.back_mut() {
+        } else if let Some(last) = self.pending_writes.back_mut() {
             last.number = number;
             last.messages.extend(promises);
         } else {
@@ -444,17 +448,17 @@ impl Quorum {
         number: u64,
         messages: Vec<Message>,
         snapshot: Option<SnapshotData>,
-        wrote: Wrote<'_>,
+        wrote: WriteContents<'_>,
     ) -> Write {
         self.marks += 1;
         let hard = self.node.raft.hard_state();
         let store = self.node.store();
-        let replaces_all = std::mem::take(&mut self.unmarked) || matches!(wrote, Wrote::Everything);
+        let replaces_all = std::mem::take(&mut self.base_unwritten) || matches!(wrote, WriteContents::Everything);
         let batch = match wrote {
-            Wrote::These(entries) if !replaces_all => journal::encode(now, None, entries, &hard),
+            WriteContents::Entries(entries) if !replaces_all => journal::encode(now, None, entries, &hard),
             _ => journal::encode(now, Some((self.peer, store.base())), store.entries(), &hard),
         };
-        self.writing.push_back(Writing { mark: self.marks, number, messages, snapshot });
+        self.pending_writes.push_back(PendingWrite { mark: self.marks, number, messages, snapshot });
         let replaces_all = std::mem::replace(&mut self.written, true) && replaces_all;
         Write { count: journal::count(&batch), batch, mark: self.marks, replaces_all }
     }
@@ -467,15 +471,15 @@ impl Quorum {
         }
         let before: Vec<NodeId> = self.voters.iter().map(Voter::node).collect();
         voters::apply(&mut self.voters, change);
-        self.forget_hearsay();
+        self.clear_reported_voters();
         let after: Vec<NodeId> = self.voters.iter().map(Voter::node).collect();
         if before != after {
             let names: Vec<String> = after.iter().map(NodeId::to_string).collect();
-            self.notes.push((Level::Info, format!("quorum voters changed to {}", names.join(", "))));
+            self.log_messages.push((Level::Info, format!("quorum voters changed to {}", names.join(", "))));
         }
         if change.node_id == self.peer && !self.votes() {
             if led {
-                if let Some(best) = self.best_other() {
+                if let Some(best) = self.best_successor() {
                     self.node.raft.send_timeout_now(best);
                 }
                 let term = self.node.raft.term;
@@ -484,14 +488,14 @@ impl Quorum {
             let change_type = ConfChangeType::AddLearnerNode;
             let listens = ConfChange { change_type, node_id: self.peer, ..ConfChange::default() };
             let _ = self.node.apply_conf_change(&listens);
-            self.retime();
+            self.reset_election_timeout();
         }
     }
 
     /// The most up-to-date of the other responsive voters. Ties go round-robin, so that repeated transfers reach every
     /// voter.
-    fn best_other(&self) -> Option<Peer> {
-        let of = |peer: Peer| self.node.raft.prs().get(peer).filter(|_| self.is_here(peer)).map(|p| p.matched);
+    fn best_successor(&self) -> Option<Peer> {
+        let of = |peer: Peer| self.node.raft.prs().get(peer).filter(|_| self.is_responsive(peer)).map(|p| p.matched);
         let others = self.voters.iter().map(|voter| voter.peer).filter(|peer| *peer != self.peer);
         others
             .filter_map(|peer| Some((of(peer)?, peer)))
@@ -504,13 +508,13 @@ impl Quorum {
         // Drop messages for an earlier journal of this node.
         let Some(node) = node_of(to).filter(|node| *node != self.config.node) else { return };
         if !self.votes() {
-            self.asks.push((node, bytes));
+            self.requests.push((node, bytes));
         } else if !self.leads() || self.voters.iter().any(|voter| voter.peer == to) {
             // The recipient is a leader or candidate and therefore a voter, even if the local log does not show that
             // yet.
             self.messages.push((node, bytes));
         } else {
-            self.answers.push((to, bytes));
+            self.responses.push((to, bytes));
         }
     }
 }
@@ -533,9 +537,9 @@ impl std::fmt::Debug for Quorum {
 
 /// The contents of a journal write.
 #[derive(Clone, Copy)]
-enum Wrote<'a> {
+enum WriteContents<'a> {
     /// New entries.
-    These(&'a [raft::eraftpb::Entry]),
+    Entries(&'a [raft::eraftpb::Entry]),
     /// The snapshot and everything after it.
     Everything,
 }

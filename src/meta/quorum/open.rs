@@ -1,9 +1,9 @@
 //! Restores a quorum node from its journal.
 
-use super::greet::Founding;
+use super::greet::Bootstrap;
 use super::message::Codec;
 use super::store::{Store, conf};
-use super::voters::{self, SOMEBODY, founder, newcomer};
+use super::voters::{self, PLACEHOLDER_VOTER, initial_peer_id, new_peer_id};
 use super::{BadRecord, Index, Peer, Quorum, QuorumConfig, Restored, SnapshotData, Voter, entry, journal, node_of};
 use crate::event::Level;
 use crate::meta::splitmix;
@@ -28,18 +28,18 @@ impl Quorum {
     /// a cluster although this node is standalone.
     pub fn open(config: QuorumConfig, now: Millis, journal: &[u8]) -> Result<(Quorum, Restored), BadRecord> {
         let mut content = journal::decode(journal)?;
-        if content.elsewhere {
+        if content.in_zookeeper {
             return Err(BadRecord::new("this cluster's metadata is stored in ZooKeeper (hint: set zookeeper.connect)"));
         }
-        let own = founder(config.node);
-        let is_new = content.base.voters.is_empty() && !content.old;
+        let own = initial_peer_id(config.node);
+        let is_new = content.base.voters.is_empty() && !content.keyless;
         let begins_alone = config.founders == [config.node];
-        if content.old || (is_new && begins_alone) {
+        if content.keyless || (is_new && begins_alone) {
             content.base.voters = vec![Voter { peer: own, ..Voter::default() }];
         }
         let mut state = config.seed;
-        let peer = match content.me {
-            0 if is_new && !begins_alone => newcomer(config.node, splitmix(&mut state)),
+        let peer = match content.peer {
+            0 if is_new && !begins_alone => new_peer_id(config.node, splitmix(&mut state)),
             0 => own,
             known => known,
         };
@@ -47,10 +47,10 @@ impl Quorum {
             let whose = node_of(peer).unwrap_or(-1);
             return Err(BadRecord::new(format!("it was written by node {whose}, but node.id is {}", config.node)));
         }
-        let (mut peer, (mut commit, mut voters)) = (peer, decided(&content, peer));
+        let (mut peer, (mut commit, mut voters)) = (peer, committed_state(&content, peer));
         if config.accepted {
             peer = voters.iter().find(|voter| voter.node() == config.node).map_or(peer, |voter| voter.peer);
-            (commit, voters) = decided(&content, peer);
+            (commit, voters) = committed_state(&content, peer);
         } else if config.damaged && is_sole(&voters, peer) {
             // The lost records may have added voters, and unknown topics could be displaced by new ones of the same
             // name.
@@ -59,8 +59,8 @@ impl Quorum {
                  directory from a backup, or start once with kqd --accept-damaged-metadata to continue with the \
                  remaining records)",
             ));
-        } else if config.damaged && content.me != 0 {
-            peer = newcomer(config.node, splitmix(&mut state));
+        } else if config.damaged && content.peer != 0 {
+            peer = new_peer_id(config.node, splitmix(&mut state));
         }
         if config.alone && !is_sole(&voters, peer) {
             let nodes: Vec<String> = voters.iter().map(|voter| voter.node().to_string()).collect();
@@ -77,7 +77,7 @@ impl Quorum {
         };
         let founds = is_new && !begins_alone && config.founders.contains(&config.node);
         let state = match voters.is_empty() {
-            true => conf(&[Voter { peer: SOMEBODY, ..Voter::default() }], Some(peer)),
+            true => conf(&[Voter { peer: PLACEHOLDER_VOTER, ..Voter::default() }], Some(peer)),
             false => conf(&voters, Some(peer)),
         };
         let store = Store::new(content.hard, state, content.base, content.entries);
@@ -93,37 +93,37 @@ impl Quorum {
             clock: now,
             snapshot_retry_ms: config.election_ms.saturating_mul(SNAPSHOT_RETRY_ELECTIONS),
             marks: 0,
-            writing: VecDeque::new(),
-            unmarked: content.me != peer,
+            pending_writes: VecDeque::new(),
+            base_unwritten: content.peer != peer,
             written: !journal.is_empty(),
             released: Vec::new(),
             messages: Vec::new(),
-            asks: Vec::new(),
-            answers: Vec::new(),
+            requests: Vec::new(),
+            responses: Vec::new(),
             installed: None,
-            certain: VecDeque::new(),
-            young: Some(0),
+            confirmed_checks: VecDeque::new(),
+            startup_elections: Some(0),
             installing: BTreeMap::new(),
-            lent: None,
+            outgoing_snapshot: None,
             incoming: None,
-            founding: founds.then(|| Founding::new(now)),
-            greet_at: now,
+            bootstrap: founds.then(|| Bootstrap::new(now)),
+            hello_at: now,
             contacts: BTreeMap::new(),
             led: None,
             led_since: now,
-            notes: Vec::new(),
+            log_messages: Vec::new(),
             config,
         };
         if begins_alone && !quorum.config.alone && quorum.voters.len() > 1 {
             let message = "no other controller is configured, so this node would form a separate cluster if its \
                  disk were replaced (hint: list the other controllers in controller.quorum.bootstrap.servers)";
-            quorum.notes.push((Level::Warn, message.to_owned()));
+            quorum.log_messages.push((Level::Warn, message.to_owned()));
         }
-        quorum.retime();
+        quorum.reset_election_timeout();
         if quorum.config.again {
             return Ok((quorum, restored));
         }
-        quorum.hurry_election(0);
+        quorum.expedite_election(0);
         // Campaigning writes to an accepted damaged journal, so that the acceptance persists across restarts.
         if (!quorum.config.alone || quorum.config.accepted) && is_sole(&quorum.voters, quorum.peer) {
             quorum.campaign();
@@ -133,7 +133,7 @@ impl Quorum {
 }
 
 /// The last committed index and the voters at that index. Everything on a sole voter's disk is committed.
-fn decided(content: &journal::Content, me: Peer) -> (Index, Vec<Voter>) {
+fn committed_state(content: &journal::Content, me: Peer) -> (Index, Vec<Voter>) {
     let (base, entries) = (&content.base, &content.entries);
     let mut known = (content.hard.commit - base.index) as usize;
     let mut voters = base.voters.clone();

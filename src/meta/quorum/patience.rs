@@ -1,26 +1,28 @@
 //! Election timing. A node waits one to two election timeouts, derived from the seed and the term, and much less when
 //! it knows that there is no leader.
 
-use super::voters::founder;
+use super::voters::initial_peer_id;
 use super::{Peer, Quorum, node_of};
-use crate::event::Loss;
+use crate::event::DisconnectReason;
 use crate::meta::splitmix;
 use crate::types::NodeId;
 use raft::StateRole;
 use raft::eraftpb::{Message, MessageType};
 
 /// Approximate number of ticks until the next election when the leader is known to be gone.
-const HURRY_TICKS: u64 = 4;
+const FAST_ELECTION_TICKS: u64 = 4;
 
 impl Quorum {
     /// Reports that recent messages to `node` may be lost. After a broken or timed-out connection they are sent again
     /// immediately. If the leader refuses connections, an election starts without waiting for the timeout.
-    pub fn unreachable(&mut self, node: NodeId, loss: Loss) {
+    pub fn unreachable(&mut self, node: NodeId, loss: DisconnectReason) {
         match loss {
-            Loss::Broken | Loss::Unreached if self.leads() => self.node.ping(),
-            Loss::Broken | Loss::Unreached if self.leader() == Some(node) => self.give_sign_of_life(),
-            Loss::Refused if self.leader() == Some(node) => self.hurry_election(0),
-            Loss::Broken | Loss::Unreached | Loss::Refused => {}
+            DisconnectReason::Broken | DisconnectReason::Unreached if self.leads() => self.node.ping(),
+            DisconnectReason::Broken | DisconnectReason::Unreached if self.leader() == Some(node) => {
+                self.send_heartbeat_response()
+            }
+            DisconnectReason::Refused if self.leader() == Some(node) => self.expedite_election(0),
+            DisconnectReason::Broken | DisconnectReason::Unreached | DisconnectReason::Refused => {}
         }
         let peers = self.node.raft.prs().iter().map(|(peer, _)| *peer);
         for peer in peers.filter(|peer| node_of(*peer) == Some(node)).collect::<Vec<Peer>>() {
@@ -30,7 +32,7 @@ impl Quorum {
     }
 
     /// Sends an unsolicited heartbeat response to the leader.
-    fn give_sign_of_life(&mut self) {
+    fn send_heartbeat_response(&mut self) {
         let raft = &self.node.raft;
         let mut message = Message::default();
         message.set_msg_type(MessageType::MsgHeartbeatResponse);
@@ -42,22 +44,22 @@ impl Quorum {
 
     /// Shortens elections at startup, before any leader is known. The wait doubles each time so that votes have time to
     /// arrive.
-    pub(super) fn hurry_while_young(&mut self) {
-        let Some(begun) = self.young.filter(|_| self.votes()) else { return };
+    pub(super) fn expedite_startup_election(&mut self) {
+        let Some(begun) = self.startup_elections.filter(|_| self.votes()) else { return };
         if self.leader().is_some() {
-            self.young = None;
+            self.startup_elections = None;
         } else if self.node.raft.election_elapsed == 0 {
-            self.young = Some(begun + 1);
-            self.hurry_election(begun + 1);
+            self.startup_elections = Some(begun + 1);
+            self.expedite_election(begun + 1);
         }
     }
 
     /// Starts the next election within a few ticks, with jitter, and allows votes to be granted immediately.
-    pub(super) fn hurry_election(&mut self, doublings: u32) {
+    pub(super) fn expedite_election(&mut self, doublings: u32) {
         let seed = self.seed();
         let raft = &mut self.node.raft;
         let mut state = seed ^ raft.term.wrapping_mul(0xa076_1d64_78bd_642f);
-        let most = HURRY_TICKS << doublings.min(8);
+        let most = FAST_ELECTION_TICKS << doublings.min(8);
         let wait = (most / 2 + splitmix(&mut state) % most) as usize;
         let mut elapsed = raft.randomized_election_timeout().saturating_sub(1 + wait);
         if raft.leader_id > 0 {
@@ -68,7 +70,7 @@ impl Quorum {
     }
 
     /// Clears a silent leader on an observer. In raft-rs, a non-voter never times out its leader.
-    pub(super) fn miss_leader(&mut self) {
+    pub(super) fn expire_observed_leader(&mut self) {
         let raft = &mut self.node.raft;
         if !raft.promotable() && raft.election_elapsed >= raft.randomized_election_timeout() {
             raft.election_elapsed = 0;
@@ -90,7 +92,7 @@ impl Quorum {
 
     /// Replaces the election timeout that raft-rs draws from system randomness with one derived from the seed and the
     /// term.
-    pub(super) fn retime(&mut self) {
+    pub(super) fn reset_election_timeout(&mut self) {
         let seed = self.seed();
         let raft = &mut self.node.raft;
         let ticks = raft.election_timeout();
@@ -100,6 +102,6 @@ impl Quorum {
     }
 
     fn seed(&self) -> u64 {
-        self.config.seed ^ founder(self.config.node).wrapping_mul(0x9e37_79b9_7f4a_7c15)
+        self.config.seed ^ initial_peer_id(self.config.node).wrapping_mul(0x9e37_79b9_7f4a_7c15)
     }
 }

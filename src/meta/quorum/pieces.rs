@@ -1,30 +1,30 @@
 //! Snapshot transfer in chunks of at most [`CHUNK_BYTES`]. The receiver requests each chunk and retries on timeout, so
 //! at most one chunk is in flight per receiver.
 
-use super::message::{BadMessage, Place, check};
+use super::message::{BadMessage, ChunkPosition, check};
 use super::{Index, Peer, Quorum, raft_index_of};
 use crate::types::Millis;
 use raft::eraftpb::{Message, Snapshot};
 use raft::{ProgressState, SnapshotStatus, StateRole};
 
 /// Maximum amount of snapshot data in one message.
-pub(super) const PIECE_BYTES: usize = 1 << 20;
+pub(super) const CHUNK_BYTES: usize = 1 << 20;
 /// Maximum size of a snapshot.
 const SNAPSHOT_BYTES_MAX: usize = 1 << 30;
 
 /// A partially received snapshot.
-pub(super) struct Incoming {
+pub(super) struct IncomingSnapshot {
     /// The raft message that carries the snapshot, without the data.
     message: Message,
     size: usize,
-    have: Vec<u8>,
+    received: Vec<u8>,
     /// When to request the next chunk again.
-    pub ask_at: Millis,
+    pub retry_at: Millis,
 }
 
-impl Incoming {
-    fn place(&self, from: Peer) -> Place {
-        Place { from, index: raft_index_of(&self.message), position: self.have.len() }
+impl IncomingSnapshot {
+    fn next_position(&self, from: Peer) -> ChunkPosition {
+        ChunkPosition { from, index: raft_index_of(&self.message), position: self.received.len() }
     }
 }
 
@@ -33,19 +33,19 @@ impl Quorum {
     /// requests.
     pub(super) fn encode(&mut self, message: &Message) -> Vec<u8> {
         let size = message.get_snapshot().data.len();
-        if size <= PIECE_BYTES {
+        if size <= CHUNK_BYTES {
             return self.codec.raft(message);
         }
         let whole = message.get_snapshot().clone();
-        let first = whole.data[..PIECE_BYTES].to_vec();
-        self.lent = Some(whole);
+        let first = whole.data[..CHUNK_BYTES].to_vec();
+        self.outgoing_snapshot = Some(whole);
         let mut offer = message.clone();
         offer.mut_snapshot().data = first.into();
         self.codec.offer(size, &offer)
     }
 
     /// Handles the first chunk of a snapshot.
-    pub(super) fn hear_offer(&mut self, size: usize, mut message: Message) -> Result<(), BadMessage> {
+    pub(super) fn handle_offer(&mut self, size: usize, mut message: Message) -> Result<(), BadMessage> {
         let first = std::mem::take(&mut message.mut_snapshot().data).to_vec();
         if size > SNAPSHOT_BYTES_MAX || first.len() >= size {
             return Err(BadMessage::new(format!(
@@ -58,67 +58,67 @@ impl Quorum {
         if message.term < self.node.raft.term {
             return Ok(());
         }
-        let same = |one: &Incoming| {
+        let same = |one: &IncomingSnapshot| {
             let (a, b) = (one.message.get_snapshot().get_metadata(), message.get_snapshot().get_metadata());
             one.message.from == message.from && one.size == size && (a.index, a.term) == (b.index, b.term)
         };
         let have = match self.incoming.take().filter(same) {
-            Some(before) => before.have,
+            Some(before) => before.received,
             None => first,
         };
-        self.incoming = Some(Incoming { message, size, have, ask_at: 0 });
-        self.want_more();
+        self.incoming = Some(IncomingSnapshot { message, size, received: have, retry_at: 0 });
+        self.request_next_chunk();
         Ok(())
     }
 
     /// Handles a snapshot chunk, ignoring it unless it is the expected one.
-    pub(super) fn hear_piece(&mut self, at: Place, data: &[u8]) -> Result<(), BadMessage> {
+    pub(super) fn handle_chunk(&mut self, at: ChunkPosition, data: &[u8]) -> Result<(), BadMessage> {
         let Some(mut incoming) = self.incoming.take() else { return Ok(()) };
         // A chunk that was requested twice arrives twice.
-        let fits = at == incoming.place(incoming.message.from);
+        let fits = at == incoming.next_position(incoming.message.from);
         if fits {
-            if data.is_empty() || incoming.have.len() + data.len() > incoming.size {
+            if data.is_empty() || incoming.received.len() + data.len() > incoming.size {
                 return Err(BadMessage::new("a snapshot chunk is empty or exceeds the snapshot size"));
             }
-            incoming.have.extend_from_slice(data);
+            incoming.received.extend_from_slice(data);
         }
-        if incoming.have.len() < incoming.size {
+        if incoming.received.len() < incoming.size {
             self.incoming = Some(incoming);
             if fits {
-                self.want_more();
+                self.request_next_chunk();
             }
             return Ok(());
         }
-        incoming.message.mut_snapshot().data = incoming.have.into();
-        self.hear_raft(incoming.message)
+        incoming.message.mut_snapshot().data = incoming.received.into();
+        self.handle_raft_message(incoming.message)
     }
 
     /// Requests an overdue chunk again.
-    pub(super) fn ask_if_late(&mut self, now: Millis) {
+    pub(super) fn retry_chunk_if_due(&mut self, now: Millis) {
         // Drop a snapshot from an earlier term. The new leader offers its own if one is needed.
         self.incoming.take_if(|incoming| incoming.message.term < self.node.raft.term);
-        if self.incoming.as_ref().is_some_and(|incoming| incoming.ask_at <= now) {
-            self.want_more();
+        if self.incoming.as_ref().is_some_and(|incoming| incoming.retry_at <= now) {
+            self.request_next_chunk();
         }
     }
 
-    fn want_more(&mut self) {
+    fn request_next_chunk(&mut self) {
         let Some(incoming) = &mut self.incoming else { return };
-        incoming.ask_at = self.clock.saturating_add(self.config.election_ms.max(1));
-        let (to, place) = (incoming.message.from, incoming.place(self.peer));
-        self.send(to, self.codec.want(place));
+        incoming.retry_at = self.clock.saturating_add(self.config.election_ms.max(1));
+        let (to, place) = (incoming.message.from, incoming.next_position(self.peer));
+        self.send(to, self.codec.fetch_chunk(place));
     }
 
     /// Handles a request for the next chunk of an offered snapshot.
-    pub(super) fn hear_want(&mut self, want: Place) {
+    pub(super) fn handle_fetch_chunk(&mut self, want: ChunkPosition) {
         let is_lent = |lent: &&Snapshot| lent.get_metadata().index == want.index;
-        let Some(lent) = self.lent.as_ref().filter(is_lent) else {
+        let Some(lent) = self.outgoing_snapshot.as_ref().filter(is_lent) else {
             // A newer snapshot has replaced it and is offered next.
             return self.snapshot_lost(want.from);
         };
-        let end = want.position.saturating_add(PIECE_BYTES).min(lent.data.len());
+        let end = want.position.saturating_add(CHUNK_BYTES).min(lent.data.len());
         if want.position < end {
-            let piece = self.codec.piece(Place { from: self.peer, ..want }, &lent.data[want.position..end]);
+            let piece = self.codec.chunk(ChunkPosition { from: self.peer, ..want }, &lent.data[want.position..end]);
             self.installing.insert(want.from, self.clock);
             self.send(want.from, piece);
         }
@@ -151,7 +151,7 @@ impl Quorum {
             }
         }
         if self.installing.is_empty() {
-            self.lent = None;
+            self.outgoing_snapshot = None;
         }
     }
 }

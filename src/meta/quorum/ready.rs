@@ -104,14 +104,14 @@ pub struct QuorumStatus {
     pub term: Term,
     /// The last entry known to be committed.
     pub committed: Index,
-    pub voters: Vec<Standing>,
+    pub voters: Vec<NodeProgress>,
     /// Only the leader knows the observers.
-    pub observers: Vec<Standing>,
+    pub observers: Vec<NodeProgress>,
 }
 
 /// The replication progress of a voter or observer.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Standing {
+pub struct NodeProgress {
     pub node: NodeId,
     /// The id of the directory that holds its journal, or zero if unknown.
     pub directory: Uuid,

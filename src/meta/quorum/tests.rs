@@ -146,7 +146,7 @@ struct Group {
     now: Millis,
     nodes: BTreeMap<NodeId, (Quorum, Vec<u8>)>,
     /// Nodes that are cut off from the network.
-    away: Vec<NodeId>,
+    disconnected: Vec<NodeId>,
     applied: BTreeMap<NodeId, Vec<Vec<u8>>>,
     /// Confirmed leadership checks.
     confirmed: Vec<(NodeId, u64)>,
@@ -157,7 +157,7 @@ struct Group {
 impl Group {
     fn new() -> Group {
         let (nodes, applied) = (BTreeMap::new(), BTreeMap::new());
-        Group { now: 0, nodes, away: Vec::new(), applied, confirmed: Vec::new(), notes: Vec::new(), largest: 0 }
+        Group { now: 0, nodes, disconnected: Vec::new(), applied, confirmed: Vec::new(), notes: Vec::new(), largest: 0 }
     }
 
     /// Starts a node on its existing journal, or on an empty one.
@@ -177,7 +177,7 @@ impl Group {
 
     fn leader(&self) -> Option<NodeId> {
         let active = |(id, (quorum, _)): (&NodeId, &(Quorum, Vec<u8>))| quorum.active().map(|term| (term, *id));
-        self.nodes.iter().filter(|(id, _)| !self.away.contains(id)).filter_map(active).max().map(|(_, id)| id)
+        self.nodes.iter().filter(|(id, _)| !self.disconnected.contains(id)).filter_map(active).max().map(|(_, id)| id)
     }
 
     fn quorum(&mut self, id: NodeId) -> &mut Quorum {
@@ -202,7 +202,7 @@ impl Group {
                 self.drive(id, &mut mail);
             }
             while let Some((to, bytes)) = mail.pop() {
-                if let Some((quorum, _)) = self.nodes.get_mut(&to).filter(|_| !self.away.contains(&to)) {
+                if let Some((quorum, _)) = self.nodes.get_mut(&to).filter(|_| !self.disconnected.contains(&to)) {
                     quorum.receive(self.now, &bytes).expect("a valid message");
                     self.drive(to, &mut mail);
                 }
@@ -220,7 +220,7 @@ impl Group {
         loop {
             if quorum.wants_snapshot() {
                 let index = quorum.applied();
-                let write = quorum.compact(now, index, || vec![7; 5 * pieces::PIECE_BYTES / 2]);
+                let write = quorum.compact(now, index, || vec![7; 5 * pieces::CHUNK_BYTES / 2]);
                 if let Some(write) = write {
                     *journal = write.batch;
                     quorum.persisted(write.mark);
@@ -241,7 +241,7 @@ impl Group {
             let answers = ready.answers.into_iter().filter_map(|(peer, bytes)| Some((node_of(peer)?, bytes)));
             let sent: Vec<_> = ready.messages.into_iter().chain(ready.asks).chain(answers).collect();
             self.largest = sent.iter().map(|(_, bytes)| bytes.len()).max().unwrap_or(0).max(self.largest);
-            if !self.away.contains(&id) {
+            if !self.disconnected.contains(&id) {
                 // Messages are popped from the end.
                 mail.splice(0..0, sent.into_iter().rev());
             }
@@ -261,7 +261,7 @@ fn three() -> Group {
 }
 
 #[test]
-fn nobody_stands_while_the_leader_speaks() {
+fn no_election_starts_while_the_leader_is_alive() {
     let mut group = three();
     group.run(500, |_| false);
     let is_missed = |group: &mut Group| THREE.iter().any(|id| group.quorum(*id).leader() != Some(1));
@@ -291,10 +291,10 @@ fn a_majority_founds_a_cluster_after_a_while_and_the_third_comes_later() {
     group.start(1, &THREE);
     assert!(group.run(1_000, |group| group.quorum(1).votes()), "{:?}", group.quorum(2).status());
     assert!(group.run(1_000, |group| group.voters(2) == THREE), "node 1's unused initial voter is removed");
-    assert!(group.largest < 2 * pieces::PIECE_BYTES, "a message of {} bytes", group.largest);
+    assert!(group.largest < 2 * pieces::CHUNK_BYTES, "a message of {} bytes", group.largest);
     assert_eq!(
         group.applied[&1].iter().map(Vec::len).max(),
-        Some(5 * pieces::PIECE_BYTES / 2),
+        Some(5 * pieces::CHUNK_BYTES / 2),
         "the whole snapshot arrives"
     );
 }
@@ -304,21 +304,21 @@ fn a_majority_founds_a_cluster_after_a_while_and_the_third_comes_later() {
 #[test]
 fn a_wiped_disk_does_not_vote_again() {
     let mut group = three();
-    group.away = vec![2];
+    group.disconnected = vec![2];
     group.quorum(1).propose(b"one".to_vec()).expect("the node is the leader");
     assert!(group.run(20, |group| group.applied[&1].contains(&b"one".to_vec())));
-    group.away = vec![1];
+    group.disconnected = vec![1];
     group.wipe(3);
     group.start(3, &THREE);
     assert!(!group.run(3_000, |group| group.leader().is_some()), "no leader may be elected without node 1");
-    group.away = Vec::new();
+    group.disconnected = Vec::new();
     assert!(group.run(2_000, |group| group.quorum(3).votes() && group.voters(1) == THREE), "{:?}", group.notes);
     assert!(group.applied[&2].contains(&b"one".to_vec()));
 }
 
 /// The voter set at the end of the journal counts, not the initial one.
 #[test]
-fn a_damaged_journal_votes_as_a_new_one_where_others_can_let_it() {
+fn a_damaged_journal_gets_a_new_peer_id_if_other_voters_exist() {
     let reopened = |group: &mut Group, id: NodeId, accepted: bool| {
         let config = QuorumConfig { damaged: true, accepted, alone: false, ..config(id, &THREE) };
         Quorum::open(config, 0, &group.nodes[&id].1).map(|(quorum, _)| quorum)
@@ -346,11 +346,11 @@ fn a_leader_is_certain_of_it_only_while_a_majority_hears_it() {
     group.quorum(1).confirm(7);
     assert!(group.run(1, |group| group.confirmed == [(1, 7)]), "one round trip is enough: {:?}", group.confirmed);
     // A partitioned leader briefly considers itself the leader, but its check is never confirmed.
-    group.away = vec![1];
+    group.disconnected = vec![1];
     group.quorum(1).confirm(8);
     assert_eq!(group.quorum(1).active(), Some(1));
     assert!(group.run(500, |group| group.leader() == Some(2) || group.leader() == Some(3)));
-    group.away.clear();
+    group.disconnected.clear();
     assert!(!group.run(500, |group| group.confirmed.len() > 1));
     assert_eq!(group.quorum(1).active(), None);
 }
@@ -364,9 +364,9 @@ fn voters_come_and_go() {
     let told = observer(&mut group).expect("an observer");
     assert_eq!((told.node, told.directory, told.address), (4, Uuid([4; 16]), Some(("n4".into(), 9093))));
     assert!(!group.quorum(4).votes(), "node 4 has not been added as a voter");
-    assert_eq!(group.quorum(1).add_voter(3, Uuid([3; 16]), None), Err(NotChanged::Duplicate));
-    assert_eq!(group.quorum(1).add_voter(4, Uuid([9; 16]), None), Err(NotChanged::NotFound));
-    assert_eq!(group.quorum(2).add_voter(4, Uuid([4; 16]), None), Err(NotChanged::NotLeader));
+    assert_eq!(group.quorum(1).add_voter(3, Uuid([3; 16]), None), Err(VoterChangeError::Duplicate));
+    assert_eq!(group.quorum(1).add_voter(4, Uuid([9; 16]), None), Err(VoterChangeError::NotFound));
+    assert_eq!(group.quorum(2).add_voter(4, Uuid([4; 16]), None), Err(VoterChangeError::NotLeader));
     assert_eq!(group.quorum(1).add_voter(4, Uuid([4; 16]), None), Ok(()));
     assert!(group.run(100, |group| group.quorum(4).votes() && group.voters(2) == [1, 2, 3, 4]));
     // When the leader is removed, another voter takes over immediately.
@@ -382,7 +382,7 @@ fn voters_come_and_go() {
     let next = if leader == 4 { 3 } else { 4 };
     assert_eq!(group.quorum(leader).transfer_to(next), Ok(()));
     assert!(group.run(60, |group| group.leader() == Some(next)));
-    assert_eq!(group.quorum(next).transfer_to(1), Err(NotChanged::NotFound));
+    assert_eq!(group.quorum(next).transfer_to(1), Err(VoterChangeError::NotFound));
     // After a restart, the journals determine the voters.
     [1, 2, 3, 4].iter().for_each(|id| group.start(*id, &THREE));
     assert_eq!(group.voters(4), [2, 3, 4]);
@@ -391,26 +391,26 @@ fn voters_come_and_go() {
 
 /// A new leader does not know yet which nodes are reachable.
 #[test]
-fn no_vote_ends_before_enough_others_were_heard() {
+fn voter_removal_requires_a_responsive_majority() {
     let mut group = three();
-    group.away = vec![3];
+    group.disconnected = vec![3];
     assert_eq!(group.quorum(1).transfer_to(2), Ok(()));
     assert!(group.run(60, |group| group.leader() == Some(2)));
     let ended = |group: &mut Group| group.quorum(2).remove_voter(1, Uuid::ZERO).is_ok();
     assert!(!group.run(200, ended), "only 2 and 3 would remain and 3 is down, so the quorum could never add a voter");
-    group.away = Vec::new();
+    group.disconnected = Vec::new();
     assert!(group.run(200, ended));
 }
 
 /// The remaining voter has written nothing since the removal.
 #[test]
-fn who_does_not_vote_any_more_is_not_waited_for_after_a_restart() {
+fn voter_removal_survives_a_restart() {
     let mut group = three();
     for gone in [3, 2] {
         assert_eq!(group.quorum(1).remove_voter(gone, Uuid::ZERO), Ok(()));
         assert!(group.run(100, |group| !group.voters(1).contains(&gone)));
     }
-    group.away = vec![2, 3];
+    group.disconnected = vec![2, 3];
     group.start(1, &THREE);
     assert_eq!(group.voters(1), [1]);
     assert!(group.run(500, |group| group.leader() == Some(1)));
@@ -418,20 +418,20 @@ fn who_does_not_vote_any_more_is_not_waited_for_after_a_restart() {
 
 /// The leader is not among the voters that node 5 knows, and has never heard from node 5.
 #[test]
-fn who_slept_finds_a_leader_that_it_did_not_know() {
+fn a_lagging_observer_finds_a_newly_added_leader() {
     let mut group = three();
     [4, 5].iter().for_each(|id| group.start(*id, &[]));
-    let listens = |node: &Standing| node.caught_up.is_some();
+    let listens = |node: &NodeProgress| node.caught_up.is_some();
     assert!(
         group.run(300, |group| group.quorum(1).status().observers.iter().filter(|node| listens(node)).count() == 2)
     );
-    group.away = vec![5];
+    group.disconnected = vec![5];
     assert_eq!(group.quorum(1).add_voter(4, Uuid([4; 16]), None), Ok(()));
     assert!(group.run(100, |group| group.quorum(4).votes()));
     assert_eq!(group.quorum(1).transfer_to(4), Ok(()));
     assert!(group.run(60, |group| group.leader() == Some(4)));
     group.quorum(4).propose(b"late".to_vec()).expect("the node is the leader");
-    group.away = Vec::new();
+    group.disconnected = Vec::new();
     assert!(group.run(500, |group| group.applied[&5].contains(&b"late".to_vec())), "{:?}", group.nodes[&5].0);
 }
 
@@ -480,7 +480,7 @@ fn nonsense_is_refused_and_changes_nothing() {
     bad.extend((0..7).map(|kind| [&[kind], cluster.as_slice(), &[0, 0, 1]].concat()));
     bad.push(Codec::new(Uuid([9; 16])).hello(&message::Hello::default()));
     let message = |change: &dyn Fn(&mut Message)| {
-        let Ok(Told::Raft(mut m)) = codec.decode(good) else { panic!("a valid raft message") };
+        let Ok(QuorumMessage::Raft(mut m)) = codec.decode(good) else { panic!("a valid raft message") };
         change(&mut m);
         codec.raft(&m)
     };
@@ -513,7 +513,7 @@ fn nonsense_is_refused_and_changes_nothing() {
     }
     assert_eq!(before, format!("{q:?}"));
     assert_eq!(
-        q.receive(200, &message(&|m| m.to = voters::newcomer(1, 9))),
+        q.receive(200, &message(&|m| m.to = voters::new_peer_id(1, 9))),
         Ok(Some(2)),
         "a message for another journal is ignored without an error"
     );

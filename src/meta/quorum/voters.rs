@@ -16,7 +16,7 @@ pub type Peer = u64;
 /// Maximum number of voters, including during a replacement.
 pub(super) const VOTERS_MAX: usize = 64;
 /// Placeholder voter for a node that does not know its cluster's voters yet.
-pub(super) const SOMEBODY: Peer = u64::MAX;
+pub(super) const PLACEHOLDER_VOTER: Peer = u64::MAX;
 
 /// A voter, as recorded in the log.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -37,13 +37,13 @@ impl Voter {
 }
 
 /// The peer id of an initial voter.
-pub(super) fn founder(node: NodeId) -> Peer {
+pub(super) fn initial_peer_id(node: NodeId) -> Peer {
     (i64::from(node) + 1) as u64
 }
 
 /// The peer id of a node whose journal was created when the cluster may already have existed.
-pub(super) fn newcomer(node: NodeId, journal: u64) -> Peer {
-    founder(node) << 32 | (journal >> 32).max(1)
+pub(super) fn new_peer_id(node: NodeId, journal: u64) -> Peer {
+    initial_peer_id(node) << 32 | (journal >> 32).max(1)
 }
 
 /// The node id within a peer id.
@@ -94,7 +94,7 @@ pub(super) fn take_address(r: &mut Reader<'_>) -> Result<Option<(String, u16)>, 
 }
 
 /// The change that adds a voter or updates its details.
-pub(super) fn joins(voter: &Voter) -> ConfChange {
+pub(super) fn add_voter_change(voter: &Voter) -> ConfChange {
     let mut context = Writer::new();
     put(&mut context, std::slice::from_ref(voter));
     let context = context.into_bytes().into();
@@ -102,7 +102,7 @@ pub(super) fn joins(voter: &Voter) -> ConfChange {
 }
 
 /// The change that removes a voter.
-pub(super) fn leaves(peer: Peer) -> ConfChange {
+pub(super) fn remove_voter_change(peer: Peer) -> ConfChange {
     ConfChange { change_type: ConfChangeType::RemoveNode, node_id: peer, ..ConfChange::default() }
 }
 
@@ -153,11 +153,17 @@ mod tests {
 
     #[test]
     fn a_node_has_another_number_with_each_journal() {
-        let numbers = [founder(0), founder(7), newcomer(0, 5 << 32), newcomer(7, 6 << 32), newcomer(7, 0)];
+        let numbers = [
+            initial_peer_id(0),
+            initial_peer_id(7),
+            new_peer_id(0, 5 << 32),
+            new_peer_id(7, 6 << 32),
+            new_peer_id(7, 0),
+        ];
         assert_eq!(numbers, [1, 8, 1 << 32 | 5, 8 << 32 | 6, 8 << 32 | 1]);
         assert_eq!(numbers.map(node_of), [Some(0), Some(7), Some(0), Some(7), Some(7)]);
-        assert_eq!((node_of(0), node_of(SOMEBODY)), (None, None));
-        assert_eq!(node_of(newcomer(NodeId::MAX, u64::MAX)), Some(NodeId::MAX));
+        assert_eq!((node_of(0), node_of(PLACEHOLDER_VOTER)), (None, None));
+        assert_eq!(node_of(new_peer_id(NodeId::MAX, u64::MAX)), Some(NodeId::MAX));
     }
 
     #[test]
@@ -169,12 +175,12 @@ mod tests {
             ..Entry::default()
         };
         let mut voters = vec![Voter { peer: 2, ..Voter::default() }, Voter { peer: 9, ..Voter::default() }];
-        let told = change_in(&entry(&joins(&voter))).expect("a valid entry").expect("a change");
+        let told = change_in(&entry(&add_voter_change(&voter))).expect("a valid entry").expect("a change");
         apply(&mut voters, &told);
         assert_eq!(voters[1], voter);
-        apply_all(&mut voters, &[entry(&leaves(2)), entry(&leaves(9))]);
+        apply_all(&mut voters, &[entry(&remove_voter_change(2)), entry(&remove_voter_change(9))]);
         assert_eq!(voters, [voter], "the last voter stays");
-        let mut bad = joins(&voters[0]);
+        let mut bad = add_voter_change(&voters[0]);
         bad.node_id = 4;
         assert!(change_in(&entry(&bad)).is_err(), "the peer id must match the voter in the context");
     }

@@ -7,16 +7,16 @@ fn follower(end: Offset, epochs: &[(Epoch, Offset)]) -> Follower {
     Follower::new(LogId(1), 1, 7, 2, opened(end, epochs), 0, Durability::Disk)
 }
 
-fn place(offset: Offset, last_epoch: Epoch) -> Position {
+fn position(offset: Offset, last_epoch: Epoch) -> Position {
     Position { offset, last_epoch, epoch: 7, start: 0, high_watermark: 0 }
 }
 
-fn nothing<'a>() -> Heard<'a> {
-    Heard { error: ErrorCode::None, high_watermark: 0, start: 0, diverging: None, batches: &[] }
+fn empty_response<'a>() -> FetchPartitionResponse<'a> {
+    FetchPartitionResponse { error: ErrorCode::None, high_watermark: 0, start: 0, diverging: None, batches: &[] }
 }
 
-fn parts<'a>(epoch: Epoch, end: Offset) -> Heard<'a> {
-    Heard { diverging: Some((epoch, end)), ..nothing() }
+fn diverging_response<'a>(epoch: Epoch, end: Offset) -> FetchPartitionResponse<'a> {
+    FetchPartitionResponse { diverging: Some((epoch, end)), ..empty_response() }
 }
 
 /// The base offset, end offset and epoch of each batch to append.
@@ -34,8 +34,8 @@ fn appended(step: &Step<'_>) -> Vec<(Offset, Offset, Epoch)> {
 fn rule_1_the_high_watermark_is_learned_with_the_next_answer_and_no_higher_than_what_is_safe() {
     let mut follower = follower(0, &[]);
     let batches = [batch_at(0, 3, 4), batch_at(4, 7, 2)].concat();
-    let heard = Heard { high_watermark: 6, batches: &batches, ..nothing() };
-    let step = follower.heard(0, &place(0, -1), &heard);
+    let heard = FetchPartitionResponse { high_watermark: 6, batches: &batches, ..empty_response() };
+    let step = follower.handle_response(0, &position(0, -1), &heard);
     assert_eq!(appended(&step), [(0, 4, 3), (4, 6, 7)]);
     assert_eq!(follower.epochs().entries(), [(3, 0), (7, 4)]);
     assert_eq!((follower.high_watermark(), follower.position(0)), (0, None));
@@ -44,24 +44,28 @@ fn rule_1_the_high_watermark_is_learned_with_the_next_answer_and_no_higher_than_
     assert!(follower.synced_to(0, 6).high_watermark);
     assert_eq!(
         (follower.high_watermark(), follower.position(0)),
-        (6, Some(Position { high_watermark: 6, ..place(6, 7) }))
+        (6, Some(Position { high_watermark: 6, ..position(6, 7) }))
     );
 }
 
 #[test]
-fn with_the_page_cache_promise_it_asks_for_more_at_once() {
+fn with_page_cache_durability_it_fetches_again_immediately() {
     let durability = Durability::PageCache { flush_messages: i64::MAX, flush_ms: i64::MAX };
     let mut follower = Follower::new(LogId(1), 1, 7, 2, opened(0, &[]), 0, durability);
-    follower.heard(0, &place(0, -1), &Heard { batches: &batch_at(0, 7, 4), ..nothing() });
+    follower.handle_response(
+        0,
+        &position(0, -1),
+        &FetchPartitionResponse { batches: &batch_at(0, 7, 4), ..empty_response() },
+    );
     assert!(!follower.appended_to(0, 4).sync);
-    assert_eq!(follower.position(0), Some(place(4, 7)));
+    assert_eq!(follower.position(0), Some(position(4, 7)));
 }
 
 #[test]
 fn rule_3_it_cuts_by_epoch_and_not_to_its_high_watermark() {
     let mut follower = Follower::new(LogId(1), 1, 7, 2, opened(20, &[(1, 0), (5, 10)]), 4, Durability::Disk);
     // Local records after epoch 1 were never committed. Records below 10 may have been, despite the high watermark.
-    assert_eq!(follower.heard(0, &place(20, 5), &parts(1, 15)), Step::Truncate(10));
+    assert_eq!(follower.handle_response(0, &position(20, 5), &diverging_response(1, 15)), Step::Truncate(10));
     assert_eq!(follower.high_watermark(), 4);
 }
 
@@ -69,23 +73,31 @@ fn rule_3_it_cuts_by_epoch_and_not_to_its_high_watermark() {
 fn rule_4_it_cuts_again_until_the_epochs_agree() {
     let mut first = follower(30, &[(1, 0), (2, 10), (4, 20)]);
     // The leader's largest epoch below 4 is 3, which the follower lacks. It truncates all of epoch 4 and fetches again.
-    assert_eq!(first.heard(0, &place(30, 4), &parts(3, 25)), Step::Truncate(20));
+    assert_eq!(first.handle_response(0, &position(30, 4), &diverging_response(3, 25)), Step::Truncate(20));
     let mut second = follower(20, &[(1, 0), (2, 10)]);
-    assert_eq!(second.heard(0, &place(20, 2), &parts(1, 7)), Step::Truncate(7));
+    assert_eq!(second.handle_response(0, &position(20, 2), &diverging_response(1, 7)), Step::Truncate(7));
     let mut third = follower(7, &[(1, 0)]);
-    assert_eq!(third.heard(0, &place(7, 1), &nothing()), Step::Nothing);
+    assert_eq!(third.handle_response(0, &position(7, 1), &empty_response()), Step::Nothing);
 }
 
 #[test]
-fn where_nothing_agrees_it_begins_anew() {
+fn a_fully_diverged_log_is_truncated_completely() {
     let mut late = follower(30, &[(4, 0)]);
-    assert_eq!(late.heard(0, &place(30, 4), &Heard { start: 12, ..parts(2, 0) }), Step::Restart(12, &[]));
+    assert_eq!(
+        late.handle_response(0, &position(30, 4), &FetchPartitionResponse { start: 12, ..diverging_response(2, 0) }),
+        Step::Restart(12, &[])
+    );
     let mut behind = follower(8, &[(4, 0)]);
-    let out_of_range = Heard { error: ErrorCode::OffsetOutOfRange, start: 50, high_watermark: -1, ..nothing() };
-    assert_eq!(behind.heard(0, &place(8, 4), &out_of_range), Step::Restart(50, &[]));
+    let out_of_range = FetchPartitionResponse {
+        error: ErrorCode::OffsetOutOfRange,
+        start: 50,
+        high_watermark: -1,
+        ..empty_response()
+    };
+    assert_eq!(behind.handle_response(0, &position(8, 4), &out_of_range), Step::Restart(50, &[]));
     let mut unknown = follower(8, &[(4, 0)]);
-    let out_of_range = Heard { start: 0, ..out_of_range };
-    assert_eq!(unknown.heard(0, &place(8, 4), &out_of_range), Step::Backoff(FOLLOW_BACKOFF_MS));
+    let out_of_range = FetchPartitionResponse { start: 0, ..out_of_range };
+    assert_eq!(unknown.handle_response(0, &position(8, 4), &out_of_range), Step::Backoff(FOLLOW_BACKOFF_MS));
 }
 
 #[test]
@@ -98,14 +110,23 @@ fn rule_5_another_leader_epoch_changes_nothing() {
         ErrorCode::NotLeaderOrFollower,
         ErrorCode::UnknownTopicId,
     ] {
-        let refused = Heard { error: code, high_watermark: 5, batches: &batch_at(5, 7, 1), ..parts(0, 0) };
-        assert_eq!(follower.heard(10, &place(5, 1), &refused), Step::Backoff(FOLLOW_RETRY_MS));
+        let refused = FetchPartitionResponse {
+            error: code,
+            high_watermark: 5,
+            batches: &batch_at(5, 7, 1),
+            ..diverging_response(0, 0)
+        };
+        assert_eq!(follower.handle_response(10, &position(5, 1), &refused), Step::Backoff(FOLLOW_RETRY_MS));
         assert_eq!((follower.end(), follower.high_watermark()), (5, 0));
         assert_eq!(follower.position(10), None);
         assert!(follower.position(10 + FOLLOW_RETRY_MS).is_some());
     }
     // A leader change cancels the backoff.
-    follower.heard(10, &place(5, 1), &Heard { error: ErrorCode::KafkaStorageError, ..nothing() });
+    follower.handle_response(
+        10,
+        &position(5, 1),
+        &FetchPartitionResponse { error: ErrorCode::KafkaStorageError, ..empty_response() },
+    );
     follower.follow(8, 3);
     assert_eq!(follower.position(10).map(|position| position.epoch), Some(8));
     follower.follow(7, 2);
@@ -113,10 +134,11 @@ fn rule_5_another_leader_epoch_changes_nothing() {
 }
 
 #[test]
-fn rule_6_where_logs_part_no_data_is_taken() {
+fn rule_6_no_data_is_appended_when_logs_diverge() {
     let mut follower = follower(20, &[(1, 0), (5, 10)]);
-    let heard = Heard { high_watermark: 20, batches: &batch_at(20, 7, 1), ..parts(1, 10) };
-    assert_eq!(follower.heard(0, &place(20, 5), &heard), Step::Truncate(10));
+    let heard =
+        FetchPartitionResponse { high_watermark: 20, batches: &batch_at(20, 7, 1), ..diverging_response(1, 10) };
+    assert_eq!(follower.handle_response(0, &position(20, 5), &heard), Step::Truncate(10));
     assert_eq!((follower.end(), follower.high_watermark()), (20, 0));
 }
 
@@ -124,33 +146,45 @@ fn rule_6_where_logs_part_no_data_is_taken() {
 #[test]
 fn a_log_of_epochs_that_the_leader_does_not_know_begins_again() {
     let mut short = follower(4, &[(2, 0)]);
-    assert_eq!(short.heard(0, &place(4, 2), &parts(0, 9)), Step::Restart(0, &[]));
+    assert_eq!(short.handle_response(0, &position(4, 2), &diverging_response(0, 9)), Step::Restart(0, &[]));
     let mut long = follower(20, &[(2, 0)]);
-    assert_eq!(long.heard(0, &place(20, 2), &parts(0, 9)), Step::Restart(0, &[]));
+    assert_eq!(long.handle_response(0, &position(20, 2), &diverging_response(0, 9)), Step::Restart(0, &[]));
 }
 
 #[test]
-fn measured_an_answer_counts_only_for_the_question_that_is_open() {
+fn a_response_for_an_outdated_position_is_ignored() {
     let mut follower = follower(20, &[(1, 0), (5, 10)]);
     let late = [
-        Position { epoch: 6, ..place(20, 5) },
-        Position { offset: 15, ..place(20, 5) },
-        Position { last_epoch: 4, ..place(20, 5) },
+        Position { epoch: 6, ..position(20, 5) },
+        Position { offset: 15, ..position(20, 5) },
+        Position { last_epoch: 4, ..position(20, 5) },
     ];
     for asked in late {
-        assert_eq!(follower.heard(0, &asked, &parts(1, 5)), Step::Nothing);
+        assert_eq!(follower.handle_response(0, &asked, &diverging_response(1, 5)), Step::Nothing);
     }
     // While a write is in progress there is no fetch position, so every response is stale.
-    follower.heard(0, &place(20, 5), &Heard { batches: &batch_at(20, 7, 1), ..nothing() });
-    assert_eq!(follower.heard(0, &place(20, 5), &parts(1, 5)), Step::Nothing);
-    assert_eq!(follower.heard(0, &Position { offset: 21, last_epoch: 7, ..place(0, 0) }, &parts(1, 5)), Step::Nothing);
+    follower.handle_response(
+        0,
+        &position(20, 5),
+        &FetchPartitionResponse { batches: &batch_at(20, 7, 1), ..empty_response() },
+    );
+    assert_eq!(follower.handle_response(0, &position(20, 5), &diverging_response(1, 5)), Step::Nothing);
+    assert_eq!(
+        follower.handle_response(
+            0,
+            &Position { offset: 21, last_epoch: 7, ..position(0, 0) },
+            &diverging_response(1, 5)
+        ),
+        Step::Nothing
+    );
 }
 
 #[test]
 fn a_gap_of_compaction_is_filled_with_an_empty_batch() {
     let mut follower = follower(5, &[(1, 0)]);
     let batches = [batch_at(8, 1, 2), batch_at(10, 2, 1), batch_at(40, 3, 2)].concat();
-    let step = follower.heard(0, &place(5, 1), &Heard { batches: &batches, ..nothing() });
+    let step =
+        follower.handle_response(0, &position(5, 1), &FetchPartitionResponse { batches: &batches, ..empty_response() });
     assert_eq!(appended(&step), [(5, 8, 1), (8, 10, 1), (10, 11, 2), (11, 40, 3), (40, 42, 3)]);
     assert_eq!(follower.epochs().entries(), [(1, 0), (2, 10), (3, 11)]);
 }
@@ -161,7 +195,8 @@ fn a_gap_of_compaction_is_filled_with_an_empty_batch() {
 fn a_gap_that_began_earlier_is_filled_from_here_on() {
     let mut follower = follower(4, &[(1, 0)]);
     let batches = [crate::record::compact::filler(0, 7, 1), batch_at(8, 1, 2)].concat();
-    let step = follower.heard(0, &place(4, 1), &Heard { batches: &batches, ..nothing() });
+    let step =
+        follower.handle_response(0, &position(4, 1), &FetchPartitionResponse { batches: &batches, ..empty_response() });
     assert_eq!(appended(&step), [(4, 8, 1), (8, 10, 1)]);
 }
 
@@ -177,9 +212,9 @@ fn a_log_that_begins_within_a_batch_is_begun_where_the_batch_does() {
         Durability::Disk,
     );
     let batches = batch_at(50, 6, 10);
-    let heard = Heard { start: 55, high_watermark: 60, batches: &batches, ..nothing() };
+    let heard = FetchPartitionResponse { start: 55, high_watermark: 60, batches: &batches, ..empty_response() };
     let asked = Position { offset: 55, last_epoch: -1, epoch: 7, start: 55, high_watermark: 0 };
-    let Step::Restart(50, kept) = empty.heard(0, &asked, &heard) else { panic!("expected a restart") };
+    let Step::Restart(50, kept) = empty.handle_response(0, &asked, &heard) else { panic!("expected a restart") };
     let mut again = Follower::new(
         LogId(1),
         2,
@@ -195,14 +230,14 @@ fn a_log_that_begins_within_a_batch_is_begun_where_the_batch_does() {
     // The follower also deletes the records, once it knows that they are committed.
     let asked = Position { offset: 60, last_epoch: 6, epoch: 7, start: 50, high_watermark: 0 };
     assert_eq!(again.trim_due(), None);
-    again.heard(0, &asked, &Heard { start: 55, high_watermark: 60, ..nothing() });
+    again.handle_response(0, &asked, &FetchPartitionResponse { start: 55, high_watermark: 60, ..empty_response() });
     assert_eq!((again.trim_due(), again.trim_due()), (Some(55), None));
     again.trimmed_to(55);
     assert_eq!((again.start(), again.high_watermark()), (55, 60));
 }
 
 #[test]
-fn what_is_no_good_batch_is_not_taken() {
+fn invalid_batches_are_not_appended() {
     let good = batch_at(5, 7, 2);
     let mut torn = [good.clone(), batch_at(7, 7, 1)].concat();
     let last = torn.len() - 1;
@@ -216,12 +251,16 @@ fn what_is_no_good_batch_is_not_taken() {
     ];
     for batches in bad {
         let mut follower = follower(5, &[(1, 0)]);
-        let step = follower.heard(0, &place(5, 1), &Heard { batches: &batches, ..nothing() });
+        let step = follower.handle_response(
+            0,
+            &position(5, 1),
+            &FetchPartitionResponse { batches: &batches, ..empty_response() },
+        );
         assert_eq!(appended(&step), [(5, 7, 7)]);
     }
     let mut follower = follower(5, &[(1, 0)]);
-    let heard = Heard { batches: &good[..70], ..nothing() };
-    assert_eq!(follower.heard(0, &place(5, 1), &heard), Step::Backoff(FOLLOW_BACKOFF_MS));
+    let heard = FetchPartitionResponse { batches: &good[..70], ..empty_response() };
+    assert_eq!(follower.handle_response(0, &position(5, 1), &heard), Step::Backoff(FOLLOW_BACKOFF_MS));
 }
 
 #[test]
@@ -232,7 +271,7 @@ fn rule_24_a_follower_knows_producers_and_leads_on_with_them() {
     builder.set_position(0, 7);
     let batch = builder.finish();
     let mut follower = follower(0, &[]);
-    follower.heard(0, &place(0, -1), &Heard { batches: &batch, ..nothing() });
+    follower.handle_response(0, &position(0, -1), &FetchPartitionResponse { batches: &batch, ..empty_response() });
     follower.appended_to(0, 1);
     follower.synced_to(0, 1);
     let mut leader = Leader::take_over(0, follower, &assignment(8, 9, &[1, 2], &[1, 2]));

@@ -46,7 +46,7 @@ fn a_closed_segment_is_synced_whatever_the_promise() {
 }
 
 #[test]
-fn a_stronger_promise_takes_nothing_back() {
+fn stricter_durability_does_not_lower_the_high_watermark() {
     let mut leader = alone(Durability::PageCache { flush_messages: i64::MAX, flush_ms: i64::MAX });
     leader.accept(0, &header(3)).expect("accepted");
     leader.appended_to(0, 3);
@@ -98,7 +98,7 @@ fn rule_2_nothing_is_committed_while_too_few_are_in_sync() {
     let change = leader.isr_change(1, LAG_MS, &everybody).expect("it has caught up");
     assert_eq!(members(&change), [1, 2]);
     assert_eq!(leader.high_watermark(), 0);
-    assert!(leader.isr_taken(3, 6, vec![1, 2]).high_watermark);
+    assert!(leader.isr_accepted(3, 6, vec![1, 2]).high_watermark);
     assert_eq!((leader.high_watermark(), leader.is_under_min_isr()), (3, false));
     // The minimum is capped at the number of replicas.
     assert!(!leader.set_min_isr(9).high_watermark);
@@ -123,7 +123,7 @@ fn rule_4_the_largest_epoch_not_above_and_where_it_ends() {
 }
 
 #[test]
-fn rule_7_who_leaves_counts_until_the_controller_has_taken_it() {
+fn rule_7_a_leaving_replica_counts_until_the_controller_accepts() {
     let mut leader = leader_of_three(0);
     write(&mut leader, 10);
     leader.fetched_by(500, 2, 7, 10).expect("a replica");
@@ -135,18 +135,18 @@ fn rule_7_who_leaves_counts_until_the_controller_has_taken_it() {
     assert_eq!(leader.high_watermark(), 5);
     assert_eq!(leader.isr_change(1_002, LAG_MS, &everybody), None, "one at a time");
     // The response is lost, so the same proposal is sent again.
-    assert_eq!(leader.isr_refused(&change, ErrorCode::RequestTimedOut).0, Refused::Again);
+    assert_eq!(leader.isr_rejected(&change, ErrorCode::RequestTimedOut).0, Refused::Again);
     assert_eq!(leader.isr_change(1_100, LAG_MS, &everybody), Some(change.clone()));
-    assert!(leader.isr_taken(3, 6, vec![1, 2]).high_watermark);
+    assert!(leader.isr_accepted(3, 6, vec![1, 2]).high_watermark);
     assert_eq!(leader.high_watermark(), 10);
     // A late response to the same proposal is ignored.
-    assert_eq!(leader.isr_refused(&change, ErrorCode::InvalidUpdateVersion).0, Refused::Late);
-    assert_eq!(leader.isr_taken(3, 6, vec![1]), Moved::default());
+    assert_eq!(leader.isr_rejected(&change, ErrorCode::InvalidUpdateVersion).0, Refused::Late);
+    assert_eq!(leader.isr_accepted(3, 6, vec![1]), Moved::default());
     assert_eq!(leader.isr(), [1, 2]);
 }
 
 #[test]
-fn rule_8_only_who_has_the_high_watermark_and_this_epoch_joins() {
+fn rule_8_joining_requires_the_high_watermark_and_the_epoch_start() {
     let mut leader =
         Leader::new(0, LogId(1), 1, &assignment(3, 5, &[1, 2, 3], &[1, 2]), opened(10, &[(1, 0)]), 4, Durability::Disk);
     // The high watermark is stale: 6 is above it, and yet records below 10 may be committed.
@@ -180,7 +180,7 @@ fn rule_11_proposals_carry_the_broker_epochs_of_the_fetches() {
     let change = leader.isr_change(2, LAG_MS, &|node, epoch| (node, epoch) == (2, 9)).expect("it is back");
     assert_eq!(change.isr, [(1, -1), (2, 9)]);
     // After a definite rejection, the follower must fetch again before it is proposed again.
-    assert_eq!(leader.isr_refused(&change, ErrorCode::IneligibleReplica).0, Refused::Dropped);
+    assert_eq!(leader.isr_rejected(&change, ErrorCode::IneligibleReplica).0, Refused::Dropped);
     assert_eq!(leader.isr_change(3, LAG_MS, &everybody), None);
     leader.fetched_by(3, 2, 9, 0).expect("a replica");
     assert!(leader.isr_change(3, LAG_MS, &everybody).is_some());
@@ -211,9 +211,9 @@ fn measured_a_new_member_counts_before_the_controller_publishes_it() {
     assert_eq!(leader.high_watermark(), 0, "3 may be a member by now");
     // The outcome is unknown, so the proposal still counts.
     let asked = IsrChange { leader_epoch: 3, partition_epoch: 5, isr: vec![(1, -1), (2, -1), (3, 7)] };
-    assert_eq!(leader.isr_refused(&asked, ErrorCode::NotController).0, Refused::Again);
+    assert_eq!(leader.isr_rejected(&asked, ErrorCode::NotController).0, Refused::Again);
     assert_eq!(leader.high_watermark(), 0);
-    assert_eq!(leader.isr_refused(&asked, ErrorCode::InvalidUpdateVersion).0, Refused::Waits);
+    assert_eq!(leader.isr_rejected(&asked, ErrorCode::InvalidUpdateVersion).0, Refused::Waits);
     assert_eq!(leader.high_watermark(), 0);
     // New metadata shows that the proposal was not applied.
     assert!(leader.assigned(3, &assignment(3, 6, &[1, 2, 3], &[1, 2])).high_watermark);
@@ -221,7 +221,7 @@ fn measured_a_new_member_counts_before_the_controller_publishes_it() {
 }
 
 #[test]
-fn who_is_ready_while_another_change_is_under_way_counts_already() {
+fn a_caught_up_follower_counts_while_another_change_is_pending() {
     let mut leader =
         Leader::new(0, LogId(1), 1, &assignment(3, 5, &[1, 2, 3], &[1]), opened(0, &[]), 0, Durability::Disk);
     leader.fetched_by(1, 2, 7, 0).expect("a replica");
@@ -231,7 +231,7 @@ fn who_is_ready_while_another_change_is_under_way_counts_already() {
     write(&mut leader, 10);
     leader.fetched_by(2, 2, 7, 10).expect("a replica");
     assert_eq!(leader.high_watermark(), 0);
-    leader.isr_taken(3, 6, vec![1, 2]);
+    leader.isr_accepted(3, 6, vec![1, 2]);
     let change = leader.isr_change(2, LAG_MS, &everybody);
     assert_eq!(change, None, "3 is below the high watermark");
     leader.fetched_by(3, 3, 7, 10).expect("a replica");
@@ -267,7 +267,7 @@ fn a_follower_cannot_have_what_is_still_on_its_way_into_the_leaders_log() {
 }
 
 #[test]
-fn who_takes_over_alone_in_sync_knows_the_high_watermark_at_once() {
+fn a_sole_isr_member_knows_the_high_watermark_on_election() {
     // The log directory was offline and no other replica could lead. There may be no write for a long time.
     let taken_over = |replicas: &[NodeId]| {
         let follower = Follower::new(LogId(1), 1, 7, 2, opened(5, &[(7, 0)]), 2, Durability::Disk);
@@ -278,7 +278,7 @@ fn who_takes_over_alone_in_sync_knows_the_high_watermark_at_once() {
 }
 
 #[test]
-fn who_keeps_up_joins_though_producers_never_pause() {
+fn a_follower_joins_under_continuous_load() {
     let near = || {
         let set = assignment(3, 5, &[1, 2], &[1]);
         let mut leader = Leader::new(0, LogId(1), 1, &set, opened(0, &[]), 0, Durability::Disk);
@@ -286,7 +286,7 @@ fn who_keeps_up_joins_though_producers_never_pause() {
         leader.fetched_by(0, 2, 7, 0).expect("a replica");
         write(&mut leader, 3);
         leader.fetched_by(3, 2, 7, 3).expect("a replica");
-        leader.begins_at(2, 0);
+        leader.set_follower_start(2, 0);
         assert!(leader.may_grow_by(2));
         assert_eq!(leader.isr_change(3, LAG_MS, &everybody), None);
         write(&mut leader, 3);

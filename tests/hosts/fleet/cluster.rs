@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::fmt::Write;
 use std::process::Stdio;
 
-pub const STORIES: &[Story] = &[("cluster_life", 3, life), ("cluster_apply", 3, apply)];
+pub const STORIES: &[Story] = &[("cluster_life", 3, lifecycle), ("cluster_apply", 3, apply)];
 
 /// The number of records produced during the rolling restart, and the rate per second.
 const RECORDS: usize = 100_000;
@@ -17,7 +17,7 @@ const RATE: &str = "10000";
 /// their hostnames.
 pub fn topology(stage: &Stage) {
     let hosts: Vec<&str> = stage.machines.iter().map(|machine| machine.name.as_str()).collect();
-    stage.kq(&["cluster", "init", "--name", "prod", "--hosts", &hosts.join(",")]).ends_with(0);
+    stage.kq(&["cluster", "init", "--name", "prod", "--hosts", &hosts.join(",")]).exits_with(0);
     let mut text = std::fs::read_to_string(stage.home.join("cluster.toml")).expect("the generated topology");
     for machine in &stage.machines {
         let host = format!("host = \"{}\"\n", machine.name);
@@ -28,24 +28,24 @@ pub fn topology(stage: &Stage) {
 
 /// Returns the pid of kqd on each host, or 0 if it is not running.
 pub fn pids(stage: &Stage) -> Vec<i64> {
-    let said = stage.kq(&["ps", "-o", "json"]).ends_with(0);
+    let said = stage.kq(&["ps", "-o", "json"]).exits_with(0);
     let document: serde_json::Value = serde_json::from_str(&said.stdout).expect("JSON");
     let rows = document["data"].as_array().expect("rows").clone();
     rows.iter().map(|row| row["pid"].as_i64().unwrap_or(0)).collect()
 }
 
 /// Deploys and starts with one command, does a rolling restart under load, then stops, starts and destroys the cluster.
-fn life(stage: &mut Stage) {
+fn lifecycle(stage: &mut Stage) {
     topology(stage);
-    stage.kq(&["cluster", "validate"]).ends_with(0).says("cluster prod on kq1, kq2, kq3");
-    stage.kq(&["cluster", "deploy", "--start", "--dry-run"]).ends_with(0).says("Distribute release");
+    stage.kq(&["cluster", "validate"]).exits_with(0).prints("cluster prod on kq1, kq2, kq3");
+    stage.kq(&["cluster", "deploy", "--start", "--dry-run"]).exits_with(0).prints("Distribute release");
     assert!(!stage.machines[0].path("/opt/kq").exists(), "a dry run changes nothing");
-    let up = stage.kq(&["cluster", "deploy", "--start"]).ends_with(0).says("kq topic create -C prod");
+    let up = stage.kq(&["cluster", "deploy", "--start"]).exits_with(0).prints("kq topic create -C prod");
     println!("{}  bare hosts to healthy: {:?}", up.stderr, up.took);
-    let again = stage.kq(&["cluster", "deploy", "--start"]).ends_with(0);
+    let again = stage.kq(&["cluster", "deploy", "--start"]).exits_with(0);
     assert!(!again.stderr.contains("  done  ") || again.stderr.matches("  done  ").count() == 1, "{}", again.stderr);
 
-    stage.kq(&["topic", "create", "-C", "prod", "load", "-p", "6"]).ends_with(0);
+    stage.kq(&["topic", "create", "-C", "prod", "load", "-p", "6"]).exits_with(0);
     let lines = (0..RECORDS).fold(String::new(), |mut text, number| {
         let _ = writeln!(text, "{number}");
         text
@@ -55,7 +55,7 @@ fn life(stage: &mut Stage) {
     producer.args(["console-producer", "-C", "prod", "-t", "load", "--file", "numbers", "--rate", RATE]);
     let producer = producer.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("a producer");
     let before = pids(stage);
-    let rolled = stage.kq(&["cluster", "restart", "--rolling"]).ends_with(0);
+    let rolled = stage.kq(&["cluster", "restart", "--rolling"]).exits_with(0);
     println!("{}  rolling restart: {:?}", rolled.stderr, rolled.took);
     let after = pids(stage);
     assert!(before.iter().zip(&after).all(|(old, new)| old != new && *new > 0), "{before:?} {after:?}");
@@ -64,21 +64,21 @@ fn life(stage: &mut Stage) {
     assert!(produced.status.success() && said.contains("100000 produced, 0 failed"), "{said}");
     check_records(stage);
 
-    let status = stage.kq(&["cluster", "status"]).ends_with(0).says("healthy");
+    let status = stage.kq(&["cluster", "status"]).exits_with(0).prints("healthy");
     println!("{}", status.stdout);
-    let stopped = stage.kq(&["cluster", "stop"]).ends_with(0).says("stopped cleanly");
+    let stopped = stage.kq(&["cluster", "stop"]).exits_with(0).prints("stopped cleanly");
     assert_eq!(pids(stage), [0, 0, 0]);
-    stage.kq(&["cluster", "status"]).ends_with(10).says("kq2 is down");
-    let started = stage.kq(&["cluster", "start"]).ends_with(0);
+    stage.kq(&["cluster", "status"]).exits_with(10).prints("kq2 is down");
+    let started = stage.kq(&["cluster", "start"]).exits_with(0);
     println!("{}  stop: {:?}, start to healthy: {:?}", started.stderr, stopped.took, started.took);
     check_records(stage);
-    stage.kq(&["audit"]).ends_with(0).says("restart cluster prod, one host at a time");
+    stage.kq(&["audit"]).exits_with(0).prints("restart cluster prod, one host at a time");
 
-    stage.kq(&["cluster", "destroy"]).ends_with(2).says("--yes-name prod");
-    stage.kq(&["cluster", "destroy", "--yes-name", "test"]).ends_with(2).says("the cluster name is prod");
+    stage.kq(&["cluster", "destroy"]).exits_with(2).prints("--yes-name prod");
+    stage.kq(&["cluster", "destroy", "--yes-name", "test"]).exits_with(2).prints("the cluster name is prod");
     let notes = stage.machines[0].path("/var/lib/kq/notes-1");
     std::fs::create_dir(&notes).expect("an unrelated directory");
-    stage.kq(&["cluster", "destroy", "--yes-name", "prod"]).ends_with(0).says("kept /var/lib/kq");
+    stage.kq(&["cluster", "destroy", "--yes-name", "prod"]).exits_with(0).prints("kept /var/lib/kq");
     let folder = notes.parent().expect("the data directory");
     std::fs::remove_dir(&notes).and_then(|()| std::fs::remove_dir(folder)).expect("nothing else is left");
     for path in ["/opt/kq", "/var/lib/kq", "/var/log/kq"] {
@@ -88,7 +88,7 @@ fn life(stage: &mut Stage) {
 
 /// Checks that every number was written. A retried batch may appear twice.
 fn check_records(stage: &Stage) {
-    let read = stage.kq(&["console-consumer", "-C", "prod", "-t", "load", "--from-beginning", "-e"]).ends_with(0);
+    let read = stage.kq(&["console-consumer", "-C", "prod", "-t", "load", "--from-beginning", "-e"]).exits_with(0);
     let numbers: BTreeSet<usize> = read.stdout.lines().filter_map(|line| line.parse().ok()).collect();
     assert!(numbers.iter().copied().eq(0..RECORDS), "{} of {RECORDS}", numbers.len());
     println!("  {RECORDS} records found, {} duplicates", read.stdout.lines().count() - RECORDS);
@@ -97,47 +97,47 @@ fn check_records(stage: &Stage) {
 /// `apply` writes configuration changes and restarts only the affected broker.
 fn apply(stage: &mut Stage) {
     topology(stage);
-    stage.kq(&["cluster", "deploy", "--start"]).ends_with(0);
-    stage.kq(&["cluster", "apply"]).ends_with(0).says("no restart needed");
+    stage.kq(&["cluster", "deploy", "--start"]).exits_with(0);
+    stage.kq(&["cluster", "apply"]).exits_with(0).prints("no restart needed");
     let before = pids(stage);
     let text = std::fs::read_to_string(stage.home.join("cluster.toml")).expect("the topology");
     let changed = text.replace("id = 2\n", "id = 2\nserver = { \"log.retention.hours\" = 72 }\n");
     stage.write("cluster.toml", &changed);
-    let plan = stage.kq(&["cluster", "apply", "--dry-run", "-o", "tsv"]).ends_with(0);
+    let plan = stage.kq(&["cluster", "apply", "--dry-run", "-o", "tsv"]).exits_with(0);
     let restarts = plan.stdout.lines().filter(|line| line.starts_with("Restart kqd") && line.contains("\tdue\t"));
     assert_eq!(restarts.map(|line| line.split('\t').nth(1)).collect::<Vec<_>>(), [Some("kq2")], "{}", plan.stdout);
-    stage.kq(&["cluster", "apply", "--no-restart"]).ends_with(0).says("changed log.retention.hours");
-    stage.kq(&["cluster", "status"]).ends_with(0).says("outdated");
-    stage.kq(&["cluster", "apply"]).ends_with(0);
+    stage.kq(&["cluster", "apply", "--no-restart"]).exits_with(0).prints("changed log.retention.hours");
+    stage.kq(&["cluster", "status"]).exits_with(0).prints("outdated");
+    stage.kq(&["cluster", "apply"]).exits_with(0);
     let after = pids(stage);
     let same: Vec<bool> = before.iter().zip(&after).map(|(old, new)| old == new).collect();
     assert_eq!(same, [true, false, true], "{before:?} {after:?}");
     // A crashed kqd is restarted automatically.
     let crashed = stage.machines[2].signal("bin/kqd --config", rustix::process::Signal::KILL);
     assert_eq!(crashed, 1);
-    stage.kq(&["cluster", "start"]).ends_with(0);
+    stage.kq(&["cluster", "start"]).exits_with(0);
     assert_ne!(pids(stage)[2], after[2]);
     // A stopped kqd stays stopped.
-    stage.kq(&["cluster", "stop", "-N", "kq3"]).ends_with(0);
-    stage.kq(&["cluster", "apply"]).ends_with(0).says("not running; left stopped");
+    stage.kq(&["cluster", "stop", "-N", "kq3"]).exits_with(0);
+    stage.kq(&["cluster", "apply"]).exits_with(0).prints("not running; left stopped");
     // The exception is a kqd that was stopped by an interrupted restart.
     std::fs::write(stage.machines[2].path("/opt/kq/config/restarting"), "").expect("the restart marker");
-    stage.kq(&["cluster", "apply"]).ends_with(0);
+    stage.kq(&["cluster", "apply"]).exits_with(0);
     assert_ne!(pids(stage)[2], 0);
-    stage.kq(&["cluster", "status"]).ends_with(0).says("healthy");
+    stage.kq(&["cluster", "status"]).exits_with(0).prints("healthy");
     // A second cluster must not use the same directories.
     let text = std::fs::read_to_string(stage.home.join("cluster.toml")).expect("the topology");
     let other = text.replace("name = \"prod\"", "name = \"staging\"");
     assert_ne!(text, other);
     stage.write("staging.toml", &other);
     for verb in [&["deploy"][..], &["stop"], &["destroy", "--yes-name", "staging"]] {
-        let said = stage.kq(&[&["cluster"], verb, &["--topology", "staging.toml"]].concat()).ends_with(3);
-        said.says("/opt/kq belongs to cluster prod, not staging");
+        let said = stage.kq(&[&["cluster"], verb, &["--topology", "staging.toml"]].concat()).exits_with(3);
+        said.prints("/opt/kq belongs to cluster prod, not staging");
     }
     // Once started, a cluster can be selected by name.
     std::fs::remove_file(stage.home.join("staging.toml")).expect("remove staging.toml");
     std::fs::rename(stage.home.join("cluster.toml"), stage.home.join("prod.toml")).expect("a file");
-    stage.kq(&["cluster", "status"]).ends_with(2).says("there is no cluster.toml in the current directory");
-    stage.kq(&["cluster", "start", "--topology", "prod.toml"]).ends_with(0);
-    stage.kq(&["cluster", "status", "-C", "prod"]).ends_with(0).says("healthy");
+    stage.kq(&["cluster", "status"]).exits_with(2).prints("there is no cluster.toml in the current directory");
+    stage.kq(&["cluster", "start", "--topology", "prod.toml"]).exits_with(0);
+    stage.kq(&["cluster", "status", "-C", "prod"]).exits_with(0).prints("healthy");
 }

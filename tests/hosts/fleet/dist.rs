@@ -16,7 +16,7 @@ pub const STORIES: &[Story] = &[
     ("dist_tree", 3, same_tree),
     ("dist_names", 1, names),
     ("dist_kinds", 1, kinds),
-    ("dist_trouble", 2, trouble),
+    ("dist_trouble", 2, errors),
     ("dist_killed", 1, killed),
     ("dist_limit", 2, limit),
     ("dist_release", 3, release),
@@ -25,11 +25,11 @@ pub const STORIES: &[Story] = &[
 ];
 
 /// The source directory: a tmpfs on the operator's machine, and an empty directory on the hosts.
-const HERE: &str = "/mnt";
+const SOURCE_DIR: &str = "/mnt";
 
-fn room() {
-    let _ = run("umount", &["-l", HERE]);
-    run("mount", &["-t", "tmpfs", "-o", "size=4g", "tmpfs", HERE]).expect("a file system");
+fn mount_source_dir() {
+    let _ = run("umount", &["-l", SOURCE_DIR]);
+    run("mount", &["-t", "tmpfs", "-o", "size=4g", "tmpfs", SOURCE_DIR]).expect("a file system");
 }
 
 /// An ssh command with the user's configuration, for use without kq.
@@ -46,7 +46,7 @@ fn number(stdout: &str, host: usize, column: usize) -> u64 {
 
 /// Copies a tree to three hosts, changes it locally in various ways, and copies it again.
 fn same_tree(stage: &mut Stage) {
-    room();
+    mount_source_dir();
     let (files, bytes) =
         if std::env::var_os("KQ_FLEET_FULL").is_some() { (10_000, 1 << 30) } else { (2_000, 40 << 20) };
     let here = Path::new("/mnt/tree");
@@ -55,7 +55,7 @@ fn same_tree(stage: &mut Stage) {
     fs::write(&big, tree::noise(6 << 20, 1)).expect("a big file");
     let dist = |stage: &Stage, more: &[&str]| {
         let args = [&["dist", "/mnt/tree", "-N", "kq[1-3]", "-o", "tsv"], more].concat();
-        stage.kq(&args).ends_with(0)
+        stage.kq(&args).exits_with(0)
     };
     let all = |stage: &Stage| stage.machines.iter().for_each(|machine| tree::same(here, &machine.path("/mnt/tree")));
     let first = dist(stage, &[]);
@@ -76,7 +76,7 @@ fn same_tree(stage: &mut Stage) {
         .and_then(|f| f.set_modified(std::time::UNIX_EPOCH))
         .expect("set the mtime");
     let host = stage.machines[0].path("/mnt/tree");
-    let plan = dist(stage, &["--delete", "--dry-run"]).says("kq2  delete /mnt/tree/000/part 1");
+    let plan = dist(stage, &["--delete", "--dry-run"]).prints("kq2  delete /mnt/tree/000/part 1");
     assert!(host.join("000/part 1").exists() && !host.join("000/part 2/new").exists(), "a dry run changes nothing");
     let done = dist(stage, &["--delete"]);
     all(stage);
@@ -99,27 +99,27 @@ fn same_tree(stage: &mut Stage) {
 
 /// Unusual file names are preserved. Relative paths and symlinks in parent directories are resolved as xsync does.
 fn names(stage: &mut Stage) {
-    room();
+    mount_source_dir();
     let here = Path::new("/mnt/names");
     fs::create_dir_all(here).expect("a folder");
     for name in tree::strange_names() {
         fs::create_dir(here.join(&name)).expect("a folder");
         fs::write(here.join(&name).join(&name), name.as_os_str().as_encoded_bytes()).expect("a file");
     }
-    stage.kq(&["dist", "/mnt/names", "-N", "kq1"]).ends_with(0);
+    stage.kq(&["dist", "/mnt/names", "-N", "kq1"]).exits_with(0);
     tree::same(here, &stage.machines[0].path("/mnt/names"));
     symlink("/mnt/names", stage.home.join("link")).expect("a link");
     fs::write("/mnt/names/one", "1").expect("a file");
     let odd = "it's $HOME\n`id`";
-    stage.kq(&["dist", "link/one", "--to", &format!("/srv/{odd}"), "-N", "kq1"]).ends_with(0);
+    stage.kq(&["dist", "link/one", "--to", &format!("/srv/{odd}"), "-N", "kq1"]).exits_with(0);
     assert_eq!(stage.machines[0].read(&format!("/srv/{odd}/one")), "1");
-    stage.kq(&["dist", "link/one", "-N", "kq1"]).ends_with(0);
+    stage.kq(&["dist", "link/one", "-N", "kq1"]).exits_with(0);
     assert_eq!(stage.machines[0].read("/mnt/names/one"), "1", "the symlink is resolved");
 }
 
 /// Sparse files stay sparse, file types may change, special files are skipped, and --diff shows differences.
 fn kinds(stage: &mut Stage) {
-    room();
+    mount_source_dir();
     let (here, there) = (Path::new("/mnt/kinds"), stage.machines[0].path("/mnt/kinds"));
     fs::create_dir_all(here.join("was a file")).expect("a folder");
     fs::write(here.join("was a file/x"), "x").expect("a file");
@@ -135,24 +135,24 @@ fn kinds(stage: &mut Stage) {
     run("mkfifo", &["/mnt/pipe"]).expect("a pipe");
 
     let dist = ["dist", "/mnt/kinds", "/mnt/pipe", "-N", "kq1", "--diff"];
-    let said = stage.kq(&dist).ends_with(1).says("cannot write /mnt/kinds/was a folder: a directory is in the way");
-    let said = said.says("skipped 1 special files").says("-b=2\n+b=two\n");
+    let said = stage.kq(&dist).exits_with(1).prints("cannot write /mnt/kinds/was a folder: a directory is in the way");
+    let said = said.prints("skipped 1 special files").prints("-b=2\n+b=two\n");
     assert!(said.took < HANG, "{:?}", said.took);
     assert!(there.join("was a folder/deep").is_dir(), "nothing is deleted without --delete");
-    stage.kq(&[&dist[..], &["--delete"]].concat()).ends_with(0);
+    stage.kq(&[&dist[..], &["--delete"]].concat()).exits_with(0);
     let meta = there.join("sparse").metadata().expect("the sparse file");
     assert!(meta.len() == 3 << 30 && meta.blocks() < 100, "{} blocks", meta.blocks());
     fs::remove_file(here.join("sparse"))
         .and_then(|()| fs::remove_file(there.join("sparse")))
         .expect("too big to compare");
-    stage.kq(&["dist", "/mnt/kinds", "-N", "kq1"]).ends_with(0);
+    stage.kq(&["dist", "/mnt/kinds", "-N", "kq1"]).exits_with(0);
     tree::same(here, &there);
 
     // --delete keeps a remote file whose local counterpart was skipped. A path that is given twice is copied once.
     for pipe in [here.join("pipe"), there.join("pipe")] {
         run("mkfifo", &[&pipe.to_string_lossy()]).expect("a pipe");
     }
-    stage.kq(&["dist", "--delete", "/mnt/kinds", "/mnt/kinds/was a file", "-N", "kq1"]).ends_with(0);
+    stage.kq(&["dist", "--delete", "/mnt/kinds", "/mnt/kinds/was a file", "-N", "kq1"]).exits_with(0);
     for folder in [here, &there] {
         let copied = fs::metadata(folder).and_then(|meta| meta.modified()).expect("the directory's mtime");
         fs::remove_file(folder.join("pipe")).expect("the pipe is still there");
@@ -163,8 +163,8 @@ fn kinds(stage: &mut Stage) {
 }
 
 /// Errors and remote state for a full disk, missing permissions, a constantly changing file and invalid paths.
-fn trouble(stage: &mut Stage) {
-    room();
+fn errors(stage: &mut Stage) {
+    mount_source_dir();
     let on = |host: &str, command: &str| {
         let said = ssh(stage).args([host, command]).output().expect("ssh");
         assert!(said.status.success(), "{command}: {}", String::from_utf8_lossy(&said.stderr));
@@ -175,7 +175,7 @@ fn trouble(stage: &mut Stage) {
     fs::write("/mnt/some/big", tree::noise(12 << 20, 5)).expect("a file");
     on("kq1", "mkdir /small && mount -t tmpfs -o size=8m tmpfs /small");
     let dist = ["dist", "/mnt/some", "-N", "kq1,kq2", "--to", "/small"];
-    let said = stage.kq(&dist).ends_with(1).says("not enough space in /small").says("free some space on the host");
+    let said = stage.kq(&dist).exits_with(1).prints("not enough space in /small").prints("free some space on the host");
     assert!(said.stdout.contains("kq2"), "the other host succeeds: {}", said.stdout);
     assert_eq!(names("/small"), "");
 
@@ -186,11 +186,11 @@ fn trouble(stage: &mut Stage) {
         "kq1",
         "umount /small && mount -t tmpfs -o nr_inodes=100 tmpfs /small && mkdir /small/some && echo old >/small/some/x",
     );
-    stage.kq(&dist).ends_with(1).says("No space left on device").says("1 of 2 hosts failed: kq1");
+    stage.kq(&dist).exits_with(1).prints("No space left on device").prints("1 of 2 hosts failed: kq1");
     assert_eq!(names("/small/some/x"), "/small/some/x\n");
     assert!(!names("-R /small").contains("partial"), "no partial files remain: {}", names("-R /small"));
     on("kq1", "mount -o remount,ro /small");
-    stage.kq(&dist).ends_with(1).says("Read-only file system").says("the file system is mounted read-only");
+    stage.kq(&dist).exits_with(1).prints("Read-only file system").prints("the file system is mounted read-only");
 
     // A file that is written continuously.
     let mut restless = OpenOptions::new().create(true).append(true).open("/mnt/some/restless").expect("a file");
@@ -204,9 +204,9 @@ fn trouble(stage: &mut Stage) {
     let said = stage.kq(&["dist", "/mnt/some", "-N", "kq2"]);
     stop.send(()).expect("the writer");
     writer.join().expect("the writer");
-    said.ends_with(1).says("cannot read /mnt/some/restless").says("it changed while it was being read");
+    said.exits_with(1).prints("cannot read /mnt/some/restless").prints("it changed while it was being read");
     assert!(!stage.machines[1].path("/mnt/some/restless").exists(), "no partial file remains");
-    stage.kq(&["dist", "/mnt/some", "-N", "kq2"]).ends_with(0);
+    stage.kq(&["dist", "/mnt/some", "-N", "kq2"]).exits_with(0);
     tree::same(Path::new("/mnt/some"), &stage.machines[1].path("/mnt/some"));
 
     // A file that the user may not read.
@@ -227,21 +227,21 @@ fn trouble(stage: &mut Stage) {
     assert!(said.status.code() == Some(1) && text.contains("cannot read /mnt/some/secret"), "{text}");
     assert!(!stage.machines[1].path("/mnt/some/secret").exists());
 
-    stage.kq(&["dist", "/mnt/none", "-N", "kq1"]).ends_with(2).says("/mnt/none cannot be copied");
-    stage.kq(&["dist", "/", "-N", "kq1"]).ends_with(2).says("specify directories under / instead");
+    stage.kq(&["dist", "/mnt/none", "-N", "kq1"]).exits_with(2).prints("/mnt/none cannot be copied");
+    stage.kq(&["dist", "/", "-N", "kq1"]).exits_with(2).prints("specify directories under / instead");
     stage
         .kq(&["dist", "/mnt/some", "--to", "here", "-N", "kq1"])
-        .ends_with(2)
-        .says("the destination must be an absolute path below /");
+        .exits_with(2)
+        .prints("the destination must be an absolute path below /");
 }
 
 /// Kills kq, then its agent, while a file is being replaced. The old file stays intact, and the next copy cleans up.
 fn killed(stage: &mut Stage) {
-    room();
+    mount_source_dir();
     let (here, there) = (Path::new("/mnt/some"), stage.machines[0].path("/mnt/some"));
     fs::create_dir(here).expect("a folder");
     fs::write(here.join("big"), tree::noise(8 << 20, 7)).expect("a file");
-    stage.kq(&["dist", "/mnt/some", "-N", "kq1"]).ends_with(0);
+    stage.kq(&["dist", "/mnt/some", "-N", "kq1"]).exits_with(0);
     let old = fs::read(there.join("big")).expect("the old file");
     fs::write(here.join("big"), tree::noise(8 << 20, 8)).expect("a new file");
     let partial = || {
@@ -277,18 +277,18 @@ fn killed(stage: &mut Stage) {
         fs::read(there.join("big")).expect("a file") == old && partial() == 1,
         "the old file and the partial file remain"
     );
-    stage.kq(&["dist", "/mnt/some", "-N", "kq1"]).ends_with(0);
+    stage.kq(&["dist", "/mnt/some", "-N", "kq1"]).exits_with(0);
     tree::same(here, &there);
 }
 
 /// --bwlimit applies to the total rate across all hosts, even if one of them finishes early.
 fn limit(stage: &mut Stage) {
     const MIB: f64 = (1 << 20) as f64;
-    room();
+    mount_source_dir();
     fs::create_dir("/mnt/some").expect("a folder");
     (1..=3).for_each(|name| fs::write(format!("/mnt/some/{name}"), tree::noise(3 << 20, name)).expect("a file"));
-    stage.kq(&["dist", "/mnt/some/1", "/mnt/some/2", "-N", "kq1"]).ends_with(0);
-    stage.kq(&["ps", "-N", "kq2"]).ends_with(0);
+    stage.kq(&["dist", "/mnt/some/1", "/mnt/some/2", "-N", "kq1"]).exits_with(0);
+    stage.kq(&["ps", "-N", "kq2"]).exits_with(0);
     // MiB sent from the bridge to the hosts.
     let got = || {
         let table = fs::read_to_string("/proc/net/dev").expect("counters");
@@ -329,17 +329,17 @@ fn release(stage: &mut Stage) {
     let topology = format!("[cluster]\nname = \"test\"\n[global]\ndeploy_dir = \"/srv/kq\"\n{nodes}");
     stage.write("cluster.toml", &topology);
     let dist = |more: &[&str]| stage.kq(&[&["dist", "--dir", "kq", "-o", "tsv"], more].concat());
-    dist(&["--dry-run"]).ends_with(0);
+    dist(&["--dry-run"]).exits_with(0);
     assert!(!stage.machines[0].path("/srv/kq").exists(), "a dry run changes nothing");
-    let first = dist(&[]).ends_with(0);
+    let first = dist(&[]).exits_with(0);
     assert_eq!(
         number(&first.stdout, 2, 1),
         5,
         "three release entries, the configuration and `current`: {}",
         first.stdout
     );
-    assert_eq!(number(&dist(&[]).ends_with(0).stdout, 2, 1), 0);
-    dist(&["--release", "0.9.0", "-N", "id=2"]).ends_with(0);
+    assert_eq!(number(&dist(&[]).exits_with(0).stdout, 2, 1), 0);
+    dist(&["--release", "0.9.0", "-N", "id=2"]).exits_with(0);
     for (machine, version) in stage.machines.iter().zip(["0.8.0", "0.9.0", "0.8.0"]) {
         assert_eq!(machine.read("/srv/kq/current/bin/kqd"), format!("the broker of {version}"));
         let config = machine.read("/srv/kq/config/server.properties");
@@ -347,20 +347,20 @@ fn release(stage: &mut Stage) {
         let releases = fs::read_dir(machine.path("/srv/kq/releases")).expect("releases").flatten();
         assert!(releases.into_iter().all(|entry| !entry.file_name().to_string_lossy().contains("partial")));
     }
-    dist(&["--release", "7.7.7"]).ends_with(1).says("7.7.7 is not installed").says("0.9.0, 0.8.0");
+    dist(&["--release", "7.7.7"]).exits_with(1).prints("7.7.7 is not installed").prints("0.9.0, 0.8.0");
     fs::remove_dir_all(stage.home.join("kq")).expect("remove the local releases");
-    dist(&[]).ends_with(1).says("no release is installed").says("kq install");
+    dist(&[]).exits_with(1).prints("no release is installed").prints("kq install");
     let before = stage.machines[2].read("/srv/kq/config/server.properties");
     stage.write("cluster.toml", &format!("{topology}rack = \"b\"\n"));
-    dist(&["--config-only", "--dry-run", "--diff"]).ends_with(0).says("+broker.rack=b");
+    dist(&["--config-only", "--dry-run", "--diff"]).exits_with(0).prints("+broker.rack=b");
     assert_eq!(stage.machines[2].read("/srv/kq/config/server.properties"), before);
-    dist(&["--config-only"]).ends_with(0);
+    dist(&["--config-only"]).exits_with(0);
     assert!(stage.machines[2].read("/srv/kq/config/server.properties").contains("broker.rack=b"));
 }
 
 /// Local and remote broker data directories, and excluded paths, are never copied, overwritten or deleted.
 fn data_directories(stage: &mut Stage) {
-    room();
+    mount_source_dir();
     let (here, there) = (Path::new("/mnt/kafka"), stage.machines[0].path("/mnt/kafka"));
     let write = |root: &Path, name: &str, text: &str| {
         fs::create_dir_all(root.join(name).parent().expect("a parent")).expect("a folder");
@@ -373,8 +373,10 @@ fn data_directories(stage: &mut Stage) {
     for name in kept.iter().chain(&["stale"]) {
         write(&there, name, "node.id=2");
     }
-    let said = stage.kq(&["dist", "/mnt/kafka", "-N", "kq1", "--delete", "--exclude-path", "*.tmp"]).ends_with(0);
-    said.says("skipped /mnt/kafka/data").says("kq1: skipped /mnt/kafka/plain").says("kq1: skipped /mnt/kafka/old/data");
+    let said = stage.kq(&["dist", "/mnt/kafka", "-N", "kq1", "--delete", "--exclude-path", "*.tmp"]).exits_with(0);
+    said.prints("skipped /mnt/kafka/data")
+        .prints("kq1: skipped /mnt/kafka/plain")
+        .prints("kq1: skipped /mnt/kafka/old/data");
     for name in kept {
         assert_eq!(fs::read_to_string(there.join(name)).expect(name), "node.id=2", "{name}");
     }
@@ -384,7 +386,7 @@ fn data_directories(stage: &mut Stage) {
 
 /// Compares `kq dist` with a loop of `rsync -a` over the same hosts, for a release of 300 MB and for 10,000 files.
 fn speed(stage: &mut Stage) {
-    room();
+    mount_source_dir();
     let release = Path::new("/mnt/release/bin");
     fs::create_dir_all(release).expect("a folder");
     // Use real executable content, as in a release, repeated to reach the size.
@@ -405,8 +407,8 @@ fn speed(stage: &mut Stage) {
         }
         began.elapsed()
     };
-    let kq = |path: &str| stage.kq(&["dist", path, "-N", "kq[1-3]"]).ends_with(0).took;
-    stage.kq(&["ps", "-N", "kq[1-3]"]).ends_with(0);
+    let kq = |path: &str| stage.kq(&["dist", path, "-N", "kq[1-3]"]).exits_with(0).took;
+    stage.kq(&["ps", "-N", "kq[1-3]"]).exits_with(0);
     for (path, what) in [("/mnt/release", "a release"), ("/mnt/tree", "10,000 files")] {
         let (theirs, ours) = (rsync(path, "/srv/"), kq(path));
         let (theirs_again, ours_again) = (rsync(path, "/srv/"), (0..5).map(|_| kq(path)).min().expect("five"));

@@ -2,7 +2,7 @@
 //! result of every record.
 
 use crate::stage::Stage;
-use crate::verifiable::is_its_end;
+use crate::verifiable::is_shutdown_error;
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::path::PathBuf;
@@ -16,7 +16,7 @@ const RATE: &str = "500";
 pub struct Load {
     topic: &'static str,
     child: Child,
-    said: PathBuf,
+    stdout_path: PathBuf,
 }
 
 impl Load {
@@ -47,7 +47,7 @@ impl Load {
         for load in &loads {
             let deadline = Instant::now() + Duration::from_secs(60);
             while load.acknowledged().is_empty() {
-                assert!(Instant::now() < deadline, "{} had no record acknowledged: {}", load.topic, load.words());
+                assert!(Instant::now() < deadline, "{} had no record acknowledged: {}", load.topic, load.stderr());
                 std::thread::sleep(Duration::from_millis(50));
             }
         }
@@ -55,19 +55,19 @@ impl Load {
     }
 
     fn run(stage: &Stage, topic: &'static str, mut command: Command) -> Load {
-        stage.kq(&["topic", "create", "-C", "prod", topic, "-p", "6"]).ends_with(0);
+        stage.kq(&["topic", "create", "-C", "prod", topic, "-p", "6"]).exits_with(0);
         let said = stage.home.join(format!("{topic}.out"));
         command.stdin(Stdio::piped()).stdout(File::create(&said).expect("a file"));
         command.stderr(File::create(stage.home.join(format!("{topic}.err"))).expect("a file"));
-        Load { topic, child: command.spawn().expect("a producer"), said }
+        Load { topic, child: command.spawn().expect("a producer"), stdout_path: said }
     }
 
-    fn words(&self) -> String {
-        fs::read_to_string(self.said.with_extension("err")).unwrap_or_default()
+    fn stderr(&self) -> String {
+        fs::read_to_string(self.stdout_path.with_extension("err")).unwrap_or_default()
     }
 
     fn lines(&self, name: &str) -> Vec<serde_json::Value> {
-        let said = fs::read_to_string(&self.said).unwrap_or_default();
+        let said = fs::read_to_string(&self.stdout_path).unwrap_or_default();
         let lines = said.lines().filter_map(|line| serde_json::from_str::<serde_json::Value>(line).ok());
         lines.filter(|line| line["name"] == name).collect()
     }
@@ -87,10 +87,10 @@ impl Load {
         }
         self.child.wait().expect("the process exits");
         let mut errors = self.lines("producer_send_error");
-        errors.retain(|line| !line["message"].as_str().is_some_and(is_its_end));
+        errors.retain(|line| !line["message"].as_str().is_some_and(is_shutdown_error));
         assert!(errors.is_empty(), "{}: {} errors, the first: {}", self.topic, errors.len(), errors[0]);
         let read =
-            stage.kq(&["console-consumer", "-C", "prod", "-t", self.topic, "--from-beginning", "-e"]).ends_with(0);
+            stage.kq(&["console-consumer", "-C", "prod", "-t", self.topic, "--from-beginning", "-e"]).exits_with(0);
         let mut found: BTreeMap<u64, usize> = BTreeMap::new();
         for number in read.stdout.lines().filter_map(|line| line.parse().ok()) {
             *found.entry(number).or_default() += 1;

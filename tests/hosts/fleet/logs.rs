@@ -3,7 +3,7 @@
 use crate::Story;
 use crate::stage::Stage;
 use kq::event::Level;
-use kqd::note::Notes;
+use kqd::note::Logger;
 use rustix::process::Signal;
 use std::io::{BufRead, BufReader};
 use std::process::Stdio;
@@ -12,11 +12,11 @@ use std::time::Duration;
 pub const STORIES: &[Story] = &[("logs_merged", 3, merged), ("logs_followed", 3, followed)];
 
 /// Returns one logger per host, with files small enough to rotate constantly.
-fn writers(stage: &Stage) -> Vec<Notes> {
+fn writers(stage: &Stage) -> Vec<Logger> {
     let writer = |machine: &crate::machine::Machine| {
         let dir = machine.path("/var/log/kq");
         std::fs::create_dir_all(&dir).expect("a directory");
-        let mut notes = Notes::new();
+        let mut notes = Logger::new();
         notes.open(&dir.join("server.log"), 2048, 40).expect("a log");
         notes
     };
@@ -24,7 +24,7 @@ fn writers(stage: &Stage) -> Vec<Notes> {
 }
 
 /// Logs the messages numbered `from..to`, round-robin across the hosts.
-fn write(notes: &mut [Notes], from: usize, to: usize) {
+fn write(notes: &mut [Logger], from: usize, to: usize) {
     for n in from..to {
         let level = if n.is_multiple_of(50) { Level::Warn } else { Level::Info };
         let host = n % notes.len();
@@ -46,27 +46,27 @@ fn merged(stage: &mut Stage) {
     let numbers = |said: &str| said.lines().map(|line| read(line).1).collect::<Vec<_>>();
     let all = ["logs", "-N", "kq[1-3]"];
     let said = |more: &[&str]| stage.kq(&[&all, more].concat());
-    assert_eq!(numbers(&said(&["-n", "1000"]).ends_with(0).stdout), (0..600).collect::<Vec<_>>());
-    assert_eq!(numbers(&said(&[]).ends_with(0).stdout), (300..600).collect::<Vec<_>>());
-    assert_eq!(numbers(&said(&["-n", "2", "--level", "warn"]).ends_with(0).stdout), [300, 350, 400, 450, 500, 550]);
-    assert_eq!(numbers(&said(&["--grep", "note (7|8)3 "]).ends_with(0).stdout), [73, 83]);
-    let text = said(&["-n", "1000"]).ends_with(0).stdout;
+    assert_eq!(numbers(&said(&["-n", "1000"]).exits_with(0).stdout), (0..600).collect::<Vec<_>>());
+    assert_eq!(numbers(&said(&[]).exits_with(0).stdout), (300..600).collect::<Vec<_>>());
+    assert_eq!(numbers(&said(&["-n", "2", "--level", "warn"]).exits_with(0).stdout), [300, 350, 400, 450, 500, 550]);
+    assert_eq!(numbers(&said(&["--grep", "note (7|8)3 "]).exits_with(0).stdout), [73, 83]);
+    let text = said(&["-n", "1000"]).exits_with(0).stdout;
     let stamp = |n: usize| text.lines().nth(n).and_then(|line| line.split(' ').nth(2)).expect("a stamp").to_owned();
-    let some = said(&["--since", &stamp(200), "--until", &stamp(210)]).ends_with(0).stdout;
+    let some = said(&["--since", &stamp(200), "--until", &stamp(210)]).exits_with(0).stdout;
     assert_eq!(numbers(&some), (200..=210).collect::<Vec<_>>());
-    assert!(said(&["--since", "1h"]).ends_with(0).stdout.lines().count() == 600);
+    assert!(said(&["--since", "1h"]).exits_with(0).stdout.lines().count() == 600);
     let by_host: Vec<usize> = said(&["-n", "2", "--merge", "none"]).stdout.lines().map(|line| read(line).0).collect();
     assert_eq!(by_host, [1, 1, 2, 2, 3, 3]);
 
     std::fs::remove_dir_all(stage.machines[0].path("/var/log/kq")).expect("remove the log directory");
     let said = said(&["-n", "1"])
-        .ends_with(1)
-        .says("/var/log/kq/server.log does not exist")
-        .says("check that kqd has been started on this host");
+        .exits_with(1)
+        .prints("/var/log/kq/server.log does not exist")
+        .prints("check that kqd has been started on this host");
     assert_eq!(said.stdout.lines().count(), 2, "{}", said.stdout);
     stage.machines[1].signal("sshd", Signal::KILL);
-    stage.forget_connections();
-    let said = stage.kq(&["logs", "-N", "kq[2-3]", "-n", "1"]).ends_with(4).says("cannot reach kq2 over ssh");
+    stage.close_ssh_connections();
+    let said = stage.kq(&["logs", "-N", "kq[2-3]", "-n", "1"]).exits_with(4).prints("cannot reach kq2 over ssh");
     assert_eq!(numbers(&said.stdout), [599]);
 }
 

@@ -65,21 +65,21 @@ impl Machine {
         fs::set_permissions(root.join("etc/ssh/kq_host_key"), fs::Permissions::from_mode(0o600))
             .expect("set permissions");
         let log = fs::File::create(home.join(format!("{name}.sshd.log"))).expect("a log");
-        let sshd = first_process(id, &name, &root, &log);
+        let sshd = spawn_init(id, &name, &root, &log);
         Machine { id, name, root, dir, log, sshd }
     }
 
     /// Simulates a power cycle: kills all processes, keeps the files and boots again.
     pub fn reboot(&mut self) {
-        let ours = self.table();
+        let ours = self.pid_namespace();
         let _ = self.sshd.kill();
         let _ = self.sshd.wait();
         let deadline = Instant::now() + Duration::from_secs(10);
-        while !in_table(&ours).is_empty() {
+        while !processes_in_namespace(&ours).is_empty() {
             assert!(Instant::now() < deadline, "{} did not shut down", self.name);
             std::thread::sleep(Duration::from_millis(5));
         }
-        self.sshd = first_process(self.id, &self.name, &self.root, &self.log);
+        self.sshd = spawn_init(self.id, &self.name, &self.root, &self.log);
         self.wait_for_sshd();
     }
 
@@ -93,7 +93,7 @@ impl Machine {
     }
 
     /// Identifies the machine's PID namespace.
-    fn table(&self) -> Option<PathBuf> {
+    fn pid_namespace(&self) -> Option<PathBuf> {
         fs::read_link(format!("/proc/{}/ns/pid_for_children", self.sshd.id())).ok()
     }
 
@@ -110,7 +110,7 @@ impl Machine {
     /// Returns the outside pids of the machine's processes whose command line contains `part`.
     pub fn processes(&self, part: &str) -> Vec<Pid> {
         let line = |pid: &Pid| fs::read(format!("/proc/{}/cmdline", pid.as_raw_nonzero())).unwrap_or_default();
-        let mut found = in_table(&self.table());
+        let mut found = processes_in_namespace(&self.pid_namespace());
         found.retain(|pid| String::from_utf8_lossy(&line(pid)).replace('\0', " ").contains(part));
         found
     }
@@ -137,7 +137,7 @@ impl Drop for Machine {
 }
 
 /// Starts the init process of a machine whose files are in place.
-fn first_process(id: i32, name: &str, root: &Path, log: &fs::File) -> Child {
+fn spawn_init(id: i32, name: &str, root: &Path, log: &fs::File) -> Child {
     let log = || log.try_clone().expect("a log");
     let mut sshd = Command::new("ip");
     sshd.args(["netns", "exec", &netns(id), "unshare", "--mount", "--uts", "--pid", "--fork", "--kill-child"])
@@ -151,7 +151,7 @@ fn first_process(id: i32, name: &str, root: &Path, log: &fs::File) -> Child {
 }
 
 /// Lists the processes in a PID namespace. Zombies, which have an empty command line, are skipped.
-fn in_table(table: &Option<PathBuf>) -> Vec<Pid> {
+fn processes_in_namespace(table: &Option<PathBuf>) -> Vec<Pid> {
     let processes = fs::read_dir("/proc").expect("processes").flatten();
     let processes = processes.filter(|process| {
         let lives = || fs::read(process.path().join("cmdline")).is_ok_and(|line| !line.is_empty());

@@ -24,7 +24,7 @@ pub fn next() -> String {
 
 /// Packs this kq with its kqd into `mirror`.
 pub fn pack(stage: &Stage) -> PathBuf {
-    stage.kq(&["release", "pack", "--to", "mirror"]).ends_with(0);
+    stage.kq(&["release", "pack", "--to", "mirror"]).exits_with(0);
     stage.home.join("mirror").join(archive(OWN))
 }
 
@@ -78,13 +78,13 @@ fn install(stage: &mut Stage) {
     pack(stage);
     assert!(first == fs::read(&path).expect("an archive"), "packing is reproducible");
     let file = path.to_str().expect("a path");
-    let said = stage.kq(&["install", "--from-file", file]).ends_with(0).says("installed");
+    let said = stage.kq(&["install", "--from-file", file]).exits_with(0).prints("installed");
     println!("  {} bytes, installed in {:?}", first.len(), said.took);
-    stage.kq(&["install", "--from-file", file]).ends_with(0).says("already there");
+    stage.kq(&["install", "--from-file", file]).exits_with(0).prints("already there");
     stage
         .kq(&["install", &next(), "--from-file", file])
-        .ends_with(1)
-        .says("a release can only be installed under its own version");
+        .exits_with(1)
+        .prints("a release can only be installed under its own version");
     let current = stage.home.join("kq/current");
     let said = stage.command(current.join("bin/kq").to_str().expect("a path")).arg("version").output().expect("kq");
     assert!(String::from_utf8_lossy(&said.stdout).contains(OWN));
@@ -93,35 +93,35 @@ fn install(stage: &mut Stage) {
     pack_next(stage);
     stage
         .kq(&["install", "--list", "--mirror", "mirror", "-o", "tsv"])
-        .ends_with(0)
-        .says(&format!("{}\tfalse", next()));
-    stage.kq(&["install", "--mirror", "mirror"]).ends_with(0).says(&format!("{OWN} is still the active release"));
-    stage.kq(&["install", &next(), "--mirror", "mirror", "--use"]).ends_with(0).says("already there");
+        .exits_with(0)
+        .prints(&format!("{}\tfalse", next()));
+    stage.kq(&["install", "--mirror", "mirror"]).exits_with(0).prints(&format!("{OWN} is still the active release"));
+    stage.kq(&["install", &next(), "--mirror", "mirror", "--use"]).exits_with(0).prints("already there");
     stage
         .kq(&["install", "9.9.9", "--mirror", "mirror"])
-        .ends_with(1)
-        .says(&format!("available releases: {}, {OWN}", next()));
-    stage.kq(&["install"]).ends_with(2).says("--from-file FILE or --mirror");
-    let rows = stage.kq(&["releases", "-o", "tsv"]).ends_with(0).stdout;
+        .exits_with(1)
+        .prints(&format!("available releases: {}, {OWN}", next()));
+    stage.kq(&["install"]).exits_with(2).prints("--from-file FILE or --mirror");
+    let rows = stage.kq(&["releases", "-o", "tsv"]).exits_with(0).stdout;
     let rows: Vec<Vec<&str>> = rows.lines().map(|line| line.split('\t').take(2).collect()).collect();
     assert_eq!(rows, [[next().as_str(), "true"], [OWN, "false"]]);
-    stage.kq(&["uninstall", &next()]).ends_with(2).says("is the active release");
-    stage.kq(&["uninstall", &next(), "-y"]).ends_with(0);
-    stage.kq(&["uninstall", &next()]).ends_with(1).says("is not installed");
+    stage.kq(&["uninstall", &next()]).exits_with(2).prints("is the active release");
+    stage.kq(&["uninstall", &next(), "-y"]).exits_with(0);
+    stage.kq(&["uninstall", &next()]).exits_with(1).prints("is not installed");
 
     // An installation that is killed leaves no visible release and does not block the next one.
-    stage.kq(&["uninstall", OWN]).ends_with(0);
+    stage.kq(&["uninstall", OWN]).exits_with(0);
     let mut killed = stage.command(env!("CARGO_BIN_EXE_kq"));
     let mut killed = killed.args(["install", "--from-file", file]).stderr(Stdio::null()).spawn().expect("kq");
     until(|| stage.home.join(format!("kq/releases/{OWN}.partial/bin/kqd")).exists());
     killed.kill().expect("kill the process");
     killed.wait().expect("the process exits");
     assert_eq!(partial(stage), [format!("{OWN}.partial")]);
-    assert_eq!(stage.kq(&["releases", "-o", "tsv"]).ends_with(0).stdout, "");
-    stage.kq(&["install", "--from-file", file]).ends_with(0).says("installed");
+    assert_eq!(stage.kq(&["releases", "-o", "tsv"]).exits_with(0).stdout, "");
+    stage.kq(&["install", "--from-file", file]).exits_with(0).prints("installed");
     assert_eq!(partial(stage), [""; 0]);
     fs::write(stage.home.join("kq/current/bin/kq"), "not any more").expect("damage");
-    stage.kq(&["install", "--from-file", file]).ends_with(0).says("mended");
+    stage.kq(&["install", "--from-file", file]).exits_with(0).prints("mended");
 }
 
 fn until(done: impl Fn() -> bool) {
@@ -137,52 +137,52 @@ fn download(stage: &mut Stage) {
     let size = fs::metadata(pack(stage)).expect("an archive").len() as usize;
     let server = Server::of(stage.home.join("mirror"));
     let install = ["install", "--mirror", server.url.as_str()];
-    let begins = || std::mem::take(&mut *server.asked.lock().expect("a lock"));
+    let begins = || std::mem::take(&mut *server.requested_offsets.lock().expect("a lock"));
     let third = size / 3 + 1;
-    server.breaks.lock().expect("a lock").extend([third, third]);
-    stage.kq(&install).ends_with(0).says("installed");
+    server.drop_after_bytes.lock().expect("a lock").extend([third, third]);
+    stage.kq(&install).exits_with(0).prints("installed");
     assert_eq!(begins(), [0, third, 2 * third]);
     assert_eq!(partial(stage), [""; 0]);
 
-    stage.kq(&["uninstall", OWN, "-y"]).ends_with(0);
-    server.breaks.lock().expect("a lock").extend([third, 0, 0, 0, 0]);
-    stage.kq(&install).ends_with(4).says(&format!("resume after the {third} bytes already downloaded"));
+    stage.kq(&["uninstall", OWN, "-y"]).exits_with(0);
+    server.drop_after_bytes.lock().expect("a lock").extend([third, 0, 0, 0, 0]);
+    stage.kq(&install).exits_with(4).prints(&format!("resume after the {third} bytes already downloaded"));
     assert_eq!(begins(), [0, third, third, third, third]);
-    stage.kq(&install).ends_with(0).says("installed");
+    stage.kq(&install).exits_with(0).prints("installed");
     assert_eq!(begins(), [third]);
 
     over_tls(stage, third);
 
     // The archive on the mirror is corrupt.
-    stage.kq(&["uninstall", OWN, "-y"]).ends_with(0);
+    stage.kq(&["uninstall", OWN, "-y"]).exits_with(0);
     let path = stage.home.join("mirror").join(archive(OWN));
     let mut content = fs::read(&path).expect("an archive");
     content[size / 2] ^= 1;
     fs::write(&path, content).expect("an archive");
     for mirror in ["mirror", &server.url] {
-        stage.kq(&["install", "--mirror", mirror]).ends_with(1).says("does not match its checksum in SHA256SUMS");
+        stage.kq(&["install", "--mirror", mirror]).exits_with(1).prints("does not match its checksum in SHA256SUMS");
     }
-    stage.kq(&["install", "--from-file", path.to_str().expect("a path")]).ends_with(1).says("download it again");
+    stage.kq(&["install", "--from-file", path.to_str().expect("a path")]).exits_with(1).prints("download it again");
     assert_eq!(partial(stage), [""; 0]);
-    stage.kq(&["install", "--mirror", "http://127.0.0.1:1"]).ends_with(4).says("Connection refused");
-    stage.kq(&["install", "--mirror", &format!("{}/nowhere", server.url)]).ends_with(1).says("404");
+    stage.kq(&["install", "--mirror", "http://127.0.0.1:1"]).exits_with(4).prints("Connection refused");
+    stage.kq(&["install", "--mirror", &format!("{}/nowhere", server.url)]).exits_with(1).prints("404");
 }
 
 /// Downloads over TLS. No request is sent to a server with an untrusted certificate.
 fn over_tls(stage: &Stage, third: usize) {
     let server = Server::over_tls(stage.home.join("mirror"), &certificate(&stage.home));
     let install = ["install", "--mirror", server.url.as_str()];
-    stage.kq(&["uninstall", OWN, "-y"]).ends_with(0);
-    let said = stage.kq(&install).ends_with(1).says("the server's certificate is not trusted");
-    said.says("UnknownIssuer").says("SSL_CERT_FILE");
+    stage.kq(&["uninstall", OWN, "-y"]).exits_with(0);
+    let said = stage.kq(&install).exits_with(1).prints("the server's certificate is not trusted");
+    said.prints("UnknownIssuer").prints("SSL_CERT_FILE");
     let trusting = |args: &[&str]| stage.kq_with("SSL_CERT_FILE", stage.home.join("ca.pem"), args);
     let other = server.url.replace("127.0.0.1", "localhost");
-    let said = trusting(&["install", "--mirror", &other]).ends_with(1);
-    said.says("the server's certificate is not trusted").says("not valid for name");
-    assert!(server.asked.lock().expect("a lock").is_empty(), "no archive was requested");
-    server.breaks.lock().expect("a lock").extend([third, third]);
-    trusting(&install).ends_with(0).says("installed");
-    assert_eq!(*server.asked.lock().expect("a lock"), [0, third, 2 * third]);
+    let said = trusting(&["install", "--mirror", &other]).exits_with(1);
+    said.prints("the server's certificate is not trusted").prints("not valid for name");
+    assert!(server.requested_offsets.lock().expect("a lock").is_empty(), "no archive was requested");
+    server.drop_after_bytes.lock().expect("a lock").extend([third, third]);
+    trusting(&install).exits_with(0).prints("installed");
+    assert_eq!(*server.requested_offsets.lock().expect("a lock"), [0, third, 2 * third]);
 }
 
 /// Copies the archive, replacing `from` with `to` in its paths and manifest. If `sign` is set, signs it again with the
@@ -226,19 +226,19 @@ fn refused(stage: &mut Stage) {
     let path = pack(stage);
     let file = path.to_str().expect("a path");
     let elsewhere = |args: &[&str]| stage.kq_with("KQ_CONFIG_HOME", stage.home.join("elsewhere"), args);
-    let key = stage.kq(&["release", "key"]).ends_with(0).stdout.trim().to_owned();
-    let said = elsewhere(&["install", "--from-file", file]).ends_with(1).says("signed by an untrusted key");
-    let said = said.says(&format!("kq release trust {key}"));
+    let key = stage.kq(&["release", "key"]).exits_with(0).stdout.trim().to_owned();
+    let said = elsewhere(&["install", "--from-file", file]).exits_with(1).prints("signed by an untrusted key");
+    let said = said.prints(&format!("kq release trust {key}"));
     assert_eq!(said.stdout, "");
-    elsewhere(&["release", "trust", &key]).ends_with(0);
-    elsewhere(&["install", "--from-file", file]).ends_with(0);
-    stage.kq(&["uninstall", OWN, "-y"]).ends_with(0);
+    elsewhere(&["release", "trust", &key]).exits_with(0);
+    elsewhere(&["install", "--from-file", file]).exits_with(0);
+    stage.kq(&["uninstall", OWN, "-y"]).exits_with(0);
 
     let changed = altered(stage, "# bytes ", "# bytes 1", false);
-    stage.kq(&["install", "--from-file", &changed]).ends_with(1).says("the signature does not match this release");
+    stage.kq(&["install", "--from-file", &changed]).exits_with(1).prints("the signature does not match this release");
     let other = altered(stage, std::env::consts::ARCH, "pdp11", true);
-    stage.kq(&["install", "--from-file", &other]).ends_with(1).says("is built for pdp11-linux, but this machine is");
+    stage.kq(&["install", "--from-file", &other]).exits_with(1).prints("is built for pdp11-linux, but this machine is");
     let liar = altered(stage, OWN, &next(), true);
-    stage.kq(&["install", "--from-file", &liar]).ends_with(1).says(&format!("its broker reports version kqd {OWN}"));
+    stage.kq(&["install", "--from-file", &liar]).exits_with(1).prints(&format!("its broker reports version kqd {OWN}"));
     assert_eq!(fs::read_dir(stage.home.join("kq/releases")).expect("a directory").count(), 0);
 }

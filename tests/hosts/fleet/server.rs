@@ -17,9 +17,9 @@ pub struct Server {
     pub url: String,
     /// The number of archive bytes to send before dropping each of the next connections. Later connections are not
     /// dropped.
-    pub breaks: Arc<Mutex<VecDeque<usize>>>,
+    pub drop_after_bytes: Arc<Mutex<VecDeque<usize>>>,
     /// The start offset of each archive request.
-    pub asked: Arc<Mutex<Vec<usize>>>,
+    pub requested_offsets: Arc<Mutex<Vec<usize>>>,
 }
 
 impl Server {
@@ -44,16 +44,16 @@ impl Server {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
         let scheme = if tls.is_some() { "https" } else { "http" };
         let url = format!("{scheme}://{}", listener.local_addr().expect("its address"));
-        let server = Server { url, breaks: Arc::default(), asked: Arc::default() };
-        let (breaks, asked) = (Arc::clone(&server.breaks), Arc::clone(&server.asked));
+        let server = Server { url, drop_after_bytes: Arc::default(), requested_offsets: Arc::default() };
+        let (breaks, asked) = (Arc::clone(&server.drop_after_bytes), Arc::clone(&server.requested_offsets));
         thread::spawn(move || {
             for stream in listener.incoming().flatten() {
                 // Ignore errors, because clients may disconnect early.
                 let _ = match &tls {
-                    None => answer(stream, &dir, &breaks, &asked),
+                    None => respond(stream, &dir, &breaks, &asked),
                     Some(tls) => {
                         let tls = ServerConnection::new(Arc::clone(tls)).expect("a connection");
-                        answer(StreamOwned::new(tls, stream), &dir, &breaks, &asked)
+                        respond(StreamOwned::new(tls, stream), &dir, &breaks, &asked)
                     }
                 };
             }
@@ -73,7 +73,7 @@ pub fn certificate(dir: &Path) -> PathBuf {
     dir.join("mirror.pem")
 }
 
-fn answer(
+fn respond(
     mut stream: impl Read + Write,
     dir: &Path,
     breaks: &Mutex<VecDeque<usize>>,

@@ -23,7 +23,7 @@ pub struct Stage {
 }
 
 /// The result of a command.
-pub struct Said {
+pub struct CommandOutput {
     /// The exit code, or -1 if a signal killed the command.
     pub code: i32,
     pub stdout: String,
@@ -31,12 +31,12 @@ pub struct Said {
     pub took: Duration,
 }
 
-impl Said {
+impl CommandOutput {
     /// Runs a command to completion.
-    pub fn by(command: &mut Command) -> Said {
+    pub fn run(command: &mut Command) -> CommandOutput {
         let began = Instant::now();
         let output = command.output().expect("a command");
-        Said {
+        CommandOutput {
             code: output.status.code().unwrap_or(-1),
             stdout: String::from_utf8_lossy(&output.stdout).into_owned(),
             stderr: String::from_utf8_lossy(&output.stderr).into_owned(),
@@ -46,14 +46,14 @@ impl Said {
 
     /// Asserts that the command exited with `code`.
     #[track_caller]
-    pub fn ends_with(self, code: i32) -> Said {
+    pub fn exits_with(self, code: i32) -> CommandOutput {
         assert_eq!(self.code, code, "\nstdout:\n{}\nstderr:\n{}", self.stdout, self.stderr);
         self
     }
 
     /// Asserts that stdout or stderr contains `text`.
     #[track_caller]
-    pub fn says(self, text: &str) -> Said {
+    pub fn prints(self, text: &str) -> CommandOutput {
         let all = format!("{}{}", self.stdout, self.stderr);
         assert!(all.contains(text), "no `{text}` in\nstdout:\n{}\nstderr:\n{}", self.stdout, self.stderr);
         self
@@ -107,17 +107,17 @@ impl Stage {
     }
 
     /// Runs `kq` to completion.
-    pub fn kq(&self, args: &[&str]) -> Said {
-        Said::by(self.command(env!("CARGO_BIN_EXE_kq")).args(args))
+    pub fn kq(&self, args: &[&str]) -> CommandOutput {
+        CommandOutput::run(self.command(env!("CARGO_BIN_EXE_kq")).args(args))
     }
 
     /// Runs `kq` with an additional environment variable.
-    pub fn kq_with(&self, name: &str, value: impl AsRef<OsStr>, args: &[&str]) -> Said {
-        Said::by(self.command(env!("CARGO_BIN_EXE_kq")).env(name, value).args(args))
+    pub fn kq_with(&self, name: &str, value: impl AsRef<OsStr>, args: &[&str]) -> CommandOutput {
+        CommandOutput::run(self.command(env!("CARGO_BIN_EXE_kq")).env(name, value).args(args))
     }
 
     /// Closes the ssh master connections that `kq` has left open.
-    pub fn forget_connections(&self) {
+    pub fn close_ssh_connections(&self) {
         for entry in fs::read_dir(self.sockets.join("kq")).into_iter().flatten().flatten() {
             let socket = entry.path().join("master");
             if socket.exists() {
@@ -136,7 +136,7 @@ impl Stage {
 impl Drop for Stage {
     fn drop(&mut self) {
         // The master connections would otherwise outlive the story.
-        self.forget_connections();
+        self.close_ssh_connections();
         self.machines.clear();
         if !std::thread::panicking() || std::env::var_os("KQ_FLEET_KEEP").is_none() {
             let _ = fs::remove_dir_all(&self.home);

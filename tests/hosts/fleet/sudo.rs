@@ -43,7 +43,7 @@ fn deploy(stage: &mut Stage) {
     topology(stage);
     let said = stage.kq(&["cluster", "deploy"]);
     assert_ne!(said.code, 0, "without systemd, kqd runs as the login user, who cannot write to /opt");
-    said.says("cannot write to /opt/kq");
+    said.prints("cannot write to /opt/kq");
     let text = fs::read_to_string(stage.home.join("cluster.toml")).expect("a topology");
     assert!(text.contains("[global]\n"), "{text}");
     // kq does not take ownership of a shared directory.
@@ -51,24 +51,24 @@ fn deploy(stage: &mut Stage) {
     stage.write("cluster.toml", &own.replace("\"/var/log/kq\"", "\"/var/log\""));
     stage
         .kq(&["cluster", "deploy"])
-        .ends_with(3)
-        .says("cannot make kq the owner of /var/log: it contains files that do not belong to kq");
-    stage.kq(&["xcall", "-N", "kq1", "stat -c %U /var/log"]).ends_with(0).says("kq1 | root");
+        .exits_with(3)
+        .prints("cannot make kq the owner of /var/log: it contains files that do not belong to kq");
+    stage.kq(&["xcall", "-N", "kq1", "stat -c %U /var/log"]).exits_with(0).prints("kq1 | root");
     stage.write("cluster.toml", &own);
-    stage.kq(&["xcall", "--", "id", "-un"]).ends_with(0).says(USER);
-    stage.kq(&["xcall", "--sudo", "--", "id", "-u"]).ends_with(0).says("kq3 | 0");
-    stage.kq(&["cluster", "deploy", "--start"]).ends_with(0).says("kq topic create -C prod");
-    stage.kq(&["cluster", "restart", "--rolling"]).ends_with(0);
-    let shown = stage.kq(&["ps", "-o", "json"]).ends_with(0);
+    stage.kq(&["xcall", "--", "id", "-un"]).exits_with(0).prints(USER);
+    stage.kq(&["xcall", "--sudo", "--", "id", "-u"]).exits_with(0).prints("kq3 | 0");
+    stage.kq(&["cluster", "deploy", "--start"]).exits_with(0).prints("kq topic create -C prod");
+    stage.kq(&["cluster", "restart", "--rolling"]).exits_with(0);
+    let shown = stage.kq(&["ps", "-o", "json"]).exits_with(0);
     assert_eq!(shown.stdout.matches("\"version\": \"").count(), 3, "{}", shown.stdout);
-    let status = stage.kq(&["cluster", "status", "-o", "json"]).ends_with(0);
+    let status = stage.kq(&["cluster", "status", "-o", "json"]).exits_with(0);
     assert!(!status.stdout.contains("\"version\": null"), "{}", status.stdout);
-    stage.kq(&["dist", "--config-only"]).ends_with(0);
-    stage.kq(&["audit"]).ends_with(0).says("distribute the configuration to cluster prod");
-    stage.kq(&["cluster", "stop"]).ends_with(0);
+    stage.kq(&["dist", "--config-only"]).exits_with(0);
+    stage.kq(&["audit"]).exits_with(0).prints("distribute the configuration to cluster prod");
+    stage.kq(&["cluster", "stop"]).exits_with(0);
 
     fs::remove_file(stage.machines[1].path("/etc/sudoers.d/operator")).expect("remove the sudo rule");
     let said = stage.kq(&["cluster", "start"]);
     assert_ne!(said.code, 0);
-    said.says("sudo").says("kq2");
+    said.prints("sudo").prints("kq2");
 }

@@ -60,42 +60,46 @@ fn systemd(stage: &mut Stage) {
     stage.write("ssh_config", &format!("{config}Host {HOST}\n  HostName {address}\n  Port 2222\n"));
     let mut first = boot(stage);
 
-    stage.kq(&["cluster", "init", "--name", "prod", "--hosts", HOST]).ends_with(0);
+    stage.kq(&["cluster", "init", "--name", "prod", "--hosts", HOST]).exits_with(0);
     let text = std::fs::read_to_string(stage.home.join("cluster.toml")).expect("the topology");
     let node = format!("[[nodes]]\naddress = \"{address}\"\n");
     stage.write("cluster.toml", &text.replace("# user = \"kq\" ", "user = \"kqd\" ").replace("[[nodes]]\n", &node));
-    stage.kq(&["cluster", "deploy", "--start"]).ends_with(0).says("kqd.service").says("user kqd");
+    stage.kq(&["cluster", "deploy", "--start"]).exits_with(0).prints("kqd.service").prints("user kqd");
     on(stage, HOST, "systemctl is-active kqd && test $(ps -o user= -C kqd) = kqd");
-    stage.kq(&["cluster", "enable"]).ends_with(0).says("by systemd");
+    stage.kq(&["cluster", "enable"]).exits_with(0).prints("by systemd");
     on(stage, HOST, "systemctl is-enabled kqd");
     let before = pids(stage);
-    stage.kq(&["cluster", "restart", "--rolling"]).ends_with(0);
+    stage.kq(&["cluster", "restart", "--rolling"]).exits_with(0);
     let second = pids(stage);
     assert_ne!(before, second);
     let healthy = ["cluster", "health", "-C", "prod", "--exit-when-healthy", "--timeout", "30s"];
     // systemd restarts a crashed kqd.
     on(stage, HOST, "kill -9 $(pidof kqd)");
-    stage.kq(&healthy).ends_with(0);
+    stage.kq(&healthy).exits_with(0);
     assert!(pids(stage)[0] > 0 && second != pids(stage));
-    stage.kq(&["cluster", "status"]).ends_with(0).says("healthy");
-    stage.kq(&["logs", "-n", "1000"]).ends_with(0).says("unit1 | ");
+    stage.kq(&["cluster", "status"]).exits_with(0).prints("healthy");
+    stage.kq(&["logs", "-n", "1000"]).exits_with(0).prints("unit1 | ");
 
     // Power-cycle the host.
     let _ = (first.kill(), first.wait());
     stage.machines[0].reboot();
-    stage.forget_connections();
+    stage.close_ssh_connections();
     let mut again = boot(stage);
-    stage.kq(&healthy).ends_with(0);
+    stage.kq(&healthy).exits_with(0);
     on(stage, HOST, "systemctl is-active kqd");
 
-    stage.kq(&["cluster", "stop"]).ends_with(0);
+    stage.kq(&["cluster", "stop"]).exits_with(0);
     on(stage, HOST, "! systemctl is-active kqd");
     // If systemd cannot execute kqd, kq reports it and there is no restart loop.
     on(stage, HOST, "cp /opt/kq/current/bin/kqd /root/kqd && echo >/opt/kq/current/bin/kqd");
-    stage.kq(&["cluster", "start"]).ends_with(5).says("kqd exited during startup").says("systemd reports exit-code");
+    stage
+        .kq(&["cluster", "start"])
+        .exits_with(5)
+        .prints("kqd exited during startup")
+        .prints("systemd reports exit-code");
     on(stage, HOST, "! systemctl is-active kqd");
-    stage.kq(&["cluster", "disable"]).ends_with(0);
-    stage.kq(&["cluster", "destroy", "--yes-name", "prod"]).ends_with(0);
+    stage.kq(&["cluster", "disable"]).exits_with(0);
+    stage.kq(&["cluster", "destroy", "--yes-name", "prod"]).exits_with(0);
     on(stage, HOST, "! systemctl cat kqd 2>/dev/null");
     let _ = (again.kill(), again.wait());
 }

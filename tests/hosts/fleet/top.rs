@@ -8,15 +8,15 @@ pub const STORIES: &[Story] = &[("top_with_hosts", 1, with_hosts)];
 
 fn with_hosts(stage: &mut Stage) {
     topology(stage);
-    stage.kq(&["cluster", "deploy", "--start"]).ends_with(0);
-    stage.kq(&["topic", "create", "-C", "prod", "load", "-p", "2"]).ends_with(0);
+    stage.kq(&["cluster", "deploy", "--start"]).exits_with(0);
+    stage.kq(&["topic", "create", "-C", "prod", "load", "-p", "2"]).exits_with(0);
     stage.write("lines", &"some words\n".repeat(100_000));
     let mut producer = stage.command(env!("CARGO_BIN_EXE_kq"));
     producer.args(["console-producer", "-C", "prod", "-t", "load", "--file", "lines", "--rate", "200"]);
     let mut producer = producer.spawn().expect("a producer");
     let shown = |topology: &str| {
         let args = ["top", "--once", "-o", "json", "-C", "prod", "--topology", topology];
-        let said = stage.kq(&args).ends_with(0);
+        let said = stage.kq(&args).exits_with(0);
         let document: serde_json::Value = serde_json::from_str(&said.stdout).expect("JSON");
         document["data"].clone()
     };
@@ -30,5 +30,5 @@ fn with_hosts(stage: &mut Stage) {
         .for_each(|name| positive(&broker[*name]));
     producer.kill().expect("the process exits");
     producer.wait().expect("the process exits");
-    stage.kq(&["top"]).ends_with(2).says("--once");
+    stage.kq(&["top"]).exits_with(2).prints("--once");
 }

@@ -36,7 +36,7 @@ fn unfit_hosts(stage: &mut Stage) {
     let uname = stage.machines[1].path("/usr/local/bin/uname");
     std::fs::write(&uname, "#!/bin/sh\necho aarch64\n").expect("a fake uname");
     std::fs::set_permissions(&uname, std::fs::Permissions::from_mode(0o755)).expect("a program");
-    stage.kq(&deploy).ends_with(3).says("kq2 has architecture aarch64").says("1 of 3 hosts failed: kq2");
+    stage.kq(&deploy).exits_with(3).prints("kq2 has architecture aarch64").prints("1 of 3 hosts failed: kq2");
     std::fs::remove_file(&uname).expect("remove the fake uname");
 
     let mut other = ssh(stage, "kq3", "exec python3 -m http.server 9092").stdout(Stdio::null()).spawn().expect("ssh");
@@ -47,33 +47,33 @@ fn unfit_hosts(stage: &mut Stage) {
     }
     stage
         .kq(&deploy)
-        .ends_with(3)
-        .says("kq3: Check that kqd can run there failed: port 9092 is in use by pid")
-        .says("(python3)");
+        .exits_with(3)
+        .prints("kq3: Check that kqd can run there failed: port 9092 is in use by pid")
+        .prints("(python3)");
     assert!(!stage.machines[0].path("/opt/kq").exists(), "no host was changed");
     assert_eq!(stage.machines[2].signal("http.server 9092", Signal::KILL), 1);
     let _ = other.wait();
 
     on(stage, "kq1", "mount -t tmpfs -o ro tmpfs /opt");
-    stage.kq(&deploy).ends_with(3).says("cannot write to /opt/kq").says("Read-only file system");
+    stage.kq(&deploy).exits_with(3).prints("cannot write to /opt/kq").prints("Read-only file system");
     on(stage, "kq1", "umount /opt && mount -t tmpfs -o size=2m tmpfs /opt");
-    stage.kq(&deploy).ends_with(1).says("not enough space in /opt/kq/releases").says("kq resume");
+    stage.kq(&deploy).exits_with(1).prints("not enough space in /opt/kq/releases").prints("kq resume");
     // The run resumes after space is freed.
     on(stage, "kq1", "mount -o remount,size=500m /opt");
-    stage.kq(&["resume"]).ends_with(0).says("resuming run").says("next: kq topic create");
+    stage.kq(&["resume"]).exits_with(0).prints("resuming run").prints("next: kq topic create");
 
     // An incomplete release cannot be started, and deploy repairs it.
-    stage.kq(&["cluster", "stop"]).ends_with(0);
+    stage.kq(&["cluster", "stop"]).exits_with(0);
     let releases = stage.machines[1].path("/opt/kq/releases");
     let release = std::fs::read_dir(releases).expect("releases").next().expect("one").expect("a folder").path();
     std::fs::remove_file(release.join("bin/kqd")).expect("remove kqd from the release");
     stage
         .kq(&["cluster", "start"])
-        .ends_with(1)
-        .says("the release or the configuration is missing")
-        .says("kq cluster deploy");
+        .exits_with(1)
+        .prints("the release or the configuration is missing")
+        .prints("kq cluster deploy");
     // No node becomes ready alone, so the start must also work with a concurrency of 1.
-    stage.kq(&[&deploy[..], &["-c", "1"]].concat()).ends_with(0).says("1 files,");
+    stage.kq(&[&deploy[..], &["-c", "1"]].concat()).exits_with(0).prints("1 files,");
 }
 
 /// Starts a run and waits until it has added `lines` step entries to the journal.
@@ -108,9 +108,9 @@ fn resume(stage: &mut Stage) {
     for _ in 0..5 {
         kill(begin(stage, &["resume"], 6));
     }
-    stage.kq(&["audit"]).ends_with(0).says("broken off");
-    stage.kq(&["resume"]).ends_with(0).says("next: kq topic create");
-    stage.kq(&["resume"]).ends_with(2).says("the last run is already complete");
+    stage.kq(&["audit"]).exits_with(0).prints("broken off");
+    stage.kq(&["resume"]).exits_with(0).prints("next: kq topic create");
+    stage.kq(&["resume"]).exits_with(2).prints("the last run is already complete");
     let before = pids(stage);
     assert!(before.iter().all(|pid| *pid > 0), "{before:?}");
 
@@ -118,7 +118,7 @@ fn resume(stage: &mut Stage) {
     let between = pids(stage);
     let restarted = before.iter().zip(&between).filter(|(old, new)| old != new).count();
     assert!((1..3).contains(&restarted), "{before:?} {between:?}");
-    stage.kq(&["resume"]).ends_with(0);
+    stage.kq(&["resume"]).exits_with(0);
     let after = pids(stage);
     let first = (0..3).find(|at| between[*at] != 0 && between[*at] != before[*at]).expect("the first restarted broker");
     assert_eq!(after[first], between[first], "no broker is restarted twice");
@@ -128,47 +128,47 @@ fn resume(stage: &mut Stage) {
     let mut run = begin(stage, &["cluster", "restart", "--rolling"], 1);
     assert!(stage.machines.iter().map(|machine| machine.signal("sshd: root", Signal::KILL)).sum::<usize>() > 0);
     assert_eq!(run.wait().expect("the process exits").code(), Some(4));
-    stage.kq(&["resume"]).ends_with(0);
-    stage.kq(&["cluster", "status"]).ends_with(0).says("healthy");
+    stage.kq(&["resume"]).exits_with(0);
+    stage.kq(&["cluster", "status"]).exits_with(0).prints("healthy");
 }
 
 /// A second operator sees who holds the lock, and can take it once the first is gone.
 fn two_operators(stage: &mut Stage) {
     topology(stage);
-    stage.kq(&["cluster", "deploy", "--start"]).ends_with(0);
-    stage.kq(&["topic", "create", "-C", "prod", "orders", "-p", "3"]).ends_with(0);
-    stage.kq(&["cluster", "stop", "-N", "kq3"]).ends_with(0);
+    stage.kq(&["cluster", "deploy", "--start"]).exits_with(0);
+    stage.kq(&["topic", "create", "-C", "prod", "orders", "-p", "3"]).exits_with(0);
+    stage.kq(&["cluster", "stop", "-N", "kq3"]).exits_with(0);
     // With one replica down, no other broker may stop, so the run waits.
-    let late = stage.kq(&["cluster", "restart", "--rolling", "-N", "kq1", "--wait", "1s"]).ends_with(124);
-    late.says("/probe/pre-restart still fails after 1s").says("min.insync.replicas");
+    let late = stage.kq(&["cluster", "restart", "--rolling", "-N", "kq1", "--wait", "1s"]).exits_with(124);
+    late.prints("/probe/pre-restart still fails after 1s").prints("min.insync.replicas");
     let text = std::fs::read_to_string(stage.home.join("cluster.toml")).expect("the topology");
     stage.write("cluster.toml", &text.replace("[server]\n", "[server]\n\"log.retention.hours\" = 72\n"));
     let first = begin(stage, &["cluster", "apply", "-N", "kq1"], 3);
     stage
         .kq(&["cluster", "stop", "-N", "kq1"])
-        .ends_with(3)
-        .says("holds the lock on cluster prod: update cluster prod to match");
+        .exits_with(3)
+        .prints("holds the lock on cluster prod: update cluster prod to match");
     // A run in progress is not reported as interrupted and cannot be resumed.
-    let runs = stage.kq(&["audit", "-o", "json"]).ends_with(0);
+    let runs = stage.kq(&["audit", "-o", "json"]).exits_with(0);
     let runs: serde_json::Value = serde_json::from_str(&runs.stdout).expect("JSON");
     let running = runs["data"].as_array().and_then(|runs| runs.iter().find(|run| run["result"] == "running"));
     let running = running.and_then(|run| run["run"].as_str()).expect("a run in progress");
-    stage.kq(&["resume", running]).ends_with(3).says("is still in progress: update cluster prod to match");
+    stage.kq(&["resume", running]).exits_with(3).prints("is still in progress: update cluster prod to match");
     kill(first);
-    stage.kq(&["cluster", "stop"]).ends_with(0);
+    stage.kq(&["cluster", "stop"]).exits_with(0);
 }
 
 /// Hosts hang in different ways while an upgrade inspects them. Every wait must time out and name the host and the
 /// operation.
 fn hangs(stage: &mut Stage) {
     topology(stage);
-    stage.kq(&["cluster", "deploy", "--start"]).ends_with(0);
+    stage.kq(&["cluster", "deploy", "--start"]).exits_with(0);
     let upgrade = ["cluster", "upgrade", crate::release::OWN, "-y", "--connect-timeout", "1s", "--wait", "2s"];
 
     // kqd accepts connections but never responds. The upgrade has nothing to change, but must detect the unhealthy
     // host.
     stage.machines[1].signal("bin/kqd --config", Signal::STOP);
-    let said = stage.kq(&upgrade).ends_with(124).says("Plan: ").says("kq2: Restart kqd").says("post-restart");
+    let said = stage.kq(&upgrade).exits_with(124).prints("Plan: ").prints("kq2: Restart kqd").prints("post-restart");
     println!("  a kqd that hangs: {:?}", said.took);
     stage.machines[1].signal("bin/kqd --config", Signal::CONT);
 
@@ -190,5 +190,5 @@ fn hangs(stage: &mut Stage) {
     assert!(began.elapsed() < HANG, "{:?}", began.elapsed());
     stage.machines[1].signal("sshd", Signal::CONT);
     stage.machines[2].signal("--agent", Signal::CONT);
-    stage.kq(&["cluster", "status"]).ends_with(0);
+    stage.kq(&["cluster", "status"]).exits_with(0);
 }

@@ -17,15 +17,15 @@ pub const STORIES: &[Story] = &[("upgrade_load", 3, load), ("upgrade_stops", 3, 
 fn running(stage: &Stage) {
     pack(stage);
     pack_next(stage);
-    stage.kq(&["install", OWN, "--mirror", "mirror"]).ends_with(0);
-    stage.kq(&["install", &next(), "--mirror", "mirror"]).ends_with(0);
+    stage.kq(&["install", OWN, "--mirror", "mirror"]).exits_with(0);
+    stage.kq(&["install", &next(), "--mirror", "mirror"]).exits_with(0);
     topology(stage);
-    stage.kq(&["cluster", "deploy", OWN, "--start"]).ends_with(0);
+    stage.kq(&["cluster", "deploy", OWN, "--start"]).exits_with(0);
 }
 
 /// Returns the version that the running broker reports on each host.
 fn versions(stage: &Stage) -> Vec<String> {
-    let said = stage.kq(&["ps", "-o", "tsv"]).ends_with(0);
+    let said = stage.kq(&["ps", "-o", "tsv"]).exits_with(0);
     said.stdout.lines().map(|line| line.split('\t').nth(2).unwrap_or_default().to_owned()).collect()
 }
 
@@ -35,17 +35,17 @@ fn load(stage: &mut Stage) {
     let bootstrap: Vec<String> = (1..=3).map(|id| format!("{}:9092", address(id))).collect();
     let loads = Load::start(stage, &bootstrap.join(","));
     let next = next();
-    stage.kq(&["cluster", "upgrade", &next]).ends_with(2).says("add -y");
-    stage.kq(&["cluster", "upgrade", &next, "--dry-run"]).ends_with(0).says(&format!("from {OWN} to {next}"));
+    stage.kq(&["cluster", "upgrade", &next]).exits_with(2).prints("add -y");
+    stage.kq(&["cluster", "upgrade", &next, "--dry-run"]).exits_with(0).prints(&format!("from {OWN} to {next}"));
     assert_eq!(versions(stage), [OWN, OWN, OWN]);
-    let said = stage.kq(&["cluster", "upgrade", &next, "--canary", "3", "-y"]).ends_with(0);
+    let said = stage.kq(&["cluster", "upgrade", &next, "--canary", "3", "-y"]).exits_with(0);
     println!("{}  upgrade: {:?}", said.stderr, said.took);
     assert_eq!(versions(stage), [next.as_str(), &next, &next]);
-    stage.kq(&["cluster", "upgrade", &next]).ends_with(0).says("already running this release");
-    let said = stage.kq(&["cluster", "rollback", "-y"]).ends_with(0);
+    stage.kq(&["cluster", "upgrade", &next]).exits_with(0).prints("already running this release");
+    let said = stage.kq(&["cluster", "rollback", "-y"]).exits_with(0);
     println!("{}  rollback: {:?}", said.stderr, said.took);
     assert_eq!(versions(stage), [OWN, OWN, OWN]);
-    stage.kq(&["cluster", "rollback"]).ends_with(1).says("no older release is installed on all hosts");
+    stage.kq(&["cluster", "rollback"]).exits_with(1).prints("no older release is installed on all hosts");
     loads.into_iter().for_each(|load| load.check(stage));
 }
 
@@ -58,17 +58,17 @@ fn stops(stage: &mut Stage) {
     let sound = fs::read_to_string(&owner).expect("meta.properties");
     fs::write(&owner, sound.replace("node.id=2", "node.id=7")).expect("change the node id");
     let upgrade = ["cluster", "upgrade", &next, "--canary", "2", "-y"];
-    let said = stage.kq(&upgrade).ends_with(5).says("kqd exited during startup").says("server.log ends with");
+    let said = stage.kq(&upgrade).exits_with(5).prints("kqd exited during startup").prints("server.log ends with");
     println!("{}", said.stderr);
     let after = pids(stage);
     assert_eq!([after[0], after[1], after[2]], [before[0], 0, before[2]]);
     // The rollback does not touch the other hosts.
     fs::write(&owner, &sound).expect("restore the node id");
-    stage.kq(&["cluster", "rollback", "-y"]).ends_with(0);
+    stage.kq(&["cluster", "rollback", "-y"]).exits_with(0);
     assert_eq!(versions(stage), [OWN, OWN, OWN]);
     assert_eq!([pids(stage)[0], pids(stage)[2]], [before[0], before[2]]);
     // The journal records the target version, so that a resumed rollback does not go back a further release.
-    let runs = stage.kq(&["audit", "-o", "json"]).ends_with(0);
+    let runs = stage.kq(&["audit", "-o", "json"]).exits_with(0);
     let runs: serde_json::Value = serde_json::from_str(&runs.stdout).expect("JSON");
     let last = runs["data"].as_array().and_then(|runs| runs.last()).expect("a run");
     assert_eq!(last["command"], serde_json::json!(["cluster", "rollback", "-y", OWN]));
@@ -76,13 +76,13 @@ fn stops(stage: &mut Stage) {
     let program = stage.machines[2].path(&format!("/opt/kq/releases/{next}/bin/kqd"));
     fs::write(program, "cut").expect("damage");
     let before = pids(stage);
-    stage.kq(&["cluster", "rollback", &next, "-y"]).ends_with(3).says("is damaged");
+    stage.kq(&["cluster", "rollback", &next, "-y"]).exits_with(3).prints("is damaged");
     assert_eq!(pids(stage), before);
     // The upgrade copies the release again.
-    stage.kq(&upgrade).ends_with(0);
+    stage.kq(&upgrade).exits_with(0);
     assert_eq!(versions(stage), [next.as_str(), &next, &next]);
     hooks(stage);
-    stage.kq(&["cluster", "rollback", OWN, "--offline", "-y"]).ends_with(0).says("all hosts at once, with downtime");
+    stage.kq(&["cluster", "rollback", OWN, "--offline", "-y"]).exits_with(0).prints("all hosts at once, with downtime");
     assert_eq!(versions(stage), [OWN, OWN, OWN]);
 }
 
@@ -96,19 +96,19 @@ fn hooks(stage: &Stage) {
     hook("after", "");
     hook("never", "echo 'not on a Friday' >&2; exit 3");
     let restart = ["cluster", "restart", "--rolling", "-N", "kq1", "--post-hook", "after", "--pre-hook"];
-    stage.kq(&[&restart[..], &["before"]].concat()).ends_with(0);
+    stage.kq(&[&restart[..], &["before"]].concat()).exits_with(0);
     let before = pids(stage);
-    stage.kq(&[&restart[..], &["never"]].concat()).ends_with(5).says("not on a Friday");
-    stage.kq(&[&restart[..], &["nowhere"]].concat()).ends_with(1).says("cannot run nowhere");
+    stage.kq(&[&restart[..], &["never"]].concat()).exits_with(5).prints("not on a Friday");
+    stage.kq(&[&restart[..], &["nowhere"]].concat()).exits_with(1).prints("cannot run nowhere");
     assert_eq!(pids(stage), before);
     let told = fs::read_to_string(stage.home.join("told")).expect("the hooks' output");
     assert_eq!(told, "before kq1 1 prod\nafter kq1 1 prod\nnever kq1 1 prod\n");
     // `kq resume` reruns a failed post-hook without another restart.
     hook("moody", "[ -e calm ] || { touch calm; exit 1; }");
     let restart = ["cluster", "restart", "--rolling", "-N", "kq1", "--post-hook", "moody"];
-    stage.kq(&restart).ends_with(5).says("moody failed");
+    stage.kq(&restart).exits_with(5).prints("moody failed");
     let before = pids(stage);
-    stage.kq(&["resume"]).ends_with(0);
+    stage.kq(&["resume"]).exits_with(0);
     assert_eq!(pids(stage), before);
     let told = fs::read_to_string(stage.home.join("told")).expect("the hooks' output");
     assert!(told.ends_with("moody kq1 1 prod\nmoody kq1 1 prod\n"), "{told}");
@@ -137,12 +137,12 @@ fn killed(stage: &mut Stage) {
             let resumed = stage.kq(&["resume"]);
             // The run may have completed just before the kill.
             let resumed = match resumed.code {
-                2 => resumed.says("the last run is already complete"),
-                _ => resumed.ends_with(0),
+                2 => resumed.prints("the last run is already complete"),
+                _ => resumed.exits_with(0),
             };
             println!("  killed after `{}` and `{}`, resumed in {:?}", first.trim(), second.trim(), resumed.took);
         }
         assert_eq!(versions(stage), [wanted.as_str(), wanted, wanted]);
-        stage.kq(&["cluster", "status"]).ends_with(0).says("healthy");
+        stage.kq(&["cluster", "status"]).exits_with(0).prints("healthy");
     }
 }

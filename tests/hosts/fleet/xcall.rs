@@ -17,67 +17,67 @@ pub const STORIES: &[Story] = &[
 
 /// A single argument is run by a shell. Multiple arguments are passed verbatim.
 fn words(stage: &mut Stage) {
-    let shell = stage.kq(&["xcall", "echo $((1 + 2)); echo oops >&2"]).ends_with(2);
+    let shell = stage.kq(&["xcall", "echo $((1 + 2)); echo oops >&2"]).exits_with(2);
     assert!(shell.stderr.contains("there is no cluster.toml in the current directory"), "{}", shell.stderr);
-    let shell = stage.kq(&["xcall", "-N", "kq1,kq2", "echo $((1 + 2)); echo oops >&2"]).ends_with(0);
+    let shell = stage.kq(&["xcall", "-N", "kq1,kq2", "echo $((1 + 2)); echo oops >&2"]).exits_with(0);
     let mut lines: Vec<&str> = shell.stdout.lines().collect();
     lines.sort_unstable();
     assert_eq!(lines, ["kq1 | 3", "kq2 | 3"]);
-    let shell = shell.says("kq1 ! oops").says("kq2 ! oops").says("xcall: 2 ok in ");
+    let shell = shell.prints("kq1 ! oops").prints("kq2 ! oops").prints("xcall: 2 ok in ");
     assert!(!shell.stderr.contains("retry"), "{}", shell.stderr);
 
     let odd = "a  b 'c' \"d\" $HOME `id` \\ * ~\nsecond line";
-    let said = stage.kq(&["xcall", "-N", "kq1", "--no-prefix", "--", "printf", "<%s>\n", odd, "", "-n"]).ends_with(0);
+    let said = stage.kq(&["xcall", "-N", "kq1", "--no-prefix", "--", "printf", "<%s>\n", odd, "", "-n"]).exits_with(0);
     assert_eq!(said.stdout, format!("<{odd}>\n<>\n<-n>\n"));
 
     // Output without a trailing newline, and --sudo when the user is already root.
-    let said = stage.kq(&["xcall", "-N", "kq1", "--sudo", "printf %s \"$(id -un)\""]).ends_with(0);
+    let said = stage.kq(&["xcall", "-N", "kq1", "--sudo", "printf %s \"$(id -un)\""]).exits_with(0);
     assert_eq!(said.stdout, "kq1 | root\n");
 
     std::fs::write(stage.machines[1].path("/etc/motto"), "one\nzwei\nthree\n").expect("a file");
     std::fs::write(stage.machines[0].path("/etc/motto"), "one\ntwo\nthree\n").expect("a file");
-    let said = stage.kq(&["xcall", "-N", "kq[1-2]", "--gather", "echo same"]).ends_with(0);
+    let said = stage.kq(&["xcall", "-N", "kq[1-2]", "--gather", "echo same"]).exits_with(0);
     assert_eq!(said.stdout, "== kq1,kq2 (2 of 2)\nsame\n");
-    let said = stage.kq(&["xcall", "-N", "kq[1-2]", "--diff", "cat /etc/motto"]).ends_with(0);
+    let said = stage.kq(&["xcall", "-N", "kq[1-2]", "--diff", "cat /etc/motto"]).exits_with(0);
     assert_eq!(said.stdout, "== kq1 (1 of 2)\none\ntwo\nthree\n== kq2 (1 of 2)\n- two\n+ zwei\n");
-    stage.kq(&["xcall", "-N", "kq[1-2]", "--outdir", "said", "cat /etc/motto"]).ends_with(0);
+    stage.kq(&["xcall", "-N", "kq[1-2]", "--outdir", "said", "cat /etc/motto"]).exits_with(0);
     let file = |name: &str| std::fs::read_to_string(stage.home.join("said").join(name)).expect("a file");
     assert_eq!((file("kq2.out").as_str(), file("kq2.err").as_str()), ("one\nzwei\nthree\n", ""));
 
     // A megabyte of output arrives complete.
-    let said = stage.kq(&["xcall", "-N", "kq1", "--no-prefix", "seq 200000"]).ends_with(0);
+    let said = stage.kq(&["xcall", "-N", "kq1", "--no-prefix", "seq 200000"]).exits_with(0);
     assert!(said.stdout.lines().eq((1..=200_000).map(|n| n.to_string())), "{} lines", said.stdout.lines().count());
 }
 
 /// Each host's result is reported, and the most severe one determines the exit code.
 fn outcomes(stage: &mut Stage) {
     let code = "[ $(hostname) = kq1 ] || exit 3";
-    let said = stage.kq(&["xcall", "-N", "kq[1-3]", code]).ends_with(5);
-    let said = said.says("xcall: 1 ok, 2 failed (kq2: exit 3, kq3: exit 3) in ");
-    said.says("retry: kq xcall -N kq2,kq3 -- '[ $(hostname) = kq1 ] || exit 3'");
-    stage.kq(&["xcall", "-N", "kq1", "kill -9 $$"]).ends_with(5).says("kq1: exit 137");
-    stage.kq(&["xcall", "-N", "kq1", "no-such-program"]).ends_with(5).says("kq1: exit 127");
-    stage.kq(&["xcall", "-N", "kq1", "echo 'half"]).ends_with(5);
-    let said = stage.kq(&["xcall", "-N", "kq[1-2]", "-o", "json", "hostname; exit 7"]).ends_with(5);
+    let said = stage.kq(&["xcall", "-N", "kq[1-3]", code]).exits_with(5);
+    let said = said.prints("xcall: 1 ok, 2 failed (kq2: exit 3, kq3: exit 3) in ");
+    said.prints("retry: kq xcall -N kq2,kq3 -- '[ $(hostname) = kq1 ] || exit 3'");
+    stage.kq(&["xcall", "-N", "kq1", "kill -9 $$"]).exits_with(5).prints("kq1: exit 137");
+    stage.kq(&["xcall", "-N", "kq1", "no-such-program"]).exits_with(5).prints("kq1: exit 127");
+    stage.kq(&["xcall", "-N", "kq1", "echo 'half"]).exits_with(5);
+    let said = stage.kq(&["xcall", "-N", "kq[1-2]", "-o", "json", "hostname; exit 7"]).exits_with(5);
     let json: serde_json::Value = serde_json::from_str(&said.stdout).expect("JSON");
     assert_eq!(json["data"][1]["stdout"], "kq2\n");
     assert_eq!((&json["data"][0]["exit_code"], &json["error"]["code"]), (&7.into(), &"HOSTS".into()));
-    let said = stage.kq(&["xcall", "-N", "kq1", "--local-first", "[ $(hostname) = kq1 ] || exit 3"]).ends_with(5);
+    let said = stage.kq(&["xcall", "-N", "kq1", "--local-first", "[ $(hostname) = kq1 ] || exit 3"]).exits_with(5);
     assert!(said.stderr.contains("local: exit 3") && !said.stderr.contains("kq1:"), "{}", said.stderr);
 
     // One host hangs, first without and then with an open connection. Another rejects the login.
     stage.machines[1].signal("sshd", Signal::STOP);
     std::fs::write(stage.machines[2].path("/root/.ssh/authorized_keys"), "").expect("clear authorized_keys");
-    stage.forget_connections();
+    stage.close_ssh_connections();
     let hosts = ["xcall", "-N", "kq[1-3],nowhere", "--connect-timeout", "1s", code];
-    let said = stage.kq(&hosts).ends_with(4).says("1 ok, 3 unreachable (kq2,kq3,nowhere)").says("kq3 ");
-    let said = said.says("Permission denied").says("hint: ").says("Could not resolve hostname");
+    let said = stage.kq(&hosts).exits_with(4).prints("1 ok, 3 unreachable (kq2,kq3,nowhere)").prints("kq3 ");
+    let said = said.prints("Permission denied").prints("hint: ").prints("Could not resolve hostname");
     assert!(said.took < HANG, "{:?}", said.took);
     stage.machines[1].signal("sshd", Signal::CONT);
-    stage.kq(&["xcall", "-N", "kq2", "true"]).ends_with(0);
+    stage.kq(&["xcall", "-N", "kq2", "true"]).exits_with(0);
     stage.machines[1].signal("sshd", Signal::STOP);
-    let said = stage.kq(&["xcall", "-N", "kq2", "--connect-timeout", "1s", "true"]).ends_with(4);
-    said.says("kq2 did not respond within 1s");
+    let said = stage.kq(&["xcall", "-N", "kq2", "--connect-timeout", "1s", "true"]).exits_with(4);
+    said.prints("kq2 did not respond within 1s");
     stage.machines[1].signal("sshd", Signal::CONT);
 }
 
@@ -91,11 +91,11 @@ fn ends(stage: &mut Stage) {
         }
     };
     let said = stage.kq(&["xcall", "-N", "kq[1-2]", "--timeout", "2s", "echo begin; sleep 4321; echo end"]);
-    let said = said.ends_with(124).says("kq1 | begin").says("0 ok, 2 timed out (kq1,kq2)");
+    let said = said.exits_with(124).prints("kq1 | begin").prints("0 ok, 2 timed out (kq1,kq2)");
     assert!(said.took < HANG && !said.stdout.contains("end"), "{:?} {}", said.took, said.stdout);
     gone(stage, "sleep 4321");
     // A command that ignores SIGTERM.
-    stage.kq(&["xcall", "-N", "kq1", "--timeout", "1s", "trap '' TERM; sleep 4322; sleep 4322"]).ends_with(124);
+    stage.kq(&["xcall", "-N", "kq1", "--timeout", "1s", "trap '' TERM; sleep 4322; sleep 4322"]).exits_with(124);
     gone(stage, "sleep 4322");
 
     for (signal, code) in [(Signal::INT, Some(130)), (Signal::KILL, None)] {
@@ -112,10 +112,10 @@ fn ends(stage: &mut Stage) {
     }
 
     // A process deliberately left in the background keeps running, and kq does not wait for it.
-    let said = stage.kq(&["xcall", "-N", "kq1", "sleep 4324 &"]).ends_with(0);
+    let said = stage.kq(&["xcall", "-N", "kq1", "sleep 4324 &"]).exits_with(0);
     assert!(said.took < HANG, "{:?}", said.took);
     assert_eq!(stage.machines[0].signal("sleep 4324", Signal::KILL), 1);
-    let said = stage.kq(&["xcall", "-N", "kq[1-2]", "-c", "1", "sleep 4325 &"]).ends_with(0).says("2 ok");
+    let said = stage.kq(&["xcall", "-N", "kq[1-2]", "-c", "1", "sleep 4325 &"]).exits_with(0).prints("2 ok");
     assert!(said.took < HANG, "{:?}", said.took);
     assert!(stage.machines.iter().all(|machine| machine.signal("sleep 4325", Signal::KILL) == 1));
 }
@@ -126,9 +126,9 @@ fn fast(stage: &mut Stage) {
         let mut times: Vec<Duration> = (0..9)
             .map(|_| {
                 if forget {
-                    stage.forget_connections();
+                    stage.close_ssh_connections();
                 }
-                stage.kq(&["xcall", "-N", "kq[1-3]", "true"]).ends_with(0).took
+                stage.kq(&["xcall", "-N", "kq[1-3]", "true"]).exits_with(0).took
             })
             .collect();
         times.sort_unstable();
@@ -150,7 +150,7 @@ fn many(stage: &mut Stage) {
              -o PidFile=none -o AuthorizedKeysFile=/root/.ssh/authorized_keys -o StrictModes=no{options}"
         )
     });
-    stage.kq(&["xcall", "-N", "kq1", &sshds.collect::<Vec<_>>().join(" && ")]).ends_with(0);
+    stage.kq(&["xcall", "-N", "kq1", &sshds.collect::<Vec<_>>().join(" && ")]).exits_with(0);
     let own = std::fs::read_to_string(stage.home.join("ssh_config")).expect("an ssh configuration");
     let names = |port: &u16| format!("Host many{port}\n  HostName {}\n  Port {port}\n", crate::net::address(1));
     stage.write("ssh_config", &(ports.iter().map(names).collect::<String>() + &own));

@@ -3,7 +3,7 @@
 
 use super::{Cluster, Event};
 use crate::ensemble::Tree;
-use kq::event::{Ask, Heard, Input};
+use kq::event::{Input, ZkEvent, ZkRequest};
 use kq::types::Millis;
 use std::collections::BTreeMap;
 
@@ -35,7 +35,7 @@ struct Line {
     /// When the last question and the last answer arrive: they keep their order.
     last_at: [Millis; 2],
     /// Asked while the line was down: sent first when it is made again.
-    queued: Vec<Ask>,
+    queued: Vec<ZkRequest>,
 }
 
 impl Keeper {
@@ -69,7 +69,7 @@ impl Cluster {
     }
 
     /// A node asks.
-    pub(super) fn ask_keeper(&mut self, h: usize, ask: Ask) {
+    pub(super) fn ask_keeper(&mut self, h: usize, ask: ZkRequest) {
         let life = self.hosts[h].life;
         let delay = self.chance.below(4);
         let queue = self.chance.one_in(2);
@@ -77,7 +77,7 @@ impl Cluster {
             return self.oracle.violated(format!("n{} asks an ensemble that is not there", h + 1));
         };
         let line = &mut keeper.lines[h];
-        if ask == Ask::Begin {
+        if ask == ZkRequest::Begin {
             let number = line.number + 1;
             *line = Line { life, number, ..Line::default() };
             return self.at(self.now + delay, Event::Line { host: h, life, number });
@@ -94,7 +94,7 @@ impl Cluster {
     }
 
     /// A question reaches the ensemble.
-    pub(super) fn asked_keeper(&mut self, h: usize, number: u64, ask: Ask) {
+    pub(super) fn asked_keeper(&mut self, h: usize, number: u64, ask: ZkRequest) {
         if self.keeper_blocked(h) {
             return self.line_breaks(h, number);
         }
@@ -125,12 +125,12 @@ impl Cluster {
             let lines = self.keeper.iter().flat_map(|keeper| &keeper.lines);
             let host = lines.into_iter().position(|line| line.up && line.session == Some(session));
             if let Some(h) = host {
-                self.tell(h, Heard::Changed { path });
+                self.tell(h, ZkEvent::Changed { path });
             }
         }
     }
 
-    fn tell(&mut self, h: usize, heard: Heard) {
+    fn tell(&mut self, h: usize, heard: ZkEvent) {
         let delay = self.chance.below(4);
         let Some(keeper) = &mut self.keeper else { return };
         let line = &mut keeper.lines[h];
@@ -140,7 +140,7 @@ impl Cluster {
     }
 
     /// Something reaches a node.
-    pub(super) fn hear_keeper(&mut self, h: usize, life: u64, number: u64, heard: Heard) {
+    pub(super) fn hear_keeper(&mut self, h: usize, life: u64, number: u64, heard: ZkEvent) {
         let current = self.keeper.as_ref().is_some_and(|keeper| keeper.lines[h].number == number);
         if self.hosts[h].life != life || !current {
             return;
@@ -165,7 +165,7 @@ impl Cluster {
         self.at(self.now + again, Event::Line { host: h, life, number });
         if self.hosts[h].life == life {
             self.oracle.tell(|| format!("{} n{} has lost ZooKeeper", self.now, h + 1));
-            self.step(h, Input::Ensemble(Heard::Silence));
+            self.step(h, Input::Ensemble(ZkEvent::Silence));
         }
     }
 
@@ -203,7 +203,7 @@ impl Cluster {
             keeper.lines[h].queued.clear();
             self.at(now + again, Event::Line { host: h, life, number });
             self.oracle.tell(|| format!("{now} n{}'s session is over", h + 1));
-            return self.step(h, Input::Ensemble(Heard::Expired));
+            return self.step(h, Input::Ensemble(ZkEvent::Expired));
         }
         let id = session.unwrap_or_else(|| keeper.tree.open());
         keeper.heard.insert(id, now);
@@ -217,7 +217,7 @@ impl Cluster {
         for ask in queued {
             self.ask_keeper(h, ask);
         }
-        self.tell(h, Heard::Session { id });
+        self.tell(h, ZkEvent::Session { id });
         self.at(now + timeout_ms / 4, Event::Line { host: h, life, number });
     }
 

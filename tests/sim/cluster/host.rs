@@ -8,7 +8,7 @@ use crate::storage::{Storage, StorageEvent};
 use crate::world::brief;
 use kq::broker::Endpoint;
 use kq::config::{BrokerSettings, parse_properties};
-use kq::event::{Effect, Input, Lane, Peer, Question};
+use kq::event::{Effect, Input, Peer, PeerChannel, StorageQuery};
 use kq::log::checkpoint::{RECOVERY_POINTS, read_offsets};
 use kq::log::memory::MemoryDisk;
 use kq::node::{Node, NodeConfig};
@@ -89,11 +89,11 @@ pub struct Process {
     /// Asked to stop.
     pub stopping: bool,
     /// Connections that it has made.
-    pub lanes: BTreeMap<(NodeId, Lane), u64>,
+    pub lanes: BTreeMap<(NodeId, PeerChannel), u64>,
     /// Where other nodes are.
-    pub addresses: BTreeMap<(NodeId, Lane), (String, u16)>,
+    pub addresses: BTreeMap<(NodeId, PeerChannel), (String, u16)>,
     /// When a lane broke.
-    pub lost_at: BTreeMap<(NodeId, Lane), Millis>,
+    pub lost_at: BTreeMap<(NodeId, PeerChannel), Millis>,
     /// Logs that were open in a directory when the node was told that it failed.
     failed: Vec<LogId>,
     /// When its node wants to be called, by its own clock; `None` since it was called.
@@ -211,7 +211,7 @@ impl Cluster {
         let mounted = if std::mem::take(&mut self.hosts[h].loses_mount) { 1 } else { self.hosts[h].disks.len() };
         node.set_log_dirs(self.hosts[h].disk_ids[..mounted].to_vec());
         if mounted < self.hosts[h].disks.len() {
-            node.lacks_log_dirs();
+            node.mark_log_dirs_incomplete();
             self.hosts[h].has_bad_disk = true;
             // The operator mounts the disk and restarts the node.
             let restart_at = self.now + 1 + self.chance.below(self.temper.fault_ms);
@@ -262,7 +262,7 @@ impl Cluster {
         self.oracle.tell(|| format!("{} n{} ends: {ending:?}, for {down_ms} ms", self.now, h + 1));
         let had_bad_disk = std::mem::take(&mut self.hosts[h].has_bad_disk);
         if ending == Ending::Clean {
-            let closed = process.store.close(self.now + self.hosts[h].skew_ms, process.node.is_whole());
+            let closed = process.store.close(self.now + self.hosts[h].skew_ms, process.node.logs_loaded());
             assert!(closed.is_ok() || had_bad_disk, "{closed:?}");
         }
         for disk in 0..self.hosts[h].disks.len() {
@@ -464,7 +464,7 @@ impl Cluster {
     }
 
     /// Sends a frame on a lane, over a new connection where there is none.
-    fn send(&mut self, h: usize, node: NodeId, lane: Lane, frame: Vec<u8>) {
+    fn send(&mut self, h: usize, node: NodeId, lane: PeerChannel, frame: Vec<u8>) {
         let Some(process) = &mut self.hosts[h].process else { return };
         let conn = match process.lanes.get(&(node, lane)) {
             Some(conn) => *conn,
@@ -495,7 +495,7 @@ impl Cluster {
 fn serves(effect: &Effect<'_>, served: LogId) -> bool {
     match effect {
         Effect::Append { log, .. } => *log == served,
-        Effect::Ask { question: Question::Locate { reads, .. }, .. } => reads.iter().any(|read| read.log == served),
+        Effect::Ask { question: StorageQuery::Locate { reads, .. }, .. } => reads.iter().any(|read| read.log == served),
         _ => false,
     }
 }

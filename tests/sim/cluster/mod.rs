@@ -29,7 +29,7 @@ use committer::Committer;
 use elector::Elector;
 use ensemble::Keeper;
 use host::{Host, Role};
-use kq::event::{Ask, Heard, Input};
+use kq::event::{Input, ZkEvent, ZkRequest};
 use kq::types::Millis;
 use mover::Mover;
 use net::{Conn, Parcel, Roads, Way};
@@ -73,8 +73,8 @@ enum Event {
     Heal { cut: u64 },
     Room { host: usize, life: u64 },
     Line { host: usize, life: u64, number: u64 },
-    Ask { host: usize, number: u64, ask: Ask },
-    Heard { host: usize, life: u64, number: u64, heard: Heard },
+    Ask { host: usize, number: u64, ask: ZkRequest },
+    Heard { host: usize, life: u64, number: u64, heard: ZkEvent },
     Expiry { session: i64 },
 }
 

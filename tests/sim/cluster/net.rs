@@ -4,7 +4,7 @@
 use super::host::{CONTROLLER_PORT, DATA_PORT, Ending};
 use super::seat::Someone;
 use super::{Cluster, Event};
-use kq::event::{Input, Lane, Loss, Peer};
+use kq::event::{DisconnectReason, Input, Peer, PeerChannel};
 use kq::types::{ConnId, Millis, NodeId};
 use kq::wire::Chunk;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -22,7 +22,7 @@ pub enum Near {
     /// A client.
     Seat(usize),
     /// A node, to another one.
-    Lane(usize, NodeId, Lane),
+    Lane(usize, NodeId, PeerChannel),
 }
 
 /// Which pipe of a connection.
@@ -161,7 +161,7 @@ impl Cluster {
         &mut self,
         h: usize,
         node: NodeId,
-        lane: Lane,
+        lane: PeerChannel,
         address: Option<(String, u16)>,
     ) -> Option<u64> {
         let (host, port) = address?;
@@ -227,7 +227,7 @@ impl Cluster {
     }
 
     fn is_late(&self, conn: &Conn) -> bool {
-        matches!(conn.near, Near::Lane(to, _, Lane::Fetch) if self.roads.late.contains(&(conn.far, to)))
+        matches!(conn.near, Near::Lane(to, _, PeerChannel::Fetch) if self.roads.late.contains(&(conn.far, to)))
     }
 
     /// What a node answers to another one's fetches arrives later, and nothing else does.
@@ -329,7 +329,11 @@ impl Cluster {
                 }
             },
             (Way::Back, parcel @ (Parcel::Fin | Parcel::Refusal)) if conn.near_open => {
-                let loss = if matches!(parcel, Parcel::Refusal) { Loss::Refused } else { Loss::Broken };
+                let loss = if matches!(parcel, Parcel::Refusal) {
+                    DisconnectReason::Refused
+                } else {
+                    DisconnectReason::Broken
+                };
                 let near = conn.near;
                 conn.near_open = false;
                 match near {
@@ -344,7 +348,7 @@ impl Cluster {
         }
     }
 
-    fn lane_lost(&mut self, h: usize, node: NodeId, (lane, loss): (Lane, Loss)) {
+    fn lane_lost(&mut self, h: usize, node: NodeId, (lane, loss): (PeerChannel, DisconnectReason)) {
         let now = self.now;
         self.oracle.tell(|| format!("{now} n{} has lost {lane:?} to {node}: {loss:?}", h + 1));
         if let Some(process) = &mut self.hosts[h].process {

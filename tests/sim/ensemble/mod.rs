@@ -1,6 +1,6 @@
 //! A ZooKeeper ensemble, as the unit tests of the machine that speaks to it have it, too.
 
-use kq::event::{Ask, Change, EnsembleFault, Found, Heard, Life};
+use kq::event::{ZkCreateMode, ZkError, ZkEvent, ZkOp, ZkRequest, ZkResponse};
 
 mod tree;
 

@@ -1,7 +1,7 @@
 //! A ZooKeeper ensemble as one machine: a tree of nodes with versions, sessions with what belongs to them, watches. Every
 //! question is answered at once and in one order; delay, loss and expiry are the world's affair.
 
-use super::{Ask, Change, EnsembleFault, Found, Heard, Life};
+use super::{ZkCreateMode, ZkError, ZkEvent, ZkOp, ZkRequest, ZkResponse};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// See the module.
@@ -52,24 +52,24 @@ impl Tree {
     }
 
     /// Answers a question of a session that lives.
-    pub fn ask(&mut self, session: i64, ask: &Ask) -> Option<Heard> {
+    pub fn ask(&mut self, session: i64, ask: &ZkRequest) -> Option<ZkEvent> {
         assert!(self.lives(session), "a session that is over is not asked");
         let (id, result) = match ask {
-            Ask::Begin => return None,
-            Ask::Read { id, path } => (*id, Ok(self.found(path))),
-            Ask::Watch { id, path } => {
+            ZkRequest::Begin => return None,
+            ZkRequest::Read { id, path } => (*id, Ok(self.found(path))),
+            ZkRequest::Watch { id, path } => {
                 self.watches.entry(path.clone()).or_default().insert(session);
                 (*id, Ok(self.found(path)))
             }
-            Ask::List { id, path } => {
+            ZkRequest::List { id, path } => {
                 let start = format!("{path}/");
                 let below = self.nodes.range(start.clone()..).take_while(|(name, _)| name.starts_with(&start));
                 let names = below.map(|(name, _)| name[start.len()..].to_owned());
-                (*id, Ok(Found::Names(names.filter(|name| !name.contains('/')).collect())))
+                (*id, Ok(ZkResponse::Names(names.filter(|name| !name.contains('/')).collect())))
             }
-            Ask::Write { id, changes } => (*id, self.write(session, changes).map(|()| Found::Written)),
+            ZkRequest::Write { id, changes } => (*id, self.write(session, changes).map(|()| ZkResponse::Written)),
         };
-        Some(Heard::Answer { id, result })
+        Some(ZkEvent::Answer { id, result })
     }
 
     /// Whose watches have fired, on what, since the last call.
@@ -77,14 +77,16 @@ impl Tree {
         std::mem::take(&mut self.fired)
     }
 
-    fn found(&self, path: &str) -> Found {
+    fn found(&self, path: &str) -> ZkResponse {
         match self.nodes.get(path) {
-            Some(Node { data, version, owner }) => Found::Node { data: data.clone(), version: *version, owner: *owner },
-            None => Found::Nothing,
+            Some(Node { data, version, owner }) => {
+                ZkResponse::Node { data: data.clone(), version: *version, owner: *owner }
+            }
+            None => ZkResponse::Nothing,
         }
     }
 
-    fn write(&mut self, session: i64, changes: &[Change]) -> Result<(), EnsembleFault> {
+    fn write(&mut self, session: i64, changes: &[ZkOp]) -> Result<(), ZkError> {
         let mut undo: Vec<(String, Option<Node>)> = Vec::new();
         for change in changes {
             let outcome = self.change(session, change, &mut undo);
@@ -102,45 +104,40 @@ impl Tree {
         Ok(())
     }
 
-    fn change(
-        &mut self,
-        session: i64,
-        change: &Change,
-        undo: &mut Vec<(String, Option<Node>)>,
-    ) -> Result<(), EnsembleFault> {
+    fn change(&mut self, session: i64, change: &ZkOp, undo: &mut Vec<(String, Option<Node>)>) -> Result<(), ZkError> {
         match change {
-            Change::Check { path, version } => {
-                let node = self.nodes.get(path).ok_or(EnsembleFault::Missing)?;
-                if node.version == *version { Ok(()) } else { Err(EnsembleFault::Version) }
+            ZkOp::Check { path, version } => {
+                let node = self.nodes.get(path).ok_or(ZkError::Missing)?;
+                if node.version == *version { Ok(()) } else { Err(ZkError::Version) }
             }
-            Change::Make { path, data, life } => {
+            ZkOp::Make { path, data, life } => {
                 let parent = path.rsplit_once('/').map_or("", |(parent, _)| parent);
                 if self.nodes.contains_key(path) {
-                    return Err(EnsembleFault::Exists);
+                    return Err(ZkError::Exists);
                 }
                 if !parent.is_empty() && !self.nodes.contains_key(parent) {
-                    return Err(EnsembleFault::Missing);
+                    return Err(ZkError::Missing);
                 }
-                let owner = if *life == Life::Session { session } else { 0 };
+                let owner = if *life == ZkCreateMode::Session { session } else { 0 };
                 undo.push((path.clone(), None));
                 self.nodes.insert(path.clone(), Node { data: data.clone(), version: 0, owner });
                 Ok(())
             }
-            Change::Set { path, data, version } => {
-                let node = self.nodes.get_mut(path).ok_or(EnsembleFault::Missing)?;
+            ZkOp::Set { path, data, version } => {
+                let node = self.nodes.get_mut(path).ok_or(ZkError::Missing)?;
                 if *version != -1 && node.version != *version {
-                    return Err(EnsembleFault::Version);
+                    return Err(ZkError::Version);
                 }
                 undo.push((path.clone(), Some(node.clone())));
                 (node.data, node.version) = (data.clone(), node.version + 1);
                 Ok(())
             }
-            Change::Remove { path } => {
+            ZkOp::Remove { path } => {
                 let start = format!("{path}/");
                 if self.nodes.range(start.clone()..).next().is_some_and(|(name, _)| name.starts_with(&start)) {
-                    return Err(EnsembleFault::Other("not empty".to_owned()));
+                    return Err(ZkError::Other("not empty".to_owned()));
                 }
-                let node = self.nodes.remove(path).ok_or(EnsembleFault::Missing)?;
+                let node = self.nodes.remove(path).ok_or(ZkError::Missing)?;
                 undo.push((path.clone(), Some(node)));
                 Ok(())
             }

@@ -16,7 +16,7 @@ use crate::member::{CONSUMER_SESSION_TIMEOUT_MS, Member, Pattern, Protocol, Styl
 use crate::oracle::groups::Part;
 use crate::oracle::offsets::RETENTION_MS;
 use crate::oracle::{Cleanup, Promise};
-use kq::group::Kept;
+use kq::group::CoordinatorStats;
 use kq::log::memory::MemoryDisk;
 use kq::types::Millis;
 use std::collections::{BTreeMap, BTreeSet};
@@ -151,8 +151,8 @@ impl World {
         if self.advance(self.now + ECHO_MS) {
             // What expires while it is asked for may be in one answer and not in the next.
             let mut kept = None;
-            while self.oracle.violation.is_none() && kept != Some(self.node.groups_kept()) {
-                kept = Some(self.node.groups_kept());
+            while self.oracle.violation.is_none() && kept != Some(self.node.coordinator_stats()) {
+                kept = Some(self.node.coordinator_stats());
                 before = self.audit();
             }
         }
@@ -164,10 +164,10 @@ impl World {
             self.check_kept();
         }
         let ending = [Ending::Clean, Ending::Kill, Ending::PowerCut][self.chance.below(3) as usize];
-        let kept = self.node.groups_kept();
+        let kept = self.node.coordinator_stats();
         self.end(ending);
         // What expired while it stopped is not there after the start.
-        let is_same = self.node.groups_kept() == kept;
+        let is_same = self.node.coordinator_stats() == kept;
         if !self.start() {
             return self.oracle.violated("the node does not start again".to_owned());
         }
@@ -242,8 +242,8 @@ impl World {
         self.silent = true;
         let forgotten = 2 * OBLIVION_MS * self.pace + RETENTION_MS + 6 * EXPIRY_INTERVAL_MS;
         if self.advance(self.now + forgotten) {
-            let kept = self.node.groups_kept();
-            if kept != Kept::default() {
+            let kept = self.node.coordinator_stats();
+            if kept != CoordinatorStats::default() {
                 self.oracle.violated(format!("nobody is left, and this is: {kept:?}"));
             }
         }
@@ -251,13 +251,14 @@ impl World {
 
     /// The coordinator keeps what it tells of, and nothing else.
     fn check_kept(&mut self) {
-        let kept = self.node.groups_kept();
+        let kept = self.node.coordinator_stats();
         let Some((Someone::Auditor(auditor), _)) = self.clients.last() else { return };
         let counted = auditor.counted();
-        let told = Kept { groups: counted.groups, members: counted.members, offsets: counted.offsets, alarms: 0 };
+        let told =
+            CoordinatorStats { groups: counted.groups, members: counted.members, offsets: counted.offsets, alarms: 0 };
         // A member's deadlines, and those that were set before them; a group's own.
         let alarms_max = 4 * kept.members + 2 * kept.groups;
-        if (Kept { alarms: 0, ..kept }) != told || kept.alarms > alarms_max {
+        if (CoordinatorStats { alarms: 0, ..kept }) != told || kept.alarms > alarms_max {
             self.oracle.violated(format!("the coordinator tells of {told:?}, and keeps {kept:?}"));
         }
     }

@@ -145,7 +145,7 @@ impl World {
         } else if self.unmounted {
             disks.truncate(1);
             ids.truncate(1);
-            self.node.lacks_log_dirs();
+            self.node.mark_log_dirs_incomplete();
         }
         self.node.set_log_dirs(ids);
         (self.stopped, self.hurt, self.metadata_hurt, self.log_closed) = (false, false, false, false);
@@ -268,7 +268,7 @@ impl World {
             self.oracle.violated("the node does not stop".to_owned());
         }
         // A disk that fails now leaves no mark of a clean stop behind.
-        let closed = self.store.take().map(|store| store.close(self.now, self.node.is_whole()));
+        let closed = self.store.take().map(|store| store.close(self.now, self.node.logs_loaded()));
         self.oracle.tell(|| format!("{} closed: {closed:?}", self.now));
         !matches!(closed, Some(Ok(())))
     }

@@ -19,8 +19,8 @@ const CONTROLLER: usize = 1;
 enum News {
     Frame { to: NodeId, conn: ConnId, slot: u64, listener: usize, bytes: Vec<u8> },
     Gone { to: NodeId, conn: ConnId },
-    Reply { to: NodeId, node: NodeId, lane: Lane, bytes: Vec<u8> },
-    Lost { to: NodeId, node: NodeId, lane: Lane, loss: Loss },
+    Reply { to: NodeId, node: NodeId, lane: PeerChannel, bytes: Vec<u8> },
+    Lost { to: NodeId, node: NodeId, lane: PeerChannel, loss: DisconnectReason },
 }
 
 /// A connection between two nodes, or of a client.
@@ -36,7 +36,7 @@ struct Line {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Caller {
     Client,
-    Node(NodeId, Lane),
+    Node(NodeId, PeerChannel),
 }
 
 #[derive(Default)]
@@ -45,7 +45,7 @@ struct Place {
     disk: Disk,
     stopped: bool,
     lives: u64,
-    peers: BTreeMap<(NodeId, Lane), ()>,
+    peers: BTreeMap<(NodeId, PeerChannel), ()>,
 }
 
 pub struct World {
@@ -116,7 +116,7 @@ impl World {
             let (_, at, caller) = &self.lines[&conn];
             match (*at, *caller) {
                 (at, Caller::Node(from, lane)) if at == id => {
-                    self.news.push_back(News::Lost { to: from, node: id, lane, loss: Loss::Broken });
+                    self.news.push_back(News::Lost { to: from, node: id, lane, loss: DisconnectReason::Broken });
                     self.lines.remove(&conn);
                 }
                 (at, Caller::Node(from, _)) if from == id => {
@@ -283,10 +283,10 @@ impl World {
         }
     }
 
-    fn send_to_node(&mut self, from: NodeId, node: NodeId, lane: Lane, bytes: Vec<u8>) {
+    fn send_to_node(&mut self, from: NodeId, node: NodeId, lane: PeerChannel, bytes: Vec<u8>) {
         assert!(self.places[&from].peers.contains_key(&(node, lane)), "{from} was told nothing of {node} {lane:?}");
         if self.places[&node].node.is_none() {
-            return self.news.push_back(News::Lost { to: from, node, lane, loss: Loss::Refused });
+            return self.news.push_back(News::Lost { to: from, node, lane, loss: DisconnectReason::Refused });
         }
         let caller = Caller::Node(from, lane);
         let known = self.lines.iter().find(|(_, (_, to, by))| *to == node && *by == caller).map(|(conn, _)| *conn);
@@ -294,7 +294,7 @@ impl World {
         let (line, ..) = self.lines.get_mut(&conn).expect("an open connection");
         let slot = line.next_slot;
         line.next_slot += 1;
-        let listener = if lane == Lane::Fetch { PLAINTEXT } else { CONTROLLER };
+        let listener = if lane == PeerChannel::Fetch { PLAINTEXT } else { CONTROLLER };
         self.news.push_back(News::Frame { to: node, conn, slot, listener, bytes });
     }
 
@@ -314,12 +314,12 @@ impl World {
     fn close(&mut self, at: NodeId, conn: ConnId, reason: &str) {
         self.notes.push(format!("{} {at} closes {conn:?}: {reason}", self.now));
         if let Some((_, _, Caller::Node(from, lane))) = self.lines.remove(&conn) {
-            self.news.push_back(News::Lost { to: from, node: at, lane, loss: Loss::Broken });
+            self.news.push_back(News::Lost { to: from, node: at, lane, loss: DisconnectReason::Broken });
         }
         self.news.push_back(News::Gone { to: at, conn });
     }
 
-    fn hang_up(&mut self, from: NodeId, node: NodeId, lane: Lane) {
+    fn hang_up(&mut self, from: NodeId, node: NodeId, lane: PeerChannel) {
         let caller = Caller::Node(from, lane);
         let known = self.lines.iter().find(|(_, (_, to, by))| *to == node && *by == caller).map(|(conn, _)| *conn);
         if let Some(conn) = known {

@@ -23,7 +23,7 @@ pub struct Disk {
     pub node: Option<i32>,
 }
 
-pub fn look(path: PathBuf) -> Disk {
+pub fn inspect(path: PathBuf) -> Disk {
     let there = path.ancestors().find(|path| path.is_dir()).unwrap_or(Path::new("/"));
     let there = fs::canonicalize(there).unwrap_or_else(|_| there.to_owned());
     let room = statvfs(&there).ok();

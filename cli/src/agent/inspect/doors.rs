@@ -1,6 +1,6 @@
 //! Port reachability checks: one host listens and the others connect.
 
-use crate::agent::{Ask, Link, daemons};
+use crate::agent::{AgentRequest, Link, daemons};
 use crate::failure::Failure;
 use crate::host::each;
 use serde::{Deserialize, Serialize};
@@ -9,11 +9,11 @@ use std::net::{TcpListener, TcpStream, ToSocketAddrs};
 use std::time::Duration;
 
 /// Connect timeout. A firewall may drop packets without replying.
-const WITHIN: Duration = Duration::from_secs(2);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Listens on `ports` until the agent exits. Returns the ports that could not be bound, each with its owner or the
 /// error.
-pub fn open(ports: &[u16]) -> Vec<(u16, String)> {
+pub fn listen(ports: &[u16]) -> Vec<(u16, String)> {
     let mut taken = Vec::new();
     for port in ports {
         match TcpListener::bind(("::", *port)).or_else(|_| TcpListener::bind(("0.0.0.0", *port))) {
@@ -22,7 +22,7 @@ pub fn open(ports: &[u16]) -> Vec<(u16, String)> {
                 listener.incoming().flatten().for_each(|mut guest| drop(guest.read(&mut [0])));
             })),
             Err(error) if error.kind() == ErrorKind::AddrInUse => {
-                taken.push((*port, daemons::listening(*port).unwrap_or_else(|| "another user's process".to_owned())));
+                taken.push((*port, daemons::port_owner(*port).unwrap_or_else(|| "another user's process".to_owned())));
             }
             Err(error) => taken.push((*port, error.to_string())),
         }
@@ -32,14 +32,14 @@ pub fn open(ports: &[u16]) -> Vec<(u16, String)> {
 
 /// Request: try to connect to each host and port.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct Doors(pub Vec<(String, u16)>);
+pub struct TryConnect(pub Vec<(String, u16)>);
 
-impl Ask for Doors {
+impl AgentRequest for TryConnect {
     const NAME: &'static str = "doors";
     /// Per address: the connection error, or `None` if it is reachable.
-    type Answer = Vec<Option<String>>;
+    type Response = Vec<Option<String>>;
 
-    fn answer(self, _: &mut Link) -> Result<Vec<Option<String>>, Failure> {
+    fn handle(self, _: &mut Link) -> Result<Vec<Option<String>>, Failure> {
         Ok(each(&self.0, 64, |(name, port)| {
             let addresses = match (name.as_str(), *port).to_socket_addrs() {
                 Ok(addresses) => addresses,
@@ -47,7 +47,7 @@ impl Ask for Doors {
             };
             let mut why = Some("the hostname resolves to no address".to_owned());
             for address in addresses {
-                match TcpStream::connect_timeout(&address, WITHIN) {
+                match TcpStream::connect_timeout(&address, CONNECT_TIMEOUT) {
                     Ok(_) => return None,
                     Err(error) => why = Some(error.to_string()),
                 }

@@ -5,9 +5,9 @@ mod disk;
 mod doors;
 
 pub use disk::Disk;
-pub use doors::Doors;
+pub use doors::TryConnect;
 
-use super::{Ask, Link, daemons};
+use super::{AgentRequest, Link, daemons};
 use crate::failure::Failure;
 use rustix::process::{Resource, getrlimit};
 use serde::{Deserialize, Serialize};
@@ -33,7 +33,7 @@ pub struct Inspect {
 
 /// The result of [`Inspect`].
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct Found {
+pub struct HostInspection {
     /// Total memory in bytes.
     pub memory_bytes: u64,
     /// Hard limit on open files per process.
@@ -54,12 +54,12 @@ pub struct Found {
     pub versions: Vec<String>,
 }
 
-impl Ask for Inspect {
+impl AgentRequest for Inspect {
     const NAME: &'static str = "inspect";
-    type Answer = Found;
+    type Response = HostInspection;
 
-    fn answer(self, link: &mut Link) -> Result<Found, Failure> {
-        let running = daemons::Daemons.answer(link)?;
+    fn handle(self, link: &mut Link) -> Result<HostInspection, Failure> {
+        let running = daemons::Daemons.handle(link)?;
         let kernel = KERNEL.into_iter().filter_map(|name| {
             let text = fs::read_to_string(path(name)).ok()?;
             Some((name.to_owned(), text.trim().parse().ok()?))
@@ -68,16 +68,16 @@ impl Ask for Inspect {
         let memory = memory.lines().find_map(|line| line.strip_prefix("MemTotal:")?.split_whitespace().next());
         let free: Vec<u16> =
             self.ports.into_iter().filter(|port| !running.iter().any(|kqd| kqd.ports.contains(port))).collect();
-        Ok(Found {
+        Ok(HostInspection {
             memory_bytes: memory.and_then(|kib| kib.parse::<u64>().ok()).unwrap_or(0) << 10,
             open_files: getrlimit(Resource::Nofile).maximum.unwrap_or(u64::MAX),
             kernel: kernel.collect(),
             governor: fs::read_to_string("/sys/devices/system/cpu/cpu0/cpufreq/scaling_governor")
                 .ok()
                 .map(|governor| governor.trim().to_owned()),
-            clock_kept: clock_kept(),
-            disks: self.dirs.into_iter().map(disk::look).collect(),
-            taken: doors::open(&free),
+            clock_kept: clock_synchronized(),
+            disks: self.dirs.into_iter().map(disk::inspect).collect(),
+            taken: doors::listen(&free),
             unknown_names: self
                 .names
                 .into_iter()
@@ -93,7 +93,7 @@ fn path(name: &str) -> PathBuf {
     PathBuf::from("/proc/sys").join(name.replace('.', "/"))
 }
 
-fn clock_kept() -> Option<bool> {
+fn clock_synchronized() -> Option<bool> {
     let said = Command::new("timedatectl").args(["show", "-p", "NTPSynchronized", "--value"]).output().ok()?;
     match String::from_utf8_lossy(&said.stdout).trim() {
         "yes" => Some(true),
@@ -110,11 +110,11 @@ pub struct Tune {
     pub value: u64,
 }
 
-impl Ask for Tune {
+impl AgentRequest for Tune {
     const NAME: &'static str = "tune";
-    type Answer = ();
+    type Response = ();
 
-    fn answer(self, _: &mut Link) -> Result<(), Failure> {
+    fn handle(self, _: &mut Link) -> Result<(), Failure> {
         const FILE: &str = "/etc/sysctl.d/90-kq.conf";
         let Tune { name, value } = self;
         let failed = |error: std::io::Error| {
@@ -138,11 +138,11 @@ impl Ask for Tune {
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Clock;
 
-impl Ask for Clock {
+impl AgentRequest for Clock {
     const NAME: &'static str = "clock";
-    type Answer = i64;
+    type Response = i64;
 
-    fn answer(self, _: &mut Link) -> Result<i64, Failure> {
+    fn handle(self, _: &mut Link) -> Result<i64, Failure> {
         Ok(crate::time::now_us())
     }
 }

@@ -1,6 +1,6 @@
 //! Starts kqd at boot on hosts without systemd, using an `@reboot` line in the crontab of the agent's user.
 
-use super::Place;
+use super::Deployment;
 use super::prepare::ids;
 use crate::failure::{Failure, Kind};
 use crate::host::quoted;
@@ -8,7 +8,7 @@ use std::io::{ErrorKind, Write};
 use std::process::{Command, Stdio};
 
 /// Adds or removes the crontab line, unless `dry_run` is set. Returns whether the crontab is in the wanted state.
-pub fn with_cron(place: &Place, wanted: bool, dry_run: bool) -> Result<bool, Failure> {
+pub fn with_cron(place: &Deployment, wanted: bool, dry_run: bool) -> Result<bool, Failure> {
     let listed = match Command::new("crontab").arg("-l").output() {
         // Without cron there is no line to remove.
         Err(error) if error.kind() == ErrorKind::NotFound && !wanted => return Ok(true),
@@ -51,10 +51,10 @@ fn cron_runs() -> bool {
 }
 
 /// The command for the crontab. `%` is escaped because cron treats it as a newline.
-fn command(place: &Place) -> String {
+fn command(place: &Deployment) -> String {
     let program = place.current().join("bin/kq");
-    let words = [program, place.config(), place.words()].map(|path| quoted(&path.to_string_lossy()));
-    let run = format!("{} {} {} {}", words[0], crate::keeper::WORD, words[1], words[2]);
+    let words = [program, place.config(), place.stderr_file()].map(|path| quoted(&path.to_string_lossy()));
+    let run = format!("{} {} {} {}", words[0], crate::keeper::FLAG, words[1], words[2]);
     let run = match &place.user {
         Some(user) if rustix::process::getuid().is_root() => {
             // The group name may differ from the user name.

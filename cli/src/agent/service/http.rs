@@ -1,6 +1,6 @@
 //! Client for kqd's HTTP endpoints. It runs on kqd's host because `http.listener` is meant for loopback.
 
-use super::{Place, state};
+use super::{Deployment, state};
 use crate::agent::daemons;
 use crate::failure::Failure;
 use kq::config::BrokerSettings;
@@ -12,10 +12,10 @@ use std::time::Duration;
 /// Failure code for an unreadable or invalid kqd configuration.
 pub const BAD_CONFIG: &str = "CONFIG";
 /// Connect and read timeout. A healthy kqd responds immediately.
-pub const PATIENCE: Duration = Duration::from_secs(5);
+pub const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Loads the settings from the deployed configuration file.
-pub fn settings(place: &Place) -> Result<BrokerSettings, Failure> {
+pub fn settings(place: &Deployment) -> Result<BrokerSettings, Failure> {
     let path = place.config();
     let wrong = |why: &dyn std::fmt::Display| {
         Failure::new(BAD_CONFIG, format!("cannot load {}", path.display()))
@@ -30,7 +30,7 @@ pub fn settings(place: &Place) -> Result<BrokerSettings, Failure> {
 /// Returns the status and body of a GET request, or `None` if there is no response.
 pub fn get(address: &(String, u16), page: &str) -> Option<(u16, String)> {
     let mut stream = connect(&address.0, address.1)?;
-    stream.set_read_timeout(Some(PATIENCE)).ok()?;
+    stream.set_read_timeout(Some(TIMEOUT)).ok()?;
     write!(stream, "GET {page} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n").ok()?;
     let mut said = String::new();
     stream.take(1 << 20).read_to_string(&mut said).ok()?;
@@ -39,8 +39,8 @@ pub fn get(address: &(String, u16), page: &str) -> Option<(u16, String)> {
 }
 
 /// The HTTP address of the running kqd, if any. The configuration may have changed since kqd started.
-pub fn pages(place: &Place, settings: &BrokerSettings) -> Option<(String, u16)> {
-    let running = state::standing(place).running.filter(|running| running.outdated.is_some());
+pub fn listener_address(place: &Deployment, settings: &BrokerSettings) -> Option<(String, u16)> {
+    let running = state::service_status(place).running.filter(|running| running.outdated.is_some());
     let ports = running.map(|running| daemons::ports(&PathBuf::from(format!("/proc/{}", running.pid))));
     let ports = ports.unwrap_or_default();
     let told = settings.http_listener.clone();
@@ -55,7 +55,7 @@ pub fn pages(place: &Place, settings: &BrokerSettings) -> Option<(String, u16)> 
 /// responds.
 pub fn connect(host: &str, port: u16) -> Option<TcpStream> {
     let mut addresses = (host, port).to_socket_addrs().ok()?;
-    addresses.find_map(|address| TcpStream::connect_timeout(&address, PATIENCE).ok())
+    addresses.find_map(|address| TcpStream::connect_timeout(&address, TIMEOUT).ok())
 }
 
 /// The address at which a listener is reachable from its own host.

@@ -13,12 +13,12 @@ mod stop;
 mod unit;
 
 pub use http::BAD_CONFIG;
-pub use prepare::{HandOver, Own, Ports, Prepare};
+pub use prepare::{Chown, FixOwnership, Ports, Prepare};
 pub use ready::{Probe, Ready};
-pub use releases::{LastLines, Releases, Whole};
+pub use releases::{LastLines, Releases, VerifyRelease};
 pub use remove::Remove;
 pub use start::Start;
-pub use state::{Config, Running, Standing, State};
+pub use state::{Config, Running, ServiceStatus, State};
 pub use stop::Stop;
 pub use unit::{Boot, Install};
 
@@ -31,7 +31,7 @@ pub const CONFIG_MODE: u32 = 0o600;
 
 /// The directories, user and service manager of kqd on one host.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Place {
+pub struct Deployment {
     /// The cluster name.
     pub cluster: String,
     /// Holds `releases/VERSION`, `current` and `config/server.properties`.
@@ -46,11 +46,11 @@ pub struct Place {
     pub systemd: bool,
 }
 
-impl Place {
+impl Deployment {
     /// The deployment of `node`.
-    pub fn of(cluster: &Topology, node: &Node, systemd: bool) -> Place {
+    pub fn of(cluster: &Topology, node: &Node, systemd: bool) -> Deployment {
         let global = &cluster.global;
-        Place {
+        Deployment {
             cluster: cluster.name.clone(),
             deploy_dir: global.deploy_dir.clone(),
             data_dirs: node.data_dirs.clone(),
@@ -71,17 +71,17 @@ impl Place {
     }
 
     /// The file that captures kqd's stderr: output from before `server.log` is opened, and the reason for an exit.
-    pub fn words(&self) -> PathBuf {
+    pub fn stderr_file(&self) -> PathBuf {
         self.log_dir.join("kqd.err")
     }
 
     /// A marker file that exists while kqd is stopped for a restart.
-    pub fn restarting(&self) -> PathBuf {
+    pub fn restart_marker(&self) -> PathBuf {
         self.deploy_dir.join("config/restarting")
     }
 
     /// All directories that belong to the cluster.
-    fn folders(&self) -> impl Iterator<Item = PathBuf> {
+    fn directories(&self) -> impl Iterator<Item = PathBuf> {
         let own = ["releases", "config"].map(|part| self.deploy_dir.join(part));
         [self.deploy_dir.clone()]
             .into_iter()

@@ -1,6 +1,6 @@
 //! Identifies the files that belong to kq or kqd. A cluster's directories may predate it and contain unrelated files.
 
-use super::Place;
+use super::Deployment;
 use kq::log::checkpoint::{CACHE_TRUSTED, CLEAN_SHUTDOWN, META_PROPERTIES};
 use kq::log::{METADATA_FILE, is_deleted_dir, parse_dir_name};
 use std::fs;
@@ -32,9 +32,9 @@ fn is_deployed(path: &Path) -> bool {
 ///
 /// # Errors
 /// The directory cannot be read.
-pub fn stranger(place: &Place, folder: &Path) -> io::Result<Option<PathBuf>> {
+pub fn find_foreign_entry(place: &Deployment, folder: &Path) -> io::Result<Option<PathBuf>> {
     let (of_data, of_log) = (place.data_dirs.iter().any(|dir| dir == folder), place.log_dir == folder);
-    let below = |path: &Path| place.folders().any(|own| own.starts_with(path));
+    let below = |path: &Path| place.directories().any(|own| own.starts_with(path));
     for entry in fs::read_dir(folder)? {
         let path = entry?.path();
         let ours = of_data && is_data(&path)

@@ -1,10 +1,10 @@
 //! Prepares a host for deployment: the user, the directories and the ports.
 
-use super::Place;
-use super::ours::stranger;
+use super::Deployment;
+use super::ours::find_foreign_entry;
 use super::state::kqd;
 use super::unit::runs_as_wanted;
-use crate::agent::{Ask, Link, daemons};
+use crate::agent::{AgentRequest, Link, daemons};
 use crate::failure::{Failure, Kind};
 use kq::log::checkpoint::META_PROPERTIES;
 use kq::log::parse_dir_name;
@@ -22,24 +22,24 @@ use std::time::Duration;
 /// Request: create the cluster's user and directories.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Prepare {
-    pub place: Place,
+    pub place: Deployment,
     /// Only report what is missing.
     pub dry_run: bool,
 }
 
-impl Ask for Prepare {
+impl AgentRequest for Prepare {
     const NAME: &'static str = "prepare";
     /// The items that were missing.
-    type Answer = Vec<String>;
+    type Response = Vec<String>;
 
-    fn silence(&self) -> Duration {
+    fn idle_timeout(&self) -> Duration {
         // Changing the owner of a large directory tree is slow.
         Duration::from_secs(300)
     }
 
-    fn answer(self, _: &mut Link) -> Result<Vec<String>, Failure> {
+    fn handle(self, _: &mut Link) -> Result<Vec<String>, Failure> {
         let Prepare { place, dry_run } = self;
-        if let Some(left) = left_behind(&place) {
+        if let Some(left) = dropped_data_dir(&place) {
             let message = format!("{} contains partitions but is no longer listed in cluster.toml", left.display());
             return Err(Failure { kind: Kind::Preflight, ..Failure::new("DATA", message) }.hint(
                 "kqd would start without them: list the directory again, or stop kqd (`kq cluster stop`) and move \
@@ -56,7 +56,7 @@ impl Ask for Prepare {
         let owner = match other_user(&place) {
             // The user has not been created yet.
             Err(_) if dry_run => None,
-            owner => owner.map_err(|error| unready(&place.deploy_dir, &error))?,
+            owner => owner.map_err(|error| write_failure(&place.deploy_dir, &error))?,
         };
         // A running kqd would lose access to the paths it uses. Their owner is changed before its next start.
         let (runs, configured) = (kqd(&place), log_dirs(&place));
@@ -71,7 +71,7 @@ impl Ask for Prepare {
         if is_anothers(&config) {
             missing.push(format!("ownership of {}", config.display()));
             if let Some((uid, gid)) = owner.filter(|_| !dry_run) {
-                give(&config, uid, gid)?;
+                chown_target(&config, uid, gid)?;
             }
         }
         let mut settle = |folder: &Path| -> Result<(), Failure> {
@@ -79,24 +79,24 @@ impl Ask for Prepare {
             if is_new {
                 missing.push(folder.display().to_string());
                 if !dry_run {
-                    fs::create_dir_all(folder).map_err(|error| unready(folder, &error))?;
+                    fs::create_dir_all(folder).map_err(|error| write_failure(folder, &error))?;
                 }
             } else if is_anothers(folder) {
                 missing.push(format!("ownership of {}", folder.display()));
             }
             if let Some((uid, gid)) = owner.filter(|_| folder.is_dir() && (runs.is_some() || !dry_run)) {
-                is_ours_alone(&place, folder, uid)?;
+                check_not_shared(&place, folder, uid)?;
                 if !dry_run && (is_new || !in_use(folder)) {
-                    give(folder, uid, gid)?;
+                    chown_target(folder, uid, gid)?;
                 }
             }
             if folder.is_dir() {
-                access(folder, Access::WRITE_OK).map_err(|error| unready(folder, &error.into()))?;
+                access(folder, Access::WRITE_OK).map_err(|error| write_failure(folder, &error.into()))?;
             }
             Ok(())
         };
         // A failure in one directory does not prevent the others from being prepared.
-        let failures: Vec<Failure> = place.folders().filter_map(|folder| settle(&folder).err()).collect();
+        let failures: Vec<Failure> = place.directories().filter_map(|folder| settle(&folder).err()).collect();
         failures.into_iter().next().map_or(Ok(missing), Err)
     }
 }
@@ -108,14 +108,14 @@ fn is_locked_by(dir: &Path, pid: Pid) -> bool {
 }
 
 /// The data directories in the deployed configuration.
-fn log_dirs(place: &Place) -> Vec<PathBuf> {
+fn log_dirs(place: &Deployment) -> Vec<PathBuf> {
     let entries = kqd::input::read_properties(&place.config()).unwrap_or_default();
     let dirs = entries.iter().rfind(|entry| entry.key == "log.dirs");
     dirs.into_iter().flat_map(|dirs| kq::config::setting::list(&dirs.value)).map(PathBuf::from).collect()
 }
 
 /// Finds a data directory that contains partitions and is in the deployed configuration but not in the new one.
-fn left_behind(place: &Place) -> Option<PathBuf> {
+fn dropped_data_dir(place: &Deployment) -> Option<PathBuf> {
     let dropped = log_dirs(place).into_iter().filter(|dir| !place.data_dirs.contains(dir));
     // Nothing can be moved off a failed disk.
     let mut dropped = dropped.filter(|dir| access(dir, Access::WRITE_OK).is_ok());
@@ -123,7 +123,7 @@ fn left_behind(place: &Place) -> Option<PathBuf> {
     dropped.find(|dir| fs::read_dir(dir).is_ok_and(|mut names| names.any(|entry| entry.is_ok_and(is_log))))
 }
 
-fn unready(folder: &Path, error: &io::Error) -> Failure {
+fn write_failure(folder: &Path, error: &io::Error) -> Failure {
     let hint = match error.kind() {
         io::ErrorKind::ReadOnlyFilesystem => "remount it read-write, or choose another directory in the topology",
         io::ErrorKind::PermissionDenied => {
@@ -137,12 +137,12 @@ fn unready(folder: &Path, error: &io::Error) -> Failure {
 }
 
 /// Checks that a directory can be given to the cluster's user. A directory with unrelated files keeps its owner.
-fn is_ours_alone(place: &Place, folder: &Path, uid: u32) -> Result<(), Failure> {
-    let failed = |error: io::Error| unready(folder, &error);
+fn check_not_shared(place: &Deployment, folder: &Path, uid: u32) -> Result<(), Failure> {
+    let failed = |error: io::Error| write_failure(folder, &error);
     let is_part = folder.parent() == Some(&place.deploy_dir);
     if !is_part
         && fs::metadata(folder).map_err(failed)?.uid() != uid
-        && let Some(other) = stranger(place, folder).map_err(failed)?
+        && let Some(other) = find_foreign_entry(place, folder).map_err(failed)?
     {
         let (folder, user) = (folder.display(), place.user.as_deref().unwrap_or_default());
         let message = format!(
@@ -156,12 +156,14 @@ fn is_ours_alone(place: &Place, folder: &Path, uid: u32) -> Result<(), Failure> 
 }
 
 /// Changes the owner of `path`, or of its target if it is a symlink.
-fn give(path: &Path, uid: u32, gid: u32) -> Result<(), Failure> {
-    fs::canonicalize(path).and_then(|real| own(&real, uid, gid)).map_err(|error| unready(path, &error))
+fn chown_target(path: &Path, uid: u32, gid: u32) -> Result<(), Failure> {
+    fs::canonicalize(path)
+        .and_then(|real| chown_recursive(&real, uid, gid))
+        .map_err(|error| write_failure(path, &error))
 }
 
 /// Changes the owner recursively, skipping subtrees whose root already has that owner.
-fn own(path: &Path, uid: u32, gid: u32) -> io::Result<()> {
+fn chown_recursive(path: &Path, uid: u32, gid: u32) -> io::Result<()> {
     let meta = fs::symlink_metadata(path)?;
     if (meta.uid(), meta.gid()) == (uid, gid) {
         return Ok(());
@@ -169,7 +171,7 @@ fn own(path: &Path, uid: u32, gid: u32) -> io::Result<()> {
     lchown(path, Some(uid), Some(gid))?;
     if meta.is_dir() {
         for entry in fs::read_dir(path)? {
-            own(&entry?.path(), uid, gid)?;
+            chown_recursive(&entry?.path(), uid, gid)?;
         }
     }
     Ok(())
@@ -185,7 +187,7 @@ pub fn ids(user: &str) -> Option<(u32, u32)> {
 }
 
 /// The uid and gid of the cluster's user, if that is not the agent's user.
-pub fn other_user(place: &Place) -> io::Result<Option<(u32, u32)>> {
+pub fn other_user(place: &Deployment) -> io::Result<Option<(u32, u32)>> {
     let Some(user) = &place.user else { return Ok(None) };
     let ids =
         ids(user).ok_or_else(|| io::Error::new(io::ErrorKind::NotFound, format!("user {user} does not exist")))?;
@@ -208,19 +210,19 @@ fn add_user(user: &str, home: &Path) -> Result<(), Failure> {
 /// Request: give the cluster's files to its user, since kqd may have last run as a different one. Creates nothing,
 /// because a missing directory may belong to an unmounted disk.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct HandOver(pub Place);
+pub struct FixOwnership(pub Deployment);
 
-impl Ask for HandOver {
+impl AgentRequest for FixOwnership {
     const NAME: &'static str = "hand-over";
-    type Answer = ();
+    type Response = ();
 
-    fn silence(&self) -> Duration {
+    fn idle_timeout(&self) -> Duration {
         Duration::from_secs(300)
     }
 
-    fn answer(self, _: &mut Link) -> Result<(), Failure> {
+    fn handle(self, _: &mut Link) -> Result<(), Failure> {
         let place = self.0;
-        let owner = other_user(&place).map_err(|error| unready(&place.deploy_dir, &error))?;
+        let owner = other_user(&place).map_err(|error| write_failure(&place.deploy_dir, &error))?;
         // Under systemd, kqd runs as the user in its unit until `kq cluster apply` rewrites the unit.
         let Some((uid, gid)) = owner.filter(|_| !place.systemd || runs_as_wanted(&place)) else { return Ok(()) };
         if kqd(&place).is_some() {
@@ -235,11 +237,11 @@ impl Ask for HandOver {
         };
         let settle = |path: &Path| {
             if path.is_dir() {
-                is_ours_alone(&place, path, uid)?;
+                check_not_shared(&place, path, uid)?;
             }
-            give(path, uid, gid)
+            chown_target(path, uid, gid)
         };
-        let folders = place.folders().filter(|folder| folder.is_dir() && is_whole(folder));
+        let folders = place.directories().filter(|folder| folder.is_dir() && is_whole(folder));
         let all = [place.config()].into_iter().filter(|config| config.exists()).chain(folders);
         let failures: Vec<Failure> = all.filter_map(|path| settle(&path).err()).collect();
         failures.into_iter().next().map_or(Ok(()), Err)
@@ -248,40 +250,40 @@ impl Ask for HandOver {
 
 /// Request: make the cluster's user the owner of a file or directory.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct Own {
-    pub place: Place,
+pub struct Chown {
+    pub place: Deployment,
     pub path: PathBuf,
 }
 
-impl Ask for Own {
+impl AgentRequest for Chown {
     const NAME: &'static str = "own";
-    type Answer = ();
+    type Response = ();
 
-    fn answer(self, _: &mut Link) -> Result<(), Failure> {
-        let owner = other_user(&self.place).map_err(|error| unready(&self.path, &error))?;
+    fn handle(self, _: &mut Link) -> Result<(), Failure> {
+        let owner = other_user(&self.place).map_err(|error| write_failure(&self.path, &error))?;
         let Some((uid, gid)) = owner else { return Ok(()) };
-        own(&self.path, uid, gid).map_err(|error| unready(&self.path, &error))
+        chown_recursive(&self.path, uid, gid).map_err(|error| write_failure(&self.path, &error))
     }
 }
 
 /// Request: check that the ports are free. Skipped while the cluster's own kqd is running.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Ports {
-    pub place: Place,
+    pub place: Deployment,
     pub ports: Vec<u16>,
 }
 
-impl Ask for Ports {
+impl AgentRequest for Ports {
     const NAME: &'static str = "ports";
-    type Answer = ();
+    type Response = ();
 
-    fn answer(self, _: &mut Link) -> Result<(), Failure> {
+    fn handle(self, _: &mut Link) -> Result<(), Failure> {
         if kqd(&self.place).is_some() {
             return Ok(());
         }
         for port in self.ports {
             let Err(error) = TcpListener::bind(("0.0.0.0", port)) else { continue };
-            let by = daemons::listening(port).map(|who| format!(" by {who}")).unwrap_or_default();
+            let by = daemons::port_owner(port).map(|who| format!(" by {who}")).unwrap_or_default();
             let failure = match error.kind() {
                 io::ErrorKind::AddrInUse => Failure::new("PORT", format!("port {port} is in use{by}")),
                 _ => Failure::new("PORT", format!("cannot listen on port {port}")).because(error),

@@ -1,9 +1,9 @@
 //! Waits until kqd is ready, or until its probes report that it is safe to stop or has caught up.
 
 use super::http::{self, local};
-use super::state::{keeper, kqd};
-use super::{Place, Standing, unit};
-use crate::agent::{Ask, Link};
+use super::state::{kqd, supervisor_pid};
+use super::{Deployment, ServiceStatus, unit};
+use crate::agent::{AgentRequest, Link};
 use crate::failure::{Failure, Kind};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -12,32 +12,32 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 /// Interval between readiness checks.
-const LOOK: Duration = Duration::from_millis(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// How long kqd may be missing before it counts as exited. A process briefly has no command line during `exec`.
-const GONE: Duration = Duration::from_millis(300);
+const EXIT_GRACE: Duration = Duration::from_millis(300);
 /// Interval between probe requests.
-const ASK: Duration = Duration::from_millis(100);
+const PROBE_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Request: wait until kqd is serving clients.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Ready {
-    pub place: Place,
+    pub place: Deployment,
     /// Maximum time to wait.
     pub within: Duration,
 }
 
-impl Ask for Ready {
+impl AgentRequest for Ready {
     const NAME: &'static str = "ready";
-    type Answer = Standing;
+    type Response = ServiceStatus;
 
-    fn silence(&self) -> Duration {
-        self.within + http::PATIENCE
+    fn idle_timeout(&self) -> Duration {
+        self.within + http::TIMEOUT
     }
 
-    fn answer(self, _: &mut Link) -> Result<Standing, Failure> {
+    fn handle(self, _: &mut Link) -> Result<ServiceStatus, Failure> {
         let Ready { place, within } = self;
         let settings = http::settings(&place)?;
-        let pages = http::pages(&place, &settings);
+        let pages = http::listener_address(&place, &settings);
         let deadline = Instant::now() + within;
         let mut seen = Instant::now();
         loop {
@@ -47,20 +47,20 @@ impl Ask for Ready {
                 None => settings.listeners.iter().all(|l| http::connect(local(&l.host), l.port).is_some()),
             };
             if ready && pid.is_some() && kqd(&place) == pid {
-                return Ok(super::state::standing(&place));
+                return Ok(super::state::service_status(&place));
             }
-            let words = last_words(&place);
-            if pid.is_some() || (!place.systemd && keeper(&place).is_some()) {
+            let words = last_stderr_line(&place);
+            if pid.is_some() || (!place.systemd && supervisor_pid(&place).is_some()) {
                 seen = Instant::now();
             }
             if pid.is_none() && words.is_some() {
-                return Err(ended(&place, words));
+                return Err(startup_failure(&place, words));
             }
-            if seen.elapsed() > GONE {
-                match place.systemd.then(unit::trouble) {
+            if seen.elapsed() > EXIT_GRACE {
+                match place.systemd.then(unit::failure_reason) {
                     // The unit is waiting for a dependency, such as the network.
                     Some(None) => seen = Instant::now(),
-                    trouble => return Err(ended(&place, trouble.flatten())),
+                    trouble => return Err(startup_failure(&place, trouble.flatten())),
                 }
             }
             if Instant::now() > deadline {
@@ -68,20 +68,20 @@ impl Ask for Ready {
                 let failure = Failure { kind: Kind::TimedOut, ..Failure::new("TIMED_OUT", message) };
                 return Err(failure.hint("`kq logs` shows its progress; raise --wait to wait longer"));
             }
-            sleep(LOOK);
+            sleep(POLL_INTERVAL);
         }
     }
 }
 
-fn ended(place: &Place, words: Option<String>) -> Failure {
+fn startup_failure(place: &Deployment, words: Option<String>) -> Failure {
     let failure = Failure { kind: Kind::Remote, ..Failure::new("KQD", "kqd exited during startup") };
-    let hint = what_next(words.as_deref().unwrap_or_default());
+    let hint = hint_for(words.as_deref().unwrap_or_default());
     let log = place.log_dir.join("server.log");
     let why = words.unwrap_or_else(|| format!("it printed no error message; see {}", log.display()));
     failure.because(why).hint(hint)
 }
 
-fn what_next(words: &str) -> &'static str {
+fn hint_for(words: &str) -> &'static str {
     // "in use" alone could also refer to a log directory.
     if words.contains("cannot listen") && words.contains("in use") {
         "stop the process that uses the port, or choose another port in the topology"
@@ -93,44 +93,44 @@ fn what_next(words: &str) -> &'static str {
 }
 
 /// The last line that kqd wrote to stderr since it was started.
-fn last_words(place: &Place) -> Option<String> {
-    let said = fs::read_to_string(place.words()).ok()?;
-    let line = said.lines().rfind(|line| !line.trim().is_empty() && !line.starts_with(crate::keeper::NOTE))?;
+fn last_stderr_line(place: &Deployment) -> Option<String> {
+    let said = fs::read_to_string(place.stderr_file()).ok()?;
+    let line = said.lines().rfind(|line| !line.trim().is_empty() && !line.starts_with(crate::keeper::LINE_PREFIX))?;
     Some(line.trim().trim_start_matches("kqd: ").to_owned())
 }
 
 /// Request: wait until a probe succeeds.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Probe {
-    place: Place,
+    place: Deployment,
     page: String,
     within: Duration,
 }
 
 impl Probe {
     /// The pre-restart probe: whether the broker can be stopped safely.
-    pub fn before(place: &Place, within: Duration) -> Probe {
+    pub fn before(place: &Deployment, within: Duration) -> Probe {
         Probe { place: place.clone(), page: "/probe/pre-restart".into(), within }
     }
 
     /// The post-restart probe: whether the broker has caught up.
-    pub fn after(place: &Place, within: Duration) -> Probe {
+    pub fn after(place: &Deployment, within: Duration) -> Probe {
         Probe { place: place.clone(), page: "/probe/post-restart".into(), within }
     }
 }
 
-impl Ask for Probe {
+impl AgentRequest for Probe {
     const NAME: &'static str = "probe";
     /// The body of the successful probe response.
-    type Answer = Value;
+    type Response = Value;
 
-    fn silence(&self) -> Duration {
-        self.within + http::PATIENCE
+    fn idle_timeout(&self) -> Duration {
+        self.within + http::TIMEOUT
     }
 
-    fn answer(self, _: &mut Link) -> Result<Value, Failure> {
+    fn handle(self, _: &mut Link) -> Result<Value, Failure> {
         let settings = http::settings(&self.place)?;
-        let Some(address) = http::pages(&self.place, &settings) else {
+        let Some(address) = http::listener_address(&self.place, &settings) else {
             return Err(Failure::new(
                 "PROBE",
                 "cannot probe kqd: http.listener is empty, or was empty when kqd started",
@@ -154,7 +154,7 @@ impl Ask for Probe {
                     .because(why)
                     .hint("raise --wait to wait longer; `kq cluster health` shows the state of the cluster"));
             }
-            sleep(ASK);
+            sleep(PROBE_INTERVAL);
         }
     }
 }
@@ -164,10 +164,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_port_in_use_is_taken_for_one() {
+    fn only_port_conflicts_get_the_port_hint() {
         let port = "cannot listen on 127.0.0.1:9092: port 9092 is in use by pid 7 (java)";
-        assert!(what_next(port).contains("port"));
+        assert!(hint_for(port).contains("port"));
         let folder = "the log directory /srv/kq is in use by another process (pid 7)";
-        assert!(!what_next(folder).contains("port"));
+        assert!(!hint_for(folder).contains("port"));
     }
 }

@@ -1,7 +1,7 @@
 //! Requests about a host's installed releases and the end of its server log.
 
-use super::Place;
-use crate::agent::{Ask, Link};
+use super::Deployment;
+use crate::agent::{AgentRequest, Link};
 use crate::failure::{Failure, Kind};
 use crate::release::{Home, Version, damaged};
 use serde::{Deserialize, Serialize};
@@ -11,39 +11,39 @@ use std::time::Duration;
 
 /// Request: list the installed releases, newest first.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct Releases(pub Place);
+pub struct Releases(pub Deployment);
 
-impl Ask for Releases {
+impl AgentRequest for Releases {
     const NAME: &'static str = "releases";
-    type Answer = Vec<Version>;
+    type Response = Vec<Version>;
 
-    fn silence(&self) -> Duration {
+    fn idle_timeout(&self) -> Duration {
         Duration::ZERO
     }
 
-    fn answer(self, _: &mut Link) -> Result<Vec<Version>, Failure> {
+    fn handle(self, _: &mut Link) -> Result<Vec<Version>, Failure> {
         Home::at(&self.0.deploy_dir).installed()
     }
 }
 
 /// Request: verify that a release is installed and intact. Sent before a broker is stopped to switch to it.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct Whole {
-    pub place: Place,
+pub struct VerifyRelease {
+    pub place: Deployment,
     pub version: Version,
 }
 
-impl Ask for Whole {
+impl AgentRequest for VerifyRelease {
     const NAME: &'static str = "whole";
-    type Answer = ();
+    type Response = ();
 
-    fn silence(&self) -> Duration {
+    fn idle_timeout(&self) -> Duration {
         // The whole release is read, from a disk that a broker may be keeping busy.
         Duration::from_secs(120)
     }
 
-    fn answer(self, _: &mut Link) -> Result<(), Failure> {
-        let Whole { place, version } = self;
+    fn handle(self, _: &mut Link) -> Result<(), Failure> {
+        let VerifyRelease { place, version } = self;
         let home = Home::at(&place.deploy_dir);
         let dir = home.find_installed(&version)?;
         // A release assembled from kq and the kqd next to it has no manifest.
@@ -62,16 +62,16 @@ impl Ask for Whole {
 /// Request: read the last lines of `server.log`.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct LastLines {
-    pub place: Place,
+    pub place: Deployment,
     /// Maximum number of lines.
     pub count: usize,
 }
 
-impl Ask for LastLines {
+impl AgentRequest for LastLines {
     const NAME: &'static str = "last-lines";
-    type Answer = Vec<String>;
+    type Response = Vec<String>;
 
-    fn answer(self, _: &mut Link) -> Result<Vec<String>, Failure> {
+    fn handle(self, _: &mut Link) -> Result<Vec<String>, Failure> {
         const BYTES_MAX: u64 = 64 << 10;
         let path = self.place.log_dir.join("server.log");
         let read = || -> std::io::Result<Vec<u8>> {

@@ -1,10 +1,10 @@
 //! Removes the files that `deploy` installed on a host and those that kqd wrote.
 
-use super::Place;
+use super::Deployment;
 use super::ours::{is_data, is_log};
-use super::state::{keeper, kqd};
+use super::state::{kqd, supervisor_pid};
 use super::unit::Install;
-use crate::agent::{Ask, Link};
+use crate::agent::{AgentRequest, Link};
 use crate::failure::Failure;
 use kq::log::checkpoint::META_PROPERTIES;
 use kq::log::parse_dir_name;
@@ -19,26 +19,26 @@ use std::time::Duration;
 /// Request: remove the cluster from this host.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Remove {
-    pub place: Place,
+    pub place: Deployment,
     /// Keep the data directories.
     pub keep_data: bool,
     /// Keep `server.log`.
     pub keep_logs: bool,
 }
 
-impl Ask for Remove {
+impl AgentRequest for Remove {
     const NAME: &'static str = "remove";
     /// The directories that were kept.
-    type Answer = Vec<String>;
+    type Response = Vec<String>;
 
-    fn silence(&self) -> Duration {
+    fn idle_timeout(&self) -> Duration {
         // There may be terabytes of data to delete.
         Duration::from_secs(1800)
     }
 
-    fn answer(self, _: &mut Link) -> Result<Vec<String>, Failure> {
+    fn handle(self, _: &mut Link) -> Result<Vec<String>, Failure> {
         let Remove { place, keep_data, keep_logs } = self;
-        if kqd(&place).is_some() || keeper(&place).is_some() {
+        if kqd(&place).is_some() || supervisor_pid(&place).is_some() {
             return Err(Failure::new("RUNNING", "kqd is still running").hint("run `kq cluster stop` first"));
         }
         for dir in place.data_dirs.iter().filter(|_| !keep_data) {
@@ -51,7 +51,7 @@ impl Ask for Remove {
         }
         let mut left = Vec::new();
         if place.systemd {
-            Install::take_back(&place)?;
+            Install::uninstall(&place)?;
         }
         let _ = super::boot::with_cron(&place, false, false);
         let releases = place.deploy_dir.join("releases");

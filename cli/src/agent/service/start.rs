@@ -1,9 +1,9 @@
 //! Starting kqd.
 
-use super::state::{keeper, kqd, standing};
+use super::state::{kqd, service_status, supervisor_pid};
 use super::unit::{UNIT, is_ours, missing, systemctl};
-use super::{Place, prepare};
-use crate::agent::{Ask, Link};
+use super::{Deployment, prepare};
+use crate::agent::{AgentRequest, Link};
 use crate::failure::Failure;
 use serde::{Deserialize, Serialize};
 use std::fs::{self, File};
@@ -14,24 +14,24 @@ use std::process::{Command, Stdio};
 
 /// Request: start kqd. It keeps running after the agent exits.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct Start(pub Place);
+pub struct Start(pub Deployment);
 
-impl Ask for Start {
+impl AgentRequest for Start {
     const NAME: &'static str = "start";
-    type Answer = ();
+    type Response = ();
 
-    fn answer(self, _: &mut Link) -> Result<(), Failure> {
+    fn handle(self, _: &mut Link) -> Result<(), Failure> {
         let place = self.0;
-        standing(&place).require_deployed(&place)?;
-        let _ = fs::remove_file(place.restarting());
+        service_status(&place).require_deployed(&place)?;
+        let _ = fs::remove_file(place.restart_marker());
         if kqd(&place).is_some() {
             return Ok(());
         }
         // Keep the previous run's stderr, but move it so that it is not mistaken for this run's.
-        if fs::metadata(place.words()).is_ok_and(|meta| meta.len() > 0) {
-            let _ = fs::rename(place.words(), place.words().with_added_extension("1"));
+        if fs::metadata(place.stderr_file()).is_ok_and(|meta| meta.len() > 0) {
+            let _ = fs::rename(place.stderr_file(), place.stderr_file().with_added_extension("1"));
         }
-        let _ = fs::remove_file(place.words());
+        let _ = fs::remove_file(place.stderr_file());
         if place.systemd {
             if !is_ours(&place) {
                 return Err(missing());
@@ -40,22 +40,21 @@ impl Ask for Start {
             let _ = systemctl(&["reset-failed", UNIT]);
             return systemctl(&["start", "--no-block", UNIT]);
         }
-        match keeper(&place) {
+        match supervisor_pid(&place) {
             Some(_) => Ok(()),
-            None => {
-                detach(&place).map_err(|error| Failure::new("START", "cannot start the kqd supervisor").because(error))
-            }
+            None => spawn_supervisor(&place)
+                .map_err(|error| Failure::new("START", "cannot start the kqd supervisor").because(error)),
         }
     }
 }
 
 /// Starts the supervisor as the cluster's user.
-fn detach(place: &Place) -> io::Result<()> {
-    let words = File::create(place.words())?;
+fn spawn_supervisor(place: &Deployment) -> io::Result<()> {
+    let words = File::create(place.stderr_file())?;
     // Resolve the symlink so that the supervisor stays on this release until it is stopped.
     let program = fs::canonicalize(place.current())?.join("bin/kq");
     let mut command = Command::new(program);
-    command.arg(crate::keeper::WORD).arg(place.config()).arg(place.words()).current_dir(&place.deploy_dir);
+    command.arg(crate::keeper::FLAG).arg(place.config()).arg(place.stderr_file()).current_dir(&place.deploy_dir);
     if let Some((uid, gid)) = prepare::other_user(place)? {
         fchown(&words, Some(uid), Some(gid))?;
         command.uid(uid).gid(gid);

@@ -1,8 +1,8 @@
 //! Reports what is deployed on a host and whether kqd is running.
 
-use super::Place;
+use super::Deployment;
 use super::prepare::ids;
-use crate::agent::{Ask, Link};
+use crate::agent::{AgentRequest, Link};
 use crate::failure::Failure;
 use crate::time::since_boot_s;
 use rustix::process::Pid;
@@ -14,11 +14,11 @@ use std::time::{Duration, SystemTime};
 
 /// Request: report the service status.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct State(pub Place);
+pub struct State(pub Deployment);
 
 /// The status of kqd on a host.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Standing {
+pub struct ServiceStatus {
     /// The active release, which the next start will use.
     pub release: Option<String>,
     /// Whether both the kqd executable and the configuration exist.
@@ -44,12 +44,12 @@ pub struct Running {
     pub outdated: Option<String>,
 }
 
-impl Standing {
+impl ServiceStatus {
     /// Checks that kqd is deployed.
     ///
     /// # Errors
     /// The release or the configuration is missing.
-    pub fn require_deployed(&self, place: &Place) -> Result<(), Failure> {
+    pub fn require_deployed(&self, place: &Deployment) -> Result<(), Failure> {
         if self.whole {
             return Ok(());
         }
@@ -58,47 +58,47 @@ impl Standing {
     }
 }
 
-impl Ask for State {
+impl AgentRequest for State {
     const NAME: &'static str = "state";
-    type Answer = Standing;
+    type Response = ServiceStatus;
 
-    fn silence(&self) -> Duration {
+    fn idle_timeout(&self) -> Duration {
         Duration::ZERO
     }
 
-    fn answer(self, _: &mut Link) -> Result<Standing, Failure> {
-        Ok(standing(&self.0))
+    fn handle(self, _: &mut Link) -> Result<ServiceStatus, Failure> {
+        Ok(service_status(&self.0))
     }
 }
 
 /// Request: read the configuration file. The response is `None` if there is none.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct Config(pub Place);
+pub struct Config(pub Deployment);
 
-impl Ask for Config {
+impl AgentRequest for Config {
     const NAME: &'static str = "config";
-    type Answer = Option<String>;
+    type Response = Option<String>;
 
-    fn answer(self, _: &mut Link) -> Result<Option<String>, Failure> {
+    fn handle(self, _: &mut Link) -> Result<Option<String>, Failure> {
         Ok(fs::read_to_string(self.0.config()).ok())
     }
 }
 
 /// Collects the service status.
-pub fn standing(place: &Place) -> Standing {
+pub fn service_status(place: &Deployment) -> ServiceStatus {
     let release = fs::read_link(place.current()).ok().as_deref().and_then(last_part);
     let disk = place.data_dirs.first().and_then(|dir| rustix::fs::statvfs(existing(dir)).ok());
-    Standing {
+    ServiceStatus {
         whole: place.current().join("bin/kqd").is_file() && place.config().is_file(),
         running: kqd(place).and_then(|pid| running(place, pid, release.as_deref())),
-        kept: if place.systemd { super::unit::is_kept(place) } else { keeper(place).is_some() },
-        restarting: place.restarting().exists(),
+        kept: if place.systemd { super::unit::is_active(place) } else { supervisor_pid(place).is_some() },
+        restarting: place.restart_marker().exists(),
         release,
         disk: disk.map(|disk| (disk.f_blocks * disk.f_frsize, disk.f_bavail * disk.f_frsize)),
     }
 }
 
-fn running(place: &Place, pid: Pid, current: Option<&str>) -> Option<Running> {
+fn running(place: &Deployment, pid: Pid, current: Option<&str>) -> Option<Running> {
     let uptime = uptime(pid)?;
     let program = fs::read_link(proc(pid).join("exe")).ok();
     // The path of the executable has its symlinks resolved.
@@ -126,7 +126,7 @@ fn running(place: &Place, pid: Pid, current: Option<&str>) -> Option<Running> {
 }
 
 /// The pid of the cluster's kqd on this host.
-pub fn kqd(place: &Place) -> Option<Pid> {
+pub fn kqd(place: &Deployment) -> Option<Pid> {
     let config = place.config();
     process(|words| {
         Path::new(&words[0]).file_name().is_some_and(|name| name == "kqd")
@@ -135,9 +135,9 @@ pub fn kqd(place: &Place) -> Option<Pid> {
 }
 
 /// The pid of the supervisor, which is used instead of systemd.
-pub fn keeper(place: &Place) -> Option<Pid> {
+pub fn supervisor_pid(place: &Deployment) -> Option<Pid> {
     let config = place.config();
-    process(|words| words.len() > 2 && words[1] == crate::keeper::WORD && Path::new(&words[2]) == config)
+    process(|words| words.len() > 2 && words[1] == crate::keeper::FLAG && Path::new(&words[2]) == config)
 }
 
 /// The first process whose arguments satisfy `wanted`. The slice is never empty.

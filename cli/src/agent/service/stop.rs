@@ -2,10 +2,10 @@
 //! start skip log recovery.
 
 use super::ready::Probe;
-use super::state::{keeper, kqd};
+use super::state::{kqd, supervisor_pid};
 use super::unit::{UNIT, is_ours, systemctl};
-use super::{Place, http};
-use crate::agent::{Ask, Link};
+use super::{Deployment, http};
+use crate::agent::{AgentRequest, Link};
 use crate::failure::{Failure, Kind};
 use rustix::process::{Signal, kill_process};
 use serde::{Deserialize, Serialize};
@@ -14,14 +14,14 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 /// Interval between checks for the process exit.
-const LOOK: Duration = Duration::from_millis(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// Time to wait after SIGKILL. Only a process blocked on a hung disk takes longer.
-const KILLED: Duration = Duration::from_secs(10);
+const KILL_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Request: stop kqd and wait until it has exited.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Stop {
-    pub place: Place,
+    pub place: Deployment,
     /// Maximum time to wait.
     pub within: Duration,
     /// Kill kqd if it does not stop in time.
@@ -32,25 +32,25 @@ pub struct Stop {
     pub returns: bool,
 }
 
-impl Ask for Stop {
+impl AgentRequest for Stop {
     const NAME: &'static str = "stop";
     /// Whether kqd had to be killed.
-    type Answer = bool;
+    type Response = bool;
 
-    fn silence(&self) -> Duration {
-        self.within * 2 + KILLED + http::PATIENCE
+    fn idle_timeout(&self) -> Duration {
+        self.within * 2 + KILL_TIMEOUT + http::TIMEOUT
     }
 
-    fn answer(self, link: &mut Link) -> Result<bool, Failure> {
+    fn handle(self, link: &mut Link) -> Result<bool, Failure> {
         let Stop { place, within, force, probe, returns } = self;
         if probe {
-            Probe::before(&place, within).answer(link)?;
+            Probe::before(&place, within).handle(link)?;
         }
         if returns {
             // Best effort: without the marker, only this run knows that a restart is pending.
-            let _ = fs::write(place.restarting(), "");
+            let _ = fs::write(place.restart_marker(), "");
         } else {
-            let _ = fs::remove_file(place.restarting());
+            let _ = fs::remove_file(place.restart_marker());
         }
         let by_systemd = place.systemd && is_ours(&place);
         if by_systemd {
@@ -58,10 +58,10 @@ impl Ask for Stop {
         }
         // The supervisor forwards the signal and does not restart kqd. One may remain from before the unit was
         // installed.
-        if let Some(pid) = keeper(&place).or_else(|| if by_systemd { None } else { kqd(&place) }) {
+        if let Some(pid) = supervisor_pid(&place).or_else(|| if by_systemd { None } else { kqd(&place) }) {
             let _ = kill_process(pid, Signal::TERM);
         }
-        if gone(&place, within) {
+        if wait_for_exit(&place, within) {
             return Ok(false);
         }
         let message = format!("kqd is still running after {within:?}");
@@ -72,20 +72,20 @@ impl Ask for Stop {
                  next start then runs log recovery)",
             ));
         }
-        for pid in [keeper(&place), kqd(&place)].into_iter().flatten() {
+        for pid in [supervisor_pid(&place), kqd(&place)].into_iter().flatten() {
             let _ = kill_process(pid, Signal::KILL);
         }
-        if gone(&place, KILLED) { Ok(true) } else { Err(late.because("it did not exit after SIGKILL")) }
+        if wait_for_exit(&place, KILL_TIMEOUT) { Ok(true) } else { Err(late.because("it did not exit after SIGKILL")) }
     }
 }
 
-fn gone(place: &Place, within: Duration) -> bool {
+fn wait_for_exit(place: &Deployment, within: Duration) -> bool {
     let deadline = Instant::now() + within;
-    while kqd(place).is_some() || keeper(place).is_some() {
+    while kqd(place).is_some() || supervisor_pid(place).is_some() {
         if Instant::now() > deadline {
             return false;
         }
-        sleep(LOOK);
+        sleep(POLL_INTERVAL);
     }
     true
 }

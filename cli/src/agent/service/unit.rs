@@ -1,7 +1,7 @@
 //! Runs kqd under systemd: generates its unit file and calls `systemctl`.
 
-use super::Place;
-use crate::agent::{Ask, Link};
+use super::Deployment;
+use crate::agent::{AgentRequest, Link};
 use crate::failure::{Failure, Kind};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -14,17 +14,18 @@ pub const UNIT: &str = "kqd.service";
 const UNITS: &str = "/etc/systemd/system";
 
 /// Renders the unit file.
-fn text(place: &Place) -> String {
+fn text(place: &Deployment) -> String {
     let user = place.user.as_ref().map(|user| format!("User={user}\n")).unwrap_or_default();
     // kqd runs without a failed data directory, except the first, which holds the metadata. For the others the unit only
     // waits until their mounts have succeeded or failed, and a leading `-` lets their paths be missing.
     let (first, others) = place.data_dirs.split_at(place.data_dirs.len().min(1));
-    let required: Vec<String> = first.iter().chain([&place.log_dir]).map(|path| word(path)).collect();
-    let optional = others.iter().map(|dir| word(Path::new(&format!("-{}", dir.display()))));
+    let required: Vec<String> = first.iter().chain([&place.log_dir]).map(|path| quote_path(path)).collect();
+    let optional = others.iter().map(|dir| quote_path(Path::new(&format!("-{}", dir.display()))));
     let written: Vec<String> = required.iter().cloned().chain(optional).collect();
     let above = others.iter().flat_map(|dir| dir.ancestors()).filter(|path| path.parent().is_some());
     let mounts: BTreeSet<String> = above.map(|path| format!(" {}", mount_unit(path))).collect();
-    let in_home = place.folders().any(|folder| ["/home", "/root", "/run/user"].iter().any(|h| folder.starts_with(h)));
+    let in_home =
+        place.directories().any(|folder| ["/home", "/root", "/run/user"].iter().any(|h| folder.starts_with(h)));
     let home = if in_home { "" } else { "ProtectHome=yes\n" };
     format!(
         "# {owner}\n# Made by kq: `kq cluster deploy` writes it anew.\n\n\
@@ -38,10 +39,10 @@ fn text(place: &Place) -> String {
          PrivateTmp=yes\nPrivateDevices=yes\nRestrictAddressFamilies=AF_INET AF_INET6 AF_UNIX\n\n\
          [Install]\nWantedBy=multi-user.target\n",
         owner = owner(place),
-        program = word(&place.current().join("bin/kqd")),
-        config = word(&place.config()),
+        program = quote_path(&place.current().join("bin/kqd")),
+        config = quote_path(&place.config()),
         dir = place.deploy_dir.display().to_string().replace('%', "%%"),
-        words = place.words().display().to_string().replace('%', "%%"),
+        words = place.stderr_file().display().to_string().replace('%', "%%"),
         written = written.join(" "),
         required = required.join(" "),
         mounts = String::from_iter(mounts),
@@ -59,12 +60,12 @@ fn mount_unit(path: &Path) -> String {
     path.to_string_lossy().trim_matches('/').bytes().enumerate().map(escape).collect::<String>() + ".mount"
 }
 
-fn owner(place: &Place) -> String {
+fn owner(place: &Deployment) -> String {
     format!("kqd of cluster {} in {}", place.cluster, place.deploy_dir.display())
 }
 
 /// Quotes a path as a single argument in a unit file.
-fn word(path: &Path) -> String {
+fn quote_path(path: &Path) -> String {
     let text = path.display().to_string().replace('%', "%%");
     if text.contains([' ', '"', '\'', '\\', '\t']) {
         format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\""))
@@ -76,17 +77,17 @@ fn word(path: &Path) -> String {
 /// Request: install or update the systemd unit.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Install {
-    pub place: Place,
+    pub place: Deployment,
     /// Only report whether a change is needed.
     pub dry_run: bool,
 }
 
-impl Ask for Install {
+impl AgentRequest for Install {
     const NAME: &'static str = "install";
     /// Whether the unit changed, or would change in a dry run.
-    type Answer = bool;
+    type Response = bool;
 
-    fn answer(self, _: &mut Link) -> Result<bool, Failure> {
+    fn handle(self, _: &mut Link) -> Result<bool, Failure> {
         let Install { place, dry_run } = self;
         let path = Path::new(UNITS).join(UNIT);
         let (old, new) = (fs::read_to_string(&path).unwrap_or_default(), text(&place));
@@ -112,7 +113,7 @@ impl Install {
     ///
     /// # Errors
     /// `systemctl` fails or the file cannot be removed.
-    pub fn take_back(place: &Place) -> Result<(), Failure> {
+    pub fn uninstall(place: &Deployment) -> Result<(), Failure> {
         let path = Path::new(UNITS).join(UNIT);
         if !is_ours(place) {
             return Ok(());
@@ -127,19 +128,19 @@ impl Install {
 /// Request: enable or disable starting kqd at boot.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Boot {
-    pub place: Place,
+    pub place: Deployment,
     /// True to enable, false to disable.
     pub wanted: bool,
     /// Only report whether the host is already in the wanted state.
     pub dry_run: bool,
 }
 
-impl Ask for Boot {
+impl AgentRequest for Boot {
     const NAME: &'static str = "boot";
     /// Whether the host is in the wanted state.
-    type Answer = bool;
+    type Response = bool;
 
-    fn answer(self, _: &mut Link) -> Result<bool, Failure> {
+    fn handle(self, _: &mut Link) -> Result<bool, Failure> {
         let Boot { place, wanted, dry_run } = self;
         if !place.systemd {
             return super::boot::with_cron(&place, wanted, dry_run);
@@ -157,20 +158,20 @@ impl Ask for Boot {
 }
 
 /// Whether the unit exists and belongs to this cluster. A host has only one kqd unit.
-pub fn is_ours(place: &Place) -> bool {
+pub fn is_ours(place: &Deployment) -> bool {
     let text = fs::read_to_string(Path::new(UNITS).join(UNIT));
     text.is_ok_and(|text| text.contains(&format!("# {}\n", owner(place))))
 }
 
 /// Whether the unit runs kqd as the cluster's user.
-pub fn runs_as_wanted(place: &Place) -> bool {
+pub fn runs_as_wanted(place: &Deployment) -> bool {
     let text = fs::read_to_string(Path::new(UNITS).join(UNIT)).unwrap_or_default();
     let user = text.lines().find_map(|line| line.strip_prefix("User="));
     user == place.user.as_deref()
 }
 
 /// Whether the unit is active or in transition.
-pub fn is_kept(place: &Place) -> bool {
+pub fn is_active(place: &Deployment) -> bool {
     if !is_ours(place) {
         return false;
     }
@@ -187,7 +188,7 @@ pub fn missing() -> Failure {
 }
 
 /// The reason why the unit failed, if it did.
-pub fn trouble() -> Option<String> {
+pub fn failure_reason() -> Option<String> {
     let asked = ["show", "--property=SubState,Result,ExecMainStatus", UNIT];
     let said = Command::new("systemctl").args(asked).output().ok()?;
     let said = String::from_utf8_lossy(&said.stdout).into_owned();
@@ -221,7 +222,7 @@ mod tests {
         let program = deploy_dir.join("current/bin/kqd");
         fs::create_dir_all(program.parent().unwrap()).unwrap();
         fs::copy("/bin/true", &program).unwrap();
-        let place = Place {
+        let place = Deployment {
             cluster: "prod".into(),
             deploy_dir,
             data_dirs: vec!["/var/lib/kq".into(), "/data 2/100%".into()],

@@ -1,28 +1,28 @@
 //! Finds the start position by scanning backwards, so that only the requested part of a long log is read.
 
 use super::Filter;
-use super::series::Open;
+use super::series::OpenLogFile;
 use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt;
 
 /// Returns the index in `files` (newest first) and the offset at which to start reading.
-pub fn start(files: &[Open], filter: &Filter<'_>) -> io::Result<(usize, u64)> {
-    let question = filter.question;
+pub fn start(files: &[OpenLogFile], filter: &Filter<'_>) -> io::Result<(usize, u64)> {
+    let question = filter.request;
     let mut wanted = question.lines.unwrap_or(usize::MAX);
     if question.lines.is_none() && question.since.is_none() {
         return Ok((files.len() - 1, 0));
     }
     let mut start = (0, files[0].file.metadata()?.len());
     for (at, open) in files.iter().enumerate() {
-        let mut lines = Backward { file: &open.file, begin: open.file.metadata()?.len(), held: Vec::new() };
+        let mut lines = ReverseLines { file: &open.file, begin: open.file.metadata()?.len(), held: Vec::new() };
         while wanted > 0
             && let Some((offset, line)) = lines.next()?
         {
-            if filter.is_before_all(&line) {
+            if filter.is_before_since(&line) {
                 return Ok(start);
             }
-            if filter.wants(&line) {
+            if filter.matches(&line) {
                 start = (at, offset);
                 wanted -= 1;
             }
@@ -35,14 +35,14 @@ pub fn start(files: &[Open], filter: &Filter<'_>) -> io::Result<(usize, u64)> {
 }
 
 /// Reads a file's lines in reverse order.
-struct Backward<'a> {
+struct ReverseLines<'a> {
     file: &'a File,
     /// The file offset of the start of `held`.
     begin: u64,
     held: Vec<u8>,
 }
 
-impl Backward<'_> {
+impl ReverseLines<'_> {
     fn next(&mut self) -> io::Result<Option<(u64, Vec<u8>)>> {
         const BLOCK: u64 = 64 << 10;
         loop {
@@ -82,7 +82,7 @@ mod tests {
         let since = since.map(|n| note(n)[..24].to_owned());
         let question = Tail { path, lines, since, until: None, level, grep: None, follow: false, after: None };
         let files = series(&question.path).unwrap();
-        let (at, offset) = start(&files, &Filter { question: &question, grep: None }).unwrap();
+        let (at, offset) = start(&files, &Filter { request: &question, grep: None }).unwrap();
         let text = std::fs::read_to_string(dir.join(["server.log", "server.log.1", "server.log.2"][at])).unwrap();
         let line = text[offset as usize..].lines().next().unwrap_or_default();
         assert!(line.ends_with(&format!(" note {}", want.1)), "{line}, not {want:?}");

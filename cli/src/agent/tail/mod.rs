@@ -4,11 +4,11 @@
 mod back;
 mod series;
 
-use super::{Ask, Link};
+use super::{AgentRequest, Link};
 use crate::failure::Failure;
 use regex_lite::Regex;
 use serde::{Deserialize, Serialize};
-use series::{Open, newer, series};
+use series::{OpenLogFile, newer, series};
 use std::io::{self, Read, Seek, SeekFrom};
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
@@ -16,9 +16,9 @@ use std::time::{Duration, Instant};
 /// Length of the timestamp. A line starts with `2026-01-02T03:04:05.678Z`, a space and a five-character level.
 pub const STAMP: usize = 24;
 /// Poll interval when following a file.
-const LOOK: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Interval between empty batches, sent so that a closed connection is detected.
-const ALIVE: Duration = Duration::from_secs(1);
+const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Request: stream log lines.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -38,7 +38,7 @@ pub struct Tail {
     /// Keep streaming new lines indefinitely.
     pub follow: bool,
     /// Resume from this position, where an earlier stream was interrupted.
-    pub after: Option<Place>,
+    pub after: Option<LogPosition>,
 }
 
 /// The severity of a log message.
@@ -57,7 +57,7 @@ pub enum Level {
 
 /// A position in a log file that stays valid when the file is renamed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Place {
+pub struct LogPosition {
     pub inode: u64,
     pub offset: u64,
 }
@@ -66,7 +66,7 @@ pub struct Place {
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct Batch {
     /// The position after these lines.
-    pub place: Place,
+    pub place: LogPosition,
     /// All existing lines have been sent; these lines are new.
     pub live: bool,
     /// Marks the end of the stream.
@@ -75,14 +75,14 @@ pub struct Batch {
 
 /// Selects the lines that match a request.
 struct Filter<'a> {
-    question: &'a Tail,
+    request: &'a Tail,
     grep: Option<Regex>,
 }
 
 impl Filter<'_> {
-    fn wants(&self, line: &[u8]) -> bool {
+    fn matches(&self, line: &[u8]) -> bool {
         let stamp = line.get(..STAMP).filter(|stamp| stamp.ends_with(b"Z") && stamp[10] == b'T');
-        let question = self.question;
+        let question = self.request;
         let timely = stamp.is_none_or(|stamp| {
             question.since.as_ref().is_none_or(|since| stamp >= since.as_bytes())
                 && question.until.as_ref().is_none_or(|until| stamp <= until.as_bytes())
@@ -99,21 +99,21 @@ impl Filter<'_> {
     }
 
     /// Whether the line is older than `since`, so that no earlier line can match.
-    fn is_before_all(&self, line: &[u8]) -> bool {
+    fn is_before_since(&self, line: &[u8]) -> bool {
         let stamp = line.get(..STAMP).filter(|stamp| stamp.ends_with(b"Z") && stamp[10] == b'T');
-        stamp.zip(self.question.since.as_ref()).is_some_and(|(stamp, since)| stamp < since.as_bytes())
+        stamp.zip(self.request.since.as_ref()).is_some_and(|(stamp, since)| stamp < since.as_bytes())
     }
 }
 
-impl Ask for Tail {
+impl AgentRequest for Tail {
     const NAME: &'static str = "tail";
-    type Answer = ();
+    type Response = ();
 
-    fn answer(self, link: &mut Link) -> Result<(), Failure> {
+    fn handle(self, link: &mut Link) -> Result<(), Failure> {
         let grep = self.grep.as_ref().map(|text| Regex::new(text)).transpose();
         let grep = grep.map_err(|error| Failure::usage("invalid pattern").because(error))?;
-        let outcome = tell(&Filter { question: &self, grep }, link);
-        let last = Batch { place: Place::default(), live: false, last: true };
+        let outcome = stream_lines(&Filter { request: &self, grep }, link);
+        let last = Batch { place: LogPosition::default(), live: false, last: true };
         let failed =
             |error: io::Error| Failure::new("LOG", format!("cannot read {}", self.path.display())).because(error);
         link.send_json(&last).map_err(failed)?;
@@ -125,17 +125,17 @@ impl Ask for Tail {
     }
 }
 
-fn tell(filter: &Filter<'_>, link: &mut Link) -> io::Result<()> {
-    let question = filter.question;
+fn stream_lines(filter: &Filter<'_>, link: &mut Link) -> io::Result<()> {
+    let question = filter.request;
     let mut files = series(&question.path)?;
     while files.is_empty() {
         if !question.follow {
             return Err(io::ErrorKind::NotFound.into());
         }
-        link.send_json(&Batch { place: Place::default(), live: true, last: false })?;
+        link.send_json(&Batch { place: LogPosition::default(), live: true, last: false })?;
         link.send(&[])?;
         link.flush()?;
-        std::thread::sleep(ALIVE);
+        std::thread::sleep(KEEPALIVE_INTERVAL);
         files = series(&question.path)?;
     }
     let known = question.after.and_then(|after| {
@@ -151,59 +151,69 @@ fn tell(filter: &Filter<'_>, link: &mut Link) -> io::Result<()> {
     files.truncate(at + 1);
     let mut current = files.pop().expect("at least one log file");
     current.file.seek(SeekFrom::Start(offset))?;
-    let mut reader = Reader { place: Place { inode: current.inode, offset }, held: Vec::new(), told: Instant::now() };
+    let mut reader = Reader {
+        place: LogPosition { inode: current.inode, offset },
+        partial_line: Vec::new(),
+        last_sent: Instant::now(),
+    };
     loop {
-        while reader.more(&mut current, filter, link, false)? {}
+        while reader.read_block(&mut current, filter, link, false)? {}
         match files.pop() {
-            Some(next) => reader.turn_to(&mut current, next),
+            Some(next) => reader.switch_to(&mut current, next),
             None => break,
         }
     }
     if !question.follow {
-        return reader.rest(filter, link);
+        return reader.flush_partial_line(filter, link);
     }
     reader.batch(link, &[], true)?;
     loop {
-        if reader.more(&mut current, filter, link, true)? {
+        if reader.read_block(&mut current, filter, link, true)? {
             continue;
         }
         if let Some(next) = newer(&question.path, &current)? {
             // Drain the lines written between the last read and the rotation.
-            while reader.more(&mut current, filter, link, true)? {}
-            reader.turn_to(&mut current, next);
+            while reader.read_block(&mut current, filter, link, true)? {}
+            reader.switch_to(&mut current, next);
             continue;
         }
         if current.file.metadata()?.len() < reader.place.offset {
             current.file.seek(SeekFrom::Start(0))?;
-            reader.held.clear();
+            reader.partial_line.clear();
             reader.place.offset = 0;
         }
-        if reader.told.elapsed() >= ALIVE {
+        if reader.last_sent.elapsed() >= KEEPALIVE_INTERVAL {
             reader.batch(link, &[], true)?;
         }
-        std::thread::sleep(LOOK);
+        std::thread::sleep(POLL_INTERVAL);
     }
 }
 
 struct Reader {
     /// The start of the next line.
-    place: Place,
+    place: LogPosition,
     /// An incomplete last line.
-    held: Vec<u8>,
-    told: Instant,
+    partial_line: Vec<u8>,
+    last_sent: Instant,
 }
 
 impl Reader {
     /// Reads the next block and sends its matching lines. Returns false at the end of the file.
-    fn more(&mut self, from: &mut Open, filter: &Filter<'_>, link: &mut Link, live: bool) -> io::Result<bool> {
+    fn read_block(
+        &mut self,
+        from: &mut OpenLogFile,
+        filter: &Filter<'_>,
+        link: &mut Link,
+        live: bool,
+    ) -> io::Result<bool> {
         const BLOCK: u64 = 256 << 10;
-        let read = (&mut from.file).take(BLOCK).read_to_end(&mut self.held)?;
-        let whole = self.held.iter().rposition(|byte| *byte == b'\n').map_or(0, |last| last + 1);
+        let read = (&mut from.file).take(BLOCK).read_to_end(&mut self.partial_line)?;
+        let whole = self.partial_line.iter().rposition(|byte| *byte == b'\n').map_or(0, |last| last + 1);
         if whole > 0 {
-            let rest = self.held.split_off(whole);
-            let lines = std::mem::replace(&mut self.held, rest);
+            let rest = self.partial_line.split_off(whole);
+            let lines = std::mem::replace(&mut self.partial_line, rest);
             self.place.offset += whole as u64;
-            let wanted = lines.split_inclusive(|byte| *byte == b'\n').filter(|line| filter.wants(line));
+            let wanted = lines.split_inclusive(|byte| *byte == b'\n').filter(|line| filter.matches(line));
             let wanted: Vec<u8> = wanted.flatten().copied().collect();
             if !wanted.is_empty() {
                 self.batch(link, &wanted, live)?;
@@ -213,20 +223,20 @@ impl Reader {
     }
 
     /// Sends a final line that has no trailing newline.
-    fn rest(&mut self, filter: &Filter<'_>, link: &mut Link) -> io::Result<()> {
-        let mut line = std::mem::take(&mut self.held);
+    fn flush_partial_line(&mut self, filter: &Filter<'_>, link: &mut Link) -> io::Result<()> {
+        let mut line = std::mem::take(&mut self.partial_line);
         line.push(b'\n');
-        if line.len() > 1 && filter.wants(&line) { self.batch(link, &line, false) } else { Ok(()) }
+        if line.len() > 1 && filter.matches(&line) { self.batch(link, &line, false) } else { Ok(()) }
     }
 
-    fn turn_to(&mut self, current: &mut Open, next: Open) {
+    fn switch_to(&mut self, current: &mut OpenLogFile, next: OpenLogFile) {
         *current = next;
-        self.held.clear();
-        self.place = Place { inode: current.inode, offset: 0 };
+        self.partial_line.clear();
+        self.place = LogPosition { inode: current.inode, offset: 0 };
     }
 
     fn batch(&mut self, link: &mut Link, lines: &[u8], live: bool) -> io::Result<()> {
-        self.told = Instant::now();
+        self.last_sent = Instant::now();
         link.send_json(&Batch { place: self.place, live, last: false })?;
         link.send(lines)?;
         link.flush()

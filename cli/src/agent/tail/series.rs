@@ -6,22 +6,22 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 /// An open log file, identified by its inode so that renames do not matter.
-pub struct Open {
+pub struct OpenLogFile {
     pub file: File,
     pub inode: u64,
 }
 
-fn open(path: &Path) -> io::Result<Option<Open>> {
+fn open(path: &Path) -> io::Result<Option<OpenLogFile>> {
     match File::open(path) {
-        Ok(file) => Ok(Some(Open { inode: file.metadata()?.ino(), file })),
+        Ok(file) => Ok(Some(OpenLogFile { inode: file.metadata()?.ino(), file })),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
         Err(error) => Err(error),
     }
 }
 
 /// Opens all files, newest first. A concurrent rotation neither skips nor duplicates a file.
-pub fn series(path: &Path) -> io::Result<Vec<Open>> {
-    let mut files: Vec<Open> = Vec::new();
+pub fn series(path: &Path) -> io::Result<Vec<OpenLogFile>> {
+    let mut files: Vec<OpenLogFile> = Vec::new();
     for n in 0.. {
         let name = match n {
             0 => path.to_owned(),
@@ -43,7 +43,7 @@ pub fn series(path: &Path) -> io::Result<Vec<Open>> {
 }
 
 /// The file that follows `current`, or `None` if `current` is the newest.
-pub fn newer(path: &Path, current: &Open) -> io::Result<Option<Open>> {
+pub fn newer(path: &Path, current: &OpenLogFile) -> io::Result<Option<OpenLogFile>> {
     match open(path)? {
         Some(newest) if newest.inode != current.inode => {}
         _ => return Ok(None),

@@ -1,17 +1,17 @@
 //! `kq bench consume`: reads a topic from the beginning. The output has the format of Kafka's `ConsumerPerformance`.
 
 use super::engine::Engine;
-use super::figures::{self, Figures, Reporter, summed_up};
-use super::flags::{DialArgs, KafkaArgs, Spot, TOPIC, cpu_seconds, renew};
+use super::figures::{self, Reporter, Stats, summarize_errors};
+use super::flags::{ConnectionTarget, DialArgs, KafkaArgs, TOPIC, cpu_seconds, reset_deadline};
 use super::interrupted;
-use super::reader::{AtEnd, Lane, Place, Plan, Reading, Verify};
+use super::reader::{AtEnd, ConsumeLoad, ConsumerConnection, PartitionCursor, Plan, Verify};
 use crate::args::CommonArgs;
 use crate::cmd::{Ctx, stop_flag};
 use crate::failure::Failure;
 use crate::kafka::offsets::{EARLIEST, LATEST, TopicPartition};
 use crate::kafka::{FETCH_VERSION_MAX, Kafka};
 use crate::time::{format_time, now_ms};
-use crate::ui::{Format, Loudness, Ui};
+use crate::ui::{Format, Ui, Verbosity};
 use kq::api::fetch::Fetch;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -70,30 +70,32 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let connect = args.kafka.connect(ui, &args.common.connect)?;
     let mut kafka = ctx.kafka(ui, &connect, args.common.timeout.get())?;
     kafka.require_topics(&[&args.topic])?;
-    let spots = args.dial.spots(ui, &kafka, &args.topic)?;
-    let places = places(&mut kafka, &args.topic, &spots)?;
+    let spots = args.dial.targets(ui, &kafka, &args.topic)?;
+    let places = partition_cursors(&mut kafka, &args.topic, &spots)?;
     let mut plan = plan(args, &kafka)?;
     let mut streams: Vec<(TcpStream, String)> = Vec::new();
     let mut lanes = Vec::new();
     for spot in &spots {
-        renew(&mut kafka);
+        reset_deadline(&mut kafka);
         let link = kafka.open(spot.leader)?;
         plan.version = plan.version.min(link.connection().version_of::<Fetch>()?);
         let (stream, address) = link.into_stream();
         args.dial.prepare(&stream)?;
         streams.push((stream, address));
-        lanes.push(Lane::new(mine(spot).iter().filter_map(|partition| places.get(partition).copied()).collect()));
+        lanes.push(ConsumerConnection::new(
+            assigned_partitions(spot).iter().filter_map(|partition| places.get(partition).copied()).collect(),
+        ));
     }
-    let there: u64 = lanes_total(&spots, &places);
+    let there: u64 = total_records(&spots, &places);
     if args.repeat && there == 0 {
         return Err(Failure::new("EMPTY", format!("topic {} is empty", args.topic))
             .hint(format!("write records with `kq bench produce -t {}`", args.topic)));
     }
     let mut engine = Engine::new(streams)?;
     let total = args.num_records.unwrap_or(if args.repeat { 0 } else { there });
-    let spoken = ui.loudness() > Loudness::Quiet;
+    let spoken = ui.verbosity() > Verbosity::Quiet;
     let reporter = Reporter::new(ui.progress("consuming", total), args.kafka.interval(), spoken);
-    let mut reading = Reading::new(plan, lanes, reporter);
+    let mut reading = ConsumeLoad::new(plan, lanes, reporter);
     let (began_ms, cpu_before) = (now_ms(), cpu_seconds());
     let ran = engine.run(&mut reading, &stop);
     let cpu = cpu_seconds().zip(cpu_before).map(|(after, before)| after - before);
@@ -105,11 +107,11 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     document.insert("errors".into(), json!(reading.errors));
     document.insert("client_cpu_seconds".into(), json!(cpu));
     if args.histogram && reading.all.requests > 0 {
-        eprintln!("{}", reading.all.story("request latency"));
+        eprintln!("{}", reading.all.latency_report("request latency"));
     }
     report(ui, args, began_ms, &reading.all, document.into())?;
     ran?;
-    if let Some((code, words)) = summed_up(&reading.errors) {
+    if let Some((code, words)) = summarize_errors(&reading.errors) {
         let mut failure = Failure::new(code, format!("consuming stopped early: {words}"));
         if let Some(first) = &reading.first_failure {
             failure.causes.push(first.message.clone());
@@ -138,30 +140,34 @@ fn plan(args: &Args, kafka: &Kafka) -> Result<Plan, Failure> {
         version: FETCH_VERSION_MAX,
         records: args.num_records.unwrap_or(u64::MAX),
         fetch_bytes: args.fetch_size,
-        answer_bytes_max: i32::try_from(answer_bytes_max).unwrap_or(i32::MAX).max(args.fetch_size),
+        response_bytes_max: i32::try_from(answer_bytes_max).unwrap_or(i32::MAX).max(args.fetch_size),
         duration: args.duration,
-        patience: settings.request_timeout,
+        request_timeout: settings.request_timeout,
         verify: if args.verify { Verify::Checksums } else { Verify::Nothing },
-        at_end: if args.repeat { AtEnd::Again } else { AtEnd::Stop },
+        at_end: if args.repeat { AtEnd::Restart } else { AtEnd::Stop },
     })
 }
 
 /// The partitions that one connection reads. With more connections than partitions, it shares a partition with others.
-fn mine(spot: &Spot) -> Vec<i32> {
-    let share: Vec<i32> = spot.partitions.iter().skip(spot.nth).step_by(spot.of.max(1)).copied().collect();
+fn assigned_partitions(spot: &ConnectionTarget) -> Vec<i32> {
+    let share: Vec<i32> = spot.partitions.iter().skip(spot.index).step_by(spot.count.max(1)).copied().collect();
     match share.is_empty() {
-        true => spot.partitions.get(spot.nth % spot.partitions.len().max(1)).copied().into_iter().collect(),
+        true => spot.partitions.get(spot.index % spot.partitions.len().max(1)).copied().into_iter().collect(),
         false => share,
     }
 }
 
-fn lanes_total(spots: &[Spot], places: &BTreeMap<i32, Place>) -> u64 {
-    let length = |place: &Place| u64::try_from(place.end - place.start).unwrap_or(0);
-    spots.iter().flat_map(mine).filter_map(|partition| places.get(&partition)).map(length).sum()
+fn total_records(spots: &[ConnectionTarget], places: &BTreeMap<i32, PartitionCursor>) -> u64 {
+    let length = |place: &PartitionCursor| u64::try_from(place.end - place.start).unwrap_or(0);
+    spots.iter().flat_map(assigned_partitions).filter_map(|partition| places.get(&partition)).map(length).sum()
 }
 
 /// Looks up the start and end offsets of the partitions.
-fn places(kafka: &mut Kafka, topic: &str, spots: &[Spot]) -> Result<BTreeMap<i32, Place>, Failure> {
+fn partition_cursors(
+    kafka: &mut Kafka,
+    topic: &str,
+    spots: &[ConnectionTarget],
+) -> Result<BTreeMap<i32, PartitionCursor>, Failure> {
     let mut keys: Vec<TopicPartition> =
         spots.iter().flat_map(|spot| &spot.partitions).map(|partition| (topic.to_string(), *partition)).collect();
     keys.sort_unstable();
@@ -174,14 +180,14 @@ fn places(kafka: &mut Kafka, topic: &str, spots: &[Spot]) -> Result<BTreeMap<i32
         let (Some(start), Some(end)) = (starts.get(key), ends.get(key)) else {
             return Err(Failure::new("BAD_ANSWER", format!("{}: the broker returned no offsets", what())));
         };
-        let (start, _) = start.map_err(|code| Failure::answered(code, what(), None))?;
-        let (end, _) = end.map_err(|code| Failure::answered(code, what(), None))?;
-        places.insert(key.1, Place { partition: key.1, start, next: start, end });
+        let (start, _) = start.map_err(|code| Failure::from_error_code(code, what(), None))?;
+        let (end, _) = end.map_err(|code| Failure::from_error_code(code, what(), None))?;
+        places.insert(key.1, PartitionCursor { partition: key.1, start, next: start, end });
     }
     Ok(places)
 }
 
-fn report(ui: &mut Ui, args: &Args, began_ms: i64, all: &Figures, document: Value) -> Result<(), Failure> {
+fn report(ui: &mut Ui, args: &Args, began_ms: i64, all: &Stats, document: Value) -> Result<(), Failure> {
     if matches!(ui.format(), Format::Json | Format::Yaml) {
         return ui.document(document);
     }

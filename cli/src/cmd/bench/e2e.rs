@@ -1,9 +1,9 @@
 //! `kq bench e2e`: measures end-to-end latency, one record at a time.
 
-use super::flags::{KafkaArgs, TopicArgs, sharpen_timers};
+use super::flags::{KafkaArgs, TopicArgs, disable_timer_slack};
 use super::histogram::Histogram;
 use super::payload;
-use super::{far, interrupted};
+use super::{interrupted, response_deadline};
 use crate::args::CommonArgs;
 use crate::cmd::{Ctx, stop_flag};
 use crate::failure::Failure;
@@ -60,7 +60,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let mut kafka = ctx.kafka(ui, &connect, args.common.timeout.get())?;
     args.topic.ensure(ui, &mut kafka)?;
     let topic = args.topic.topic.as_str();
-    let leader = kafka.cluster.leader(topic, 0).map_err(|code| Failure::answered(code, topic, None))?.id;
+    let leader = kafka.cluster.leader(topic, 0).map_err(|code| Failure::from_error_code(code, topic, None))?.id;
     let key: TopicPartition = (topic.to_string(), 0);
     let end = kafka.list_offsets(std::slice::from_ref(&key), LATEST)?.remove(&key);
     let Some(Ok((mut next, _))) = end else {
@@ -71,14 +71,14 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     };
     let (mut producer, mut consumer) = (kafka.open(leader)?, kafka.open(leader)?);
     let value = payload::text(args.record_size, 11);
-    sharpen_timers();
+    disable_timer_slack();
     let mut latencies = Histogram::default();
     let progress = ui.progress("round trips", args.num_records);
     for round in 0..args.num_records {
         if stop.load(Ordering::Relaxed) {
             break;
         }
-        ask(&mut consumer, topic, next)?;
+        send_fetch(&mut consumer, topic, next)?;
         let began = Instant::now();
         produce(&mut producer, args, &value)?;
         let until = began + Duration::from_secs(30);
@@ -91,12 +91,12 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
             if Instant::now() > until {
                 return Err(Failure::timed_out(format!("topic {topic}: timed out waiting to consume offset {next}")));
             }
-            sent = sent || acknowledged(&mut producer, args)?;
-            ask(&mut consumer, topic, next)?;
+            sent = sent || await_ack(&mut producer, args)?;
+            send_fetch(&mut consumer, topic, next)?;
         }
         latencies.add(began.elapsed(), 1);
         if !sent {
-            acknowledged(&mut producer, args)?;
+            await_ack(&mut producer, args)?;
         }
         progress.at(round + 1);
     }
@@ -121,7 +121,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     interrupted(&stop)
 }
 
-fn ask(link: &mut Link, topic: &str, offset: i64) -> Result<(), Failure> {
+fn send_fetch(link: &mut Link, topic: &str, offset: i64) -> Result<(), Failure> {
     let partition = FetchPartition { fetch_offset: offset, partition_max_bytes: 1 << 20, ..Default::default() };
     let topics = vec![FetchTopic { topic: topic.into(), partitions: vec![partition], ..Default::default() }];
     let request = FetchRequest { max_wait_ms: 1_000, min_bytes: 1, topics, ..Default::default() };
@@ -131,13 +131,13 @@ fn ask(link: &mut Link, topic: &str, offset: i64) -> Result<(), Failure> {
 
 /// Receives a Fetch response. Returns the next fetch offset if the response contains the record at `offset`.
 fn read(link: &mut Link, offset: i64) -> Result<Option<i64>, Failure> {
-    let answer = link.receive::<Fetch>(far())?;
+    let answer = link.receive::<Fetch>(response_deadline())?;
     let response = answer.read()?;
     let mut after = None;
     for data in response.responses.iter().flat_map(|topic| &topic.partitions) {
         let code = ErrorCode::from_code(data.error_code);
         if !code.is_none() {
-            return Err(Failure::answered(code, "cannot read partition 0", None));
+            return Err(Failure::from_error_code(code, "cannot read partition 0", None));
         }
         if let Some(Records::Bytes(bytes)) = &data.records {
             let batch = BatchHeader::peek(bytes).ok();
@@ -166,12 +166,12 @@ fn produce(link: &mut Link, args: &Args, value: &[u8]) -> Result<(), Failure> {
     link.flush()
 }
 
-fn acknowledged(link: &mut Link, args: &Args) -> Result<bool, Failure> {
-    let answer = link.receive::<Produce>(far())?;
+fn await_ack(link: &mut Link, args: &Args) -> Result<bool, Failure> {
+    let answer = link.receive::<Produce>(response_deadline())?;
     for partition in answer.read()?.responses.iter().flat_map(|topic| &topic.partition_responses) {
         let code = ErrorCode::from_code(partition.error_code);
         if !code.is_none() {
-            return Err(Failure::answered(
+            return Err(Failure::from_error_code(
                 code,
                 format!("topic {}", args.topic.topic),
                 partition.error_message.as_deref(),

@@ -63,7 +63,7 @@ pub struct Engine {
     peers: Vec<Peer>,
 }
 
-fn watching(error: impl std::fmt::Display) -> Failure {
+fn poll_error(error: impl std::fmt::Display) -> Failure {
     Failure::new("EPOLL", "cannot poll the connections").because(error)
 }
 
@@ -73,12 +73,12 @@ impl Engine {
     /// # Errors
     /// Fails if no more file descriptors are available.
     pub fn new(streams: Vec<(TcpStream, String)>) -> Result<Engine, Failure> {
-        let epoll = epoll::create(epoll::CreateFlags::CLOEXEC).map_err(watching)?;
+        let epoll = epoll::create(epoll::CreateFlags::CLOEXEC).map_err(poll_error)?;
         let mut peers = Vec::with_capacity(streams.len());
         for (index, (stream, address)) in streams.into_iter().enumerate() {
-            stream.set_nonblocking(true).map_err(watching)?;
+            stream.set_nonblocking(true).map_err(poll_error)?;
             let data = epoll::EventData::new_u64(index as u64);
-            epoll::add(&epoll, &stream, data, epoll::EventFlags::IN).map_err(watching)?;
+            epoll::add(&epoll, &stream, data, epoll::EventFlags::IN).map_err(poll_error)?;
             peers.push(Peer {
                 stream,
                 address,
@@ -148,12 +148,12 @@ impl Engine {
             let mut polled = [PollFd::new(&self.epoll, PollFlags::IN)];
             match poll(&mut polled, Some(&timeout)) {
                 Ok(_) | Err(Errno::INTR) => timeout = Timespec { tv_sec: 0, tv_nsec: 0 },
-                Err(error) => return Err(watching(error)),
+                Err(error) => return Err(poll_error(error)),
             }
         }
         match epoll::wait(&self.epoll, rustix::buffer::spare_capacity(events), Some(&timeout)) {
             Ok(_) | Err(Errno::INTR) => Ok(()),
-            Err(error) => Err(watching(error)),
+            Err(error) => Err(poll_error(error)),
         }
     }
 
@@ -191,7 +191,7 @@ impl Engine {
     fn read(&mut self, load: &mut impl Load, connection: usize) {
         let peer = &mut self.peers[connection];
         while peer.open {
-            let room = peer.input.room();
+            let room = peer.input.free_space();
             let room_bytes = room.len();
             let failure = match peer.stream.read(room) {
                 Ok(0) => Failure::new("DISCONNECTED", format!("{} closed the connection", peer.address))
@@ -242,7 +242,7 @@ struct Input {
 
 impl Input {
     /// Free space for the next read. It is never empty.
-    fn room(&mut self) -> &mut [u8] {
+    fn free_space(&mut self) -> &mut [u8] {
         if self.start == self.end {
             (self.start, self.end) = (0, 0);
         }
@@ -284,7 +284,7 @@ mod tests {
         let mut found = Vec::new();
         let mut rest = bytes;
         while !rest.is_empty() {
-            let room = input.room();
+            let room = input.free_space();
             let taken = room.len().min(rest.len());
             room[..taken].copy_from_slice(&rest[..taken]);
             input.end += taken;
@@ -316,9 +316,9 @@ mod tests {
     fn a_claimed_length_reserves_little() {
         let mut input = Input::default();
         feed(&mut input, &(400u32 << 20).to_be_bytes());
-        assert!(input.room().len() <= GROW_BYTES_MAX + READ_BYTES);
+        assert!(input.free_space().len() <= GROW_BYTES_MAX + READ_BYTES);
         let mut input = Input::default();
-        let room = input.room();
+        let room = input.free_space();
         room[..4].copy_from_slice(&[0xff; 4]);
         input.end = 4;
         assert!(input.frame().is_err());

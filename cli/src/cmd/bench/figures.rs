@@ -10,7 +10,7 @@ const MB: f64 = 1_048_576.0;
 
 /// Throughput and latency of completed requests.
 #[derive(Clone, Default)]
-pub struct Figures {
+pub struct Stats {
     pub records: u64,
     pub requests: u64,
     pub bytes: u64,
@@ -22,7 +22,7 @@ pub struct Figures {
     pub ended: Option<Instant>,
 }
 
-impl Figures {
+impl Stats {
     /// Records one completed request.
     pub fn add(&mut self, began: Instant, ended: Instant, records: u64, bytes: u64, weight: u64) {
         self.records += records;
@@ -67,7 +67,7 @@ impl Figures {
     }
 
     /// Percentiles with sub-millisecond precision, which Kafka's format lacks, followed by the histogram.
-    pub fn story(&self, of: &str) -> String {
+    pub fn latency_report(&self, of: &str) -> String {
         let [p50, p95, p99, p999] = [0.5, 0.95, 0.99, 0.999].map(|part| self.latencies.quantile_ms(part));
         let bars = self.latencies.bars();
         let numbers = format!("{of}: p50 {p50:.3} ms, p95 {p95:.3} ms, p99 {p99:.3} ms, p99.9 {p999:.3} ms");
@@ -112,7 +112,7 @@ client_cpu_seconds number or null: CPU time of this client; if close to `seconds
 pub type Errors = BTreeMap<String, u64>;
 
 /// Returns the most frequent error and a summary of all errors.
-pub fn summed_up(errors: &Errors) -> Option<(&str, String)> {
+pub fn summarize_errors(errors: &Errors) -> Option<(&str, String)> {
     let most = errors.iter().max_by_key(|(_, count)| **count)?;
     let words: Vec<String> = errors.iter().map(|(name, count)| format!("{name} ×{count}")).collect();
     Some((most.0, words.join(", ")))
@@ -123,15 +123,15 @@ pub struct Reporter {
     progress: Progress,
     interval: Duration,
     /// False in quiet mode.
-    spoken: bool,
+    enabled: bool,
     next: Option<Instant>,
-    window: Figures,
+    window: Stats,
 }
 
 impl Reporter {
     /// Prints a line every `interval` if `spoken` is set.
     pub fn new(progress: Progress, interval: Duration, spoken: bool) -> Reporter {
-        Reporter { progress, interval, spoken, next: None, window: Figures::default() }
+        Reporter { progress, interval, enabled: spoken, next: None, window: Stats::default() }
     }
 
     pub fn add(&mut self, began: Instant, ended: Instant, records: u64, bytes: u64) {
@@ -146,7 +146,7 @@ impl Reporter {
             self.next = Some(now + self.interval);
             let window = std::mem::take(&mut self.window);
             let seconds = self.interval.as_secs_f64();
-            if self.spoken {
+            if self.enabled {
                 self.progress.line(&format!(
                     "{} records {verb}, {:.1} records/sec ({:.2} MB/sec), {:.1} ms avg latency, {:.1} ms max latency.",
                     window.records,
@@ -166,7 +166,7 @@ mod tests {
 
     #[test]
     fn the_line_is_kafkas() {
-        let mut figures = Figures::default();
+        let mut figures = Stats::default();
         let began = Instant::now();
         for n in 1..=10u64 {
             figures.add(began, began + Duration::from_millis(n * 100), 10, 1_048_576, 10);
@@ -183,10 +183,10 @@ mod tests {
 
     #[test]
     fn the_schema_names_every_field() {
-        for name in Figures::default().to_json().keys() {
+        for name in Stats::default().to_json().keys() {
             assert!(SCHEMA.contains(name.as_str()), "{name}");
         }
         let errors = Errors::from([("A".into(), 1), ("B".into(), 3)]);
-        assert_eq!(summed_up(&errors), Some(("B", "A ×1, B ×3".into())));
+        assert_eq!(summarize_errors(&errors), Some(("B", "A ×1, B ×3".into())));
     }
 }

@@ -98,18 +98,18 @@ pub struct DialArgs {
 
 /// The broker and partitions assigned to one connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Spot {
+pub struct ConnectionTarget {
     pub leader: NodeId,
     /// Index of this connection among the connections to the same leader.
-    pub nth: usize,
+    pub index: usize,
     /// Number of connections to the same leader.
-    pub of: usize,
+    pub count: usize,
     /// The partitions that this broker leads.
     pub partitions: Vec<i32>,
 }
 
 /// Distributes connections evenly over the leaders of `partitions`. Every leader gets at least one.
-pub fn spots(partitions: &[(i32, NodeId)], connections: usize) -> Vec<Spot> {
+pub fn assign_connections(partitions: &[(i32, NodeId)], connections: usize) -> Vec<ConnectionTarget> {
     let mut leaders: Vec<NodeId> = partitions.iter().map(|(_, leader)| *leader).collect();
     leaders.sort_unstable();
     leaders.dedup();
@@ -119,7 +119,7 @@ pub fn spots(partitions: &[(i32, NodeId)], connections: usize) -> Vec<Spot> {
         let leader = *leaders.get(turn)?;
         let led = partitions.iter().filter(|(_, by)| *by == leader).map(|(partition, _)| *partition);
         let of = (connections - turn).div_ceil(leaders.len());
-        Some(Spot { leader, nth: index / leaders.len(), of, partitions: led.collect() })
+        Some(ConnectionTarget { leader, index: index / leaders.len(), count: of, partitions: led.collect() })
     };
     (0..connections).filter_map(spot).collect()
 }
@@ -129,20 +129,20 @@ impl DialArgs {
     ///
     /// # Errors
     /// Fails if a partition does not exist or has no leader.
-    pub fn spots(&self, ui: &Ui, kafka: &Kafka, topic: &str) -> Result<Vec<Spot>, Failure> {
+    pub fn targets(&self, ui: &Ui, kafka: &Kafka, topic: &str) -> Result<Vec<ConnectionTarget>, Failure> {
         let known = kafka.cluster.topics.get(topic).map_or(&[][..], |topic| &topic.partitions);
         let mut partitions = Vec::new();
         for partition in known.iter().filter(|known| self.partition.is_none_or(|wanted| wanted == known.index)) {
             let what = || format!("topic {topic}, partition {}", partition.index);
             let leader = kafka.cluster.leader(topic, partition.index);
-            partitions.push((partition.index, leader.map_err(|code| Failure::answered(code, what(), None))?.id));
+            partitions.push((partition.index, leader.map_err(|code| Failure::from_error_code(code, what(), None))?.id));
         }
         if partitions.is_empty() {
             let what =
                 self.partition.map_or(format!("topic {topic}"), |index| format!("topic {topic}, partition {index}"));
-            return Err(Failure::answered(ErrorCode::UnknownTopicOrPartition, what, None));
+            return Err(Failure::from_error_code(ErrorCode::UnknownTopicOrPartition, what, None));
         }
-        let spots = spots(&partitions, usize::from(self.connections));
+        let spots = assign_connections(&partitions, usize::from(self.connections));
         if spots.len() > usize::from(self.connections) {
             ui.note(format!("using {} connections, one for each broker that leads a partition", spots.len()));
         }
@@ -199,12 +199,12 @@ pub fn cpu_seconds() -> Option<f64> {
 }
 
 /// Disables the default timer slack of 50 µs, which would be included in the measured latencies.
-pub fn sharpen_timers() {
+pub fn disable_timer_slack() {
     let _ = std::fs::write("/proc/self/timerslack_ns", "1");
 }
 
 /// Resets the client's deadline, so that the timeout applies to each setup step separately.
-pub fn renew(kafka: &mut Kafka) {
+pub fn reset_deadline(kafka: &mut Kafka) {
     let timeout = kafka.settings().timeout;
     kafka.set_deadline(Instant::now() + timeout);
 }
@@ -216,11 +216,11 @@ mod tests {
     #[test]
     fn connections_are_dealt_out_evenly() {
         let partitions = [(0, 1), (1, 2), (2, 1), (3, 2)];
-        let dealt = spots(&partitions, 3);
-        let short: Vec<_> = dealt.iter().map(|spot| (spot.leader, spot.nth, spot.of)).collect();
+        let dealt = assign_connections(&partitions, 3);
+        let short: Vec<_> = dealt.iter().map(|spot| (spot.leader, spot.index, spot.count)).collect();
         assert_eq!(short, [(1, 0, 2), (2, 0, 1), (1, 1, 2)]);
         assert_eq!((dealt[0].partitions.as_slice(), dealt[1].partitions.as_slice()), (&[0, 2][..], &[1, 3][..]));
-        assert_eq!(spots(&partitions, 1).len(), 2);
-        assert!(spots(&[], 4).is_empty());
+        assert_eq!(assign_connections(&partitions, 1).len(), 2);
+        assert!(assign_connections(&[], 4).is_empty());
     }
 }

@@ -17,7 +17,7 @@ const PRODUCER_AT: usize = 43;
 
 /// The fields that are the same in every request.
 #[derive(Clone, Debug)]
-pub struct Fixed {
+pub struct FixedFields {
     pub topic: String,
     pub client_id: String,
     /// -1 (all), 1 or 0.
@@ -65,7 +65,7 @@ fn uvarint_bytes(value: usize) -> usize {
 
 impl Template {
     /// Builds a frame that contains `batch`.
-    pub fn new(fixed: &Fixed, batch: Vec<u8>, records: u64, value_bytes: u64) -> Template {
+    pub fn new(fixed: &FixedFields, batch: Vec<u8>, records: u64, value_bytes: u64) -> Template {
         let flexible = is_flexible(fixed.version);
         let request = ProduceRequest {
             acks: fixed.acks,
@@ -140,8 +140,8 @@ mod tests {
     use kq::record::{Builder, Codec, batch::check_produced};
     use kq::wire::{Reader, header::encode_response};
 
-    fn fixed(version: i16) -> Fixed {
-        Fixed { topic: "a-topic".into(), client_id: "kq".into(), acks: -1, timeout_ms: 1_000, version }
+    fn fixed(version: i16) -> FixedFields {
+        FixedFields { topic: "a-topic".into(), client_id: "kq".into(), acks: -1, timeout_ms: 1_000, version }
     }
 
     fn batch(values: &[&[u8]]) -> Vec<u8> {

@@ -22,7 +22,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 /// Timeout for a single request.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(60);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The `kq bench` subcommands.
 #[derive(Subcommand, Debug)]
@@ -57,6 +57,6 @@ fn interrupted(stop: &AtomicBool) -> Result<(), Failure> {
     Ok(())
 }
 
-fn far() -> Instant {
-    Instant::now() + ANSWER_TIMEOUT
+fn response_deadline() -> Instant {
+    Instant::now() + RESPONSE_TIMEOUT
 }

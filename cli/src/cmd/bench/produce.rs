@@ -2,17 +2,19 @@
 //! `ProducerPerformance`.
 
 use super::engine::Engine;
-use super::figures::{self, Reporter, summed_up};
-use super::flags::{DialArgs, KafkaArgs, Spot, TopicArgs, cpu_seconds, renew, sharpen_timers};
-use super::frame::Fixed;
+use super::figures::{self, Reporter, summarize_errors};
+use super::flags::{
+    ConnectionTarget, DialArgs, KafkaArgs, TopicArgs, cpu_seconds, disable_timer_slack, reset_deadline,
+};
+use super::frame::FixedFields;
 use super::interrupted;
 use super::payload::Values;
-use super::writer::{Lane, Plan, Writing};
+use super::writer::{Plan, ProduceLoad, ProducerConnection};
 use crate::args::CommonArgs;
 use crate::cmd::{Ctx, stop_flag};
 use crate::failure::Failure;
 use crate::kafka::{Kafka, Link, PRODUCE_VERSION_MAX};
-use crate::ui::{Format, Loudness, Ui};
+use crate::ui::{Format, Ui, Verbosity};
 use clap::ValueEnum;
 use kq::api::init_producer_id::{InitProducerId, InitProducerIdRequest};
 use kq::api::produce::Produce;
@@ -120,7 +122,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     };
     plan.records_per_batch = records_per_batch(args, &kafka, &values)?;
     args.topic.ensure(ui, &mut kafka)?;
-    let spots = args.dial.spots(ui, &kafka, &args.topic.topic)?;
+    let spots = args.dial.targets(ui, &kafka, &args.topic.topic)?;
     let idempotent = args.idempotent || kafka.settings().get("enable.idempotence") == Some("true");
     if idempotent && plan.fixed.acks != -1 {
         return Err(Failure::usage("--idempotent requires --acks all"));
@@ -128,12 +130,12 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let mut streams: Vec<(TcpStream, String)> = Vec::new();
     let mut lanes = Vec::new();
     for spot in &spots {
-        renew(&mut kafka);
+        reset_deadline(&mut kafka);
         let mut link = kafka.open(spot.leader)?;
         let version = link.connection().version_of::<Produce>()?.min(PRODUCE_VERSION_MAX);
         plan.fixed.version = plan.fixed.version.min(version);
         let producer = if idempotent { Some(producer_id(&mut link, &kafka)?) } else { None };
-        lanes.push(lane(spot, args.partitions_spread, producer));
+        lanes.push(connection_state(spot, args.partitions_spread, producer));
         let (stream, address) = link.into_stream();
         args.dial.prepare(&stream)?;
         streams.push((stream, address));
@@ -142,13 +144,13 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     partitions.sort_unstable();
     partitions.dedup();
     let mut engine = Engine::new(streams)?;
-    sharpen_timers();
+    disable_timer_slack();
     let total = if plan.records == u64::MAX { 0 } else { plan.records };
-    let spoken = ui.loudness() > Loudness::Quiet;
+    let spoken = ui.verbosity() > Verbosity::Quiet;
     let reporter = Reporter::new(ui.progress("producing", total), args.kafka.interval(), spoken);
     let (acks, in_flight, per_batch, warmup) =
         (plan.fixed.acks, plan.in_flight, plan.records_per_batch, plan.warmup_records);
-    let mut writing = Writing::new(plan, values, lanes, reporter);
+    let mut writing = ProduceLoad::new(plan, values, lanes, reporter);
     let cpu_before = cpu_seconds();
     let ran = engine.run(&mut writing, &stop);
     let cpu = cpu_seconds().zip(cpu_before).map(|(after, before)| after - before);
@@ -170,7 +172,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     put("client_cpu_seconds", json!(cpu));
     let figures = steady.unwrap_or(&writing.all);
     if (args.histogram || ui.is_for_people()) && figures.records > 0 {
-        let story = figures.story("record latency");
+        let story = figures.latency_report("record latency");
         if args.histogram { eprintln!("{story}") } else { ui.note_lines(story) }
     }
     match ui.format() {
@@ -186,9 +188,9 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
 }
 
 /// Fails the command if any record failed.
-fn verdict(writing: &Writing) -> Result<(), Failure> {
-    let Some((code, words)) = summed_up(&writing.errors) else { return Ok(()) };
-    let sent = writing.all.records + writing.failed + writing.open();
+fn verdict(writing: &ProduceLoad) -> Result<(), Failure> {
+    let Some((code, words)) = summarize_errors(&writing.errors) else { return Ok(()) };
+    let sent = writing.all.records + writing.failed + writing.in_flight_records();
     let mut failure = Failure::new(code, format!("{} of {sent} records failed: {words}", writing.failed));
     if writing.unsent() > 0 {
         failure.message.push_str(&format!("; {} were never sent", writing.unsent()));
@@ -201,11 +203,13 @@ fn verdict(writing: &Writing) -> Result<(), Failure> {
     Err(failure)
 }
 
-fn lane(spot: &Spot, spread: Spread, producer: Option<(i64, i16)>) -> Lane {
+fn connection_state(spot: &ConnectionTarget, spread: Spread, producer: Option<(i64, i16)>) -> ProducerConnection {
     let count = spot.partitions.len().max(1);
     match spread {
-        Spread::Sticky => Lane::new(vec![spot.partitions[spot.nth % count]], 0, producer),
-        Spread::RoundRobin => Lane::new(spot.partitions.clone(), spot.nth * count / spot.of.max(1), producer),
+        Spread::Sticky => ProducerConnection::new(vec![spot.partitions[spot.index % count]], 0, producer),
+        Spread::RoundRobin => {
+            ProducerConnection::new(spot.partitions.clone(), spot.index * count / spot.count.max(1), producer)
+        }
     }
 }
 
@@ -226,7 +230,7 @@ fn producer_id(link: &mut Link, kafka: &Kafka) -> Result<(i64, i16), Failure> {
             return Ok((response.producer_id, response.producer_epoch));
         }
         if !code.is_retriable() || !kafka.pause(&mut retry) {
-            return Err(Failure::answered(code, "cannot get a producer id", None));
+            return Err(Failure::from_error_code(code, "cannot get a producer id", None));
         }
     }
 }
@@ -252,7 +256,7 @@ fn plan(args: &Args, kafka: &Kafka) -> Result<Plan, Failure> {
     let in_flight = settings.number("max.in.flight.requests.per.connection")?;
     let in_flight = args.in_flight.map(u64::from).or(in_flight).unwrap_or(5).clamp(1, 1_024);
     Ok(Plan {
-        fixed: Fixed {
+        fixed: FixedFields {
             topic: args.topic.topic.clone(),
             client_id: settings.client_id().into(),
             acks,
@@ -266,7 +270,7 @@ fn plan(args: &Args, kafka: &Kafka) -> Result<Plan, Failure> {
         rate: (args.throughput > 0.0).then_some(args.throughput),
         duration: args.duration,
         in_flight: usize::try_from(in_flight).unwrap_or(5),
-        patience: settings.request_timeout + Duration::from_secs(1),
+        request_timeout: settings.request_timeout + Duration::from_secs(1),
     })
 }
 

@@ -2,7 +2,7 @@
 //! response arrives. Records are counted from batch headers, and checksums are verified only on request.
 
 use super::engine::Load;
-use super::figures::{Errors, Figures, Reporter};
+use super::figures::{Errors, Reporter, Stats};
 use super::outbox::Outbox;
 use crate::failure::Failure;
 use kq::api::Api;
@@ -28,7 +28,7 @@ pub enum AtEnd {
     /// Stop reading the partition.
     Stop,
     /// Restart from the beginning.
-    Again,
+    Restart,
 }
 
 /// Parameters of the consume workload.
@@ -42,18 +42,18 @@ pub struct Plan {
     /// Maximum bytes per partition in a response.
     pub fetch_bytes: i32,
     /// Maximum bytes per response.
-    pub answer_bytes_max: i32,
+    pub response_bytes_max: i32,
     /// Stop after this duration.
     pub duration: Option<Duration>,
     /// Timeout for each request.
-    pub patience: Duration,
+    pub request_timeout: Duration,
     pub verify: Verify,
     pub at_end: AtEnd,
 }
 
 /// The read position in one partition.
 #[derive(Clone, Copy, Debug)]
-pub struct Place {
+pub struct PartitionCursor {
     pub partition: i32,
     /// The log start offset.
     pub start: i64,
@@ -64,50 +64,50 @@ pub struct Place {
 }
 
 /// The state of one connection.
-pub struct Lane {
-    places: Vec<Place>,
-    asked: Option<Instant>,
+pub struct ConsumerConnection {
+    cursors: Vec<PartitionCursor>,
+    sent_at: Option<Instant>,
     correlation_id: i32,
     alive: bool,
 }
 
-impl Lane {
+impl ConsumerConnection {
     /// Creates the state of a connection that reads the given partitions.
-    pub fn new(places: Vec<Place>) -> Lane {
-        Lane { places, asked: None, correlation_id: 0, alive: true }
+    pub fn new(places: Vec<PartitionCursor>) -> ConsumerConnection {
+        ConsumerConnection { cursors: places, sent_at: None, correlation_id: 0, alive: true }
     }
 
     fn is_finished(&self) -> bool {
-        self.places.iter().all(|place| place.next >= place.end)
+        self.cursors.iter().all(|place| place.next >= place.end)
     }
 }
 
 /// The state of a running consume benchmark.
-pub struct Reading {
+pub struct ConsumeLoad {
     plan: Plan,
-    lanes: Vec<Lane>,
+    connections: Vec<ConsumerConnection>,
     idle: VecDeque<usize>,
     started: Option<Instant>,
     over: bool,
     reporter: Reporter,
     /// Statistics of everything read. Latencies are per request.
-    pub all: Figures,
+    pub all: Stats,
     /// Number of failed requests, by error.
     pub errors: Errors,
     /// The first failure, for the error message.
     pub first_failure: Option<Failure>,
 }
 
-impl Reading {
-    pub fn new(plan: Plan, lanes: Vec<Lane>, reporter: Reporter) -> Reading {
-        Reading {
+impl ConsumeLoad {
+    pub fn new(plan: Plan, lanes: Vec<ConsumerConnection>, reporter: Reporter) -> ConsumeLoad {
+        ConsumeLoad {
             plan,
             idle: (0..lanes.len()).collect(),
-            lanes,
+            connections: lanes,
             started: None,
             over: false,
             reporter,
-            all: Figures::default(),
+            all: Stats::default(),
             errors: Errors::new(),
             first_failure: None,
         }
@@ -125,11 +125,11 @@ impl Reading {
     }
 
     /// Counts the records and bytes fetched from one partition and advances its position.
-    fn count(plan: &Plan, place: &mut Place, data: &PartitionData<'_>) -> Result<(u64, u64), Failure> {
+    fn count(plan: &Plan, place: &mut PartitionCursor, data: &PartitionData<'_>) -> Result<(u64, u64), Failure> {
         let what = |offset: i64| format!("topic {}, partition {} at offset {offset}", plan.topic, place.partition);
         let code = ErrorCode::from_code(data.error_code);
         if !code.is_none() {
-            return Err(Failure::answered(code, what(place.next), None));
+            return Err(Failure::from_error_code(code, what(place.next), None));
         }
         let bytes = data.records.as_ref().map_or(&[][..], |records| records.bytes());
         let (mut records, mut size, mut next) = (0, 0, place.next);
@@ -164,27 +164,27 @@ impl Reading {
         let response = FetchResponse::read_prefix(frame.get(reader.position()..).unwrap_or_default(), version)?;
         let code = ErrorCode::from_code(response.error_code);
         if !code.is_none() {
-            return Err(Failure::answered(code, format!("topic {}", self.plan.topic), None));
+            return Err(Failure::from_error_code(code, format!("topic {}", self.plan.topic), None));
         }
         let (mut records, mut bytes) = (0, 0);
-        let lane = &mut self.lanes[connection];
+        let lane = &mut self.connections[connection];
         for data in response.responses.iter().flat_map(|topic| &topic.partitions) {
-            let place = lane.places.iter_mut().find(|place| place.partition == data.partition_index);
+            let place = lane.cursors.iter_mut().find(|place| place.partition == data.partition_index);
             let Some(place) = place else { continue };
-            let (more_records, more_bytes) = Reading::count(&self.plan, place, data)?;
+            let (more_records, more_bytes) = ConsumeLoad::count(&self.plan, place, data)?;
             (records, bytes) = (records + more_records, bytes + more_bytes);
-            if place.next >= place.end && self.plan.at_end == AtEnd::Again {
+            if place.next >= place.end && self.plan.at_end == AtEnd::Restart {
                 place.next = place.start;
             }
         }
         // Rotate the partitions so that each one gets to be first in the request.
-        let turn = usize::from(lane.places.len() > 1);
-        lane.places.rotate_left(turn);
+        let turn = usize::from(lane.cursors.len() > 1);
+        lane.cursors.rotate_left(turn);
         Ok((records, bytes))
     }
 }
 
-impl Load for Reading {
+impl Load for ConsumeLoad {
     fn ready(&mut self, now: Instant) -> Option<usize> {
         self.over = self.over || self.is_over(now);
         if self.over {
@@ -192,7 +192,7 @@ impl Load for Reading {
         }
         self.started.get_or_insert(now);
         while let Some(connection) = self.idle.pop_front() {
-            if self.lanes[connection].alive && !self.lanes[connection].is_finished() {
+            if self.connections[connection].alive && !self.connections[connection].is_finished() {
                 return Some(connection);
             }
         }
@@ -200,10 +200,10 @@ impl Load for Reading {
     }
 
     fn put(&mut self, now: Instant, connection: usize, out: &mut Outbox) {
-        let lane = &mut self.lanes[connection];
-        lane.asked = Some(now);
+        let lane = &mut self.connections[connection];
+        lane.sent_at = Some(now);
         lane.correlation_id = lane.correlation_id.wrapping_add(1);
-        let open = lane.places.iter().filter(|place| place.next < place.end);
+        let open = lane.cursors.iter().filter(|place| place.next < place.end);
         let partitions = open.map(|place| FetchPartition {
             partition: place.partition,
             fetch_offset: place.next,
@@ -218,7 +218,7 @@ impl Load for Reading {
         let request = FetchRequest {
             max_wait_ms: 500,
             min_bytes: 1,
-            max_bytes: self.plan.answer_bytes_max,
+            max_bytes: self.plan.response_bytes_max,
             topics: vec![topic],
             ..Default::default()
         };
@@ -244,9 +244,9 @@ impl Load for Reading {
 
     fn answered(&mut self, now: Instant, connection: usize, frame: &[u8]) -> Result<(), Failure> {
         let got = frame.first_chunk::<4>().map_or(-1, |bytes| i32::from_be_bytes(*bytes));
-        let lane = &mut self.lanes[connection];
-        let expected = lane.asked.map(|_| lane.correlation_id);
-        let Some(asked) = lane.asked.take().filter(|_| expected == Some(got)) else {
+        let lane = &mut self.connections[connection];
+        let expected = lane.sent_at.map(|_| lane.correlation_id);
+        let Some(asked) = lane.sent_at.take().filter(|_| expected == Some(got)) else {
             return Err(ClientError::OutOfOrder { expected, got }.into());
         };
         let (records, bytes) = self.take(connection, frame)?;
@@ -257,21 +257,24 @@ impl Load for Reading {
     }
 
     fn lost(&mut self, connection: usize, why: Failure) {
-        let lane = &mut self.lanes[connection];
-        (lane.alive, lane.asked) = (false, None);
+        let lane = &mut self.connections[connection];
+        (lane.alive, lane.sent_at) = (false, None);
         self.fail(why);
     }
 
     fn tick(&mut self, now: Instant) -> Option<usize> {
         self.reporter.at(now, self.all.records, "read");
-        let patience = self.plan.patience;
-        let late = |lane: &Lane| lane.asked.is_some_and(|asked| now.saturating_duration_since(asked) > patience);
-        self.lanes.iter().position(late)
+        let patience = self.plan.request_timeout;
+        let late = |lane: &ConsumerConnection| {
+            lane.sent_at.is_some_and(|asked| now.saturating_duration_since(asked) > patience)
+        };
+        self.connections.iter().position(late)
     }
 
     fn is_done(&self) -> bool {
-        let idle = |lane: &Lane| lane.asked.is_none() && (self.over || !lane.alive || lane.is_finished());
-        self.lanes.iter().all(idle)
+        let idle =
+            |lane: &ConsumerConnection| lane.sent_at.is_none() && (self.over || !lane.alive || lane.is_finished());
+        self.connections.iter().all(idle)
     }
 }
 
@@ -284,22 +287,22 @@ mod tests {
     use kq::record::{Builder, Codec};
     use kq::wire::{Records, header::encode_response};
 
-    fn reading(records: u64, verify: Verify, at_end: AtEnd) -> Reading {
+    fn reading(records: u64, verify: Verify, at_end: AtEnd) -> ConsumeLoad {
         let plan = Plan {
             topic: "t".into(),
             client_id: "kq".into(),
             version: FETCH_VERSION_MAX,
             records,
             fetch_bytes: 1 << 20,
-            answer_bytes_max: 50 << 20,
+            response_bytes_max: 50 << 20,
             duration: None,
-            patience: Duration::from_secs(30),
+            request_timeout: Duration::from_secs(30),
             verify,
             at_end,
         };
-        let lane = Lane::new(vec![Place { partition: 0, start: 0, next: 0, end: 4 }]);
+        let lane = ConsumerConnection::new(vec![PartitionCursor { partition: 0, start: 0, next: 0, end: 4 }]);
         let reporter = Reporter::new(Progress::new("", 0, false), Duration::from_secs(3_600), false);
-        Reading::new(plan, vec![lane], reporter)
+        ConsumeLoad::new(plan, vec![lane], reporter)
     }
 
     fn batch(base_offset: i64) -> Vec<u8> {
@@ -323,7 +326,7 @@ mod tests {
     }
 
     /// Sends a request if one is ready and responds to it. Returns the requested offset.
-    fn round(reading: &mut Reading, correlation_id: i32, error: ErrorCode, records: &[u8]) -> Option<i64> {
+    fn round(reading: &mut ConsumeLoad, correlation_id: i32, error: ErrorCode, records: &[u8]) -> Option<i64> {
         let now = Instant::now();
         let connection = reading.ready(now)?;
         let mut out = Outbox::default();
@@ -355,7 +358,7 @@ mod tests {
 
     #[test]
     fn again_from_the_beginning_until_there_is_enough() {
-        let mut reading = reading(7, Verify::Nothing, AtEnd::Again);
+        let mut reading = reading(7, Verify::Nothing, AtEnd::Restart);
         let all = [batch(0), batch(2)].concat();
         assert_eq!(round(&mut reading, 1, ErrorCode::None, &all), Some(0));
         assert_eq!(round(&mut reading, 2, ErrorCode::None, &all), Some(0));

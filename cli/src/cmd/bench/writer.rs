@@ -4,8 +4,8 @@
 //! request's scheduled time, even if it was sent later.
 
 use super::engine::Load;
-use super::figures::{Errors, Figures, Reporter};
-use super::frame::{Fixed, Producer, Template, error_at};
+use super::figures::{Errors, Reporter, Stats};
+use super::frame::{FixedFields, Producer, Template, error_at};
 use super::outbox::Outbox;
 use super::payload::Values;
 use crate::failure::Failure;
@@ -22,7 +22,7 @@ use std::time::{Duration, Instant};
 
 /// Parameters of the produce workload.
 pub struct Plan {
-    pub fixed: Fixed,
+    pub fixed: FixedFields,
     pub codec: Codec,
     /// Stop after this many records.
     pub records: u64,
@@ -36,11 +36,11 @@ pub struct Plan {
     /// Maximum in-flight requests per connection.
     pub in_flight: usize,
     /// Timeout for each request.
-    pub patience: Duration,
+    pub request_timeout: Duration,
 }
 
 /// A request that is waiting for its response.
-struct Sent {
+struct InFlightRequest {
     since: Instant,
     at: Instant,
     correlation_id: i32,
@@ -50,38 +50,47 @@ struct Sent {
 }
 
 /// The state of one connection.
-pub struct Lane {
+pub struct ProducerConnection {
     partitions: Vec<i32>,
     turn: usize,
     producer: Option<(i64, i16)>,
     sequences: Vec<i32>,
-    pending: VecDeque<Sent>,
+    pending: VecDeque<InFlightRequest>,
     correlation_id: i32,
     alive: bool,
     /// Records sent on this connection. With acks=0, all of them count as failed if it closes.
-    put: u64,
+    records_sent: u64,
 }
 
-impl Lane {
+impl ProducerConnection {
     /// Creates the state of a connection that cycles through `partitions` from index `turn`. `producer` is the ID and
     /// epoch of an idempotent producer.
-    pub fn new(partitions: Vec<i32>, turn: usize, producer: Option<(i64, i16)>) -> Lane {
+    pub fn new(partitions: Vec<i32>, turn: usize, producer: Option<(i64, i16)>) -> ProducerConnection {
         let sequences = vec![0; partitions.len()];
-        Lane { partitions, turn, producer, sequences, pending: VecDeque::new(), correlation_id: 0, alive: true, put: 0 }
+        ProducerConnection {
+            partitions,
+            turn,
+            producer,
+            sequences,
+            pending: VecDeque::new(),
+            correlation_id: 0,
+            alive: true,
+            records_sent: 0,
+        }
     }
 }
 
 /// The state of a running produce benchmark.
-pub struct Writing {
+pub struct ProduceLoad {
     plan: Plan,
     values: Values,
     full: Vec<Template>,
-    lanes: Vec<Lane>,
+    connections: Vec<ProducerConnection>,
     /// One connection index for each free in-flight slot.
     slots: VecDeque<usize>,
     /// Connections that still have to send their barrier request (acks=0).
-    signs: VecDeque<usize>,
-    asked_for_signs: bool,
+    barriers: VecDeque<usize>,
+    barriers_queued: bool,
     /// No more records will be sent.
     over: bool,
     error_at: usize,
@@ -90,9 +99,9 @@ pub struct Writing {
     turn: usize,
     reporter: Reporter,
     /// Statistics of all acknowledged records.
-    pub all: Figures,
+    pub all: Stats,
     /// Statistics excluding the warm-up.
-    pub steady: Figures,
+    pub steady: Stats,
     /// Number of failed records.
     pub failed: u64,
     /// Number of failed requests, by error.
@@ -101,8 +110,8 @@ pub struct Writing {
     pub first_failure: Option<Failure>,
 }
 
-impl Writing {
-    pub fn new(plan: Plan, mut values: Values, lanes: Vec<Lane>, reporter: Reporter) -> Writing {
+impl ProduceLoad {
+    pub fn new(plan: Plan, mut values: Values, lanes: Vec<ProducerConnection>, reporter: Reporter) -> ProduceLoad {
         let per_batch = plan.records_per_batch;
         let full = (0..values.batches(per_batch)).map(|_| {
             let (batch, bytes) = values.batch(plan.codec, per_batch);
@@ -110,22 +119,22 @@ impl Writing {
         });
         let full: Vec<Template> = full.collect();
         let slots = (0..plan.in_flight).flat_map(|_| 0..lanes.len()).collect();
-        Writing {
+        ProduceLoad {
             error_at: error_at(&plan.fixed.topic, plan.fixed.version),
             plan,
             values,
             full,
-            lanes,
+            connections: lanes,
             slots,
-            signs: VecDeque::new(),
-            asked_for_signs: false,
+            barriers: VecDeque::new(),
+            barriers_queued: false,
             over: false,
             started: None,
             sent: 0,
             turn: 0,
             reporter,
-            all: Figures::default(),
-            steady: Figures::default(),
+            all: Stats::default(),
+            steady: Stats::default(),
             failed: 0,
             errors: Errors::new(),
             first_failure: None,
@@ -143,8 +152,8 @@ impl Writing {
     }
 
     /// Number of records that are still in flight, for example after an interrupt.
-    pub fn open(&self) -> u64 {
-        self.lanes.iter().flat_map(|lane| &lane.pending).map(|sent| sent.records).sum()
+    pub fn in_flight_records(&self) -> u64 {
+        self.connections.iter().flat_map(|lane| &lane.pending).map(|sent| sent.records).sum()
     }
 
     fn due_at(&self, started: Instant) -> Option<Instant> {
@@ -158,11 +167,11 @@ impl Writing {
             |limit: Duration| self.started.is_some_and(|started| now.saturating_duration_since(started) >= limit);
         self.sent >= self.plan.records
             || self.plan.duration.is_some_and(late)
-            || self.lanes.iter().all(|lane| !lane.alive)
+            || self.connections.iter().all(|lane| !lane.alive)
     }
 
-    fn is_quiet(&self) -> bool {
-        self.lanes.iter().all(|lane| lane.pending.is_empty())
+    fn is_drained(&self) -> bool {
+        self.connections.iter().all(|lane| lane.pending.is_empty())
     }
 
     fn fail(&mut self, failure: Failure, requests: usize, records: u64) {
@@ -171,7 +180,7 @@ impl Writing {
         self.first_failure.get_or_insert(failure);
     }
 
-    fn acknowledged(&mut self, now: Instant, sent: &Sent) {
+    fn acknowledged(&mut self, now: Instant, sent: &InFlightRequest) {
         self.all.add(sent.since, now, sent.records, sent.bytes, sent.records);
         self.reporter.add(sent.since, now, sent.records, sent.bytes);
         if sent.steady && self.plan.warmup_records > 0 {
@@ -180,8 +189,8 @@ impl Writing {
     }
 
     /// Sends an ApiVersions request as a barrier: its response proves that the broker has read all earlier requests.
-    fn put_sign(&mut self, now: Instant, connection: usize, out: &mut Outbox) {
-        let lane = &mut self.lanes[connection];
+    fn put_barrier(&mut self, now: Instant, connection: usize, out: &mut Outbox) {
+        let lane = &mut self.connections[connection];
         lane.correlation_id = lane.correlation_id.wrapping_add(1);
         let header = RequestHeader {
             api_key: ApiVersions::KEY,
@@ -196,11 +205,18 @@ impl Writing {
         writer.patch_u32(0, u32::try_from(length).unwrap_or(0));
         out.put(writer.as_bytes());
         let correlation_id = lane.correlation_id;
-        lane.pending.push_back(Sent { since: now, at: now, correlation_id, records: 0, bytes: 0, steady: false });
+        lane.pending.push_back(InFlightRequest {
+            since: now,
+            at: now,
+            correlation_id,
+            records: 0,
+            bytes: 0,
+            steady: false,
+        });
     }
 
     /// Decodes a response to get the partition's error and the broker's message.
-    fn refusal(&self, frame: &[u8]) -> Result<Failure, Failure> {
+    fn decode_error(&self, frame: &[u8]) -> Result<Failure, Failure> {
         let version = self.plan.fixed.version;
         let mut reader = Reader::new(frame);
         decode_response(&mut reader, Produce::KEY, version >= <ProduceResponse<'_> as Message<'_>>::FLEXIBLE_FROM)?;
@@ -212,26 +228,26 @@ impl Writing {
             Failure::new("BAD_ANSWER", "the Produce response does not match the requested partitions")
         })?;
         let what = format!("topic {}, partition {}", self.plan.fixed.topic, part.index);
-        Ok(Failure::answered(ErrorCode::from_code(part.error_code), what, part.error_message.as_deref()))
+        Ok(Failure::from_error_code(ErrorCode::from_code(part.error_code), what, part.error_message.as_deref()))
     }
 }
 
-impl Load for Writing {
+impl Load for ProduceLoad {
     fn ready(&mut self, now: Instant) -> Option<usize> {
         self.over = self.over || self.is_over(now);
         if self.over {
-            if self.plan.fixed.acks == 0 && !self.asked_for_signs && self.is_quiet() {
-                self.asked_for_signs = true;
-                self.signs = (0..self.lanes.len()).filter(|&lane| self.lanes[lane].alive).collect();
+            if self.plan.fixed.acks == 0 && !self.barriers_queued && self.is_drained() {
+                self.barriers_queued = true;
+                self.barriers = (0..self.connections.len()).filter(|&lane| self.connections[lane].alive).collect();
             }
-            return self.signs.front().copied();
+            return self.barriers.front().copied();
         }
         let started = *self.started.get_or_insert(now);
         if self.due_at(started).is_some_and(|due| due > now) {
             return None;
         }
         while let Some(connection) = self.slots.pop_front() {
-            if self.lanes[connection].alive {
+            if self.connections[connection].alive {
                 return Some(connection);
             }
         }
@@ -239,8 +255,8 @@ impl Load for Writing {
     }
 
     fn put(&mut self, now: Instant, connection: usize, out: &mut Outbox) {
-        if self.signs.pop_front().is_some() {
-            return self.put_sign(now, connection, out);
+        if self.barriers.pop_front().is_some() {
+            return self.put_barrier(now, connection, out);
         }
         let since = self.started.and_then(|started| self.due_at(started)).unwrap_or(now);
         let count = self.plan.records_per_batch.min(self.plan.records - self.sent);
@@ -254,15 +270,15 @@ impl Load for Writing {
             last = Template::new(&self.plan.fixed, batch, count, bytes);
             &mut last
         };
-        let lane = &mut self.lanes[connection];
+        let lane = &mut self.connections[connection];
         let at = lane.turn % lane.partitions.len();
         lane.turn += 1;
         lane.correlation_id = lane.correlation_id.wrapping_add(1);
         let producer = lane.producer.map(|(id, epoch)| Producer { id, epoch, sequence: lane.sequences[at] });
         lane.sequences[at] = add_sequence(lane.sequences[at], i32::try_from(count).unwrap_or(i32::MAX));
         template.put(lane.correlation_id, lane.partitions[at], producer, out);
-        lane.put += count;
-        lane.pending.push_back(Sent {
+        lane.records_sent += count;
+        lane.pending.push_back(InFlightRequest {
             since,
             at: now,
             correlation_id: lane.correlation_id,
@@ -282,7 +298,7 @@ impl Load for Writing {
 
     fn answered(&mut self, now: Instant, connection: usize, frame: &[u8]) -> Result<(), Failure> {
         let got = frame.first_chunk::<4>().map_or(-1, |bytes| i32::from_be_bytes(*bytes));
-        let lane = &mut self.lanes[connection];
+        let lane = &mut self.connections[connection];
         let expected = lane.pending.front().map(|sent| sent.correlation_id);
         let Some(sent) = lane.pending.pop_front().filter(|sent| sent.correlation_id == got) else {
             return Err(ClientError::OutOfOrder { expected, got }.into());
@@ -297,7 +313,7 @@ impl Load for Writing {
         self.slots.push_back(connection);
         match frame.get(self.error_at..self.error_at + 2) {
             Some([0, 0]) => self.acknowledged(now, &sent),
-            _ => match self.refusal(frame) {
+            _ => match self.decode_error(frame) {
                 Ok(failure) => self.fail(failure, 1, sent.records),
                 Err(failure) => {
                     self.failed += sent.records;
@@ -312,7 +328,7 @@ impl Load for Writing {
         if self.plan.fixed.acks != 0 {
             return false;
         }
-        while let Some(sent) = self.lanes[connection].pending.pop_front_if(|sent| sent.records > 0) {
+        while let Some(sent) = self.connections[connection].pending.pop_front_if(|sent| sent.records > 0) {
             self.acknowledged(now, &sent);
             self.slots.push_back(connection);
         }
@@ -320,27 +336,28 @@ impl Load for Writing {
     }
 
     fn lost(&mut self, connection: usize, why: Failure) {
-        let lane = &mut self.lanes[connection];
+        let lane = &mut self.connections[connection];
         lane.alive = false;
         let requests = lane.pending.len().max(1);
         let open: u64 = lane.pending.drain(..).map(|sent| sent.records).sum();
         // With acks=0, a broker reports errors by closing the connection, so any record sent on it may be lost.
-        let doubtful = if self.plan.fixed.acks == 0 { lane.put } else { open };
-        self.signs.retain(|&sign| sign != connection);
+        let doubtful = if self.plan.fixed.acks == 0 { lane.records_sent } else { open };
+        self.barriers.retain(|&sign| sign != connection);
         self.fail(why, requests, doubtful);
     }
 
     fn tick(&mut self, now: Instant) -> Option<usize> {
         self.reporter.at(now, self.all.records, "sent");
-        let patience = self.plan.patience;
-        let late =
-            |lane: &Lane| lane.pending.front().is_some_and(|sent| now.saturating_duration_since(sent.at) > patience);
-        self.lanes.iter().position(late)
+        let patience = self.plan.request_timeout;
+        let late = |lane: &ProducerConnection| {
+            lane.pending.front().is_some_and(|sent| now.saturating_duration_since(sent.at) > patience)
+        };
+        self.connections.iter().position(late)
     }
 
     fn is_done(&self) -> bool {
-        let signs = self.plan.fixed.acks != 0 || (self.asked_for_signs && self.signs.is_empty());
-        self.over && signs && self.is_quiet()
+        let signs = self.plan.fixed.acks != 0 || (self.barriers_queued && self.barriers.is_empty());
+        self.over && signs && self.is_drained()
     }
 }
 

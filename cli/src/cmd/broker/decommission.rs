@@ -4,7 +4,7 @@ use crate::args::CommonArgs;
 use crate::cmd::Ctx;
 use crate::cmd::moving::{self, COLUMNS, Row};
 use crate::failure::Failure;
-use crate::kafka::moves::{Factor, Moves, Results};
+use crate::kafka::moves::{Reassignments, ReplicationFactorPolicy, Results};
 use crate::kafka::offsets::TopicPartition;
 use crate::kafka::{Kafka, brokers, quorum, unknown_broker};
 use crate::placement::{Assignments, drain};
@@ -14,11 +14,11 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 /// How long to wait for leaderless partitions to get a leader.
-const ELECTION: Duration = Duration::from_secs(5);
+const LEADER_WAIT: Duration = Duration::from_secs(5);
 /// Poll interval during that wait.
-const LOOK: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// Maximum number of partitions listed in a message.
-const NAMED_MAX: usize = 5;
+const LISTED_PARTITIONS_MAX: usize = 5;
 
 /// Move all replicas off a broker and unregister it. Shows the plan; -y runs it
 #[derive(clap::Args, Debug)]
@@ -49,15 +49,15 @@ pub struct Args {
 }
 
 /// Current state of the broker's decommission.
-struct Standing {
+struct DecommissionState {
     up: bool,
     /// Target replicas of every partition in the cluster.
-    goes: Assignments,
+    targets: Assignments,
     /// Current replicas of every partition hosted on this broker.
-    here: Assignments,
+    hosted: Assignments,
     /// Hosted partitions without a leader. A new replica would have no source to copy from.
-    stranded: Vec<TopicPartition>,
-    moves: Moves,
+    leaderless: Vec<TopicPartition>,
+    moves: Reassignments,
 }
 
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
@@ -65,11 +65,11 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         return ui.rows(COLUMNS, &[]);
     }
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
-    let mut standing = look(&mut kafka, args.id)?;
-    let patience = Instant::now() + ELECTION;
-    while !standing.stranded.is_empty() && !args.cancel && !args.status && Instant::now() < patience {
-        sleep(LOOK);
-        standing = look(&mut kafka, args.id)?;
+    let mut standing = fetch_state(&mut kafka, args.id)?;
+    let patience = Instant::now() + LEADER_WAIT;
+    while !standing.leaderless.is_empty() && !args.cancel && !args.status && Instant::now() < patience {
+        sleep(POLL_INTERVAL);
+        standing = fetch_state(&mut kafka, args.id)?;
     }
     if args.cancel {
         return cancel(ui, &mut kafka, args, &standing);
@@ -78,16 +78,19 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     if args.status {
         return show(ui, &standing, &leaves, &Results::new(), "moving");
     }
-    if !standing.stranded.is_empty() {
-        let what =
-            format!("broker {} has replicas of partitions without a leader: {}", args.id, named(&standing.stranded));
+    if !standing.leaderless.is_empty() {
+        let what = format!(
+            "broker {} has replicas of partitions without a leader: {}",
+            args.id,
+            format_partitions(&standing.leaderless)
+        );
         return Err(Failure::new("LEADER_NOT_AVAILABLE", what).hint(
             "start the brokers with the other replicas, or delete these topics; a reassignment needs a leader \
                  to copy from",
         ));
     }
     if !args.yes {
-        let plan = rest(&kafka, &standing, args.id)?;
+        let plan = plan_remaining(&kafka, &standing, args.id)?;
         let mut all = leaves;
         all.extend(plan);
         show(ui, &standing, &all, &Results::new(), "planned")?;
@@ -95,27 +98,32 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         ui.note(format!("dry run: nothing was changed; add -y to run the plan, and {last}"));
         return Ok(());
     }
-    carry_out(ui, &mut kafka, args, standing)
+    execute(ui, &mut kafka, args, standing)
 }
 
 /// Plans new replicas for the partitions that are not yet being moved off the broker.
-fn rest(kafka: &Kafka, standing: &Standing, id: i32) -> Result<Assignments, Failure> {
-    drain(&standing.goes, id, &moving::sites(kafka)).map_err(|stuck| {
-        Failure::new("INVALID_REPLICATION_FACTOR", format!("no other broker is available for {}", named(&stuck))).hint(
+fn plan_remaining(kafka: &Kafka, standing: &DecommissionState, id: i32) -> Result<Assignments, Failure> {
+    drain(&standing.targets, id, &moving::live_brokers(kafka)).map_err(|stuck| {
+        Failure::new(
+            "INVALID_REPLICATION_FACTOR",
+            format!("no other broker is available for {}", format_partitions(&stuck)),
+        )
+        .hint(
             "start another broker first, or reduce the replication factor of these partitions: kq topic move \
                  NAME -p 0:1,2",
         )
     })
 }
 
-fn named(places: &[TopicPartition]) -> String {
-    let names: Vec<String> = places.iter().take(NAMED_MAX).map(|(topic, index)| format!("{topic}-{index}")).collect();
-    let more = places.len().saturating_sub(NAMED_MAX);
+fn format_partitions(places: &[TopicPartition]) -> String {
+    let names: Vec<String> =
+        places.iter().take(LISTED_PARTITIONS_MAX).map(|(topic, index)| format!("{topic}-{index}")).collect();
+    let more = places.len().saturating_sub(LISTED_PARTITIONS_MAX);
     let more = if more > 0 { format!(" and {more} more") } else { String::new() };
     format!("{}{more}", names.join(", "))
 }
 
-fn look(kafka: &mut Kafka, id: i32) -> Result<Standing, Failure> {
+fn fetch_state(kafka: &mut Kafka, id: i32) -> Result<DecommissionState, Failure> {
     // List reassignments first, so that one that completes between the two calls is not mistaken for extra replicas.
     let moves = kafka.moves()?;
     let brokers = brokers::rows(kafka)?;
@@ -125,7 +133,7 @@ fn look(kafka: &mut Kafka, id: i32) -> Result<Standing, Failure> {
     here.retain(|_, replicas| replicas.contains(&id));
     let known = brokers.iter().find(|row| row.broker.id == id);
     // If the cluster does not report fenced brokers, this broker may be registered even though it is not listed.
-    if known.is_none() && here.is_empty() && brokers::tells_of_fenced(kafka)? {
+    if known.is_none() && here.is_empty() && brokers::reports_fenced_brokers(kafka)? {
         return Err(unknown_broker(id));
     }
     let up = known.is_some_and(|row| !row.fenced);
@@ -136,22 +144,28 @@ fn look(kafka: &mut Kafka, id: i32) -> Result<Standing, Failure> {
     }
     let mut goes = all;
     goes.extend(moves.iter().map(|(place, moving)| (place.clone(), moving.target())));
-    Ok(Standing { up, goes, here, stranded, moves })
+    Ok(DecommissionState { up, targets: goes, hosted: here, leaderless: stranded, moves })
 }
 
 /// The partitions still on the broker that are being moved off it, with their target replicas.
-fn leaving(standing: &Standing, id: i32) -> Assignments {
-    let leaves = standing.here.keys().filter_map(|place| {
-        let target = standing.goes.get(place)?;
+fn leaving(standing: &DecommissionState, id: i32) -> Assignments {
+    let leaves = standing.hosted.keys().filter_map(|place| {
+        let target = standing.targets.get(place)?;
         (!target.contains(&id)).then(|| (place.clone(), target.clone()))
     });
     leaves.collect()
 }
 
-fn show(ui: &mut Ui, standing: &Standing, to: &Assignments, said: &Results, word: &str) -> Result<(), Failure> {
+fn show(
+    ui: &mut Ui,
+    standing: &DecommissionState,
+    to: &Assignments,
+    said: &Results,
+    word: &str,
+) -> Result<(), Failure> {
     let row = |(place, after): (&TopicPartition, &Vec<i32>)| Row {
-        place: place.clone(),
-        before: standing.here.get(place).cloned().unwrap_or_default(),
+        partition: place.clone(),
+        before: standing.hosted.get(place).cloned().unwrap_or_default(),
         after: after.clone(),
         result: match said.get(place) {
             Some(Err(failure)) => failure.code.clone(),
@@ -164,7 +178,7 @@ fn show(ui: &mut Ui, standing: &Standing, to: &Assignments, said: &Results, word
     ui.rows(COLUMNS, &rows)
 }
 
-fn cancel(ui: &mut Ui, kafka: &mut Kafka, args: &Args, standing: &Standing) -> Result<(), Failure> {
+fn cancel(ui: &mut Ui, kafka: &mut Kafka, args: &Args, standing: &DecommissionState) -> Result<(), Failure> {
     let leaves = leaving(standing, args.id);
     let origins: Assignments = leaves.keys().map(|place| (place.clone(), standing.moves[place].origin())).collect();
     if !args.yes {
@@ -174,7 +188,10 @@ fn cancel(ui: &mut Ui, kafka: &mut Kafka, args: &Args, standing: &Standing) -> R
     }
     let said = match origins.is_empty() {
         true => Results::new(),
-        false => kafka.reassign(&origins.keys().map(|place| (place.clone(), None)).collect(), Factor::MayChange)?,
+        false => kafka.reassign(
+            &origins.keys().map(|place| (place.clone(), None)).collect(),
+            ReplicationFactorPolicy::MayChange,
+        )?,
     };
     show(ui, standing, &origins, &said, "called-off")?;
     let total = origins.len();
@@ -182,30 +199,33 @@ fn cancel(ui: &mut Ui, kafka: &mut Kafka, args: &Args, standing: &Standing) -> R
 }
 
 /// Moves all replicas off the broker, including any created meanwhile, then unregisters the broker if it is down.
-fn carry_out(ui: &mut Ui, kafka: &mut Kafka, args: &Args, mut standing: Standing) -> Result<(), Failure> {
+fn execute(ui: &mut Ui, kafka: &mut Kafka, args: &Args, mut standing: DecommissionState) -> Result<(), Failure> {
     let deadline = args.common.timeout.get().map(|timeout| Instant::now() + timeout);
     let mut rows: BTreeMap<TopicPartition, Row> = BTreeMap::new();
     let mut failures = Vec::new();
-    while !standing.here.is_empty() && failures.is_empty() {
-        let plan = rest(kafka, &standing, args.id)?;
+    while !standing.hosted.is_empty() && failures.is_empty() {
+        let plan = plan_remaining(kafka, &standing, args.id)?;
         let said = match plan.is_empty() {
             true => Results::new(),
             false => {
                 let orders = plan.iter().map(|(place, to)| (place.clone(), Some(to.clone())));
                 // A reassignment in progress may change the replication factor, and the plan is based on its target.
                 let replans = plan.keys().any(|place| standing.moves.contains_key(place));
-                kafka.reassign(&orders.collect(), if replans { Factor::MayChange } else { Factor::Stays })?
+                kafka.reassign(
+                    &orders.collect(),
+                    if replans { ReplicationFactorPolicy::MayChange } else { ReplicationFactorPolicy::Fixed },
+                )?
             }
         };
         let mut wanted = leaving(&standing, args.id);
         wanted.extend(plan);
         for (place, after) in &wanted {
-            let before = standing.here.get(place).cloned().unwrap_or_default();
+            let before = standing.hosted.get(place).cloned().unwrap_or_default();
             let result = match said.get(place) {
                 Some(Err(failure)) => failure.code.clone(),
                 _ => "moving".into(),
             };
-            rows.insert(place.clone(), Row { place: place.clone(), before, after: after.clone(), result });
+            rows.insert(place.clone(), Row { partition: place.clone(), before, after: after.clone(), result });
         }
         failures.extend(said.into_values().filter_map(Result::err));
         wanted.retain(|place, _| rows.get(place).is_some_and(|row| row.result == "moving"));
@@ -218,11 +238,11 @@ fn carry_out(ui: &mut Ui, kafka: &mut Kafka, args: &Args, mut standing: Standing
             Err(failure) => failures.push(failure),
         }
         if failures.is_empty() {
-            standing = look(kafka, args.id)?;
+            standing = fetch_state(kafka, args.id)?;
             // Do not resubmit a reassignment that another client cancelled.
-            let is_off = |row: &&Row| row.result == "called-off" && standing.here.contains_key(&row.place);
-            let off = rows.values().filter(is_off).filter(|row| !standing.moves.contains_key(&row.place));
-            let text = |row: &Row| format!("topic {}, partition {} did not move", row.place.0, row.place.1);
+            let is_off = |row: &&Row| row.result == "called-off" && standing.hosted.contains_key(&row.partition);
+            let off = rows.values().filter(is_off).filter(|row| !standing.moves.contains_key(&row.partition));
+            let text = |row: &Row| format!("topic {}, partition {} did not move", row.partition.0, row.partition.1);
             failures.extend(off.map(|row| Failure::new("CALLED_OFF", text(row))));
         }
     }

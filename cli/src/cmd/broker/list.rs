@@ -38,6 +38,6 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     }
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let rows = rows(&mut kafka)?;
-    quorum::is_led(ui, &mut kafka);
+    quorum::check_leader(ui, &mut kafka);
     ui.rows(COLUMNS, &rows)
 }

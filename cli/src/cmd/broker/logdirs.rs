@@ -62,7 +62,7 @@ pub struct Dir {
     pub parts: Vec<(String, i32, i64)>,
 }
 
-struct Part {
+struct ReplicaUsage {
     broker: i32,
     path: String,
     topic: String,
@@ -87,7 +87,7 @@ pub const DIRS: &[Column<Dir>] = &[
     Column::wide("total_bytes", "integer or null: size of the volume", |d| json!(d.total_bytes)),
 ];
 
-const PARTS: &[Column<Part>] = &[
+const REPLICAS: &[Column<ReplicaUsage>] = &[
     Column::new("broker", "integer: broker id", |p| json!(p.broker)),
     Column::new("topic", "string: topic name", |p| json!(p.topic)),
     Column::new("partition", "integer: partition index", |p| json!(p.partition)),
@@ -110,7 +110,7 @@ pub fn dirs(kafka: &mut Kafka, id: i32) -> Result<Vec<Dir>, Failure> {
     let response = answer.read()?;
     let error = ErrorCode::from_code(response.error_code);
     if !error.is_none() {
-        return Err(Failure::answered(error, format!("broker {id}"), None));
+        return Err(Failure::from_error_code(error, format!("broker {id}"), None));
     }
     let dir = |dir: &kq::api::describe_log_dirs::DescribeLogDirsResult<'_>| {
         let part = |topic: &kq::api::describe_log_dirs::DescribeLogDirsTopic<'_>| -> Vec<(String, i32, i64)> {
@@ -151,16 +151,16 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
             ui.rows(DIRS, &all)
         }
         By::Partition => {
-            let mut parts: Vec<Part> = all.iter().flat_map(parts_of).collect();
+            let mut parts: Vec<ReplicaUsage> = all.iter().flat_map(replicas_of).collect();
             parts.sort_by(|a, b| (&a.topic, a.partition, a.broker).cmp(&(&b.topic, b.partition, b.broker)));
             if args.sort == Sort::Size {
                 parts.sort_by_key(|part| -part.bytes);
             }
-            ui.rows(PARTS, &parts)
+            ui.rows(REPLICAS, &parts)
         }
         By::Topic => {
             let mut topics: std::collections::BTreeMap<String, Topic> = std::collections::BTreeMap::new();
-            for part in all.iter().flat_map(parts_of) {
+            for part in all.iter().flat_map(replicas_of) {
                 let topic =
                     topics.entry(part.topic.clone()).or_insert(Topic { topic: part.topic, replicas: 0, bytes: 0 });
                 topic.replicas += 1;
@@ -175,8 +175,8 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     }
 }
 
-fn parts_of(dir: &Dir) -> Vec<Part> {
-    let part = |(topic, partition, bytes): &(String, i32, i64)| Part {
+fn replicas_of(dir: &Dir) -> Vec<ReplicaUsage> {
+    let part = |(topic, partition, bytes): &(String, i32, i64)| ReplicaUsage {
         broker: dir.broker,
         path: dir.path.clone(),
         topic: topic.clone(),

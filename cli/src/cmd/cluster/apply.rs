@@ -1,11 +1,11 @@
 //! `kq cluster apply`.
 
 use super::fleet::{FleetArgs, WaitArgs};
-use super::restart::in_turn;
+use super::restart::sort_for_rolling_restart;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::plan::Plan;
-use crate::step::{Hooks, IsRelease, Prepare, PushConfig, Restart, Service, When};
+use crate::step::{Hooks, IsRelease, Prepare, PushConfig, Restart, RestartPolicy, Service};
 use crate::ui::Ui;
 
 /// Apply cluster.toml to the hosts: write the files that changed and restart only the affected nodes
@@ -34,7 +34,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let topology = args.fleet.hosts.topology()?;
     let mut nodes = args.fleet.hosts.nodes(&topology)?;
     if !args.no_restart {
-        in_turn(&mut nodes, args.fleet.picture(&topology).as_ref());
+        sort_for_rolling_restart(&mut nodes, args.fleet.cluster_state(&topology).as_ref());
     }
     let title = format!("update cluster {} to match {}", topology.name, topology.path.display());
     let mut plan = Plan::new(title, &topology, &nodes);
@@ -49,13 +49,13 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         // Push to one node at a time, so that a config that kqd rejects does not reach the other nodes.
         plan = plan.one(node.id, PushConfig);
         let place = Some(format!("{number}/{}", nodes.len()));
-        let (within, when) = (args.wait.within, When::Outdated);
+        let (within, when) = (args.wait.within, RestartPolicy::Outdated);
         let (probes, hooks) = (!args.skip_probe, args.hooks.clone());
-        plan = plan.one(node.id, Restart { when, probes, release: None, within, force: false, place, hooks });
+        plan = plan.one(node.id, Restart { when, probes, release: None, within, force: false, position: place, hooks });
     }
-    args.fleet.carry_out(ui, ctx, &plan)?;
+    args.fleet.execute(ui, ctx, &plan)?;
     if !args.fleet.dry_run {
-        args.fleet.tell_votes(ui, &topology);
+        args.fleet.report_observers(ui, &topology);
     }
     Ok(())
 }

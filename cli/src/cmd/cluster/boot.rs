@@ -34,5 +34,5 @@ pub fn disable(ui: &mut Ui, ctx: &Ctx, args: &DisableArgs) -> Result<(), Failure
 fn run(ui: &mut Ui, ctx: &Ctx, fleet: &FleetArgs, word: &str, boot: Boot) -> Result<(), Failure> {
     let topology = fleet.hosts.topology()?;
     let nodes = fleet.hosts.nodes(&topology)?;
-    fleet.carry_out(ui, ctx, &Plan::new(format!("{word} cluster {}", topology.name), &topology, &nodes).all(boot))
+    fleet.execute(ui, ctx, &Plan::new(format!("{word} cluster {}", topology.name), &topology, &nodes).all(boot))
 }

@@ -49,12 +49,12 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     if args.start {
         plan = start::steps(plan, &topology, &nodes, args.wait.within);
     }
-    args.fleet.carry_out(ui, ctx, &plan)?;
+    args.fleet.execute(ui, ctx, &plan)?;
     if args.fleet.dry_run {
         return Ok(());
     }
     if args.start {
-        return start::tell_next(ui, &args.fleet, &topology);
+        return start::print_next_steps(ui, &args.fleet, &topology);
     }
     ui.note(format!("cluster {} is deployed; next: kq cluster start", topology.name));
     Ok(())

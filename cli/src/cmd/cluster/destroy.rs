@@ -43,7 +43,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let plan = Plan::new(format!("destroy cluster {}", topology.name), &topology, &nodes)
         .all(Stop { within: args.wait.within, force: args.force, unless: None })
         .all(Remove { keep_data: args.keep_data, keep_logs: args.keep_logs });
-    args.fleet.carry_out(ui, ctx, &plan)?;
+    args.fleet.execute(ui, ctx, &plan)?;
     if args.fleet.dry_run || nodes.len() < topology.nodes.len() {
         return Ok(());
     }

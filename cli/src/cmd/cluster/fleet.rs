@@ -1,12 +1,12 @@
 //! Arguments and helpers shared by the subcommands that change hosts.
 
-use crate::agent::health::{Health, Picture};
+use crate::agent::health::{Health, HealthReport};
 use crate::agent::service::State;
 use crate::args::OutputArgs;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::host::{Agent, connect};
-use crate::plan::{Order, Plan, run, visit};
+use crate::plan::{Plan, RunOptions, run, start_agent_read_only};
 use crate::profile::{Profile, Profiles};
 use crate::time::parse_duration;
 use crate::topology::{HostArgs, Node, Role, Topology};
@@ -43,13 +43,13 @@ impl FleetArgs {
     ///
     /// # Errors
     /// The error of the first step that failed.
-    pub fn carry_out(&self, ui: &mut Ui, ctx: &Ctx, plan: &Plan) -> Result<(), Failure> {
-        run(ui, plan, &Order { hosts: &self.hosts, dry_run: self.dry_run, resumes: ctx.resumes.as_deref() })
+    pub fn execute(&self, ui: &mut Ui, ctx: &Ctx, plan: &Plan) -> Result<(), Failure> {
+        run(ui, plan, &RunOptions { hosts: &self.hosts, dry_run: self.dry_run, resumes: ctx.resumes.as_deref() })
     }
 
     /// Reports controllers that are not voters. A controller that joins an existing cluster starts as an observer.
-    pub fn tell_votes(&self, ui: &Ui, topology: &Topology) {
-        let observers = self.picture(topology).map(|picture| picture.health.observers).unwrap_or_default();
+    pub fn report_observers(&self, ui: &Ui, topology: &Topology) {
+        let observers = self.cluster_state(topology).map(|picture| picture.health.observers).unwrap_or_default();
         for node in topology.nodes.iter().filter(|node| node.is(Role::Controller) && observers.contains(&node.id)) {
             ui.note(format!("controller {0} is not a voter yet; next: kq quorum add {0}", node.id));
         }
@@ -59,17 +59,17 @@ impl FleetArgs {
     pub fn release_of_others(&self, topology: &Topology, chosen: &[&Node]) -> Option<String> {
         let mut others = topology.nodes.iter().filter(|node| !chosen.iter().any(|chosen| chosen.id == node.id));
         others.find_map(|node| {
-            let (mut agent, place) = visit(topology, node, self.hosts.reach()).ok()?;
-            agent.ask(&State(place)).ok()?.running?.release
+            let (mut agent, place) = start_agent_read_only(topology, node, self.hosts.connect_options()).ok()?;
+            agent.call(&State(place)).ok()?.running?.release
         })
     }
 
     /// Returns the cluster state from the first host that responds, or `None` if the cluster is down.
-    pub fn picture(&self, topology: &Topology) -> Option<Picture> {
+    pub fn cluster_state(&self, topology: &Topology) -> Option<HealthReport> {
         let question = Health { bootstrap: topology.bootstrap(), brokers: Vec::new(), within: Duration::ZERO };
         topology.nodes.iter().find_map(|node| {
-            let host = connect(&node.host, self.hosts.reach()).ok()?;
-            Agent::start(&host).ok()?.ask(&question).ok()
+            let host = connect(&node.host, self.hosts.connect_options()).ok()?;
+            Agent::start(&host).ok()?.call(&question).ok()
         })
     }
 }
@@ -78,7 +78,7 @@ impl FleetArgs {
 ///
 /// # Errors
 /// If the profiles file cannot be read or written.
-pub fn remember(topology: &Topology) -> Result<(), Failure> {
+pub fn save_profile(topology: &Topology) -> Result<(), Failure> {
     let mut profiles = Profiles::load()?;
     let profile: &mut Profile = profiles.profiles.entry(topology.name.clone()).or_default();
     let (bootstrap, path) = (Some(topology.bootstrap()), std::path::absolute(&topology.path).ok());

@@ -3,7 +3,7 @@
 use crate::args::CommonArgs;
 use crate::cmd::{Ctx, stop_flag_on};
 use crate::failure::{Failure, Kind};
-use crate::kafka::health::{Health, look};
+use crate::kafka::health::{Health, fetch_health};
 use crate::time::parse_duration;
 use crate::ui::{Column, Format, Ui, section};
 use serde_json::json;
@@ -13,7 +13,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 /// Timeout of one health check when polling.
-const LOOK_WITHIN: Duration = Duration::from_secs(10);
+const CHECK_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Check that all brokers are up and all replicas are in sync; exit with 10 if not
 #[derive(clap::Args, Debug)]
@@ -74,15 +74,15 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let mut shown = None;
     loop {
         if again {
-            let look_until = Instant::now() + LOOK_WITHIN;
+            let look_until = Instant::now() + CHECK_TIMEOUT;
             kafka.set_deadline(deadline.map_or(look_until, |deadline| deadline.min(look_until)));
         }
-        let health = match look(&mut kafka) {
+        let health = match fetch_health(&mut kafka) {
             Ok(health) => health,
             // Brokers may be starting, or an election may be in progress.
             Err(failure) if args.exit_when_healthy && failure.kind != Kind::Usage => {
                 ui.detail(format!("health check failed: {failure}"));
-                rest(args, deadline, &stop, std::slice::from_ref(&failure.message))?;
+                sleep_until_next_check(args, deadline, &stop, std::slice::from_ref(&failure.message))?;
                 continue;
             }
             Err(failure) => return Err(failure),
@@ -100,7 +100,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
             return verdict(&health);
         }
         shown = Some(health);
-        rest(args, deadline, &stop, &reasons)?;
+        sleep_until_next_check(args, deadline, &stop, &reasons)?;
     }
 }
 
@@ -126,7 +126,12 @@ fn verdict(health: &Health) -> Result<(), Failure> {
 }
 
 /// Sleeps until the next check.
-fn rest(args: &Args, deadline: Option<Instant>, stop: &AtomicBool, reasons: &[String]) -> Result<(), Failure> {
+fn sleep_until_next_check(
+    args: &Args,
+    deadline: Option<Instant>,
+    stop: &AtomicBool,
+    reasons: &[String],
+) -> Result<(), Failure> {
     let next = Instant::now() + args.interval;
     if let Some(deadline) = deadline.filter(|deadline| args.exit_when_healthy && *deadline <= next) {
         std::thread::sleep(deadline.saturating_duration_since(Instant::now()));
@@ -146,7 +151,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_wrong_is_said_in_words() {
+    fn reasons_describe_each_problem() {
         let well = Health { controller: Some(1), brokers: 3, topics: 1, partitions: 6, moving: 2, ..Health::default() };
         assert_eq!(well.reasons(), [""; 0], "reassignments do not make a cluster unhealthy");
         let ill = Health { controller: None, fenced: vec![2, 3], leaderless: 1, under_min_isr: 4, ..well };

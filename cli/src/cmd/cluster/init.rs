@@ -1,6 +1,6 @@
 //! `kq cluster init`.
 
-use crate::args::StoryArgs;
+use crate::args::VerbosityArgs;
 use crate::failure::Failure;
 use crate::topology::{FILE, Topology};
 use crate::ui::{Format, Settings, Ui};
@@ -36,17 +36,17 @@ pub struct Args {
     #[arg(long, value_name = "FILE", default_value = FILE)]
     file: PathBuf,
     #[command(flatten)]
-    pub story: InitStory,
+    pub story: InitOutputArgs,
 }
 
 /// Output flags. The command writes nothing to stdout.
 #[derive(clap::Args, Debug)]
-pub struct InitStory {
+pub struct InitOutputArgs {
     #[command(flatten)]
-    story: StoryArgs,
+    story: VerbosityArgs,
 }
 
-impl InitStory {
+impl InitOutputArgs {
     /// Returns the output settings.
     pub fn settings(&self) -> Settings {
         self.story.settings(Format::Table)

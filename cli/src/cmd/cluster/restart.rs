@@ -1,11 +1,11 @@
 //! `kq cluster restart`.
 
 use super::fleet::{FleetArgs, WaitArgs};
-use crate::agent::health::Picture;
+use crate::agent::health::HealthReport;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::plan::Plan;
-use crate::step::{Healthy, Hooks, Restart, When};
+use crate::step::{Healthy, Hooks, Restart, RestartPolicy};
 use crate::topology::Node;
 use crate::ui::Ui;
 
@@ -37,17 +37,17 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let mut nodes = args.fleet.hosts.nodes(&topology)?;
     let within = args.wait.within;
     let restart = |place: Option<String>| Restart {
-        when: When::Once,
+        when: RestartPolicy::Once,
         probes: args.rolling,
         release: None,
         within,
         force: args.force,
-        place,
+        position: place,
         hooks: args.hooks.clone(),
     };
     let mut plan;
     if args.rolling {
-        in_turn(&mut nodes, args.fleet.picture(&topology).as_ref());
+        sort_for_rolling_restart(&mut nodes, args.fleet.cluster_state(&topology).as_ref());
         plan = Plan::new(format!("restart cluster {}, one host at a time", topology.name), &topology, &nodes);
         for (number, node) in (1..).zip(&nodes) {
             plan = plan.one(node.id, restart(Some(format!("{number}/{}", nodes.len()))));
@@ -59,12 +59,12 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     if nodes.len() == topology.nodes.len() {
         plan = plan.one(nodes[0].id, Healthy { within });
     }
-    args.fleet.carry_out(ui, ctx, &plan)
+    args.fleet.execute(ui, ctx, &plan)
 }
 
 /// Sorts nodes for a rolling restart. Nodes that are down go first, because the others may not stop until they are
 /// back. The quorum leader goes last, so that there is only one election.
-pub fn in_turn(nodes: &mut [&Node], picture: Option<&Picture>) {
+pub fn sort_for_rolling_restart(nodes: &mut [&Node], picture: Option<&HealthReport>) {
     let Some(health) = picture.map(|picture| &picture.health) else { return };
     nodes.sort_by_key(|node| (!health.fenced.contains(&node.id), Some(node.id) == health.controller));
 }

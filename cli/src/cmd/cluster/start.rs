@@ -1,6 +1,6 @@
 //! `kq cluster start`.
 
-use super::fleet::{FleetArgs, WaitArgs, remember};
+use super::fleet::{FleetArgs, WaitArgs, save_profile};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::plan::Plan;
@@ -27,8 +27,8 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let nodes = args.fleet.hosts.nodes(&topology)?;
     let plan = Plan::new(format!("start cluster {}", topology.name), &topology, &nodes).all(Check { version: None });
     let plan = steps(plan, &topology, &nodes, args.wait.within);
-    args.fleet.carry_out(ui, ctx, &plan)?;
-    if args.fleet.dry_run { Ok(()) } else { tell_next(ui, &args.fleet, &topology) }
+    args.fleet.execute(ui, ctx, &plan)?;
+    if args.fleet.dry_run { Ok(()) } else { print_next_steps(ui, &args.fleet, &topology) }
 }
 
 /// Adds the start steps. The plan waits for cluster health only if every node is selected.
@@ -38,9 +38,9 @@ pub fn steps(plan: Plan, topology: &Topology, nodes: &[&Node], within: Duration)
 }
 
 /// Saves the cluster's profile and prints the suggested next steps.
-pub fn tell_next(ui: &Ui, fleet: &FleetArgs, topology: &Topology) -> Result<(), Failure> {
-    remember(topology)?;
-    fleet.tell_votes(ui, topology);
+pub fn print_next_steps(ui: &Ui, fleet: &FleetArgs, topology: &Topology) -> Result<(), Failure> {
+    save_profile(topology)?;
+    fleet.report_observers(ui, topology);
     let name = &topology.name;
     ui.note(format!("cluster {name} is running at {}", topology.bootstrap()));
     ui.note(format!("next: kq topic create -C {name} orders"));

@@ -1,11 +1,11 @@
 //! `kq cluster status`.
 
-use crate::agent::health::{Health, Picture};
-use crate::agent::service::{Standing, State};
+use crate::agent::health::{Health, HealthReport};
+use crate::agent::service::{ServiceStatus, State};
 use crate::args::OutputArgs;
 use crate::failure::{Failure, Kind};
 use crate::host::each;
-use crate::plan::visit;
+use crate::plan::start_agent_read_only;
 use crate::topology::{HostArgs, Node, Topology};
 use crate::ui::{Column, Ui, section};
 use serde_json::json;
@@ -25,48 +25,48 @@ pub struct Args {
 struct Row {
     node: Node,
     /// `None` if the host is unreachable.
-    standing: Option<Standing>,
+    service: Option<ServiceStatus>,
     load: Option<(usize, usize)>,
 }
 
-struct Whole {
+struct ClusterSummary {
     name: String,
-    picture: Option<Picture>,
+    state: Option<HealthReport>,
 }
 
 impl Row {
     fn state(&self) -> &'static str {
-        match &self.standing {
+        match &self.service {
             None => "unreachable",
-            Some(Standing { running: Some(running), .. }) if running.outdated.is_some() => "outdated",
-            Some(Standing { running: Some(_), .. }) => "up",
-            Some(Standing { kept: true, .. }) => "crashing",
-            Some(Standing { whole: true, .. }) => "down",
+            Some(ServiceStatus { running: Some(running), .. }) if running.outdated.is_some() => "outdated",
+            Some(ServiceStatus { running: Some(_), .. }) => "up",
+            Some(ServiceStatus { kept: true, .. }) => "crashing",
+            Some(ServiceStatus { whole: true, .. }) => "down",
             Some(_) => "absent",
         }
     }
 }
 
-const WHOLE: &[Column<Whole>] = &[
+const CLUSTER: &[Column<ClusterSummary>] = &[
     Column::new("name", "string: cluster name", |w| json!(w.name)),
     Column::new("health", "string: healthy, unhealthy, or down (no broker responds)", |w| {
-        json!(match &w.picture {
+        json!(match &w.state {
             None => "down",
             Some(picture) if picture.reasons.is_empty() => "healthy",
             Some(_) => "unhealthy",
         })
     }),
     Column::new("controller", "integer or null: id of the metadata quorum leader", |w| {
-        json!(w.picture.as_ref().map(|p| p.health.controller))
+        json!(w.state.as_ref().map(|p| p.health.controller))
     }),
-    Column::new("topics", "integer or null", |w| json!(w.picture.as_ref().map(|p| p.health.topics))),
-    Column::new("partitions", "integer or null", |w| json!(w.picture.as_ref().map(|p| p.health.partitions))),
+    Column::new("topics", "integer or null", |w| json!(w.state.as_ref().map(|p| p.health.topics))),
+    Column::new("partitions", "integer or null", |w| json!(w.state.as_ref().map(|p| p.health.partitions))),
     Column::new("urp", "integer or null: under-replicated partitions", |w| {
-        json!(w.picture.as_ref().map(|p| p.health.under_replicated))
+        json!(w.state.as_ref().map(|p| p.health.under_replicated))
     }),
-    Column::new("id", "string or null: cluster id", |w| json!(w.picture.as_ref().map(|p| &p.id))),
+    Column::new("id", "string or null: cluster id", |w| json!(w.state.as_ref().map(|p| &p.id))),
     Column::wide("reasons", "list of strings: why the cluster is unhealthy", |w| {
-        json!(w.picture.as_ref().map(|p| &p.reasons))
+        json!(w.state.as_ref().map(|p| &p.reasons))
     }),
 ];
 
@@ -86,10 +86,10 @@ const NODES: &[Column<Row>] = &[
         |r| json!(r.state()),
     ),
     Column::new("uptime_s", "integer or null: seconds since kqd started", |r| {
-        json!(r.standing.as_ref().and_then(|s| Some(s.running.as_ref()?.uptime_ms / 1000)))
+        json!(r.service.as_ref().and_then(|s| Some(s.running.as_ref()?.uptime_ms / 1000)))
     }),
     Column::new("version", "string or null: the running release, or the installed one if kqd is down", |r| {
-        let standing = r.standing.as_ref();
+        let standing = r.service.as_ref();
         json!(standing.and_then(|s| s.running.as_ref().map_or(s.release.clone(), |running| running.release.clone())))
     }),
     Column::new("leaders", "integer or null: number of partitions led", |r| json!(r.load.map(|load| load.0))),
@@ -97,18 +97,18 @@ const NODES: &[Column<Row>] = &[
         json!(r.load.map(|load| load.1))
     }),
     Column::new("disk_percent", "integer or null: disk usage of the first data directory", |r| {
-        let disk = r.standing.as_ref().and_then(|s| s.disk).filter(|(size, _)| *size > 0);
+        let disk = r.service.as_ref().and_then(|s| s.disk).filter(|(size, _)| *size > 0);
         json!(disk.map(|(size, free)| (size - free) * 100 / size))
     }),
 ];
 
 pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
     if ui.wants_schema() {
-        return ui.sections(&[section("cluster", WHOLE, &[]), section("nodes", NODES, &[])]);
+        return ui.sections(&[section("cluster", CLUSTER, &[]), section("nodes", NODES, &[])]);
     }
     let topology = args.hosts.topology()?;
     let nodes = args.hosts.nodes(&topology)?;
-    let answers = each(&nodes, args.hosts.concurrency(), |node| ask(args, &topology, node));
+    let answers = each(&nodes, args.hosts.concurrency(), |node| query_node(args, &topology, node));
     let (mut rows, mut failures, mut picture) = (Vec::new(), Vec::new(), None);
     for (node, answer) in nodes.iter().zip(answers) {
         let standing = match answer {
@@ -121,37 +121,37 @@ pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
                 None
             }
         };
-        rows.push(Row { node: (*node).clone(), standing, load: None });
+        rows.push(Row { node: (*node).clone(), service: standing, load: None });
     }
     for row in &mut rows {
         let load = picture.as_ref().and_then(|p| p.load.iter().find(|(id, ..)| *id == row.node.id));
         row.load = load.map(|(_, leaders, out_of_sync)| (*leaders, *out_of_sync));
     }
-    let whole = Whole { name: topology.name.clone(), picture };
-    ui.sections(&[section("cluster", WHOLE, std::slice::from_ref(&whole)), section("nodes", NODES, &rows)])?;
+    let whole = ClusterSummary { name: topology.name.clone(), state: picture };
+    ui.sections(&[section("cluster", CLUSTER, std::slice::from_ref(&whole)), section("nodes", NODES, &rows)])?;
     ui.flush()?;
     Failure::of_hosts(ui, failures, nodes.len())?;
     verdict(&whole, &rows)
 }
 
-fn ask(args: &Args, topology: &Topology, node: &Node) -> Result<(Standing, Option<Picture>), Failure> {
-    let (mut agent, place) = visit(topology, node, args.hosts.reach())?;
-    let standing = agent.ask(&State(place))?;
+fn query_node(args: &Args, topology: &Topology, node: &Node) -> Result<(ServiceStatus, Option<HealthReport>), Failure> {
+    let (mut agent, place) = start_agent_read_only(topology, node, args.hosts.connect_options())?;
+    let standing = agent.call(&State(place))?;
     let brokers = topology.nodes.iter().filter(|node| node.is(crate::topology::Role::Broker)).map(|node| node.id);
     let question = Health { bootstrap: topology.bootstrap(), brokers: brokers.collect(), within: Duration::ZERO };
-    let picture = if standing.running.is_some() { agent.ask(&question).ok() } else { None };
+    let picture = if standing.running.is_some() { agent.call(&question).ok() } else { None };
     Ok((standing, picture))
 }
 
-fn verdict(whole: &Whole, rows: &[Row]) -> Result<(), Failure> {
-    let mut reasons: Vec<String> = whole.picture.iter().flat_map(|picture| picture.reasons.clone()).collect();
+fn verdict(whole: &ClusterSummary, rows: &[Row]) -> Result<(), Failure> {
+    let mut reasons: Vec<String> = whole.state.iter().flat_map(|picture| picture.reasons.clone()).collect();
     reasons.extend(
         rows.iter()
             .filter(|row| !matches!(row.state(), "up" | "outdated"))
             .map(|row| format!("{} is {}", row.node.host, row.state())),
     );
-    let asked = rows.iter().any(|row| row.standing.as_ref().is_some_and(|standing| standing.running.is_some()));
-    if whole.picture.is_none() && asked {
+    let asked = rows.iter().any(|row| row.service.as_ref().is_some_and(|standing| standing.running.is_some()));
+    if whole.state.is_none() && asked {
         reasons.push("no broker responds".to_owned());
     }
     if reasons.is_empty() {

@@ -29,5 +29,5 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         force: args.force,
         unless: None,
     });
-    args.fleet.carry_out(ui, ctx, &plan)
+    args.fleet.execute(ui, ctx, &plan)
 }

@@ -1,13 +1,13 @@
 //! `kq cluster upgrade` and `kq cluster rollback`: switch the release, one host at a time.
 
 use super::fleet::{FleetArgs, WaitArgs};
-use crate::agent::service::{Probe, Releases, Standing, State};
+use crate::agent::service::{Probe, Releases, ServiceStatus, State};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::host::each;
-use crate::plan::{Plan, visit};
+use crate::plan::{Plan, start_agent_read_only};
 use crate::release::{Release, Version};
-use crate::step::{Healthy, Hooks, PushRelease, Restart, Start, Stop, Switch, When, Whole};
+use crate::step::{Healthy, Hooks, PushRelease, Restart, RestartPolicy, Start, Stop, Switch, VerifyRelease};
 use crate::topology::{Node, Role, Topology};
 use crate::ui::Ui;
 use std::collections::BTreeSet;
@@ -70,19 +70,19 @@ pub struct RollArgs {
 }
 
 /// State of a host before the upgrade or rollback.
-struct Seen<'a> {
+struct HostState<'a> {
     node: &'a Node,
-    standing: Standing,
+    service: ServiceStatus,
     releases: Vec<Version>,
     /// Partitions whose only replica is on this host.
-    alone: Vec<String>,
+    single_replica_partitions: Vec<String>,
 }
 
-impl Seen<'_> {
+impl HostState<'_> {
     /// Returns the running release, or the installed one if kqd is down.
     fn version(&self) -> Option<Version> {
-        let running = self.standing.running.as_ref().and_then(|running| running.release.as_ref());
-        running.or(self.standing.release.as_ref())?.parse().ok()
+        let running = self.service.running.as_ref().and_then(|running| running.release.as_ref());
+        running.or(self.service.release.as_ref())?.parse().ok()
     }
 }
 
@@ -90,31 +90,32 @@ pub fn upgrade(ui: &mut Ui, ctx: &Ctx, args: &UpgradeArgs) -> Result<(), Failure
     let (roll, version) = (&args.roll, &args.version);
     let release = Release::find(Some(version.as_str()))?;
     let topology = roll.fleet.hosts.topology()?;
-    let mut seen = roll.look(ui, &topology)?;
+    let mut seen = roll.fetch_hosts(ui, &topology)?;
     let push = PushRelease::new(release, &topology, seen.len())?;
     let plan = roll.begin(ui, ctx, &topology, &mut seen, "upgrade", version)?.all(push);
-    roll.carry_out(ui, ctx, &topology, &seen, plan, version)
+    roll.execute(ui, ctx, &topology, &seen, plan, version)
 }
 
 pub fn rollback(ui: &mut Ui, ctx: &Ctx, args: &RollbackArgs) -> Result<(), Failure> {
     let roll = &args.roll;
     let topology = roll.fleet.hosts.topology()?;
-    let mut seen = roll.look(ui, &topology)?;
-    let version = args.version.clone().or_else(|| before(&seen)).ok_or_else(|| {
+    let mut seen = roll.fetch_hosts(ui, &topology)?;
+    let version = args.version.clone().or_else(|| previous_release(&seen)).ok_or_else(|| {
         Failure::new("NO_RELEASE", "no older release is installed on all hosts")
             .hint("use `kq cluster upgrade VERSION` to switch to any release installed on this machine")
     })?;
-    let mut plan = roll.begin(ui, ctx, &topology, &mut seen, "roll back", &version)?.all(Whole(version.clone()));
+    let mut plan =
+        roll.begin(ui, ctx, &topology, &mut seen, "roll back", &version)?.all(VerifyRelease(version.clone()));
     if args.version.is_none() {
         // Record the chosen version, because the default could differ when a partial rollback is resumed.
-        plan = plan.settled(version.as_str());
+        plan = plan.resume_args(version.as_str());
     }
-    roll.carry_out(ui, ctx, &topology, &seen, plan, &version)
+    roll.execute(ui, ctx, &topology, &seen, plan, &version)
 }
 
 /// The newest release that all hosts have and that is older than the newest in use.
-fn before(seen: &[Seen<'_>]) -> Option<Version> {
-    let newest = seen.iter().filter_map(Seen::version).max()?;
+fn previous_release(seen: &[HostState<'_>]) -> Option<Version> {
+    let newest = seen.iter().filter_map(HostState::version).max()?;
     let (first, others) = seen.split_first()?;
     let on_all = |version: &&Version| others.iter().all(|seen| seen.releases.contains(version));
     first.releases.iter().filter(|version| **version < newest).find(on_all).cloned()
@@ -122,17 +123,17 @@ fn before(seen: &[Seen<'_>]) -> Option<Version> {
 
 impl RollArgs {
     /// Fetches the state of the selected hosts.
-    fn look<'a>(&self, ui: &Ui, topology: &'a Topology) -> Result<Vec<Seen<'a>>, Failure> {
+    fn fetch_hosts<'a>(&self, ui: &Ui, topology: &'a Topology) -> Result<Vec<HostState<'a>>, Failure> {
         let nodes = self.fleet.hosts.nodes(topology)?;
         let seen = each(&nodes, self.fleet.hosts.concurrency(), |node| {
-            let (mut agent, place) = visit(topology, node, self.fleet.hosts.reach())?;
-            let standing = agent.ask(&State(place.clone()))?;
-            let releases = agent.ask(&Releases(place.clone()))?;
+            let (mut agent, place) = start_agent_read_only(topology, node, self.fleet.hosts.connect_options())?;
+            let standing = agent.call(&State(place.clone()))?;
+            let releases = agent.call(&Releases(place.clone()))?;
             let asked = standing.running.is_some() && node.is(Role::Broker);
             // A failed probe is ignored here. It is repeated before the node restarts.
-            let told = if asked { agent.ask(&Probe::before(&place, Duration::ZERO)).ok() } else { None };
+            let told = if asked { agent.call(&Probe::before(&place, Duration::ZERO)).ok() } else { None };
             let alone = told.and_then(|told| serde_json::from_value(told["single_replica"]["partitions"].clone()).ok());
-            Ok(Seen { node, standing, releases, alone: alone.unwrap_or_default() })
+            Ok(HostState { node, service: standing, releases, single_replica_partitions: alone.unwrap_or_default() })
         });
         let (mut found, mut failures) = (Vec::new(), Vec::new());
         for seen in seen {
@@ -146,13 +147,13 @@ impl RollArgs {
     }
 
     /// Sorts the hosts: stopped nodes first, then the canary, and the quorum leader last.
-    fn order(&self, seen: &mut [Seen<'_>], leader: Option<i32>) -> Result<(), Failure> {
+    fn order(&self, seen: &mut [HostState<'_>], leader: Option<i32>) -> Result<(), Failure> {
         if let Some(canary) = self.canary.filter(|canary| !seen.iter().any(|seen| seen.node.id == *canary)) {
             return Err(Failure::usage(format!("--canary {canary}: this node is not among the selected nodes")));
         }
         seen.sort_by_key(|seen| {
             let id = Some(seen.node.id);
-            (seen.standing.running.is_some(), id != self.canary, id == leader)
+            (seen.service.running.is_some(), id != self.canary, id == leader)
         });
         Ok(())
     }
@@ -163,15 +164,16 @@ impl RollArgs {
         ui: &mut Ui,
         ctx: &Ctx,
         topology: &Topology,
-        seen: &mut [Seen<'_>],
+        seen: &mut [HostState<'_>],
         verb: &str,
         version: &Version,
     ) -> Result<Plan, Failure> {
-        let leader = self.fleet.picture(topology).and_then(|picture| picture.health.controller);
+        let leader = self.fleet.cluster_state(topology).and_then(|picture| picture.health.controller);
         self.order(seen, leader)?;
-        let from: BTreeSet<Version> = seen.iter().filter_map(Seen::version).filter(|from| from != version).collect();
+        let from: BTreeSet<Version> =
+            seen.iter().filter_map(HostState::version).filter(|from| from != version).collect();
         let from: Vec<&str> = from.iter().map(Version::as_str).collect();
-        let told: Vec<String> = seen.iter().enumerate().map(|(at, seen)| told(seen, at, leader)).collect();
+        let told: Vec<String> = seen.iter().enumerate().map(|(at, seen)| describe_host(seen, at, leader)).collect();
         let told = told.join(", ");
         let told = if self.offline { "all hosts at once, with downtime".to_owned() } else { told };
         let title = match from.is_empty() {
@@ -181,8 +183,9 @@ impl RollArgs {
         let nodes: Vec<&Node> = seen.iter().map(|seen| seen.node).collect();
         let plan = Plan::new(&title, topology, &nodes);
         let ask = !(self.yes || self.fleet.dry_run || ctx.resumes.is_some() || from.is_empty() || ui.wants_schema());
-        for seen in seen.iter().filter(|seen| !seen.alone.is_empty()) {
-            let (host, count, first) = (&seen.node.host, seen.alone.len(), &seen.alone[0]);
+        for seen in seen.iter().filter(|seen| !seen.single_replica_partitions.is_empty()) {
+            let (host, count, first) =
+                (&seen.node.host, seen.single_replica_partitions.len(), &seen.single_replica_partitions[0]);
             ui.warn(format!(
                 "{count} partitions (including {first}) have their only replica on {host} and will be \
                  offline while it restarts"
@@ -195,12 +198,12 @@ impl RollArgs {
     }
 
     /// Restarts the hosts with the release, one at a time unless `--offline` is set.
-    fn carry_out(
+    fn execute(
         &self,
         ui: &mut Ui,
         ctx: &Ctx,
         topology: &Topology,
-        seen: &[Seen<'_>],
+        seen: &[HostState<'_>],
         plan: Plan,
         version: &Version,
     ) -> Result<(), Failure> {
@@ -213,13 +216,14 @@ impl RollArgs {
         }
         for (number, seen) in (1..).zip(seen).filter(|_| !self.offline) {
             let (release, place) = (Some(version.to_string()), Some(format!("{number}/{}", count)));
-            let (when, probes, hooks) = (When::Elsewhere, !self.skip_probe, self.hooks.clone());
-            plan = plan.one(seen.node.id, Restart { when, probes, release, within, force: false, place, hooks });
+            let (when, probes, hooks) = (RestartPolicy::OtherRelease, !self.skip_probe, self.hooks.clone());
+            plan =
+                plan.one(seen.node.id, Restart { when, probes, release, within, force: false, position: place, hooks });
         }
         if seen.len() == topology.nodes.len() {
             plan = plan.one(seen[0].node.id, Healthy { within });
         }
-        self.fleet.carry_out(ui, ctx, &plan)?;
+        self.fleet.execute(ui, ctx, &plan)?;
         let named = topology.version.as_deref().filter(|named| *named != version.as_str() && !self.fleet.dry_run);
         if let Some(named) = named {
             ui.warn(format!(
@@ -232,9 +236,9 @@ impl RollArgs {
 }
 
 /// Formats a host for the plan title, with its role in the restart order.
-fn told(seen: &Seen<'_>, at: usize, leader: Option<i32>) -> String {
+fn describe_host(seen: &HostState<'_>, at: usize, leader: Option<i32>) -> String {
     let what = match seen {
-        _ if seen.standing.running.is_none() => " (down)",
+        _ if seen.service.running.is_none() => " (down)",
         _ if Some(seen.node.id) == leader => " (quorum leader)",
         _ if at == 0 => " (canary)",
         _ => "",

@@ -1,6 +1,6 @@
 //! `kq config diff`.
 
-use super::{EntityArgs, Kind, named};
+use super::{EntityArgs, Kind, parse_entity};
 use crate::args::CommonArgs;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
@@ -42,9 +42,9 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     if names.is_empty() != (kind == Kind::Cluster) || names.len() > 2 {
         return Err(Failure::usage("expected one name (compared with the defaults) or two"));
     }
-    let mut entities = names.iter().map(|name| named(kind, name)).collect::<Result<Vec<_>, _>>()?;
+    let mut entities = names.iter().map(|name| parse_entity(kind, name)).collect::<Result<Vec<_>, _>>()?;
     if kind == Kind::Cluster {
-        entities.push(named(kind, "")?);
+        entities.push(parse_entity(kind, "")?);
     }
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let mut sides = Vec::new();

@@ -84,11 +84,11 @@ impl EntityArgs {
             ))
         };
         let (name, rest) = words.split_first().ok_or_else(missing)?;
-        Ok((named(kind, name)?, rest))
+        Ok((parse_entity(kind, name)?, rest))
     }
 }
 
-fn named(kind: Kind, name: &str) -> Result<Entity, Failure> {
+fn parse_entity(kind: Kind, name: &str) -> Result<Entity, Failure> {
     match kind {
         Kind::Topic => Ok(Entity::Topic(name.to_string())),
         Kind::Broker => match name.parse() {

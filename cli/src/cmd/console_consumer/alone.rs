@@ -1,7 +1,7 @@
 //! Consumes without a group. Also picks up partitions that are added later or have no leader at first.
 
 use super::fetcher::{Fetched, Fetcher, Limits, Next};
-use super::places::Place;
+use super::places::TopicPartition;
 use super::range::{Point, Range};
 use crate::failure::Failure;
 use crate::kafka::Kafka;
@@ -10,47 +10,54 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 /// How long to wait for a leaderless partition before starting with the others.
-const LEADER_PATIENCE: Duration = Duration::from_secs(1);
+const LEADER_WAIT: Duration = Duration::from_secs(1);
 /// Metadata refresh interval while a partition has no leader.
-const LOOK: Duration = Duration::from_secs(1);
+const LEADERLESS_REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A consumer that assigns all partitions to itself.
-pub struct Alone {
+pub struct StandaloneConsumer {
     fetcher: Fetcher,
     range: Range,
     /// Partitions that have no leader yet.
-    absent: BTreeSet<Place>,
-    looked: Instant,
+    leaderless: BTreeSet<TopicPartition>,
+    refreshed_at: Instant,
     /// Interval between checks for new partitions (`metadata.max.age.ms`).
     metadata_age: Duration,
 }
 
-impl Alone {
+impl StandaloneConsumer {
     /// Resolves the start and end offsets of each partition.
     ///
     /// # Errors
     /// Fails if a leader cannot be reached or no partition has a leader.
-    pub fn new(kafka: &mut Kafka, ui: &Ui, places: &[Place], range: Range, limits: Limits) -> Result<Alone, Failure> {
+    pub fn new(
+        kafka: &mut Kafka,
+        ui: &Ui,
+        places: &[TopicPartition],
+        range: Range,
+        limits: Limits,
+    ) -> Result<StandaloneConsumer, Failure> {
         let metadata_age = kafka.settings().number("metadata.max.age.ms")?.unwrap_or(300_000);
         let topics: BTreeSet<&str> = places.iter().map(|place| place.0.as_str()).collect();
         let topics: Vec<&str> = topics.into_iter().collect();
         let since = Instant::now();
-        let is_led = |kafka: &Kafka, place: &Place| kafka.cluster.leader(&place.0, place.1).is_ok();
-        while !places.iter().all(|place| is_led(kafka, place)) && since.elapsed() < LEADER_PATIENCE {
-            std::thread::sleep(LEADER_PATIENCE / 10);
+        let is_led = |kafka: &Kafka, place: &TopicPartition| kafka.cluster.leader(&place.0, place.1).is_ok();
+        while !places.iter().all(|place| is_led(kafka, place)) && since.elapsed() < LEADER_WAIT {
+            std::thread::sleep(LEADER_WAIT / 10);
             kafka.refresh(&topics)?;
         }
-        let (led, absent): (Vec<Place>, Vec<Place>) = places.iter().cloned().partition(|place| is_led(kafka, place));
+        let (led, absent): (Vec<TopicPartition>, Vec<TopicPartition>) =
+            places.iter().cloned().partition(|place| is_led(kafka, place));
         // Leaderless partitions can be deferred only if the range has no end and at least one partition has a leader.
         let goes_on = range.to.is_none() && !led.is_empty();
         let here = if goes_on { &led[..] } else { places };
-        let absent: BTreeSet<Place> = absent.into_iter().filter(|_| goes_on).collect();
+        let absent: BTreeSet<TopicPartition> = absent.into_iter().filter(|_| goes_on).collect();
         for (topic, partition) in &absent {
             ui.warn(format!("{topic}-{partition} has no leader; it will be read once it has one"));
         }
         let fetcher = Fetcher::new(kafka, here, range, limits)?;
-        let metadata_age = Duration::from_millis(metadata_age).max(LOOK);
-        Ok(Alone { fetcher, range, absent, looked: Instant::now(), metadata_age })
+        let metadata_age = Duration::from_millis(metadata_age).max(LEADERLESS_REFRESH_INTERVAL);
+        Ok(StandaloneConsumer { fetcher, range, leaderless: absent, refreshed_at: Instant::now(), metadata_age })
     }
 
     /// Like [`Fetcher::poll`]. `places` lists all partitions that should be read.
@@ -61,18 +68,21 @@ impl Alone {
         &mut self,
         kafka: &mut Kafka,
         ui: &Ui,
-        places: &mut dyn FnMut(&mut Kafka) -> Result<Vec<Place>, Failure>,
+        places: &mut dyn FnMut(&mut Kafka) -> Result<Vec<TopicPartition>, Failure>,
         show: &mut dyn FnMut(Fetched<'_>) -> Result<Next, Failure>,
     ) -> Result<Next, Failure> {
-        let age = if self.absent.is_empty() { self.metadata_age } else { LOOK };
-        if self.range.to.is_none() && self.looked.elapsed() >= age {
-            self.looked = Instant::now();
+        let age = if self.leaderless.is_empty() { self.metadata_age } else { LEADERLESS_REFRESH_INTERVAL };
+        if self.range.to.is_none() && self.refreshed_at.elapsed() >= age {
+            self.refreshed_at = Instant::now();
             // Failures are retried at a later refresh.
             if let Ok(places) = places(kafka)
-                && let Err(failure) = self.follow(kafka, &places)
+                && let Err(failure) = self.add_partitions(kafka, &places)
             {
                 ui.detail(format!("{}; retrying", failure.message));
-                self.looked = self.looked.checked_sub(age.saturating_sub(LOOK)).unwrap_or(self.looked);
+                self.refreshed_at = self
+                    .refreshed_at
+                    .checked_sub(age.saturating_sub(LEADERLESS_REFRESH_INTERVAL))
+                    .unwrap_or(self.refreshed_at);
             }
         }
         self.fetcher.poll(kafka, ui, show)
@@ -80,12 +90,14 @@ impl Alone {
 
     /// Starts reading partitions that have gained a leader. Those known from the start use the range's start position,
     /// and new ones are read from the beginning.
-    fn follow(&mut self, kafka: &mut Kafka, places: &[Place]) -> Result<(), Failure> {
-        let led = |place: &&Place| kafka.cluster.leader(&place.0, place.1).is_ok();
-        let come: Vec<Place> = places.iter().filter(|place| !self.fetcher.reads(place)).filter(led).cloned().collect();
-        let (late, new): (Vec<Place>, Vec<Place>) = come.into_iter().partition(|place| self.absent.contains(place));
+    fn add_partitions(&mut self, kafka: &mut Kafka, places: &[TopicPartition]) -> Result<(), Failure> {
+        let led = |place: &&TopicPartition| kafka.cluster.leader(&place.0, place.1).is_ok();
+        let come: Vec<TopicPartition> =
+            places.iter().filter(|place| !self.fetcher.reads(place)).filter(led).cloned().collect();
+        let (late, new): (Vec<TopicPartition>, Vec<TopicPartition>) =
+            come.into_iter().partition(|place| self.leaderless.contains(place));
         self.fetcher.add(kafka, &late, self.range.from)?;
-        self.absent.retain(|place| !late.contains(place));
+        self.leaderless.retain(|place| !late.contains(place));
         self.fetcher.add(kafka, &new, Point::Start)
     }
 }

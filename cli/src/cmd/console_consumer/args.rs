@@ -3,7 +3,7 @@
 use super::filter::Condition;
 use super::output::{Output, Text};
 use super::range::{Point, Range};
-use crate::args::{ConnectArgs, StoryArgs};
+use crate::args::{ConnectArgs, VerbosityArgs};
 use crate::cmd::console::{Properties, Template};
 use crate::failure::Failure;
 use crate::time::now_ms;
@@ -14,7 +14,7 @@ use std::time::Duration;
 
 /// The output format for records.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
-pub enum Form {
+pub enum OutputFormat {
     /// Like Kafka's console consumer: the value, plus any fields enabled by formatter properties
     Text,
     /// One JSON object per line, readable by `kq console-producer --input json`
@@ -86,7 +86,7 @@ pub struct ConsumerArgs {
 
     /// Output format
     #[arg(long, value_name = "FORM", value_enum, help_heading = "Output")]
-    pub output: Option<Form>,
+    pub output: Option<OutputFormat>,
     /// Template: %k key, %v value, %t topic, %p partition, %o offset, %T timestamp, %h headers, %K and %V lengths; \t \n
     #[arg(short = 'f', long, value_name = "TEMPLATE", conflicts_with = "output", help_heading = "Output")]
     pub format: Option<Template>,
@@ -135,7 +135,7 @@ pub struct ConsumerArgs {
     #[command(flatten)]
     pub connect: ConnectArgs,
     #[command(flatten)]
-    pub story: StoryArgs,
+    pub story: VerbosityArgs,
 }
 
 impl ConsumerArgs {
@@ -223,16 +223,16 @@ impl ConsumerArgs {
         }
         Ok(match self.output {
             _ if self.meta_only => Output::Meta,
-            None | Some(Form::Text) => Output::Text(Box::new(text)),
-            Some(Form::Json) => Output::Json,
-            Some(Form::Pretty) => Output::Pretty,
-            Some(Form::Hex) => Output::Hex,
-            Some(Form::Raw) => Output::Raw,
+            None | Some(OutputFormat::Text) => Output::Text(Box::new(text)),
+            Some(OutputFormat::Json) => Output::Json,
+            Some(OutputFormat::Pretty) => Output::Pretty,
+            Some(OutputFormat::Hex) => Output::Hex,
+            Some(OutputFormat::Raw) => Output::Raw,
         })
     }
 
     /// The idle timeout set by `--timeout-ms`.
-    pub fn idle(&self) -> Option<Duration> {
+    pub fn idle_timeout(&self) -> Option<Duration> {
         self.timeout_ms.map(Duration::from_millis)
     }
 }

@@ -1,19 +1,19 @@
 //! Fetches from all partition leaders, prefetches while records are printed, and follows leader changes.
 
-use super::places::{Place, Places};
+use super::places::{OffsetResolver, TopicPartition};
 use super::range::{Point, Range};
 use crate::failure::Failure;
 use crate::kafka::{FETCH_VERSION_MAX, Kafka, Link};
 use crate::ui::Ui;
 use kq::api::fetch::{Fetch, FetchPartition, FetchRequest, FetchTopic};
-use kq::client::{Answer, Retry, Verdict, verdict};
+use kq::client::{Response, Retry, Verdict, verdict};
 use kq::error::ErrorCode;
 use kq::record::{Record, TimestampType, batches, decode};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 /// Metadata refresh interval while a partition has no leader.
-const LOOK: Duration = Duration::from_secs(1);
+const LEADERLESS_REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 /// Maximum decompressed size of a batch.
 const BATCH_BYTES_MAX: usize = 1 << 30;
 
@@ -36,13 +36,13 @@ pub struct Limits {
 
 /// The fetch state of one partition.
 #[derive(Clone, Debug)]
-struct Reading {
+struct FetchState {
     position: i64,
     end: Option<i64>,
     epoch: i32,
 }
 
-impl Reading {
+impl FetchState {
     fn is_done(&self) -> bool {
         self.end.is_some_and(|end| self.position >= end)
     }
@@ -67,8 +67,8 @@ pub enum Next {
 }
 
 /// The data fetched for one partition in one poll.
-struct Batch {
-    place: Place,
+struct FetchedPartition {
+    partition: TopicPartition,
     /// Records before this offset have already been read.
     from: i64,
     /// The location of the data: response index, topic index and partition index.
@@ -78,14 +78,14 @@ struct Batch {
 /// Reads records from a set of partitions.
 pub struct Fetcher {
     limits: Limits,
-    readings: BTreeMap<Place, Reading>,
+    states: BTreeMap<TopicPartition, FetchState>,
     /// The offset after the last delivered record of each partition.
-    shown: BTreeMap<Place, i64>,
+    delivered: BTreeMap<TopicPartition, i64>,
     links: BTreeMap<i32, Link>,
     in_flight: BTreeSet<i32>,
     retry: Option<Retry>,
     /// When metadata was last refreshed for a leaderless partition.
-    looked: Instant,
+    refreshed_at: Instant,
 }
 
 impl Fetcher {
@@ -93,63 +93,74 @@ impl Fetcher {
     ///
     /// # Errors
     /// Fails if a leader cannot be reached.
-    pub fn new(kafka: &mut Kafka, partitions: &[Place], range: Range, limits: Limits) -> Result<Fetcher, Failure> {
-        let mut places = Places::new(kafka, limits.isolation_level);
+    pub fn new(
+        kafka: &mut Kafka,
+        partitions: &[TopicPartition],
+        range: Range,
+        limits: Limits,
+    ) -> Result<Fetcher, Failure> {
+        let mut places = OffsetResolver::new(kafka, limits.isolation_level);
         let from = places.offsets(partitions, range.from)?;
         let to = range.to.map(|to| places.offsets(partitions, to)).transpose()?;
         let mut fetcher = Fetcher::at(from, to, limits);
         // An explicit end offset may be beyond the log end, in which case the fetcher waits for it.
         if let Some(Point::At(offset)) = range.to {
-            fetcher.readings.values_mut().for_each(|reading| reading.end = Some(offset));
+            fetcher.states.values_mut().for_each(|reading| reading.end = Some(offset));
         }
         Ok(fetcher)
     }
 
     /// Reads from the offsets in `from` up to those in `to`, if given.
-    pub fn at(from: BTreeMap<Place, i64>, to: Option<BTreeMap<Place, i64>>, limits: Limits) -> Fetcher {
-        let end = |place: &Place| to.as_ref().map(|to| to.get(place).copied().unwrap_or(0));
-        let reading =
-            |(place, &position): (&Place, &i64)| (place.clone(), Reading { position, end: end(place), epoch: -1 });
+    pub fn at(
+        from: BTreeMap<TopicPartition, i64>,
+        to: Option<BTreeMap<TopicPartition, i64>>,
+        limits: Limits,
+    ) -> Fetcher {
+        let end = |place: &TopicPartition| to.as_ref().map(|to| to.get(place).copied().unwrap_or(0));
+        let reading = |(place, &position): (&TopicPartition, &i64)| {
+            (place.clone(), FetchState { position, end: end(place), epoch: -1 })
+        };
         Fetcher {
             limits,
-            readings: from.iter().map(reading).collect(),
-            shown: from,
+            states: from.iter().map(reading).collect(),
+            delivered: from,
             links: BTreeMap::new(),
             in_flight: BTreeSet::new(),
             retry: None,
-            looked: Instant::now(),
+            refreshed_at: Instant::now(),
         }
     }
 
     /// Whether this partition is being read.
-    pub fn reads(&self, place: &Place) -> bool {
-        self.readings.contains_key(place)
+    pub fn reads(&self, place: &TopicPartition) -> bool {
+        self.states.contains_key(place)
     }
 
     /// Adds partitions, starting at `point`.
     ///
     /// # Errors
     /// Fails if a leader cannot be reached.
-    pub fn add(&mut self, kafka: &mut Kafka, places: &[Place], point: Point) -> Result<(), Failure> {
+    pub fn add(&mut self, kafka: &mut Kafka, places: &[TopicPartition], point: Point) -> Result<(), Failure> {
         if places.is_empty() {
             return Ok(());
         }
-        let from = Places::new(kafka, self.limits.isolation_level).offsets(places, point)?;
-        let reading =
-            |(place, position): (&Place, &i64)| (place.clone(), Reading { position: *position, end: None, epoch: -1 });
-        self.readings.extend(from.iter().map(reading));
-        self.shown.extend(from);
+        let from = OffsetResolver::new(kafka, self.limits.isolation_level).offsets(places, point)?;
+        let reading = |(place, position): (&TopicPartition, &i64)| {
+            (place.clone(), FetchState { position: *position, end: None, epoch: -1 })
+        };
+        self.states.extend(from.iter().map(reading));
+        self.delivered.extend(from);
         Ok(())
     }
 
     /// Whether there are no partitions to read.
     pub fn is_empty(&self) -> bool {
-        self.readings.is_empty()
+        self.states.is_empty()
     }
 
     /// The offset after the last delivered record of each partition.
-    pub fn shown(&self) -> impl Iterator<Item = (&Place, i64)> {
-        self.shown.iter().map(|(place, offset)| (place, *offset))
+    pub fn delivered(&self) -> impl Iterator<Item = (&TopicPartition, i64)> {
+        self.delivered.iter().map(|(place, offset)| (place, *offset))
     }
 
     /// Waits up to `max_wait_ms` for records and passes each to `show`, which returns whether to continue.
@@ -164,7 +175,7 @@ impl Fetcher {
     ) -> Result<Next, Failure> {
         kafka.set_deadline(Instant::now() + kafka.settings().timeout);
         self.send(kafka, ui)?;
-        let mut answers: Vec<Answer<Fetch>> = Vec::new();
+        let mut answers: Vec<Response<Fetch>> = Vec::new();
         for leader in std::mem::take(&mut self.in_flight) {
             let Some(link) = self.links.get_mut(&leader) else { continue };
             match link.receive::<Fetch>(kafka.deadline()) {
@@ -175,12 +186,12 @@ impl Fetcher {
                 }
             }
         }
-        let responses = answers.iter().map(Answer::read).collect::<Result<Vec<_>, _>>()?;
-        let mut found: Vec<Batch> = Vec::new();
+        let responses = answers.iter().map(Response::read).collect::<Result<Vec<_>, _>>()?;
+        let mut found: Vec<FetchedPartition> = Vec::new();
         for (a, response) in responses.iter().enumerate() {
             let code = ErrorCode::from_code(response.error_code);
             if !code.is_none() {
-                return Err(Failure::answered(code, "fetch", None));
+                return Err(Failure::from_error_code(code, "fetch", None));
             }
             for (t, topic) in response.responses.iter().enumerate() {
                 for (p, partition) in topic.partitions.iter().enumerate() {
@@ -194,16 +205,16 @@ impl Fetcher {
                     // Any successful response, even an empty one, resets the retry state.
                     self.retry = None;
                     if !bytes.is_empty() {
-                        let Some(reading) = self.readings.get_mut(&place) else { continue };
+                        let Some(reading) = self.states.get_mut(&place) else { continue };
                         let from = reading.position;
                         for (header, _) in batches(bytes).map_while(Result::ok) {
                             reading.position = reading.position.max(header.next_offset());
                             reading.epoch = header.leader_epoch;
                         }
                         if reading.position > from {
-                            found.push(Batch { place, from, at: (a, t, p) });
+                            found.push(FetchedPartition { partition: place, from, at: (a, t, p) });
                         } else if batches(bytes).next().is_none_or(|first| first.is_err()) {
-                            return Err(self.stuck(&place, from, bytes));
+                            return Err(self.incomplete_batch_error(&place, from, bytes));
                         }
                         // Otherwise this repeats a response from the previous leader.
                     }
@@ -224,7 +235,7 @@ impl Fetcher {
                 .map(|aborted| (aborted.first_offset, aborted.producer_id))
                 .collect();
             aborted.sort_unstable();
-            let Some(reading) = self.readings.get(&batch.place) else { continue };
+            let Some(reading) = self.states.get(&batch.partition) else { continue };
             let mut last = batch.from;
             let mut counted = |fetched: Fetched<'_>| {
                 let after = fetched.record.offset + 1;
@@ -239,23 +250,23 @@ impl Fetcher {
                 ui.warn(format!("{failure} skipped: {}", failure.causes.join(": ")));
                 Ok(())
             };
-            let next = hand_out(batch, reading.end, bytes, &aborted, &mut counted, &mut unreadable);
+            let next = deliver_records(batch, reading.end, bytes, &aborted, &mut counted, &mut unreadable);
             // Also advance past trailing control records and aborted records.
             let whole = matches!(next, Ok(Next::More));
             let end = reading.end.unwrap_or(i64::MAX);
-            self.shown.insert(batch.place.clone(), if whole { reading.position.min(end) } else { last });
+            self.delivered.insert(batch.partition.clone(), if whole { reading.position.min(end) } else { last });
             if next? == Next::Done {
                 return Ok(Next::Done);
             }
         }
-        Ok(if self.readings.values().all(Reading::is_done) { Next::Done } else { Next::More })
+        Ok(if self.states.values().all(FetchState::is_done) { Next::Done } else { Next::More })
     }
 
     /// Sends a Fetch request to each leader that has none in flight.
     fn send(&mut self, kafka: &mut Kafka, ui: &Ui) -> Result<(), Failure> {
-        let mut by_leader: BTreeMap<i32, Vec<(&Place, &Reading)>> = BTreeMap::new();
+        let mut by_leader: BTreeMap<i32, Vec<(&TopicPartition, &FetchState)>> = BTreeMap::new();
         let mut leaderless = None;
-        for (place, reading) in self.readings.iter().filter(|(_, reading)| !reading.is_done()) {
+        for (place, reading) in self.states.iter().filter(|(_, reading)| !reading.is_done()) {
             match kafka.cluster.leader(&place.0, place.1) {
                 Ok(leader) if self.in_flight.contains(&leader.id) => {}
                 Ok(leader) => by_leader.entry(leader.id).or_default().push((place, reading)),
@@ -287,9 +298,9 @@ impl Fetcher {
                 ..Default::default()
             };
             let sent = match self.links.get_mut(&leader) {
-                Some(link) => ask(link, &request),
+                Some(link) => send_fetch(link, &request),
                 None => kafka.open(leader).and_then(|mut link| {
-                    ask(&mut link, &request)?;
+                    send_fetch(&mut link, &request)?;
                     self.links.insert(leader, link);
                     Ok(())
                 }),
@@ -306,8 +317,8 @@ impl Fetcher {
         match leaderless {
             // Keep reading the other partitions in the meantime.
             Some(((topic, _), _)) if !self.in_flight.is_empty() => {
-                if self.looked.elapsed() >= LOOK {
-                    self.looked = Instant::now();
+                if self.refreshed_at.elapsed() >= LEADERLESS_REFRESH_INTERVAL {
+                    self.refreshed_at = Instant::now();
                     let _ = kafka.refresh(&[topic]);
                 }
                 Ok(())
@@ -317,12 +328,18 @@ impl Fetcher {
         }
     }
 
-    fn partition_failed(&mut self, kafka: &mut Kafka, ui: &Ui, place: &Place, code: ErrorCode) -> Result<(), Failure> {
+    fn partition_failed(
+        &mut self,
+        kafka: &mut Kafka,
+        ui: &Ui,
+        place: &TopicPartition,
+        code: ErrorCode,
+    ) -> Result<(), Failure> {
         let what = format!("{}-{}", place.0, place.1);
         if code == ErrorCode::OffsetOutOfRange {
             return self.reset(kafka, ui, place);
         }
-        let failure = Failure::answered(code, what, None);
+        let failure = Failure::from_error_code(code, what, None);
         match verdict(code) {
             Verdict::Done => Ok(()),
             Verdict::Fail => Err(failure),
@@ -331,9 +348,9 @@ impl Fetcher {
     }
 
     /// Handles an out-of-range offset (after retention or DeleteRecords) by moving to the nearest valid offset.
-    fn reset(&mut self, kafka: &mut Kafka, ui: &Ui, place: &Place) -> Result<(), Failure> {
-        let Some(reading) = self.readings.get_mut(place) else { return Ok(()) };
-        let mut places = Places::new(kafka, self.limits.isolation_level);
+    fn reset(&mut self, kafka: &mut Kafka, ui: &Ui, place: &TopicPartition) -> Result<(), Failure> {
+        let Some(reading) = self.states.get_mut(place) else { return Ok(()) };
+        let mut places = OffsetResolver::new(kafka, self.limits.isolation_level);
         let offsets = places.offsets(std::slice::from_ref(place), Point::At(reading.position))?;
         let position = offsets.get(place).copied().unwrap_or(0);
         ui.warn(format!(
@@ -341,7 +358,7 @@ impl Fetcher {
             place.0, place.1, reading.position
         ));
         reading.position = position;
-        self.shown.insert(place.clone(), position);
+        self.delivered.insert(place.clone(), position);
         Ok(())
     }
 
@@ -352,7 +369,7 @@ impl Fetcher {
         }
         let mut retry = self.retry.take().unwrap_or_else(|| kafka.retry());
         let topics: Vec<String> =
-            self.readings.keys().map(|place| place.0.clone()).collect::<BTreeSet<_>>().into_iter().collect();
+            self.states.keys().map(|place| place.0.clone()).collect::<BTreeSet<_>>().into_iter().collect();
         loop {
             if !kafka.pause(&mut retry) {
                 return Err(failure);
@@ -368,7 +385,7 @@ impl Fetcher {
 
     /// The error for data without a complete batch: the first batch is corrupt or, on old brokers, exceeds the fetch
     /// limits.
-    fn stuck(&self, place: &Place, from: i64, bytes: &[u8]) -> Failure {
+    fn incomplete_batch_error(&self, place: &TopicPartition, from: i64, bytes: &[u8]) -> Failure {
         let what = format!("{}-{} at offset {from}", place.0, place.1);
         match batches(bytes).next() {
             Some(Err(error)) => Failure::new("CORRUPT_MESSAGE", what).because(error),
@@ -378,21 +395,21 @@ impl Fetcher {
     }
 }
 
-fn ask(link: &mut Link, request: &FetchRequest<'_>) -> Result<(), Failure> {
+fn send_fetch(link: &mut Link, request: &FetchRequest<'_>) -> Result<(), Failure> {
     link.send_up_to::<Fetch>(request, FETCH_VERSION_MAX)?;
     link.flush()
 }
 
 /// Validates one partition's batches and delivers their records, skipping control records and aborted transactions.
-fn hand_out(
-    batch: &Batch,
+fn deliver_records(
+    batch: &FetchedPartition,
     end: Option<i64>,
     bytes: &[u8],
     aborted: &[(i64, i64)],
     show: &mut dyn FnMut(Fetched<'_>) -> Result<Next, Failure>,
     unreadable: &mut dyn FnMut(Failure) -> Result<(), Failure>,
 ) -> Result<Next, Failure> {
-    let (topic, partition) = (batch.place.0.as_str(), batch.place.1);
+    let (topic, partition) = (batch.partition.0.as_str(), batch.partition.1);
     let mut begun = aborted.iter().copied().peekable();
     let mut open: BTreeSet<i64> = BTreeSet::new();
     for found in batches(bytes) {
@@ -465,7 +482,14 @@ mod tests {
             seen += &String::from_utf8_lossy(fetched.record.value.unwrap_or_default());
             Ok(Next::More)
         };
-        hand_out(&Batch { place: ("t".into(), 0), from, at: (0, 0, 0) }, end, bytes, aborted, &mut show, &mut Err)?;
+        deliver_records(
+            &FetchedPartition { partition: ("t".into(), 0), from, at: (0, 0, 0) },
+            end,
+            bytes,
+            aborted,
+            &mut show,
+            &mut Err,
+        )?;
         Ok(seen)
     }
 
@@ -489,7 +513,7 @@ mod tests {
     }
 
     #[test]
-    fn damage_is_told_with_its_place() {
+    fn corruption_error_names_partition_and_offset() {
         let mut log = [batch(0, 1, &["a"], false), batch(1, 1, &["b"], false)].concat();
         let at = log.len() - 1;
         log[at] ^= 1;

@@ -3,8 +3,8 @@
 //! Offsets of printed records are committed every `auto.commit.interval.ms`, before a rebalance, and on exit.
 
 use super::fetcher::{Fetched, Fetcher, Limits, Next};
-use super::member::{Member, Times, Word};
-use super::places::{Place, Places};
+use super::member::{GroupTimeouts, Member, MemberStatus};
+use super::places::{OffsetResolver, TopicPartition};
 use super::range::Range;
 use crate::failure::Failure;
 use crate::kafka::groups::{Committed, Offsets};
@@ -16,25 +16,25 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 /// Sleep interval while no partitions are assigned.
-const IDLE: Duration = Duration::from_millis(100);
+const IDLE_SLEEP: Duration = Duration::from_millis(100);
 
 /// Settings of a group consumer.
 #[derive(Clone, Copy, Debug)]
-pub struct Manners {
-    times: Times,
+pub struct GroupSettings {
+    timeouts: GroupTimeouts,
     /// The auto-commit interval, or `None` for `enable.auto.commit=false`.
     commit: Option<Duration>,
     /// Interval between checks for new partitions.
     metadata: Duration,
 }
 
-impl Manners {
+impl GroupSettings {
     /// Reads Kafka's consumer settings.
     ///
     /// # Errors
     /// Returns a usage error for invalid values.
-    pub fn of(settings: &Settings) -> Result<Manners, Failure> {
-        let times = Times {
+    pub fn from_settings(settings: &Settings) -> Result<GroupSettings, Failure> {
+        let times = GroupTimeouts {
             session: settings.millis("session.timeout.ms", Duration::from_secs(45))?,
             rebalance: settings.millis("max.poll.interval.ms", Duration::from_secs(300))?,
             heartbeat: settings.millis("heartbeat.interval.ms", Duration::from_secs(3))?,
@@ -47,32 +47,32 @@ impl Manners {
             }
         };
         let metadata = settings.millis("metadata.max.age.ms", Duration::from_secs(300))?;
-        Ok(Manners { times, commit, metadata })
+        Ok(GroupSettings { timeouts: times, commit, metadata })
     }
 }
 
 /// A callback that returns the subscribed topics and their current partition counts. It is called periodically.
-pub type Wanted<'a> = dyn FnMut(&mut Kafka) -> Result<BTreeMap<String, usize>, Failure> + 'a;
+pub type TopicLookup<'a> = dyn FnMut(&mut Kafka) -> Result<BTreeMap<String, usize>, Failure> + 'a;
 
 /// A consumer that is a member of a group.
-pub struct Grouped {
+pub struct GroupConsumer {
     member: Member,
-    manners: Manners,
+    settings: GroupSettings,
     limits: Limits,
     range: Range,
-    refuses_reset: bool,
+    reset_disabled: bool,
     interrupted: Arc<AtomicBool>,
     topics: BTreeMap<String, usize>,
-    looked: Instant,
+    refreshed_at: Instant,
     fetcher: Option<Fetcher>,
-    committed: BTreeMap<Place, i64>,
+    committed: BTreeMap<TopicPartition, i64>,
     /// Uncommitted progress on partitions revoked in a rebalance: the committed offset at that time, and the next
     /// offset to read.
-    left: BTreeMap<Place, (Option<i64>, i64)>,
-    commits: Instant,
+    uncommitted: BTreeMap<TopicPartition, (Option<i64>, i64)>,
+    last_commit: Instant,
 }
 
-impl Grouped {
+impl GroupConsumer {
     /// Creates a consumer that has not joined yet. `topics` is the subscription, with partition counts.
     pub fn new(
         group: &str,
@@ -81,22 +81,22 @@ impl Grouped {
         range: Range,
         topics: BTreeMap<String, usize>,
         interrupted: &Arc<AtomicBool>,
-    ) -> Result<Grouped, Failure> {
-        let manners = Manners::of(settings)?;
+    ) -> Result<GroupConsumer, Failure> {
+        let manners = GroupSettings::from_settings(settings)?;
         let instance = settings.get("group.instance.id");
-        Ok(Grouped {
-            member: Member::new(group, instance, manners.times, Arc::clone(interrupted)),
-            manners,
+        Ok(GroupConsumer {
+            member: Member::new(group, instance, manners.timeouts, Arc::clone(interrupted)),
+            settings: manners,
             limits,
             range,
-            refuses_reset: settings.get("auto.offset.reset") == Some("none"),
+            reset_disabled: settings.get("auto.offset.reset") == Some("none"),
             interrupted: Arc::clone(interrupted),
             topics,
-            looked: Instant::now(),
+            refreshed_at: Instant::now(),
             fetcher: None,
             committed: BTreeMap::new(),
-            left: BTreeMap::new(),
-            commits: Instant::now(),
+            uncommitted: BTreeMap::new(),
+            last_commit: Instant::now(),
         })
     }
 
@@ -108,12 +108,12 @@ impl Grouped {
         &mut self,
         kafka: &mut Kafka,
         ui: &Ui,
-        wanted: &mut Wanted<'_>,
+        wanted: &mut TopicLookup<'_>,
         show: &mut dyn FnMut(Fetched<'_>) -> Result<Next, Failure>,
     ) -> Result<Next, Failure> {
         kafka.set_deadline(Instant::now() + kafka.settings().timeout);
-        if self.looked.elapsed() >= self.manners.metadata {
-            self.looked = Instant::now();
+        if self.refreshed_at.elapsed() >= self.settings.metadata {
+            self.refreshed_at = Instant::now();
             let now = wanted(kafka)?;
             if now != self.topics {
                 ui.detail("the subscribed topics or their partitions have changed");
@@ -123,8 +123,10 @@ impl Grouped {
         }
         if self.fetcher.is_some() {
             // The records of the previous poll have been written by this point, so they can be committed.
-            let due = self.manners.commit.is_some_and(|interval| self.commits.elapsed() >= interval);
-            if (due && self.commit(kafka)? == Word::Rejoin) || self.member.heartbeat(kafka)? == Word::Rejoin {
+            let due = self.settings.commit.is_some_and(|interval| self.last_commit.elapsed() >= interval);
+            if (due && self.commit(kafka)? == MemberStatus::Rejoin)
+                || self.member.heartbeat(kafka)? == MemberStatus::Rejoin
+            {
                 ui.detail("the group is rebalancing");
                 self.rejoin(kafka)?;
             }
@@ -133,7 +135,7 @@ impl Grouped {
         if !fetcher.is_empty() {
             return fetcher.poll(kafka, ui, show);
         }
-        std::thread::sleep(IDLE);
+        std::thread::sleep(IDLE_SLEEP);
         // With a bounded range, an empty assignment means that there is nothing left to read.
         Ok(if self.range.to.is_some() { Next::Done } else { Next::More })
     }
@@ -149,18 +151,19 @@ impl Grouped {
             // The offset fetch may have been cut short. Do not mistake its empty result for a group without commits.
             return Ok(Next::Done);
         }
-        let open: Vec<Place> = partitions.iter().filter(|place| !known.contains_key(*place)).cloned().collect();
-        if let (true, Some(place)) = (self.refuses_reset, open.first()) {
+        let open: Vec<TopicPartition> =
+            partitions.iter().filter(|place| !known.contains_key(*place)).cloned().collect();
+        if let (true, Some(place)) = (self.reset_disabled, open.first()) {
             let what =
                 format!("the group has no committed offset for {}-{}, and auto.offset.reset is none", place.0, place.1);
             return Err(Failure::new("NO_OFFSET", what).hint("set one with `kq group seek`"));
         }
-        let mut places = Places::new(kafka, self.limits.isolation_level);
+        let mut places = OffsetResolver::new(kafka, self.limits.isolation_level);
         let mut from = known.clone();
         if !open.is_empty() {
             from.extend(places.offsets(&open, self.range.from)?);
         }
-        for (place, (committed, next)) in std::mem::take(&mut self.left) {
+        for (place, (committed, next)) in std::mem::take(&mut self.uncommitted) {
             // If no other member has committed since, resume after the last printed record.
             if partitions.contains(&place) && known.get(&place).copied() == committed {
                 from.insert(place, next);
@@ -172,31 +175,32 @@ impl Grouped {
         };
         self.fetcher = Some(Fetcher::at(from, to, self.limits));
         self.committed = known;
-        self.commits = Instant::now();
+        self.last_commit = Instant::now();
         Ok(Next::More)
     }
 
     /// Revokes the assignment. Commits first, because other members resume from the committed offsets.
     fn rejoin(&mut self, kafka: &mut Kafka) -> Result<(), Failure> {
-        if self.manners.commit.is_none() || self.commit(kafka)? != Word::Stay {
-            let shown = self.fetcher.iter().flat_map(Fetcher::shown);
-            self.left = shown.map(|(place, at)| (place.clone(), (self.committed.get(place).copied(), at))).collect();
+        if self.settings.commit.is_none() || self.commit(kafka)? != MemberStatus::Stable {
+            let shown = self.fetcher.iter().flat_map(Fetcher::delivered);
+            self.uncommitted =
+                shown.map(|(place, at)| (place.clone(), (self.committed.get(place).copied(), at))).collect();
         }
         self.fetcher = None;
         Ok(())
     }
 
     /// Commits the offsets that have changed since the last commit.
-    fn commit(&mut self, kafka: &mut Kafka) -> Result<Word, Failure> {
-        self.commits = Instant::now();
-        let Some(fetcher) = &self.fetcher else { return Ok(Word::Stay) };
+    fn commit(&mut self, kafka: &mut Kafka) -> Result<MemberStatus, Failure> {
+        self.last_commit = Instant::now();
+        let Some(fetcher) = &self.fetcher else { return Ok(MemberStatus::Stable) };
         let new: Offsets = fetcher
-            .shown()
+            .delivered()
             .filter(|(place, offset)| self.committed.get(*place) != Some(offset))
             .map(|(place, offset)| (place.clone(), Committed::at(offset)))
             .collect();
         let word = self.member.commit(kafka, &new)?;
-        if word == Word::Stay {
+        if word == MemberStatus::Stable {
             self.committed.extend(new.into_iter().map(|(place, committed)| (place, committed.offset)));
         }
         Ok(word)
@@ -207,21 +211,21 @@ impl Grouped {
     /// # Errors
     /// Fails if the final commit is rejected.
     pub fn close(&mut self, kafka: &mut Kafka, ui: &Ui, written: bool) -> Result<(), Failure> {
-        self.member.last_words(kafka);
+        self.member.prepare_close(kafka);
         let mut committed = Ok(());
-        while written && self.manners.commit.is_some() {
+        while written && self.settings.commit.is_some() {
             let word = self.commit(kafka);
-            if !matches!(word, Ok(Word::Unheard)) || Instant::now() >= kafka.deadline() {
+            if !matches!(word, Ok(MemberStatus::CoordinatorUnreachable)) || Instant::now() >= kafka.deadline() {
                 committed = word.and_then(|word| match word {
-                    Word::Stay => Ok(()),
-                    Word::Unheard | Word::Rejoin => {
+                    MemberStatus::Stable => Ok(()),
+                    MemberStatus::CoordinatorUnreachable | MemberStatus::Rejoin => {
                         Err(Failure::new("NOT_COMMITTED", "the final offsets were not committed")
                             .hint("the most recently printed records will be read again"))
                     }
                 });
                 break;
             }
-            std::thread::sleep(IDLE);
+            std::thread::sleep(IDLE_SLEEP);
         }
         self.member.leave(kafka, ui);
         let interrupted = self.interrupted.load(Ordering::Relaxed);

@@ -20,13 +20,13 @@ use crate::cmd::{Ctx, stop_flag};
 use crate::failure::Failure;
 use crate::kafka::Kafka;
 use crate::ui::{Ui, no_reader};
-use alone::Alone;
+use alone::StandaloneConsumer;
 use args::Isolation;
 use fetcher::{Fetched, Limits, Next};
-use grouped::Grouped;
+use grouped::GroupConsumer;
 use kq::client::{Verdict, verdict};
-use output::Shown;
-use places::Place;
+use output::OutputRecord;
+use places::TopicPartition;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -35,7 +35,7 @@ use std::time::{Duration, Instant};
 /// Size at which buffered output is written to stdout.
 const OUT_BYTES: usize = 64 << 10;
 /// How long to wait for a missing topic without `--wait-topic`.
-const MISSING_TOPIC_PATIENCE: Duration = Duration::from_secs(1);
+const MISSING_TOPIC_WAIT: Duration = Duration::from_secs(1);
 
 /// Runs the command.
 ///
@@ -55,14 +55,22 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &ConsumerArgs) -> Result<(), Failure> {
     let mut result = Ok(Next::More);
     if args.max_messages != Some(0) && !places.is_empty() {
         let mut reader = match &group {
-            None => Reader::Alone(Box::new(Alone::new(&mut kafka, ui, &places, range, limits)?)),
+            None => Reader::Standalone(Box::new(StandaloneConsumer::new(&mut kafka, ui, &places, range, limits)?)),
             Some(group) => {
-                let grouped = Grouped::new(group, kafka.settings(), limits, range, counted(&places), &interrupted)?;
-                Reader::Grouped(Box::new(grouped))
+                let grouped = GroupConsumer::new(
+                    group,
+                    kafka.settings(),
+                    limits,
+                    range,
+                    partition_counts(&places),
+                    &interrupted,
+                )?;
+                Reader::Group(Box::new(grouped))
             }
         };
         let mut all = |kafka: &mut Kafka| partitions(args, kafka, &interrupted);
-        let mut wanted = |kafka: &mut Kafka| partitions(args, kafka, &interrupted).map(|places| counted(&places));
+        let mut wanted =
+            |kafka: &mut Kafka| partitions(args, kafka, &interrupted).map(|places| partition_counts(&places));
         let mut out: Vec<u8> = Vec::with_capacity(OUT_BYTES * 2);
         let (mut last, mut written) = (Instant::now(), true);
         while matches!(result, Ok(Next::More)) && !interrupted.load(Ordering::Relaxed) {
@@ -72,7 +80,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &ConsumerArgs) -> Result<(), Failure> {
                 if !args.grep.iter().all(|condition| condition.holds(fetched.record)) {
                     return Ok(Next::More);
                 }
-                let record = Shown {
+                let record = OutputRecord {
                     topic: fetched.topic,
                     partition: fetched.partition,
                     leader_epoch: fetched.leader_epoch,
@@ -98,20 +106,20 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &ConsumerArgs) -> Result<(), Failure> {
                 Ok(if enough { Next::Done } else { Next::More })
             };
             result = match &mut reader {
-                Reader::Alone(alone) => alone.poll(&mut kafka, ui, &mut all, &mut show),
-                Reader::Grouped(grouped) => grouped.poll(&mut kafka, ui, &mut wanted, &mut show),
+                Reader::Standalone(alone) => alone.poll(&mut kafka, ui, &mut all, &mut show),
+                Reader::Group(grouped) => grouped.poll(&mut kafka, ui, &mut wanted, &mut show),
             };
             if let Err(failure) = write_out(&mut out) {
                 (result, written) = (Err(failure), false);
             } else if come > before {
                 last = Instant::now();
-            } else if nobody_reads() {
+            } else if is_stdout_closed() {
                 result = Err(no_reader());
-            } else if args.idle().is_some_and(|idle| last.elapsed() >= idle) {
+            } else if args.idle_timeout().is_some_and(|idle| last.elapsed() >= idle) {
                 break;
             }
         }
-        if let Reader::Grouped(grouped) = &mut reader {
+        if let Reader::Group(grouped) = &mut reader {
             let closed = grouped.close(&mut kafka, ui, written);
             result = result.and_then(|next| closed.map(|()| next));
         }
@@ -132,13 +140,13 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &ConsumerArgs) -> Result<(), Failure> {
 /// The source of records.
 enum Reader {
     /// Reads all partitions without a group.
-    Alone(Box<Alone>),
+    Standalone(Box<StandaloneConsumer>),
     /// Reads the partitions assigned by a consumer group.
-    Grouped(Box<Grouped>),
+    Group(Box<GroupConsumer>),
 }
 
 /// The number of partitions per topic.
-fn counted(places: &[Place]) -> BTreeMap<String, usize> {
+fn partition_counts(places: &[TopicPartition]) -> BTreeMap<String, usize> {
     let mut counts = BTreeMap::new();
     for (topic, _) in places {
         *counts.entry(topic.clone()).or_insert(0) += 1;
@@ -162,7 +170,7 @@ fn write_out(out: &mut Vec<u8>) -> Result<(), Failure> {
 }
 
 /// Whether the read end of stdout is closed (`kq … | head`). This detects it while there are no records to write.
-fn nobody_reads() -> bool {
+fn is_stdout_closed() -> bool {
     let stdout = std::io::stdout();
     let mut fds = [PollFd::new(&stdout, PollFlags::empty())];
     poll(&mut fds, Some(&Timespec::default())).is_ok() && fds[0].revents().contains(PollFlags::ERR)
@@ -183,7 +191,7 @@ fn limits(args: &ConsumerArgs, kafka: &Kafka) -> Result<Limits, Failure> {
             )));
         }
     };
-    let idle_ms = args.idle().map_or(i32::MAX, |idle| i32::try_from(idle.as_millis()).unwrap_or(i32::MAX));
+    let idle_ms = args.idle_timeout().map_or(i32::MAX, |idle| i32::try_from(idle.as_millis()).unwrap_or(i32::MAX));
     Ok(Limits {
         max_wait_ms: number("fetch.max.wait.ms", 500)?.min(idle_ms.max(1)),
         min_bytes: number("fetch.min.bytes", 1)?,
@@ -198,7 +206,11 @@ fn limits(args: &ConsumerArgs, kafka: &Kafka) -> Result<Limits, Failure> {
 }
 
 /// The partitions to read.
-fn partitions(args: &ConsumerArgs, kafka: &mut Kafka, interrupted: &AtomicBool) -> Result<Vec<Place>, Failure> {
+fn partitions(
+    args: &ConsumerArgs,
+    kafka: &mut Kafka,
+    interrupted: &AtomicBool,
+) -> Result<Vec<TopicPartition>, Failure> {
     let started = Instant::now();
     loop {
         kafka.set_deadline(Instant::now() + kafka.settings().timeout);
@@ -213,7 +225,7 @@ fn partitions(args: &ConsumerArgs, kafka: &mut Kafka, interrupted: &AtomicBool) 
                 None
             }
         };
-        let mut places: Vec<Place> = Vec::new();
+        let mut places: Vec<TopicPartition> = Vec::new();
         for topic in kafka.cluster.topics.values().filter(|topic| topic.error.is_none()) {
             let wanted = match &args.include {
                 Some(regex) => !topic.internal && regex.is_match(&topic.name),
@@ -235,15 +247,15 @@ fn partitions(args: &ConsumerArgs, kafka: &mut Kafka, interrupted: &AtomicBool) 
         }
         let failure = match (missing, &args.include) {
             (Some((topic, code)), _) if verdict(code) == Verdict::Fail => {
-                return Err(Failure::answered(code, format!("topic {topic}"), None));
+                return Err(Failure::from_error_code(code, format!("topic {topic}"), None));
             }
-            (Some((topic, code)), _) => Failure::answered(code, format!("topic {topic}"), None)
+            (Some((topic, code)), _) => Failure::from_error_code(code, format!("topic {topic}"), None)
                 .hint(format!("create it with `kq topic create {topic}`, or wait for it with --wait-topic")),
             (None, Some(_)) => Failure::new("UNKNOWN_TOPIC_OR_PARTITION", "no topic matches --include")
                 .hint("list the topics with `kq topic list`, or wait for a match with --wait-topic"),
             (None, None) => Failure::new("UNKNOWN_TOPIC_OR_PARTITION", "the topic has no partitions"),
         };
-        if !args.wait_topic && started.elapsed() >= MISSING_TOPIC_PATIENCE {
+        if !args.wait_topic && started.elapsed() >= MISSING_TOPIC_WAIT {
             return Err(failure);
         }
         std::thread::sleep(Duration::from_millis(200));

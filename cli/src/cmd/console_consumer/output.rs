@@ -9,7 +9,7 @@ use std::io::Write;
 
 /// A record together with its partition and batch metadata.
 #[derive(Clone, Copy, Debug)]
-pub struct Shown<'a> {
+pub struct OutputRecord<'a> {
     pub topic: &'a str,
     pub partition: i32,
     pub leader_epoch: i32,
@@ -43,7 +43,7 @@ impl Output {
     ///
     /// # Errors
     /// Fails if a deserializer rejects the bytes.
-    pub fn write(&self, shown: &Shown<'_>, out: &mut Vec<u8>) -> Result<(), String> {
+    pub fn write(&self, shown: &OutputRecord<'_>, out: &mut Vec<u8>) -> Result<(), String> {
         let record = shown.record;
         match self {
             Output::Text(text) => return text.write(shown, out),
@@ -51,7 +51,7 @@ impl Output {
             Output::Pretty => json(shown, out, ("\n  ", "\n", " ")),
             Output::Hex => hex(shown, out),
             Output::Raw => out.extend_from_slice(record.value.unwrap_or_default()),
-            Output::Template(template) => template.pieces.iter().for_each(|piece| piece_of(piece, shown, out)),
+            Output::Template(template) => template.pieces.iter().for_each(|piece| write_piece(piece, shown, out)),
             Output::Meta => {
                 let (key, value) = (length(record.key), length(record.value));
                 let (offset, timestamp, headers) = (record.offset, record.timestamp, record.headers.len());
@@ -155,7 +155,7 @@ impl Text {
         Ok(())
     }
 
-    fn write(&self, shown: &Shown<'_>, out: &mut Vec<u8>) -> Result<(), String> {
+    fn write(&self, shown: &OutputRecord<'_>, out: &mut Vec<u8>) -> Result<(), String> {
         let record = shown.record;
         // Count the remaining fields: the last one ends with the line separator, the others with the key separator.
         let mut left = [
@@ -234,7 +234,7 @@ impl Text {
     }
 }
 
-fn piece_of(piece: &Piece, shown: &Shown<'_>, out: &mut Vec<u8>) {
+fn write_piece(piece: &Piece, shown: &OutputRecord<'_>, out: &mut Vec<u8>) {
     let record = shown.record;
     match piece {
         Piece::Bytes(bytes) => out.extend_from_slice(bytes),
@@ -260,7 +260,7 @@ fn piece_of(piece: &Piece, shown: &Shown<'_>, out: &mut Vec<u8>) {
 }
 
 /// Writes one JSON object. `gaps` is the whitespace before a field, before the closing brace, and after a colon.
-fn json(shown: &Shown<'_>, out: &mut Vec<u8>, gaps: (&str, &str, &str)) {
+fn json(shown: &OutputRecord<'_>, out: &mut Vec<u8>, gaps: (&str, &str, &str)) {
     let (before, end, after) = gaps;
     let record = shown.record;
     let name = |out: &mut Vec<u8>, name: &str, first: bool| {
@@ -312,7 +312,7 @@ fn json_text(text: &str, out: &mut Vec<u8>) {
     let _ = serde_json::to_writer(out, text);
 }
 
-fn hex(shown: &Shown<'_>, out: &mut Vec<u8>) {
+fn hex(shown: &OutputRecord<'_>, out: &mut Vec<u8>) {
     let record = shown.record;
     put(out, format_args!("{}-{}@{} {}\n", shown.topic, shown.partition, record.offset, record.timestamp));
     let mut dump = |what: &[u8], bytes: Option<&[u8]>| match bytes {
@@ -363,7 +363,7 @@ mod tests {
             let record = &record.unwrap();
             let timestamp_type = decoded.header.timestamp_type();
             output
-                .write(&Shown { topic: "t", partition: 2, leader_epoch: 3, timestamp_type, record }, &mut out)
+                .write(&OutputRecord { topic: "t", partition: 2, leader_epoch: 3, timestamp_type, record }, &mut out)
                 .unwrap();
         }
         String::from_utf8_lossy(&out).into_owned()

@@ -9,37 +9,41 @@ use kq::error::ErrorCode;
 use std::collections::BTreeMap;
 
 /// A topic name and partition index.
-pub type Place = (String, i32);
+pub type TopicPartition = (String, i32);
 
 const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;
 
 /// Looks up offsets and caches the results.
-pub struct Places<'k> {
+pub struct OffsetResolver<'k> {
     kafka: &'k mut Kafka,
     isolation_level: i8,
-    asked: BTreeMap<i64, BTreeMap<Place, i64>>,
+    cache: BTreeMap<i64, BTreeMap<TopicPartition, i64>>,
 }
 
-impl<'k> Places<'k> {
+impl<'k> OffsetResolver<'k> {
     pub fn new(kafka: &'k mut Kafka, isolation_level: i8) -> Self {
-        Places { kafka, isolation_level, asked: BTreeMap::new() }
+        OffsetResolver { kafka, isolation_level, cache: BTreeMap::new() }
     }
 
     /// The offset of `point` in each partition, clamped to the available range.
     ///
     /// # Errors
     /// Fails if a leader cannot be reached.
-    pub fn offsets(&mut self, partitions: &[Place], point: Point) -> Result<BTreeMap<Place, i64>, Failure> {
-        let start = self.ask(partitions, EARLIEST)?;
-        let end = self.ask(partitions, LATEST)?;
+    pub fn offsets(
+        &mut self,
+        partitions: &[TopicPartition],
+        point: Point,
+    ) -> Result<BTreeMap<TopicPartition, i64>, Failure> {
+        let start = self.list_offsets(partitions, EARLIEST)?;
+        let end = self.list_offsets(partitions, LATEST)?;
         let found = match point {
-            Point::Time(time) => self.ask(partitions, time.max(0))?,
+            Point::Time(time) => self.list_offsets(partitions, time.max(0))?,
             _ => BTreeMap::new(),
         };
         let mut offsets = BTreeMap::new();
         for place in partitions {
-            let at = |of: &BTreeMap<Place, i64>| of.get(place).copied().unwrap_or(-1);
+            let at = |of: &BTreeMap<TopicPartition, i64>| of.get(place).copied().unwrap_or(-1);
             let (start, end) = (at(&start), at(&end));
             let offset = match point {
                 Point::Start => start,
@@ -58,12 +62,16 @@ impl<'k> Places<'k> {
     }
 
     /// Sends ListOffsets for a timestamp, `EARLIEST` or `LATEST`, and caches the result.
-    fn ask(&mut self, partitions: &[Place], timestamp: i64) -> Result<BTreeMap<Place, i64>, Failure> {
-        let mut found: BTreeMap<Place, i64> = self.asked.get(&timestamp).cloned().unwrap_or_default();
+    fn list_offsets(
+        &mut self,
+        partitions: &[TopicPartition],
+        timestamp: i64,
+    ) -> Result<BTreeMap<TopicPartition, i64>, Failure> {
+        let mut found: BTreeMap<TopicPartition, i64> = self.cache.get(&timestamp).cloned().unwrap_or_default();
         let mut retry = self.kafka.retry();
         loop {
             let mut trouble = None;
-            let mut by_leader: BTreeMap<i32, Vec<&Place>> = BTreeMap::new();
+            let mut by_leader: BTreeMap<i32, Vec<&TopicPartition>> = BTreeMap::new();
             for place in partitions.iter().filter(|place| !found.contains_key(*place)) {
                 match self.kafka.cluster.leader(&place.0, place.1) {
                     Ok(leader) => by_leader.entry(leader.id).or_default().push(place),
@@ -99,12 +107,12 @@ impl<'k> Places<'k> {
             }
             let Some(((topic, partition), code)) = trouble else { break };
             if verdict(code) == Verdict::Fail || !self.kafka.pause(&mut retry) {
-                return Err(Failure::answered(code, format!("offsets of {topic}-{partition}"), None));
+                return Err(Failure::from_error_code(code, format!("offsets of {topic}-{partition}"), None));
             }
             let topics: Vec<&str> = partitions.iter().map(|place| place.0.as_str()).collect();
             self.kafka.refresh(&topics)?;
         }
-        self.asked.insert(timestamp, found.clone());
+        self.cache.insert(timestamp, found.clone());
         Ok(found)
     }
 }

@@ -1,6 +1,6 @@
 //! Flags of `kq console-producer`: Kafka's current and deprecated long flags, plus short options.
 
-use crate::args::{ConnectArgs, StoryArgs};
+use crate::args::{ConnectArgs, VerbosityArgs};
 use crate::cmd::console::{Properties, Template};
 use crate::failure::Failure;
 use crate::kafka::Settings;
@@ -19,7 +19,7 @@ const DELIVERY_DEFAULT: Duration = Duration::from_secs(120);
 
 /// The input format.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, ValueEnum)]
-pub enum Form {
+pub enum InputFormat {
     /// One record per line, parsed according to the reader properties
     #[default]
     Raw,
@@ -134,7 +134,7 @@ pub struct ProducerArgs {
 
     /// Input format
     #[arg(long, value_name = "FORM", value_enum, help_heading = "Input")]
-    pub input: Option<Form>,
+    pub input: Option<InputFormat>,
     /// Input template: %k key, %v value, %h headers (a=1,b=2), %p partition, %T timestamp; \t and \n are allowed as
     /// separators. The trailing literal text terminates a record
     #[arg(short = 'f', long, value_name = "TEMPLATE", conflicts_with = "input", help_heading = "Input")]
@@ -203,12 +203,12 @@ pub struct ProducerArgs {
     #[command(flatten)]
     pub connect: ConnectArgs,
     #[command(flatten)]
-    pub story: StoryArgs,
+    pub story: VerbosityArgs,
 }
 
 /// The resolved producer settings.
 #[derive(Clone, Debug)]
-pub struct Sending {
+pub struct ProducerConfig {
     pub compression: Compression,
     pub acks: i16,
     /// `enable.idempotence`
@@ -245,7 +245,7 @@ impl ProducerArgs {
     ///
     /// # Errors
     /// Returns a usage error for invalid or conflicting settings.
-    pub fn sending(&self, settings: &Settings) -> Result<Sending, Failure> {
+    pub fn producer_config(&self, settings: &Settings) -> Result<ProducerConfig, Failure> {
         let setting = |name: &str, parse: fn(&str) -> Result<i16, String>| {
             settings.get(name).map(parse).transpose().map_err(|why| Failure::usage(format!("{name}: {why}")))
         };
@@ -273,7 +273,7 @@ impl ProducerArgs {
             Some(bytes) => bytes,
             None => bytes("batch.size", BATCH_BYTES_DEFAULT)?,
         };
-        Ok(Sending {
+        Ok(ProducerConfig {
             compression,
             acks,
             idempotent: acks == -1 && wants_idempotence != Some("false"),

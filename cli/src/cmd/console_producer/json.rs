@@ -10,7 +10,7 @@ use serde_json::value::RawValue;
 /// One input line. Fields stay raw JSON, because a parsed tree would round numbers and use much more memory.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Line<'a> {
+struct JsonRecord<'a> {
     #[serde(borrow)]
     key: Option<&'a RawValue>,
     /// A missing value is an error, and a null value is a tombstone.
@@ -46,7 +46,7 @@ pub fn parse(line: &[u8]) -> Result<Message<'static>, String> {
     if !line.trim_ascii_start().starts_with(b"{") {
         return Err(format!("not a JSON object; {SHAPE}"));
     }
-    let line: Line<'_> = serde_json::from_slice(line).map_err(|error| match error.is_data() {
+    let line: JsonRecord<'_> = serde_json::from_slice(line).map_err(|error| match error.is_data() {
         true => format!("{}; {SHAPE}", json_error(&error)),
         false => format!("invalid JSON: {}", json_error(&error)),
     })?;

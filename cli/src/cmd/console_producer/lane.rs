@@ -14,7 +14,7 @@ pub struct Batch {
     /// Number of records sealed before this batch, used to restore the order on retry.
     pub order: u64,
     /// When the batch was sealed.
-    pub made: Instant,
+    pub sealed_at: Instant,
     /// Number of times that the broker has rejected the batch.
     pub tries: u64,
 }
@@ -42,7 +42,7 @@ impl Batch {
                 let sequence = add_sequence(header.base_sequence, from);
                 builder.set_producer(header.producer_id, header.producer_epoch, sequence);
             }
-            Batch { bytes: builder.finish(), order: self.order + from as u64, made: self.made, tries: 0 }
+            Batch { bytes: builder.finish(), order: self.order + from as u64, sealed_at: self.sealed_at, tries: 0 }
         };
         let half = header.count / 2;
         vec![build(0, half), build(half, header.count)]
@@ -50,7 +50,7 @@ impl Batch {
 }
 
 /// The batches of one partition that have not been sent yet.
-pub struct Lane {
+pub struct PartitionQueue {
     pub index: i32,
     /// The batch being filled, and when it was opened.
     pub open: Option<(Builder, Instant)>,
@@ -59,20 +59,20 @@ pub struct Lane {
     /// The sequence number of the next batch's first record.
     pub next_sequence: i32,
     /// Whether the partition has a leader according to the latest metadata.
-    pub led: bool,
+    pub has_leader: bool,
 }
 
-impl Lane {
-    pub fn new(index: i32) -> Lane {
-        Lane { index, open: None, ready: VecDeque::new(), next_sequence: 0, led: true }
+impl PartitionQueue {
+    pub fn new(index: i32) -> PartitionQueue {
+        PartitionQueue { index, open: None, ready: VecDeque::new(), next_sequence: 0, has_leader: true }
     }
 }
 
 /// A connection to a leader, with its in-flight requests.
-pub struct Wire {
+pub struct LeaderConnection {
     pub link: Link,
     /// The in-flight requests, oldest first. Each holds its batches and their partition queue indexes.
-    pub sent: VecDeque<Vec<(usize, Batch)>>,
+    pub in_flight: VecDeque<Vec<(usize, Batch)>>,
 }
 
 #[cfg(test)]
@@ -85,7 +85,7 @@ mod tests {
         let mut builder = Builder::new(Codec::Gzip, None);
         (0..5).for_each(|i| builder.push(i, Some(b"k"), Some(&[i as u8]), &[(b"h", None)]));
         builder.set_producer(9, 2, i32::MAX - 1);
-        let batch = Batch { bytes: builder.finish(), order: 3, made: Instant::now(), tries: 1 };
+        let batch = Batch { bytes: builder.finish(), order: 3, sealed_at: Instant::now(), tries: 1 };
         let halves = batch.halves(Compression { codec: Codec::Zstd, level: None });
         let shown: Vec<_> = halves
             .iter()

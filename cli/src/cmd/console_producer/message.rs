@@ -45,11 +45,11 @@ impl<'a> Message<'a> {
 }
 
 /// The bytes before and after a separator, or `None` if it was not found.
-type Cut<'a> = Option<(&'a [u8], &'a [u8])>;
+type Split<'a> = Option<(&'a [u8], &'a [u8])>;
 
 /// The equivalent of Kafka's `LineMessageReader`.
 #[derive(Clone, Debug)]
-pub struct Lines {
+pub struct LineReader {
     parse_key: bool,
     parse_headers: bool,
     ignore_error: bool,
@@ -60,10 +60,10 @@ pub struct Lines {
     null_marker: Option<Vec<u8>>,
 }
 
-impl Lines {
+impl LineReader {
     /// Builds the reader from its properties.
-    pub fn new(properties: &Properties) -> Lines {
-        Lines {
+    pub fn new(properties: &Properties) -> LineReader {
+        LineReader {
             parse_key: properties.flag("parse.key", "false"),
             parse_headers: properties.flag("parse.headers", "false"),
             ignore_error: properties.flag("ignore.error", "false"),
@@ -100,7 +100,7 @@ impl Lines {
         Ok(message)
     }
 
-    fn cut<'a>(&self, text: &'a [u8], at: &[u8], what: &str) -> Result<Cut<'a>, String> {
+    fn cut<'a>(&self, text: &'a [u8], at: &[u8], what: &str) -> Result<Split<'a>, String> {
         match split_once(text, at) {
             None if !self.ignore_error => Err(format!("no {what} found: '{}'", quoted(text))),
             found => Ok(found),
@@ -257,7 +257,7 @@ pub fn find(text: &[u8], what: &[u8]) -> Option<usize> {
     }
 }
 
-fn split_once<'a>(text: &'a [u8], at: &[u8]) -> Cut<'a> {
+fn split_once<'a>(text: &'a [u8], at: &[u8]) -> Split<'a> {
     let index = find(text, at)?;
     Some((&text[..index], &text[index + at.len()..]))
 }
@@ -266,9 +266,9 @@ fn split_once<'a>(text: &'a [u8], at: &[u8]) -> Cut<'a> {
 pub mod tests {
     use super::*;
 
-    fn lines(flags: &[&str]) -> Lines {
+    fn lines(flags: &[&str]) -> LineReader {
         let flags: Vec<_> = flags.iter().map(|flag| (*flag).to_string()).collect();
-        Lines::new(&Properties::load(None, "--reader-property", &flags).unwrap())
+        LineReader::new(&Properties::load(None, "--reader-property", &flags).unwrap())
     }
 
     /// `key|value|header=value…`, null as NULL.

@@ -21,10 +21,10 @@ use crate::failure::Failure;
 use crate::kafka::Kafka;
 use crate::time::now_ms;
 use crate::ui::Ui;
-use args::Form;
-use message::{Lines, Message};
+use args::InputFormat;
+use message::{LineReader, Message};
 use sender::Sender;
-use source::{Cut, Source};
+use source::{Delimiter, Source};
 use std::borrow::Cow;
 use std::io::IsTerminal;
 use std::sync::Arc;
@@ -32,11 +32,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 /// Maximum sleep between checks for Ctrl-C while rate limiting.
-const NAP: Duration = Duration::from_millis(100);
+const SLEEP_MAX: Duration = Duration::from_millis(100);
 
 /// The parser for the selected input format.
 enum Reader {
-    Lines(Lines),
+    Lines(LineReader),
     Template(Vec<Piece>),
     Json,
     Csv(Option<Box<csv::Table>>),
@@ -73,15 +73,15 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &ProducerArgs) -> Result<(), Failure> {
     let (reader, cut) = match (&args.format, args.input.unwrap_or_default()) {
         (Some(template), _) => {
             let (pieces, end) = message::split_end(template);
-            (Reader::Template(pieces), if end == b"\n" { Cut::Line } else { Cut::Bytes(end) })
+            (Reader::Template(pieces), if end == b"\n" { Delimiter::Line } else { Delimiter::Bytes(end) })
         }
-        (None, Form::Raw) => (Reader::Lines(Lines::new(&properties)), Cut::Line),
-        (None, Form::Json) => (Reader::Json, Cut::TextLine),
-        (None, Form::Csv) => (Reader::Csv(None), Cut::TextLine),
+        (None, InputFormat::Raw) => (Reader::Lines(LineReader::new(&properties)), Delimiter::Line),
+        (None, InputFormat::Json) => (Reader::Json, Delimiter::TextLine),
+        (None, InputFormat::Csv) => (Reader::Csv(None), Delimiter::TextLine),
     };
     let mut source = Source::open(args.file.as_deref(), cut)?;
     let mut kafka = ctx.kafka(ui, &args.connect(), args.max_block_ms.map(Duration::from_millis))?;
-    let sending = args.sending(kafka.settings())?;
+    let sending = args.producer_config(kafka.settings())?;
     let linger = sending.linger;
     let mut sender = Sender::new(&mut kafka, &args.topic, sending, args.ack_format.clone())?;
     if let Some(partition) = args.partition.filter(|&partition| !sender.has_partition(partition)) {
@@ -124,13 +124,13 @@ impl Job<'_> {
                 let lacked_heading = matches!(self.reader, Reader::Csv(None));
                 self.take(ui, kafka, sender, source.bytes(range))?;
                 if let (true, Reader::Csv(Some(table))) = (lacked_heading, &self.reader) {
-                    source.cut_rows(table.delimiter());
+                    source.use_csv_rows(table.delimiter());
                 }
                 if self.interrupted.load(Ordering::Relaxed) {
                     return Ok(());
                 }
             }
-            sender.send_old(kafka, ui)?;
+            sender.send_lingered(kafka, ui)?;
             progress.iter().for_each(|progress| progress.at(source.read_bytes));
             if !source.is_ready(Some(Duration::ZERO)) {
                 if !sender.is_idle() && !source.is_ready(Some(self.linger)) {
@@ -215,8 +215,8 @@ impl Job<'_> {
                 flushed = true;
                 continue;
             }
-            std::thread::sleep(left.min(NAP));
+            std::thread::sleep(left.min(SLEEP_MAX));
         }
-        sender.send_old(kafka, ui)
+        sender.send_lingered(kafka, ui)
     }
 }

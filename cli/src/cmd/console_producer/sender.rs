@@ -4,8 +4,8 @@
 //! then resends in the original order with the original sequence numbers, so that the broker can detect duplicates. A
 //! batch that fails permanently leaves a sequence gap, so the sender then gets a new producer ID.
 
-use super::args::Sending;
-use super::lane::{Batch, Lane, Wire};
+use super::args::ProducerConfig;
+use super::lane::{Batch, LeaderConnection, PartitionQueue};
 use super::partitioner;
 use crate::cmd::console::Template;
 use crate::cmd::console::template::{Field, Piece};
@@ -26,31 +26,31 @@ use std::io::Write;
 use std::time::{Duration, Instant};
 
 /// How long to wait for a missing topic to be created.
-const MISSING_TOPIC_PATIENCE: Duration = Duration::from_secs(3);
+const MISSING_TOPIC_WAIT: Duration = Duration::from_secs(3);
 /// Maximum number of failures that are reported individually.
-const FAILURES_TOLD_MAX: u64 = 10;
+const FAILURES_REPORTED_MAX: u64 = 10;
 
 /// Sends records to one topic.
 pub struct Sender {
     topic: String,
-    sending: Sending,
+    config: ProducerConfig,
     ack_format: Option<Template>,
-    lanes: Vec<Lane>,
-    wires: BTreeMap<i32, Wire>,
+    queues: Vec<PartitionQueue>,
+    connections: BTreeMap<i32, LeaderConnection>,
     producer: Option<(i64, i16)>,
     sticky: usize,
     open_bytes: usize,
     next_order: u64,
-    again: Vec<(usize, Batch)>,
+    to_retry: Vec<(usize, Batch)>,
     /// There is a sequence gap, so a new producer ID is needed.
-    broken: bool,
+    sequence_gap: bool,
     /// A partition has no leader, so a metadata refresh is needed.
     leaderless: bool,
     /// Number of records acknowledged or, with acks=0, sent.
     pub produced: u64,
     /// Number of records that failed permanently.
     pub failed: u64,
-    told: u64,
+    failure_count: u64,
 }
 
 impl Sender {
@@ -61,7 +61,7 @@ impl Sender {
     pub fn new(
         kafka: &mut Kafka,
         topic: &str,
-        sending: Sending,
+        sending: ProducerConfig,
         ack_format: Option<Template>,
     ) -> Result<Sender, Failure> {
         let started = Instant::now();
@@ -70,24 +70,25 @@ impl Sender {
             kafka.refresh_creating(&[topic])?;
             let missing =
                 kafka.cluster.topics.get(topic).map_or(ErrorCode::UnknownTopicOrPartition, |topic| topic.error);
-            let patient = missing != ErrorCode::UnknownTopicOrPartition || started.elapsed() < MISSING_TOPIC_PATIENCE;
+            let patient = missing != ErrorCode::UnknownTopicOrPartition || started.elapsed() < MISSING_TOPIC_WAIT;
             // One leader is enough to start. Other partitions may get a leader before their records time out.
             let led = missing.is_none() && leaders(kafka, topic).any(|leader| leader.is_ok());
             if led {
                 break;
             }
             if !missing.is_none() && (verdict(missing) == Verdict::Fail || !patient) {
-                return Err(Failure::answered(missing, format!("topic {topic}"), None).hint(format!(
+                return Err(Failure::from_error_code(missing, format!("topic {topic}"), None).hint(format!(
                     "create it with `kq topic create {topic}`, or list the topics with `kq topic list`"
                 )));
             }
             if !kafka.pause(&mut retry) {
                 let code = leaders(kafka, topic).find_map(Result::err).unwrap_or(missing);
-                return Err(Failure::answered(code, format!("topic {topic}"), None));
+                return Err(Failure::from_error_code(code, format!("topic {topic}"), None));
             }
         }
         let partitions = kafka.cluster.topics.get(topic).map(|topic| &topic.partitions[..]).unwrap_or_default();
-        let lanes: Vec<Lane> = partitions.iter().map(|partition| Lane::new(partition.index)).collect();
+        let lanes: Vec<PartitionQueue> =
+            partitions.iter().map(|partition| PartitionQueue::new(partition.index)).collect();
         if lanes.is_empty() {
             return Err(Failure::new("UNKNOWN_TOPIC_OR_PARTITION", format!("topic {topic} has no partitions")));
         }
@@ -96,39 +97,39 @@ impl Sender {
         let sticky = led.get(started.elapsed().subsec_nanos() as usize % led.len().max(1)).copied().unwrap_or(0);
         let mut sender = Sender {
             topic: topic.to_string(),
-            sending,
+            config: sending,
             ack_format,
-            lanes,
-            wires: BTreeMap::new(),
+            queues: lanes,
+            connections: BTreeMap::new(),
             producer: None,
             sticky,
             open_bytes: 0,
             next_order: 0,
-            again: Vec::new(),
-            broken: false,
+            to_retry: Vec::new(),
+            sequence_gap: false,
             leaderless: false,
             produced: 0,
             failed: 0,
-            told: 0,
+            failure_count: 0,
         };
-        sender.note_leaders(kafka);
-        sender.begin(kafka)?;
+        sender.update_leaders(kafka);
+        sender.init_producer_id(kafka)?;
         Ok(sender)
     }
 
-    fn note_leaders(&mut self, kafka: &Kafka) {
-        for lane in &mut self.lanes {
-            lane.led = kafka.cluster.leader(&self.topic, lane.index).is_ok();
+    fn update_leaders(&mut self, kafka: &Kafka) {
+        for lane in &mut self.queues {
+            lane.has_leader = kafka.cluster.leader(&self.topic, lane.index).is_ok();
         }
     }
 
     /// Whether the topic has partition `index`.
     pub fn has_partition(&self, index: i32) -> bool {
-        self.lane(index).is_some()
+        self.queue_index(index).is_some()
     }
 
-    fn lane(&self, index: i32) -> Option<usize> {
-        self.lanes.iter().position(|lane| lane.index == index)
+    fn queue_index(&self, index: i32) -> Option<usize> {
+        self.queues.iter().position(|lane| lane.index == index)
     }
 
     /// Appends a record and sends any batches that are full.
@@ -148,18 +149,18 @@ impl Sender {
     ) -> Result<(), Failure> {
         if let Some(index) = partition.filter(|index| !self.has_partition(*index)) {
             let message = format!("topic {} has no partition {index}", self.topic);
-            self.give_up(ui, 1, Failure::new(ErrorCode::UnknownTopicOrPartition.name(), message));
+            self.fail_records(ui, 1, Failure::new(ErrorCode::UnknownTopicOrPartition.name(), message));
             return Ok(());
         }
-        let at = match (partition.and_then(|index| self.lane(index)), key) {
+        let at = match (partition.and_then(|index| self.queue_index(index)), key) {
             (Some(at), _) => at,
-            (None, Some(key)) => partitioner::of_key(key, self.lanes.len()),
+            (None, Some(key)) => partitioner::of_key(key, self.queues.len()),
             (None, None) => self.sticky,
         };
         let size = Builder::size_of(key, value, headers);
-        if size > self.sending.request_bytes_max {
-            let max = self.sending.request_bytes_max;
-            self.give_up(
+        if size > self.config.request_bytes_max {
+            let max = self.config.request_bytes_max;
+            self.fail_records(
                 ui,
                 1,
                 Failure::new("MESSAGE_TOO_LARGE", format!("a record of {size} bytes exceeds the limit of {max}"))
@@ -167,18 +168,18 @@ impl Sender {
             );
             return Ok(());
         }
-        if self.lanes[at].open.as_ref().is_some_and(|(builder, _)| builder.size() + size > self.sending.batch_bytes) {
+        if self.queues[at].open.as_ref().is_some_and(|(builder, _)| builder.size() + size > self.config.batch_bytes) {
             self.seal(at);
             self.pump(kafka, ui)?;
         }
-        let sending = &self.sending;
-        let (builder, _) = self.lanes[at].open.get_or_insert_with(|| {
+        let sending = &self.config;
+        let (builder, _) = self.queues[at].open.get_or_insert_with(|| {
             let room = sending.batch_bytes.clamp(1024, 1 << 20);
             (Builder::with_capacity(sending.compression.codec, sending.compression.level, room), Instant::now())
         });
         builder.push(timestamp, key, value, headers);
         self.open_bytes += size;
-        if self.open_bytes > self.sending.memory_bytes {
+        if self.open_bytes > self.config.memory_bytes {
             self.seal_all();
             self.pump(kafka, ui)?;
         }
@@ -189,12 +190,12 @@ impl Sender {
     ///
     /// # Errors
     /// Same as [`Sender::push`].
-    pub fn send_old(&mut self, kafka: &mut Kafka, ui: &mut Ui) -> Result<(), Failure> {
-        let linger = self.sending.linger;
-        let old: Vec<usize> = (0..self.lanes.len())
-            .filter(|&at| self.lanes[at].open.as_ref().is_some_and(|(_, opened)| opened.elapsed() >= linger))
+    pub fn send_lingered(&mut self, kafka: &mut Kafka, ui: &mut Ui) -> Result<(), Failure> {
+        let linger = self.config.linger;
+        let old: Vec<usize> = (0..self.queues.len())
+            .filter(|&at| self.queues[at].open.as_ref().is_some_and(|(_, opened)| opened.elapsed() >= linger))
             .collect();
-        if old.is_empty() && !self.is_in_trouble() {
+        if old.is_empty() && !self.needs_recovery() {
             return Ok(());
         }
         old.into_iter().for_each(|at| self.seal(at));
@@ -203,9 +204,9 @@ impl Sender {
 
     /// Whether no records are buffered or in flight.
     pub fn is_idle(&self) -> bool {
-        self.again.is_empty()
-            && self.lanes.iter().all(|lane| lane.open.is_none() && lane.ready.is_empty())
-            && self.wires.values().all(|wire| wire.sent.is_empty())
+        self.to_retry.is_empty()
+            && self.queues.iter().all(|lane| lane.open.is_none() && lane.ready.is_empty())
+            && self.connections.values().all(|wire| wire.in_flight.is_empty())
     }
 
     /// Sends all buffered records and waits for the responses.
@@ -226,32 +227,34 @@ impl Sender {
     pub fn flush_some(&mut self, kafka: &mut Kafka, ui: &mut Ui) -> Result<(), Failure> {
         self.seal_all();
         self.pump(kafka, ui)?;
-        if let Some(&leader) = self.wires.iter().find(|(_, wire)| !wire.sent.is_empty()).map(|(leader, _)| leader) {
+        if let Some(&leader) =
+            self.connections.iter().find(|(_, wire)| !wire.in_flight.is_empty()).map(|(leader, _)| leader)
+        {
             self.receive(kafka, ui, leader)?;
         }
         ui.flush()
     }
 
     fn seal_all(&mut self) {
-        (0..self.lanes.len()).for_each(|at| self.seal(at));
+        (0..self.queues.len()).for_each(|at| self.seal(at));
         self.open_bytes = 0;
     }
 
     fn seal(&mut self, at: usize) {
-        let lane = &mut self.lanes[at];
+        let lane = &mut self.queues[at];
         let Some((mut builder, _)) = lane.open.take() else { return };
         self.open_bytes = self.open_bytes.saturating_sub(builder.size());
         if let Some((id, epoch)) = self.producer {
             builder.set_producer(id, epoch, lane.next_sequence);
             lane.next_sequence = add_sequence(lane.next_sequence, builder.len() as i32);
         }
-        let batch = Batch { bytes: builder.finish(), order: self.next_order, made: Instant::now(), tries: 0 };
+        let batch = Batch { bytes: builder.finish(), order: self.next_order, sealed_at: Instant::now(), tries: 0 };
         self.next_order += batch.records();
         lane.ready.push_back(batch);
         if at == self.sticky {
-            let count = self.lanes.len();
+            let count = self.queues.len();
             let mut next = (1..=count).map(|step| (at + step) % count);
-            self.sticky = next.find(|next| self.lanes[*next].led).unwrap_or((at + 1) % count);
+            self.sticky = next.find(|next| self.queues[*next].has_leader).unwrap_or((at + 1) % count);
         }
     }
 
@@ -259,11 +262,11 @@ impl Sender {
     fn pump(&mut self, kafka: &mut Kafka, ui: &mut Ui) -> Result<(), Failure> {
         kafka.set_deadline(Instant::now() + kafka.settings().timeout);
         loop {
-            if self.is_in_trouble() {
+            if self.needs_recovery() {
                 self.recover(kafka, ui)?;
             }
             let mut by_leader: BTreeMap<i32, Vec<usize>> = BTreeMap::new();
-            for (at, lane) in self.lanes.iter().enumerate().filter(|(_, lane)| !lane.ready.is_empty()) {
+            for (at, lane) in self.queues.iter().enumerate().filter(|(_, lane)| !lane.ready.is_empty()) {
                 match kafka.cluster.leader(&self.topic, lane.index) {
                     Ok(leader) => by_leader.entry(leader.id).or_default().push(at),
                     Err(_) => self.leaderless = true,
@@ -271,65 +274,67 @@ impl Sender {
             }
             if by_leader.is_empty() {
                 // Batches for leaderless partitions wait for the next call, unless the buffer is full.
-                let held: usize = self.lanes.iter().flat_map(|lane| &lane.ready).map(|batch| batch.bytes.len()).sum();
-                if held > self.sending.memory_bytes {
+                let held: usize = self.queues.iter().flat_map(|lane| &lane.ready).map(|batch| batch.bytes.len()).sum();
+                if held > self.config.memory_bytes {
                     continue;
                 }
                 return Ok(());
             }
             for (leader, lanes) in by_leader {
-                if self.wires.get(&leader).is_some_and(|wire| wire.sent.len() >= self.sending.in_flight_max) {
+                if self.connections.get(&leader).is_some_and(|wire| wire.in_flight.len() >= self.config.in_flight_max) {
                     self.receive(kafka, ui, leader)?;
                 } else if let Err(failure) = self.send(kafka, ui, leader, &lanes) {
-                    self.lost(ui, leader, failure);
+                    self.handle_disconnect(ui, leader, failure);
                 }
                 // Stop early only for retries: a leaderless partition must not block the others.
-                if self.broken || !self.again.is_empty() {
+                if self.sequence_gap || !self.to_retry.is_empty() {
                     break;
                 }
             }
         }
     }
 
-    fn is_in_trouble(&self) -> bool {
-        self.broken || self.leaderless || !self.again.is_empty()
+    fn needs_recovery(&self) -> bool {
+        self.sequence_gap || self.leaderless || !self.to_retry.is_empty()
     }
 
     fn send(&mut self, kafka: &mut Kafka, ui: &mut Ui, leader: i32, lanes: &[usize]) -> Result<(), Failure> {
         let mut batches: Vec<(usize, Batch)> = Vec::new();
         let mut bytes = 0;
         for &at in lanes {
-            let ready = &mut self.lanes[at].ready;
+            let ready = &mut self.queues[at].ready;
             let Some(size) = ready.front().map(|batch| batch.bytes.len()) else { continue };
-            if bytes > 0 && bytes + size > self.sending.request_bytes_max {
+            if bytes > 0 && bytes + size > self.config.request_bytes_max {
                 break;
             }
             bytes += size;
             batches.extend(ready.pop_front().map(|batch| (at, batch)));
         }
-        let opened = match self.wires.contains_key(&leader) {
+        let opened = match self.connections.contains_key(&leader) {
             true => Ok(None),
             false => kafka.open(leader).map(Some),
         };
         match opened {
             Ok(None) => {}
-            Ok(Some(link)) => drop(self.wires.insert(leader, Wire { link, sent: VecDeque::new() })),
+            Ok(Some(link)) => {
+                drop(self.connections.insert(leader, LeaderConnection { link, in_flight: VecDeque::new() }))
+            }
             Err(failure) => {
-                self.again.extend(batches);
+                self.to_retry.extend(batches);
                 return Err(failure);
             }
         }
-        let Some(wire) = self.wires.get_mut(&leader) else { return Ok(()) };
+        let Some(wire) = self.connections.get_mut(&leader) else { return Ok(()) };
         let partition_data = batches
             .iter()
             .map(|(at, batch)| PartitionProduceData {
-                index: self.lanes[*at].index,
+                index: self.queues[*at].index,
                 records: Some(Records::Bytes(Cow::Borrowed(&batch.bytes))),
             })
             .collect();
         let request = ProduceRequest {
             transactional_id: None,
-            acks: self.sending.acks,
+            acks: self.config.acks,
             timeout_ms: i32::try_from(kafka.settings().request_timeout.as_millis()).unwrap_or(i32::MAX),
             topic_data: vec![TopicProduceData {
                 name: self.topic.as_str().into(),
@@ -337,24 +342,24 @@ impl Sender {
                 ..Default::default()
             }],
         };
-        let sent = match self.sending.acks {
-            0 => wire.link.send_unanswered::<Produce>(&request, PRODUCE_VERSION_MAX),
+        let sent = match self.config.acks {
+            0 => wire.link.send_without_response::<Produce>(&request, PRODUCE_VERSION_MAX),
             _ => wire.link.send_up_to::<Produce>(&request, PRODUCE_VERSION_MAX),
         };
         drop(request);
         match sent.and_then(|()| wire.link.flush()) {
-            Ok(()) if self.sending.acks == 0 => {
+            Ok(()) if self.config.acks == 0 => {
                 for (at, batch) in batches {
                     self.acknowledge(ui, at, &batch, -1, -1)?;
                 }
                 Ok(())
             }
             Ok(()) => {
-                wire.sent.push_back(batches);
+                wire.in_flight.push_back(batches);
                 Ok(())
             }
             Err(failure) => {
-                self.again.extend(batches);
+                self.to_retry.extend(batches);
                 Err(failure)
             }
         }
@@ -363,21 +368,21 @@ impl Sender {
     /// Handles the response to the oldest in-flight request to `leader`.
     fn receive(&mut self, kafka: &mut Kafka, ui: &mut Ui, leader: i32) -> Result<(), Failure> {
         let deadline = Instant::now() + kafka.settings().request_timeout;
-        let Some(wire) = self.wires.get_mut(&leader) else { return Ok(()) };
-        if wire.sent.is_empty() {
+        let Some(wire) = self.connections.get_mut(&leader) else { return Ok(()) };
+        if wire.in_flight.is_empty() {
             return Ok(());
         }
         let answer = match wire.link.receive::<Produce>(deadline) {
             Ok(answer) => answer,
             Err(failure) => {
-                self.lost(ui, leader, failure);
+                self.handle_disconnect(ui, leader, failure);
                 return Ok(());
             }
         };
-        let batches = wire.sent.pop_front().unwrap_or_default();
+        let batches = wire.in_flight.pop_front().unwrap_or_default();
         let response = answer.read()?;
         for (at, batch) in batches {
-            let index = self.lanes[at].index;
+            let index = self.queues[at].index;
             let found =
                 response.responses.iter().flat_map(|topic| &topic.partition_responses).find(|p| p.index == index);
             let Some(found) = found else {
@@ -393,7 +398,7 @@ impl Sender {
                 ErrorCode::None | ErrorCode::DuplicateSequenceNumber => {
                     self.acknowledge(ui, at, &batch, found.base_offset, found.log_append_time_ms)?;
                 }
-                code => self.refused(ui, at, batch, code, words),
+                code => self.handle_error(ui, at, batch, code, words),
             }
         }
         Ok(())
@@ -417,7 +422,7 @@ impl Sender {
                 let _ = match piece {
                     Piece::Bytes(bytes) => out.write_all(bytes),
                     Piece::Field(Field::Topic) => out.write_all(self.topic.as_bytes()),
-                    Piece::Field(Field::Partition) => write!(out, "{}", self.lanes[at].index),
+                    Piece::Field(Field::Partition) => write!(out, "{}", self.queues[at].index),
                     Piece::Field(Field::Offset) => write!(out, "{offset}"),
                     Piece::Field(Field::Timestamp) => write!(out, "{time}"),
                     Piece::Field(_) => Ok(()),
@@ -428,83 +433,85 @@ impl Sender {
     }
 
     /// Splits, retries or fails a batch that the broker rejected.
-    fn refused(&mut self, ui: &mut Ui, at: usize, mut batch: Batch, code: ErrorCode, words: Option<&str>) {
-        let what = format!("{}-{}", self.topic, self.lanes[at].index);
-        let failure = Failure::answered(code, format!("{what}: {} records", batch.records()), words);
+    fn handle_error(&mut self, ui: &mut Ui, at: usize, mut batch: Batch, code: ErrorCode, words: Option<&str>) {
+        let what = format!("{}-{}", self.topic, self.queues[at].index);
+        let failure = Failure::from_error_code(code, format!("{what}: {} records", batch.records()), words);
         batch.tries += 1;
-        let in_time = batch.tries <= self.sending.retries && batch.made.elapsed() < self.sending.delivery_timeout;
+        let in_time = batch.tries <= self.config.retries && batch.sealed_at.elapsed() < self.config.delivery_timeout;
         // Either an earlier batch is about to be retried, or the broker no longer knows this producer ID.
         let sequence = matches!(
             code,
             ErrorCode::OutOfOrderSequenceNumber | ErrorCode::UnknownProducerId | ErrorCode::InvalidProducerEpoch
         );
         if code == ErrorCode::MessageTooLarge && batch.records() > 1 {
-            self.again.extend(batch.halves(self.sending.compression).into_iter().map(|half| (at, half)));
+            self.to_retry.extend(batch.halves(self.config.compression).into_iter().map(|half| (at, half)));
         } else if sequence && self.producer.is_some() && in_time {
-            let gap = self.broken || self.again.iter().any(|(lane, _)| *lane == at);
-            self.broken |= !gap;
-            self.again.push((at, batch));
+            let gap = self.sequence_gap || self.to_retry.iter().any(|(lane, _)| *lane == at);
+            self.sequence_gap |= !gap;
+            self.to_retry.push((at, batch));
         } else if verdict(code) != Verdict::Fail && in_time {
             ui.detail(format!("{}; retrying", failure.message));
-            self.again.push((at, batch));
+            self.to_retry.push((at, batch));
         } else {
-            self.broken |= self.producer.is_some();
-            self.give_up(ui, batch.records(), failure);
+            self.sequence_gap |= self.producer.is_some();
+            self.fail_records(ui, batch.records(), failure);
         }
     }
 
-    fn give_up(&mut self, ui: &mut Ui, records: u64, failure: Failure) {
+    fn fail_records(&mut self, ui: &mut Ui, records: u64, failure: Failure) {
         self.failed += records;
-        self.told += 1;
-        match self.told {
-            ..=FAILURES_TOLD_MAX => ui.error(&failure),
-            n if n == FAILURES_TOLD_MAX + 1 => ui.warn("further failures are counted but not printed"),
+        self.failure_count += 1;
+        match self.failure_count {
+            ..=FAILURES_REPORTED_MAX => ui.error(&failure),
+            n if n == FAILURES_REPORTED_MAX + 1 => ui.warn("further failures are counted but not printed"),
             _ => {}
         }
     }
 
     /// Handles a lost connection. The outcome of its in-flight batches is unknown, so they are retried unless expired.
-    fn lost(&mut self, ui: &mut Ui, leader: i32, failure: Failure) {
-        let unanswered = self.wires.remove(&leader).into_iter().flat_map(|wire| wire.sent).flatten();
-        self.again.extend(unanswered);
-        let expired = |batch: &Batch| batch.made.elapsed() >= self.sending.delivery_timeout;
-        let again = std::mem::take(&mut self.again);
+    fn handle_disconnect(&mut self, ui: &mut Ui, leader: i32, failure: Failure) {
+        let unanswered = self.connections.remove(&leader).into_iter().flat_map(|wire| wire.in_flight).flatten();
+        self.to_retry.extend(unanswered);
+        let expired = |batch: &Batch| batch.sealed_at.elapsed() >= self.config.delivery_timeout;
+        let again = std::mem::take(&mut self.to_retry);
         let (late, again): (Vec<_>, Vec<_>) = again.into_iter().partition(|(_, batch)| expired(batch));
-        self.again = again;
+        self.to_retry = again;
         if late.is_empty() {
             ui.detail(format!("{}; retrying", failure.message));
             return;
         }
-        self.broken |= self.producer.is_some();
+        self.sequence_gap |= self.producer.is_some();
         let records = late.iter().map(|(_, batch)| batch.records()).sum();
-        self.give_up(ui, records, failure);
+        self.fail_records(ui, records, failure);
     }
 
     /// Waits for all in-flight requests, backs off, requeues the batches to retry in order, and refreshes metadata.
     fn recover(&mut self, kafka: &mut Kafka, ui: &mut Ui) -> Result<(), Failure> {
-        while let Some(&leader) = self.wires.iter().find(|(_, wire)| !wire.sent.is_empty()).map(|(leader, _)| leader) {
+        while let Some(&leader) =
+            self.connections.iter().find(|(_, wire)| !wire.in_flight.is_empty()).map(|(leader, _)| leader)
+        {
             self.receive(kafka, ui, leader)?;
         }
-        std::thread::sleep(self.sending.backoff);
-        for (at, batch) in std::mem::take(&mut self.again) {
-            self.lanes[at].ready.push_back(batch);
+        std::thread::sleep(self.config.backoff);
+        for (at, batch) in std::mem::take(&mut self.to_retry) {
+            self.queues[at].ready.push_back(batch);
         }
-        for lane in &mut self.lanes {
+        for lane in &mut self.queues {
             lane.ready.make_contiguous().sort_by_key(|batch| batch.order);
         }
-        kafka.set_deadline(Instant::now() + self.sending.delivery_timeout.min(Duration::from_secs(5)));
+        kafka.set_deadline(Instant::now() + self.config.delivery_timeout.min(Duration::from_secs(5)));
         let refreshed = kafka.refresh(&[self.topic.as_str()]);
         let ready = match refreshed {
-            Ok(()) if self.broken && self.producer.is_some() => self.begin(kafka),
+            Ok(()) if self.sequence_gap && self.producer.is_some() => self.init_producer_id(kafka),
             refreshed => refreshed,
         };
         match ready {
             Ok(()) => {
-                self.note_leaders(kafka);
-                let led = self.lanes.iter().all(|lane| lane.led);
-                (self.broken, self.leaderless) = (false, false);
+                self.update_leaders(kafka);
+                let led = self.queues.iter().all(|lane| lane.has_leader);
+                (self.sequence_gap, self.leaderless) = (false, false);
                 if !led {
-                    self.expire(ui, Failure::answered(ErrorCode::LeaderNotAvailable, self.topic.clone(), None));
+                    self.expire(ui, Failure::from_error_code(ErrorCode::LeaderNotAvailable, self.topic.clone(), None));
                 }
             }
             Err(failure) => self.expire(ui, failure),
@@ -515,27 +522,27 @@ impl Sender {
 
     /// Fails the batches that have exceeded the delivery timeout.
     fn expire(&mut self, ui: &mut Ui, failure: Failure) {
-        let timeout = self.sending.delivery_timeout;
+        let timeout = self.config.delivery_timeout;
         let mut late = 0;
-        for lane in &mut self.lanes {
-            while lane.ready.front().is_some_and(|batch| batch.made.elapsed() >= timeout) {
+        for lane in &mut self.queues {
+            while lane.ready.front().is_some_and(|batch| batch.sealed_at.elapsed() >= timeout) {
                 late += lane.ready.pop_front().map_or(0, |batch| batch.records());
             }
         }
         if late > 0 {
-            self.broken |= self.producer.is_some();
-            self.give_up(ui, late, failure);
+            self.sequence_gap |= self.producer.is_some();
+            self.fail_records(ui, late, failure);
         }
     }
 
     /// Gets a new producer ID and reassigns the sequence numbers of all queued batches.
-    fn begin(&mut self, kafka: &mut Kafka) -> Result<(), Failure> {
-        if !self.sending.idempotent {
+    fn init_producer_id(&mut self, kafka: &mut Kafka) -> Result<(), Failure> {
+        if !self.config.idempotent {
             return Ok(());
         }
         let served = kafka.link(To::Any)?.connection().version_of::<InitProducerId>();
         if matches!(served, Err(ClientError::NotServed { .. })) {
-            self.sending.idempotent = false;
+            self.config.idempotent = false;
             return Ok(());
         }
         let mut retry = kafka.retry();
@@ -555,10 +562,10 @@ impl Sender {
                 break;
             }
             if verdict(code) == Verdict::Fail || !kafka.pause(&mut retry) {
-                return Err(Failure::answered(code, "cannot get a producer id", None));
+                return Err(Failure::from_error_code(code, "cannot get a producer id", None));
             }
         }
-        for lane in &mut self.lanes {
+        for lane in &mut self.queues {
             lane.next_sequence = 0;
             for batch in &mut lane.ready {
                 let count = batch.header().count;

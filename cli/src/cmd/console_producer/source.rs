@@ -21,7 +21,7 @@ const TEXT_BYTES_MAX: usize = 64 << 20;
 
 /// How records are delimited.
 #[derive(Debug)]
-pub enum Cut {
+pub enum Delimiter {
     /// By LF or CRLF.
     Line,
     /// By these bytes.
@@ -45,7 +45,7 @@ enum Encoding {
 /// The input stream.
 pub struct Source {
     file: File,
-    cut: Cut,
+    delimiter: Delimiter,
     encoding: Encoding,
     bytes_max: usize,
     buffer: Vec<u8>,
@@ -62,7 +62,7 @@ impl Source {
     ///
     /// # Errors
     /// Fails if it cannot be opened.
-    pub fn open(path: Option<&Path>, cut: Cut) -> Result<Source, Failure> {
+    pub fn open(path: Option<&Path>, cut: Delimiter) -> Result<Source, Failure> {
         let file = match path {
             Some(path) => File::open(path)
                 .map_err(|error| Failure::usage(format!("--file {}: cannot be read", path.display())).because(error))?,
@@ -72,12 +72,12 @@ impl Source {
             }
         };
         let (encoding, bytes_max) = match cut {
-            Cut::TextLine | Cut::CsvRow(_) => (Encoding::Unknown, TEXT_BYTES_MAX),
-            Cut::Line | Cut::Bytes(_) => (Encoding::Bytes, RECORD_BYTES_MAX),
+            Delimiter::TextLine | Delimiter::CsvRow(_) => (Encoding::Unknown, TEXT_BYTES_MAX),
+            Delimiter::Line | Delimiter::Bytes(_) => (Encoding::Bytes, RECORD_BYTES_MAX),
         };
         Ok(Source {
             file,
-            cut,
+            delimiter: cut,
             encoding,
             bytes_max,
             buffer: Vec::new(),
@@ -90,8 +90,8 @@ impl Source {
     }
 
     /// Switches to splitting the remaining input into CSV rows.
-    pub fn cut_rows(&mut self, delimiter: u8) {
-        self.cut = Cut::CsvRow(Box::new(super::csv::parser(delimiter)));
+    pub fn use_csv_rows(&mut self, delimiter: u8) {
+        self.delimiter = Delimiter::CsvRow(Box::new(super::csv::parser(delimiter)));
     }
 
     /// The input size, if it is a regular file.
@@ -102,18 +102,18 @@ impl Source {
     /// The buffer range of the next complete record, if there is one. Read it with [`Source::bytes`].
     pub fn next(&mut self) -> Option<Range<usize>> {
         let held = &self.buffer[self.start..self.end];
-        let found = match &mut self.cut {
+        let found = match &mut self.delimiter {
             _ if matches!(self.encoding, Encoding::Unknown) => return None,
-            Cut::TextLine => {
+            Delimiter::TextLine => {
                 let at = held[self.searched..].iter().position(|byte| matches!(byte, b'\n' | b'\r'));
                 at.map(|at| self.searched + at).map(|at| (at, if held[at..].starts_with(b"\r\n") { 2 } else { 1 }))
             }
-            Cut::Line => find(&held[self.searched..], b"\n").map(|at| (self.searched + at, 1)),
-            Cut::Bytes(end) => {
+            Delimiter::Line => find(&held[self.searched..], b"\n").map(|at| (self.searched + at, 1)),
+            Delimiter::Bytes(end) => {
                 let from = self.searched.saturating_sub(end.len());
                 find(&held[from..], end).map(|at| (from + at, end.len()))
             }
-            Cut::CsvRow(parser) => csv_end(parser, &held[self.searched..]).map(|at| (self.searched + at, 1)),
+            Delimiter::CsvRow(parser) => csv_end(parser, &held[self.searched..]).map(|at| (self.searched + at, 1)),
         };
         let (mut length, gap) = match found {
             Some(found) => found,
@@ -127,10 +127,12 @@ impl Source {
         self.start += length + gap;
         self.searched = 0;
         // The parser skips empty lines and the LF of a CRLF, so strip them from the start of the row.
-        while matches!(self.cut, Cut::CsvRow(_)) && length > 0 && matches!(self.buffer[from], b'\n' | b'\r') {
+        while matches!(self.delimiter, Delimiter::CsvRow(_)) && length > 0 && matches!(self.buffer[from], b'\n' | b'\r')
+        {
             (from, length) = (from + 1, length - 1);
         }
-        if matches!(self.cut, Cut::Line) && gap > 0 && length > 0 && self.buffer[from + length - 1] == b'\r' {
+        if matches!(self.delimiter, Delimiter::Line) && gap > 0 && length > 0 && self.buffer[from + length - 1] == b'\r'
+        {
             length -= 1;
         }
         Some(from..from + length)
@@ -232,7 +234,7 @@ mod tests {
     use super::*;
     use std::io::Write;
 
-    fn records(text: impl AsRef<[u8]>, cut: Cut) -> Vec<String> {
+    fn records(text: impl AsRef<[u8]>, cut: Delimiter) -> Vec<String> {
         let mut file = tempfile::NamedTempFile::new().unwrap();
         file.write_all(text.as_ref()).unwrap();
         let mut source = Source::open(Some(file.path()), cut).unwrap();
@@ -248,11 +250,11 @@ mod tests {
     }
 
     #[test]
-    fn records_end_as_told() {
-        assert_eq!(records("a\r\nb\n\nc", Cut::Line), ["a", "b", "", "c"]);
-        assert_eq!(records("", Cut::Line), [""; 0]);
-        assert_eq!(records("a;;b;c;;", Cut::Bytes(b";;".to_vec())), ["a", "b;c"]);
-        let rows = || Cut::CsvRow(Box::new(super::super::csv::parser(b',')));
+    fn records_are_split_at_the_delimiter() {
+        assert_eq!(records("a\r\nb\n\nc", Delimiter::Line), ["a", "b", "", "c"]);
+        assert_eq!(records("", Delimiter::Line), [""; 0]);
+        assert_eq!(records("a;;b;c;;", Delimiter::Bytes(b";;".to_vec())), ["a", "b;c"]);
+        let rows = || Delimiter::CsvRow(Box::new(super::super::csv::parser(b',')));
         assert_eq!(records("a,\"b\nc\"\r\n\r\nd,e\rf", rows()), ["a,\"b\nc\"", "d,e", "f"]);
         assert_eq!(records("5\" disk\ntwo\nthree\n", rows()), ["5\" disk", "two", "three"]);
     }
@@ -263,15 +265,16 @@ mod tests {
         let text = format!("\u{feff}a\r\nb\r{long}\n");
         let utf16: Vec<u8> = text.encode_utf16().flat_map(u16::to_be_bytes).collect();
         assert!(
-            records(&text, Cut::TextLine) == ["a", "b", &long] && records(utf16, Cut::TextLine) == ["a", "b", &long]
+            records(&text, Delimiter::TextLine) == ["a", "b", &long]
+                && records(utf16, Delimiter::TextLine) == ["a", "b", &long]
         );
-        assert_eq!(records("a", Cut::TextLine), ["a"]);
+        assert_eq!(records("a", Delimiter::TextLine), ["a"]);
     }
 
     #[test]
     fn long_records_come_whole() {
         let long = "x".repeat(READ_BYTES * 3 + 7);
-        let found = records(format!("{long}\nshort\n"), Cut::Line);
+        let found = records(format!("{long}\nshort\n"), Delimiter::Line);
         assert_eq!((found.len(), found[0].len()), (2, long.len()));
     }
 }

@@ -43,7 +43,7 @@ fn read(path: &Path) -> Result<Vec<u8>, Failure> {
     kqd::input::read_bytes(path, super::SIDE_FILE_BYTES_MAX).map_err(|error| unreadable(path, &error))
 }
 
-fn sane(ui: &mut Ui, path: &Path, bytes: &[u8], entry_bytes: usize, ordered: bool) -> Result<(), Failure> {
+fn sanity_check(ui: &mut Ui, path: &Path, bytes: &[u8], entry_bytes: usize, ordered: bool) -> Result<(), Failure> {
     let corrupt = |why: &str| Err(Failure::new("CORRUPT_INDEX", format!("{}: {why}", path.display())));
     if !bytes.len().is_multiple_of(entry_bytes) {
         return corrupt("the file size is not a multiple of the entry size");
@@ -61,7 +61,7 @@ pub fn dump_offsets(ui: &mut Ui, path: &Path, args: &DumpArgs, complaints: &mut 
     let entries = offset_entries(&bytes, base);
     if args.index_sanity_check {
         let ordered = entries.is_sorted_by_key(|entry| entry.0);
-        return sane(ui, path, &bytes, OFFSET_ENTRY_BYTES, ordered);
+        return sanity_check(ui, path, &bytes, OFFSET_ENTRY_BYTES, ordered);
     }
     if bytes.is_empty() {
         return ui.text(&format!("{} is empty.\n", path.display()));
@@ -96,7 +96,7 @@ pub fn dump_times(ui: &mut Ui, path: &Path, args: &DumpArgs, complaints: &mut Ve
     let bytes = read(path)?;
     let entries = time_entries(&bytes, base);
     if args.index_sanity_check {
-        return sane(ui, path, &bytes, TIME_ENTRY_BYTES, entries.is_sorted_by_key(|entry| entry.0));
+        return sanity_check(ui, path, &bytes, TIME_ENTRY_BYTES, entries.is_sorted_by_key(|entry| entry.0));
     }
     if bytes.is_empty() {
         return ui.text(&format!("{} is empty.\n", path.display()));

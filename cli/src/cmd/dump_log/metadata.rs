@@ -15,10 +15,10 @@ use serde_json::{Map, Value, json};
 const BATCH_BYTES_MAX: usize = 256 << 20;
 
 /// The name, type ID and fields of a record type.
-struct Known(&'static str, i16, &'static StructInfo);
+struct RecordSchema(&'static str, i16, &'static StructInfo);
 
-fn known<M: Message<'static> + Field<'static>>() -> Option<Known> {
-    Some(Known(M::NAME, M::KEY, M::INNER?))
+fn schema_of<M: Message<'static> + Field<'static>>() -> Option<RecordSchema> {
+    Some(RecordSchema(M::NAME, M::KEY, M::INNER?))
 }
 
 /// Converts a record to JSON. Raft journal records have a key and contain nested records. Unknown data is shown as
@@ -34,7 +34,7 @@ pub fn to_json(key: Option<&[u8]>, value: &[u8]) -> Value {
 fn of_journal(key: u8, value: &[u8]) -> Result<Value, String> {
     Ok(match JournalRecord::read(key, value).map_err(|error| error.to_string())? {
         JournalRecord::Entry { index, term, data } => {
-            json!({ "type": "ENTRY", "index": index, "term": term, "records": within(data)? })
+            json!({ "type": "ENTRY", "index": index, "term": term, "records": nested_records(data)? })
         }
         JournalRecord::Change { index, term, data } => {
             json!({ "type": "VOTERS", "index": index, "term": term, "data": base64_of(data) })
@@ -42,7 +42,7 @@ fn of_journal(key: u8, value: &[u8]) -> Result<Value, String> {
         JournalRecord::Snapshot { index, term, voters, data, .. } => {
             let voter = |voter: &Voter| json!({ "id": voter.node(), "directoryId": voter.directory.to_text() });
             let voters: Vec<Value> = voters.iter().map(voter).collect();
-            json!({ "type": "SNAPSHOT", "index": index, "term": term, "voters": voters, "records": within(data)? })
+            json!({ "type": "SNAPSHOT", "index": index, "term": term, "voters": voters, "records": nested_records(data)? })
         }
         JournalRecord::Promises { term, vote, commit, .. } => {
             json!({ "type": "PROMISES", "term": term, "vote": node_of(vote), "commit": commit })
@@ -52,7 +52,7 @@ fn of_journal(key: u8, value: &[u8]) -> Result<Value, String> {
 }
 
 /// Converts all records in `batches` to JSON.
-fn within(batches: &[u8]) -> Result<Vec<Value>, String> {
+fn nested_records(batches: &[u8]) -> Result<Vec<Value>, String> {
     let mut all = Vec::new();
     for batch in batch::batches(batches) {
         let (_, bytes) = batch.map_err(|error| error.to_string())?;
@@ -75,20 +75,20 @@ fn parse(value: &[u8]) -> Result<Value, WireError> {
     let mut r = Reader::new(value);
     let (_frame, kind, version) = (r.uvarint()?, r.uvarint()?, r.uvarint()?);
     let all = [
-        known::<TopicRecord<'static>>(),
-        known::<PartitionRecord>(),
-        known::<ConfigRecord<'static>>(),
-        known::<PartitionChangeRecord>(),
-        known::<RemoveTopicRecord>(),
-        known::<ProducerIdsRecord>(),
-        known::<RegisterBrokerRecord<'static>>(),
-        known::<UnregisterBrokerRecord>(),
-        known::<BrokerRegistrationChangeRecord>(),
-        known::<ClearElrRecord<'static>>(),
+        schema_of::<TopicRecord<'static>>(),
+        schema_of::<PartitionRecord>(),
+        schema_of::<ConfigRecord<'static>>(),
+        schema_of::<PartitionChangeRecord>(),
+        schema_of::<RemoveTopicRecord>(),
+        schema_of::<ProducerIdsRecord>(),
+        schema_of::<RegisterBrokerRecord<'static>>(),
+        schema_of::<UnregisterBrokerRecord>(),
+        schema_of::<BrokerRegistrationChangeRecord>(),
+        schema_of::<ClearElrRecord<'static>>(),
     ];
     let version = version as i16;
     let found = all.into_iter().flatten().find(|known| i32::from(known.1) == kind as i32);
-    let Some(Known(name, _, info)) = found else {
+    let Some(RecordSchema(name, _, info)) = found else {
         let data = base64_of(r.take(r.remaining())?);
         return Ok(json!({ "type": kind, "version": version, "data": data }));
     };

@@ -8,7 +8,7 @@ mod metadata;
 mod segment;
 mod snapshot;
 
-use crate::args::StoryArgs;
+use crate::args::VerbosityArgs;
 use crate::cmd::Ctx;
 use crate::cmd::console::decoder::Decoder;
 use crate::failure::Failure;
@@ -73,11 +73,11 @@ pub struct DumpArgs {
     #[arg(long, hide = true)]
     pub share_group_state_decoder: bool,
     #[command(flatten)]
-    pub story: StoryArgs,
+    pub story: VerbosityArgs,
 }
 
 /// Options for printing a log segment.
-pub struct Depth {
+pub struct DumpOptions {
     /// Print each record.
     pub records: bool,
     /// Print keys and values.
@@ -108,7 +108,7 @@ pub fn run(ui: &mut Ui, _ctx: &Ctx, args: &DumpArgs) -> Result<(), Failure> {
             .hint("use --print-data-log to print them undecoded"));
     }
     let decoder = |class: &Option<String>| class.as_deref().map_or(Ok(Decoder::Bytes), Decoder::from_class);
-    let depth = Depth {
+    let depth = DumpOptions {
         contents: args.print_data_log || args.cluster_metadata_decoder,
         records: args.print_data_log || args.cluster_metadata_decoder || args.deep_iteration,
         metadata: !args.skip_record_metadata,

@@ -1,6 +1,6 @@
 //! Prints the batches and records of `.log` and `.checkpoint` files.
 
-use super::{Depth, base_offset, metadata, unreadable};
+use super::{DumpOptions, base_offset, metadata, unreadable};
 use crate::cmd::console::decoder::Decoder;
 use crate::failure::Failure;
 use crate::ui::Ui;
@@ -56,7 +56,7 @@ impl Batches {
 }
 
 /// Prints a log file.
-pub fn dump(ui: &mut Ui, path: &Path, depth: &Depth, complaints: &mut Vec<String>) -> Result<(), Failure> {
+pub fn dump(ui: &mut Ui, path: &Path, depth: &DumpOptions, complaints: &mut Vec<String>) -> Result<(), Failure> {
     let is_snapshot = path.extension().is_some_and(|extension| extension == "checkpoint");
     if is_snapshot && path.file_stem().is_some_and(|stem| stem == "bootstrap") {
         ui.text("KRaft bootstrap snapshot\n")?;
@@ -138,7 +138,7 @@ pub fn optional_long(value: Option<i64>) -> String {
     value.map_or("OptionalLong.empty".into(), |value| format!("OptionalLong[{value}]"))
 }
 
-fn record_line(batch: &BatchHeader, record: &Record<'_>, depth: &Depth, out: &mut Vec<u8>) {
+fn record_line(batch: &BatchHeader, record: &Record<'_>, depth: &DumpOptions, out: &mut Vec<u8>) {
     let size = |bytes: Option<&[u8]>| bytes.map_or(-1, |bytes| bytes.len() as i64);
     let mut gap = "| ";
     if depth.metadata {

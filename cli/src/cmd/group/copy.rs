@@ -1,7 +1,7 @@
 //! `kq group copy`.
 
-use super::seek::{at_rest, commit_all};
-use super::select::{Selected, chosen};
+use super::seek::{commit_all, offsets_of_inactive_group};
+use super::select::{TopicSelection, filter_selected};
 use crate::args::{ChangeArgs, CommonArgs};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
@@ -25,7 +25,7 @@ pub struct Args {
     to: String,
     /// Copy only this topic, or these partitions of it
     #[arg(long = "topic", value_name = "T[:0,1]")]
-    topics: Vec<Selected>,
+    topics: Vec<TopicSelection>,
     #[command(flatten)]
     change: ChangeArgs,
     #[command(flatten)]
@@ -33,15 +33,15 @@ pub struct Args {
 }
 
 struct Row {
-    place: TopicPartition,
+    partition: TopicPartition,
     before: Option<i64>,
     after: i64,
     result: String,
 }
 
 const COLUMNS: &[Column<Row>] = &[
-    Column::new("topic", "string: topic name", |r| json!(r.place.0)),
-    Column::new("partition", "integer: partition index", |r| json!(r.place.1)),
+    Column::new("topic", "string: topic name", |r| json!(r.partition.0)),
+    Column::new("partition", "integer: partition index", |r| json!(r.partition.1)),
     Column::new("current_offset", "integer or null: the target group's previous offset", |r| json!(r.before)),
     Column::new("new_offset", "integer: the source group's offset", |r| json!(r.after)),
     Column::new("result", "string: copied, planned (--dry-run), or the Kafka error name", |r| json!(r.result)),
@@ -58,13 +58,13 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let from = std::slice::from_ref(&args.from);
     kafka.describe_groups(from)?.remove(&args.from).transpose()?;
     let theirs = kafka.committed(from)?.remove(&args.from).unwrap_or_else(|| Ok(Offsets::new()))?;
-    let wanted = chosen(&args.topics, theirs.keys().cloned());
+    let wanted = filter_selected(&args.topics, theirs.keys().cloned());
     let offsets: Offsets = theirs.into_iter().filter(|(place, _)| wanted.contains(place)).collect();
     if offsets.is_empty() {
         return Err(Failure::new("NO_OFFSET", format!("group {} has no committed offsets to copy", args.from))
             .hint(format!("run `kq group describe {}` to see its offsets", args.from)));
     }
-    let current = at_rest(&mut kafka, &args.to)?;
+    let current = offsets_of_inactive_group(&mut kafka, &args.to)?;
     let replaced = offsets.keys().filter(|place| current.contains_key(*place)).count();
     let mut failures = Vec::new();
     let mut said = BTreeMap::new();
@@ -72,12 +72,12 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         if replaced > 0 {
             args.change
                 .confirm(ui, &format!("replace the offsets of group {} in {replaced} partition(s)?", args.to))?;
-            kafka.begin_anew();
+            kafka.reset_deadline();
         }
         said = commit_all(&mut kafka, &args.to, &offsets, "copied", &mut failures)?;
     }
     let row = |(place, committed): (&TopicPartition, &crate::kafka::groups::Committed)| Row {
-        place: place.clone(),
+        partition: place.clone(),
         before: current.get(place).map(|committed| committed.offset),
         after: committed.offset,
         result: said.get(place).cloned().unwrap_or_else(|| "planned".into()),

@@ -57,7 +57,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         groups.iter().filter_map(one).collect()
     } else {
         args.change.confirm_delete(ui, "group", &groups, "all offsets")?;
-        kafka.begin_anew();
+        kafka.reset_deadline();
         let mut told = kafka.delete_groups(&groups)?;
         let one = |group: &String| Some((group.clone(), told.remove(group)?.map(|()| "deleted".to_string())));
         groups.iter().filter_map(one).collect()

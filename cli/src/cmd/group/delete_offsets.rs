@@ -1,6 +1,6 @@
 //! `kq group delete-offsets`.
 
-use super::select::{Selected, chosen};
+use super::select::{TopicSelection, filter_selected};
 use crate::args::{ChangeArgs, CommonArgs};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
@@ -28,7 +28,7 @@ pub struct Args {
     named: Option<String>,
     /// Topic, or some of its partitions. Repeat for more topics
     #[arg(long = "topic", value_name = "T[:0,1]", required = true)]
-    topics: Vec<Selected>,
+    topics: Vec<TopicSelection>,
     #[command(flatten)]
     change: ChangeArgs,
     #[command(flatten)]
@@ -36,14 +36,14 @@ pub struct Args {
 }
 
 struct Row {
-    place: TopicPartition,
+    partition: TopicPartition,
     offset: Option<i64>,
     result: String,
 }
 
 const COLUMNS: &[Column<Row>] = &[
-    Column::new("topic", "string: topic name", |r| json!(r.place.0)),
-    Column::new("partition", "integer: partition index", |r| json!(r.place.1)),
+    Column::new("topic", "string: topic name", |r| json!(r.partition.0)),
+    Column::new("partition", "integer: partition index", |r| json!(r.partition.1)),
     Column::new("offset", "integer or null: committed offset", |r| json!(r.offset)),
     Column::new("result", "string: deleted, planned (--dry-run), or the Kafka error name", |r| json!(r.result)),
 ];
@@ -59,7 +59,8 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let current = kafka.committed(names)?.remove(group).unwrap_or_else(|| Ok(Offsets::new()))?;
     // Explicitly listed partitions are always included. A whole topic selects only its partitions with a committed
     // offset.
-    let mut places: BTreeSet<TopicPartition> = chosen(&args.topics, current.keys().cloned()).into_iter().collect();
+    let mut places: BTreeSet<TopicPartition> =
+        filter_selected(&args.topics, current.keys().cloned()).into_iter().collect();
     for selected in &args.topics {
         places.extend(selected.partitions.iter().map(|partition| (selected.topic.clone(), *partition)));
         if !places.iter().any(|place| place.0 == selected.topic) {
@@ -82,12 +83,16 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
                 true => is_read.then_some(ErrorCode::GroupSubscribedToTopic),
             };
             failures.extend(code.map(|code| explain(code, format!("topic {topic}, partition {partition}"), None)));
-            Row { place: place.clone(), offset: offset(place), result: code.map_or("planned", ErrorCode::name).into() }
+            Row {
+                partition: place.clone(),
+                offset: offset(place),
+                result: code.map_or("planned", ErrorCode::name).into(),
+            }
         };
         places.iter().map(row).collect()
     } else {
         args.change.confirm(ui, &format!("delete the offsets of group {group} in {} partition(s)?", places.len()))?;
-        kafka.begin_anew();
+        kafka.reset_deadline();
         let told = kafka.delete_offsets(group, &places)?;
         let mut rows = Vec::new();
         for (place, result) in told {
@@ -99,7 +104,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
                     code
                 }
             };
-            rows.push(Row { offset: offset(&place), place, result });
+            rows.push(Row { offset: offset(&place), partition: place, result });
         }
         rows
     };

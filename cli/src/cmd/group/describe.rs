@@ -1,10 +1,10 @@
 //! `kq group describe`.
 
-use super::standing::{Line, Standing, named_or_all, standings};
+use super::standing::{GroupOffsets, PartitionLag, fetch_group_offsets, named_or_all};
 use crate::args::CommonArgs;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
-use crate::kafka::groups::{Described, Member};
+use crate::kafka::groups::{GroupDescription, Member};
 use crate::ui::{Column, Section, Ui, section};
 use serde_json::json;
 
@@ -36,12 +36,12 @@ pub struct Args {
     pub common: CommonArgs,
 }
 
-const OFFSETS: &[Column<Line>] = &[
+const OFFSETS: &[Column<PartitionLag>] = &[
     Column::new("group", "string: group id", |l| json!(l.group)),
     Column::new("topic", "string or null: topic name; null for a member without partitions", |l| {
-        json!(l.place.as_ref().map(|place| &place.0))
+        json!(l.partition.as_ref().map(|place| &place.0))
     }),
-    Column::new("partition", "integer or null: partition index", |l| json!(l.place.as_ref().map(|place| place.1))),
+    Column::new("partition", "integer or null: partition index", |l| json!(l.partition.as_ref().map(|place| place.1))),
     Column::new("current_offset", "integer or null: committed offset", |l| {
         json!(l.committed.as_ref().map(|committed| committed.offset))
     }),
@@ -82,7 +82,7 @@ const MEMBERS: &[Column<InGroup>] = &[
     Column::wide("subscribed", "array: subscribed topics, or the subscription regex", |(_, m)| json!(m.subscribed)),
 ];
 
-const STATE: &[Column<Described>] = &[
+const STATE: &[Column<GroupDescription>] = &[
     Column::new("group", "string: group id", |g| json!(g.group)),
     Column::new("coordinator", "integer: broker id of the coordinator", |g| json!(g.coordinator)),
     Column::new("type", "string: Classic or Consumer", |g| json!(g.kind)),
@@ -102,10 +102,12 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let named: Vec<String> = args.groups.iter().chain(&args.more).cloned().collect();
     let groups = named_or_all(&mut kafka, &named)?;
     let mut failures = Vec::new();
-    let mut described: Vec<Described> = Vec::new();
-    let mut lines: Vec<Line> = Vec::new();
+    let mut described: Vec<GroupDescription> = Vec::new();
+    let mut lines: Vec<PartitionLag> = Vec::new();
     if offsets {
-        for Standing { described: group, lines: more } in standings(&mut kafka, &groups, &mut failures)? {
+        for GroupOffsets { described: group, partitions: more } in
+            fetch_group_offsets(&mut kafka, &groups, &mut failures)?
+        {
             described.push(group);
             lines.extend(more.into_iter().filter(|line| !args.only_lag || line.lag().is_some_and(|lag| lag > 0)));
         }
@@ -128,7 +130,13 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     Failure::of_many(failures, groups.len())
 }
 
-fn show(ui: &mut Ui, args: &Args, offsets: bool, described: &[Described], lines: &[Line]) -> Result<(), Failure> {
+fn show(
+    ui: &mut Ui,
+    args: &Args,
+    offsets: bool,
+    described: &[GroupDescription],
+    lines: &[PartitionLag],
+) -> Result<(), Failure> {
     let members: Vec<InGroup> = described
         .iter()
         .flat_map(|group| group.members.iter().map(|member| (group.group.clone(), member.clone())))

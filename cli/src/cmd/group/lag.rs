@@ -1,6 +1,6 @@
 //! `kq group lag`.
 
-use super::standing::{Line, Standing, named_or_all, standings};
+use super::standing::{GroupOffsets, PartitionLag, fetch_group_offsets, named_or_all};
 use crate::args::CommonArgs;
 use crate::cmd::{Ctx, stop_flag_on};
 use crate::failure::{Failure, Kind};
@@ -53,7 +53,7 @@ pub struct Args {
 
 /// Lag totals over some of a group's partitions.
 #[derive(Debug, PartialEq, Eq)]
-struct Sum {
+struct LagSummary {
     group: String,
     topic: Option<String>,
     state: String,
@@ -61,10 +61,10 @@ struct Sum {
     partitions: usize,
     uncommitted: usize,
     lag: i64,
-    most: i64,
+    max_lag: i64,
 }
 
-const GROUPS: &[Column<Sum>] = &[
+const GROUPS: &[Column<LagSummary>] = &[
     Column::new("group", "string: group id", |s| json!(s.group)),
     Column::new("state", "string: Stable, Empty, …", |s| json!(s.state)),
     Column::new("members", "integer: number of members", |s| json!(s.members)),
@@ -72,13 +72,13 @@ const GROUPS: &[Column<Sum>] = &[
         json!(s.partitions)
     }),
     Column::new("lag", "integer: total lag of all partitions", |s| json!(s.lag)),
-    Column::new("max_lag", "integer: largest lag of a single partition", |s| json!(s.most)),
+    Column::new("max_lag", "integer: largest lag of a single partition", |s| json!(s.max_lag)),
     Column::wide("uncommitted", "integer: partitions without a committed offset or a known log end offset", |s| {
         json!(s.uncommitted)
     }),
 ];
 
-const TOPICS: &[Column<Sum>] = &[
+const TOPICS: &[Column<LagSummary>] = &[
     Column::new("group", "string: group id", |s| json!(s.group)),
     Column::new("topic", "string: topic name", |s| json!(s.topic)),
     Column::new("members", "integer: number of members that consume the topic", |s| json!(s.members)),
@@ -86,16 +86,16 @@ const TOPICS: &[Column<Sum>] = &[
         json!(s.partitions)
     }),
     Column::new("lag", "integer: total lag of all partitions", |s| json!(s.lag)),
-    Column::new("max_lag", "integer: largest lag of a single partition", |s| json!(s.most)),
+    Column::new("max_lag", "integer: largest lag of a single partition", |s| json!(s.max_lag)),
     Column::wide("uncommitted", "integer: partitions without a committed offset or a known log end offset", |s| {
         json!(s.uncommitted)
     }),
 ];
 
-const PARTITIONS: &[Column<Line>] = &[
+const PARTITIONS: &[Column<PartitionLag>] = &[
     Column::new("group", "string: group id", |l| json!(l.group)),
-    Column::new("topic", "string: topic name", |l| json!(l.place.as_ref().map(|place| &place.0))),
-    Column::new("partition", "integer: partition index", |l| json!(l.place.as_ref().map(|place| place.1))),
+    Column::new("topic", "string: topic name", |l| json!(l.partition.as_ref().map(|place| &place.0))),
+    Column::new("partition", "integer: partition index", |l| json!(l.partition.as_ref().map(|place| place.1))),
     Column::new("current_offset", "integer or null: committed offset", |l| {
         json!(l.committed.as_ref().map(|committed| committed.offset))
     }),
@@ -104,13 +104,14 @@ const PARTITIONS: &[Column<Line>] = &[
 ];
 
 /// Sums the lag of a group, or of one of its topics.
-fn sum(standing: &Standing, topic: Option<&str>) -> Sum {
-    let mine = |line: &&Line| line.place.as_ref().is_some_and(|place| topic.is_none_or(|topic| topic == place.0));
-    let lines: Vec<&Line> = standing.lines.iter().filter(mine).collect();
+fn sum(standing: &GroupOffsets, topic: Option<&str>) -> LagSummary {
+    let mine =
+        |line: &&PartitionLag| line.partition.as_ref().is_some_and(|place| topic.is_none_or(|topic| topic == place.0));
+    let lines: Vec<&PartitionLag> = standing.partitions.iter().filter(mine).collect();
     let lags = || lines.iter().filter_map(|line| line.lag());
     let readers: BTreeSet<&str> =
         lines.iter().filter_map(|line| line.member.as_ref()).map(|member| member.id.as_str()).collect();
-    Sum {
+    LagSummary {
         group: standing.described.group.clone(),
         topic: topic.map(str::to_string),
         state: standing.described.state.clone(),
@@ -118,13 +119,13 @@ fn sum(standing: &Standing, topic: Option<&str>) -> Sum {
         partitions: lines.len(),
         uncommitted: lines.len() - lags().count(),
         lag: lags().fold(0, i64::saturating_add),
-        most: lags().max().unwrap_or(0),
+        max_lag: lags().max().unwrap_or(0),
     }
 }
 
-fn by_topic(standing: &Standing) -> Vec<Sum> {
+fn by_topic(standing: &GroupOffsets) -> Vec<LagSummary> {
     let topics: BTreeSet<&str> =
-        standing.lines.iter().filter_map(|line| line.place.as_ref()).map(|place| place.0.as_str()).collect();
+        standing.partitions.iter().filter_map(|line| line.partition.as_ref()).map(|place| place.0.as_str()).collect();
     topics.into_iter().map(|topic| sum(standing, Some(topic))).collect()
 }
 
@@ -163,16 +164,16 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
 fn once(ui: &mut Ui, kafka: &mut Kafka, args: &Args) -> Result<(), Failure> {
     let groups = named_or_all(kafka, &args.groups)?;
     let mut failures = Vec::new();
-    let standings = standings(kafka, &groups, &mut failures)?;
+    let standings = fetch_group_offsets(kafka, &groups, &mut failures)?;
     // A partition with unknown lag must not pass the --max-lag check.
-    let is_dark = |line: &&Line| {
-        let place = line.place.as_ref().filter(|_| line.committed.is_some() && line.end.is_none());
+    let is_dark = |line: &&PartitionLag| {
+        let place = line.partition.as_ref().filter(|_| line.committed.is_some() && line.end.is_none());
         place.is_some_and(|(topic, partition)| {
             kafka.cluster.leader(topic, *partition).err() != Some(ErrorCode::UnknownTopicOrPartition)
         })
     };
-    let dark = standings.iter().flat_map(|standing| &standing.lines).find(is_dark);
-    let dark = dark.filter(|_| args.max_lag.is_some()).and_then(|line| line.place.clone());
+    let dark = standings.iter().flat_map(|standing| &standing.partitions).find(is_dark);
+    let dark = dark.filter(|_| args.max_lag.is_some()).and_then(|line| line.partition.clone());
     let none = standings.is_empty() && !args.groups.is_empty() && ui.is_for_people();
     let over = if none { Vec::new() } else { show(ui, args, standings)? };
     Failure::of_many(failures, groups.len())?;
@@ -203,7 +204,7 @@ fn once(ui: &mut Ui, kafka: &mut Kafka, args: &Args) -> Result<(), Failure> {
 }
 
 /// Prints the rows and returns those that exceed the limit.
-fn show(ui: &mut Ui, args: &Args, standings: Vec<Standing>) -> Result<Vec<(String, i64)>, Failure> {
+fn show(ui: &mut Ui, args: &Args, standings: Vec<GroupOffsets>) -> Result<Vec<(String, i64)>, Failure> {
     let mut over: BTreeMap<String, i64> = BTreeMap::new();
     let mut check = |what: String, lag: i64| {
         if args.max_lag.is_some_and(|limit| lag > limit) {
@@ -212,22 +213,22 @@ fn show(ui: &mut Ui, args: &Args, standings: Vec<Standing>) -> Result<Vec<(Strin
     };
     match args.by {
         By::Group => {
-            let sums: Vec<Sum> = standings.iter().map(|standing| sum(standing, None)).collect();
+            let sums: Vec<LagSummary> = standings.iter().map(|standing| sum(standing, None)).collect();
             sums.iter().for_each(|sum| check(format!("group {}", sum.group), sum.lag));
             ui.rows(GROUPS, &sums)?;
         }
         By::Topic => {
-            let sums: Vec<Sum> = standings.iter().flat_map(by_topic).collect();
+            let sums: Vec<LagSummary> = standings.iter().flat_map(by_topic).collect();
             for sum in &sums {
                 check(format!("group {} in topic {}", sum.group, sum.topic.as_deref().unwrap_or_default()), sum.lag);
             }
             ui.rows(TOPICS, &sums)?;
         }
         By::Partition => {
-            let lines = standings.into_iter().flat_map(|standing| standing.lines);
-            let lines: Vec<Line> = lines.filter(|line| line.place.is_some()).collect();
+            let lines = standings.into_iter().flat_map(|standing| standing.partitions);
+            let lines: Vec<PartitionLag> = lines.filter(|line| line.partition.is_some()).collect();
             for line in &lines {
-                if let (Some((topic, partition)), Some(lag)) = (&line.place, line.lag()) {
+                if let (Some((topic, partition)), Some(lag)) = (&line.partition, line.lag()) {
                     check(format!("group {} in topic {topic}, partition {partition}", line.group), lag);
                 }
             }

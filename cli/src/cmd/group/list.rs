@@ -3,7 +3,7 @@
 use crate::args::CommonArgs;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
-use crate::kafka::groups::Listed;
+use crate::kafka::groups::GroupListing;
 use crate::ui::{Column, Ui};
 use serde_json::json;
 
@@ -29,7 +29,7 @@ pub struct Args {
     pub common: CommonArgs,
 }
 
-const COLUMNS: &[Column<Listed>] = &[
+const COLUMNS: &[Column<GroupListing>] = &[
     Column::new("group", "string: group id", |g| json!(g.group)),
     Column::new("type", "string: Classic, Consumer, Share or Streams; empty if the broker does not report it", |g| {
         json!(g.kind)
@@ -42,7 +42,7 @@ const COLUMNS: &[Column<Listed>] = &[
 ];
 
 /// Converts flag values to Kafka's spelling, ignoring case, dashes and underscores.
-fn spelled(flag: &str, words: &[String], known: &[&str]) -> Result<Vec<String>, Failure> {
+fn canonicalize(flag: &str, words: &[String], known: &[&str]) -> Result<Vec<String>, Failure> {
     let plain = |word: &str| word.replace(['-', '_'], "").to_lowercase();
     let one = |word: &String| {
         let found = known.iter().find(|known| plain(known) == plain(word));
@@ -57,7 +57,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     if ui.wants_schema() {
         return ui.rows(COLUMNS, &[]);
     }
-    let (states, kinds) = (spelled("--state", &args.state, &STATES)?, spelled("--type", &args.kind, &KINDS)?);
+    let (states, kinds) = (canonicalize("--state", &args.state, &STATES)?, canonicalize("--type", &args.kind, &KINDS)?);
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let groups = kafka.list_groups(&states, &kinds)?;
     ui.rows(COLUMNS, &groups)?;

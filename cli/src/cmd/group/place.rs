@@ -98,7 +98,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn places() {
+    fn parses_targets() {
         let now = 1_000_000_000;
         let target = |text: &str| Target::parse(text, now);
         assert_eq!(target("earliest"), Ok(Target::Earliest));

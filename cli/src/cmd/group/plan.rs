@@ -1,11 +1,11 @@
 //! Computes the new offsets for `kq group seek`, and reads and writes them in Kafka's CSV format.
 
 use super::place::Target;
-use super::select::{Selected, chosen, existing};
+use super::select::{TopicSelection, existing, filter_selected};
 use crate::failure::Failure;
 use crate::kafka::Kafka;
 use crate::kafka::groups::Offsets;
-use crate::kafka::offsets::{EARLIEST, Found, LATEST, TopicPartition};
+use crate::kafka::offsets::{EARLIEST, LATEST, OffsetAndTimestamp, TopicPartition};
 use crate::ui::Ui;
 use kq::config::excerpt;
 use kq::error::ErrorCode;
@@ -27,7 +27,7 @@ pub fn plan(
     group: &str,
     current: &Offsets,
     target: &Target,
-    selected: &[Selected],
+    selected: &[TopicSelection],
 ) -> Result<Plan, Failure> {
     let wished: Plan = match target {
         Target::File(path) => {
@@ -35,13 +35,13 @@ pub fn plan(
                 Failure::usage(format!("--to file:{}: cannot read the file", path.display())).because(error)
             })?;
             let rows = read_csv(&text, group).map_err(|why| Failure::usage(format!("{}: {why}", path.display())))?;
-            let wanted = chosen(selected, rows.keys().cloned());
+            let wanted = filter_selected(selected, rows.keys().cloned());
             rows.into_iter().filter(|(place, _)| wanted.contains(place)).collect()
         }
         Target::Group(other) => {
             let told = kafka.committed(std::slice::from_ref(other))?.remove(other);
             let theirs = told.unwrap_or_else(|| Ok(Offsets::new()))?;
-            let wanted = chosen(selected, theirs.keys().cloned());
+            let wanted = filter_selected(selected, theirs.keys().cloned());
             wanted.into_iter().filter_map(|place| Some((place.clone(), theirs.get(&place)?.offset))).collect()
         }
         _ => {
@@ -53,10 +53,10 @@ pub fn plan(
     let places: Vec<TopicPartition> = wished.keys().cloned().collect();
     let topics: Vec<&str> = places.iter().map(|place| place.0.as_str()).collect();
     kafka.require_topics(&topics)?;
-    let starts = found(kafka.list_offsets(&places, EARLIEST)?)?;
-    let ends = found(kafka.list_offsets(&places, LATEST)?)?;
+    let starts = require_offsets(kafka.list_offsets(&places, EARLIEST)?)?;
+    let ends = require_offsets(kafka.list_offsets(&places, LATEST)?)?;
     let times = match target {
-        Target::Time(time) => found(kafka.list_offsets(&places, *time)?)?,
+        Target::Time(time) => require_offsets(kafka.list_offsets(&places, *time)?)?,
         _ => BTreeMap::new(),
     };
     let mut plan = Plan::new();
@@ -94,10 +94,12 @@ pub fn plan(
     Ok(plan)
 }
 
-fn found(found: BTreeMap<TopicPartition, Result<Found, ErrorCode>>) -> Result<BTreeMap<TopicPartition, i64>, Failure> {
-    let one = |(place, found): (TopicPartition, Result<Found, ErrorCode>)| match found {
+fn require_offsets(
+    found: BTreeMap<TopicPartition, Result<OffsetAndTimestamp, ErrorCode>>,
+) -> Result<BTreeMap<TopicPartition, i64>, Failure> {
+    let one = |(place, found): (TopicPartition, Result<OffsetAndTimestamp, ErrorCode>)| match found {
         Ok((offset, _)) => Ok((place, offset)),
-        Err(code) => Err(Failure::answered(code, format!("topic {}, partition {}", place.0, place.1), None)),
+        Err(code) => Err(Failure::from_error_code(code, format!("topic {}, partition {}", place.0, place.1), None)),
     };
     found.into_iter().map(one).collect()
 }
@@ -151,7 +153,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn csv_comes_back_and_other_groups_lines_do_not_count() {
+    fn csv_round_trips_and_ignores_other_groups() {
         let plan = Plan::from([(("a".to_string(), 0), 7), (("b".to_string(), 1), 9)]);
         assert_eq!(to_csv(&plan), "a,0,7\nb,1,9\n");
         assert_eq!(read_csv(&to_csv(&plan), "g"), Ok(plan));

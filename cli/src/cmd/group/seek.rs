@@ -2,7 +2,7 @@
 
 use super::place::Target;
 use super::plan::{plan, to_csv};
-use super::select::Selected;
+use super::select::TopicSelection;
 use crate::args::CommonArgs;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
@@ -37,7 +37,7 @@ pub struct Args {
     to: String,
     /// Reset only this topic, or these partitions of it [default: all partitions with a committed offset]
     #[arg(long = "topic", value_name = "T[:0,1]")]
-    topics: Vec<Selected>,
+    topics: Vec<TopicSelection>,
     /// Write the new offsets to this file as CSV; - is standard output
     #[arg(long, value_name = "FILE")]
     export: Option<PathBuf>,
@@ -53,7 +53,7 @@ pub struct Args {
 
 struct Row {
     group: String,
-    place: TopicPartition,
+    partition: TopicPartition,
     before: Option<i64>,
     after: i64,
     result: String,
@@ -61,8 +61,8 @@ struct Row {
 
 const COLUMNS: &[Column<Row>] = &[
     Column::new("group", "string: group id", |r| json!(r.group)),
-    Column::new("topic", "string: topic name", |r| json!(r.place.0)),
-    Column::new("partition", "integer: partition index", |r| json!(r.place.1)),
+    Column::new("topic", "string: topic name", |r| json!(r.partition.0)),
+    Column::new("partition", "integer: partition index", |r| json!(r.partition.1)),
     Column::new("current_offset", "integer or null: previously committed offset", |r| json!(r.before)),
     Column::new("new_offset", "integer: offset that -y commits", |r| json!(r.after)),
     Column::new("result", "string: moved, same, planned (without -y), or the Kafka error name", |r| json!(r.result)),
@@ -72,7 +72,7 @@ const COLUMNS: &[Column<Row>] = &[
 ///
 /// # Errors
 /// If the group has members or cannot be described.
-pub fn at_rest(kafka: &mut Kafka, group: &str) -> Result<Offsets, Failure> {
+pub fn offsets_of_inactive_group(kafka: &mut Kafka, group: &str) -> Result<Offsets, Failure> {
     let names = [group.to_string()];
     match kafka.describe_groups(&names)?.remove(group) {
         Some(Ok(described)) if !described.is_inactive() => {
@@ -124,7 +124,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let target = Target::parse(&args.to, now_ms()).map_err(|why| Failure::usage(format!("--to: {why}")))?;
     let group = args.group.as_ref().or(args.named.as_ref()).ok_or_else(|| Failure::usage("no group given"))?;
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
-    let current = at_rest(&mut kafka, group)?;
+    let current = offsets_of_inactive_group(&mut kafka, group)?;
     let plan = plan(ui, &mut kafka, group, &current, &target, &args.topics)?;
     if plan.is_empty() {
         return Err(Failure::new("NO_OFFSET", format!("group {group}: there are no partitions to reset"))
@@ -145,7 +145,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         .iter()
         .map(|(place, after)| Row {
             group: group.clone(),
-            place: place.clone(),
+            partition: place.clone(),
             before: before(place),
             after: *after,
             result: match said.get(place).map(String::as_str) {

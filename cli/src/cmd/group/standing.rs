@@ -2,15 +2,15 @@
 
 use crate::failure::Failure;
 use crate::kafka::Kafka;
-use crate::kafka::groups::{Committed, Described, Member, Offsets};
+use crate::kafka::groups::{Committed, GroupDescription, Member, Offsets};
 use crate::kafka::offsets::{LATEST, TopicPartition};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A partition that is assigned in a group or has a committed offset.
-pub struct Line {
+pub struct PartitionLag {
     pub group: String,
     /// `None` for a member without partitions.
-    pub place: Option<TopicPartition>,
+    pub partition: Option<TopicPartition>,
     pub committed: Option<Committed>,
     /// The log end offset.
     pub end: Option<i64>,
@@ -18,7 +18,7 @@ pub struct Line {
     pub member: Option<Member>,
 }
 
-impl Line {
+impl PartitionLag {
     /// Returns `None` if there is no committed offset or the log end offset is unknown.
     pub fn lag(&self) -> Option<i64> {
         Some(self.end?.saturating_sub(self.committed.as_ref()?.offset).max(0))
@@ -26,18 +26,22 @@ impl Line {
 }
 
 /// A group with its per-partition offsets.
-pub struct Standing {
-    pub described: Described,
+pub struct GroupOffsets {
+    pub described: GroupDescription,
     /// Sorted by topic and partition, followed by the members without partitions.
-    pub lines: Vec<Line>,
+    pub partitions: Vec<PartitionLag>,
 }
 
 /// Fetches the offsets of these groups. Per-group errors are appended to `failures`.
 ///
 /// # Errors
 /// If a coordinator or leader is unreachable.
-pub fn standings(kafka: &mut Kafka, groups: &[String], failures: &mut Vec<Failure>) -> Result<Vec<Standing>, Failure> {
-    let mut described: Vec<Described> = Vec::new();
+pub fn fetch_group_offsets(
+    kafka: &mut Kafka,
+    groups: &[String],
+    failures: &mut Vec<Failure>,
+) -> Result<Vec<GroupOffsets>, Failure> {
+    let mut described: Vec<GroupDescription> = Vec::new();
     let mut told = kafka.describe_groups(groups)?;
     for group in groups {
         match told.remove(group) {
@@ -56,11 +60,11 @@ pub fn standings(kafka: &mut Kafka, groups: &[String], failures: &mut Vec<Failur
     }
     let mut places: BTreeSet<TopicPartition> = committed.values().flat_map(|offsets| offsets.keys().cloned()).collect();
     places.extend(described.iter().flat_map(|found| owners(found).into_keys()));
-    let ends = ends(kafka, &places)?;
-    let standing = |found: Described| {
+    let ends = log_end_offsets(kafka, &places)?;
+    let standing = |found: GroupDescription| {
         let offsets = committed.remove(&found.group).unwrap_or_default();
         let lines = lines(&found, &offsets, &ends);
-        Standing { described: found, lines }
+        GroupOffsets { described: found, partitions: lines }
     };
     Ok(described.into_iter().map(standing).collect())
 }
@@ -69,7 +73,10 @@ pub fn standings(kafka: &mut Kafka, groups: &[String], failures: &mut Vec<Failur
 ///
 /// # Errors
 /// If a leader does not respond.
-pub fn ends(kafka: &mut Kafka, places: &BTreeSet<TopicPartition>) -> Result<BTreeMap<TopicPartition, i64>, Failure> {
+pub fn log_end_offsets(
+    kafka: &mut Kafka,
+    places: &BTreeSet<TopicPartition>,
+) -> Result<BTreeMap<TopicPartition, i64>, Failure> {
     let topics: BTreeSet<String> = places.iter().map(|place| place.0.clone()).collect();
     kafka.refresh(&topics.into_iter().collect::<Vec<_>>())?;
     // Committed offsets can outlive their topic, so skip partitions without a leader.
@@ -79,7 +86,7 @@ pub fn ends(kafka: &mut Kafka, places: &BTreeSet<TopicPartition>) -> Result<BTre
     Ok(found.into_iter().filter_map(|(place, found)| Some((place, found.ok()?.0))).collect())
 }
 
-fn owners(described: &Described) -> BTreeMap<TopicPartition, &Member> {
+fn owners(described: &GroupDescription) -> BTreeMap<TopicPartition, &Member> {
     let mut owners = BTreeMap::new();
     for member in &described.members {
         for (topic, partitions) in &member.assigned {
@@ -89,19 +96,19 @@ fn owners(described: &Described) -> BTreeMap<TopicPartition, &Member> {
     owners
 }
 
-fn lines(described: &Described, offsets: &Offsets, ends: &BTreeMap<TopicPartition, i64>) -> Vec<Line> {
+fn lines(described: &GroupDescription, offsets: &Offsets, ends: &BTreeMap<TopicPartition, i64>) -> Vec<PartitionLag> {
     let owners = owners(described);
     let places: BTreeSet<&TopicPartition> = offsets.keys().chain(owners.keys()).collect();
-    let line = |place: &TopicPartition| Line {
+    let line = |place: &TopicPartition| PartitionLag {
         group: described.group.clone(),
-        place: Some(place.clone()),
+        partition: Some(place.clone()),
         committed: offsets.get(place).cloned(),
         end: ends.get(place).copied(),
         member: owners.get(place).map(|member| (*member).clone()),
     };
-    let idle = described.members.iter().filter(|member| member.assigned.is_empty()).map(|member| Line {
+    let idle = described.members.iter().filter(|member| member.assigned.is_empty()).map(|member| PartitionLag {
         group: described.group.clone(),
-        place: None,
+        partition: None,
         committed: None,
         end: None,
         member: Some(member.clone()),
@@ -142,7 +149,7 @@ mod tests {
 
     #[test]
     fn a_line_for_each_partition_committed_or_read_and_for_each_idle_member() {
-        let described = Described {
+        let described = GroupDescription {
             group: "g".into(),
             kind: "Classic",
             state: "Stable".into(),
@@ -158,7 +165,7 @@ mod tests {
         let lines = lines(&described, &offsets, &ends);
         let said: Vec<_> = lines
             .iter()
-            .map(|line| (line.place.clone(), line.lag(), line.member.as_ref().map(|member| member.id.as_str())))
+            .map(|line| (line.partition.clone(), line.lag(), line.member.as_ref().map(|member| member.id.as_str())))
             .collect();
         assert_eq!(
             said,

@@ -116,7 +116,7 @@ fn follow(
 }
 
 /// Prints existing lines host by host and then, if following, new lines in arrival order.
-pub fn as_they_come(
+pub fn by_host(
     ui: &mut Ui,
     events: Vec<Receiver<Event>>,
     followed: bool,

@@ -4,7 +4,7 @@ mod merge;
 mod source;
 
 use crate::agent::tail::{Level, Tail};
-use crate::args::StoryArgs;
+use crate::args::VerbosityArgs;
 use crate::failure::Failure;
 use crate::time::{format_time, now_ms, parse_duration, parse_time};
 use crate::topology::{HostArgs, LOG_DIR};
@@ -29,10 +29,10 @@ pub struct Args {
     #[arg(short = 'n', long, value_name = "N")]
     lines: Option<usize>,
     /// Start at this time: `10m` (ago), or 2026-11-23T01:02:03Z
-    #[arg(long, value_name = "TIME", value_parser = moment)]
+    #[arg(long, value_name = "TIME", value_parser = parse_time_arg)]
     since: Option<i64>,
     /// Stop at this time
-    #[arg(long, value_name = "TIME", value_parser = moment, conflicts_with = "follow")]
+    #[arg(long, value_name = "TIME", value_parser = parse_time_arg, conflicts_with = "follow")]
     until: Option<i64>,
     /// Only lines that match this regular expression
     #[arg(long, value_name = "RE")]
@@ -46,7 +46,7 @@ pub struct Args {
     #[command(flatten)]
     hosts: HostArgs,
     #[command(flatten)]
-    pub story: StoryArgs,
+    pub story: VerbosityArgs,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
@@ -57,7 +57,7 @@ enum Merge {
 }
 
 /// Parses a duration before now, or an absolute time.
-fn moment(text: &str) -> Result<i64, String> {
+fn parse_time_arg(text: &str) -> Result<i64, String> {
     let now = now_ms();
     match parse_duration(text) {
         Ok(ago) if !text.ends_with(|c: char| c.is_ascii_digit()) => Ok(now - ago.as_millis() as i64),
@@ -89,7 +89,7 @@ pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
     let prefixes: Vec<String> = prefixes.collect();
     let mut sources = Vec::with_capacity(targets.len());
     for target in &targets {
-        sources.push(source::begin(target.host.clone(), args.hosts.reach(), question.clone())?);
+        sources.push(source::begin(target.host.clone(), args.hosts.connect_options(), question.clone())?);
     }
     let mut show = |ui: &mut Ui, at: usize, line: &[u8]| {
         ui.bytes(prefixes[at].as_bytes())?;
@@ -97,7 +97,7 @@ pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
     };
     let failures = match args.merge {
         Merge::Time => merge::by_time(ui, sources, &mut show)?,
-        Merge::None => merge::as_they_come(ui, sources, args.follow, &mut show)?,
+        Merge::None => merge::by_host(ui, sources, args.follow, &mut show)?,
     };
     ui.flush()?;
     Failure::of_hosts(ui, failures, targets.len())
@@ -108,10 +108,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_moment_is_a_time_ago_or_a_point() {
-        assert!((now_ms() - 600_000 - moment("10m").unwrap()).abs() < 1_000);
-        assert_eq!(moment("1970-01-01T00:00:01Z"), Ok(1_000));
-        assert_eq!(moment("1795383220016"), Ok(1_795_383_220_016));
-        assert!(moment("yesterday").is_err());
+    fn parses_relative_and_absolute_times() {
+        assert!((now_ms() - 600_000 - parse_time_arg("10m").unwrap()).abs() < 1_000);
+        assert_eq!(parse_time_arg("1970-01-01T00:00:01Z"), Ok(1_000));
+        assert_eq!(parse_time_arg("1795383220016"), Ok(1_795_383_220_016));
+        assert!(parse_time_arg("yesterday").is_err());
     }
 }

@@ -1,17 +1,17 @@
 //! Reads one host's log lines into a bounded queue. When following, it reconnects to an unreachable host and resumes at
 //! the last position.
 
-use crate::agent::tail::{Batch, Place, Tail};
+use crate::agent::tail::{Batch, LogPosition, Tail};
 use crate::failure::{Failure, Kind};
-use crate::host::{Agent, Reach, connect};
+use crate::host::{Agent, ConnectOptions, connect};
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::thread::Builder;
 use std::time::Duration;
 
 /// Maximum number of queued batches of lines per host.
-const WAITING_MAX: usize = 4;
+const QUEUED_BATCHES_MAX: usize = 4;
 /// Delay before reconnecting to a host.
-const PAUSE: Duration = Duration::from_secs(1);
+const RECONNECT_DELAY: Duration = Duration::from_secs(1);
 
 /// An event from a host's reader thread.
 pub enum Event {
@@ -26,24 +26,24 @@ pub enum Event {
 }
 
 /// Starts reading a host's log. The channel closes after the last line.
-pub fn begin(host: String, reach: Reach, question: Tail) -> Result<Receiver<Event>, Failure> {
-    let (sender, receiver) = sync_channel(WAITING_MAX);
+pub fn begin(host: String, reach: ConnectOptions, question: Tail) -> Result<Receiver<Event>, Failure> {
+    let (sender, receiver) = sync_channel(QUEUED_BATCHES_MAX);
     let spawned = Builder::new().spawn(move || follow(&host, reach, question, &sender));
     spawned.map_err(|error| Failure::new("THREAD", "cannot start a thread").because(error))?;
     Ok(receiver)
 }
 
 /// The receiver was dropped.
-struct Deaf;
+struct ReceiverDropped;
 
-fn follow(host: &str, reach: Reach, mut question: Tail, events: &SyncSender<Event>) {
-    let say = |event| events.send(event).map_err(|_| Deaf);
+fn follow(host: &str, reach: ConnectOptions, mut question: Tail, events: &SyncSender<Event>) {
+    let say = |event| events.send(event).map_err(|_| ReceiverDropped);
     let mut lost = false;
     loop {
         let mut found =
             || if std::mem::take(&mut lost) { say(Event::Note(format!("reconnected to {host}"))) } else { Ok(()) };
         match read(host, reach, &mut question, events, &mut found) {
-            Err(Deaf) | Ok(Ok(())) => return,
+            Err(ReceiverDropped) | Ok(Ok(())) => return,
             Ok(Err(failure)) if question.follow && failure.kind == Kind::Unreachable => {
                 let why = failure.causes.last().unwrap_or(&failure.message);
                 // Mark the history as complete, so that the merge does not wait for this host.
@@ -52,7 +52,7 @@ fn follow(host: &str, reach: Reach, mut question: Tail, events: &SyncSender<Even
                     return;
                 }
                 lost = true;
-                std::thread::sleep(PAUSE);
+                std::thread::sleep(RECONNECT_DELAY);
             }
             Ok(Err(failure)) => return drop(say(Event::Failed(failure))),
         }
@@ -61,11 +61,11 @@ fn follow(host: &str, reach: Reach, mut question: Tail, events: &SyncSender<Even
 
 fn read(
     host: &str,
-    reach: Reach,
+    reach: ConnectOptions,
     question: &mut Tail,
     events: &SyncSender<Event>,
-    found: &mut dyn FnMut() -> Result<(), Deaf>,
-) -> Result<Result<(), Failure>, Deaf> {
+    found: &mut dyn FnMut() -> Result<(), ReceiverDropped>,
+) -> Result<Result<(), Failure>, ReceiverDropped> {
     let begun = connect(host, reach).and_then(|host| Agent::start(&host));
     let mut agent = match begun.and_then(|mut agent| agent.begin(question).map(|()| agent)) {
         Ok(agent) => agent,
@@ -75,26 +75,26 @@ fn read(
     loop {
         let batch: Batch = match agent.link().receive_json() {
             Ok(batch) => batch,
-            Err(error) => return Ok(Err(lost(agent.broken(error)))),
+            Err(error) => return Ok(Err(as_unreachable(agent.connection_failure(error)))),
         };
         if batch.last {
             return Ok(agent.end::<Tail>());
         }
         if let Err(error) = agent.link().receive(&mut lines) {
-            return Ok(Err(lost(agent.broken(error))));
+            return Ok(Err(as_unreachable(agent.connection_failure(error))));
         }
         found()?;
-        question.after = Some(batch.place).filter(|place| *place != Place::default());
+        question.after = Some(batch.place).filter(|place| *place != LogPosition::default());
         if !lines.is_empty() {
-            events.send(Event::Lines(std::mem::take(&mut lines))).map_err(|_| Deaf)?;
+            events.send(Event::Lines(std::mem::take(&mut lines))).map_err(|_| ReceiverDropped)?;
         }
         if batch.live {
-            events.send(Event::Live).map_err(|_| Deaf)?;
+            events.send(Event::Live).map_err(|_| ReceiverDropped)?;
         }
     }
 }
 
 /// Treats an agent that exits mid-stream as unreachable, so that it is started again.
-fn lost(failure: Failure) -> Failure {
+fn as_unreachable(failure: Failure) -> Failure {
     Failure { kind: Kind::Unreachable, ..failure }
 }

@@ -1,8 +1,8 @@
 //! Manages the ports, settings and processes of a playground's brokers.
 
 use super::daemon::Daemon;
-use super::state::{Known, Post};
-use super::{Args, Data, PORT};
+use super::state::{BrokerEntry, StateDir};
+use super::{Args, PORT, PlaygroundDir};
 use crate::failure::Failure;
 use crate::ui::Ui;
 use std::net::TcpListener;
@@ -19,13 +19,13 @@ const PORTS: u16 = 20_000;
 const REPLICAS_MAX: usize = 3;
 
 /// The brokers of a playground.
-pub struct Crew<'a> {
+pub struct LocalCluster<'a> {
     args: &'a Args,
-    data: &'a Data,
-    members: Vec<Member>,
+    data: &'a PlaygroundDir,
+    brokers: Vec<LocalBroker>,
 }
 
-struct Member {
+struct LocalBroker {
     id: usize,
     port: u16,
     controller_port: u16,
@@ -33,26 +33,26 @@ struct Member {
     address: String,
     daemon: Option<Daemon>,
     restarts: u32,
-    waits: bool,
-    trouble: Option<String>,
+    awaiting_quorum: bool,
+    restart_error: Option<String>,
 }
 
-impl<'a> Crew<'a> {
+impl<'a> LocalCluster<'a> {
     /// Starts all brokers and waits until they are ready.
-    pub fn start(args: &'a Args, data: &'a Data, stop: &AtomicBool) -> Result<Crew<'a>, Failure> {
+    pub fn start(args: &'a Args, data: &'a PlaygroundDir, stop: &AtomicBool) -> Result<LocalCluster<'a>, Failure> {
         let mut attempt = 0;
         loop {
             let ports = ports(args, attempt)?;
-            let mut crew = Crew { args, data, members: Vec::new() };
-            crew.members.extend((1..).zip(&ports).map(|(id, (port, controller_port))| Member {
+            let mut crew = LocalCluster { args, data, brokers: Vec::new() };
+            crew.brokers.extend((1..).zip(&ports).map(|(id, (port, controller_port))| LocalBroker {
                 id,
                 port: *port,
                 controller_port: *controller_port,
                 address: String::new(),
                 daemon: None,
                 restarts: 0,
-                waits: false,
-                trouble: None,
+                awaiting_quorum: false,
+                restart_error: None,
             }));
             let Err(failure) = crew.start_all(stop) else { return Ok(crew) };
             let _ = crew.stop();
@@ -65,10 +65,10 @@ impl<'a> Crew<'a> {
     }
 
     fn start_all(&mut self, stop: &AtomicBool) -> Result<(), Failure> {
-        for index in 0..self.members.len() {
-            self.members[index].daemon = Some(self.launch(index)?);
+        for index in 0..self.brokers.len() {
+            self.brokers[index].daemon = Some(self.launch(index)?);
         }
-        for member in &mut self.members {
+        for member in &mut self.brokers {
             let Some(daemon) = &mut member.daemon else { continue };
             member.address = daemon.wait_ready(stop)?;
         }
@@ -77,19 +77,19 @@ impl<'a> Crew<'a> {
 
     /// Addresses for `-b`.
     pub fn addresses(&self) -> String {
-        self.members.iter().map(|member| member.address.as_str()).collect::<Vec<_>>().join(",")
+        self.brokers.iter().map(|member| member.address.as_str()).collect::<Vec<_>>().join(",")
     }
 
     /// Runs until Ctrl-C, handling `kq playground restart` requests and broker exits. If the playground's only broker
     /// exits, that is an error.
-    pub fn watch(&mut self, ui: &Ui, post: Option<&Post>, stop: &AtomicBool) -> Result<(), Failure> {
-        self.tell(post);
+    pub fn watch(&mut self, ui: &Ui, post: Option<&StateDir>, stop: &AtomicBool) -> Result<(), Failure> {
+        self.publish_state(post);
         while !stop.load(Ordering::Relaxed) {
-            for index in 0..self.members.len() {
-                self.look_after(index, ui, post)?;
-                if post.is_some_and(|post| post.take_order(self.members[index].id)) {
+            for index in 0..self.brokers.len() {
+                self.check_exited(index, ui, post)?;
+                if post.is_some_and(|post| post.take_restart_request(self.brokers[index].id)) {
                     self.restart(index, ui, stop);
-                    self.tell(post);
+                    self.publish_state(post);
                 }
             }
             std::thread::sleep(Duration::from_millis(50));
@@ -97,27 +97,27 @@ impl<'a> Crew<'a> {
         Ok(())
     }
 
-    fn look_after(&mut self, index: usize, ui: &Ui, post: Option<&Post>) -> Result<(), Failure> {
-        let alone = self.members.len() == 1;
-        let member = &mut self.members[index];
+    fn check_exited(&mut self, index: usize, ui: &Ui, post: Option<&StateDir>) -> Result<(), Failure> {
+        let alone = self.brokers.len() == 1;
+        let member = &mut self.brokers[index];
         let Some(daemon) = &mut member.daemon else { return Ok(()) };
         let Some(status) = daemon.exited()? else { return Ok(()) };
         if alone {
-            return Err(daemon.died("the broker exited", status));
+            return Err(daemon.exit_failure("the broker exited", status));
         }
         let id = member.id;
         member.daemon = None;
         ui.note(format!("broker {id} exited: {status}; start it again with `kq playground restart {id}`"));
-        self.tell(post);
+        self.publish_state(post);
         Ok(())
     }
 
     fn restart(&mut self, index: usize, ui: &Ui, stop: &AtomicBool) {
         let outcome = self.try_restart(index, stop);
-        let member = &mut self.members[index];
+        let member = &mut self.brokers[index];
         member.restarts += 1;
-        member.waits = matches!(outcome, Ok(false));
-        member.trouble = outcome.as_ref().err().map(ToString::to_string);
+        member.awaiting_quorum = matches!(outcome, Ok(false));
+        member.restart_error = outcome.as_ref().err().map(ToString::to_string);
         match outcome {
             Ok(true) => ui.note(format!("broker {} is ready on {}", member.id, member.address)),
             Ok(false) => ui.note(format!("broker {} is running and waiting for a quorum", member.id)),
@@ -127,16 +127,16 @@ impl<'a> Crew<'a> {
 
     /// Returns true if the broker is ready, or false if it is running but has no quorum yet.
     fn try_restart(&mut self, index: usize, stop: &AtomicBool) -> Result<bool, Failure> {
-        if let Some(mut daemon) = self.members[index].daemon.take() {
-            daemon.ask_to_stop()?;
+        if let Some(mut daemon) = self.brokers[index].daemon.take() {
+            daemon.request_stop()?;
             daemon.wait_stopped()?;
         }
-        self.members[index].daemon = Some(self.launch(index)?);
-        let running = self.members.iter().filter(|member| member.daemon.is_some()).count();
-        if running <= self.members.len() / 2 {
+        self.brokers[index].daemon = Some(self.launch(index)?);
+        let running = self.brokers.iter().filter(|member| member.daemon.is_some()).count();
+        if running <= self.brokers.len() / 2 {
             return Ok(false);
         }
-        let member = &mut self.members[index];
+        let member = &mut self.brokers[index];
         let Some(daemon) = &mut member.daemon else { return Ok(false) };
         match daemon.wait_ready(stop) {
             Ok(address) => member.address = address,
@@ -154,51 +154,51 @@ impl<'a> Crew<'a> {
     /// Stops all brokers cleanly, in parallel.
     pub fn stop(&mut self) -> Result<(), Failure> {
         let mut outcome = Ok(());
-        for daemon in self.members.iter_mut().filter_map(|member| member.daemon.as_mut()) {
-            outcome = outcome.and(daemon.ask_to_stop());
+        for daemon in self.brokers.iter_mut().filter_map(|member| member.daemon.as_mut()) {
+            outcome = outcome.and(daemon.request_stop());
         }
-        for daemon in self.members.iter_mut().filter_map(|member| member.daemon.as_mut()) {
+        for daemon in self.brokers.iter_mut().filter_map(|member| member.daemon.as_mut()) {
             outcome = outcome.and(daemon.wait_stopped());
         }
         outcome
     }
 
-    fn tell(&self, post: Option<&Post>) {
+    fn publish_state(&self, post: Option<&StateDir>) {
         let Some(post) = post else { return };
-        let known = self.members.iter().map(|member| Known {
+        let known = self.brokers.iter().map(|member| BrokerEntry {
             id: member.id,
             address: member.address.clone(),
             pid: member.daemon.as_ref().map(Daemon::pid),
             restarts: member.restarts,
-            waits: member.waits,
-            trouble: member.trouble.clone(),
+            waits: member.awaiting_quorum,
+            trouble: member.restart_error.clone(),
         });
-        post.tell(known.collect());
+        post.publish(known.collect());
     }
 
     fn launch(&self, index: usize) -> Result<Daemon, Failure> {
-        let member = &self.members[index];
+        let member = &self.brokers[index];
         let mut settings = self.settings_of(member);
         settings.extend(self.args.overrides.iter().cloned());
-        Daemon::start(&self.records(member), &settings)
+        Daemon::start(&self.data_dir(member), &settings)
     }
 
     /// Returns a broker's data directory. Its server log is written next to it.
-    fn records(&self, member: &Member) -> PathBuf {
-        match self.members.len() {
-            1 => self.data.records(),
+    fn data_dir(&self, member: &LocalBroker) -> PathBuf {
+        match self.brokers.len() {
+            1 => self.data.data_dir(),
             _ => self.data.dir.join(format!("broker-{}", member.id)),
         }
     }
 
-    fn settings_of(&self, member: &Member) -> Vec<String> {
+    fn settings_of(&self, member: &LocalBroker) -> Vec<String> {
         let port = member.port;
-        if self.members.len() == 1 {
+        if self.brokers.len() == 1 {
             return vec![format!("listeners=PLAINTEXT://127.0.0.1:{port}")];
         }
-        let voters = self.members.iter().map(|m| format!("{}@127.0.0.1:{}", m.id, m.controller_port));
+        let voters = self.brokers.iter().map(|m| format!("{}@127.0.0.1:{}", m.id, m.controller_port));
         let voters = voters.collect::<Vec<_>>().join(",");
-        let replicas = self.members.len().min(REPLICAS_MAX);
+        let replicas = self.brokers.len().min(REPLICAS_MAX);
         vec![
             format!("node.id={}", member.id),
             format!("controller.quorum.voters={voters}"),

@@ -1,7 +1,7 @@
 //! One playground broker, which is this executable in daemon mode. It runs in its own process group, so that it is
 //! signalled only once on Ctrl-C, by the playground, and stops cleanly.
 
-use super::PATIENCE;
+use super::BROKER_TIMEOUT;
 use crate::failure::Failure;
 use rustix::process::{Pid, Signal, kill_process};
 use std::collections::VecDeque;
@@ -31,7 +31,7 @@ impl Daemon {
         let program = std::env::current_exe().map_err(failed)?;
         let mut command = Command::new(program);
         command
-            .arg(crate::DAEMON_WORD)
+            .arg(crate::DAEMON_FLAG)
             .args(["--ready", "--quiet", "--exit-with-parent", "--data-dir"])
             .arg(data)
             .args(["--override", "http.listener=127.0.0.1:0"]);
@@ -64,7 +64,7 @@ impl Daemon {
 
     /// Waits for the `READY PLAINTEXT://127.0.0.1:9092 …` line and returns the address.
     pub fn wait_ready(&mut self, stop: &AtomicBool) -> Result<String, Failure> {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + BROKER_TIMEOUT;
         loop {
             match self.lines.recv_timeout(Duration::from_millis(20)) {
                 Ok(line) => {
@@ -79,16 +79,16 @@ impl Daemon {
                 return Err(Failure::new("INTERRUPTED", "interrupted"));
             }
             if let Some(status) = self.exited()? {
-                return Err(self.died("the broker did not start", status));
+                return Err(self.exit_failure("the broker did not start", status));
             }
             if Instant::now() > deadline {
-                return Err(Failure::timed_out(format!("the broker was not ready within {PATIENCE:?}")));
+                return Err(Failure::timed_out(format!("the broker was not ready within {BROKER_TIMEOUT:?}")));
             }
         }
     }
 
     /// Requests a clean shutdown with SIGTERM.
-    pub fn ask_to_stop(&mut self) -> Result<(), Failure> {
+    pub fn request_stop(&mut self) -> Result<(), Failure> {
         if self.exited()?.is_none() {
             let _ = kill_process(Pid::from_child(&self.child), Signal::TERM);
         }
@@ -97,19 +97,21 @@ impl Daemon {
 
     /// Waits for the process to exit after [`Daemon::request_stop`].
     pub fn wait_stopped(&mut self) -> Result<(), Failure> {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + BROKER_TIMEOUT;
         loop {
             if let Some(status) = self.exited()? {
                 return if status.success() {
                     Ok(())
                 } else {
-                    Err(self.died("the broker did not stop cleanly", status))
+                    Err(self.exit_failure("the broker did not stop cleanly", status))
                 };
             }
             if Instant::now() > deadline {
                 let _ = self.child.kill();
                 let _ = self.child.wait();
-                return Err(Failure::timed_out(format!("the broker did not stop within {PATIENCE:?} and was killed")));
+                return Err(Failure::timed_out(format!(
+                    "the broker did not stop within {BROKER_TIMEOUT:?} and was killed"
+                )));
             }
             std::thread::sleep(Duration::from_millis(10));
         }
@@ -123,7 +125,7 @@ impl Daemon {
     }
 
     /// Builds a failure that includes the last lines of stderr.
-    pub fn died(&self, what: &str, status: ExitStatus) -> Failure {
+    pub fn exit_failure(&self, what: &str, status: ExitStatus) -> Failure {
         // Give the reader thread time to drain the pipe.
         std::thread::sleep(Duration::from_millis(50));
         let mut failure = Failure::new("DAEMON", format!("{what}: {status}"));

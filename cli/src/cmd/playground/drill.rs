@@ -1,7 +1,7 @@
 //! `kq playground kill` and `restart`: simulate a broker failure and its recovery.
 
-use super::{PATIENCE, state};
-use crate::args::StoryArgs;
+use super::{BROKER_TIMEOUT, state};
+use crate::args::VerbosityArgs;
 use crate::failure::Failure;
 use crate::ui::Ui;
 use rustix::io::Errno;
@@ -10,15 +10,15 @@ use std::time::{Duration, Instant};
 
 /// Selects a playground broker.
 #[derive(clap::Args, Debug)]
-pub struct DrillArgs {
+pub struct BrokerArgs {
     /// Broker id
     #[arg(value_name = "ID")]
     id: usize,
     #[command(flatten)]
-    pub story: StoryArgs,
+    pub story: VerbosityArgs,
 }
 
-pub fn kill(ui: &mut Ui, args: &DrillArgs) -> Result<(), Failure> {
+pub fn kill(ui: &mut Ui, args: &BrokerArgs) -> Result<(), Failure> {
     let id = args.id;
     let Some(pid) = state::broker(id)?.pid else {
         return Err(Failure::new("PLAYGROUND", format!("broker {id} is not running"))
@@ -41,10 +41,10 @@ pub fn kill(ui: &mut Ui, args: &DrillArgs) -> Result<(), Failure> {
     ui.text(&format!("killed broker {id} (process {pid}); start it again with `kq playground restart {id}`\n"))
 }
 
-pub fn restart(ui: &mut Ui, args: &DrillArgs) -> Result<(), Failure> {
+pub fn restart(ui: &mut Ui, args: &BrokerArgs) -> Result<(), Failure> {
     let id = args.id;
     let before = state::broker(id)?.restarts;
-    state::order_restart(id)?;
+    state::request_restart(id)?;
     wait(&format!("broker {id} was not ready"), || Ok(state::broker(id)?.restarts > before))?;
     let broker = state::broker(id)?;
     match broker.trouble {
@@ -58,7 +58,7 @@ pub fn restart(ui: &mut Ui, args: &DrillArgs) -> Result<(), Failure> {
 
 fn wait(what: &str, mut done: impl FnMut() -> Result<bool, Failure>) -> Result<(), Failure> {
     // Allow one timeout for the clean stop and one for the start.
-    let patience = PATIENCE * 2;
+    let patience = BROKER_TIMEOUT * 2;
     let deadline = Instant::now() + patience;
     while !done()? {
         if Instant::now() > deadline {

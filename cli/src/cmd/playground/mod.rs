@@ -5,22 +5,22 @@ mod daemon;
 mod drill;
 mod state;
 
-use crate::args::StoryArgs;
-use crate::cmd::{patient_stop_flag_on, perform};
+use crate::args::VerbosityArgs;
+use crate::cmd::{graceful_stop_flag_on, perform};
 use crate::failure::Failure;
 use crate::kafka::{Kafka, Settings};
 use crate::profile::{Profile, Profiles};
 use crate::ui::{Format, Ui};
-use crew::Crew;
-use drill::DrillArgs;
+use crew::LocalCluster;
+use drill::BrokerArgs;
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
-use state::Post;
+use state::StateDir;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 /// Timeout for a broker to become ready, and to stop.
-const PATIENCE: Duration = Duration::from_secs(30);
+const BROKER_TIMEOUT: Duration = Duration::from_secs(30);
 /// The preferred port.
 const PORT: u16 = 9092;
 /// Maximum number of brokers in a playground.
@@ -54,7 +54,7 @@ pub struct Args {
     #[arg(long = "override", value_name = "K=V")]
     overrides: Vec<String>,
     #[command(flatten)]
-    pub story: StoryArgs,
+    pub story: VerbosityArgs,
 }
 
 /// Subcommands that act on a running playground.
@@ -62,10 +62,10 @@ pub struct Args {
 enum Verb {
     /// Kill a playground broker with SIGKILL to simulate a crash
     #[command(after_help = "Example:\n  kq playground kill 2")]
-    Kill(DrillArgs),
+    Kill(BrokerArgs),
     /// Restart a playground broker, stopping it cleanly first if it is running
     #[command(after_help = "Example:\n  kq playground restart 2")]
-    Restart(DrillArgs),
+    Restart(BrokerArgs),
 }
 
 impl Args {
@@ -84,19 +84,19 @@ impl Args {
 }
 
 /// The playground's directory. A temporary one is removed on drop.
-struct Data {
+struct PlaygroundDir {
     dir: PathBuf,
     temporary: bool,
 }
 
-impl Data {
+impl PlaygroundDir {
     /// Returns the data directory. The broker writes its server log next to it.
-    fn records(&self) -> PathBuf {
+    fn data_dir(&self) -> PathBuf {
         if self.temporary { self.dir.join("data") } else { self.dir.clone() }
     }
 }
 
-impl Drop for Data {
+impl Drop for PlaygroundDir {
     fn drop(&mut self) {
         if self.temporary {
             let _ = std::fs::remove_dir_all(&self.dir);
@@ -105,11 +105,11 @@ impl Drop for Data {
 }
 
 /// Removes the playground's profile on drop.
-struct Pointer {
+struct ProfileGuard {
     made_current: bool,
 }
 
-impl Drop for Pointer {
+impl Drop for ProfileGuard {
     fn drop(&mut self) {
         if let Ok(mut profiles) = Profiles::load() {
             profiles.profiles.remove(PROFILE);
@@ -122,9 +122,9 @@ impl Drop for Pointer {
 }
 
 fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
-    let stop = patient_stop_flag_on(&[SIGINT, SIGTERM, SIGHUP])?;
+    let stop = graceful_stop_flag_on(&[SIGINT, SIGTERM, SIGHUP])?;
     let data = data(args)?;
-    let result = Crew::start(args, &data, &stop).and_then(|mut crew| {
+    let result = LocalCluster::start(args, &data, &stop).and_then(|mut crew| {
         let result = serve(ui, args, &data, &mut crew, &stop);
         if stop.load(Ordering::Relaxed) {
             ui.note("stopping");
@@ -142,10 +142,16 @@ fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
     }
 }
 
-fn serve(ui: &mut Ui, args: &Args, data: &Data, crew: &mut Crew<'_>, stop: &AtomicBool) -> Result<(), Failure> {
+fn serve(
+    ui: &mut Ui,
+    args: &Args,
+    data: &PlaygroundDir,
+    crew: &mut LocalCluster<'_>,
+    stop: &AtomicBool,
+) -> Result<(), Failure> {
     let addresses = crew.addresses();
     make_topic(ui, &addresses, &args.topic)?;
-    let post = match Post::open() {
+    let post = match StateDir::open() {
         Ok(Some(post)) => Some(post),
         Ok(None) => {
             ui.warn("another playground is running: `kq playground kill` and `restart` will act on that one");
@@ -156,17 +162,18 @@ fn serve(ui: &mut Ui, args: &Args, data: &Data, crew: &mut Crew<'_>, stop: &Atom
             None
         }
     };
-    let _pointer = point(ui, &addresses);
+    let _pointer = write_profile(ui, &addresses);
     welcome(ui, args, data, &addresses)?;
     crew.watch(ui, post.as_ref(), stop)
 }
 
-fn data(args: &Args) -> Result<Data, Failure> {
+fn data(args: &Args) -> Result<PlaygroundDir, Failure> {
     let data = match &args.data_dir {
-        Some(dir) => Data { dir: std::path::absolute(dir).unwrap_or_else(|_| dir.clone()), temporary: false },
-        None => {
-            Data { dir: std::env::temp_dir().join(format!("kq-playground-{}", std::process::id())), temporary: true }
-        }
+        Some(dir) => PlaygroundDir { dir: std::path::absolute(dir).unwrap_or_else(|_| dir.clone()), temporary: false },
+        None => PlaygroundDir {
+            dir: std::env::temp_dir().join(format!("kq-playground-{}", std::process::id())),
+            temporary: true,
+        },
     };
     std::fs::create_dir_all(&data.dir)
         .map_err(|error| Failure::new("DATA_DIR", format!("cannot create {}", data.dir.display())).because(error))?;
@@ -175,13 +182,13 @@ fn data(args: &Args) -> Result<Data, Failure> {
 
 fn make_topic(ui: &Ui, address: &str, topic: &str) -> Result<(), Failure> {
     let connect = crate::args::ConnectArgs { bootstrap_server: Some(address.to_string()), ..Default::default() };
-    let mut kafka = Kafka::new(Settings::resolve(&connect, None, &Profiles::default())?, ui.loudness());
+    let mut kafka = Kafka::new(Settings::resolve(&connect, None, &Profiles::default())?, ui.verbosity());
     kafka.ensure_topic(topic, 3, None)
 }
 
 /// Writes the playground's profile. It is only a convenience, so a failure is a warning.
-fn point(ui: &Ui, address: &str) -> Option<Pointer> {
-    let write = || -> Result<Pointer, Failure> {
+fn write_profile(ui: &Ui, address: &str) -> Option<ProfileGuard> {
+    let write = || -> Result<ProfileGuard, Failure> {
         let mut profiles = Profiles::load()?;
         let profile = Profile { bootstrap_server: Some(address.to_string()), ..Default::default() };
         profiles.profiles.insert(PROFILE.into(), profile);
@@ -190,12 +197,12 @@ fn point(ui: &Ui, address: &str) -> Option<Pointer> {
             profiles.current = Some(PROFILE.into());
         }
         profiles.save()?;
-        Ok(Pointer { made_current })
+        Ok(ProfileGuard { made_current })
     };
     write().map_err(|failure| ui.warn(format!("no profile written: {failure}"))).ok()
 }
 
-fn welcome(ui: &mut Ui, args: &Args, data: &Data, addresses: &str) -> Result<(), Failure> {
+fn welcome(ui: &mut Ui, args: &Args, data: &PlaygroundDir, addresses: &str) -> Result<(), Failure> {
     let fate = if data.temporary { "removed on exit" } else { "kept" };
     // Show the examples with the path that the user ran, so that they work as printed.
     let kq = std::env::args().next().filter(|word| word.contains('/')).unwrap_or_else(|| "kq".into());

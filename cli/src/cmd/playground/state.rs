@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 
 /// A broker's entry in the state file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Known {
+pub struct BrokerEntry {
     pub id: usize,
     /// Client address.
     pub address: String,
@@ -26,12 +26,12 @@ pub struct Known {
 
 #[derive(Debug, Serialize, Deserialize)]
 struct State {
-    brokers: Vec<Known>,
+    brokers: Vec<BrokerEntry>,
 }
 
 /// The running playground's handle on the state directory. The directory is removed on drop.
 #[derive(Debug)]
-pub struct Post {
+pub struct StateDir {
     dir: PathBuf,
     _lock: File,
 }
@@ -44,12 +44,12 @@ fn lock_file(dir: &Path) -> std::io::Result<File> {
     File::options().create(true).truncate(false).write(true).open(dir.join("lock"))
 }
 
-impl Post {
+impl StateDir {
     /// Locks the directory. Returns `None` if another playground holds the lock.
     ///
     /// # Errors
     /// If the directory cannot be written.
-    pub fn open() -> Result<Option<Post>, Failure> {
+    pub fn open() -> Result<Option<StateDir>, Failure> {
         let dir = dir();
         let failed = |error: std::io::Error| {
             Failure::new("PLAYGROUND", format!("cannot write to {}", dir.display())).because(error)
@@ -63,11 +63,11 @@ impl Post {
         for entry in std::fs::read_dir(&dir).map_err(failed)?.flatten().filter(|entry| entry.file_name() != "lock") {
             let _ = std::fs::remove_file(entry.path());
         }
-        Ok(Some(Post { dir, _lock: lock }))
+        Ok(Some(StateDir { dir, _lock: lock }))
     }
 
     /// Writes the state file. Errors are ignored, because they only affect `kill` and `restart`.
-    pub fn tell(&self, brokers: Vec<Known>) {
+    pub fn publish(&self, brokers: Vec<BrokerEntry>) {
         let Ok(text) = serde_json::to_string(&State { brokers }) else { return };
         let partial = self.dir.join("state.partial");
         if std::fs::write(&partial, text).is_ok() {
@@ -76,18 +76,18 @@ impl Post {
     }
 
     /// Consumes a pending restart request for this broker. Returns whether there was one.
-    pub fn take_order(&self, id: usize) -> bool {
-        std::fs::remove_file(order(&self.dir, id)).is_ok()
+    pub fn take_restart_request(&self, id: usize) -> bool {
+        std::fs::remove_file(restart_request_path(&self.dir, id)).is_ok()
     }
 }
 
-impl Drop for Post {
+impl Drop for StateDir {
     fn drop(&mut self) {
         let _ = std::fs::remove_dir_all(&self.dir);
     }
 }
 
-fn order(dir: &Path, id: usize) -> PathBuf {
+fn restart_request_path(dir: &Path, id: usize) -> PathBuf {
     dir.join(format!("restart-{id}"))
 }
 
@@ -95,7 +95,7 @@ fn order(dir: &Path, id: usize) -> PathBuf {
 ///
 /// # Errors
 /// If no playground is running.
-pub fn read() -> Result<Vec<Known>, Failure> {
+pub fn read() -> Result<Vec<BrokerEntry>, Failure> {
     let none = || {
         Failure::new("PLAYGROUND", "no playground is running").hint("start one in another terminal: kq playground -n 3")
     };
@@ -115,7 +115,7 @@ pub fn read() -> Result<Vec<Known>, Failure> {
 ///
 /// # Errors
 /// If no playground is running, or it has no such broker.
-pub fn broker(id: usize) -> Result<Known, Failure> {
+pub fn broker(id: usize) -> Result<BrokerEntry, Failure> {
     let brokers = read()?;
     let ids: Vec<String> = brokers.iter().map(|broker| broker.id.to_string()).collect();
     brokers.into_iter().find(|broker| broker.id == id).ok_or_else(|| {
@@ -127,8 +127,8 @@ pub fn broker(id: usize) -> Result<Known, Failure> {
 ///
 /// # Errors
 /// If the request file cannot be written.
-pub fn order_restart(id: usize) -> Result<(), Failure> {
-    let path = order(&dir(), id);
+pub fn request_restart(id: usize) -> Result<(), Failure> {
+    let path = restart_request_path(&dir(), id);
     std::fs::write(&path, "")
         .map_err(|error| Failure::new("PLAYGROUND", format!("cannot write {}", path.display())).because(error))
 }

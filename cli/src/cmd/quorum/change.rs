@@ -3,7 +3,7 @@
 use crate::args::CommonArgs;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
-use crate::kafka::quorum::{OBSERVER, ask, leader};
+use crate::kafka::quorum::{OBSERVER, describe, leader};
 use crate::kafka::{Kafka, To};
 use crate::ui::{Column, Ui};
 use kq::api::add_raft_voter::{AddRaftVoter, AddRaftVoterRequest, Listener};
@@ -14,9 +14,9 @@ use serde_json::json;
 use std::time::{Duration, Instant};
 
 /// How long the broker may wait for the quorum before it responds.
-const PATIENCE_MS: i32 = 5_000;
+const REQUEST_TIMEOUT_MS: i32 = 5_000;
 /// How long to wait for a node that just started, or was just removed as a voter, to appear as an observer.
-const LISTENS_WITHIN: Duration = Duration::from_secs(3);
+const OBSERVER_WAIT: Duration = Duration::from_secs(3);
 
 /// Promote a running observer controller to a voter
 #[derive(clap::Args, Debug)]
@@ -75,7 +75,7 @@ pub fn add(ui: &mut Ui, ctx: &Ctx, args: &AddArgs) -> Result<(), Failure> {
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let (began, mut retry) = (Instant::now(), kafka.retry());
     let (directory, (name, host, port)) = loop {
-        let (_, members) = ask(&mut kafka)?;
+        let (_, members) = describe(&mut kafka)?;
         let mut mine = members.into_iter().filter(|member| member.id == args.id).peekable();
         if mine.peek().is_some_and(|member| member.role != OBSERVER) {
             return ui.rows(COLUMNS, &[Row { id: args.id, result: "same" }]);
@@ -83,7 +83,7 @@ pub fn add(ui: &mut Ui, ctx: &Ctx, args: &AddArgs) -> Result<(), Failure> {
         if let Some(found) = mine.find_map(|member| Some((member.directory, member.listener?))) {
             break found;
         }
-        if began.elapsed() >= LISTENS_WITHIN || !kafka.pause(&mut retry) {
+        if began.elapsed() >= OBSERVER_WAIT || !kafka.pause(&mut retry) {
             let hint = "start it with controller.quorum.bootstrap.servers and a controller listener, then check \
                  that `kq quorum status` lists it";
             let message = format!("no controller with node.id {} is an observer of the quorum", args.id);
@@ -95,13 +95,13 @@ pub fn add(ui: &mut Ui, ctx: &Ctx, args: &AddArgs) -> Result<(), Failure> {
     }
     let request = AddRaftVoterRequest {
         cluster_id: None,
-        timeout_ms: PATIENCE_MS,
+        timeout_ms: REQUEST_TIMEOUT_MS,
         voter_id: args.id,
         voter_directory_id: directory,
         listeners: vec![Listener { name: name.into(), host: host.into(), port }],
         ack_when_committed: true,
     };
-    persist(&mut kafka, args.id, |kafka| {
+    call_with_retries(&mut kafka, args.id, |kafka| {
         let answer = kafka.call::<AddRaftVoter>(To::Any, &request)?;
         let response = answer.read()?;
         Ok((response.error_code, response.error_message.map(|words| words.into_owned())))
@@ -114,19 +114,19 @@ pub fn remove(ui: &mut Ui, ctx: &Ctx, args: &RemoveArgs) -> Result<(), Failure> 
         return ui.rows(COLUMNS, &[]);
     }
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
-    let (_, members) = ask(&mut kafka)?;
+    let (_, members) = describe(&mut kafka)?;
     let Some(voter) = members.iter().find(|member| member.id == args.id && member.role != OBSERVER) else {
         return ui.rows(COLUMNS, &[Row { id: args.id, result: "same" }]);
     };
     if args.dry_run {
         if members.iter().all(|member| member.id == args.id || member.role == OBSERVER) {
             let why = format!("Cannot remove node {}: it is the only voter.", args.id);
-            return Err(Failure::answered(ErrorCode::VoterNotFound, format!("node {}", args.id), Some(&why)));
+            return Err(Failure::from_error_code(ErrorCode::VoterNotFound, format!("node {}", args.id), Some(&why)));
         }
         return ui.rows(COLUMNS, &[Row { id: args.id, result: "planned" }]);
     }
     let request = RemoveRaftVoterRequest { cluster_id: None, voter_id: args.id, voter_directory_id: voter.directory };
-    persist(&mut kafka, args.id, |kafka| {
+    call_with_retries(&mut kafka, args.id, |kafka| {
         let answer = kafka.call::<RemoveRaftVoter>(To::Any, &request)?;
         let response = answer.read()?;
         Ok((response.error_code, response.error_message.map(|words| words.into_owned())))
@@ -143,7 +143,7 @@ pub fn transfer(ui: &mut Ui, ctx: &Ctx, args: &TransferArgs) -> Result<(), Failu
         return ui.rows(COLUMNS, &[Row { id: args.id, result: "same" }]);
     }
     let request = TransferQuorumLeaderRequest { voter_id: args.id };
-    persist(&mut kafka, args.id, |kafka| {
+    call_with_retries(&mut kafka, args.id, |kafka| {
         let answer = kafka.call::<TransferQuorumLeader>(To::Any, &request)?;
         let response = answer.read()?;
         Ok((response.error_code, response.error_message.map(|words| words.into_owned())))
@@ -153,7 +153,7 @@ pub fn transfer(ui: &mut Ui, ctx: &Ctx, args: &TransferArgs) -> Result<(), Failu
 
 /// Retries until the change succeeds, is rejected, or the command times out. A change may have to wait for another
 /// change, or for a new voter to catch up.
-fn persist(
+fn call_with_retries(
     kafka: &mut Kafka,
     id: i32,
     mut call: impl FnMut(&mut Kafka) -> Result<(i16, Option<String>), Failure>,
@@ -170,7 +170,7 @@ fn persist(
         }
         let waits = matches!(code, ErrorCode::RequestTimedOut | ErrorCode::NotController);
         if !waits || !kafka.pause(&mut retry) {
-            return Err(Failure::answered(code, format!("node {id}"), words.as_deref()));
+            return Err(Failure::from_error_code(code, format!("node {id}"), words.as_deref()));
         }
         asked_before = true;
     }

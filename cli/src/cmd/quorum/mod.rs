@@ -44,7 +44,7 @@ impl Verb {
 
 const SUMMARY: &[Column<Summary>] = &[
     Column::new("backend", "string: metadata backend: quorum (these nodes) or zookeeper", |s| {
-        json!(if s.elsewhere.is_some() { "zookeeper" } else { "quorum" })
+        json!(if s.zookeeper_message.is_some() { "zookeeper" } else { "quorum" })
     }),
     Column::new("leader", "integer: id of the leader; -1 if there is none", |s| json!(s.leader)),
     Column::new("epoch", "integer: leader epoch", |s| json!(s.epoch)),
@@ -69,8 +69,8 @@ fn status(ui: &mut Ui, ctx: &Ctx, args: &StatusArgs) -> Result<(), Failure> {
     let (mut summary, mut members) = (Vec::new(), Vec::new());
     if !ui.wants_schema() {
         let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
-        (summary, members) = quorum::ask_soon(&mut kafka)?;
-        for words in summary.iter().filter_map(|summary| summary.elsewhere.as_deref()) {
+        (summary, members) = quorum::describe_with_short_timeout(&mut kafka)?;
+        for words in summary.iter().filter_map(|summary| summary.zookeeper_message.as_deref()) {
             ui.note(words);
         }
     }
@@ -78,8 +78,8 @@ fn status(ui: &mut Ui, ctx: &Ctx, args: &StatusArgs) -> Result<(), Failure> {
 }
 
 /// Like [`quorum::has_leader`], but warns if there is no leader, because brokers then serve stale metadata.
-pub fn is_led(ui: &Ui, kafka: &mut Kafka) -> bool {
-    let led = quorum::is_led(kafka);
+pub fn check_leader(ui: &Ui, kafka: &mut Kafka) -> bool {
+    let led = quorum::has_leader(kafka);
     if !led {
         ui.warn("the metadata quorum has no leader, so this information may be stale; see `kq quorum status`");
     }

@@ -1,6 +1,6 @@
 //! `kq release key`.
 
-use crate::args::StoryArgs;
+use crate::args::VerbosityArgs;
 use crate::failure::Failure;
 use crate::release::Keys;
 use crate::ui::Ui;
@@ -10,12 +10,12 @@ use crate::ui::Ui;
 #[command(after_help = "Examples:\n  kq release key\n  kq release trust $(ssh build kq release key)")]
 pub struct Args {
     #[command(flatten)]
-    pub story: StoryArgs,
+    pub story: VerbosityArgs,
 }
 
 pub fn run(ui: &mut Ui) -> Result<(), Failure> {
     let keys = Keys::own();
-    let (key, made) = keys.make()?;
+    let (key, made) = keys.load_or_generate()?;
     if made {
         ui.note(format!(
             "created {}: keep it secret, because anyone with this file can sign releases as you",

@@ -47,7 +47,7 @@ pub fn run(ui: &mut Ui, tree: &Command, args: &Args) -> Result<(), Failure> {
         (if path.starts_with("man/") { path } else { format!("completions/{path}") }, content)
     };
     let keys = Keys::own();
-    let (key, made) = keys.make()?;
+    let (key, made) = keys.load_or_generate()?;
     if made {
         ui.note(format!("created a release signing key: {}", keys.secret_path().display()));
         ui.note(format!("to install these releases on another machine, run `kq release trust {key}` there"));

@@ -1,9 +1,9 @@
 //! Samples a cluster repeatedly and computes rates.
 
 use super::gauges::Gauges;
-use super::picture::{Broker, Group, Picture, Topic};
+use super::picture::{Broker, Group, Sample, Topic};
 use crate::cmd::broker::logdirs;
-use crate::cmd::group::standing::{Standing, ends, named_or_all, standings};
+use crate::cmd::group::standing::{GroupOffsets, fetch_group_offsets, log_end_offsets, named_or_all};
 use crate::failure::Failure;
 use crate::kafka::Kafka;
 use crate::kafka::brokers::{self, Row};
@@ -12,21 +12,21 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
 
 /// Timeout for one sample.
-const WITHIN: Duration = Duration::from_secs(5);
+const SAMPLE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Window for group commit rates, because groups commit only every few seconds.
-const COMMITS: Duration = Duration::from_secs(15);
+const COMMIT_RATE_WINDOW: Duration = Duration::from_secs(15);
 
 /// Samples the cluster and keeps the recent counters.
-pub struct Looker {
+pub struct Sampler {
     kafka: Kafka,
     pub gauges: Gauges,
     /// Oldest first. Only the first entry may be older than [`COMMIT_RATE_WINDOW`].
-    before: VecDeque<Counted>,
+    history: VecDeque<Counters>,
 }
 
 /// The mostly monotonic counters of one sample.
-struct Counted {
+struct Counters {
     at: Instant,
     ends: BTreeMap<TopicPartition, i64>,
     /// Size of each partition's largest replica, in bytes.
@@ -34,18 +34,18 @@ struct Counted {
     committed: BTreeMap<(String, TopicPartition), i64>,
 }
 
-impl Looker {
-    pub fn new(kafka: Kafka, gauges: Gauges) -> Looker {
-        Looker { kafka, gauges, before: VecDeque::new() }
+impl Sampler {
+    pub fn new(kafka: Kafka, gauges: Gauges) -> Sampler {
+        Sampler { kafka, gauges, history: VecDeque::new() }
     }
 
     /// Takes a sample. Rates are available from the second sample on.
     ///
     /// # Errors
     /// If the cluster is unreachable.
-    pub fn look(&mut self) -> Result<Picture, Failure> {
+    pub fn sample(&mut self) -> Result<Sample, Failure> {
         let kafka = &mut self.kafka;
-        kafka.set_deadline(Instant::now() + WITHIN);
+        kafka.set_deadline(Instant::now() + SAMPLE_TIMEOUT);
         let brokers = brokers::rows(kafka)?;
         let mut bytes: BTreeMap<i32, i64> = BTreeMap::new();
         let mut replicas: BTreeMap<String, i64> = BTreeMap::new();
@@ -67,16 +67,16 @@ impl Looker {
             .values()
             .flat_map(|topic| topic.partitions.iter().map(|partition| (topic.name.clone(), partition.index)))
             .collect();
-        let ends = ends(kafka, &places)?;
+        let ends = log_end_offsets(kafka, &places)?;
         let groups = named_or_all(kafka, &[])?;
-        let groups = standings(kafka, &groups, &mut Vec::new())?;
+        let groups = fetch_group_offsets(kafka, &groups, &mut Vec::new())?;
         let committed = groups
             .iter()
-            .flat_map(|group| &group.lines)
-            .filter_map(|line| Some(((line.group.clone(), line.place.clone()?), line.committed.as_ref()?.offset)));
-        let now = Counted { at: Instant::now(), ends, sizes, committed: committed.collect() };
+            .flat_map(|group| &group.partitions)
+            .filter_map(|line| Some(((line.group.clone(), line.partition.clone()?), line.committed.as_ref()?.offset)));
+        let now = Counters { at: Instant::now(), ends, sizes, committed: committed.collect() };
         let cluster = &self.kafka.cluster;
-        let picture = Picture {
+        let picture = Sample {
             brokers: brokers.iter().map(|row| broker(row, bytes.get(&row.broker.id), &self.gauges)).collect(),
             topics: cluster
                 .topics
@@ -88,8 +88,8 @@ impl Looker {
                         partitions: topic.partitions.len(),
                         out_of_sync: topic.partitions.iter().filter(|p| p.isr.len() < p.replicas.len()).count(),
                         bytes: replicas.get(&topic.name).copied(),
-                        records_s: Self::rate(self.before.back(), &now, |counted| &counted.ends, own),
-                        bytes_s: Self::rate(self.before.back(), &now, |counted| &counted.sizes, own),
+                        records_s: Self::rate(self.history.back(), &now, |counted| &counted.ends, own),
+                        bytes_s: Self::rate(self.history.back(), &now, |counted| &counted.sizes, own),
                         lag: lag(&groups, |place| place.0 == topic.name),
                     }
                 })
@@ -102,7 +102,7 @@ impl Looker {
                     members: group.described.members.len(),
                     lag: lag(std::slice::from_ref(group), |_| true),
                     records_s: Self::rate(
-                        self.before.front(),
+                        self.history.front(),
                         &now,
                         |counted| &counted.committed,
                         |key| key.0 == group.described.group,
@@ -110,18 +110,18 @@ impl Looker {
                 })
                 .collect(),
         };
-        while self.before.get(1).is_some_and(|counted| counted.at.elapsed() > COMMITS) {
-            self.before.pop_front();
+        while self.history.get(1).is_some_and(|counted| counted.at.elapsed() > COMMIT_RATE_WINDOW) {
+            self.history.pop_front();
         }
-        self.before.push_back(now);
+        self.history.push_back(now);
         Ok(picture)
     }
 
     /// Returns the growth per second of the selected counters, ignoring those missing from the earlier sample.
     fn rate<K: Ord>(
-        before: Option<&Counted>,
-        now: &Counted,
-        of: impl Fn(&Counted) -> &BTreeMap<K, i64>,
+        before: Option<&Counters>,
+        now: &Counters,
+        of: impl Fn(&Counters) -> &BTreeMap<K, i64>,
         chosen: impl Fn(&K) -> bool,
     ) -> Option<f64> {
         let before = before?;
@@ -141,11 +141,11 @@ fn broker(row: &Row, bytes: Option<&i64>, gauges: &Gauges) -> Broker {
         leaders: row.leaders,
         out_of_sync: row.out_of_sync,
         bytes: bytes.copied(),
-        gauges: gauges.of(row.broker.id),
+        gauges: gauges.get(row.broker.id),
     }
 }
 
-fn lag(groups: &[Standing], chosen: impl Fn(&TopicPartition) -> bool) -> i64 {
-    let lines = groups.iter().flat_map(|group| &group.lines);
-    lines.filter(|line| line.place.as_ref().is_some_and(&chosen)).filter_map(|line| line.lag()).sum()
+fn lag(groups: &[GroupOffsets], chosen: impl Fn(&TopicPartition) -> bool) -> i64 {
+    let lines = groups.iter().flat_map(|group| &group.partitions);
+    lines.filter(|line| line.partition.as_ref().is_some_and(&chosen)).filter_map(|line| line.lag()).sum()
 }

@@ -13,14 +13,14 @@ use crate::time::parse_duration;
 use crate::topology::Topology;
 use crate::ui::{Ui, section};
 use gauges::Gauges;
-use look::Looker;
-use picture::{BROKERS, GROUPS, Picture, TOPICS};
+use look::Sampler;
+use picture::{BROKERS, GROUPS, Sample, TOPICS};
 use std::io::{IsTerminal, stdout};
 use std::path::PathBuf;
 use std::time::Duration;
 
 /// Default interval between the two samples that `--once` needs to compute rates.
-const ONCE: Duration = Duration::from_secs(1);
+const ONCE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Show live throughput and lag of brokers, topics and groups
 #[derive(clap::Args, Debug)]
@@ -66,7 +66,7 @@ impl Sort {
         }
     }
 
-    fn word(self) -> &'static str {
+    fn as_str(self) -> &'static str {
         match self {
             Sort::BytesIn => "bytes-in",
             Sort::Lag => "lag",
@@ -78,7 +78,7 @@ impl Sort {
 
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     if ui.wants_schema() {
-        return show(ui, &Picture::default());
+        return show(ui, &Sample::default());
     }
     let live = stdout().is_terminal() && ui.is_for_people();
     if !args.once && !live {
@@ -90,22 +90,22 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         Err(failure) if args.topology.is_some() || failure.code == "TOPOLOGY" => return Err(failure),
         Err(_) => None,
     };
-    let interval = args.interval.unwrap_or(if args.once { ONCE } else { Duration::from_secs(2) });
+    let interval = args.interval.unwrap_or(if args.once { ONCE_INTERVAL } else { Duration::from_secs(2) });
     let kafka = ctx.kafka(ui, &args.connect, None)?;
-    let gauges = topology.map_or_else(Gauges::none, |topology| Gauges::begin(&topology, interval));
-    let mut looker = Looker::new(kafka, gauges);
+    let gauges = topology.map_or_else(Gauges::none, |topology| Gauges::start(&topology, interval));
+    let mut looker = Sampler::new(kafka, gauges);
     if !args.once {
         return screen::run(looker, interval, args.sort);
     }
-    looker.look()?;
+    looker.sample()?;
     std::thread::sleep(interval);
-    looker.gauges.settle();
-    let mut picture = looker.look()?;
+    looker.gauges.wait_for_first_readings();
+    let mut picture = looker.sample()?;
     picture.sort(args.sort);
     show(ui, &picture)
 }
 
-fn show(ui: &mut Ui, picture: &Picture) -> Result<(), Failure> {
+fn show(ui: &mut Ui, picture: &Sample) -> Result<(), Failure> {
     ui.sections(&[
         section("brokers", BROKERS, &picture.brokers),
         section("topics", TOPICS, &picture.topics),

@@ -5,7 +5,7 @@ use crate::ui::Column;
 use serde_json::{Value, json};
 
 #[derive(Clone, Debug, Default)]
-pub struct Picture {
+pub struct Sample {
     pub brokers: Vec<Broker>,
     pub topics: Vec<Topic>,
     pub groups: Vec<Group>,
@@ -83,7 +83,7 @@ pub const GROUPS: &[Column<Group>] = &[
     Column::new("records_s", "number or null: records committed per second", |g| rate(g.records_s)),
 ];
 
-impl Picture {
+impl Sample {
     /// Sorts each table by its closest equivalent of `sort`, largest first. Ties are broken by name or id.
     pub fn sort(&mut self, sort: Sort) {
         let most = |value: Option<f64>| -> i64 { -(value.unwrap_or(0.0) * 1_000.0) as i64 };

@@ -1,8 +1,8 @@
 //! The live terminal view. A background thread samples the cluster, so that key presses are handled immediately.
 
 use super::Sort;
-use super::look::Looker;
-use super::picture::{BROKERS, GROUPS, Picture, TOPICS};
+use super::look::Sampler;
+use super::picture::{BROKERS, GROUPS, Sample, TOPICS};
 use crate::failure::Failure;
 use crate::ui::{Section, section};
 use ratatui::Frame;
@@ -20,50 +20,50 @@ const TICK: Duration = Duration::from_millis(50);
 
 /// State of the terminal view.
 struct Screen {
-    picture: Picture,
+    sample: Sample,
     sort: Sort,
     /// Scroll offset of the topic and group tables.
-    above: usize,
-    trouble: Option<String>,
+    scroll: usize,
+    error: Option<String>,
 }
 
-pub fn run(mut looker: Looker, interval: Duration, sort: Sort) -> Result<(), Failure> {
+pub fn run(mut looker: Sampler, interval: Duration, sort: Sort) -> Result<(), Failure> {
     // Take the first sample before entering full-screen mode, so that a connection error is printed normally.
-    let picture = looker.look()?;
+    let picture = looker.sample()?;
     let (sender, pictures) = sync_channel(1);
     std::thread::spawn(move || {
         let mut pause = interval.min(Duration::from_millis(500));
         loop {
             std::thread::sleep(pause);
             pause = interval;
-            if sender.send(looker.look()).is_err() {
+            if sender.send(looker.sample()).is_err() {
                 return;
             }
         }
     });
     let broken = |error: std::io::Error| Failure::new("TERMINAL", "cannot use the terminal").because(error);
     let mut terminal = ratatui::try_init().map_err(broken)?;
-    let mut screen = Screen { picture, sort, above: 0, trouble: None };
-    screen.picture.sort(sort);
-    let outcome = screen.live(&mut terminal, &pictures).map_err(broken);
+    let mut screen = Screen { sample: picture, sort, scroll: 0, error: None };
+    screen.sample.sort(sort);
+    let outcome = screen.event_loop(&mut terminal, &pictures).map_err(broken);
     ratatui::try_restore().map_err(broken)?;
     outcome
 }
 
 impl Screen {
-    fn live(
+    fn event_loop(
         &mut self,
         terminal: &mut ratatui::DefaultTerminal,
-        pictures: &Receiver<Result<Picture, Failure>>,
+        pictures: &Receiver<Result<Sample, Failure>>,
     ) -> std::io::Result<()> {
         let mut changed = true;
         loop {
             match pictures.try_recv() {
                 Ok(Ok(picture)) => {
-                    (self.picture, self.trouble, changed) = (picture, None, true);
-                    self.picture.sort(self.sort);
+                    (self.sample, self.error, changed) = (picture, None, true);
+                    self.sample.sort(self.sort);
                 }
-                Ok(Err(failure)) => (self.trouble, changed) = (Some(failure.message), true),
+                Ok(Err(failure)) => (self.error, changed) = (Some(failure.message), true),
                 Err(TryRecvError::Empty) => {}
                 Err(TryRecvError::Disconnected) => return Ok(()),
             }
@@ -80,19 +80,19 @@ impl Screen {
                 KeyCode::Char('c') if key.modifiers.contains(KeyModifiers::CONTROL) => return Ok(()),
                 KeyCode::Char('s') => {
                     self.sort = self.sort.next();
-                    self.picture.sort(self.sort);
+                    self.sample.sort(self.sort);
                 }
-                KeyCode::Down | KeyCode::Char('j') => self.above += 1,
-                KeyCode::Up | KeyCode::Char('k') => self.above = self.above.saturating_sub(1),
+                KeyCode::Down | KeyCode::Char('j') => self.scroll += 1,
+                KeyCode::Up | KeyCode::Char('k') => self.scroll = self.scroll.saturating_sub(1),
                 _ => {}
             }
-            let most = self.picture.topics.len().max(self.picture.groups.len()).saturating_sub(1);
-            self.above = self.above.min(most);
+            let most = self.sample.topics.len().max(self.sample.groups.len()).saturating_sub(1);
+            self.scroll = self.scroll.min(most);
         }
     }
 
     fn draw(&self, frame: &mut Frame<'_>) {
-        let picture = &self.picture;
+        let picture = &self.sample;
         let rows = |count: usize| u16::try_from(count).unwrap_or(u16::MAX).saturating_add(2);
         let room = frame.area().height.saturating_sub(2);
         let brokers = rows(picture.brokers.len()).min(room / 3);
@@ -105,19 +105,19 @@ impl Screen {
             Constraint::Length(1),
         ]);
         let [head, top, middle, bottom, foot] = parts.areas(frame.area());
-        frame.render_widget(Paragraph::new(self.sum()), head);
+        frame.render_widget(Paragraph::new(self.summary_line()), head);
         table(frame, top, &section("", BROKERS, &picture.brokers), 0);
-        table(frame, middle, &section("", TOPICS, &picture.topics), self.above);
-        table(frame, bottom, &section("", GROUPS, &picture.groups), self.above);
-        let keys = format!("q quit   s sort by {}   arrows scroll", self.sort.next().word());
+        table(frame, middle, &section("", TOPICS, &picture.topics), self.scroll);
+        table(frame, bottom, &section("", GROUPS, &picture.groups), self.scroll);
+        let keys = format!("q quit   s sort by {}   arrows scroll", self.sort.next().as_str());
         frame.render_widget(Paragraph::new(keys).style(Style::new().add_modifier(Modifier::DIM)), foot);
     }
 
-    fn sum(&self) -> Line<'_> {
-        if let Some(trouble) = &self.trouble {
+    fn summary_line(&self) -> Line<'_> {
+        if let Some(trouble) = &self.error {
             return Line::from(Span::styled(trouble.as_str(), Style::new().fg(Color::Red)));
         }
-        let picture = &self.picture;
+        let picture = &self.sample;
         let partitions: usize = picture.topics.iter().map(|topic| topic.partitions).sum();
         let behind: usize = picture.topics.iter().map(|topic| topic.out_of_sync).sum();
         let records: f64 = picture.topics.iter().filter_map(|topic| topic.records_s).sum();
@@ -126,7 +126,7 @@ impl Screen {
             picture.brokers.len(),
             picture.topics.len(),
             short(records, 1_000.0),
-            self.sort.word()
+            self.sort.as_str()
         );
         Line::from(Span::styled(text, Style::new().add_modifier(Modifier::BOLD)))
     }
@@ -199,12 +199,12 @@ mod tests {
     }
 
     #[test]
-    fn the_screen_has_all_three() {
+    fn screen_shows_brokers_topics_and_groups() {
         let broker = Broker { id: 1, host: "kq1".into(), state: "up", bytes: Some(5 << 30), ..Broker::default() };
         let topic = Topic { name: "orders".into(), partitions: 6, records_s: Some(1_234.5), ..Topic::default() };
         let group = Group { name: "billing".into(), state: "Stable".into(), lag: 70_000, ..Group::default() };
-        let picture = Picture { brokers: vec![broker], topics: vec![topic], groups: vec![group] };
-        let screen = Screen { picture, sort: Sort::Lag, above: 3, trouble: None };
+        let picture = Sample { brokers: vec![broker], topics: vec![topic], groups: vec![group] };
+        let screen = Screen { sample: picture, sort: Sort::Lag, scroll: 3, error: None };
         let mut terminal = Terminal::new(TestBackend::new(110, 12)).unwrap();
         terminal.draw(|frame| screen.draw(frame)).unwrap();
         let cells = terminal.backend().buffer().content.chunks(110);

@@ -126,7 +126,7 @@ fn alter(
     for result in &answer.read()?.results {
         let code = ErrorCode::from_code(result.error_code);
         if !code.is_none() {
-            return Err(Failure::answered(code, format!("topic {name}"), result.error_message.as_deref()));
+            return Err(Failure::from_error_code(code, format!("topic {name}"), result.error_message.as_deref()));
         }
     }
     // Wait until the new partitions appear in the metadata.

@@ -119,7 +119,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
             };
             if !code.is_none() && !fine {
                 let mut failure =
-                    Failure::answered(code, format!("topic {}", topic.name), topic.error_message.as_deref());
+                    Failure::from_error_code(code, format!("topic {}", topic.name), topic.error_message.as_deref());
                 if code == ErrorCode::TopicAlreadyExists {
                     failure = failure.hint("add --if-not-exists to ignore existing topics");
                 }

@@ -69,14 +69,14 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         ui.rows(COLUMNS, &names.iter().map(row).collect::<Vec<_>>())?;
         let is_disabled = is_deletion_disabled(&mut kafka);
         let failure = |name: &String| match existed.contains(&name) {
-            _ if is_disabled => Some(refused(ErrorCode::TopicDeletionDisabled, name)),
-            false if !args.if_exists => Some(refused(ErrorCode::UnknownTopicOrPartition, name)),
+            _ if is_disabled => Some(delete_failure(ErrorCode::TopicDeletionDisabled, name)),
+            false if !args.if_exists => Some(delete_failure(ErrorCode::UnknownTopicOrPartition, name)),
             _ => None,
         };
         return Failure::of_many(names.iter().filter_map(failure).collect(), names.len());
     }
     args.change.confirm_delete(ui, "topic", &names, "all records")?;
-    kafka.begin_anew();
+    kafka.reset_deadline();
     let mut retry = kafka.retry();
     let (mut rows, mut failures) = (Vec::new(), Vec::new());
     let mut open = names.clone();
@@ -106,7 +106,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
             }
             let fine = code.is_none() || (missing && args.if_exists);
             if !fine {
-                failures.push(refused(code, &name));
+                failures.push(delete_failure(code, &name));
             }
             let result = match code {
                 ErrorCode::None => "deleted",
@@ -125,8 +125,8 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     Failure::of_many(failures, names.len())
 }
 
-fn refused(code: ErrorCode, topic: &str) -> Failure {
-    let failure = Failure::answered(code, format!("topic {topic}"), None);
+fn delete_failure(code: ErrorCode, topic: &str) -> Failure {
+    let failure = Failure::from_error_code(code, format!("topic {topic}"), None);
     if code == ErrorCode::UnknownTopicOrPartition {
         failure.hint("add --if-exists to ignore missing topics")
     } else {

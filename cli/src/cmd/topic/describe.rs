@@ -1,14 +1,14 @@
 //! `kq topic describe`.
 
+use super::full_match_regex;
 use super::list::replication_factor;
 use super::offsets::split;
-use super::whole;
 use crate::args::CommonArgs;
 use crate::cmd::{Ctx, quorum};
 use crate::failure::Failure;
 use crate::kafka::configs::{Documented, Entity, Setting, Source};
 use crate::kafka::eligible::Eligible;
-use crate::kafka::moves::{Moves, Moving, is_under_min_isr, is_under_replicated};
+use crate::kafka::moves::{Reassignment, Reassignments, is_under_min_isr, is_under_replicated};
 use crate::kafka::offsets::{EARLIEST, LATEST, TopicPartition};
 use crate::kafka::{Kafka, To};
 use crate::ui::{Column, Format, Ui, section};
@@ -76,12 +76,12 @@ impl Args {
 }
 
 /// A topic's metadata and settings.
-struct Described {
+struct TopicDescription {
     topic: Topic,
     settings: Option<Vec<Setting>>,
 }
 
-impl Described {
+impl TopicDescription {
     fn setting(&self, name: &str) -> Option<&Setting> {
         self.settings.as_ref()?.iter().find(|setting| setting.name == name)
     }
@@ -103,16 +103,16 @@ impl Described {
 }
 
 /// The data for one row of the partition table.
-struct Line {
+struct PartitionRow {
     topic: String,
     partition: Partition,
     /// `min.insync.replicas`, if known.
     min_isr: Option<usize>,
     eligible: Eligible,
-    moving: Option<Moving>,
+    moving: Option<Reassignment>,
 }
 
-impl Line {
+impl PartitionRow {
     fn is_under_replicated(&self) -> bool {
         is_under_replicated(&self.partition, self.moving.as_ref())
     }
@@ -133,7 +133,7 @@ impl Line {
     }
 }
 
-const SUMMARY: &[Column<Described>] = &[
+const SUMMARY: &[Column<TopicDescription>] = &[
     Column::new("topic", "string: topic name", |d| json!(d.topic.name)),
     Column::new("id", "string: topic id, which never changes", |d| json!(d.topic.id.to_text())),
     Column::new("partitions", "integer: number of partitions", |d| json!(d.topic.partitions.len())),
@@ -154,7 +154,7 @@ const SETTINGS: &[Column<(String, Setting)>] = &[
     Column::wide("default", "string or null: default value", |r| json!(r.1.default)),
 ];
 
-const PARTITIONS: &[Column<Line>] = &[
+const PARTITIONS: &[Column<PartitionRow>] = &[
     Column::new("topic", "string: topic name", |r| json!(r.topic)),
     Column::new("partition", "integer: partition index", |r| json!(r.partition.index)),
     Column::new("leader", "integer or null: broker id of the leader", |r| json!(r.partition.leader)),
@@ -224,21 +224,21 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let mut described = Vec::new();
     let mut kafka = None;
     let mut eligible = BTreeMap::new();
-    let mut moves = Moves::new();
+    let mut moves = Reassignments::new();
     if !ui.wants_schema() {
         let kafka = kafka.insert(ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?);
         described = describe(kafka, args)?;
         let names: Vec<String> = described.iter().map(|d| d.topic.name.clone()).collect();
         eligible = kafka.eligible(&names)?;
-        if quorum::is_led(ui, kafka) {
-            moves = kafka.moves_if_told()?;
+        if quorum::check_leader(ui, kafka) {
+            moves = kafka.moves_if_supported()?;
         }
     }
-    let mut lines: Vec<Line> = Vec::new();
+    let mut lines: Vec<PartitionRow> = Vec::new();
     for d in &described {
         for partition in &d.topic.partitions {
             let place = (d.topic.name.clone(), partition.index);
-            lines.push(Line {
+            lines.push(PartitionRow {
                 partition: partition.clone(),
                 min_isr: d.setting("min.insync.replicas").and_then(|setting| setting.value.as_ref()?.parse().ok()),
                 eligible: eligible.get(&place).cloned().unwrap_or_default(),
@@ -247,9 +247,9 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
             });
         }
     }
-    lines.retain(|line| keeps(args, line));
+    lines.retain(|line| matches_filters(args, line));
     if ui.format() == Format::Tsv && args.sections.is_empty() {
-        return kafkas_lines(ui, args, &described, &lines);
+        return print_kafka_format(ui, args, &described, &lines);
     }
     let keys: Vec<TopicPartition> = lines.iter().map(|line| (line.topic.clone(), line.partition.index)).collect();
     let led: Vec<TopicPartition> = (keys.iter().zip(&lines))
@@ -289,13 +289,13 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     Failure::of_many(failures, keys.len())
 }
 
-fn describe(kafka: &mut Kafka, args: &Args) -> Result<Vec<Described>, Failure> {
+fn describe(kafka: &mut Kafka, args: &Args) -> Result<Vec<TopicDescription>, Failure> {
     if args.names.is_empty() {
         kafka.refresh_all()?;
     } else {
         kafka.refresh(&args.names)?;
     }
-    let regex = args.regex.as_deref().map(whole).transpose()?;
+    let regex = args.regex.as_deref().map(full_match_regex).transpose()?;
     let mut failures = Vec::new();
     let mut topics = Vec::new();
     let named: Vec<String> = if args.names.is_empty() {
@@ -318,11 +318,11 @@ fn describe(kafka: &mut Kafka, args: &Args) -> Result<Vec<Described>, Failure> {
     let entities: Vec<Entity> = topics.iter().map(|topic| Entity::Topic(topic.name.clone())).collect();
     let settings = kafka.describe_configs(&entities, Documented::No)?;
     let described =
-        topics.into_iter().zip(settings).map(|(topic, settings)| Described { topic, settings: settings.ok() });
+        topics.into_iter().zip(settings).map(|(topic, settings)| TopicDescription { topic, settings: settings.ok() });
     Ok(described.filter(|d| !args.with_overrides || d.changed().any(|s| s.source == Source(1))).collect())
 }
 
-fn keeps(args: &Args, line: &Line) -> bool {
+fn matches_filters(args: &Args, line: &PartitionRow) -> bool {
     !args.filters()
         || (args.under_replicated && line.is_under_replicated())
         || (args.unavailable && line.partition.leader.is_none())
@@ -378,7 +378,12 @@ fn sizes(kafka: &mut Kafka, keys: &[TopicPartition]) -> Result<Vec<Size>, Failur
 }
 
 /// Prints the tab-separated format of `kafka-topics.sh --describe`.
-fn kafkas_lines(ui: &mut Ui, args: &Args, described: &[Described], lines: &[Line]) -> Result<(), Failure> {
+fn print_kafka_format(
+    ui: &mut Ui,
+    args: &Args,
+    described: &[TopicDescription],
+    lines: &[PartitionRow],
+) -> Result<(), Failure> {
     let list = |ids: &[i32]| ids.iter().map(i32::to_string).collect::<Vec<_>>().join(",");
     for d in described {
         let topic = &d.topic;

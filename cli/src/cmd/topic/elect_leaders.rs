@@ -1,6 +1,6 @@
 //! `kq topic elect-leaders`.
 
-use super::offsets::chosen;
+use super::offsets::select_partitions;
 use crate::args::{ChangeArgs, CommonArgs};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
@@ -15,7 +15,7 @@ use serde_json::json;
 use std::time::{Duration, Instant};
 
 /// Time allowed for a new leader to appear in broker metadata.
-const TOLD_WITHIN: Duration = Duration::from_secs(2);
+const METADATA_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Election type.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, ValueEnum)]
@@ -49,7 +49,7 @@ pub struct Args {
 }
 
 struct Row {
-    place: TopicPartition,
+    partition: TopicPartition,
     before: Option<i32>,
     after: Option<i32>,
     preferred: Option<i32>,
@@ -57,8 +57,8 @@ struct Row {
 }
 
 const COLUMNS: &[Column<Row>] = &[
-    Column::new("topic", "string: topic name", |r| json!(r.place.0)),
-    Column::new("partition", "integer: partition index", |r| json!(r.place.1)),
+    Column::new("topic", "string: topic name", |r| json!(r.partition.0)),
+    Column::new("partition", "integer: partition index", |r| json!(r.partition.1)),
     Column::new("was", "integer or null: previous leader", |r| json!(r.before)),
     Column::new("leader", "integer or null: current leader", |r| json!(r.after)),
     Column::new("preferred", "integer or null: preferred leader (the first replica)", |r| json!(r.preferred)),
@@ -92,11 +92,11 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
                 }
             });
             args.change.confirm(ui, &what)?;
-            kafka.begin_anew();
+            kafka.reset_deadline();
         }
         let kind = if args.kind == Kind::Unclean { 1 } else { 0 };
         said = kafka.elect(kind, &wanted)?;
-        see(&mut kafka, &said)?;
+        await_new_leaders(&mut kafka, &said)?;
     }
     for (place, partition) in scope.iter().filter(|(_, partition)| args.change.dry_run && needed(partition)) {
         // ElectLeaders has no validate-only mode, so a dry run repeats the controller's check here.
@@ -112,7 +112,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         };
         said.insert(
             place.clone(),
-            Err(Failure::answered(code, format!("topic {}, partition {}", place.0, place.1), None)),
+            Err(Failure::from_error_code(code, format!("topic {}, partition {}", place.0, place.1), None)),
         );
     }
     let mut failures = Vec::new();
@@ -135,7 +135,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         };
         let now = leader_of(&kafka, place);
         let preferred = before.replicas.first().copied();
-        rows.push(Row { place: place.clone(), before: before.leader, after: now, preferred, result });
+        rows.push(Row { partition: place.clone(), before: before.leader, after: now, preferred, result });
     }
     ui.rows(COLUMNS, &rows)?;
     if wanted.is_empty() && ui.is_for_people() {
@@ -161,7 +161,7 @@ fn scope(kafka: &mut Kafka, args: &Args) -> Result<Vec<(TopicPartition, Partitio
     let mut scope = Vec::new();
     for name in &names {
         let partitions = kafka.topic(name)?.partitions.clone();
-        let places = chosen(kafka, name, &args.partitions)?;
+        let places = select_partitions(kafka, name, &args.partitions)?;
         let of = |place: &TopicPartition| partitions.iter().find(|partition| partition.index == place.1).cloned();
         scope.extend(places.into_iter().filter_map(|place| Some((place.clone(), of(&place)?))));
     }
@@ -174,7 +174,7 @@ fn leader_of(kafka: &Kafka, place: &TopicPartition) -> Option<i32> {
 }
 
 /// Waits briefly for the new leaders to appear in the metadata.
-fn see(kafka: &mut Kafka, said: &Results) -> Result<(), Failure> {
+fn await_new_leaders(kafka: &mut Kafka, said: &Results) -> Result<(), Failure> {
     let mut names: Vec<&String> = said.keys().map(|place| &place.0).collect();
     names.dedup();
     let before: Vec<(TopicPartition, Option<i32>)> = said
@@ -182,7 +182,7 @@ fn see(kafka: &mut Kafka, said: &Results) -> Result<(), Failure> {
         .filter(|(_, result)| result.is_ok())
         .map(|(place, _)| (place.clone(), leader_of(kafka, place)))
         .collect();
-    let until = Instant::now() + TOLD_WITHIN;
+    let until = Instant::now() + METADATA_TIMEOUT;
     loop {
         kafka.refresh(&names)?;
         let told = before.iter().all(|(place, leader)| leader_of(kafka, place) != *leader);

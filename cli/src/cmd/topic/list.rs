@@ -1,10 +1,10 @@
 //! `kq topic list`.
 
-use super::whole;
+use super::full_match_regex;
 use crate::args::CommonArgs;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
-use crate::kafka::moves::{Moves, under_replicated};
+use crate::kafka::moves::{Reassignments, under_replicated};
 use crate::ui::{Column, Format, Ui};
 use kq::client::Topic;
 use serde_json::json;
@@ -59,14 +59,14 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     if ui.wants_schema() {
         return ui.rows(COLUMNS, &[]);
     }
-    let regex = args.regex.as_deref().map(whole).transpose()?;
+    let regex = args.regex.as_deref().map(full_match_regex).transpose()?;
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     kafka.refresh_all()?;
     let shown = |topic: &&Topic| {
         (args.internal || !topic.internal) && regex.as_ref().is_none_or(|regex| regex.is_match(&topic.name))
     };
     // Reassignments only affect the `under_replicated` column, which the default table omits.
-    let moves = if ui.format() == Format::Table { Moves::new() } else { kafka.moves_if_behind() };
+    let moves = if ui.format() == Format::Table { Reassignments::new() } else { kafka.moves_if_under_replicated() };
     let row = |topic: &Topic| Row { topic: topic.clone(), under_replicated: under_replicated(topic, &moves) };
     let rows: Vec<Row> = kafka.cluster.topics.values().filter(shown).map(row).collect();
     ui.rows(COLUMNS, &rows)?;

@@ -12,7 +12,7 @@ mod plan_file;
 mod throttle;
 mod trim;
 
-pub use offsets::chosen;
+pub use offsets::select_partitions;
 
 use super::{Ctx, perform};
 use crate::failure::Failure;
@@ -59,14 +59,14 @@ impl Verb {
 }
 
 /// Compiles a regex that must match the entire name.
-fn whole(pattern: &str) -> Result<Regex, Failure> {
+fn full_match_regex(pattern: &str) -> Result<Regex, Failure> {
     Regex::new(&format!("^(?:{pattern})$"))
         .map_err(|error| Failure::usage(format!("-r {pattern}: invalid regular expression")).because(error))
 }
 
 /// Returns the existing topics that match `pattern`. Internal topics never match, so `-r '.*'` does not affect them.
 fn matching(kafka: &mut Kafka, pattern: &str) -> Result<Vec<String>, Failure> {
-    let regex = whole(pattern)?;
+    let regex = full_match_regex(pattern)?;
     kafka.refresh_all()?;
     let topics = kafka.cluster.topics.values().filter(|topic| !topic.internal && regex.is_match(&topic.name));
     Ok(topics.map(|topic| topic.name.clone()).collect())

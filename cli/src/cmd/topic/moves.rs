@@ -7,7 +7,7 @@ use crate::cmd::Ctx;
 use crate::cmd::moving::{self, COLUMNS, Row};
 use crate::failure::Failure;
 use crate::kafka::Kafka;
-use crate::kafka::moves::{Factor, Moves, Results};
+use crate::kafka::moves::{Reassignments, ReplicationFactorPolicy, Results};
 use crate::kafka::offsets::TopicPartition;
 use crate::placement::{Assignments, Load, spread};
 use crate::ui::{Column, Ui};
@@ -31,8 +31,8 @@ pub struct Args {
     #[arg(value_name = "NAME", required_unless_present_any = ["plan", "status", "cancel"], conflicts_with = "plan")]
     names: Vec<String>,
     /// Set a partition's replicas, preferred leader first; can be repeated
-    #[arg(short = 'p', long = "partition", value_name = "P:ID,ID…", value_parser = one_part)]
-    parts: Vec<Part>,
+    #[arg(short = 'p', long = "partition", value_name = "P:ID,ID…", value_parser = parse_assignment)]
+    parts: Vec<PartitionAssignment>,
     /// Spread the partitions over these brokers, moving as few replicas as possible
     #[arg(long, value_name = "ID,ID…", value_delimiter = ',')]
     brokers: Vec<i32>,
@@ -67,12 +67,12 @@ pub struct Args {
 
 /// A partition and its replicas.
 #[derive(Clone, Debug)]
-struct Part {
+struct PartitionAssignment {
     index: i32,
     replicas: Vec<i32>,
 }
 
-fn one_part(text: &str) -> Result<Part, String> {
+fn parse_assignment(text: &str) -> Result<PartitionAssignment, String> {
     let wrong = || format!("`{text}` is not PARTITION:ID,ID, such as 0:1,2,3");
     let (index, replicas) = text.split_once(':').ok_or_else(wrong)?;
     let replicas: Vec<i32> =
@@ -80,7 +80,7 @@ fn one_part(text: &str) -> Result<Part, String> {
     if (1..replicas.len()).any(|at| replicas[..at].contains(&replicas[at])) {
         return Err(format!("`{text}` lists a broker twice"));
     }
-    Ok(Part { index: index.trim().parse().map_err(|_| wrong())?, replicas })
+    Ok(PartitionAssignment { index: index.trim().parse().map_err(|_| wrong())?, replicas })
 }
 
 struct Ongoing {
@@ -112,11 +112,11 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         return status(ui, &mut kafka, args);
     }
     let moves = kafka.moves()?;
-    let (before, wanted) = if args.cancel { from_origins(args, &moves) } else { targets(&mut kafka, args, &moves)? };
+    let (before, wanted) = if args.cancel { cancel_targets(args, &moves) } else { targets(&mut kafka, args, &moves)? };
     if wanted.is_empty() {
         if args.cancel && args.yes {
             // A cancelled or interrupted command may have left a throttle.
-            lift_what_is_left(ui, &mut kafka, args.names.iter().cloned());
+            remove_leftover_throttle(ui, &mut kafka, args.names.iter().cloned());
         }
         ui.note("no partitions are being reassigned");
         return ui.rows(COLUMNS, &[]);
@@ -144,23 +144,27 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let throttle = rate.map(|rate| Throttle::set(&mut kafka, rate, &origins, &moving)).transpose()?;
     if args.yes && args.throttle.is_some() && throttle.is_none() {
         // An interrupted command may have left its throttle after all reassignments completed.
-        lift_what_is_left(ui, &mut kafka, wanted.keys().map(|place| place.0.clone()));
+        remove_leftover_throttle(ui, &mut kafka, wanted.keys().map(|place| place.0.clone()));
     }
     if args.yes && !changed.is_empty() {
         let orders = changed.iter().map(|(place, to)| (place.clone(), (!args.cancel).then(|| to.clone())));
         let replans = changed.keys().any(|place| moves.contains_key(place));
-        let factor = if args.brokers.is_empty() || replans { Factor::MayChange } else { Factor::Stays };
+        let factor = if args.brokers.is_empty() || replans {
+            ReplicationFactorPolicy::MayChange
+        } else {
+            ReplicationFactorPolicy::Fixed
+        };
         said = match kafka.reassign(&orders.collect(), factor) {
             Ok(said) => said,
             Err(failure) => {
                 // No reassignment started, so remove the throttle.
-                let _ = throttle.map(|throttle| throttle.lift(&mut kafka));
+                let _ = throttle.map(|throttle| throttle.remove(&mut kafka));
                 return Err(failure);
             }
         };
     }
     if args.cancel && args.yes {
-        lift_what_is_left(ui, &mut kafka, wanted.keys().map(|place| place.0.clone()));
+        remove_leftover_throttle(ui, &mut kafka, wanted.keys().map(|place| place.0.clone()));
     }
     let refused = |place: &TopicPartition| matches!(said.get(place), Some(Err(_)));
     let mut awaited = wanted.clone();
@@ -175,7 +179,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         }
     }
     match (throttle, &mut late) {
-        (Some(throttle), None) => throttle.lift(&mut kafka)?,
+        (Some(throttle), None) => throttle.remove(&mut kafka)?,
         (Some(_), Some(failure)) => {
             failure.hint = Some(
                 "the reassignments continue and stay throttled: see the throttle with `kq config get`, and remove \
@@ -197,7 +201,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let rows: Vec<Row> = wanted
         .iter()
         .map(|(place, target)| Row {
-            place: place.clone(),
+            partition: place.clone(),
             before: before.get(place).cloned().unwrap_or_default(),
             after: target.clone(),
             result: word(place, target),
@@ -217,14 +221,14 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
 }
 
 /// Removes any throttle left by an earlier command. A failure is only a warning.
-fn lift_what_is_left(ui: &Ui, kafka: &mut Kafka, topics: impl Iterator<Item = String>) {
-    if let Err(failure) = Throttle::left(kafka, topics).and_then(|left| left.lift(kafka)) {
+fn remove_leftover_throttle(ui: &Ui, kafka: &mut Kafka, topics: impl Iterator<Item = String>) {
+    if let Err(failure) = Throttle::leftover(kafka, topics).and_then(|left| left.remove(kafka)) {
         ui.warn(format!("a throttle may still be set: {}", failure.message));
     }
 }
 
 /// Returns the current and the original replicas of the selected reassignments.
-fn from_origins(args: &Args, moves: &Moves) -> (Assignments, Assignments) {
+fn cancel_targets(args: &Args, moves: &Reassignments) -> (Assignments, Assignments) {
     let mine = || moves.iter().filter(|((topic, _), _)| args.names.is_empty() || args.names.contains(topic));
     let before = mine().map(|(place, moving)| (place.clone(), moving.replicas.clone())).collect();
     (before, mine().map(|(place, moving)| (place.clone(), moving.origin())).collect())
@@ -232,7 +236,7 @@ fn from_origins(args: &Args, moves: &Moves) -> (Assignments, Assignments) {
 
 /// Returns the current and the target replicas. A partition that is already being reassigned is planned from its
 /// target.
-fn targets(kafka: &mut Kafka, args: &Args, moves: &Moves) -> Result<(Assignments, Assignments), Failure> {
+fn targets(kafka: &mut Kafka, args: &Args, moves: &Reassignments) -> Result<(Assignments, Assignments), Failure> {
     let planned = args.plan.as_deref().map(plan_file::read).transpose()?;
     let mut names: Vec<String> = match &planned {
         Some(plan) => plan.keys().map(|place| place.0.clone()).collect(),
@@ -264,21 +268,21 @@ fn targets(kafka: &mut Kafka, args: &Args, moves: &Moves) -> Result<(Assignments
     if let Some(id) =
         wanted.values().flatten().find(|id| !known.contains(id) && !now.values().flatten().any(|n| n == *id))
     {
-        return Err(not_up(*id));
+        return Err(broker_unavailable(*id));
     }
     now.retain(|place, _| wanted.contains_key(place));
     Ok((now, wanted))
 }
 
-fn not_up(id: i32) -> Failure {
+fn broker_unavailable(id: i32) -> Failure {
     Failure::usage(format!("broker {id} does not exist or is down")).hint("see `kq broker list`")
 }
 
 fn spread_all(kafka: &Kafka, args: &Args, names: &[String], goes: &Assignments) -> Result<Assignments, Failure> {
-    let sites = moving::sites(kafka);
+    let sites = moving::live_brokers(kafka);
     let chosen: Vec<_> = sites.iter().filter(|site| args.brokers.contains(&site.id)).cloned().collect();
     if let Some(id) = args.brokers.iter().find(|id| !chosen.iter().any(|site| site.id == **id)) {
-        return Err(not_up(*id));
+        return Err(broker_unavailable(*id));
     }
     let (mut wanted, mut load) = (Assignments::new(), Load::default());
     for name in names {
@@ -304,7 +308,7 @@ fn status(ui: &mut Ui, kafka: &mut Kafka, args: &Args) -> Result<(), Failure> {
         let partitions = kafka.cluster.topics.get(topic).map(|topic| &topic.partitions)?;
         Some(&partitions.iter().find(|partition| partition.index == index)?.isr)
     };
-    let row = |((topic, partition), moving): (&(String, i32), &crate::kafka::moves::Moving)| Ongoing {
+    let row = |((topic, partition), moving): (&(String, i32), &crate::kafka::moves::Reassignment)| Ongoing {
         topic: topic.clone(),
         partition: *partition,
         replicas: moving.replicas.clone(),

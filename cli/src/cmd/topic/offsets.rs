@@ -3,7 +3,7 @@
 use crate::args::CommonArgs;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
-use crate::kafka::offsets::{EARLIEST, Found, LATEST, MAX_TIMESTAMP, TopicPartition};
+use crate::kafka::offsets::{EARLIEST, LATEST, MAX_TIMESTAMP, OffsetAndTimestamp, TopicPartition};
 use crate::time::{format_time, now_ms, parse_time};
 use crate::ui::{Column, Ui};
 use kq::error::ErrorCode;
@@ -30,18 +30,18 @@ pub struct Args {
     pub common: CommonArgs,
 }
 
-struct Ends {
+struct OffsetRangeRow {
     partition: i32,
     start: Option<i64>,
     end: Option<i64>,
 }
 
-struct At {
+struct OffsetAtTimeRow {
     partition: i32,
-    found: Option<Found>,
+    found: Option<OffsetAndTimestamp>,
 }
 
-const ENDS: &[Column<Ends>] = &[
+const ENDS: &[Column<OffsetRangeRow>] = &[
     Column::new("partition", "integer: partition index", |r| json!(r.partition)),
     Column::new("start", "integer or null: log start offset", |r| json!(r.start)),
     Column::new("end", "integer or null: the offset after the last record", |r| json!(r.end)),
@@ -50,15 +50,15 @@ const ENDS: &[Column<Ends>] = &[
     }),
 ];
 
-const AT: &[Column<At>] = &[
+const AT: &[Column<OffsetAtTimeRow>] = &[
     Column::new("partition", "integer: partition index", |r| json!(r.partition)),
-    Column::new("offset", "integer or null: the offset found", |r| json!(known(r).map(|f| f.0))),
+    Column::new("offset", "integer or null: the offset found", |r| json!(found_offset(r).map(|f| f.0))),
     Column::new("timestamp", "string or null: timestamp of that record", |r| {
-        json!(known(r).filter(|f| f.1 >= 0).map(|f| format_time(f.1)))
+        json!(found_offset(r).filter(|f| f.1 >= 0).map(|f| format_time(f.1)))
     }),
 ];
 
-fn known(row: &At) -> Option<Found> {
+fn found_offset(row: &OffsetAtTimeRow) -> Option<OffsetAndTimestamp> {
     row.found.filter(|found| found.0 >= 0)
 }
 
@@ -66,7 +66,11 @@ fn known(row: &At) -> Option<Found> {
 ///
 /// # Errors
 /// If a listed partition does not exist.
-pub fn chosen(kafka: &crate::kafka::Kafka, topic: &str, chosen: &[i32]) -> Result<Vec<TopicPartition>, Failure> {
+pub fn select_partitions(
+    kafka: &crate::kafka::Kafka,
+    topic: &str,
+    chosen: &[i32],
+) -> Result<Vec<TopicPartition>, Failure> {
     let all: Vec<i32> =
         kafka.cluster.topics.get(topic).map_or(Vec::new(), |t| t.partitions.iter().map(|p| p.index).collect());
     if let Some(missing) = chosen.iter().find(|p| !all.contains(p)) {
@@ -83,14 +87,16 @@ pub fn chosen(kafka: &crate::kafka::Kafka, topic: &str, chosen: &[i32]) -> Resul
 
 /// Returns the successful lookups and appends the errors to `failures`.
 pub fn split(
-    found: BTreeMap<TopicPartition, Result<Found, ErrorCode>>,
+    found: BTreeMap<TopicPartition, Result<OffsetAndTimestamp, ErrorCode>>,
     failures: &mut Vec<Failure>,
-) -> BTreeMap<TopicPartition, Found> {
+) -> BTreeMap<TopicPartition, OffsetAndTimestamp> {
     let mut good = BTreeMap::new();
     for ((topic, partition), result) in found {
         match result {
             Ok(found) => drop(good.insert((topic, partition), found)),
-            Err(code) => failures.push(Failure::answered(code, format!("topic {topic}, partition {partition}"), None)),
+            Err(code) => {
+                failures.push(Failure::from_error_code(code, format!("topic {topic}, partition {partition}"), None))
+            }
         }
     }
     good
@@ -115,16 +121,16 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     kafka.refresh(&[&args.name])?;
     kafka.topic(&args.name)?;
-    let wanted = chosen(&kafka, &args.name, &args.partitions)?;
+    let wanted = select_partitions(&kafka, &args.name, &args.partitions)?;
     let mut failures = Vec::new();
     if let Some(timestamp) = timestamp {
         let found = split(kafka.list_offsets(&wanted, timestamp)?, &mut failures);
-        let row = |key: &TopicPartition| At { partition: key.1, found: found.get(key).copied() };
+        let row = |key: &TopicPartition| OffsetAtTimeRow { partition: key.1, found: found.get(key).copied() };
         ui.rows(AT, &wanted.iter().map(row).collect::<Vec<_>>())?;
     } else {
         let starts = split(kafka.list_offsets(&wanted, EARLIEST)?, &mut failures);
         let ends = split(kafka.list_offsets(&wanted, LATEST)?, &mut Vec::new());
-        let row = |key: &TopicPartition| Ends {
+        let row = |key: &TopicPartition| OffsetRangeRow {
             partition: key.1,
             start: starts.get(key).map(|found| found.0),
             end: ends.get(key).map(|found| found.0),

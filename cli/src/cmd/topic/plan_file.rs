@@ -104,14 +104,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_kafkas_tool_prints_is_read() {
+    fn reads_kafka_reassignment_json() {
         let text = r#"{"version":1,"partitions":[{"topic":"t","partition":1,"replicas":[2,3],"log_dirs":["any","any"]},{"topic":"t","partition":0,"replicas":[1]}]}"#;
         let wanted: Vec<((String, i32), Vec<i32>)> = parse(text).unwrap().into_iter().collect();
         assert_eq!(wanted, [(("t".into(), 0), vec![1]), (("t".into(), 1), vec![2, 3])]);
     }
 
     #[test]
-    fn the_only_way_back_is_not_written_over() {
+    fn existing_export_is_not_overwritten() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("before.json");
         let at = |replicas: Vec<i32>| Assignments::from([(("t".into(), 0), replicas)]);
@@ -122,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_plan_is_refused() {
+    fn invalid_plans_are_rejected() {
         for (text, why) in [
             ("{", "invalid plan: EOF while parsing an object at line 1 column 1"),
             (r#"{"version":2,"partitions":[]}"#, "unsupported version 2, expected 1"),

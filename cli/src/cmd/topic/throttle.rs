@@ -51,7 +51,7 @@ impl Throttle {
         match throttle.put(kafka, rate, before, after) {
             Ok(()) => Ok(throttle),
             Err(failure) => {
-                let _ = throttle.lift(kafka);
+                let _ = throttle.remove(kafka);
                 Err(failure)
             }
         }
@@ -61,7 +61,7 @@ impl Throttle {
     ///
     /// # Errors
     /// If the metadata cannot be fetched.
-    pub fn left(kafka: &mut Kafka, topics: impl Iterator<Item = String>) -> Result<Throttle, Failure> {
+    pub fn leftover(kafka: &mut Kafka, topics: impl Iterator<Item = String>) -> Result<Throttle, Failure> {
         kafka.refresh::<&str>(&[])?;
         Ok(Throttle { brokers: kafka.cluster.brokers.keys().copied().collect(), topics: topics.collect() })
     }
@@ -83,7 +83,7 @@ impl Throttle {
     ///
     /// # Errors
     /// The first failed config change. The remaining changes are still attempted.
-    pub fn lift(self, kafka: &mut Kafka) -> Result<(), Failure> {
+    pub fn remove(self, kafka: &mut Kafka) -> Result<(), Failure> {
         let moves = kafka.moves()?;
         let moves_still = |topic: &String| moves.keys().any(|place| place.0 == *topic);
         let takes_part = |id: &i32| moves.values().any(|moving| moving.replicas.contains(id));
@@ -105,7 +105,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_holds_a_replica_sends_and_who_comes_copies() {
+    fn current_replicas_are_leader_throttled_and_new_ones_follower_throttled() {
         let places = |all: &[(i32, &[i32])]| -> Assignments {
             all.iter().map(|(partition, ids)| (("t".to_owned(), *partition), ids.to_vec())).collect()
         };

@@ -1,6 +1,6 @@
 //! `kq topic trim`.
 
-use super::offsets::{chosen, split};
+use super::offsets::{select_partitions, split};
 use crate::args::{ChangeArgs, CommonArgs};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
@@ -67,7 +67,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     }
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     kafka.require_topics(&[&args.name])?;
-    let wanted = chosen(&kafka, &args.name, &args.partitions)?;
+    let wanted = select_partitions(&kafka, &args.name, &args.partitions)?;
     let mut failures = Vec::new();
     let mut targets: BTreeMap<TopicPartition, i64> = BTreeMap::new();
     match time {
@@ -84,13 +84,13 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         None => targets.extend(wanted.iter().map(|key| (key.clone(), number.unwrap_or(0)))),
     }
     if args.change.dry_run {
-        let rows = rehearse(&mut kafka, &args.name, &targets, &mut failures)?;
+        let rows = dry_run_rows(&mut kafka, &args.name, &targets, &mut failures)?;
         ui.rows(COLUMNS, &rows)?;
         return Failure::of_many(failures, wanted.len());
     }
     let (name, to, count) = (&args.name, &args.to, targets.len());
     args.change.confirm(ui, &format!("delete the records of topic {name} below {to} in {count} partition(s)?"))?;
-    kafka.begin_anew();
+    kafka.reset_deadline();
     let mut by_leader: BTreeMap<NodeId, Vec<DeleteRecordsPartition>> = BTreeMap::new();
     for ((topic, partition_index), &offset) in &targets {
         match kafka.cluster.leader(topic, *partition_index) {
@@ -98,7 +98,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
                 .entry(broker.id)
                 .or_default()
                 .push(DeleteRecordsPartition { partition_index: *partition_index, offset }),
-            Err(code) => failures.push(Failure::answered(code, format!("partition {partition_index}"), None)),
+            Err(code) => failures.push(Failure::from_error_code(code, format!("partition {partition_index}"), None)),
         }
     }
     let mut rows = Vec::new();
@@ -112,7 +112,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         for result in results {
             let code = ErrorCode::from_code(result.error_code);
             if !code.is_none() {
-                failures.push(refused(code, &args.name, result.partition_index));
+                failures.push(trim_failure(code, &args.name, result.partition_index));
             }
             rows.push(Row {
                 partition: result.partition_index,
@@ -126,15 +126,15 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     Failure::of_many(failures, wanted.len())
 }
 
-fn refused(code: ErrorCode, topic: &str, partition: i32) -> Failure {
-    Failure::answered(code, format!("topic {topic}, partition {partition}"), None).hint(match code {
+fn trim_failure(code: ErrorCode, topic: &str, partition: i32) -> Failure {
+    Failure::from_error_code(code, format!("topic {topic}, partition {partition}"), None).hint(match code {
         ErrorCode::PolicyViolation => "only topics whose cleanup.policy includes delete can be trimmed",
         _ => "run `kq topic offsets` to see the valid offsets",
     })
 }
 
 /// Computes the rows of a dry run. DeleteRecords has no validate-only mode, so this repeats the broker's checks.
-fn rehearse(
+fn dry_run_rows(
     kafka: &mut Kafka,
     topic: &str,
     targets: &BTreeMap<TopicPartition, i64>,
@@ -152,7 +152,7 @@ fn rehearse(
             (Some(Err(code)), _) | (_, Some(Err(code))) => Err(*code),
             _ => Err(ErrorCode::OffsetOutOfRange),
         };
-        failures.extend(start.err().map(|code| refused(code, topic, place.1)));
+        failures.extend(start.err().map(|code| trim_failure(code, topic, place.1)));
         Row { partition: place.1, start: start.ok(), result: start.map_or_else(ErrorCode::name, |_| "valid") }
     };
     Ok(targets.iter().map(row).collect())

@@ -2,7 +2,7 @@
 //! any reason, the wrapper kills the command's whole process group.
 
 use crate::failure::{Failure, Kind};
-use crate::host::{Ended, Process, Reach, connect, quoted};
+use crate::host::{ConnectOptions, Process, ProcessExit, connect, quoted};
 use std::io::{PipeReader, PipeWriter, Read};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -57,7 +57,7 @@ pub fn shell_text(words: &[String]) -> String {
 }
 
 /// Wraps the command in [`RUN`], as root if `sudo` is set.
-fn with_line(text: &str, sudo: bool) -> String {
+fn wrap_command(text: &str, sudo: bool) -> String {
     let run = format!("set -- {}{RUN}", quoted(text));
     match sudo {
         false => run,
@@ -73,17 +73,17 @@ pub struct Plan {
     pub hosts: Vec<String>,
     pub text: String,
     pub sudo: bool,
-    pub reach: Reach,
+    pub reach: ConnectOptions,
     /// Maximum number of concurrent commands. `None` means no limit.
-    pub at_a_time: Option<usize>,
+    pub concurrency: Option<usize>,
 }
 
 type Sender = SyncSender<(usize, Event)>;
 
 /// Starts the command on all hosts. Each event carries the host's index in the plan, and `Closed` comes last.
-pub fn spread(plan: Plan, events: &Sender) -> Result<(), Failure> {
-    let workers = plan.at_a_time.unwrap_or(CONNECTING_MAX).min(plan.hosts.len());
-    let shell = with_line(&plan.text, plan.sudo);
+pub fn start_all(plan: Plan, events: &Sender) -> Result<(), Failure> {
+    let workers = plan.concurrency.unwrap_or(CONNECTING_MAX).min(plan.hosts.len());
+    let shell = wrap_command(&plan.text, plan.sudo);
     let shared = Arc::new((plan, shell, AtomicUsize::new(0)));
     for _ in 0..workers {
         let (shared, events) = (Arc::clone(&shared), events.clone());
@@ -93,14 +93,14 @@ pub fn spread(plan: Plan, events: &Sender) -> Result<(), Failure> {
                 let at = next.fetch_add(1, Ordering::Relaxed);
                 let Some(host) = plan.hosts.get(at) else { return };
                 let began = connect(host, plan.reach).and_then(|host| host.start(shell));
-                let attended = began.and_then(|process| attend(process, host, at, &events));
+                let attended = began.and_then(|process| monitor(process, host, at, &events));
                 match attended {
                     Err(failure) => {
                         let _ = events.send((at, Event::Lost(failure)));
                         let _ = events.send((at, Event::Closed));
                     }
                     // Wait until the command exits or its monitor thread ends.
-                    Ok(end) if plan.at_a_time.is_some() => drop(end.recv()),
+                    Ok(end) if plan.concurrency.is_some() => drop(end.recv()),
                     Ok(_) => {}
                 }
             }
@@ -116,19 +116,19 @@ fn thread(work: impl FnOnce() + Send + 'static) -> Result<JoinHandle<()>, Failur
 
 /// Forwards a process's output and exit as events. The returned channel signals the exit, because background processes
 /// can hold the output open for much longer.
-fn attend(process: Process, host: &str, at: usize, events: &Sender) -> Result<Receiver<()>, Failure> {
+fn monitor(process: Process, host: &str, at: usize, events: &Sender) -> Result<Receiver<()>, Failure> {
     let (line, stdout, stderr, ended) = process.into_parts();
     let _ = events.send((at, Event::Began(line)));
     let sender = events.clone();
-    let errors = thread(move || pass_on(stderr, Stream::Err, at, &sender))?;
+    let errors = thread(move || forward_output(stderr, Stream::Err, at, &sender))?;
     let sender = events.clone();
-    let output = thread(move || pass_on(stdout, Stream::Out, at, &sender))?;
+    let output = thread(move || forward_output(stdout, Stream::Out, at, &sender))?;
     let (sender, host) = (events.clone(), host.to_owned());
     let (end, told) = channel();
     thread(move || {
         let event = match ended() {
-            Ok(Ended::Code(code)) => Event::Exited(code),
-            Ok(Ended::Killed) => Event::Lost(broke(&host)),
+            Ok(ProcessExit::Code(code)) => Event::Exited(code),
+            Ok(ProcessExit::Killed) => Event::Lost(connection_lost(&host)),
             Err(failure) => Event::Lost(failure),
         };
         let _ = (sender.send((at, event)), end.send(()));
@@ -140,14 +140,14 @@ fn attend(process: Process, host: &str, at: usize, events: &Sender) -> Result<Re
 
 /// The remote shell reports the command's status even after a signal, so a missing status means the connection was
 /// lost.
-fn broke(host: &str) -> Failure {
+fn connection_lost(host: &str) -> Failure {
     Failure { kind: Kind::Unreachable, ..Failure::new("UNREACHABLE", format!("lost the connection to {host}")) }
         .because("the connection was lost while the command was running")
         .hint(format!("the command was terminated; check that {host} is up with `ssh {host} true`"))
         .on(host)
 }
 
-fn pass_on(mut stream: PipeReader, kind: Stream, at: usize, events: &Sender) {
+fn forward_output(mut stream: PipeReader, kind: Stream, at: usize, events: &Sender) {
     let mut held = Vec::new();
     let mut buffer = [0; 8 << 10];
     loop {

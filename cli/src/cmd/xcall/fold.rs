@@ -1,12 +1,14 @@
 //! Groups hosts with identical output, and diffs the groups.
 
-use super::tally::Said;
+use super::tally::CapturedOutput;
 use std::collections::BTreeMap;
 
 /// Groups hosts by output, largest group first. Hosts, and groups of equal size, keep their order.
-pub fn folded<'a>(calls: impl Iterator<Item = (&'a str, &'a Said)>) -> Vec<(Vec<&'a str>, &'a Said)> {
-    let mut places: BTreeMap<&Said, usize> = BTreeMap::new();
-    let mut groups: Vec<(Vec<&str>, &Said)> = Vec::new();
+pub fn folded<'a>(
+    calls: impl Iterator<Item = (&'a str, &'a CapturedOutput)>,
+) -> Vec<(Vec<&'a str>, &'a CapturedOutput)> {
+    let mut places: BTreeMap<&CapturedOutput, usize> = BTreeMap::new();
+    let mut groups: Vec<(Vec<&str>, &CapturedOutput)> = Vec::new();
     for (host, said) in calls {
         let at = *places.entry(said).or_insert(groups.len());
         match groups.get_mut(at) {
@@ -68,8 +70,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_same_is_told_once() {
-        let said = |text: &str| Said { out: text.into(), err: Vec::new() };
+    fn identical_output_is_grouped() {
+        let said = |text: &str| CapturedOutput { out: text.into(), err: Vec::new() };
         let all = [("a", said("x")), ("b", said("y")), ("c", said("y"))];
         let groups = folded(all.iter().map(|(host, said)| (*host, said)));
         assert_eq!(groups, [(vec!["b", "c"], &all[1].1), (vec!["a"], &all[0].1)]);

@@ -12,7 +12,7 @@ use crate::host::quoted;
 use crate::time::parse_duration;
 use crate::topology::HostArgs;
 use crate::ui::Ui;
-use call::{Event, Plan, shell_text, spread};
+use call::{Event, Plan, shell_text, start_all};
 use screen::Screen;
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 use std::path::PathBuf;
@@ -63,9 +63,9 @@ pub struct Args {
 }
 
 /// How long to wait for a terminated command. The remote shell sends SIGKILL after 2 s.
-const ENDING: Duration = Duration::from_secs(3);
+const TERMINATE_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long to wait for more output after a command exits, because background processes may hold its output open.
-const LEFT_BEHIND: Duration = Duration::from_secs(2);
+const OUTPUT_DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 /// Poll interval for interrupts and timeouts.
 const TICK: Duration = Duration::from_millis(50);
 /// Capacity of the event channel.
@@ -79,13 +79,13 @@ pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
     // If a second Ctrl-C exits kq immediately, the control pipes close and the commands still end.
     let stop = stop_flag_on(&[SIGINT, SIGTERM, SIGHUP])?;
     if args.local_first {
-        on(ui, args, vec!["local".to_owned()], &stop)?;
+        run_on_hosts(ui, args, vec!["local".to_owned()], &stop)?;
     }
-    on(ui, args, hosts, &stop)
+    run_on_hosts(ui, args, hosts, &stop)
 }
 
 /// Runs the command on these hosts and waits until all have finished.
-fn on(ui: &mut Ui, args: &Args, hosts: Vec<String>, stop: &AtomicBool) -> Result<(), Failure> {
+fn run_on_hosts(ui: &mut Ui, args: &Args, hosts: Vec<String>, stop: &AtomicBool) -> Result<(), Failure> {
     let began = Instant::now();
     let (sender, events) = sync_channel(EVENTS_MAX);
     let mut calls: Vec<Call> = hosts.iter().map(|host| Call::new(host)).collect();
@@ -94,10 +94,10 @@ fn on(ui: &mut Ui, args: &Args, hosts: Vec<String>, stop: &AtomicBool) -> Result
         hosts,
         text: shell_text(&args.command),
         sudo: args.sudo,
-        reach: args.hosts.reach(),
-        at_a_time: args.hosts.concurrency.map(usize::from),
+        reach: args.hosts.connect_options(),
+        concurrency: args.hosts.concurrency.map(usize::from),
     };
-    spread(plan, &sender)?;
+    start_all(plan, &sender)?;
     drop(sender);
     while calls.iter().any(|call| !call.closed) {
         let event = match events.try_recv() {
@@ -110,12 +110,12 @@ fn on(ui: &mut Ui, args: &Args, hosts: Vec<String>, stop: &AtomicBool) -> Result
         // Check idle timeouts only when the queue is empty, because a host may just be blocked on a slow terminal.
         let quiet = event.is_err();
         match event {
-            Ok((at, event)) => take(ui, &mut screen, &mut calls, at, event)?,
+            Ok((at, event)) => handle_event(ui, &mut screen, &mut calls, at, event)?,
             Err(RecvTimeoutError::Timeout) => {}
             Err(RecvTimeoutError::Disconnected) => break,
         }
         let interrupted = stop.load(Ordering::Relaxed);
-        calls.iter_mut().for_each(|call| attend(call, args.timeout, interrupted, quiet));
+        calls.iter_mut().for_each(|call| enforce_timeouts(call, args.timeout, interrupted, quiet));
         // Do not wait for hosts that are not connected yet.
         if interrupted && calls.iter().all(|call| call.closed || call.began.is_none()) {
             break;
@@ -123,19 +123,19 @@ fn on(ui: &mut Ui, args: &Args, hosts: Vec<String>, stop: &AtomicBool) -> Result
     }
     screen.end(ui, &calls)?;
     ui.flush()?;
-    tally(ui, &calls, began.elapsed(), &|names| again(args, names))
+    tally(ui, &calls, began.elapsed(), &|names| retry_command(args, names))
 }
 
-fn take(ui: &mut Ui, screen: &mut Screen, calls: &mut [Call], at: usize, event: Event) -> Result<(), Failure> {
+fn handle_event(ui: &mut Ui, screen: &mut Screen, calls: &mut [Call], at: usize, event: Event) -> Result<(), Failure> {
     let call = &mut calls[at];
     match event {
-        Event::Began(line) => (call.began, call.line) = (Some(Instant::now()), Some(line)),
+        Event::Began(line) => (call.began, call.control_pipe) = (Some(Instant::now()), Some(line)),
         Event::Lines(stream, lines) => {
-            call.heard = Instant::now();
+            call.last_activity = Instant::now();
             screen.lines(ui, call, at, stream, &lines)?;
         }
         Event::Exited(code) => {
-            call.heard = Instant::now();
+            call.last_activity = Instant::now();
             call.end.get_or_insert(End::Code(code));
         }
         Event::Lost(failure) => {
@@ -150,25 +150,25 @@ fn take(ui: &mut Ui, screen: &mut Screen, calls: &mut [Call], at: usize, event: 
 }
 
 /// Terminates a command on timeout or interrupt, and stops waiting for output that does not arrive.
-fn attend(call: &mut Call, limit: Option<Duration>, interrupted: bool, quiet: bool) {
+fn enforce_timeouts(call: &mut Call, limit: Option<Duration>, interrupted: bool, quiet: bool) {
     let (Some(began), false) = (call.began, call.closed) else { return };
     if call.end.is_none() && (interrupted || limit.is_some_and(|limit| began.elapsed() > limit)) {
         call.end = Some(if interrupted { End::Interrupted } else { End::TimedOut });
-        call.line = None;
-        call.heard = Instant::now();
+        call.control_pipe = None;
+        call.last_activity = Instant::now();
     }
     let patience = match call.end {
         None => return,
-        Some(End::Code(_)) => LEFT_BEHIND,
-        Some(_) => ENDING,
+        Some(End::Code(_)) => OUTPUT_DRAIN_TIMEOUT,
+        Some(_) => TERMINATE_TIMEOUT,
     };
-    if quiet && call.heard.elapsed() > patience {
+    if quiet && call.last_activity.elapsed() > patience {
         call.close();
     }
 }
 
 /// Returns the command line that retries on these hosts.
-fn again(args: &Args, names: &str) -> String {
+fn retry_command(args: &Args, names: &str) -> String {
     let mut line = format!("kq xcall -N {}", quoted(names));
     if args.sudo {
         line.push_str(" --sudo");

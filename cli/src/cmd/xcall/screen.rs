@@ -11,9 +11,9 @@ use std::io::{Write, stderr, stdout};
 use std::path::PathBuf;
 
 /// Maximum bytes buffered per host and stream.
-const KEPT_MAX: usize = 8 << 20;
+const BUFFERED_BYTES_MAX: usize = 8 << 20;
 
-enum Way {
+enum OutputMode {
     /// Print each line as it arrives.
     Stream,
     /// Write to a stdout file and a stderr file per host.
@@ -26,7 +26,7 @@ enum Way {
 
 /// The destination of the output.
 pub struct Screen {
-    way: Way,
+    mode: OutputMode,
     /// Line prefixes for each host's stdout and stderr.
     prefixes: Vec<(String, String)>,
 }
@@ -34,10 +34,10 @@ pub struct Screen {
 impl Screen {
     pub fn new(ui: &Ui, args: &Args, hosts: &[String]) -> Result<Screen, Failure> {
         let way = match (&args.outdir, ui.is_for_people()) {
-            (Some(dir), _) => Way::Files(files(dir, hosts)?),
-            (None, false) => Way::Rows,
-            (None, true) if args.gather || args.diff => Way::Gather { diff: args.diff },
-            _ => Way::Stream,
+            (Some(dir), _) => OutputMode::Files(files(dir, hosts)?),
+            (None, false) => OutputMode::Rows,
+            (None, true) if args.gather || args.diff => OutputMode::Gather { diff: args.diff },
+            _ => OutputMode::Stream,
         };
         let width = hosts.iter().map(|host| host.chars().count()).max().unwrap_or(0);
         let prefixes = hosts.iter().enumerate().map(|(at, host)| {
@@ -45,7 +45,7 @@ impl Screen {
             let paint = |sign, on| if args.no_prefix { String::new() } else { Paint::of(at, on).text(&name) + sign };
             (paint(" | ", ui.colored(&stdout())), paint(" ! ", ui.colored(&stderr())))
         });
-        Ok(Screen { way, prefixes: prefixes.collect() })
+        Ok(Screen { mode: way, prefixes: prefixes.collect() })
     }
 
     pub fn lines(
@@ -56,18 +56,22 @@ impl Screen {
         stream: Stream,
         lines: &[u8],
     ) -> Result<(), Failure> {
-        match &mut self.way {
-            Way::Stream => self.show(ui, at, stream, lines),
-            Way::Files(files) => {
+        match &mut self.mode {
+            OutputMode::Stream => self.show(ui, at, stream, lines),
+            OutputMode::Files(files) => {
                 let file = if stream == Stream::Out { &mut files[at].0 } else { &mut files[at].1 };
-                file.write_all(lines).map_err(|error| unwritten(&call.host, error))
+                file.write_all(lines).map_err(|error| write_failure(&call.host, error))
             }
-            Way::Gather { .. } | Way::Rows => {
-                let kept = if stream == Stream::Out { &mut call.said.out } else { &mut call.said.err };
-                let room = KEPT_MAX - kept.len();
+            OutputMode::Gather { .. } | OutputMode::Rows => {
+                let kept = if stream == Stream::Out { &mut call.output.out } else { &mut call.output.err };
+                let room = BUFFERED_BYTES_MAX - kept.len();
                 kept.extend_from_slice(&lines[..lines.len().min(room)]);
                 if lines.len() > room && room > 0 {
-                    ui.warn(format!("the output of {} exceeds {} MiB and was truncated", call.host, KEPT_MAX >> 20));
+                    ui.warn(format!(
+                        "the output of {} exceeds {} MiB and was truncated",
+                        call.host,
+                        BUFFERED_BYTES_MAX >> 20
+                    ));
                 }
                 Ok(())
             }
@@ -105,11 +109,11 @@ impl Screen {
 
     /// Prints the buffered output.
     pub fn end(&mut self, ui: &mut Ui, calls: &[Call]) -> Result<(), Failure> {
-        let Way::Gather { diff } = self.way else {
-            return if matches!(self.way, Way::Rows) { ui.rows(COLUMNS, calls) } else { Ok(()) };
+        let OutputMode::Gather { diff } = self.mode else {
+            return if matches!(self.mode, OutputMode::Rows) { ui.rows(COLUMNS, calls) } else { Ok(()) };
         };
         let heard = calls.iter().filter(|call| !matches!(call.end, Some(End::Lost(_)) | None));
-        let groups = folded(heard.map(|call| (call.host.as_str(), &call.said)));
+        let groups = folded(heard.map(|call| (call.host.as_str(), &call.output)));
         for (at, (hosts, said)) in groups.iter().enumerate() {
             ui.text(&format!("== {} ({} of {})\n", hosts.join(","), hosts.len(), calls.len()))?;
             match &groups[0].1 {
@@ -143,6 +147,6 @@ fn files(dir: &PathBuf, hosts: &[String]) -> Result<Vec<(File, File)>, Failure> 
         .map_err(|error| Failure::new("OUTDIR", format!("cannot write to {}", dir.display())).because(error))
 }
 
-fn unwritten(host: &str, error: std::io::Error) -> Failure {
+fn write_failure(host: &str, error: std::io::Error) -> Failure {
     Failure::new("OUTDIR", format!("cannot write the output of {host}")).because(error)
 }

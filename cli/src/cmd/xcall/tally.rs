@@ -12,20 +12,20 @@ pub struct Call {
     /// When the command started.
     pub began: Option<Instant>,
     /// The control pipe. Dropping it terminates the command.
-    pub line: Option<PipeWriter>,
+    pub control_pipe: Option<PipeWriter>,
     /// Time of the last output or state change.
-    pub heard: Instant,
+    pub last_activity: Instant,
     pub end: Option<End>,
     /// No more events are expected or awaited.
     pub closed: bool,
     pub took: Duration,
     /// The output, in the modes that buffer it.
-    pub said: Said,
+    pub output: CapturedOutput,
 }
 
 /// Output buffered until the end.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Said {
+pub struct CapturedOutput {
     pub out: Vec<u8>,
     pub err: Vec<u8>,
 }
@@ -43,22 +43,22 @@ impl Call {
         Call {
             host: host.to_owned(),
             began: None,
-            line: None,
-            heard: Instant::now(),
+            control_pipe: None,
+            last_activity: Instant::now(),
             end: None,
             closed: false,
             took: Duration::ZERO,
-            said: Said::default(),
+            output: CapturedOutput::default(),
         }
     }
 
     pub fn close(&mut self) {
         self.closed = true;
-        self.line = None;
+        self.control_pipe = None;
         self.took = self.began.map(|began| began.elapsed()).unwrap_or_default();
     }
 
-    fn word(&self) -> String {
+    fn status(&self) -> String {
         match &self.end {
             Some(End::Code(0)) => "ok".to_owned(),
             Some(End::Code(code)) => format!("exit {code}"),
@@ -71,14 +71,14 @@ impl Call {
 
 pub const COLUMNS: &[Column<Call>] = &[
     Column::new("host", "string: ssh host name", |c| json!(c.host)),
-    Column::new("result", "string: ok, exit N, timed out, unreachable, interrupted", |c| json!(c.word())),
+    Column::new("result", "string: ok, exit N, timed out, unreachable, interrupted", |c| json!(c.status())),
     Column::new("exit_code", "integer or null: exit code of the command", |c| match c.end {
         Some(End::Code(code)) => json!(code),
         _ => json!(null),
     }),
     Column::new("seconds", "number: run time of the command", |c| json!((c.took.as_secs_f64() * 1e3).round() / 1e3)),
-    Column::new("stdout", "string", |c| json!(String::from_utf8_lossy(&c.said.out))),
-    Column::new("stderr", "string", |c| json!(String::from_utf8_lossy(&c.said.err))),
+    Column::new("stdout", "string", |c| json!(String::from_utf8_lossy(&c.output.out))),
+    Column::new("stderr", "string", |c| json!(String::from_utf8_lossy(&c.output.err))),
 ];
 
 /// Prints the summary and a retry command for the failed hosts. The most severe failure determines the exit code.
@@ -91,7 +91,7 @@ pub fn tally(ui: &Ui, calls: &[Call], took: Duration, again: &dyn Fn(&str) -> St
     let stopped = hosts(&|call| matches!(call.end, Some(End::Interrupted) | None));
     let mut parts = vec![format!("{} ok", ok.len())];
     if !failed.is_empty() {
-        let each: Vec<String> = failed.iter().map(|call| format!("{}: {}", call.host, call.word())).collect();
+        let each: Vec<String> = failed.iter().map(|call| format!("{}: {}", call.host, call.status())).collect();
         parts.push(format!("{} failed ({})", failed.len(), each.join(", ")));
     }
     for (calls, word) in [(&lost, "unreachable"), (&late, "timed out"), (&stopped, "interrupted")] {
@@ -116,7 +116,7 @@ pub fn tally(ui: &Ui, calls: &[Call], took: Duration, again: &dyn Fn(&str) -> St
         _ if !failed.is_empty() => Kind::Remote,
         _ => Kind::TimedOut,
     };
-    Err(Failure::told(kind, sum))
+    Err(Failure::already_reported(kind, sum))
 }
 
 fn names(calls: &[&Call]) -> String {

@@ -1,6 +1,6 @@
 //! Describes the members and assignments of classic and consumer-protocol (KIP-848) groups.
 
-use super::{Kafka, Told, Trouble};
+use super::{GroupError, GroupResults, Kafka};
 use crate::failure::Failure;
 use crate::kafka::To;
 use kq::api::consumer_group_describe::{
@@ -19,7 +19,7 @@ const DEAD: &str = "Dead";
 
 /// A group as its coordinator describes it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Described {
+pub struct GroupDescription {
     /// The group id.
     pub group: String,
     /// `Classic` or `Consumer`.
@@ -36,7 +36,7 @@ pub struct Described {
     pub members: Vec<Member>,
 }
 
-impl Described {
+impl GroupDescription {
     /// Whether the group has no members, so that an admin client may change its offsets.
     pub fn is_inactive(&self) -> bool {
         matches!(self.state.as_str(), "Empty" | DEAD)
@@ -77,12 +77,12 @@ impl Kafka {
     pub fn describe_groups(
         &mut self,
         groups: &[String],
-    ) -> Result<BTreeMap<String, Result<Described, Failure>>, Failure> {
-        self.at_coordinators(groups, |kafka, id, groups| {
+    ) -> Result<BTreeMap<String, Result<GroupDescription, Failure>>, Failure> {
+        self.call_coordinators(groups, |kafka, id, groups| {
             let speaks = kafka.link(To::Broker(id))?.connection().version_of::<ConsumerGroupDescribe>().is_ok();
-            let mut told = if speaks { consumers(kafka, id, groups)? } else { Vec::new() };
+            let mut told = if speaks { describe_consumer_groups(kafka, id, groups)? } else { Vec::new() };
             // ConsumerGroupDescribe does not find classic groups, so fall back to DescribeGroups.
-            let elsewhere = |result: &Result<Described, Trouble>| {
+            let elsewhere = |result: &Result<GroupDescription, GroupError>| {
                 matches!(result, Err(trouble)
                     if matches!(trouble.code, ErrorCode::GroupIdNotFound | ErrorCode::UnsupportedVersion))
             };
@@ -90,14 +90,18 @@ impl Kafka {
             let rest: Vec<String> =
                 groups.iter().filter(|group| !told.iter().any(|(name, _)| name == *group)).cloned().collect();
             if !rest.is_empty() {
-                told.extend(classics(kafka, id, &rest)?);
+                told.extend(describe_classic_groups(kafka, id, &rest)?);
             }
             Ok(told)
         })
     }
 }
 
-fn consumers(kafka: &mut Kafka, id: NodeId, groups: &[String]) -> Result<Told<Described>, Failure> {
+fn describe_consumer_groups(
+    kafka: &mut Kafka,
+    id: NodeId,
+    groups: &[String],
+) -> Result<GroupResults<GroupDescription>, Failure> {
     let request = ConsumerGroupDescribeRequest {
         group_ids: groups.iter().map(|group| group.as_str().into()).collect(),
         include_authorized_operations: false,
@@ -105,7 +109,7 @@ fn consumers(kafka: &mut Kafka, id: NodeId, groups: &[String]) -> Result<Told<De
     let answer = kafka.call::<ConsumerGroupDescribe>(To::Broker(id), &request)?;
     let response = answer.read()?;
     let one = |group: &DescribedGroup<'_>| match ErrorCode::from_code(group.error_code) {
-        ErrorCode::None => Ok(Described {
+        ErrorCode::None => Ok(GroupDescription {
             group: group.group_id.to_string(),
             kind: "Consumer",
             state: group.group_state.to_string(),
@@ -113,9 +117,9 @@ fn consumers(kafka: &mut Kafka, id: NodeId, groups: &[String]) -> Result<Told<De
             epoch: Some(group.group_epoch),
             assignment_epoch: Some(group.assignment_epoch),
             coordinator: id,
-            members: in_order(group.members.iter().map(consumer_member)),
+            members: sorted_by_id(group.members.iter().map(consumer_member)),
         }),
-        code => Err(Trouble { code, words: group.error_message.as_ref().map(|words| words.to_string()) }),
+        code => Err(GroupError { code, message: group.error_message.as_ref().map(|words| words.to_string()) }),
     };
     Ok(response.groups.iter().map(|group| (group.group_id.to_string(), one(group))).collect())
 }
@@ -139,7 +143,11 @@ fn consumer_member(member: &consumer::Member<'_>) -> Member {
     }
 }
 
-fn classics(kafka: &mut Kafka, id: NodeId, groups: &[String]) -> Result<Told<Described>, Failure> {
+fn describe_classic_groups(
+    kafka: &mut Kafka,
+    id: NodeId,
+    groups: &[String],
+) -> Result<GroupResults<GroupDescription>, Failure> {
     let request = DescribeGroupsRequest {
         groups: groups.iter().map(|group| group.as_str().into()).collect(),
         include_authorized_operations: false,
@@ -149,7 +157,7 @@ fn classics(kafka: &mut Kafka, id: NodeId, groups: &[String]) -> Result<Told<Des
     let missing = |group: &classic::DescribedGroup<'_>| answer.version() < NOT_FOUND_FROM && group.group_state == DEAD;
     let one = |group: &classic::DescribedGroup<'_>| match ErrorCode::from_code(group.error_code) {
         ErrorCode::None if missing(group) => Err(ErrorCode::GroupIdNotFound.into()),
-        ErrorCode::None => Ok(Described {
+        ErrorCode::None => Ok(GroupDescription {
             group: group.group_id.to_string(),
             kind: "Classic",
             state: group.group_state.to_string(),
@@ -157,9 +165,9 @@ fn classics(kafka: &mut Kafka, id: NodeId, groups: &[String]) -> Result<Told<Des
             epoch: None,
             assignment_epoch: None,
             coordinator: id,
-            members: in_order(group.members.iter().map(|member| classic_member(member, &group.protocol_type))),
+            members: sorted_by_id(group.members.iter().map(|member| classic_member(member, &group.protocol_type))),
         }),
-        code => Err(Trouble { code, words: group.error_message.as_ref().map(|words| words.to_string()) }),
+        code => Err(GroupError { code, message: group.error_message.as_ref().map(|words| words.to_string()) }),
     };
     Ok(response.groups.iter().map(|group| (group.group_id.to_string(), one(group))).collect())
 }
@@ -185,7 +193,7 @@ fn classic_member(member: &classic::DescribedGroupMember<'_>, protocol_type: &st
 }
 
 /// Sorts members by id, because coordinators return them in arbitrary order.
-fn in_order(members: impl Iterator<Item = Member>) -> Vec<Member> {
+fn sorted_by_id(members: impl Iterator<Item = Member>) -> Vec<Member> {
     let mut members: Vec<Member> = members.collect();
     members.sort_by(|a, b| a.id.cmp(&b.id));
     members

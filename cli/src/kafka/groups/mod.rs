@@ -7,7 +7,7 @@
 mod describe;
 mod offsets;
 
-pub use describe::{Described, Member};
+pub use describe::{GroupDescription, Member};
 pub use offsets::{Committed, Offsets, commit_topics};
 
 use super::{Kafka, To};
@@ -23,11 +23,11 @@ use std::collections::{BTreeMap, BTreeSet};
 /// First FindCoordinator version that accepts multiple keys (KIP-699).
 const FIND_BATCH_FROM: i16 = 4;
 /// The FindCoordinator key type for groups.
-const KEY_OF_A_GROUP: i8 = 0;
+const KEY_TYPE_GROUP: i8 = 0;
 
 /// A group as its coordinator lists it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Listed {
+pub struct GroupListing {
     /// The group id.
     pub group: String,
     /// `Classic`, `Consumer`, `Share` or `Streams`. Empty if the broker does not report it.
@@ -40,30 +40,30 @@ pub struct Listed {
 }
 
 /// Per-group results from one broker.
-type Told<T> = Vec<(String, Result<T, Trouble>)>;
+type GroupResults<T> = Vec<(String, Result<T, GroupError>)>;
 
 /// An error code and optional message for one group.
 #[derive(Clone, Debug)]
-struct Trouble {
+struct GroupError {
     code: ErrorCode,
-    words: Option<String>,
+    message: Option<String>,
 }
 
-impl From<ErrorCode> for Trouble {
-    fn from(code: ErrorCode) -> Trouble {
-        Trouble { code, words: None }
+impl From<ErrorCode> for GroupError {
+    fn from(code: ErrorCode) -> GroupError {
+        GroupError { code, message: None }
     }
 }
 
-impl Trouble {
+impl GroupError {
     /// Whether to look up the coordinator again and retry.
-    fn passes(&self) -> bool {
+    fn is_retriable(&self) -> bool {
         self.code == ErrorCode::NotCoordinator || verdict(self.code) == Verdict::Again
     }
 }
 
 /// Brokers report the group type in lower case, but Kafka's tools capitalize it.
-fn capital(word: &str) -> String {
+fn capitalize(word: &str) -> String {
     let mut letters = word.chars();
     letters.next().map_or_else(String::new, |first| first.to_uppercase().chain(letters).collect())
 }
@@ -80,7 +80,7 @@ pub fn explain(code: ErrorCode, what: impl std::fmt::Display, words: Option<&str
         _ => None,
     };
     let own = own.map(|own| format!("{own} ({})", code.name()));
-    let failure = Failure::answered(code, what, own.as_deref().or(words));
+    let failure = Failure::from_error_code(code, what, own.as_deref().or(words));
     match code {
         ErrorCode::GroupIdNotFound => failure.hint("run `kq group list` to see the existing groups"),
         ErrorCode::NonEmptyGroup | ErrorCode::UnknownMemberId | ErrorCode::IllegalGeneration => {
@@ -98,14 +98,14 @@ impl Kafka {
     ///
     /// # Errors
     /// If no broker is reachable.
-    fn coordinators(&mut self, groups: &[String]) -> Result<BTreeMap<String, Result<NodeId, Trouble>>, Failure> {
+    fn coordinators(&mut self, groups: &[String]) -> Result<BTreeMap<String, Result<NodeId, GroupError>>, Failure> {
         let version = self.link(To::Any)?.connection().version_of::<FindCoordinator>().unwrap_or(0);
         let batch = if version >= FIND_BATCH_FROM { groups.len().max(1) } else { 1 };
         let mut found = BTreeMap::new();
         for groups in groups.chunks(batch) {
             let request = FindCoordinatorRequest {
                 key: groups[0].as_str().into(),
-                key_type: KEY_OF_A_GROUP,
+                key_type: KEY_TYPE_GROUP,
                 coordinator_keys: groups.iter().map(|group| group.as_str().into()).collect(),
             };
             let answer = self.call::<FindCoordinator>(To::Any, &request)?;
@@ -113,7 +113,7 @@ impl Kafka {
             let mut put = |group: String, code: i16, words: Option<&str>, id: NodeId| {
                 let result = match ErrorCode::from_code(code) {
                     ErrorCode::None => Ok(id),
-                    code => Err(Trouble { code, words: words.map(str::to_string) }),
+                    code => Err(GroupError { code, message: words.map(str::to_string) }),
                 };
                 found.insert(group, result);
             };
@@ -133,21 +133,21 @@ impl Kafka {
     /// If there is no coordinator by then, or no broker is reachable.
     pub fn coordinator(&mut self, group: &str) -> Result<NodeId, Failure> {
         let groups = [group.to_string()];
-        let found = self.at_coordinators(&groups, |_, id, groups| Ok(vec![(groups[0].clone(), Ok(id))]))?;
+        let found = self.call_coordinators(&groups, |_, id, groups| Ok(vec![(groups[0].clone(), Ok(id))]))?;
         found.into_values().next().unwrap_or_else(|| Err(explain(ErrorCode::CoordinatorNotAvailable, group, None)))
     }
 
     /// Calls `ask` once per coordinator with that coordinator's groups, and retries the groups with retriable errors.
-    fn at_coordinators<T>(
+    fn call_coordinators<T>(
         &mut self,
         groups: &[String],
-        mut ask: impl FnMut(&mut Kafka, NodeId, &[String]) -> Result<Told<T>, Failure>,
+        mut ask: impl FnMut(&mut Kafka, NodeId, &[String]) -> Result<GroupResults<T>, Failure>,
     ) -> Result<BTreeMap<String, Result<T, Failure>>, Failure> {
         let mut done = BTreeMap::new();
         let mut open: Vec<String> = groups.iter().cloned().collect::<BTreeSet<_>>().into_iter().collect();
         let mut retry = self.retry();
         while !open.is_empty() {
-            let mut told: Told<T> = Vec::new();
+            let mut told: GroupResults<T> = Vec::new();
             let mut by_broker: BTreeMap<NodeId, Vec<String>> = BTreeMap::new();
             for (group, found) in self.coordinators(&open)? {
                 match found {
@@ -161,14 +161,14 @@ impl Kafka {
                 }
                 told.extend(ask(self, id, &groups)?);
             }
-            let mut again: BTreeMap<String, Trouble> = BTreeMap::new();
+            let mut again: BTreeMap<String, GroupError> = BTreeMap::new();
             for group in &open {
                 match told.iter().position(|(name, _)| name == group).map(|at| told.swap_remove(at).1) {
                     Some(Ok(value)) => drop(done.insert(group.clone(), Ok(value))),
-                    Some(Err(trouble)) if trouble.passes() => drop(again.insert(group.clone(), trouble)),
+                    Some(Err(trouble)) if trouble.is_retriable() => drop(again.insert(group.clone(), trouble)),
                     Some(Err(trouble)) => {
                         let what = format!("group {group}");
-                        done.insert(group.clone(), Err(explain(trouble.code, what, trouble.words.as_deref())));
+                        done.insert(group.clone(), Err(explain(trouble.code, what, trouble.message.as_deref())));
                     }
                     None => {
                         let what = format!("group {group}: missing from the broker's response");
@@ -180,7 +180,7 @@ impl Kafka {
             if !open.is_empty() && !self.pause(&mut retry) {
                 for (group, trouble) in again {
                     let what = format!("group {group}");
-                    let mut failure = explain(trouble.code, what, trouble.words.as_deref());
+                    let mut failure = explain(trouble.code, what, trouble.message.as_deref());
                     failure.kind = Kind::TimedOut;
                     done.insert(group, Err(failure));
                 }
@@ -194,10 +194,10 @@ impl Kafka {
     ///
     /// # Errors
     /// If a broker is unreachable.
-    pub fn list_groups(&mut self, states: &[String], kinds: &[String]) -> Result<Vec<Listed>, Failure> {
+    pub fn list_groups(&mut self, states: &[String], kinds: &[String]) -> Result<Vec<GroupListing>, Failure> {
         self.refresh::<&str>(&[])?;
         let brokers: Vec<NodeId> = self.cluster.brokers.keys().copied().collect();
-        let mut listed: Vec<Listed> = Vec::new();
+        let mut listed: Vec<GroupListing> = Vec::new();
         let request = ListGroupsRequest {
             states_filter: states.iter().map(|state| state.as_str().into()).collect(),
             types_filter: kinds.iter().map(|kind| kind.as_str().into()).collect(),
@@ -209,16 +209,16 @@ impl Kafka {
                 let response = answer.read()?;
                 let code = ErrorCode::from_code(response.error_code);
                 if code.is_none() {
-                    listed.extend(response.groups.iter().map(|group| Listed {
+                    listed.extend(response.groups.iter().map(|group| GroupListing {
                         group: group.group_id.to_string(),
-                        kind: capital(&group.group_type),
+                        kind: capitalize(&group.group_type),
                         protocol: group.protocol_type.to_string(),
                         state: group.group_state.to_string(),
                         coordinator: id,
                     }));
                     break;
                 }
-                if !Trouble::from(code).passes() || !self.pause(&mut retry) {
+                if !GroupError::from(code).is_retriable() || !self.pause(&mut retry) {
                     return Err(explain(code, format!("groups of broker {id}"), None));
                 }
             }
@@ -237,7 +237,7 @@ impl Kafka {
     /// # Errors
     /// If a coordinator is unreachable. Other errors are returned per group.
     pub fn delete_groups(&mut self, groups: &[String]) -> Result<BTreeMap<String, Result<(), Failure>>, Failure> {
-        self.at_coordinators(groups, |kafka, id, groups| {
+        self.call_coordinators(groups, |kafka, id, groups| {
             let groups_names = groups.iter().map(|group| group.as_str().into()).collect();
             let answer = kafka.call::<DeleteGroups>(To::Broker(id), &DeleteGroupsRequest { groups_names })?;
             let results = answer.read()?.results;

@@ -1,6 +1,6 @@
 //! Fetches, commits and deletes a group's offsets as an admin client.
 
-use super::{Kafka, Told, Trouble};
+use super::{GroupError, GroupResults, Kafka};
 use crate::failure::Failure;
 use crate::kafka::offsets::TopicPartition;
 use crate::kafka::{OFFSET_COMMIT_VERSION_MAX, OFFSET_FETCH_VERSION_MAX, To};
@@ -49,7 +49,7 @@ impl Kafka {
     /// # Errors
     /// If a coordinator is unreachable. Other errors are returned per group.
     pub fn committed(&mut self, groups: &[String]) -> Result<BTreeMap<String, Result<Offsets, Failure>>, Failure> {
-        self.at_coordinators(groups, |kafka, id, groups| {
+        self.call_coordinators(groups, |kafka, id, groups| {
             let version = kafka.link(To::Broker(id))?.connection().version_of::<OffsetFetch>().unwrap_or(0);
             let batch = if version >= FETCH_BATCH_FROM { groups.len().max(1) } else { 1 };
             let mut told = Vec::new();
@@ -71,7 +71,7 @@ impl Kafka {
     ) -> Result<BTreeMap<TopicPartition, Result<(), Failure>>, Failure> {
         let topics = commit_topics(offsets);
         let request = OffsetCommitRequest { group_id: group.into(), topics, ..Default::default() };
-        self.at_one(group, |kafka, id| {
+        self.call_coordinator(group, |kafka, id| {
             let answer = kafka.call_up_to::<OffsetCommit>(To::Broker(id), &request, OFFSET_COMMIT_VERSION_MAX)?;
             let topics = answer.read()?.topics;
             let of = |name: &str, index: i32| (name.to_string(), index);
@@ -100,7 +100,7 @@ impl Kafka {
             topics.last_mut().into_iter().for_each(|last| last.partitions.push(partition.clone()));
         }
         let request = OffsetDeleteRequest { group_id: group.into(), topics };
-        self.at_one(group, |kafka, id| {
+        self.call_coordinator(group, |kafka, id| {
             let answer = kafka.call::<OffsetDelete>(To::Broker(id), &request)?;
             let response = answer.read()?;
             let code = ErrorCode::from_code(response.error_code);
@@ -117,17 +117,17 @@ impl Kafka {
     }
 
     /// Sends a request with per-partition error codes to one group's coordinator.
-    fn at_one(
+    fn call_coordinator(
         &mut self,
         group: &str,
-        mut ask: impl FnMut(&mut Kafka, NodeId) -> Result<Result<Vec<(TopicPartition, i16)>, Trouble>, Failure>,
+        mut ask: impl FnMut(&mut Kafka, NodeId) -> Result<Result<Vec<(TopicPartition, i16)>, GroupError>, Failure>,
     ) -> Result<BTreeMap<TopicPartition, Result<(), Failure>>, Failure> {
         let groups = [group.to_string()];
-        let mut told = self.at_coordinators(&groups, |kafka, id, _| {
+        let mut told = self.call_coordinators(&groups, |kafka, id, _| {
             let codes = ask(kafka, id)?.and_then(|codes| {
                 // Coordinator errors are reported per partition. Treat them as group errors, so that they are retried.
                 let mut all = codes.iter().map(|(_, code)| ErrorCode::from_code(*code));
-                match all.find(|code| is_the_coordinators(*code)) {
+                match all.find(|code| is_coordinator_error(*code)) {
                     Some(code) => Err(code.into()),
                     None => Ok(codes),
                 }
@@ -166,14 +166,14 @@ pub fn commit_topics(offsets: &Offsets) -> Vec<OffsetCommitRequestTopic<'_>> {
 }
 
 /// Whether a per-partition error code is really about the coordinator.
-fn is_the_coordinators(code: ErrorCode) -> bool {
+fn is_coordinator_error(code: ErrorCode) -> bool {
     matches!(
         code,
         ErrorCode::NotCoordinator | ErrorCode::CoordinatorNotAvailable | ErrorCode::CoordinatorLoadInProgress
     )
 }
 
-fn fetch(kafka: &mut Kafka, id: NodeId, groups: &[String]) -> Result<Told<Offsets>, Failure> {
+fn fetch(kafka: &mut Kafka, id: NodeId, groups: &[String]) -> Result<GroupResults<Offsets>, Failure> {
     let all_of = |group| OffsetFetchRequestGroup { group_id: group, topics: None, ..Default::default() };
     let request = OffsetFetchRequest {
         group_id: groups[0].as_str().into(),
@@ -203,7 +203,7 @@ fn fetch(kafka: &mut Kafka, id: NodeId, groups: &[String]) -> Result<Told<Offset
 }
 
 /// Parses the single-group response of versions before 8.
-fn single(response: &OffsetFetchResponse<'_>) -> Result<Offsets, Trouble> {
+fn single(response: &OffsetFetchResponse<'_>) -> Result<Offsets, GroupError> {
     let mut offsets = Offsets::new();
     match ErrorCode::from_code(response.error_code) {
         ErrorCode::None => {}
@@ -218,15 +218,33 @@ fn single(response: &OffsetFetchResponse<'_>) -> Result<Offsets, Trouble> {
 }
 
 fn plain(p: &OffsetFetchResponsePartition<'_>) -> Option<(i32, Committed)> {
-    known(p.partition_index, p.error_code, p.committed_offset, p.committed_leader_epoch, p.metadata.as_deref())
+    committed_offset(
+        p.partition_index,
+        p.error_code,
+        p.committed_offset,
+        p.committed_leader_epoch,
+        p.metadata.as_deref(),
+    )
 }
 
 fn batched(p: &OffsetFetchResponsePartitions<'_>) -> Option<(i32, Committed)> {
-    known(p.partition_index, p.error_code, p.committed_offset, p.committed_leader_epoch, p.metadata.as_deref())
+    committed_offset(
+        p.partition_index,
+        p.error_code,
+        p.committed_offset,
+        p.committed_leader_epoch,
+        p.metadata.as_deref(),
+    )
 }
 
 /// A partition without a committed offset is reported with offset -1.
-fn known(index: i32, code: i16, offset: i64, leader_epoch: i32, metadata: Option<&str>) -> Option<(i32, Committed)> {
+fn committed_offset(
+    index: i32,
+    code: i16,
+    offset: i64,
+    leader_epoch: i32,
+    metadata: Option<&str>,
+) -> Option<(i32, Committed)> {
     let committed = Committed { offset, leader_epoch, metadata: metadata.unwrap_or(NO_METADATA).to_string() };
     (ErrorCode::from_code(code).is_none() && offset >= 0).then_some((index, committed))
 }

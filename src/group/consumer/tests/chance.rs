@@ -13,7 +13,7 @@ use crate::group::command::{Identity, Join, Leaver, Reply, Sync};
 use crate::group::consumer::member::{each_held, without_epochs};
 use crate::group::consumer::record;
 use crate::group::consumer::*;
-use crate::group::{Alarm, Cx, NO_OWN, Refusal, Topics};
+use crate::group::{Alarm, Cx, NO_OVERRIDES, Refusal, Topics};
 use crate::types::{Epoch, Millis, TopicId, Uuid};
 use crate::wire::consumer_protocol::ConsumerProtocolAssignment;
 use std::collections::{BTreeMap, BTreeSet};
@@ -25,13 +25,13 @@ const SESSION_MS: i64 = 20_000;
 /// acknowledge it.
 const REBALANCE_MS: i32 = 60_000;
 /// Heartbeat interval once the faults have stopped.
-const BEAT_MS: i64 = 4_000;
+const HEARTBEAT_INTERVAL_MS: i64 = 4_000;
 const TOPICS: [&str; 4] = ["a1", "a2", "b1", "b2"];
 
 /// A seeded random number generator (splitmix64).
-struct Chance(u64);
+struct Rng(u64);
 
-impl Chance {
+impl Rng {
     fn below(&mut self, n: usize) -> usize {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut z = self.0;
@@ -70,18 +70,18 @@ struct Client {
     names: BTreeSet<String>,
     regex: String,
     /// Whether the subscription must be sent again.
-    is_news: bool,
+    subscription_changed: bool,
     reads: Partitions,
     /// The latest assignment. The client revokes first and reports its owned partitions in the next request.
     may_read: Partitions,
-    owes_answer: bool,
+    response_lost: bool,
     last_answer: Millis,
     next: Next,
 }
 
-struct World {
+struct Simulation {
     seed: u64,
-    chance: Chance,
+    rng: Rng,
     now: Millis,
     settings: GroupSettings,
     topics: TopicTable,
@@ -94,14 +94,14 @@ struct World {
     quiet: bool,
 }
 
-impl World {
-    fn new(seed: u64) -> World {
+impl Simulation {
+    fn new(seed: u64) -> Simulation {
         let mut settings = settings();
         settings.consumer.session_timeout_ms = SESSION_MS as i32;
         settings.consumer.migration_policy = MigrationPolicy::Upgrade;
-        let mut world = World {
+        let mut world = Simulation {
             seed,
-            chance: Chance(seed.wrapping_mul(0xd134_2543_de82_ef95) ^ 0x848),
+            rng: Rng(seed.wrapping_mul(0xd134_2543_de82_ef95) ^ 0x848),
             now: 1_000_000,
             settings,
             topics: TopicTable::default(),
@@ -113,12 +113,12 @@ impl World {
             clients: Vec::new(),
             quiet: false,
         };
-        world.settings.consumer.assignment_interval_ms = if world.chance.one_in(2) { 1_000 } else { 0 };
+        world.settings.consumer.assignment_interval_ms = if world.rng.one_in(2) { 1_000 } else { 0 };
         for name in TOPICS {
             world.make_topic(name);
         }
         for at in 0..CLIENTS {
-            let kind = match world.chance.below(4) {
+            let kind = match world.rng.below(4) {
                 0 => Kind::Cooperative,
                 1 => Kind::Eager,
                 _ => Kind::Consumer,
@@ -126,15 +126,15 @@ impl World {
             let client = Client {
                 kind,
                 id: String::new(),
-                instance_id: world.chance.one_in(3).then(|| format!("i{at}")),
+                instance_id: world.rng.one_in(3).then(|| format!("i{at}")),
                 is_on: false,
                 epoch: 0,
                 names: BTreeSet::new(),
                 regex: String::new(),
-                is_news: true,
+                subscription_changed: true,
                 reads: Partitions::new(),
                 may_read: Partitions::new(),
-                owes_answer: false,
+                response_lost: false,
                 last_answer: 0,
                 next: Next::Join,
             };
@@ -145,12 +145,12 @@ impl World {
 
     fn make_topic(&mut self, name: &str) {
         self.next_topic += 1;
-        let partitions = 1 + self.chance.below(9) as i32;
+        let partitions = 1 + self.rng.below(9) as i32;
         self.topics.put(name, Uuid([self.next_topic; 16]), partitions);
     }
 
     fn cx<'a>(now: Millis, settings: &'a GroupSettings, topics: &'a TopicTable) -> Cx<'a> {
-        Cx { now, written_at: now, settings, own: NO_OWN, topics, fresh: Uuid::ZERO, record_bytes_max: 1 << 20 }
+        Cx { now, written_at: now, settings, own: NO_OVERRIDES, topics, fresh: Uuid::ZERO, record_bytes_max: 1 << 20 }
     }
 
     fn done<A>(&mut self, decision: Decision<A>) -> A {
@@ -168,21 +168,21 @@ impl World {
         decision.reply.reply
     }
 
-    fn pass(&mut self, ms: i64) {
+    fn advance(&mut self, ms: i64) {
         let end = self.now + ms;
         while let Some((at, alarm)) = self.alarms.first().cloned().filter(|(at, _)| *at <= end) {
             self.alarms.pop_first();
             self.now = self.now.max(at);
-            self.give_up();
+            self.expire_clients();
             let decision = self.group.alarm(&Self::cx(self.now, &self.settings, &self.topics), &alarm);
             self.done(decision);
         }
         self.now = end;
-        self.give_up();
+        self.expire_clients();
     }
 
     /// Resets every client that has had no response for a session timeout.
-    fn give_up(&mut self) {
+    fn expire_clients(&mut self) {
         for client in self.clients.iter_mut().filter(|client| client.is_on) {
             if self.now >= client.last_answer + SESSION_MS {
                 client.start_over();
@@ -200,7 +200,7 @@ impl World {
         self.alarms = self.group.loaded(&Self::cx(self.now, &self.settings, &self.topics)).into_iter().collect();
     }
 
-    fn nobody_reads_what_another_reads(&self) {
+    fn assert_exclusive_ownership(&self) {
         let mut seen: BTreeMap<(TopicId, i32), usize> = BTreeMap::new();
         for (at, client) in self.clients.iter().enumerate() {
             for (topic, partitions) in &client.reads {
@@ -217,11 +217,11 @@ impl World {
     }
 
     fn subscribe(&mut self, at: usize) {
-        let (use_regex, names) = (self.chance.one_in(3), self.chance.below(1 << TOPICS.len()));
+        let (use_regex, names) = (self.rng.one_in(3), self.rng.below(1 << TOPICS.len()));
         let client = &mut self.clients[at];
         client.names.clear();
         client.regex.clear();
-        client.is_news = true;
+        client.subscription_changed = true;
         if use_regex && client.kind == Kind::Consumer {
             client.regex = ["a.*", "b[0-9]", ".*"][names % 3].to_owned();
         } else {
@@ -250,7 +250,7 @@ impl World {
     }
 
     fn lost(&mut self) -> bool {
-        !self.quiet && self.chance.one_in(12)
+        !self.quiet && self.rng.one_in(12)
     }
 
     fn act_consumer(&mut self, at: usize, mut client: Client) {
@@ -258,7 +258,7 @@ impl World {
         client.reads = client.may_read.clone();
         self.clients[at].reads = client.reads.clone();
         let joins = client.epoch == JOIN_EPOCH;
-        let is_full = joins || client.owes_answer || client.is_news;
+        let is_full = joins || client.response_lost || client.subscription_changed;
         let request = Heartbeat {
             member_id: client.id.clone(),
             member_epoch: client.epoch,
@@ -271,20 +271,20 @@ impl World {
             ..Heartbeat::default()
         };
         if self.lost() {
-            return self.clients[at].owes_answer = true;
+            return self.clients[at].response_lost = true;
         }
         let cx = Self::cx(self.now, &self.settings, &self.topics);
         check_heartbeat(&cx, 1, "g", &request).expect("the request is valid");
         let result = self.group.heartbeat(&cx, &request).map(|decision| self.done(decision));
         if self.lost() {
-            return self.clients[at].owes_answer = true;
+            return self.clients[at].response_lost = true;
         }
         let client = &mut self.clients[at];
-        client.owes_answer = false;
+        client.response_lost = false;
         match result {
             Ok(reply) => {
                 client.last_answer = self.now;
-                client.is_news = false;
+                client.subscription_changed = false;
                 client.epoch = reply.member_epoch;
                 if let Some(assignment) = reply.assignment {
                     // Consume new partitions immediately, and revoked ones until the next heartbeat.
@@ -372,8 +372,8 @@ impl World {
             }
             Next::Beat => {
                 self.clients[at].reads = client.may_read.clone();
-                if client.is_news {
-                    self.clients[at].is_news = false;
+                if client.subscription_changed {
+                    self.clients[at].subscription_changed = false;
                     self.clients[at].next = Next::Join;
                     return;
                 }
@@ -439,22 +439,22 @@ impl World {
     }
 
     fn step(&mut self) {
-        let at = self.chance.below(CLIENTS);
+        let at = self.rng.below(CLIENTS);
         let is_on = self.clients[at].is_on;
-        match self.chance.below(40) {
+        match self.rng.below(40) {
             0 if is_on => self.leave(at, true),
             1 if is_on => self.leave(at, false),
             // A crash.
             2 if is_on => self.clients[at].switch_off(),
             // A pause of the whole process.
             3 => {
-                let ms = self.chance.below(SESSION_MS as usize) as i64;
-                self.pass(ms);
+                let ms = self.rng.below(SESSION_MS as usize) as i64;
+                self.advance(ms);
             }
             4 if is_on => self.subscribe(at),
             5 => self.restart(),
-            6 if self.chance.one_in(3) => {
-                let name = TOPICS[self.chance.below(TOPICS.len())];
+            6 if self.rng.one_in(3) => {
+                let name = TOPICS[self.rng.below(TOPICS.len())];
                 match (self.topics.id_of(name), self.topics.partitions_of(name)) {
                     (Some(id), Some(partitions)) if partitions < 16 => self.topics.put(name, id, partitions + 1),
                     (Some(_), _) => self.topics.remove(name),
@@ -465,33 +465,33 @@ impl World {
             _ if is_on => self.act(at),
             _ => {}
         }
-        self.nobody_reads_what_another_reads();
-        let ms = self.chance.below(400) as i64;
-        self.pass(ms);
+        self.assert_exclusive_ownership();
+        let ms = self.rng.below(400) as i64;
+        self.advance(ms);
     }
 
     fn run(&mut self) {
         for _ in 0..STEPS {
             self.step();
-            self.nobody_reads_what_another_reads();
+            self.assert_exclusive_ownership();
         }
-        self.be_quiet();
+        self.converge();
         let group = self.group.clone();
         self.restart();
         assert!(self.group.state == group.state, "seed {}: state differs after replaying the log", self.seed);
     }
 
     /// Runs all live clients without faults, then checks that the group has converged.
-    fn be_quiet(&mut self) {
+    fn converge(&mut self) {
         self.quiet = true;
         for _ in 0..60 {
             for at in 0..CLIENTS {
                 if self.clients[at].is_on {
                     self.act(at);
                 }
-                self.nobody_reads_what_another_reads();
+                self.assert_exclusive_ownership();
             }
-            self.pass(BEAT_MS);
+            self.advance(HEARTBEAT_INTERVAL_MS);
         }
         let on: Vec<&Client> = self.clients.iter().filter(|client| client.is_on).collect();
         assert_eq!(self.group.size(), on.len(), "seed {}: members", self.seed);
@@ -526,8 +526,8 @@ impl World {
 impl Client {
     fn start_over(&mut self) {
         self.epoch = 0;
-        self.is_news = self.kind == Kind::Consumer;
-        self.owes_answer = false;
+        self.subscription_changed = self.kind == Kind::Consumer;
+        self.response_lost = false;
         self.reads.clear();
         self.may_read.clear();
         self.next = Next::Join;
@@ -554,6 +554,6 @@ const SEEDS: u64 = 400;
 #[test]
 fn no_partition_has_two_readers_and_none_is_forgotten() {
     for seed in 0..SEEDS {
-        World::new(seed).run();
+        Simulation::new(seed).run();
     }
 }

@@ -1,10 +1,10 @@
 //! Upgrades and downgrades between the two protocols.
 
-use super::teller::Teller;
+use super::teller::ScriptRunner;
 use expect_test::{Expect, expect};
 
 fn check(story: &str, expected: Expect) {
-    expected.assert_eq(&Teller::default().tell(story));
+    expected.assert_eq(&ScriptRunner::default().run(story));
 }
 
 #[test]
@@ -235,7 +235,7 @@ fn a_group_too_large_or_of_another_kind_is_not_upgraded() {
 /// The group is upgraded after a cooperative leader has taken a partition from a member but before that member knows.
 /// No other member may get the partition until it is revoked.
 #[test]
-fn what_a_cooperative_member_is_to_give_up_is_its_own_after_an_upgrade() {
+fn upgrade_keeps_pending_revocations_with_their_owner() {
     check(
         "topic t 2; classic 7 c1:t:t-0:-:t-0,t-1 c2:t::-:; join a t; describe; cbeat c1; cjoin c1 t owned=t-0,t-1; \
          csync c1; cjoin c1 t owned=t-0; beat a; describe",

@@ -1,10 +1,10 @@
 //! Static members (KIP-345).
 
-use super::teller::Teller;
+use super::teller::ScriptRunner;
 use expect_test::{Expect, expect};
 
 fn check(story: &str, expected: Expect) {
-    expected.assert_eq(&Teller::default().tell(story));
+    expected.assert_eq(&ScriptRunner::default().run(story));
 }
 
 #[test]

@@ -1,10 +1,10 @@
 //! Membership and assignment with the consumer protocol: joins, leaves and timeouts.
 
-use super::teller::Teller;
+use super::teller::ScriptRunner;
 use expect_test::{Expect, expect};
 
 fn check(story: &str, expected: Expect) {
-    expected.assert_eq(&Teller::default().tell(story));
+    expected.assert_eq(&ScriptRunner::default().run(story));
 }
 
 #[test]
@@ -56,7 +56,7 @@ fn a_second_member_gets_its_half_when_the_first_has_given_it_back() {
 }
 
 #[test]
-fn who_leaves_leaves_its_partitions_to_the_others() {
+fn partitions_of_a_leaving_member_are_reassigned() {
     check(
         "topic t 2; join a t; join b t; beat a owned=t-0; beat b; leave b; beat a; leave a; describe; delete",
         expect![[r#"
@@ -110,7 +110,7 @@ fn who_leaves_leaves_its_partitions_to_the_others() {
 }
 
 #[test]
-fn who_is_silent_is_out() {
+fn session_timeout_fences_a_member() {
     check(
         "topic t 2; set session=30000; join a t; wait 20000; beat a; wait 20000; join b t; wait 15000; beat a; beat b",
         expect![[r#"
@@ -153,7 +153,7 @@ fn who_is_silent_is_out() {
 }
 
 #[test]
-fn who_gives_nothing_back_in_time_is_out() {
+fn rebalance_timeout_fences_a_member() {
     check(
         "topic t 2; join a t timeout=5000; join b t; beat a; wait 4000; beat a; wait 1000; beat a; beat b",
         expect![[r#"
@@ -197,7 +197,7 @@ fn who_gives_nothing_back_in_time_is_out() {
 }
 
 #[test]
-fn who_gives_back_in_time_stays() {
+fn timely_revocation_keeps_a_member() {
     check(
         "topic t 2; join a t timeout=5000; join b t; beat a; wait 4000; beat a owned=t-0; wait 1000; beat a",
         expect![[r#"

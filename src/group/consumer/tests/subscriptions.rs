@@ -1,14 +1,14 @@
 //! Subscription changes: by name, by regular expression and through topic changes.
 
-use super::teller::Teller;
+use super::teller::ScriptRunner;
 use expect_test::{Expect, expect};
 
 fn check(story: &str, expected: Expect) {
-    expected.assert_eq(&Teller::default().tell(story));
+    expected.assert_eq(&ScriptRunner::default().run(story));
 }
 
 #[test]
-fn a_changed_subscription_is_taken_back_before_the_target_is_new() {
+fn unsubscribed_topics_are_revoked_before_the_next_target() {
     check(
         "topic t 1; topic u 1; set interval=1000; join a t,u; join b u; beat a u; beat a owned=u-0; wait 1000; beat b; \
          beat a; beat a owned=",
@@ -331,7 +331,7 @@ fn patterns_of_others_wait_a_second() {
 }
 
 #[test]
-fn nothing_is_a_subscription_too() {
+fn empty_subscription_is_valid() {
     check(
         "topic t 1; join a; join b regex=x.*; beat a; topic x 1; wait 10000; beat b; beat a t; beat a none owned=",
         expect![[r#"

@@ -8,14 +8,14 @@ use crate::group::command::{Identity, Join, Leaver, Reply, Sync};
 use crate::group::consumer::record::{self, Current};
 use crate::group::consumer::state::State;
 use crate::group::consumer::*;
-use crate::group::{Alarm, Cx, NO_OWN, Refusal, Topics};
+use crate::group::{Alarm, Cx, NO_OVERRIDES, Refusal, Topics};
 use crate::types::{Epoch, Millis, TopicId, Uuid};
 use crate::wire::consumer_protocol::{ConsumerProtocolAssignment, ConsumerProtocolSubscription, OwnedPartitions};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 
 /// An encoded key and value.
-type Line = (Vec<u8>, Option<Vec<u8>>);
+type EncodedRecord = (Vec<u8>, Option<Vec<u8>>);
 
 /// Client-side state.
 #[derive(Clone, Debug, Default)]
@@ -25,13 +25,13 @@ pub struct Client {
     pub instance_id: Option<String>,
 }
 
-pub struct Teller {
+pub struct ScriptRunner {
     pub now: Millis,
     pub settings: GroupSettings,
     pub topics: TopicTable,
     pub group: ConsumerGroup,
     pub clients: BTreeMap<String, Client>,
-    log: Vec<Line>,
+    log: Vec<EncodedRecord>,
     alarms: BTreeSet<(Millis, Alarm)>,
     fresh: u8,
     out: String,
@@ -45,9 +45,9 @@ pub fn settings() -> GroupSettings {
     settings
 }
 
-impl Default for Teller {
-    fn default() -> Teller {
-        Teller {
+impl Default for ScriptRunner {
+    fn default() -> ScriptRunner {
+        ScriptRunner {
             now: 1_000_000,
             settings: settings(),
             topics: TopicTable::default(),
@@ -81,17 +81,17 @@ pub fn subscription(topics: &str, owned: &Partitions, table: &TopicTable) -> Vec
     said.to_bytes(1)
 }
 
-impl Teller {
-    pub fn tell(mut self, story: &str) -> String {
+impl ScriptRunner {
+    pub fn run(mut self, story: &str) -> String {
         for line in story.split(';').map(str::trim).filter(|line| !line.is_empty()) {
             let _ = writeln!(self.out, "> {line}");
             self.command(line);
-            self.log_makes_the_same_state();
+            self.assert_replay_matches();
         }
         self.out
     }
 
-    fn say(&mut self, text: &str) {
+    fn print(&mut self, text: &str) {
         let _ = writeln!(self.out, "{text}");
     }
 
@@ -118,7 +118,7 @@ impl Teller {
             "join" | "beat" | "leave" | "away" => {
                 let request = self.heartbeat(verb, arg(0), arg(1), &options);
                 let version = options.get("version").map_or(1, |text| number(text) as i16);
-                self.heard(version, &request);
+                self.send_heartbeat(version, &request);
             }
             "cjoin" => self.classic_join(arg(0), arg(1), &options),
             "csync" => self.classic_sync(arg(0), &options),
@@ -129,11 +129,11 @@ impl Teller {
             "fetch" => {
                 let epoch = options.get("epoch").map_or(-1, |text| number(text) as i32);
                 let id = Some(arg(0)).filter(|id| !id.is_empty());
-                self.say_check(self.group.check_fetch(id, epoch));
+                self.print_result(self.group.check_fetch(id, epoch));
             }
             "delete" => match self.group.check_delete() {
-                Err(refusal) => self.say_check(Err(refusal)),
-                Ok(()) => self.take(&self.group.tombstones(), &[]),
+                Err(refusal) => self.print_result(Err(refusal)),
+                Ok(()) => self.apply_records(&self.group.tombstones(), &[]),
             },
             "describe" => self.describe(),
             "restart" => {
@@ -171,7 +171,15 @@ impl Teller {
     }
 
     pub fn cx<'a>(now: Millis, settings: &'a GroupSettings, topics: &'a TopicTable, fresh: u8) -> Cx<'a> {
-        Cx { now, written_at: now, settings, own: NO_OWN, topics, fresh: Uuid([fresh; 16]), record_bytes_max: 1 << 20 }
+        Cx {
+            now,
+            written_at: now,
+            settings,
+            own: NO_OVERRIDES,
+            topics,
+            fresh: Uuid([fresh; 16]),
+            record_bytes_max: 1 << 20,
+        }
     }
 
     /// Advances the clock, firing each alarm at its time.
@@ -183,9 +191,9 @@ impl Teller {
             let decision = self.group.alarm(&Self::cx(self.now, &self.settings, &self.topics, 0), &alarm);
             if !decision.records.is_empty() {
                 let text = format!("at {}: {alarm:?} is due", self.now - 1_000_000);
-                self.say(&text);
+                self.print(&text);
             }
-            self.done(&decision);
+            self.apply_decision(&decision);
         }
         self.now = end;
     }
@@ -225,7 +233,7 @@ impl Teller {
     }
 
     /// Sends a heartbeat, replays its records and updates the client from the response.
-    pub fn heard(&mut self, version: i16, request: &Heartbeat) -> Option<HeartbeatReply> {
+    pub fn send_heartbeat(&mut self, version: i16, request: &Heartbeat) -> Option<HeartbeatReply> {
         let cx = Self::cx(self.now, &self.settings, &self.topics, 0);
         let decided = check_heartbeat(&cx, version, "g", request).and_then(|()| {
             let before = self.group.state.clone();
@@ -236,7 +244,7 @@ impl Teller {
         let decision = match decided {
             Ok(decision) => decision,
             Err(refusal) => {
-                self.say_check(Err(refusal));
+                self.print_result(Err(refusal));
                 return None;
             }
         };
@@ -249,13 +257,13 @@ impl Teller {
             client.assignment.clone_from(assignment);
             text += &format!(", may read {}", self.show(assignment));
         }
-        self.done(&decision);
-        self.say(&text);
+        self.apply_decision(&decision);
+        self.print(&text);
         Some(reply)
     }
 
-    fn done<A>(&mut self, decision: &Decision<A>) {
-        self.take(&decision.records, &decision.alarms);
+    fn apply_decision<A>(&mut self, decision: &Decision<A>) {
+        self.apply_records(&decision.records, &decision.alarms);
         if let Some(classic) = &decision.reply.becomes {
             let protocol = classic.protocol().unwrap_or_default();
             let mut text = format!("becomes a classic group: generation {}, {protocol}", classic.generation());
@@ -263,7 +271,7 @@ impl Teller {
             for (id, member) in classic.members() {
                 text += &format!("\n  {id} {}", self.show_bytes(&member.assignment));
             }
-            self.say(&text);
+            self.print(&text);
             assert!(
                 decision.records.last().is_some_and(Record::ends_group),
                 "a downgrade must end with the group's tombstone"
@@ -272,11 +280,11 @@ impl Teller {
         }
     }
 
-    fn take(&mut self, records: &[Record], alarms: &[(Millis, Alarm)]) {
+    fn apply_records(&mut self, records: &[Record], alarms: &[(Millis, Alarm)]) {
         self.alarms.extend(alarms.iter().cloned());
         for record in records {
             let text = self.show_record(record);
-            self.say(&text);
+            self.print(&text);
             let (key, value) = record.encode("g");
             let again = decode(&key, value.as_deref());
             self.group.replay(&again);
@@ -284,7 +292,7 @@ impl Teller {
         }
     }
 
-    pub fn log_makes_the_same_state(&self) {
+    pub fn assert_replay_matches(&self) {
         let mut again = counted_from_zero();
         for (key, value) in &self.log {
             again.replay(&decode(key, value.as_deref()));
@@ -295,12 +303,12 @@ impl Teller {
         assert!(again == state || ended, "state differs after replaying the log: {again:#?}\n{state:#?}");
     }
 
-    fn say_check(&mut self, result: Result<(), Refusal>) {
+    fn print_result(&mut self, result: Result<(), Refusal>) {
         match result {
-            Ok(()) => self.say("yes"),
+            Ok(()) => self.print("yes"),
             Err(refusal) => {
                 let text = format!("{}: {}", refusal.code.name(), refusal.message.unwrap_or_default());
-                self.say(text.trim_end_matches(": "));
+                self.print(text.trim_end_matches(": "));
             }
         }
     }
@@ -329,10 +337,10 @@ impl Teller {
         };
         let decided = self.group.join(&Self::cx(self.now, &self.settings, &self.topics, self.fresh), &join);
         match decided {
-            Err(refusal) => self.say_check(Err(refusal)),
+            Err(refusal) => self.print_result(Err(refusal)),
             Ok(decision) => {
                 let reply = decision.reply.reply.clone();
-                self.done(&decision);
+                self.apply_decision(&decision);
                 let mut text = format!("generation {}, {}", reply.generation, reply.protocol.unwrap_or_default());
                 if !reply.code.is_none() {
                     text = reply.code.name().to_owned();
@@ -340,7 +348,7 @@ impl Teller {
                 if reply.member_id != id {
                     text += &format!(", id {}", reply.member_id);
                 }
-                self.say(&text);
+                self.print(&text);
                 let client = self.clients.entry(id.to_owned()).or_default();
                 (client.epoch, client.instance_id) = (reply.generation, join.instance_id);
             }
@@ -357,16 +365,16 @@ impl Teller {
         };
         let sync = Sync { who, protocol_type: text("type"), protocol: text("protocol"), assignments: Vec::new() };
         match self.group.sync(&Self::cx(self.now, &self.settings, &self.topics, 0), &sync) {
-            Err(refusal) => self.say_check(Err(refusal)),
+            Err(refusal) => self.print_result(Err(refusal)),
             Ok(decision) => {
-                self.done(&decision);
+                self.apply_decision(&decision);
                 let reply = match decision.reply.reply {
                     Reply::Sync(reply) => reply,
-                    Reply::Refused(refusal) => return self.say(refusal.code.name()),
+                    Reply::Refused(refusal) => return self.print(refusal.code.name()),
                     other => panic!("unexpected reply to SyncGroup: {other:?}"),
                 };
                 let text = format!("may read {}", self.show_bytes(&reply.assignment));
-                self.say(&text);
+                self.print(&text);
                 let (_, given) =
                     ConsumerProtocolAssignment::from_bytes(&reply.assignment).expect("the assignment decodes");
                 let given = convert::by_id(convert::assigned(&given), &self.topics);
@@ -381,10 +389,10 @@ impl Teller {
         let instance_id = options.get("instance").map(|text| (*text).to_owned()).or(client.instance_id);
         let beat = Identity { member_id: id.to_owned(), instance_id, generation: epoch };
         match self.group.classic_heartbeat(&Self::cx(self.now, &self.settings, &self.topics, 0), &beat) {
-            Err(refusal) => self.say_check(Err(refusal)),
+            Err(refusal) => self.print_result(Err(refusal)),
             Ok(decision) => {
-                self.done(&decision);
-                self.say(decision.reply.reply.name());
+                self.apply_decision(&decision);
+                self.print(decision.reply.reply.name());
             }
         }
     }
@@ -397,11 +405,11 @@ impl Teller {
             leavers.push(Leaver { member_id: String::new(), instance_id });
         }
         let decision = self.group.leave(&Self::cx(self.now, &self.settings, &self.topics, 0), &leavers);
-        self.done(&decision);
+        self.apply_decision(&decision);
         let left = leavers.iter().zip(&decision.reply.reply);
         let left = left.map(|(leaver, code)| format!("{} {}", leaver.member_id, code.name()));
         let text = left.collect::<Vec<_>>().join(", ");
-        self.say(text.trim());
+        self.print(text.trim());
     }
 
     /// Upgrades a classic group. Syntax: `classic GENERATION member:topics:partitions:instance:owned …`.
@@ -420,12 +428,12 @@ impl Teller {
         });
         let generation = generation.parse().expect("a generation");
         let mut classic = ClassicGroup::of_members("g".into(), self.now, generation, "range".to_owned(), members);
-        classic.lead();
+        classic.ensure_leader();
         let cx = Self::cx(self.now, &self.settings, &self.topics, 0);
         match upgrade(&cx, "g", &classic) {
-            Err(refusal) => self.say_check(Err(refusal)),
+            Err(refusal) => self.print_result(Err(refusal)),
             Ok(records) => {
-                self.take(&records, &[]);
+                self.apply_records(&records, &[]);
                 let alarms = self.group.loaded(&Self::cx(self.now, &self.settings, &self.topics, 0));
                 self.alarms.extend(alarms);
                 for (id, member) in classic.members() {
@@ -457,7 +465,7 @@ impl Teller {
             let id = self.topics.id_of(name).unwrap_or_default();
             check.partition(name, id, index.parse().expect("a partition"))
         });
-        self.say_check(result);
+        self.print_result(result);
     }
 
     fn describe(&mut self) {
@@ -479,7 +487,7 @@ impl Teller {
             text +=
                 &format!("\n  {}{kind} epoch {} wants {wants}, has {has}, shall have {shall}", member.id, member.epoch);
         }
-        self.say(&text);
+        self.print(&text);
     }
 
     /// Parses a list such as `t-0,t-1`.

@@ -89,7 +89,7 @@ fn the_last_in_sync_waits_for_its_directory() {
 }
 
 #[test]
-fn what_is_found_in_another_directory_than_the_lost_one_has_begun_anew() {
+fn a_replica_recreated_in_another_directory_is_treated_as_empty() {
     check(
         "register 1 dir=11,12; beat 1; register 2 dir=21; beat 2; create t 1,2; place t-0 on=1 dir=12; \
          beat 1 stop; beat 1 stop; register 1 dir=11,13 clean; beat 1; beat 2; show t-0; place t-0 on=1 dir=13; show t-0; \
@@ -135,7 +135,7 @@ fn what_is_found_in_another_directory_than_the_lost_one_has_begun_anew() {
 }
 
 #[test]
-fn a_replica_that_is_placed_where_nothing_works_leaves_at_once() {
+fn a_replica_assigned_to_an_offline_directory_leaves_the_isr() {
     check(
         "register 1 dir=11,12; beat 1; register 2 dir=21; beat 2; create t 1,2; beat 1 failed=12; \
          place t-0 on=1 dir=12; show t-0; place t-0 on=3 dir=12; place t-0 on=2 dir=21",
@@ -222,7 +222,7 @@ fn an_empty_replica_does_not_lead_before_one_that_has_something() {
 }
 
 #[test]
-fn a_damaged_copy_leads_only_where_somebody_says_so() {
+fn a_damaged_replica_leads_only_after_an_explicit_unclean_election() {
     check(
         "register 1 dir=11; beat 1; register 2 dir=12; beat 2; create t 1,2 min.insync.replicas=2; propose t-0 1; \
          gone 2; wait 500; place t-0 on=1 dir=lost; show t-0; place t-0 on=1 dir=11; elect unclean t-0; show t-0; \

@@ -54,7 +54,7 @@ fn a_feature_is_raised_when_every_broker_knows_its_level() {
 }
 
 #[test]
-fn a_broker_takes_so_many_partitions_for_each_directory() {
+fn partitions_are_limited_per_log_directory() {
     check(
         "room 2; register 1 dir=1,2; beat 1; register 2 dir=3; beat 2; create a 1 1 1; create b 1,2 2,1; create c 1; \
          create d 2; move a-0 2; move a-0 1,2",
@@ -92,7 +92,7 @@ fn a_broker_takes_so_many_partitions_for_each_directory() {
 }
 
 #[test]
-fn settings_take_no_more_than_every_node_can_keep() {
+fn config_size_is_limited() {
     let mut controller = Controller::new(0, Arc::new(BrokerSettings::default()), [3, 4]);
     controller.activate(0, Image::default(), 0);
     // The group name counts toward the size of each setting.

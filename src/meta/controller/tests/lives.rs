@@ -35,7 +35,7 @@ fn a_broker_is_fenced_until_it_knows_of_its_registration() {
 }
 
 #[test]
-fn a_silent_broker_is_fenced_and_its_leaderships_go_to_who_is_in_sync() {
+fn a_silent_broker_is_fenced_and_its_leaderships_move_to_the_isr() {
     check(
         "brokers 1 2 3; create t 1,2,3 2,3,1 3,1,2; wait 8000; beat 2; beat 3; wait 1000; \
          show t-0; beat 1; show t-0; elect preferred t-0; propose t-0 2,3,1; elect preferred t-0; show t-0",
@@ -398,7 +398,7 @@ fn rule_13_another_min_insync_replicas_forgets_who_was_eligible() {
 }
 
 #[test]
-fn rule_14_who_lost_its_disk_leads_only_where_nobody_else_could() {
+fn rule_14_a_broker_that_lost_its_disk_leads_only_as_a_last_resort() {
     check(
         "brokers 1 2; create t 1,2 min.insync.replicas=1; gone 2; wait 500; gone 1; wait 500; \
          register 1; show t-0; beat 1; show t-0",
@@ -499,7 +499,7 @@ fn rule_15_an_unclean_leader_is_only_taken_where_it_is_allowed_and_is_loud() {
 }
 
 #[test]
-fn measured_a_process_that_returns_gets_a_new_epoch_for_what_it_led() {
+fn a_restarted_broker_gets_new_leader_epochs() {
     check(
         "brokers 1; create t 1; register 1; new-controller; register 1; beat 1; show t-0; \
          new-controller; register 1 clean; beat 1; show t-0",
@@ -548,7 +548,7 @@ fn broker_epochs_only_grow() {
 }
 
 #[test]
-fn who_is_here_first_after_a_crash_of_all_may_lead_without_the_rest() {
+fn the_first_replica_back_after_a_full_crash_may_lead() {
     // Broker 1 never returns. The others have all records and must not wait for it.
     check(
         "register 1 dir=1; beat 1; register 2 dir=2; beat 2; register 3 dir=3; beat 3; \

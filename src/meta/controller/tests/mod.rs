@@ -11,5 +11,5 @@ mod teller;
 use expect_test::Expect;
 
 fn check(story: &str, expected: Expect) {
-    expected.assert_eq(&teller::Teller::default().tell(story));
+    expected.assert_eq(&teller::ScriptRunner::default().run_script(story));
 }

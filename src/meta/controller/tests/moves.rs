@@ -306,7 +306,7 @@ fn a_topic_by_hand_needs_brokers_that_live() {
 }
 
 #[test]
-fn an_unclean_election_prefers_who_had_a_copy() {
+fn an_unclean_election_prefers_an_original_replica() {
     // A replica being added has no data yet. If no other replica is alive, the operator may elect it, which completes
     // the reassignment.
     check(

@@ -4,7 +4,7 @@ use super::check;
 use expect_test::expect;
 
 #[test]
-fn rule_7_a_proposal_is_taken_only_as_an_answer_to_what_is() {
+fn rule_7_a_proposal_must_match_the_current_partition_state() {
     check(
         "brokers 1 2 3; create t 1,2,3; propose t-0 1,2; propose t-0 1,2,3 stale; propose t-0 1,2,3 by=2; \
          propose t-0 2,3; propose t-0 1,1; propose t-0 1,4; propose t-0 1,2,3; show t-0; \
@@ -90,7 +90,7 @@ fn nothing_is_recorded_where_nothing_changes() {
 }
 
 #[test]
-fn who_stays_eligible_goes_by_what_the_leaders_file_says() {
+fn the_elr_follows_the_leaders_static_min_isr() {
     // A rolling config change: broker 1 already has `min.insync.replicas=1` and broker 2 does not.
     check(
         "file min.insync.replicas:2; register 1 file=min.insync.replicas:1; beat 1; \
@@ -138,7 +138,7 @@ fn who_stays_eligible_goes_by_what_the_leaders_file_says() {
 }
 
 #[test]
-fn a_controller_that_keeps_no_records_does_not_say_how_many_must_be_in_sync() {
+fn a_dedicated_controllers_static_min_isr_is_ignored() {
     let two = "file=min.insync.replicas:2";
     check(
         &format!("register 1 {two}; beat 1; register 2 {two}; beat 2; create t 1,2; gone 2; wait 500; show t-0"),

@@ -41,7 +41,7 @@ fn rule_16_leaderships_move_before_a_stop_and_everybody_knows() {
 
 /// Otherwise the broker would keep acting as a leader and give consumers stale information.
 #[test]
-fn who_was_silent_is_let_in_when_it_knows_what_it_has_missed() {
+fn a_fenced_broker_is_unfenced_only_after_catching_up() {
     check(
         "brokers 1 2; gone 2; wait 500; beat 2 behind; beat 2",
         expect![[r#"

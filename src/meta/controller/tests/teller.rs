@@ -2,7 +2,7 @@
 
 use crate::config::{BrokerSettings, parse_properties};
 use crate::error::ErrorCode;
-use crate::event::Loss;
+use crate::event::DisconnectReason;
 use crate::meta::directory::LOST;
 use crate::meta::record::{PartitionChangeRecord, Record};
 use crate::meta::*;
@@ -11,7 +11,7 @@ use std::fmt::Write as _;
 use std::sync::Arc;
 
 /// A controller and the image of its committed records.
-pub struct Teller {
+pub struct ScriptRunner {
     now: Millis,
     controller: Controller,
     image: Image,
@@ -44,18 +44,18 @@ fn index_of(text: &str) -> (String, i32) {
     (topic.to_owned(), index.parse().expect("an index"))
 }
 
-impl Default for Teller {
-    fn default() -> Teller {
+impl Default for ScriptRunner {
+    fn default() -> ScriptRunner {
         let settings = Arc::new(BrokerSettings::default());
         let mut controller = Controller::new(0, settings, [3, 4]);
         controller.activate(0, Image::default(), 0);
-        Teller { now: 0, controller, image: Image::default(), end: 0, processes: 0, out: String::new() }
+        ScriptRunner { now: 0, controller, image: Image::default(), end: 0, processes: 0, out: String::new() }
     }
 }
 
-impl Teller {
+impl ScriptRunner {
     /// Runs the commands, separated by `;`, and returns the transcript.
-    pub fn tell(mut self, story: &str) -> String {
+    pub fn run_script(mut self, story: &str) -> String {
         for line in story.split(';').map(str::trim).filter(|line| !line.is_empty()) {
             writeln!(self.out, "> {line}").expect("memory");
             let words: Vec<&str> = line.split_whitespace().collect();
@@ -91,7 +91,7 @@ impl Teller {
                     features: value("knows")
                         .map(|level| ("group.version".to_owned(), 0, number(level)))
                         .into_iter()
-                        .chain(value("file").into_iter().flat_map(|text| told_by_file(&file(text))))
+                        .chain(value("file").into_iter().flat_map(|text| static_config_features(&file(text))))
                         .collect(),
                     ..Registration::default()
                 }));
@@ -114,7 +114,7 @@ impl Teller {
                 let broker = value("on").map_or(0, |id| id.parse().expect("an id"));
                 let epoch = self.image.broker(broker).map_or(-1, |broker| broker.epoch);
                 let directory = value("dir").filter(|dir| *dir != "lost").map_or(LOST, |dir| dirs(Some(dir))[0]);
-                let replicas = vec![Placing { topic, partition, directory }];
+                let replicas = vec![DirectoryAssignment { topic, partition, directory }];
                 self.run(Command::AssignDirectories { broker, epoch, replicas });
             }
             // Registers and unfences each broker in turn.
@@ -161,8 +161,8 @@ impl Teller {
                 self.controller.set_settings(Arc::new(settings));
             }
             "file" => self.controller.set_settings(Arc::new(file(words[0]))),
-            "gone" => self.run(Command::BrokerGone(id(), Loss::Broken)),
-            "refuses" => self.run(Command::BrokerGone(id(), Loss::Refused)),
+            "gone" => self.run(Command::BrokerGone(id(), DisconnectReason::Broken)),
+            "refuses" => self.run(Command::BrokerGone(id(), DisconnectReason::Refused)),
             "unregister" => self.run(Command::UnregisterBroker(id())),
             "propose" => self.propose(words[0], ids(words[1]), value("by"), value("epoch"), has("stale")),
             "elect" => {
@@ -286,7 +286,7 @@ impl Teller {
                 all.iter().map(one).collect::<Vec<_>>().join("\n")
             }
             Reply::Reassignments(all) => {
-                let one = |o: &Ongoing| {
+                let one = |o: &OngoingReassignment| {
                     format!(
                         "{}-{} {:?} adding {:?} removing {:?}",
                         o.topic, o.partition, o.replicas, o.adding, o.removing

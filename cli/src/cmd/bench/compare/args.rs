@@ -28,7 +28,7 @@ pub struct Args {
     #[arg(long, value_name = "N", default_value_t = 5, value_parser = clap::value_parser!(u32).range(1..=100))]
     pub rounds: u32,
     #[command(flatten)]
-    pub site: SiteArgs,
+    pub site: RunArgs,
     /// Directory with the Apache Kafka jars [env: KAFKA_JARS] [default: the cache directory of tests/run]
     #[arg(long, value_name = "DIR")]
     pub kafka_jars: Option<PathBuf>,
@@ -44,7 +44,7 @@ pub struct Args {
 
 /// Flags that control how the benchmarked brokers are run.
 #[derive(clap::Args, Debug)]
-pub struct SiteArgs {
+pub struct RunArgs {
     /// Duration of each run in seconds. Above about 4, disk throughput affects the results
     #[arg(long, value_name = "S", default_value_t = 3.0, value_parser = positive)]
     pub seconds: f64,

@@ -1,13 +1,13 @@
 //! Configures, starts, monitors and stops the brokers under test (kqd and Apache Kafka).
 
 use super::Bench;
-use super::child::{Guard, last_lines, run, wait};
-use super::disk::{copy, fresh};
-use super::load::Loaded;
-use super::plan::Promise;
+use super::child::{KillOnDrop, last_lines, run, wait};
+use super::disk::{copy, recreate_dir};
+use super::load::LoadTarget;
+use super::plan::Durability;
 use super::process::{compiler_ticks, kib, ticks};
-use super::seat::{Seat, properties, seats};
-use super::serving::{self, Sign};
+use super::seat::{NodePorts, allocate_ports, properties};
+use super::serving::{self, ReadinessCheck};
 use crate::failure::Failure;
 use rustix::process::{Pid, Signal, kill_process};
 use std::fmt;
@@ -17,10 +17,10 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 /// Time allowed for a broker to become ready. Kafka needs about 15 seconds after kill -9.
-const START_PATIENCE: Duration = Duration::from_secs(120);
-const STOP_PATIENCE: Duration = Duration::from_secs(60);
+const START_TIMEOUT: Duration = Duration::from_secs(120);
+const STOP_TIMEOUT: Duration = Duration::from_secs(60);
 /// An arbitrary cluster ID for these short-lived clusters.
-const CLUSTER: &str = "MkU3OEVBNTcwNTJENDM2Qk";
+const CLUSTER_ID: &str = "MkU3OEVBNTcwNTJENDM2Qk";
 /// The topic used for the readiness check.
 pub const PROBE: &str = "probe";
 
@@ -42,7 +42,7 @@ impl fmt::Display for Kind {
 }
 
 /// A broker's configuration and data directory, which are deleted on drop.
-pub struct Site {
+pub struct BrokerSetup {
     pub kind: Kind,
     /// The broker's `node.id`.
     pub id: i32,
@@ -51,7 +51,7 @@ pub struct Site {
     dir: PathBuf,
 }
 
-impl Drop for Site {
+impl Drop for BrokerSetup {
     fn drop(&mut self) {
         let _ = std::fs::remove_dir_all(&self.dir);
     }
@@ -62,30 +62,30 @@ fn cannot_write(path: &Path) -> impl FnOnce(std::io::Error) -> Failure {
     move |error| Failure::new("DATA_DIR", what).because(error)
 }
 
-impl Site {
+impl BrokerSetup {
     /// Sets up a new standalone broker.
     ///
     /// # Errors
     /// Fails if its files cannot be written.
-    pub fn new(bench: &Bench<'_>, kind: Kind, promise: Promise, name: &str) -> Result<Site, Failure> {
-        Site::among(bench, kind, promise, name, (&seats(1)?, 0))
+    pub fn new(bench: &Bench<'_>, kind: Kind, promise: Durability, name: &str) -> Result<BrokerSetup, Failure> {
+        BrokerSetup::in_cluster(bench, kind, promise, name, (&allocate_ports(1)?, 0))
     }
 
     /// Sets up a new broker as node `seats[at]` of a cluster.
     ///
     /// # Errors
     /// Fails if its files cannot be written.
-    pub fn among(
+    pub fn in_cluster(
         bench: &Bench<'_>,
         kind: Kind,
-        promise: Promise,
+        promise: Durability,
         name: &str,
-        (seats, at): (&[Seat], usize),
-    ) -> Result<Site, Failure> {
+        (seats, at): (&[NodePorts], usize),
+    ) -> Result<BrokerSetup, Failure> {
         let seat = seats[at];
         let dir = bench.work.join(format!("{kind}-{name}-{}", seat.id));
-        fresh(&dir)?;
-        let site = Site { kind, id: seat.id, address: (Ipv4Addr::LOCALHOST, seat.port).into(), dir };
+        recreate_dir(&dir)?;
+        let site = BrokerSetup { kind, id: seat.id, address: (Ipv4Addr::LOCALHOST, seat.port).into(), dir };
         let text = properties(kind, seats, at, &site.data(), promise);
         std::fs::write(site.config(), text).map_err(cannot_write(&site.config()))?;
         if kind == Kind::Kafka {
@@ -113,7 +113,7 @@ impl Site {
             (Kind::Kqd, Some(program)) => Command::new(program),
             (Kind::Kqd, None) => {
                 let mut command = Command::new(&bench.program);
-                command.arg(crate::DAEMON_WORD);
+                command.arg(crate::DAEMON_FLAG);
                 command
             }
         };
@@ -129,7 +129,7 @@ impl Site {
     /// Fails if the broker does not become ready. The error includes its last output.
     pub fn start(&self, bench: &Bench<'_>, topic: &str, partition: i32) -> Result<Broker, Failure> {
         let mut broker = self.launch(bench)?;
-        self.await_serving(bench, &mut broker, &Sign { topic, partition, brokers: 1 })?;
+        self.await_ready(bench, &mut broker, &ReadinessCheck { topic, partition, brokers: 1 })?;
         Ok(broker)
     }
 
@@ -146,14 +146,19 @@ impl Site {
         let child = command
             .spawn()
             .map_err(|error| Failure::new("BROKER", format!("cannot start {}", self.kind)).because(error))?;
-        Ok(Broker { kind: self.kind, address: self.address, began, started: Duration::ZERO, child: Guard(child) })
+        Ok(Broker { kind: self.kind, address: self.address, began, started: Duration::ZERO, child: KillOnDrop(child) })
     }
 
     /// Waits until the broker passes the readiness check, and records its startup time.
     ///
     /// # Errors
     /// Fails if the broker does not become ready. The error includes its last output.
-    pub fn await_serving(&self, bench: &Bench<'_>, broker: &mut Broker, sign: &Sign<'_>) -> Result<(), Failure> {
+    pub fn await_ready(
+        &self,
+        bench: &Bench<'_>,
+        broker: &mut Broker,
+        sign: &ReadinessCheck<'_>,
+    ) -> Result<(), Failure> {
         let kind = self.kind;
         let mut alive = || match broker.child.0.try_wait() {
             Ok(None) => Ok(()),
@@ -162,7 +167,7 @@ impl Site {
                 Err(Failure::new("BROKER", format!("cannot get the process status of {kind}")).because(error))
             }
         };
-        let serving = serving::wait(self.address, sign, START_PATIENCE, &bench.stop, &mut alive);
+        let serving = serving::wait(self.address, sign, START_TIMEOUT, &bench.stop, &mut alive);
         broker.started = broker.began.elapsed();
         serving.map_err(|mut failure| {
             failure.causes.extend(last_lines(&std::fs::read_to_string(self.output()).unwrap_or_default()));
@@ -176,14 +181,14 @@ impl Site {
 }
 
 /// Formats a Kafka log directory. This takes about a second, so it is done once and the result is copied.
-fn format_template(bench: &Bench<'_>, template: &Path, (seats, at): (&[Seat], usize)) -> Result<(), Failure> {
-    fresh(template)?;
+fn format_template(bench: &Bench<'_>, template: &Path, (seats, at): (&[NodePorts], usize)) -> Result<(), Failure> {
+    recreate_dir(template)?;
     let config = bench.work.join("format.properties");
-    let text = properties(Kind::Kafka, seats, at, template, Promise::PageCache);
+    let text = properties(Kind::Kafka, seats, at, template, Durability::PageCache);
     std::fs::write(&config, text).map_err(cannot_write(&config))?;
     let mut command = bench.jars()?.tool("kafka.tools.StorageTool");
-    command.args(["format", "-t", CLUSTER, "-c"]).arg(&config);
-    let ended = run(&mut command, START_PATIENCE, &bench.stop)?;
+    command.args(["format", "-t", CLUSTER_ID, "-c"]).arg(&config);
+    let ended = run(&mut command, START_TIMEOUT, &bench.stop)?;
     if ended.status.success() {
         return Ok(());
     }
@@ -200,10 +205,10 @@ pub struct Broker {
     /// Time from process start until the broker was ready.
     pub started: Duration,
     began: Instant,
-    child: Guard,
+    child: KillOnDrop,
 }
 
-impl Loaded for Broker {
+impl LoadTarget for Broker {
     fn kind(&self) -> Kind {
         self.kind
     }
@@ -240,9 +245,9 @@ impl Broker {
     /// Fails if it does not exit in time.
     pub fn stop(mut self, bench: &Bench<'_>) -> Result<(), Failure> {
         let _ = kill_process(Pid::from_child(&self.child.0), Signal::TERM);
-        match wait(&mut self.child.0, STOP_PATIENCE, &bench.stop)? {
+        match wait(&mut self.child.0, STOP_TIMEOUT, &bench.stop)? {
             Some(_) => Ok(()),
-            None => Err(Failure::timed_out(format!("{} did not stop within {STOP_PATIENCE:?}", self.kind))),
+            None => Err(Failure::timed_out(format!("{} did not stop within {STOP_TIMEOUT:?}", self.kind))),
         }
     }
 }

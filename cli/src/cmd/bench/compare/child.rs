@@ -10,10 +10,10 @@ use std::time::{Duration, Instant};
 /// Maximum number of bytes captured from each output stream.
 const OUTPUT_BYTES_MAX: u64 = 4 << 20;
 /// A child is polled at a high rate for this long, so that short runs are timed accurately.
-const CLOSE_WATCH: Duration = Duration::from_millis(50);
+const FAST_POLL_PERIOD: Duration = Duration::from_millis(50);
 
 /// The result of a child process that has exited.
-pub struct Ended {
+pub struct ChildOutput {
     pub status: ExitStatus,
     pub stdout: String,
     pub stderr: String,
@@ -22,9 +22,9 @@ pub struct Ended {
 }
 
 /// Kills the child process on drop.
-pub struct Guard(pub Child);
+pub struct KillOnDrop(pub Child);
 
-impl Drop for Guard {
+impl Drop for KillOnDrop {
     fn drop(&mut self) {
         let _ = self.0.kill();
         let _ = self.0.wait();
@@ -39,7 +39,7 @@ pub fn interrupted() -> Failure {
 ///
 /// # Errors
 /// Fails if `stop` is set.
-pub fn unless_stopped(stop: &AtomicBool) -> Result<(), Failure> {
+pub fn check_interrupt(stop: &AtomicBool) -> Result<(), Failure> {
     if stop.load(Ordering::Relaxed) { Err(interrupted()) } else { Ok(()) }
 }
 
@@ -50,10 +50,10 @@ pub fn unless_stopped(stop: &AtomicBool) -> Result<(), Failure> {
 pub fn pause(time: Duration, stop: &AtomicBool) -> Result<(), Failure> {
     let until = Instant::now() + time;
     while Instant::now() < until {
-        unless_stopped(stop)?;
+        check_interrupt(stop)?;
         std::thread::sleep(Duration::from_millis(10).min(time));
     }
-    unless_stopped(stop)
+    check_interrupt(stop)
 }
 
 /// Waits for `child` to exit. Returns `None` on timeout.
@@ -69,12 +69,12 @@ pub fn wait(child: &mut Child, patience: Duration, stop: &AtomicBool) -> Result<
         if ended.is_some() {
             return Ok(ended);
         }
-        unless_stopped(stop)?;
+        check_interrupt(stop)?;
         let age = began.elapsed();
         if age > patience {
             return Ok(None);
         }
-        std::thread::sleep(Duration::from_micros(if age < CLOSE_WATCH { 100 } else { 5_000 }));
+        std::thread::sleep(Duration::from_micros(if age < FAST_POLL_PERIOD { 100 } else { 5_000 }));
     }
 }
 
@@ -93,13 +93,13 @@ fn reader(from: Option<impl Read + Send + 'static>) -> Option<JoinHandle<String>
 ///
 /// # Errors
 /// Fails if it cannot be started, times out, or the user interrupts.
-pub fn run(command: &mut Command, patience: Duration, stop: &AtomicBool) -> Result<Ended, Failure> {
+pub fn run(command: &mut Command, patience: Duration, stop: &AtomicBool) -> Result<ChildOutput, Failure> {
     let name = command.get_program().to_string_lossy().into_owned();
     command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let began = Instant::now();
     let child =
         command.spawn().map_err(|error| Failure::new("CHILD", format!("cannot start {name}")).because(error))?;
-    let mut child = Guard(child);
+    let mut child = KillOnDrop(child);
     let (stdout, stderr) = (reader(child.0.stdout.take()), reader(child.0.stderr.take()));
     let status = wait(&mut child.0, patience, stop)?;
     let took = began.elapsed();
@@ -111,7 +111,7 @@ pub fn run(command: &mut Command, patience: Duration, stop: &AtomicBool) -> Resu
         failure.causes.extend(last_lines(&stderr));
         failure
     })?;
-    Ok(Ended { status, stdout, stderr, took })
+    Ok(ChildOutput { status, stdout, stderr, took })
 }
 
 /// The last few non-empty lines of a program's output.

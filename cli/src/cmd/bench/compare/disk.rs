@@ -1,6 +1,6 @@
 //! Directory helpers and page cache warm-up for the benchmarked brokers.
 
-use super::child::unless_stopped;
+use super::child::check_interrupt;
 use crate::failure::Failure;
 use std::fs::File;
 use std::io::Write;
@@ -18,7 +18,7 @@ fn failed(what: &str, path: &Path) -> impl FnOnce(std::io::Error) -> Failure {
 ///
 /// # Errors
 /// Fails if it cannot be created.
-pub fn fresh(dir: &Path) -> Result<(), Failure> {
+pub fn recreate_dir(dir: &Path) -> Result<(), Failure> {
     let _ = std::fs::remove_dir_all(dir);
     std::fs::create_dir_all(dir).map_err(failed("make", dir))
 }
@@ -45,7 +45,7 @@ pub fn copy(from: &Path, to: &Path) -> Result<(), Failure> {
 ///
 /// # Errors
 /// Fails if the disk is full or the user interrupts.
-pub fn warm(dir: &Path, bytes: u64, stop: &AtomicBool) -> Result<(), Failure> {
+pub fn warm_page_cache(dir: &Path, bytes: u64, stop: &AtomicBool) -> Result<(), Failure> {
     if bytes == 0 {
         return Ok(());
     }
@@ -53,19 +53,19 @@ pub fn warm(dir: &Path, bytes: u64, stop: &AtomicBool) -> Result<(), Failure> {
     let chunk = vec![0x5a; usize::try_from(CHUNK_BYTES).unwrap_or(1)];
     let written = File::create(&path).map_err(failed("write", &path)).and_then(|mut file| {
         for _ in 0..bytes.div_ceil(CHUNK_BYTES) {
-            unless_stopped(stop)?;
+            check_interrupt(stop)?;
             file.write_all(&chunk).map_err(failed("write", &path))?;
         }
         Ok(())
     });
     let _ = std::fs::remove_file(&path);
     // Freeing the blocks also causes disk I/O.
-    settle(dir);
+    sync_filesystem(dir);
     written
 }
 
 /// Flushes the file system so that writeback does not disturb the next measurement.
-pub fn settle(dir: &Path) {
+pub fn sync_filesystem(dir: &Path) {
     if let Ok(dir) = File::open(dir) {
         let _ = rustix::fs::syncfs(&dir);
     }
@@ -79,14 +79,14 @@ mod tests {
     fn copies_and_leaves_nothing_behind() {
         let dir = tempfile::tempdir().unwrap();
         let (from, to) = (dir.path().join("from"), dir.path().join("to"));
-        fresh(&from.join("deep")).unwrap();
+        recreate_dir(&from.join("deep")).unwrap();
         std::fs::write(from.join("deep/file"), "text").unwrap();
         copy(&from, &to).unwrap();
         assert_eq!(std::fs::read_to_string(to.join("deep/file")).unwrap(), "text");
-        fresh(&to).unwrap();
-        warm(&to, 3 * CHUNK_BYTES - 1, &AtomicBool::new(false)).unwrap();
-        assert!(warm(&to, 1, &AtomicBool::new(true)).is_err());
-        settle(&to);
+        recreate_dir(&to).unwrap();
+        warm_page_cache(&to, 3 * CHUNK_BYTES - 1, &AtomicBool::new(false)).unwrap();
+        assert!(warm_page_cache(&to, 1, &AtomicBool::new(true)).is_err());
+        sync_filesystem(&to);
         assert_eq!(std::fs::read_dir(&to).unwrap().count(), 0);
     }
 }

@@ -2,13 +2,13 @@
 //! startup. Each member is a thread with its own connection and uses the classic group protocol.
 
 use super::Bench;
-use super::broker::{Broker, Kind, PROBE, Site};
-use super::child::unless_stopped;
-use super::load::Loaded;
+use super::broker::{Broker, BrokerSetup, Kind, PROBE};
+use super::child::check_interrupt;
+use super::load::LoadTarget;
 use super::measure::Measure::*;
 use super::serving::{client, has_groups, make_topic};
 use super::target::{Sample, median};
-use super::work::Kept;
+use super::work::ReusedSetups;
 use crate::cmd::bench::histogram::Histogram;
 use crate::failure::Failure;
 use crate::kafka::{Link, OFFSET_COMMIT_VERSION_MAX, OFFSET_FETCH_VERSION_MAX};
@@ -31,16 +31,16 @@ const TOPIC: &str = "compare";
 /// Number of partitions for which each group has committed offsets.
 pub const PARTITIONS: u32 = 1_000;
 /// Timeout for a single join, commit or offset fetch.
-const STEP: Duration = Duration::from_secs(60);
+const STEP_TIMEOUT: Duration = Duration::from_secs(60);
 /// Heartbeat interval of a member that is waiting for the others.
-const BEAT: Duration = Duration::from_millis(5);
+const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(5);
 /// Number of unmeasured warm-up groups, for both Kafka and kqd.
 const JOIN_WARMUPS: usize = 8;
 /// Number of measured groups per run.
 const JOINS: usize = 3;
 
 fn deadline() -> Instant {
-    Instant::now() + STEP
+    Instant::now() + STEP_TIMEOUT
 }
 
 /// Opens a connection to the only broker.
@@ -52,7 +52,7 @@ fn link(broker: &Broker) -> Result<Link, Failure> {
 }
 
 /// Runs `work` on `count` threads and returns all results, or the first failure.
-fn crowd<T: Send>(count: usize, work: impl Fn(usize) -> Result<T, Failure> + Sync) -> Result<Vec<T>, Failure> {
+fn run_threads<T: Send>(count: usize, work: impl Fn(usize) -> Result<T, Failure> + Sync) -> Result<Vec<T>, Failure> {
     thread::scope(|scope| {
         let work = &work;
         let threads: Vec<_> = (0..count).map(|index| scope.spawn(move || work(index))).collect();
@@ -63,9 +63,9 @@ fn crowd<T: Send>(count: usize, work: impl Fn(usize) -> Result<T, Failure> + Syn
 
 /// Number of members that have received their assignment, by generation.
 #[derive(Default)]
-struct Synced(Mutex<BTreeMap<i32, usize>>);
+struct SyncedMembers(Mutex<BTreeMap<i32, usize>>);
 
-impl Synced {
+impl SyncedMembers {
     fn add(&self, generation: i32) {
         *self.0.lock().unwrap_or_else(|poison| poison.into_inner()).entry(generation).or_default() += 1;
     }
@@ -78,20 +78,20 @@ impl Synced {
 
 /// Measures the time, in milliseconds, until `members` members of one group all have an assignment in the same
 /// generation.
-pub fn join(bench: &Bench<'_>, site: &Site, members: usize) -> Result<Option<Sample>, Failure> {
+pub fn join(bench: &Bench<'_>, site: &BrokerSetup, members: usize) -> Result<Option<Sample>, Failure> {
     let broker = site.start(bench, PROBE, 0)?;
     if !has_groups(broker.address)? {
         return Ok(None);
     }
     let mut times = Vec::new();
     for round in 0..JOIN_WARMUPS + JOINS {
-        unless_stopped(&bench.stop)?;
+        check_interrupt(&bench.stop)?;
         let group = format!("join-{round}");
         let links: Vec<Mutex<Option<Link>>> =
             (0..members).map(|_| Ok(Mutex::new(Some(link(&broker)?)))).collect::<Result<_, Failure>>()?;
-        let synced = Synced::default();
+        let synced = SyncedMembers::default();
         let began = Instant::now();
-        let stable = crowd(members, |index| {
+        let stable = run_threads(members, |index| {
             let link = links[index].lock().unwrap_or_else(|poison| poison.into_inner()).take();
             let mut link = link.ok_or_else(|| Failure::new("LOAD", "a connection was used twice"))?;
             member(&mut link, &group, members, &synced)
@@ -106,7 +106,7 @@ pub fn join(bench: &Bench<'_>, site: &Site, members: usize) -> Result<Option<Sam
 
 /// Runs one member until all members have an assignment in its generation. Returns the time at which it received its
 /// own.
-fn member(link: &mut Link, group: &str, members: usize, synced: &Synced) -> Result<Instant, Failure> {
+fn member(link: &mut Link, group: &str, members: usize, synced: &SyncedMembers) -> Result<Instant, Failure> {
     let mut id = String::new();
     let end = deadline();
     loop {
@@ -129,10 +129,10 @@ fn member(link: &mut Link, group: &str, members: usize, synced: &Synced) -> Resu
             }
             // A newly created `__consumer_offsets` partition may not have a leader or be loaded yet.
             ErrorCode::NotCoordinator | ErrorCode::CoordinatorLoadInProgress => {
-                thread::sleep(BEAT);
+                thread::sleep(HEARTBEAT_INTERVAL);
                 continue;
             }
-            code => return Err(Failure::answered(code, format!("group {group}"), None)),
+            code => return Err(Failure::from_error_code(code, format!("group {group}"), None)),
         }
         id = joined.member_id.to_string();
         let assignments = joined.members.iter().map(|member| SyncGroupRequestAssignment {
@@ -152,7 +152,7 @@ fn member(link: &mut Link, group: &str, members: usize, synced: &Synced) -> Resu
         match ErrorCode::from_code(answer.read()?.error_code) {
             ErrorCode::None => {}
             ErrorCode::RebalanceInProgress => continue,
-            code => return Err(Failure::answered(code, format!("group {group}"), None)),
+            code => return Err(Failure::from_error_code(code, format!("group {group}"), None)),
         }
         let (stable, generation) = (Instant::now(), joined.generation_id);
         synced.add(generation);
@@ -168,9 +168,9 @@ fn member(link: &mut Link, group: &str, members: usize, synced: &Synced) -> Resu
             };
             let answer = link.call::<Heartbeat>(&request, end)?;
             match ErrorCode::from_code(answer.read()?.error_code) {
-                ErrorCode::None => thread::sleep(BEAT),
+                ErrorCode::None => thread::sleep(HEARTBEAT_INTERVAL),
                 ErrorCode::RebalanceInProgress => break,
-                code => return Err(Failure::answered(code, format!("group {group}"), None)),
+                code => return Err(Failure::from_error_code(code, format!("group {group}"), None)),
             }
         }
     }
@@ -186,27 +186,27 @@ fn commit<'a>(group: &'a str, partitions: std::ops::Range<u32>, offset: i64) -> 
     OffsetCommitRequest { group_id: group.into(), topics: vec![topic], ..Default::default() }
 }
 
-fn committed(link: &mut Link, request: &OffsetCommitRequest<'_>) -> Result<(), Failure> {
+fn send_commit(link: &mut Link, request: &OffsetCommitRequest<'_>) -> Result<(), Failure> {
     link.send_up_to::<OffsetCommit>(request, OFFSET_COMMIT_VERSION_MAX)?;
     let answer = link.receive::<OffsetCommit>(deadline())?;
     let response = answer.read()?;
     let codes = response.topics.iter().flat_map(|topic| &topic.partitions).map(|part| part.error_code);
     match codes.map(ErrorCode::from_code).find(|code| !code.is_none()) {
-        Some(code) => Err(Failure::answered(code, "offset commit", None)),
+        Some(code) => Err(Failure::from_error_code(code, "offset commit", None)),
         None => Ok(()),
     }
 }
 
 /// Sends single-offset commits at a total of `rate` per second, with one connection per group.
-pub fn commits(bench: &Bench<'_>, site: &Site, groups: usize, rate: u32) -> Result<Option<Sample>, Failure> {
+pub fn commits(bench: &Bench<'_>, site: &BrokerSetup, groups: usize, rate: u32) -> Result<Option<Sample>, Failure> {
     let broker = site.start(bench, PROBE, 0)?;
     if !has_groups(broker.address)? {
         return Ok(None);
     }
     make_topic(&mut client(broker.address)?, TOPIC, 1)?;
-    paced(&broker, groups, rate, bench.warm_seconds(broker.kind))?;
+    commit_at_rate(&broker, groups, rate, bench.warm_seconds(broker.kind))?;
     let (cpu, began) = (broker.cpu_seconds(), Instant::now());
-    let latencies = paced(&broker, groups, rate, bench.seconds)?;
+    let latencies = commit_at_rate(&broker, groups, rate, bench.seconds)?;
     let (seconds, cpu) = (began.elapsed().as_secs_f64(), broker.cpu_seconds() - cpu);
     let count = latencies.count() as f64;
     Ok(Some(Sample::from([
@@ -218,11 +218,11 @@ pub fn commits(bench: &Bench<'_>, site: &Site, groups: usize, rate: u32) -> Resu
 }
 
 /// Generates the commit load. Latency is measured from each commit's scheduled time.
-fn paced(broker: &Broker, groups: usize, rate: u32, seconds: f64) -> Result<Histogram, Failure> {
+fn commit_at_rate(broker: &Broker, groups: usize, rate: u32, seconds: f64) -> Result<Histogram, Failure> {
     let all = Mutex::new(Histogram::default());
     let pause = Duration::from_secs_f64(groups as f64 / f64::from(rate.max(1)));
     let count = (seconds / pause.as_secs_f64()) as u32;
-    crowd(groups, |index| {
+    run_threads(groups, |index| {
         let mut link = link(broker)?;
         let group = format!("commit-{index}");
         let mut own = Histogram::default();
@@ -230,7 +230,7 @@ fn paced(broker: &Broker, groups: usize, rate: u32, seconds: f64) -> Result<Hist
         for nth in 0..count {
             let due = began + pause * nth;
             thread::sleep(due.saturating_duration_since(Instant::now()));
-            committed(&mut link, &commit(&group, 0..1, i64::from(nth)))?;
+            send_commit(&mut link, &commit(&group, 0..1, i64::from(nth)))?;
             own.add(due.elapsed(), 1);
         }
         all.lock().unwrap_or_else(|poison| poison.into_inner()).merge(&own);
@@ -244,15 +244,15 @@ fn paced(broker: &Broker, groups: usize, rate: u32, seconds: f64) -> Result<Hist
 pub fn load(
     bench: &Bench<'_>,
     key: (&'static str, Kind),
-    site: impl FnOnce() -> Result<Site, Failure>,
+    site: impl FnOnce() -> Result<BrokerSetup, Failure>,
     groups: u32,
-    sites: &mut Kept,
+    sites: &mut ReusedSetups,
 ) -> Result<Option<Sample>, Failure> {
     let site = match sites.entry(key) {
         Entry::Occupied(there) => there.into_mut(),
         Entry::Vacant(free) => {
             let site = site()?;
-            if !filled(bench, &site, groups)? {
+            if !fill_offsets(bench, &site, groups)? {
                 return Ok(None);
             }
             free.insert(site)
@@ -263,7 +263,7 @@ pub fn load(
     let mut loaded = broker.started;
     let began = Instant::now();
     for group in 0..groups {
-        fetched(&mut link, &format!("load-{group}"))?;
+        await_offsets(&mut link, &format!("load-{group}"))?;
     }
     loaded += began.elapsed();
     broker.stop(bench)?;
@@ -271,7 +271,7 @@ pub fn load(
 }
 
 /// Commits the offsets of all groups and stops the broker. Returns false if it does not support consumer groups.
-fn filled(bench: &Bench<'_>, site: &Site, groups: u32) -> Result<bool, Failure> {
+fn fill_offsets(bench: &Bench<'_>, site: &BrokerSetup, groups: u32) -> Result<bool, Failure> {
     let broker = site.start(bench, PROBE, 0)?;
     if !has_groups(broker.address)? {
         return Ok(false);
@@ -279,15 +279,15 @@ fn filled(bench: &Bench<'_>, site: &Site, groups: u32) -> Result<bool, Failure> 
     make_topic(&mut client(broker.address)?, TOPIC, PARTITIONS)?;
     let mut link = link(&broker)?;
     for group in 0..groups {
-        unless_stopped(&bench.stop)?;
-        committed(&mut link, &commit(&format!("load-{group}"), 0..PARTITIONS, i64::from(group)))?;
+        check_interrupt(&bench.stop)?;
+        send_commit(&mut link, &commit(&format!("load-{group}"), 0..PARTITIONS, i64::from(group)))?;
     }
     broker.stop(bench)?;
     Ok(true)
 }
 
 /// Fetches all offsets of a group, retrying while the coordinator loads them.
-fn fetched(link: &mut Link, group: &str) -> Result<(), Failure> {
+fn await_offsets(link: &mut Link, group: &str) -> Result<(), Failure> {
     let end = deadline();
     loop {
         let asked = OffsetFetchRequestGroup { group_id: group.into(), topics: None, ..Default::default() };
@@ -311,7 +311,7 @@ fn fetched(link: &mut Link, group: &str) -> Result<(), Failure> {
                 ));
             }
             code if code.is_retriable() && Instant::now() < end => thread::sleep(Duration::from_millis(1)),
-            code => return Err(Failure::answered(code, format!("group {group}"), None)),
+            code => return Err(Failure::from_error_code(code, format!("group {group}"), None)),
         }
     }
 }

@@ -12,12 +12,12 @@ use std::process::Command;
 use std::time::Duration;
 
 /// Time that a workload may take beyond its planned duration.
-const PATIENCE: Duration = Duration::from_secs(60);
+const GRACE_PERIOD: Duration = Duration::from_secs(60);
 /// Bytes per gigabyte, for the CPU per GB metric.
 pub const GB: f64 = 1_073_741_824.0;
 
 /// The target of a workload: a single broker or a cluster.
-pub trait Loaded {
+pub trait LoadTarget {
     fn kind(&self) -> Kind;
     /// The bootstrap servers, as `host:port,…`.
     fn bootstrap(&self) -> String;
@@ -35,14 +35,14 @@ pub enum Length {
     Records(u64),
 }
 
-fn length_words(length: Length) -> [String; 2] {
+fn length_args(length: Length) -> [String; 2] {
     match length {
         Length::Time(seconds) => ["--duration".into(), format!("{}ms", (seconds * 1000.0).round())],
         Length::Records(records) => ["--num-records".into(), records.to_string()],
     }
 }
 
-fn produce_words(plan: &Produce, length: Length) -> Vec<String> {
+fn produce_args(plan: &Produce, length: Length) -> Vec<String> {
     let mut words: Vec<String> = vec!["bench".into(), "produce".into(), "--acks".into(), "all".into()];
     let rate = plan.rate.map(|requests| u64::from(requests) * u64::from(plan.records_per_batch));
     for (flag, value) in [
@@ -55,14 +55,14 @@ fn produce_words(plan: &Produce, length: Length) -> Vec<String> {
         words.extend(value.into_iter().flat_map(|value| [flag.to_string(), value.to_string()]));
     }
     words.extend(plan.idempotent.then(|| "--idempotent".to_string()));
-    words.extend(length_words(length));
+    words.extend(length_args(length));
     words
 }
 
 /// Runs `kq` against the broker.
-fn own(
+fn run_kq_bench(
     bench: &Bench<'_>,
-    broker: &dyn Loaded,
+    broker: &dyn LoadTarget,
     topic: &str,
     words: &[String],
     length: Length,
@@ -75,7 +75,7 @@ fn own(
         Length::Records(_) => Duration::ZERO,
     };
     let (cpu_before, compilers_before) = (broker.cpu_seconds(), broker.compiler_seconds());
-    let ended = run(&mut command, planned + PATIENCE, &bench.stop)?;
+    let ended = run(&mut command, planned + GRACE_PERIOD, &bench.stop)?;
     let (cpu, compilers) = (broker.cpu_seconds() - cpu_before, broker.compiler_seconds() - compilers_before);
     let document: Value = serde_json::from_str(&ended.stdout).unwrap_or_default();
     if !ended.status.success() {
@@ -118,12 +118,12 @@ fn sample(data: &Value, cpu_seconds: f64) -> Sample {
 /// Fails if any request fails.
 pub fn produce(
     bench: &Bench<'_>,
-    broker: &dyn Loaded,
+    broker: &dyn LoadTarget,
     topic: &str,
     plan: &Produce,
     length: Length,
 ) -> Result<Sample, Failure> {
-    own(bench, broker, topic, &produce_words(plan, length), length)
+    run_kq_bench(bench, broker, topic, &produce_args(plan, length), length)
 }
 
 /// Repeatedly reads the topic from the beginning over one connection.
@@ -132,15 +132,15 @@ pub fn produce(
 /// Fails if any request fails.
 pub fn consume(
     bench: &Bench<'_>,
-    broker: &dyn Loaded,
+    broker: &dyn LoadTarget,
     topic: &str,
     fetch_bytes: u32,
     seconds: f64,
 ) -> Result<Sample, Failure> {
     let mut words: Vec<String> = ["bench", "consume", "--repeat", "--fetch-size"].map(String::from).to_vec();
     words.push(fetch_bytes.to_string());
-    words.extend(length_words(Length::Time(seconds)));
-    own(bench, broker, topic, &words, Length::Time(seconds))
+    words.extend(length_args(Length::Time(seconds)));
+    run_kq_bench(bench, broker, topic, &words, Length::Time(seconds))
 }
 
 #[cfg(test)]
@@ -160,11 +160,11 @@ mod tests {
             idempotent: true,
         };
         assert_eq!(
-            produce_words(&plan, Length::Time(1.5)).join(" "),
+            produce_args(&plan, Length::Time(1.5)).join(" "),
             "bench produce --acks all --record-size 100 --records-per-batch 2 --connections 64 --in-flight 3 \
              --throughput 4000 --idempotent --duration 1500ms"
         );
-        let words = produce_words(&Produce { rate: None, idempotent: false, ..plan }, Length::Records(7));
+        let words = produce_args(&Produce { rate: None, idempotent: false, ..plan }, Length::Records(7));
         assert!(words.ends_with(&["--in-flight".into(), "3".into(), "--num-records".into(), "7".into()]));
     }
 

@@ -50,9 +50,9 @@ pub enum Measure {
     /// Longest time during which a group member could not commit.
     Pause,
     /// Time until all partitions of a new topic have a leader.
-    Led,
+    LeadersElected,
     /// Time until all partitions have a leader again after a broker failure.
-    LedAgain,
+    LeadersReelected,
     /// CPU usage of an idle broker, in percent of one core.
     IdleCpu,
     /// Records that were sent but not written.
@@ -86,8 +86,8 @@ pub const MEASURES: [Measure; 27] = [
     GapKilled,
     GapStopped,
     Pause,
-    Led,
-    LedAgain,
+    LeadersElected,
+    LeadersReelected,
     IdleCpu,
     FailedRecords,
 ];
@@ -119,15 +119,15 @@ impl Measure {
             GapKilled => "gap_killed_ms",
             GapStopped => "gap_stopped_ms",
             Pause => "pause_ms",
-            Led => "led_ms",
-            LedAgain => "led_again_ms",
+            LeadersElected => "led_ms",
+            LeadersReelected => "led_again_ms",
             IdleCpu => "cpu_idle_percent",
             FailedRecords => "failed_records",
         }
     }
 
     /// The human-readable label and unit.
-    pub fn words(self) -> (&'static str, &'static str) {
+    pub fn label_and_unit(self) -> (&'static str, &'static str) {
         match self {
             RequestsPerSec => ("requests", "/s"),
             RecordsPerSec => ("records", "/s"),
@@ -152,8 +152,8 @@ impl Measure {
             GapKilled => ("longest gap after kill -9", "ms"),
             GapStopped => ("longest gap after a clean stop", "ms"),
             Pause => ("longest pause", "ms"),
-            Led => ("until all have a leader", "ms"),
-            LedAgain => ("until all have a leader again", "ms"),
+            LeadersElected => ("until all have a leader", "ms"),
+            LeadersReelected => ("until all have a leader again", "ms"),
             IdleCpu => ("CPU when idle", "%"),
             FailedRecords => ("failed records", ""),
         }
@@ -161,7 +161,7 @@ impl Measure {
 
     /// Formats a value with its unit.
     pub fn show(self, value: f64) -> String {
-        let (_, unit) = self.words();
+        let (_, unit) = self.label_and_unit();
         let number = number(value);
         if unit.is_empty() || unit.starts_with('/') { format!("{number}{unit}") } else { format!("{number} {unit}") }
     }

@@ -23,7 +23,7 @@ mod trio;
 mod warm_up;
 mod work;
 
-pub use args::{Args, SiteArgs};
+pub use args::{Args, RunArgs};
 
 use crate::cmd::stop_flag;
 use crate::failure::{Failure, Kind as FailureKind};
@@ -36,8 +36,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use target::{Sample, findings};
-use trio::Fleet;
-use work::Kept;
+use trio::LocalCluster;
+use work::ReusedSetups;
 
 /// State shared by all runs. The work directory is deleted on drop.
 pub struct Bench<'a> {
@@ -68,7 +68,7 @@ impl<'a> Bench<'a> {
     ///
     /// # Errors
     /// Fails if the directory cannot be created.
-    pub fn new(args: &SiteArgs, kafka_jars: Option<&'a Path>) -> Result<Bench<'a>, Failure> {
+    pub fn new(args: &RunArgs, kafka_jars: Option<&'a Path>) -> Result<Bench<'a>, Failure> {
         let failed = |error| Failure::new("PROGRAM", "cannot determine the path of the kq binary").because(error);
         let absolute = |path: &PathBuf| std::path::absolute(path).unwrap_or_else(|_| path.clone());
         let base = args.data_dir.as_ref().map_or_else(std::env::temp_dir, absolute);
@@ -82,7 +82,7 @@ impl<'a> Bench<'a> {
             warm_seconds: args.warm_seconds,
             warm_bytes: args.warm_bytes,
         };
-        disk::fresh(&bench.work)?;
+        disk::recreate_dir(&bench.work)?;
         Ok(bench)
     }
 
@@ -105,7 +105,7 @@ pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
     if ui.wants_schema() {
         return ui.text(report::SCHEMA);
     }
-    let rows = wanted(args)?;
+    let rows = selected_rows(args)?;
     let bench = Bench::new(&args.site, args.kafka_jars.as_deref())?;
     if args.only != Some(Kind::Kqd) {
         bench.jars()?;
@@ -120,7 +120,7 @@ pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
     let mut failures: Vec<Failure> = Vec::new();
     let mut jvms = None;
     for row in rows {
-        let (outcome, failed) = outcome(ui, &bench, args, row, &mut jvms);
+        let (outcome, failed) = run_row(ui, &bench, args, row, &mut jvms);
         let interrupted = failed.as_ref().is_some_and(|failure| failure.kind == FailureKind::Interrupted);
         outcomes.push(outcome);
         failures.extend(failed);
@@ -147,7 +147,7 @@ pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
 }
 
 /// The rows selected on the command line.
-fn wanted(args: &Args) -> Result<Vec<&'static Row>, Failure> {
+fn selected_rows(args: &Args) -> Result<Vec<&'static Row>, Failure> {
     let table = if args.brokers == 1 { ROWS } else { trio::rows::ROWS };
     if let Some(name) = args.rows.iter().find(|name| table.iter().all(|row| row.name != **name)) {
         let names: Vec<&str> = table.iter().map(|row| row.name).collect();
@@ -168,17 +168,17 @@ fn write(args: &Args, outcomes: &[Outcome]) -> Result<(), Failure> {
 }
 
 /// Runs all rounds of one row, alternating between the brokers. A failure ends the row but keeps the earlier samples.
-fn outcome(
+fn run_row(
     ui: &Ui,
     bench: &Bench<'_>,
     args: &Args,
     row: &'static Row,
-    jvms: &mut Option<Fleet>,
+    jvms: &mut Option<LocalCluster>,
 ) -> (Outcome, Option<Failure>) {
     let (mut kqd, mut kafka): (Vec<Sample>, Vec<Sample>) = (Vec::new(), Vec::new());
     let mut notes: Vec<String> = Vec::new();
     let mut failed = None;
-    let mut kept = Kept::new();
+    let mut kept = ReusedSetups::new();
     let kinds = [Kind::Kqd, Kind::Kafka].into_iter().filter(|kind| args.only.is_none_or(|only| only == *kind));
     let kinds: Vec<Kind> = kinds.collect();
     'rounds: for round in 0..args.rounds {
@@ -188,7 +188,7 @@ fn outcome(
             }
             match work::sample(bench, row, kind, &mut kept, jvms) {
                 Ok(Some(sample)) => {
-                    ui.note(told(row, round + 1, kind, &sample));
+                    ui.note(progress_line(row, round + 1, kind, &sample));
                     if kind == Kind::Kqd { kqd.push(sample) } else { kafka.push(sample) }
                 }
                 Ok(None) => {
@@ -207,7 +207,7 @@ fn outcome(
         }
     }
     let mut limit = None;
-    if let Some((bound, measure)) = row.bound.filter(|_| failed.is_none()) {
+    if let Some((bound, measure)) = row.baseline.filter(|_| failed.is_none()) {
         match limits::measure(bench, bound, measure) {
             Ok(found) => limit = Some(found),
             Err(failure) => failed = Some(failure),
@@ -216,8 +216,10 @@ fn outcome(
     (Outcome { row, findings: findings(&kqd, &kafka, row.targets), limit, notes }, failed)
 }
 
-fn told(row: &Row, round: u32, kind: Kind, sample: &Sample) -> String {
-    let values: Vec<String> =
-        sample.iter().map(|(measure, value)| format!("{} {}", measure.words().0, measure.show(*value))).collect();
+fn progress_line(row: &Row, round: u32, kind: Kind, sample: &Sample) -> String {
+    let values: Vec<String> = sample
+        .iter()
+        .map(|(measure, value)| format!("{} {}", measure.label_and_unit().0, measure.show(*value)))
+        .collect();
     format!("{} {round} {kind}: {}", row.name, values.join(", "))
 }

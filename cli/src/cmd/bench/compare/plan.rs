@@ -2,7 +2,7 @@
 
 /// How durable a record is when it is acknowledged.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Promise {
+pub enum Durability {
     /// In the page cache, which is Kafka's default.
     PageCache,
     /// On disk: `log.flush.interval.messages=1`.
@@ -28,9 +28,9 @@ pub struct Produce {
 
 /// The workload of a row.
 #[derive(Clone, Copy, PartialEq, Debug)]
-pub enum Work {
+pub enum Workload {
     /// Pipelined Produce requests.
-    Produce(Produce, Promise),
+    Produce(Produce, Durability),
     /// Produce requests at a fixed rate, once for each durability setting.
     OpenLoop(Produce),
     /// One connection reads from the page cache with the given fetch size.
@@ -54,31 +54,31 @@ pub enum Work {
     /// Wall-clock time of the command that lists topics.
     TopicList,
     /// A workload on a replicated three-broker cluster.
-    Together(Together),
+    Cluster(ClusterWorkload),
 }
 
 /// The workload of a three-broker row.
 #[derive(Clone, Copy, PartialEq, Debug)]
-pub enum Together {
+pub enum ClusterWorkload {
     /// Pipelined Produce requests. The durability setting applies to kqd; Kafka uses its default.
-    Produce(Produce, Promise),
+    Produce(Produce, Durability),
     /// A producer's partition leader is killed in one run and shut down cleanly in another.
-    Gap,
+    LeaderFailover,
     /// The coordinator of a group with the given number of members is killed.
     Coordinator(u32),
     /// Cluster startup time.
     Start,
     /// A topic with the given number of partitions is created.
-    Created(u32),
+    CreateTopic(u32),
     /// A broker is killed in a cluster with the given number of partitions.
-    LedAgain(u32),
+    KillBroker(u32),
     /// An idle cluster with the given number of partitions.
     Idle(u32),
 }
 
 /// The hardware baseline that a row is compared with.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Bound {
+pub enum Baseline {
     /// One thread only responds to small requests.
     Echo {
         request_bytes: u32,

@@ -27,15 +27,15 @@ pub struct Outcome {
 }
 
 /// One line of the table.
-pub struct Line<'a> {
+pub struct ReportLine<'a> {
     outcome: &'a Outcome,
     finding: &'a Finding,
 }
 
 /// The lines of the table. Unless `all` is set, a row that has targets shows only the metrics with a target.
-pub fn lines(outcomes: &[Outcome], all: bool) -> Vec<Line<'_>> {
+pub fn lines(outcomes: &[Outcome], all: bool) -> Vec<ReportLine<'_>> {
     let shown = |outcome: &Outcome, finding: &Finding| all || finding.goal.is_some() || outcome.row.targets.is_empty();
-    let line = |outcome, finding| Line { outcome, finding };
+    let line = |outcome, finding| ReportLine { outcome, finding };
     outcomes
         .iter()
         .flat_map(|outcome| outcome.findings.iter().map(move |finding| (outcome, finding)))
@@ -57,10 +57,10 @@ fn goal(finding: &Finding) -> String {
 }
 
 /// The table's columns. This is a function because it is generic over the lifetime of the lines.
-pub fn columns<'a>() -> Vec<Column<Line<'a>>> {
+pub fn columns<'a>() -> Vec<Column<ReportLine<'a>>> {
     vec![
         Column::new("row", "string: the row name, as accepted by --row", |line| json!(line.outcome.row.name)),
-        Column::new("measure", "string: the metric", |line| json!(line.finding.measure.words().0)),
+        Column::new("measure", "string: the metric", |line| json!(line.finding.measure.label_and_unit().0)),
         Column::new("kqd", "string: kqd's median", |line| {
             json!(shown(line.finding.measure, median(&line.finding.kqd)))
         }),
@@ -135,10 +135,10 @@ pub fn document(outcomes: &[Outcome], seconds: f64, rounds: u32, notes: &[String
 pub fn markdown(outcomes: &[Outcome]) -> String {
     let mut text = "| measure | kqd | Kafka | ratio | target | |\n|---|---|---|---|---|---|\n".to_string();
     let mut last = "";
-    for Line { outcome, finding } in lines(outcomes, false) {
+    for ReportLine { outcome, finding } in lines(outcomes, false) {
         let about = if last == outcome.row.name { "" } else { outcome.row.about };
         last = outcome.row.name;
-        let what = finding.measure.words().0;
+        let what = finding.measure.label_and_unit().0;
         let what = if about.is_empty() { format!("… {what}") } else { format!("{about}: {what}") };
         let _ = writeln!(
             text,

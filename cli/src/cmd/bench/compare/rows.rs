@@ -1,7 +1,7 @@
 //! The single-broker rows of the comparison, each with its workload and targets.
 
 use super::measure::Measure::{self, *};
-use super::plan::{Bound, Produce, Promise, Work};
+use super::plan::{Baseline, Durability, Produce, Workload};
 use super::target::Goal::{self, AtLeast, AtMost, Within};
 
 /// One benchmark of the comparison.
@@ -10,12 +10,12 @@ pub struct Row {
     pub name: &'static str,
     /// Human-readable description.
     pub about: &'static str,
-    pub work: Work,
+    pub work: Workload,
     pub targets: &'static [(Measure, Goal)],
     /// Maximum number of Kafka runs: low if a run takes minutes, zero if the row has only absolute targets.
     pub kafka_rounds_max: u32,
     /// The hardware baseline and the metric in which it is expressed.
-    pub bound: Option<(Bound, Measure)>,
+    pub baseline: Option<(Baseline, Measure)>,
 }
 
 /// One small record per request.
@@ -62,100 +62,100 @@ const TINY_BYTES: u32 = 210;
 const BATCH_BYTES: u32 = 16_640;
 
 /// A row with the same number of runs for Kafka and kqd.
-pub const fn row(name: &'static str, about: &'static str, work: Work, targets: &'static [(Measure, Goal)]) -> Row {
-    Row { name, about, work, targets, kafka_rounds_max: ALWAYS, bound: None }
+pub const fn row(name: &'static str, about: &'static str, work: Workload, targets: &'static [(Measure, Goal)]) -> Row {
+    Row { name, about, work, targets, kafka_rounds_max: ALWAYS, baseline: None }
 }
 
 /// All rows, in execution order.
 pub const ROWS: &[Row] = &[
     Row {
-        bound: Some((
-            Bound::Echo { request_bytes: TINY_BYTES, answer_bytes: 60, connections: 64, in_flight: 2 },
+        baseline: Some((
+            Baseline::Echo { request_bytes: TINY_BYTES, answer_bytes: 60, connections: 64, in_flight: 2 },
             RequestsPerSec,
         )),
         ..row(
             "tiny",
             "1 record of 100 B a request, 64 connections × 2 in flight, page cache",
-            Work::Produce(TINY, Promise::PageCache),
+            Workload::Produce(TINY, Durability::PageCache),
             &[(RequestsPerSec, AtLeast(3.0)), (CpuPerRequest, AtMost(0.25))],
         )
     },
     Row {
-        bound: Some((Bound::Sync { bytes: TINY_BYTES, at_once: 128, files: 1 }, RequestsPerSec)),
+        baseline: Some((Baseline::Sync { bytes: TINY_BYTES, at_once: 128, files: 1 }, RequestsPerSec)),
         ..row(
             "tiny-synced",
             "1 record of 100 B a request, 64 connections × 2 in flight, synced",
-            Work::Produce(TINY, Promise::Synced),
+            Workload::Produce(TINY, Durability::Synced),
             &[(RequestsPerSec, AtLeast(10.0))],
         )
     },
     Row {
-        bound: Some((Bound::Copy(BATCH_BYTES), MbPerSec)),
+        baseline: Some((Baseline::Copy(BATCH_BYTES), MbPerSec)),
         ..row(
             "16k-1",
             "16 KB batches, 1 connection × 5 in flight, page cache",
-            Work::Produce(ONE, Promise::PageCache),
+            Workload::Produce(ONE, Durability::PageCache),
             &[(MbPerSec, AtLeast(3.0)), (CpuPerGb, AtMost(0.25))],
         )
     },
     Row {
-        bound: Some((Bound::Copy(BATCH_BYTES), MbPerSec)),
+        baseline: Some((Baseline::Copy(BATCH_BYTES), MbPerSec)),
         ..row(
             "16k-16",
             "16 KB batches, 16 connections × 5 in flight, page cache",
-            Work::Produce(SIXTEEN, Promise::PageCache),
+            Workload::Produce(SIXTEEN, Durability::PageCache),
             &[(MbPerSec, AtLeast(2.0)), (CpuPerGb, AtMost(0.35))],
         )
     },
     Row {
-        bound: Some((Bound::Sync { bytes: BATCH_BYTES, at_once: 80, files: 1 }, MbPerSec)),
+        baseline: Some((Baseline::Sync { bytes: BATCH_BYTES, at_once: 80, files: 1 }, MbPerSec)),
         ..row(
             "16k-16-synced",
             "16 KB batches, 16 connections × 5 in flight, synced",
-            Work::Produce(SIXTEEN, Promise::Synced),
+            Workload::Produce(SIXTEEN, Durability::Synced),
             &[(MbPerSec, AtLeast(8.0))],
         )
     },
     Row {
-        bound: Some((Bound::Copy(1 << 20), MbPerSec)),
+        baseline: Some((Baseline::Copy(1 << 20), MbPerSec)),
         ..row(
             "1m-4",
             "1 MB batches, 4 connections × 5 in flight, page cache",
-            Work::Produce(LARGE, Promise::PageCache),
+            Workload::Produce(LARGE, Durability::PageCache),
             &[(MbPerSec, AtLeast(1.3)), (CpuPerGb, AtMost(0.5))],
         )
     },
     Row {
-        bound: Some((Bound::Send(64 << 10), MbPerSec)),
+        baseline: Some((Baseline::Send(64 << 10), MbPerSec)),
         ..row(
             "fetch-64k",
             "fetch from cache, 64 KB at a time, 1 connection",
-            Work::Fetch(64 << 10),
+            Workload::Fetch(64 << 10),
             &[(MbPerSec, AtLeast(2.5)), (CpuPerGb, AtMost(0.35))],
         )
     },
     Row {
-        bound: Some((Bound::Send(1 << 20), MbPerSec)),
+        baseline: Some((Baseline::Send(1 << 20), MbPerSec)),
         ..row(
             "fetch-1m",
             "fetch from cache, 1 MB at a time, 1 connection",
-            Work::Fetch(1 << 20),
+            Workload::Fetch(1 << 20),
             &[(MbPerSec, AtLeast(1.3)), (CpuPerGb, AtMost(0.75))],
         )
     },
     Row {
-        bound: Some((Bound::Sync { bytes: 1100, at_once: 1, files: 1 }, SyncedP50)),
+        baseline: Some((Baseline::Sync { bytes: 1100, at_once: 1, files: 1 }, SyncedP50)),
         ..row(
             "open-loop",
             "2,000 requests/s of 1 KB over 16 connections, page cache and synced",
-            Work::OpenLoop(PACED),
+            Workload::OpenLoop(PACED),
             &[(P99, AtMost(0.4)), (SyncedP99, AtMost(0.4)), (SyncedP50, AtMost(0.5))],
         )
     },
     row(
         "producer-tool",
         "Kafka's ProducerPerformance, 1 KB records, defaults",
-        Work::ProducerTool(250_000, 1024, 1),
+        Workload::ProducerTool(250_000, 1024, 1),
         &[(RecordsPerSec, AtLeast(1.0)), (CpuPerGb, AtMost(0.3))],
     ),
     Row {
@@ -163,49 +163,49 @@ pub const ROWS: &[Row] = &[
         ..row(
             "producer-tool-1000",
             "Kafka's ProducerPerformance, a million 200 B records into 1,000 partitions",
-            Work::ProducerTool(1_000_000, 200, MANY),
+            Workload::ProducerTool(1_000_000, 200, MANY),
             &[(RecordsPerSec, AtLeast(10.0)), (FailedRecords, Within(0.0))],
         )
     },
     Row {
         kafka_rounds_max: 0,
-        bound: Some((Bound::Sync { bytes: TINY_BYTES, at_once: 128, files: VERY_MANY }, P50)),
+        baseline: Some((Baseline::Sync { bytes: TINY_BYTES, at_once: 128, files: VERY_MANY }, P50)),
         ..row(
             "partitions-5000",
             "5,000 partitions written round-robin, synced, 64 connections × 2 in flight",
-            Work::Produce(Produce { partitions: VERY_MANY, ..TINY }, Promise::Synced),
+            Workload::Produce(Produce { partitions: VERY_MANY, ..TINY }, Durability::Synced),
             &[(P50, Within(10.0))],
         )
     },
     row(
         "memory",
         "resident memory, idle and under the loads above",
-        Work::Memory,
+        Workload::Memory,
         &[(IdleMemory, Within(16.0)), (PeakMemory, Within(128.0))],
     ),
     row(
         "start",
         "start to serving, empty and with 1,000 partitions of data after a clean stop",
-        Work::Start(MANY),
+        Workload::Start(MANY),
         &[(StartEmpty, Within(50.0)), (StartFull, Within(300.0))],
     ),
     row(
         "kill",
         "kill -9 with 1,000 partitions of data, restart to serving",
-        Work::Killed(MANY),
+        Workload::Killed(MANY),
         &[(StartKilled, Within(1000.0))],
     ),
-    row("topic-list", "`kq topic list`, whole process", Work::TopicList, &[(WholeProcess, Within(15.0))]),
+    row("topic-list", "`kq topic list`, whole process", Workload::TopicList, &[(WholeProcess, Within(15.0))]),
     row(
         "group-join",
         "100 members join one group (classic protocol), until all have their assignment",
-        Work::GroupJoin(100),
+        Workload::GroupJoin(100),
         &[(Stable, AtMost(0.5))],
     ),
     row(
         "group-commits",
         "10,000 OffsetCommits a second from 100 groups, page cache",
-        Work::GroupCommits(100, 10_000),
+        Workload::GroupCommits(100, 10_000),
         &[(CpuPerRequest, AtMost(0.3))],
     ),
     Row {
@@ -213,14 +213,14 @@ pub const ROWS: &[Row] = &[
         ..row(
             "group-load",
             "start to the last of 1,000,000 committed offsets in 1,000 groups",
-            Work::GroupLoad(1_000),
+            Workload::GroupLoad(1_000),
             &[(StartLoaded, AtMost(0.3)), (StartLoaded, Within(2000.0))],
         )
     },
     row(
         "consumer-tool",
         "Kafka's ConsumerPerformance, 1 KB records, in a group (no target)",
-        Work::ConsumerTool(500_000, 1024),
+        Workload::ConsumerTool(500_000, 1024),
         &[],
     ),
 ];

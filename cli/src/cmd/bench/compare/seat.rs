@@ -2,7 +2,7 @@
 //! Other settings keep each broker's defaults.
 
 use super::broker::Kind;
-use super::plan::Promise;
+use super::plan::Durability;
 use crate::failure::Failure;
 use std::net::{Ipv4Addr, TcpListener};
 use std::path::Path;
@@ -15,7 +15,7 @@ const REPLICAS_MAX: usize = 3;
 
 /// The node ID and ports of one broker.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Seat {
+pub struct NodePorts {
     pub id: i32,
     /// The client listener port.
     pub port: u16,
@@ -27,23 +27,23 @@ pub struct Seat {
 ///
 /// # Errors
 /// Fails if there are not enough free ports on 127.0.0.1.
-pub fn seats(count: u16) -> Result<Vec<Seat>, Failure> {
+pub fn allocate_ports(count: u16) -> Result<Vec<NodePorts>, Failure> {
     let start = std::process::id().wrapping_mul(31);
     let candidates = (0..PORTS).map(|step| PORTS_FROM + start.wrapping_add(step) % PORTS);
     let mut ports = candidates
         .filter_map(|port| u16::try_from(port).ok())
         .filter(|port| TcpListener::bind((Ipv4Addr::LOCALHOST, *port)).is_ok());
     let mut port = || ports.next().ok_or_else(|| Failure::new("PORT", "not enough free ports on 127.0.0.1"));
-    (1..=i32::from(count)).map(|id| Ok(Seat { id, port: port()?, other_port: port()? })).collect()
+    (1..=i32::from(count)).map(|id| Ok(NodePorts { id, port: port()?, other_port: port()? })).collect()
 }
 
 /// The `server.properties` of the broker `seats[at]`.
-pub fn properties(kind: Kind, seats: &[Seat], at: usize, data: &Path, promise: Promise) -> String {
+pub fn properties(kind: Kind, seats: &[NodePorts], at: usize, data: &Path, promise: Durability) -> String {
     let messages = match promise {
-        Promise::PageCache => i64::MAX,
-        Promise::Synced => 1,
+        Durability::PageCache => i64::MAX,
+        Durability::Synced => 1,
     };
-    let Seat { id, port, other_port } = seats[at];
+    let NodePorts { id, port, other_port } = seats[at];
     let voters: Vec<String> = seats.iter().map(|seat| format!("{}@127.0.0.1:{}", seat.id, seat.other_port)).collect();
     let replicas = seats.len().min(REPLICAS_MAX);
     // With three replicas, two must be in sync.
@@ -92,8 +92,8 @@ mod tests {
 
     #[test]
     fn both_brokers_promise_the_same() {
-        let trio = seats(3).unwrap();
-        for (promise, want) in [(Promise::PageCache, "9223372036854775807"), (Promise::Synced, "1")] {
+        let trio = allocate_ports(3).unwrap();
+        for (promise, want) in [(Durability::PageCache, "9223372036854775807"), (Durability::Synced, "1")] {
             for kind in [Kind::Kqd, Kind::Kafka] {
                 for (seats, replicas) in [(&trio[1..2], 1), (&trio[..], 3)] {
                     let text = properties(kind, seats, seats.len() / 2, Path::new("/d"), promise);
@@ -110,7 +110,8 @@ mod tests {
 
     #[test]
     fn no_port_is_given_twice() {
-        let mut ports: Vec<u16> = seats(3).unwrap().iter().flat_map(|seat| [seat.port, seat.other_port]).collect();
+        let mut ports: Vec<u16> =
+            allocate_ports(3).unwrap().iter().flat_map(|seat| [seat.port, seat.other_port]).collect();
         ports.sort_unstable();
         ports.dedup();
         assert_eq!(ports.len(), 6);

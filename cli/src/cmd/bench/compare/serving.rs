@@ -1,14 +1,14 @@
 //! Readiness check and topic helpers. A broker is ready when it answers ApiVersions and Metadata and accepts a record.
 
 use super::Bench;
-use super::child::unless_stopped;
-use super::load::Loaded;
+use super::child::check_interrupt;
+use super::load::LoadTarget;
 use crate::args::ConnectArgs;
 use crate::failure::Failure;
 use crate::kafka::{Kafka, PRODUCE_VERSION_MAX, Settings, To};
 use crate::profile::Profiles;
 use crate::time::now_ms;
-use crate::ui::Loudness;
+use crate::ui::Verbosity;
 use kq::api::delete_topics::{DeleteTopicState, DeleteTopics, DeleteTopicsRequest};
 use kq::api::find_coordinator::{FindCoordinator, FindCoordinatorRequest};
 use kq::api::produce::{PartitionProduceData, Produce, ProduceRequest, TopicProduceData};
@@ -27,7 +27,7 @@ const STEP_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The conditions under which a broker counts as ready.
 #[derive(Clone, Copy, Debug)]
-pub struct Sign<'a> {
+pub struct ReadinessCheck<'a> {
     /// The topic to write to. If missing, it is created with the broker's default replication factor.
     pub topic: &'a str,
     /// The partition to write to.
@@ -43,7 +43,7 @@ pub struct Sign<'a> {
 pub fn client(address: impl ToString) -> Result<Kafka, Failure> {
     let connect = ConnectArgs { bootstrap_server: Some(address.to_string()), ..Default::default() };
     let settings = Settings::resolve(&connect, Some(STEP_TIMEOUT), &Profiles::default())?;
-    Ok(Kafka::new(settings, Loudness::Quiet))
+    Ok(Kafka::new(settings, Verbosity::Quiet))
 }
 
 /// Creates a topic if it does not exist, and waits until it is usable.
@@ -70,7 +70,7 @@ pub fn create(kafka: &mut Kafka, name: &str, partitions: u32) -> Result<(), Fail
 /// Fails if the brokers reject a request or `work` fails.
 pub fn with_new_topic<T>(
     bench: &Bench<'_>,
-    brokers: &dyn Loaded,
+    brokers: &dyn LoadTarget,
     partitions: u32,
     work: impl FnOnce(&str) -> Result<T, Failure>,
 ) -> Result<T, Failure> {
@@ -79,13 +79,13 @@ pub fn with_new_topic<T>(
     // The leader may learn of the topic later than the broker that returned the metadata.
     let mut retry = kafka.retry();
     while let Err(failure) = write_one(&mut kafka, &name, 0) {
-        unless_stopped(&bench.stop)?;
+        check_interrupt(&bench.stop)?;
         if !kafka.pause(&mut retry) {
             return Err(failure);
         }
     }
     let done = work(&name)?;
-    kafka.begin_anew();
+    kafka.reset_deadline();
     let request = DeleteTopicsRequest {
         topics: vec![DeleteTopicState { name: Some(name.as_str().into()), ..Default::default() }],
         topic_names: vec![name.as_str().into()],
@@ -96,14 +96,14 @@ pub fn with_new_topic<T>(
     match code {
         // After a controller change the request is retried, so the topic may already be deleted.
         ErrorCode::None | ErrorCode::UnknownTopicOrPartition => Ok(done),
-        code => Err(Failure::answered(code, format!("topic {name}"), None)),
+        code => Err(Failure::from_error_code(code, format!("topic {name}"), None)),
     }
 }
 
 /// Writes one record and waits for the acknowledgement.
 fn write_one(kafka: &mut Kafka, topic: &str, partition: i32) -> Result<(), Failure> {
     kafka.require_topics(&[topic])?;
-    let leader = kafka.cluster.leader(topic, partition).map_err(|code| Failure::answered(code, topic, None))?.id;
+    let leader = kafka.cluster.leader(topic, partition).map_err(|code| Failure::from_error_code(code, topic, None))?.id;
     let deadline = kafka.deadline();
     let mut batch = Builder::new(Codec::None, None);
     batch.push(now_ms(), None, Some(b"serving?"), &[]);
@@ -121,10 +121,13 @@ fn write_one(kafka: &mut Kafka, topic: &str, partition: i32) -> Result<(), Failu
     let response = answer.read()?;
     let mut parts = response.responses.iter().flat_map(|topic| &topic.partition_responses);
     let code = parts.next().map_or(ErrorCode::UnknownServerError, |part| ErrorCode::from_code(part.error_code));
-    if code.is_none() { Ok(()) } else { Err(Failure::answered(code, topic, None)) }
+    if code.is_none() { Ok(()) } else { Err(Failure::from_error_code(code, topic, None)) }
 }
 
-fn attempt(address: SocketAddr, &Sign { topic, partition, brokers }: &Sign<'_>) -> Result<(), Failure> {
+fn attempt(
+    address: SocketAddr,
+    &ReadinessCheck { topic, partition, brokers }: &ReadinessCheck<'_>,
+) -> Result<(), Failure> {
     let mut kafka = client(address)?;
     kafka.refresh(&[topic])?;
     if kafka.cluster.brokers.len() < brokers {
@@ -143,7 +146,7 @@ fn attempt(address: SocketAddr, &Sign { topic, partition, brokers }: &Sign<'_>) 
 /// Fails on timeout, with the last attempt's error as the cause, or if the user interrupts.
 pub fn wait(
     address: SocketAddr,
-    sign: &Sign<'_>,
+    sign: &ReadinessCheck<'_>,
     patience: Duration,
     stop: &AtomicBool,
     alive: &mut dyn FnMut() -> Result<(), Failure>,
@@ -157,7 +160,7 @@ pub fn wait(
         };
         let Err(last) = tried else { return Ok(()) };
         alive()?;
-        unless_stopped(stop)?;
+        check_interrupt(stop)?;
         if Instant::now() > deadline {
             let mut failure = Failure::timed_out(format!("{address} did not become ready within {patience:?}"));
             failure.causes.push(last.message);

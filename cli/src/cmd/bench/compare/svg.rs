@@ -28,7 +28,7 @@ fn more_is_better(measure: Measure) -> bool {
 }
 
 /// The target, on the same scale as [`advantage`].
-fn wanted(finding: &Finding) -> Option<f64> {
+fn target_advantage(finding: &Finding) -> Option<f64> {
     match finding.goal? {
         Goal::AtLeast(times) => Some(times),
         Goal::AtMost(times) => Some(1.0 / times),
@@ -48,7 +48,7 @@ pub fn draw(outcomes: &[Outcome]) -> String {
         .filter(|(_, finding)| finding.goal.is_some())
         .filter_map(|(outcome, finding)| advantage(finding).map(|times| (outcome, finding, times)))
         .collect();
-    let all = bars.iter().flat_map(|(_, finding, times)| [Some(*times), wanted(finding)]).flatten();
+    let all = bars.iter().flat_map(|(_, finding, times)| [Some(*times), target_advantage(finding)]).flatten();
     let (mut low, mut high) = (0.0f64, 1.0f64);
     for times in all {
         (low, high) = (low.min(times.log2().floor()), high.max(times.log2().ceil()));
@@ -67,7 +67,7 @@ pub fn draw(outcomes: &[Outcome]) -> String {
         let y = TOP + LINE * u32::try_from(index).unwrap_or(0);
         let (from, to) = (x(times.min(1.0)), x(times.max(1.0)));
         let class = if *times >= 1.0 { "bar" } else { "worse" };
-        let (what, _) = finding.measure.words();
+        let (what, _) = finding.measure.label_and_unit();
         let values = [&finding.kqd, &finding.kafka].map(|runs| median(runs).map(|value| finding.measure.show(value)));
         let [Some(kqd), Some(kafka)] = values else { continue };
         let _ = writeln!(
@@ -86,7 +86,7 @@ pub fn draw(outcomes: &[Outcome]) -> String {
             y + 16,
             number(*times),
         );
-        if let Some(goal) = wanted(finding) {
+        if let Some(goal) = target_advantage(finding) {
             let _ = writeln!(
                 svg,
                 "<line class=\"goal\" x1=\"{0:.1}\" y1=\"{1}\" x2=\"{0:.1}\" y2=\"{2}\"/>",

@@ -32,7 +32,7 @@ pub enum Verdict {
     Reached,
     Missed,
     /// There is no target, or no result to check it with.
-    Open,
+    NotApplicable,
 }
 
 impl fmt::Display for Verdict {
@@ -40,7 +40,7 @@ impl fmt::Display for Verdict {
         f.write_str(match self {
             Verdict::Reached => "reached",
             Verdict::Missed => "missed",
-            Verdict::Open => "-",
+            Verdict::NotApplicable => "-",
         })
     }
 }
@@ -85,7 +85,7 @@ impl Finding {
         match reached {
             Some(true) => Verdict::Reached,
             Some(false) => Verdict::Missed,
-            None => Verdict::Open,
+            None => Verdict::NotApplicable,
         }
     }
 }
@@ -134,10 +134,10 @@ mod tests {
             (finding(&[0.6], &[2.0], Some(Goal::AtMost(0.25))), Verdict::Missed),
             (finding(&[10.0], &[], Some(Goal::Within(10.0))), Verdict::Reached),
             (finding(&[10.1], &[1.0], Some(Goal::Within(10.0))), Verdict::Missed),
-            (finding(&[6.0], &[], Some(Goal::AtLeast(3.0))), Verdict::Open),
-            (finding(&[6.0], &[0.0], Some(Goal::AtLeast(3.0))), Verdict::Open),
-            (finding(&[], &[1.0], Some(Goal::Within(10.0))), Verdict::Open),
-            (finding(&[6.0], &[2.0], None), Verdict::Open),
+            (finding(&[6.0], &[], Some(Goal::AtLeast(3.0))), Verdict::NotApplicable),
+            (finding(&[6.0], &[0.0], Some(Goal::AtLeast(3.0))), Verdict::NotApplicable),
+            (finding(&[], &[1.0], Some(Goal::Within(10.0))), Verdict::NotApplicable),
+            (finding(&[6.0], &[2.0], None), Verdict::NotApplicable),
         ];
         for (finding, want) in cases {
             assert_eq!(finding.verdict(), want, "{finding:?}");

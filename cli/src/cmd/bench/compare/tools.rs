@@ -2,8 +2,8 @@
 
 use super::Bench;
 use super::broker::Broker;
-use super::child::{Ended, last_lines, run};
-use super::load::{GB, Loaded};
+use super::child::{ChildOutput, last_lines, run};
+use super::load::{GB, LoadTarget};
 use super::measure::Measure::*;
 use super::target::Sample;
 use crate::failure::Failure;
@@ -11,15 +11,15 @@ use std::process::Command;
 use std::time::Duration;
 
 /// Timeout for one run. It allows for the producer's two-minute delivery timeout.
-const PATIENCE: Duration = Duration::from_secs(240);
+const TOOL_TIMEOUT: Duration = Duration::from_secs(240);
 
-fn tool(bench: &Bench<'_>, class: &str, words: &[&str]) -> Result<Ended, Failure> {
+fn tool(bench: &Bench<'_>, class: &str, words: &[&str]) -> Result<ChildOutput, Failure> {
     let mut command = bench.jars()?.tool(class);
     command.args(words);
-    run(&mut command, PATIENCE, &bench.stop)
+    run(&mut command, TOOL_TIMEOUT, &bench.stop)
 }
 
-fn bad_tool(name: &str, ended: &Ended) -> Failure {
+fn bad_tool(name: &str, ended: &ChildOutput) -> Failure {
     let mut failure = Failure::new("LOAD", format!("{name} exited without a result: {}", ended.status));
     failure.causes.extend(last_lines(&ended.stderr));
     failure
@@ -100,7 +100,7 @@ pub fn consumer_tool(bench: &Bench<'_>, broker: &Broker, topic: &str, records: u
 /// # Errors
 /// Fails if the command fails.
 pub fn whole_process(bench: &Bench<'_>, command: &mut Command) -> Result<f64, Failure> {
-    let ended = run(command, PATIENCE, &bench.stop)?;
+    let ended = run(command, TOOL_TIMEOUT, &bench.stop)?;
     if !ended.status.success() {
         let mut failure = Failure::new("LOAD", format!("listing topics failed: {}", ended.status));
         failure.causes.extend(last_lines(&ended.stderr));

@@ -2,7 +2,7 @@
 //! code. Three JVMs on two cores need minutes to warm up.
 
 use super::Bench;
-use super::load::{Length, Loaded, produce};
+use super::load::{Length, LoadTarget, produce};
 use super::measure::Measure::Compiling;
 use super::plan::Produce;
 use super::serving::with_new_topic;
@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 /// Brokers are warm when JIT compilation takes less than this percentage of their CPU time.
 const COMPILING_MAX: f64 = 5.0;
 /// Maximum warm-up time. After it the brokers are measured anyway, and the sample shows the remaining compilation.
-const PATIENCE: Duration = Duration::from_secs(300);
+const WARM_UP_TIME_MAX: Duration = Duration::from_secs(300);
 
 /// Calls `load` with a duration in seconds until the brokers are warm. Does nothing with `--warm-seconds 0`.
 ///
@@ -21,12 +21,12 @@ const PATIENCE: Duration = Duration::from_secs(300);
 /// Fails if the workload fails.
 pub fn warm_up(
     bench: &Bench<'_>,
-    brokers: &dyn Loaded,
+    brokers: &dyn LoadTarget,
     mut load: impl FnMut(f64) -> Result<Sample, Failure>,
 ) -> Result<(), Failure> {
     let (seconds, began) = (bench.warm_seconds(brokers.kind()), Instant::now());
     let mut is_cold = seconds > 0.0;
-    while is_cold && began.elapsed() < PATIENCE {
+    while is_cold && began.elapsed() < WARM_UP_TIME_MAX {
         is_cold = load(seconds)?.get(&Compiling).is_some_and(|percent| *percent >= COMPILING_MAX);
     }
     Ok(())
@@ -36,7 +36,7 @@ pub fn warm_up(
 ///
 /// # Errors
 /// Fails if the workload fails.
-pub fn warm_up_producing(bench: &Bench<'_>, brokers: &dyn Loaded, plan: &Produce) -> Result<(), Failure> {
+pub fn warm_up_producing(bench: &Bench<'_>, brokers: &dyn LoadTarget, plan: &Produce) -> Result<(), Failure> {
     let paced = plan.rate.map(|_| *plan);
     for plan in [Produce { rate: None, ..*plan }].into_iter().chain(paced) {
         warm_up(bench, brokers, |seconds| {

@@ -1,19 +1,19 @@
 //! Executes one run of one row: starts a new broker, warms it up, measures it and removes it.
 
 use super::Bench;
-use super::broker::{Broker, Kind, PROBE, Site};
+use super::broker::{Broker, BrokerSetup, Kind, PROBE};
 use super::child::pause;
-use super::disk::{settle, warm};
+use super::disk::{sync_filesystem, warm_page_cache};
 use super::groups;
 use super::load::{Length, consume, produce};
 use super::measure::Measure;
 use super::measure::Measure::*;
-use super::plan::{Produce, Promise, Work};
+use super::plan::{Durability, Produce, Workload};
 use super::rows::{MEMORY_LOADS, ONE as FILL, Row};
 use super::serving::{client, has_groups, make_topic};
 use super::target::Sample;
 use super::tools::{consumer_tool, producer_tool, whole_process};
-use super::trio::{self, Fleet};
+use super::trio::{self, LocalCluster};
 use super::warm_up::{warm_up, warm_up_producing};
 use crate::failure::Failure;
 use std::collections::BTreeMap;
@@ -27,7 +27,7 @@ const CACHED_RECORDS: u64 = 512 << 10;
 /// Records written to each partition before a restart.
 const RECORDS_PER_PARTITION: u64 = 100;
 /// Delay between startup and the idle memory reading.
-const REST: Duration = Duration::from_secs(1);
+const SETTLE_TIME: Duration = Duration::from_secs(1);
 /// Duration of each workload of the `memory` row.
 const MEMORY_SECONDS: f64 = 1.0;
 /// Number of topics created for the `topic-list` row.
@@ -36,7 +36,7 @@ const LISTED: u32 = 10;
 const LISTINGS: usize = 9;
 
 /// Broker directories whose data is reused across runs, by row name and broker kind.
-pub type Kept = BTreeMap<(&'static str, Kind), Site>;
+pub type ReusedSetups = BTreeMap<(&'static str, Kind), BrokerSetup>;
 
 /// Four of these batches nearly fill a 64 KB fetch.
 const FOUR_IN_64K: Produce = Produce { records_per_batch: 15, ..FILL };
@@ -49,42 +49,42 @@ pub fn sample(
     bench: &Bench<'_>,
     row: &Row,
     kind: Kind,
-    kept: &mut Kept,
-    jvms: &mut Option<Fleet>,
+    kept: &mut ReusedSetups,
+    jvms: &mut Option<LocalCluster>,
 ) -> Result<Option<Sample>, Failure> {
     match row.work {
-        Work::Produce(plan, promise) => produced(bench, kind, &plan, promise).map(Some),
-        Work::OpenLoop(plan) => {
-            let mut all = produced(bench, kind, &plan, Promise::PageCache)?;
-            let synced = produced(bench, kind, &plan, Promise::Synced)?;
+        Workload::Produce(plan, promise) => measure_produce(bench, kind, &plan, promise).map(Some),
+        Workload::OpenLoop(plan) => {
+            let mut all = measure_produce(bench, kind, &plan, Durability::PageCache)?;
+            let synced = measure_produce(bench, kind, &plan, Durability::Synced)?;
             for (from, to) in [(P50, SyncedP50), (P99, SyncedP99), (P999, SyncedP999)] {
                 all.extend(synced.get(&from).map(|value| (to, *value)));
             }
             Ok(Some(all))
         }
-        Work::Fetch(bytes) => fetched(bench, kind, bytes).map(Some),
-        Work::ProducerTool(records, bytes, partitions) => {
-            with_broker(bench, kind, Promise::PageCache, partitions, &FILL, |broker| {
+        Workload::Fetch(bytes) => measure_fetch(bench, kind, bytes).map(Some),
+        Workload::ProducerTool(records, bytes, partitions) => {
+            with_broker(bench, kind, Durability::PageCache, partitions, &FILL, |broker| {
                 producer_tool(bench, broker, TOPIC, (records, bytes))
             })
             .map(Some)
         }
-        Work::ConsumerTool(records, bytes) => consumed(bench, kind, records, bytes),
-        Work::Memory => memory(bench, kind).map(Some),
-        Work::Start(partitions) => started(bench, row, kind, partitions, kept).map(Some),
-        Work::Killed(partitions) => killed(bench, row, kind, partitions, kept).map(Some),
-        Work::GroupJoin(members) => {
-            groups::join(bench, &Site::new(bench, kind, Promise::PageCache, "run")?, members as usize)
+        Workload::ConsumerTool(records, bytes) => measure_consumer_tool(bench, kind, records, bytes),
+        Workload::Memory => memory(bench, kind).map(Some),
+        Workload::Start(partitions) => measure_startup(bench, row, kind, partitions, kept).map(Some),
+        Workload::Killed(partitions) => measure_crash_recovery(bench, row, kind, partitions, kept).map(Some),
+        Workload::GroupJoin(members) => {
+            groups::join(bench, &BrokerSetup::new(bench, kind, Durability::PageCache, "run")?, members as usize)
         }
-        Work::GroupCommits(groups, rate) => {
-            groups::commits(bench, &Site::new(bench, kind, Promise::PageCache, "run")?, groups as usize, rate)
+        Workload::GroupCommits(groups, rate) => {
+            groups::commits(bench, &BrokerSetup::new(bench, kind, Durability::PageCache, "run")?, groups as usize, rate)
         }
-        Work::GroupLoad(groups) => {
-            let site = || Site::new(bench, kind, Promise::PageCache, row.name);
+        Workload::GroupLoad(groups) => {
+            let site = || BrokerSetup::new(bench, kind, Durability::PageCache, row.name);
             groups::load(bench, (row.name, kind), site, groups, kept)
         }
-        Work::TopicList => listed(bench, kind).map(Some),
-        Work::Together(work) => trio::sample(bench, kind, work, jvms).map(Some),
+        Workload::TopicList => measure_topic_list(bench, kind).map(Some),
+        Workload::Cluster(work) => trio::sample(bench, kind, work, jvms).map(Some),
     }
 }
 
@@ -92,56 +92,56 @@ pub fn sample(
 fn with_broker(
     bench: &Bench<'_>,
     kind: Kind,
-    promise: Promise,
+    promise: Durability,
     partitions: u32,
     plan: &Produce,
     measured: impl FnOnce(&Broker) -> Result<Sample, Failure>,
 ) -> Result<Sample, Failure> {
-    let site = Site::new(bench, kind, promise, "run")?;
+    let site = BrokerSetup::new(bench, kind, promise, "run")?;
     let broker = site.start(bench, PROBE, 0)?;
     make_topic(&mut client(broker.address)?, TOPIC, partitions)?;
     warm_up_producing(bench, &broker, plan)?;
-    settle(&bench.work);
-    warm(&bench.work, bench.warm_bytes, &bench.stop)?;
+    sync_filesystem(&bench.work);
+    warm_page_cache(&bench.work, bench.warm_bytes, &bench.stop)?;
     let mut sample = measured(&broker)?;
     sample.insert(PeakMemory, broker.memory_mib().1);
     Ok(sample)
 }
 
-fn produced(bench: &Bench<'_>, kind: Kind, plan: &Produce, promise: Promise) -> Result<Sample, Failure> {
+fn measure_produce(bench: &Bench<'_>, kind: Kind, plan: &Produce, promise: Durability) -> Result<Sample, Failure> {
     with_broker(bench, kind, promise, plan.partitions, plan, |broker| {
         produce(bench, broker, TOPIC, plan, Length::Time(bench.seconds))
     })
 }
 
-fn fetched(bench: &Bench<'_>, kind: Kind, bytes: u32) -> Result<Sample, Failure> {
-    with_broker(bench, kind, Promise::PageCache, 1, &FILL, |broker| {
+fn measure_fetch(bench: &Bench<'_>, kind: Kind, bytes: u32) -> Result<Sample, Failure> {
+    with_broker(bench, kind, Durability::PageCache, 1, &FILL, |broker| {
         produce(bench, broker, TOPIC, &FOUR_IN_64K, Length::Records(CACHED_RECORDS))?;
-        settle(&bench.work);
+        sync_filesystem(&bench.work);
         warm_up(bench, broker, |seconds| consume(bench, broker, TOPIC, bytes, seconds))?;
         consume(bench, broker, TOPIC, bytes, bench.seconds)
     })
 }
 
-fn consumed(bench: &Bench<'_>, kind: Kind, records: u32, bytes: u32) -> Result<Option<Sample>, Failure> {
+fn measure_consumer_tool(bench: &Bench<'_>, kind: Kind, records: u32, bytes: u32) -> Result<Option<Sample>, Failure> {
     let mut groups = true;
-    let sample = with_broker(bench, kind, Promise::PageCache, 1, &FILL, |broker| {
+    let sample = with_broker(bench, kind, Durability::PageCache, 1, &FILL, |broker| {
         groups = has_groups(broker.address)?;
         if !groups {
             return Ok(Sample::new());
         }
         let plan = Produce { record_bytes: bytes, ..FILL };
         produce(bench, broker, TOPIC, &plan, Length::Records(records.into()))?;
-        settle(&bench.work);
+        sync_filesystem(&bench.work);
         consumer_tool(bench, broker, TOPIC, records)
     })?;
     Ok(groups.then_some(sample))
 }
 
 fn memory(bench: &Bench<'_>, kind: Kind) -> Result<Sample, Failure> {
-    let site = Site::new(bench, kind, Promise::Synced, "run")?;
+    let site = BrokerSetup::new(bench, kind, Durability::Synced, "run")?;
     let broker = site.start(bench, PROBE, 0)?;
-    pause(REST, &bench.stop)?;
+    pause(SETTLE_TIME, &bench.stop)?;
     let idle = broker.memory_mib().0;
     let mut kafka = client(broker.address)?;
     for (index, plan) in MEMORY_LOADS.iter().enumerate() {
@@ -171,18 +171,18 @@ fn fill(bench: &Bench<'_>, broker: &Broker, partitions: u32) -> Result<(), Failu
 
 /// Returns a broker directory with data in all partitions. The first round fills it and ends the broker with `stop`;
 /// later rounds reuse it.
-fn kept<'a>(
+fn reused_setup<'a>(
     bench: &Bench<'_>,
     row: &Row,
     kind: Kind,
     partitions: u32,
-    kept: &'a mut Kept,
+    kept: &'a mut ReusedSetups,
     stop: impl FnOnce(Broker) -> Result<(), Failure>,
-) -> Result<&'a Site, Failure> {
+) -> Result<&'a BrokerSetup, Failure> {
     match kept.entry((row.name, kind)) {
         Entry::Occupied(there) => Ok(there.into_mut()),
         Entry::Vacant(free) => {
-            let site = Site::new(bench, kind, Promise::PageCache, row.name)?;
+            let site = BrokerSetup::new(bench, kind, Durability::PageCache, row.name)?;
             let broker = site.start(bench, PROBE, 0)?;
             fill(bench, &broker, partitions)?;
             stop(broker)?;
@@ -196,22 +196,34 @@ fn last(partitions: u32) -> i32 {
     i32::try_from(partitions).unwrap_or(i32::MAX) - 1
 }
 
-fn started(bench: &Bench<'_>, row: &Row, kind: Kind, partitions: u32, sites: &mut Kept) -> Result<Sample, Failure> {
-    let empty = Site::new(bench, kind, Promise::PageCache, "run")?.start(bench, PROBE, 0)?.started;
-    let site = kept(bench, row, kind, partitions, sites, |broker| broker.stop(bench))?;
-    settle(&bench.work);
+fn measure_startup(
+    bench: &Bench<'_>,
+    row: &Row,
+    kind: Kind,
+    partitions: u32,
+    sites: &mut ReusedSetups,
+) -> Result<Sample, Failure> {
+    let empty = BrokerSetup::new(bench, kind, Durability::PageCache, "run")?.start(bench, PROBE, 0)?.started;
+    let site = reused_setup(bench, row, kind, partitions, sites, |broker| broker.stop(bench))?;
+    sync_filesystem(&bench.work);
     let broker = site.start(bench, TOPIC, last(partitions))?;
     let full = broker.started;
     broker.stop(bench)?;
     Ok(Sample::from([(StartEmpty, ms(empty)), (StartFull, ms(full))]))
 }
 
-fn killed(bench: &Bench<'_>, row: &Row, kind: Kind, partitions: u32, sites: &mut Kept) -> Result<Sample, Failure> {
+fn measure_crash_recovery(
+    bench: &Bench<'_>,
+    row: &Row,
+    kind: Kind,
+    partitions: u32,
+    sites: &mut ReusedSetups,
+) -> Result<Sample, Failure> {
     let kill = |broker: Broker| {
         drop(broker);
         Ok(())
     };
-    let site = kept(bench, row, kind, partitions, sites, kill)?;
+    let site = reused_setup(bench, row, kind, partitions, sites, kill)?;
     let broker = site.start(bench, TOPIC, last(partitions))?;
     let time = broker.started;
     // Write new data for the next round to recover.
@@ -219,8 +231,8 @@ fn killed(bench: &Bench<'_>, row: &Row, kind: Kind, partitions: u32, sites: &mut
     Ok(Sample::from([(StartKilled, ms(time))]))
 }
 
-fn listed(bench: &Bench<'_>, kind: Kind) -> Result<Sample, Failure> {
-    let site = Site::new(bench, kind, Promise::PageCache, "run")?;
+fn measure_topic_list(bench: &Bench<'_>, kind: Kind) -> Result<Sample, Failure> {
+    let site = BrokerSetup::new(bench, kind, Durability::PageCache, "run")?;
     let broker = site.start(bench, PROBE, 0)?;
     let mut kafka = client(broker.address)?;
     for index in 0..LISTED {

@@ -1,6 +1,6 @@
 //! Creates background state on a broker: many idle connections, or many producer IDs.
 
-use super::super::frame::{Fixed, Producer, Template, error_at};
+use super::super::frame::{FixedFields, Producer, Template, error_at};
 use super::super::outbox::Outbox;
 use crate::failure::Failure;
 use crate::kafka::PRODUCE_VERSION_MAX;
@@ -17,7 +17,7 @@ use std::time::Duration;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 /// Maximum number of in-flight requests.
-const AHEAD: u32 = 50;
+const IN_FLIGHT_MAX: u32 = 50;
 /// Producer IDs start far above those that the broker allocates.
 const FIRST_ID: i64 = 1 << 40;
 /// Maximum size of the response to a small request.
@@ -35,7 +35,7 @@ fn connect(address: SocketAddr) -> Result<TcpStream, Failure> {
     Ok(stream)
 }
 
-fn answer(stream: &mut TcpStream) -> Result<Vec<u8>, Failure> {
+fn read_response(stream: &mut TcpStream) -> Result<Vec<u8>, Failure> {
     let mut prefix = [0; 4];
     let what = "no response from the broker";
     stream.read_exact(&mut prefix).map_err(failed(what))?;
@@ -52,7 +52,7 @@ fn answer(stream: &mut TcpStream) -> Result<Vec<u8>, Failure> {
 ///
 /// # Errors
 /// Fails if the system or the broker does not allow that many connections.
-pub fn idle(address: SocketAddr, count: u32) -> Result<Vec<TcpStream>, Failure> {
+pub fn open_idle_connections(address: SocketAddr, count: u32) -> Result<Vec<TcpStream>, Failure> {
     let header =
         RequestHeader { api_key: ApiVersions::KEY, api_version: 0, correlation_id: 1, client_id: Some("idle".into()) };
     let mut writer = Writer::new();
@@ -64,7 +64,7 @@ pub fn idle(address: SocketAddr, count: u32) -> Result<Vec<TcpStream>, Failure> 
     let open = |_| {
         let mut stream = connect(address)?;
         stream.write_all(&hello).map_err(failed("cannot send a request to the broker"))?;
-        answer(&mut stream).map(|_| stream)
+        read_response(&mut stream).map(|_| stream)
     };
     (0..count).map(open).collect()
 }
@@ -73,8 +73,8 @@ pub fn idle(address: SocketAddr, count: u32) -> Result<Vec<TcpStream>, Failure> 
 ///
 /// # Errors
 /// Fails if a write is rejected.
-pub fn introduce(address: SocketAddr, topic: &str, count: u32) -> Result<(), Failure> {
-    let fixed = Fixed {
+pub fn register_producers(address: SocketAddr, topic: &str, count: u32) -> Result<(), Failure> {
+    let fixed = FixedFields {
         topic: topic.into(),
         client_id: "crowd".into(),
         acks: -1,
@@ -89,20 +89,24 @@ pub fn introduce(address: SocketAddr, topic: &str, count: u32) -> Result<(), Fai
     let mut out = Outbox::default();
     let mut sent = 0;
     while sent < count {
-        let now = AHEAD.min(count - sent);
+        let now = IN_FLIGHT_MAX.min(count - sent);
         for n in sent..sent + now {
             let producer = Producer { id: FIRST_ID + i64::from(n), epoch: 0, sequence: 0 };
             template.put(i32::try_from(n).unwrap_or(0), 0, Some(producer), &mut out);
         }
         while !out.write(&mut stream).map_err(failed("cannot send a request to the broker"))? {}
         for _ in 0..now {
-            let frame = answer(&mut stream)?;
+            let frame = read_response(&mut stream)?;
             let code =
                 frame.get(error_at..).and_then(|rest| rest.first_chunk::<2>()).map(|code| i16::from_be_bytes(*code));
             match code {
                 Some(0) => {}
                 Some(code) => {
-                    return Err(Failure::answered(ErrorCode::from_code(code), "first write of a new producer", None));
+                    return Err(Failure::from_error_code(
+                        ErrorCode::from_code(code),
+                        "first write of a new producer",
+                        None,
+                    ));
                 }
                 None => return Err(Failure::new("BAD_ANSWER", "truncated Produce response for a new producer")),
             }

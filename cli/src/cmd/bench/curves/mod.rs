@@ -6,7 +6,7 @@ mod point;
 mod sparse;
 
 use super::compare::target::median;
-use super::compare::{Bench, SiteArgs};
+use super::compare::{Bench, RunArgs};
 use crate::args::OutputArgs;
 use crate::failure::Failure;
 use crate::ui::{Column, Ui};
@@ -76,7 +76,7 @@ pub struct Args {
     #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..=100))]
     rounds: u32,
     #[command(flatten)]
-    site: SiteArgs,
+    site: RunArgs,
     #[command(flatten)]
     pub output: OutputArgs,
 }
@@ -85,7 +85,7 @@ pub struct Args {
 #[derive(Clone, Debug, Default)]
 struct Point {
     curve: &'static str,
-    grown: String,
+    label: String,
     requests_per_sec: Vec<f64>,
     cpu_us: Vec<f64>,
     /// Cost relative to the first point.
@@ -98,7 +98,7 @@ fn rounded(value: Option<f64>) -> serde_json::Value {
 
 const COLUMNS: &[Column<Point>] = &[
     Column::new("curve", "string: the scaled dimension", |point| json!(point.curve)),
-    Column::new("point", "string: its value at this point", |point| json!(point.grown)),
+    Column::new("point", "string: its value at this point", |point| json!(point.label)),
     Column::new("requests_per_sec", "number: median", |point| rounded(median(&point.requests_per_sec))),
     Column::new("cpu_us_per_request", "number: median broker CPU time in microseconds", |point| {
         rounded(median(&point.cpu_us))
@@ -119,7 +119,7 @@ pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
     let mut points: Vec<Point> = Vec::new();
     let mut failed = None;
     for curve in Curve::ALL.into_iter().filter(|curve| args.curves.is_empty() || args.curves.contains(curve)) {
-        match drawn(ui, &bench, args, curve) {
+        match measure_curve(ui, &bench, args, curve) {
             Ok(found) => points.extend(found),
             Err(failure) => {
                 let message = format!("{}: {failure}", curve.name());
@@ -133,16 +133,16 @@ pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
 }
 
 /// Measures one curve. Each round visits every point, so that drift in machine performance affects all points equally.
-fn drawn(ui: &Ui, bench: &Bench<'_>, args: &Args, curve: Curve) -> Result<Vec<Point>, Failure> {
+fn measure_curve(ui: &Ui, bench: &Bench<'_>, args: &Args, curve: Curve) -> Result<Vec<Point>, Failure> {
     let (grown, word) = curve.points();
     let grown: Vec<u32> = grown.iter().copied().filter(|&n| args.most.is_none_or(|most| n <= most)).collect();
-    let point = |n: &u32| Point { curve: curve.name(), grown: format!("{n} {word}"), ..Point::default() };
+    let point = |n: &u32| Point { curve: curve.name(), label: format!("{n} {word}"), ..Point::default() };
     let mut points: Vec<Point> = grown.iter().map(point).collect();
     let load = point::load(args.record_size, args.records_per_batch);
     for round in 0..args.rounds {
         for (point, &n) in points.iter_mut().zip(&grown) {
             let (requests_per_sec, cpu_us) = point::measure(bench, curve, n, &load)?;
-            ui.note(format!("{} {}: {requests_per_sec:.0}/s, {cpu_us:.2} µs", round + 1, point.grown));
+            ui.note(format!("{} {}: {requests_per_sec:.0}/s, {cpu_us:.2} µs", round + 1, point.label));
             point.requests_per_sec.push(requests_per_sec);
             point.cpu_us.push(cpu_us);
         }
@@ -168,7 +168,7 @@ mod tests {
     fn growth_counts_from_the_first_point() {
         let point = |grown: &str, cpu_us: &[f64]| Point {
             curve: "log",
-            grown: grown.into(),
+            label: grown.into(),
             cpu_us: cpu_us.to_vec(),
             requests_per_sec: vec![200_000.0],
             ..Point::default()

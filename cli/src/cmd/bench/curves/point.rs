@@ -1,10 +1,10 @@
 //! Measures one point of a curve: sets up the state in kqd and then runs the workload.
 
-use super::super::compare::broker::{Kind, PROBE, Site};
-use super::super::compare::disk::{settle, warm};
+use super::super::compare::broker::{BrokerSetup, Kind, PROBE};
+use super::super::compare::disk::{sync_filesystem, warm_page_cache};
 use super::super::compare::load::{Length, produce};
 use super::super::compare::measure::Measure;
-use super::super::compare::plan::{Produce, Promise};
+use super::super::compare::plan::{Durability, Produce};
 use super::super::compare::serving::{client, make_topic};
 use super::super::compare::{Bench, broker::Broker};
 use super::{Curve, crowd, sparse};
@@ -37,7 +37,7 @@ pub fn load(record_bytes: u32, records_per_batch: u32) -> Produce {
 /// # Errors
 /// Fails if the broker or the workload fails.
 pub fn measure(bench: &Bench<'_>, curve: Curve, grown: u32, load: &Produce) -> Result<(f64, f64), Failure> {
-    let site = Site::new(bench, Kind::Kqd, Promise::PageCache, "curve")?;
+    let site = BrokerSetup::new(bench, Kind::Kqd, Durability::PageCache, "curve")?;
     let mut broker = site.start(bench, PROBE, 0)?;
     let partitions = if curve == Curve::Partitions { grown } else { 1 };
     make_topic(&mut client(broker.address)?, TOPIC, partitions)?;
@@ -53,17 +53,17 @@ pub fn measure(bench: &Bench<'_>, curve: Curve, grown: u32, load: &Produce) -> R
     }
     // The connections stay open until the measurement is done.
     let _idle = match curve {
-        Curve::Connections => crowd::idle(broker.address, grown)?,
+        Curve::Connections => crowd::open_idle_connections(broker.address, grown)?,
         _ => Vec::new(),
     };
     if curve == Curve::Producers {
-        crowd::introduce(broker.address, TOPIC, grown)?;
+        crowd::register_producers(broker.address, TOPIC, grown)?;
     }
     let plan = Produce { partitions, idempotent: curve == Curve::Producers, ..*load };
-    loaded(bench, &broker, &plan)
+    run_workload(bench, &broker, &plan)
 }
 
-fn loaded(bench: &Bench<'_>, broker: &Broker, plan: &Produce) -> Result<(f64, f64), Failure> {
+fn run_workload(bench: &Bench<'_>, broker: &Broker, plan: &Produce) -> Result<(f64, f64), Failure> {
     // Exclude the first append to each log, which has a one-time cost.
     produce(
         bench,
@@ -73,8 +73,8 @@ fn loaded(bench: &Bench<'_>, broker: &Broker, plan: &Produce) -> Result<(f64, f6
         Length::Records(u64::from(plan.partitions * plan.records_per_batch * FIRST_REQUESTS)),
     )?;
     produce(bench, broker, TOPIC, plan, Length::Time(WARM_SECONDS))?;
-    settle(&bench.work);
-    warm(&bench.work, bench.warm_bytes, &bench.stop)?;
+    sync_filesystem(&bench.work);
+    warm_page_cache(&bench.work, bench.warm_bytes, &bench.stop)?;
     let sample = produce(bench, broker, TOPIC, plan, Length::Time(bench.seconds))?;
     let of = |measure: Measure| sample.get(&measure).copied().unwrap_or(0.0);
     Ok((of(Measure::RequestsPerSec), of(Measure::CpuPerRequest)))

@@ -9,7 +9,7 @@ use kq::wire::header::encode_response;
 
 fn plan(records: u64, records_per_batch: u64) -> Plan {
     Plan {
-        fixed: Fixed {
+        fixed: FixedFields {
             topic: "t".into(),
             client_id: "kq".into(),
             acks: -1,
@@ -23,20 +23,20 @@ fn plan(records: u64, records_per_batch: u64) -> Plan {
         rate: None,
         duration: None,
         in_flight: 2,
-        patience: Duration::from_secs(30),
+        request_timeout: Duration::from_secs(30),
     }
 }
 
-fn writing(plan: Plan, lanes: Vec<Lane>) -> Writing {
+fn writing(plan: Plan, lanes: Vec<ProducerConnection>) -> ProduceLoad {
     let reporter = Reporter::new(Progress::new("", 0, false), Duration::from_secs(3_600), false);
-    Writing::new(plan, Values::of_size(10, 4), lanes, reporter)
+    ProduceLoad::new(plan, Values::of_size(10, 4), lanes, reporter)
 }
 
 /// A decoded request: correlation ID, partition, base sequence and record count.
-type Asked = (i32, i32, i32, i32);
+type DecodedRequest = (i32, i32, i32, i32);
 
 /// Decodes the request in `out`.
-fn sent(out: &mut Outbox) -> Asked {
+fn sent(out: &mut Outbox) -> DecodedRequest {
     let mut bytes = Vec::new();
     assert!(out.write(&mut bytes).unwrap());
     let mut reader = Reader::new(&bytes[4..]);
@@ -57,7 +57,7 @@ fn answer(correlation_id: i32, error: ErrorCode) -> Vec<u8> {
 }
 
 /// Sends all requests that are ready at `now`.
-fn send(writing: &mut Writing, now: Instant) -> Vec<(usize, Asked)> {
+fn send(writing: &mut ProduceLoad, now: Instant) -> Vec<(usize, DecodedRequest)> {
     let mut all = Vec::new();
     while let Some(connection) = writing.ready(now) {
         let mut out = Outbox::default();
@@ -69,7 +69,7 @@ fn send(writing: &mut Writing, now: Instant) -> Vec<(usize, Asked)> {
 
 #[test]
 fn the_window_is_kept_and_the_rest_is_smaller() {
-    let mut writing = writing(plan(10, 4), vec![Lane::new(vec![0, 1], 1, Some((5, 0)))]);
+    let mut writing = writing(plan(10, 4), vec![ProducerConnection::new(vec![0, 1], 1, Some((5, 0)))]);
     let now = Instant::now();
     assert_eq!(send(&mut writing, now), [(0, (1, 1, 0, 4)), (0, (2, 0, 0, 4))]);
     assert!(!writing.is_done());
@@ -85,7 +85,7 @@ fn the_window_is_kept_and_the_rest_is_smaller() {
 
 #[test]
 fn refusals_and_broken_connections_are_counted() {
-    let lanes = vec![Lane::new(vec![0], 0, None), Lane::new(vec![1], 0, None)];
+    let lanes = vec![ProducerConnection::new(vec![0], 0, None), ProducerConnection::new(vec![1], 0, None)];
     let mut writing = writing(plan(40, 4), lanes);
     let now = Instant::now();
     assert_eq!(send(&mut writing, now).len(), 4);
@@ -101,8 +101,9 @@ fn refusals_and_broken_connections_are_counted() {
 }
 
 #[test]
-fn at_a_given_rate_waiting_counts() {
-    let mut writing = writing(Plan { rate: Some(1_000.0), ..plan(8, 1) }, vec![Lane::new(vec![0], 0, None)]);
+fn open_loop_latency_includes_queueing() {
+    let mut writing =
+        writing(Plan { rate: Some(1_000.0), ..plan(8, 1) }, vec![ProducerConnection::new(vec![0], 0, None)]);
     let began = Instant::now();
     let ms = |n: u64| began + Duration::from_millis(n);
     assert_eq!(send(&mut writing, ms(0)).len(), 1);
@@ -118,8 +119,8 @@ fn at_a_given_rate_waiting_counts() {
 }
 
 #[test]
-fn time_ends_it_too() {
-    let lanes = vec![Lane::new(vec![0], 0, None)];
+fn duration_limit_ends_the_run() {
+    let lanes = vec![ProducerConnection::new(vec![0], 0, None)];
     let mut writing = writing(Plan { duration: Some(Duration::from_secs(1)), ..plan(u64::MAX, 4) }, lanes);
     let began = Instant::now();
     assert_eq!(send(&mut writing, began).len(), 2);
@@ -132,10 +133,10 @@ fn time_ends_it_too() {
 }
 
 #[test]
-fn without_acknowledgements_a_sign_tells_that_all_was_read() {
+fn acks_0_ends_with_a_barrier_request() {
     let mut unacknowledged = plan(4, 2);
     unacknowledged.fixed.acks = 0;
-    let mut writing = writing(unacknowledged, vec![Lane::new(vec![0], 0, None)]);
+    let mut writing = writing(unacknowledged, vec![ProducerConnection::new(vec![0], 0, None)]);
     let now = Instant::now();
     assert_eq!(send(&mut writing, now).len(), 2);
     assert!(writing.written(now, 0));
@@ -151,7 +152,7 @@ fn without_acknowledgements_a_sign_tells_that_all_was_read() {
 
 #[test]
 fn an_answer_that_does_not_come_is_noticed() {
-    let mut writing = writing(plan(4, 4), vec![Lane::new(vec![0], 0, None)]);
+    let mut writing = writing(plan(4, 4), vec![ProducerConnection::new(vec![0], 0, None)]);
     let now = Instant::now();
     send(&mut writing, now);
     assert_eq!(writing.tick(now + Duration::from_secs(29)), None);

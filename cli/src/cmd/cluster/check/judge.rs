@@ -1,7 +1,7 @@
 //! Evaluates the collected host facts and suggests fixes. Only checks that apply to kqd are included: it does not
 //! memory-map indexes, so `vm.max_map_count` is irrelevant, and it sets its own listen backlog.
 
-use super::look::Seen;
+use super::look::HostFacts;
 use super::{Category, Fix, Row};
 use crate::topology::{Node, Topology};
 
@@ -24,7 +24,7 @@ pub enum Verdict {
 }
 
 impl Verdict {
-    pub fn word(self) -> &'static str {
+    pub fn as_str(self) -> &'static str {
         match self {
             Verdict::Pass => "pass",
             Verdict::Warn => "warn",
@@ -38,12 +38,12 @@ impl Verdict {
 }
 
 /// The check results collected for one host.
-struct Sheet<'a> {
+struct HostReport<'a> {
     host: &'a str,
     rows: Vec<Row>,
 }
 
-impl Sheet<'_> {
+impl HostReport<'_> {
     fn add(
         &mut self,
         category: Category,
@@ -60,14 +60,14 @@ impl Sheet<'_> {
 }
 
 /// Evaluates each host, on its own and against the other hosts.
-pub fn judge(topology: &Topology, all: &[Seen]) -> Vec<Row> {
-    let ahead = middle(all.iter().map(|seen| seen.clock.us));
+pub fn evaluate(topology: &Topology, all: &[HostFacts]) -> Vec<Row> {
+    let ahead = median(all.iter().map(|seen| seen.clock.us));
     let clusters: Vec<&str> =
-        all.iter().flat_map(|seen| seen.found.disks.iter().filter_map(|disk| disk.cluster.as_deref())).collect();
+        all.iter().flat_map(|seen| seen.inspection.disks.iter().filter_map(|disk| disk.cluster.as_deref())).collect();
     let mut rows = Vec::new();
     for seen in all {
         let Some(node) = topology.node(&seen.host) else { continue };
-        let mut sheet = Sheet { host: &seen.host, rows: Vec::new() };
+        let mut sheet = HostReport { host: &seen.host, rows: Vec::new() };
         machine(&mut sheet, seen);
         disks(&mut sheet, seen, node, clusters.first().copied());
         clock(&mut sheet, seen, ahead, all.len());
@@ -77,12 +77,12 @@ pub fn judge(topology: &Topology, all: &[Seen]) -> Vec<Row> {
     rows
 }
 
-fn machine(sheet: &mut Sheet<'_>, seen: &Seen) {
+fn machine(sheet: &mut HostReport<'_>, seen: &HostFacts) {
     use Category::{Net, Os, Ssh};
     use Verdict::Warn;
-    let by_hand = |what: &str| Fix::ByHand(what.to_owned());
-    let found = &seen.found;
-    let slow = seen.took.as_millis();
+    let by_hand = |what: &str| Fix::Manual(what.to_owned());
+    let found = &seen.inspection;
+    let slow = seen.connect_time.as_millis();
     let fix = by_hand("check DNS and UseDNS in sshd_config");
     sheet.add(Ssh, "connection time", Warn.unless(slow <= SLOW_MS), format!("{slow} ms"), "at most 1 s", fix);
     if !seen.systemd {
@@ -109,10 +109,10 @@ fn machine(sheet: &mut Sheet<'_>, seen: &Seen) {
     }
 }
 
-fn disks(sheet: &mut Sheet<'_>, seen: &Seen, node: &Node, cluster: Option<&str>) {
+fn disks(sheet: &mut HostReport<'_>, seen: &HostFacts, node: &Node, cluster: Option<&str>) {
     use Category::Disk;
     use Verdict::{Fail, Pass, Warn};
-    match &seen.folders {
+    match &seen.missing_dirs {
         Ok(missing) => {
             let value =
                 if missing.is_empty() { "there".to_owned() } else { format!("missing: {}", missing.join(", ")) };
@@ -120,16 +120,16 @@ fn disks(sheet: &mut Sheet<'_>, seen: &Seen, node: &Node, cluster: Option<&str>)
         }
         Err(failure) => {
             let value = [&failure.message].into_iter().chain(&failure.causes).map(String::as_str).collect::<Vec<_>>();
-            let fix = failure.hint.clone().map_or(Fix::None, Fix::ByHand);
+            let fix = failure.hint.clone().map_or(Fix::None, Fix::Manual);
             sheet.add(Disk, "user and directories", Fail, value.join(": "), "writable", fix);
         }
     }
-    for disk in &seen.found.disks {
+    for disk in &seen.inspection.disks {
         let path = disk.path.display();
         let free = disk.free_bytes * 100 / disk.total_bytes.max(1);
         let verdict = if free < 5 { Fail } else { Warn.unless(free >= 15) };
         let value = format!("{free} % of {} GiB", disk.total_bytes >> 30);
-        let fix = Fix::ByHand("free up space, or reduce log.retention".to_owned());
+        let fix = Fix::Manual("free up space, or reduce log.retention".to_owned());
         sheet.add(Disk, &format!("free space in {path}"), verdict, value, "15 % or more", fix);
         if !node.data_dirs.contains(&disk.path) {
             continue;
@@ -139,15 +139,15 @@ fn disks(sheet: &mut Sheet<'_>, seen: &Seen, node: &Node, cluster: Option<&str>)
             kind if kind.starts_with("nfs") || kind == "cifs" || kind == "9p" => Fail,
             _ => Warn,
         };
-        let fix = Fix::ByHand("put data_dirs on a local disk".to_owned());
+        let fix = Fix::Manual("put data_dirs on a local disk".to_owned());
         sheet.add(Disk, &format!("file system of {path}"), verdict, &disk.kind, "ext4 or xfs", fix);
         let own = disk.mount.as_os_str() != "/";
-        let fix = Fix::ByHand("use a dedicated data disk, so that logs cannot fill the root file system".to_owned());
+        let fix = Fix::Manual("use a dedicated data disk, so that logs cannot fill the root file system".to_owned());
         let value = disk.mount.display().to_string();
         sheet.add(Disk, &format!("mount point of {path}"), Warn.unless(own), value, "not /", fix);
         if let (Some(id), Some(other)) = (disk.node, &disk.cluster) {
             let well = id == node.id && cluster.is_none_or(|cluster| cluster == other);
-            let fix = Fix::ByHand(format!(
+            let fix = Fix::Manual(format!(
                 "{path} belongs to another node or cluster: use another directory, or correct the node id"
             ));
             let want = format!("node {} of {}", node.id, cluster.unwrap_or(other));
@@ -163,10 +163,10 @@ fn disks(sheet: &mut Sheet<'_>, seen: &Seen, node: &Node, cluster: Option<&str>)
     }
 }
 
-fn clock(sheet: &mut Sheet<'_>, seen: &Seen, ahead_us: i64, of: usize) {
+fn clock(sheet: &mut HostReport<'_>, seen: &HostFacts, ahead_us: i64, of: usize) {
     use Category::Time;
-    let fix = Fix::ByHand("install chrony, or run `timedatectl set-ntp true`".to_owned());
-    let kept = seen.found.clock_kept.map_or("unknown", |kept| if kept { "yes" } else { "no" });
+    let fix = Fix::Manual("install chrony, or run `timedatectl set-ntp true`".to_owned());
+    let kept = seen.inspection.clock_kept.map_or("unknown", |kept| if kept { "yes" } else { "no" });
     sheet.add(Time, "clock synchronization", Verdict::Warn.unless(kept != "no"), kept, "yes", fix.clone());
     if of > 1 {
         let off = seen.clock.us - ahead_us;
@@ -178,16 +178,16 @@ fn clock(sheet: &mut Sheet<'_>, seen: &Seen, ahead_us: i64, of: usize) {
     }
 }
 
-fn network(sheet: &mut Sheet<'_>, seen: &Seen, node: &Node, all: &[Seen]) {
+fn network(sheet: &mut HostReport<'_>, seen: &HostFacts, node: &Node, all: &[HostFacts]) {
     use Category::{Net, Os, Port};
     use Verdict::{Fail, Warn};
-    let unknown = &seen.found.unknown_names;
+    let unknown = &seen.inspection.unknown_names;
     let value = if unknown.is_empty() { "all".to_owned() } else { format!("cannot resolve {}", unknown.join(", ")) };
-    let fix = Fix::ByHand("add the names to DNS or /etc/hosts, or set `address` in the topology".to_owned());
+    let fix = Fix::Manual("add the names to DNS or /etc/hosts, or set `address` in the topology".to_owned());
     sheet.add(Net, "hostname resolution", Fail.unless(unknown.is_empty()), value, "all", fix);
     for port in super::look::ports(node) {
-        let by = seen.found.taken.iter().find(|(taken, _)| *taken == port).map(|(_, by)| by.as_str());
-        let fix = Fix::ByHand("stop the process that uses the port, or choose another port in the topology".to_owned());
+        let by = seen.inspection.taken.iter().find(|(taken, _)| *taken == port).map(|(_, by)| by.as_str());
+        let fix = Fix::Manual("stop the process that uses the port, or choose another port in the topology".to_owned());
         let check = format!("port {port} is free");
         sheet.add(Port, &check, Fail.unless(by.is_none()), by.unwrap_or("yes"), "yes, or used by kqd", fix);
         if all.len() < 2 {
@@ -195,25 +195,27 @@ fn network(sheet: &mut Sheet<'_>, seen: &Seen, node: &Node, all: &[Seen]) {
         }
         let closed: Vec<String> = all
             .iter()
-            .flat_map(|other| other.closed.iter().map(move |(host, port, why)| (&other.host, host, port, why)))
+            .flat_map(|other| {
+                other.unreachable_ports.iter().map(move |(host, port, why)| (&other.host, host, port, why))
+            })
             .filter(|(_, host, closed, _)| **host == seen.host && **closed == port)
             .map(|(from, _, _, why)| format!("not from {from} ({why})"))
             .collect();
         let value = if closed.is_empty() { "from all nodes".to_owned() } else { closed.join(", ") };
-        let fix = Fix::ByHand(format!("open the port, for example: firewall-cmd --permanent --add-port={port}/tcp"));
+        let fix = Fix::Manual(format!("open the port, for example: firewall-cmd --permanent --add-port={port}/tcp"));
         let check = format!("port {port} is reachable");
         sheet.add(Port, &check, Fail.unless(closed.is_empty()), value, "from all nodes", fix);
     }
-    let versions: Vec<&String> = all.iter().flat_map(|seen| &seen.found.versions).collect();
-    if let [own, ..] = seen.found.versions.as_slice() {
+    let versions: Vec<&String> = all.iter().flat_map(|seen| &seen.inspection.versions).collect();
+    if let [own, ..] = seen.inspection.versions.as_slice() {
         let same = versions.iter().all(|version| *version == own);
-        let fix = Fix::ByHand("run `kq cluster upgrade` to put all nodes on one version".to_owned());
+        let fix = Fix::Manual("run `kq cluster upgrade` to put all nodes on one version".to_owned());
         sheet.add(Os, "kqd version", Warn.unless(same), own, "same on all nodes", fix);
     }
 }
 
 /// Returns the median, so that one wrong clock does not make the others look wrong.
-fn middle(values: impl Iterator<Item = i64>) -> i64 {
+fn median(values: impl Iterator<Item = i64>) -> i64 {
     let mut values: Vec<i64> = values.collect();
     values.sort_unstable();
     values.get(values.len() / 2).copied().unwrap_or(0)
@@ -221,37 +223,37 @@ fn middle(values: impl Iterator<Item = i64>) -> i64 {
 
 #[cfg(test)]
 mod tests {
-    use super::super::look::Offset;
+    use super::super::look::ClockOffset;
     use super::*;
-    use crate::agent::inspect::Found;
+    use crate::agent::inspect::HostInspection;
     use std::path::Path;
     use std::time::Duration;
 
-    fn seen(host: &str, clock: Offset) -> Seen {
-        let found = Found { memory_bytes: 1 << 30, ..Found::default() };
-        Seen {
+    fn seen(host: &str, clock: ClockOffset) -> HostFacts {
+        let found = HostInspection { memory_bytes: 1 << 30, ..HostInspection::default() };
+        HostFacts {
             host: host.into(),
-            took: Duration::ZERO,
-            found,
-            folders: Ok(Vec::new()),
+            connect_time: Duration::ZERO,
+            inspection: found,
+            missing_dirs: Ok(Vec::new()),
             systemd: true,
             clock,
-            closed: Vec::new(),
+            unreachable_ports: Vec::new(),
         }
     }
 
     #[test]
-    fn one_clock_that_is_wrong_is_told_apart_from_a_slow_way() {
+    fn clock_skew_is_distinguished_from_network_delay() {
         let text = "[cluster]\nname = \"t\"\n[[nodes]]\nid = 1\nhost = \"a\"\n[[nodes]]\nid = 2\nhost = \"b\"\n\
                     [[nodes]]\nid = 3\nhost = \"c\"\n[[nodes]]\nid = 4\nhost = \"d\"\n";
         let topology = Topology::read(Path::new("cluster.toml"), text).unwrap();
         let clocks = [(1_000, 100), (0, 100), (900_000, 100), (-900_000, 800_000)];
-        let all: Vec<Seen> = ["a", "b", "c", "d"]
+        let all: Vec<HostFacts> = ["a", "b", "c", "d"]
             .iter()
             .zip(clocks)
-            .map(|(host, (us, error_us))| seen(host, Offset { us, error_us }))
+            .map(|(host, (us, error_us))| seen(host, ClockOffset { us, error_us }))
             .collect();
-        let rows = judge(&topology, &all);
+        let rows = evaluate(&topology, &all);
         let failed: Vec<(&str, &str)> = rows
             .iter()
             .filter(|row| row.verdict == Verdict::Fail)
@@ -261,12 +263,12 @@ mod tests {
     }
 
     #[test]
-    fn a_closed_door_is_told_of_the_host_that_nobody_reaches() {
+    fn closed_port_is_reported_on_the_unreachable_host() {
         let text = "[cluster]\nname = \"t\"\n[[nodes]]\nid = 1\nhost = \"a\"\n[[nodes]]\nid = 2\nhost = \"b\"\n";
         let topology = Topology::read(Path::new("cluster.toml"), text).unwrap();
-        let mut all = vec![seen("a", Offset::default()), seen("b", Offset::default())];
-        all[0].closed.push(("b".into(), 9092, "timed out".into()));
-        let rows = judge(&topology, &all);
+        let mut all = vec![seen("a", ClockOffset::default()), seen("b", ClockOffset::default())];
+        all[0].unreachable_ports.push(("b".into(), 9092, "timed out".into()));
+        let rows = evaluate(&topology, &all);
         let failed: Vec<&Row> = rows.iter().filter(|row| row.verdict == Verdict::Fail).collect();
         assert_eq!((failed.len(), failed[0].node.as_str()), (1, "b"));
         assert_eq!(failed[0].value, "not from a (timed out)");

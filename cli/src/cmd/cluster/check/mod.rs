@@ -11,8 +11,8 @@ use crate::host::each;
 use crate::plan::{Intent, Record};
 use crate::topology::{HostArgs, Topology};
 use crate::ui::{Column, Ui};
-use judge::{Verdict, judge};
-use look::{Seen, look, repair};
+use judge::{Verdict, evaluate};
+use look::{HostFacts, collect, repair};
 use serde_json::json;
 use std::time::Instant;
 
@@ -65,7 +65,7 @@ pub enum Fix {
     /// The check passed, or no fix is known.
     None,
     /// Instructions for the user.
-    ByHand(String),
+    Manual(String),
     /// `--fix` creates the user and the directories.
     Prepare,
     /// `--fix` sets this kernel parameter.
@@ -78,12 +78,12 @@ const COLUMNS: &[Column<Row>] = &[
         json!(format!("{:?}", r.category).to_lowercase())
     }),
     Column::new("check", "string: name of the check", |r| json!(r.check)),
-    Column::new("result", "string: pass, warn, fail", |r| json!(r.verdict.word())),
+    Column::new("result", "string: pass, warn, fail", |r| json!(r.verdict.as_str())),
     Column::new("value", "string: observed value", |r| json!(r.value)),
     Column::new("want", "string: expected value", |r| json!(r.want)),
     Column::new("fix", "string or null: suggested fix", |r| match &r.fix {
         Fix::None => json!(null),
-        Fix::ByHand(what) => json!(what),
+        Fix::Manual(what) => json!(what),
         Fix::Prepare => json!("--fix creates them"),
         Fix::Tune(name, value) => json!(format!("--fix, or sysctl -w {name}={value}")),
     }),
@@ -95,19 +95,19 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     }
     let topology = args.hosts.topology()?;
     let hosts: Vec<String> = args.hosts.choose(Some(&topology))?.into_iter().map(|target| target.host).collect();
-    let (mut rows, mut failures) = all(args, &topology, &hosts);
+    let (mut rows, mut failures) = check_all(args, &topology, &hosts);
     if args.fix {
         let mut stuck = Vec::new();
         let wrong = |row: &Row| row.verdict != Verdict::Pass && matches!(row.fix, Fix::Prepare | Fix::Tune(..));
         let before: Vec<Row> = rows.iter().filter(|row| wrong(row)).cloned().collect();
         if !before.is_empty() {
-            stuck = mend(ctx, args, &topology, &before)?;
-            (rows, failures) = all(args, &topology, &hosts);
+            stuck = apply_fixes(ctx, args, &topology, &before)?;
+            (rows, failures) = check_all(args, &topology, &hosts);
         }
         for row in &before {
             let now = rows.iter().find(|now| (&now.node, &now.check) == (&row.node, &row.check));
-            let now = now.map_or("gone", |now| now.verdict.word());
-            ui.note(format!("{}: {} was {}, now {now}", row.node, row.check, row.verdict.word()));
+            let now = now.map_or("gone", |now| now.verdict.as_str());
+            ui.note(format!("{}: {} was {}, now {now}", row.node, row.check, row.verdict.as_str()));
         }
         // Do not report a host twice if it is still unreachable.
         stuck.retain(|stuck| !failures.iter().any(|failure| failure.host == stuck.host));
@@ -125,22 +125,22 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
 }
 
 /// Applies the automatic fixes. Returns the failures of the hosts that could not be repaired.
-fn mend(ctx: &Ctx, args: &Args, topology: &Topology, wrong: &[Row]) -> Result<Vec<Failure>, Failure> {
+fn apply_fixes(ctx: &Ctx, args: &Args, topology: &Topology, wrong: &[Row]) -> Result<Vec<Failure>, Failure> {
     const STEP: &str = "Repair";
     let mut hosts: Vec<&str> = wrong.iter().map(|row| row.node.as_str()).collect();
     hosts.sort_unstable();
     hosts.dedup();
     let title = format!("repair hosts of cluster {}", topology.name);
     let steps = vec![(STEP.to_owned(), hosts.iter().map(|host| (*host).to_owned()).collect())];
-    let intent = Intent { cluster: topology, title: &title, steps, settled: &[] };
+    let intent = Intent { cluster: topology, title: &title, steps, resume_args: &[] };
     let record = Record::open(intent, ctx.resumes.as_deref())?;
     let repaired = each(&hosts, args.hosts.concurrency(), |host| {
         let began = Instant::now();
         let own: Vec<&Row> = wrong.iter().filter(|row| row.node == *host).collect();
         let fixes: Vec<&Fix> = own.iter().map(|row| &row.fix).collect();
-        let result = repair(topology, host, args.hosts.reach(), &record, &fixes);
+        let result = repair(topology, host, args.hosts.connect_options(), &record, &fixes);
         let checks = own.iter().map(|row| row.check.as_str()).collect::<Vec<_>>().join(", ");
-        record.through(STEP, host, result.as_ref().map(|()| checks), began.elapsed())?;
+        record.record_step(STEP, host, result.as_ref().map(|()| checks), began.elapsed())?;
         result
     });
     let failures: Vec<Failure> = repaired.into_iter().filter_map(Result::err).collect();
@@ -150,15 +150,15 @@ fn mend(ctx: &Ctx, args: &Args, topology: &Topology, wrong: &[Row]) -> Result<Ve
 }
 
 /// Inspects all hosts and returns the results in the selected categories.
-fn all(args: &Args, topology: &Topology, hosts: &[String]) -> (Vec<Row>, Vec<Failure>) {
-    let (mut seen, mut failures) = (Vec::<Seen>::new(), Vec::new());
-    for looked in look(topology, hosts, args.hosts.reach(), args.hosts.concurrency()) {
+fn check_all(args: &Args, topology: &Topology, hosts: &[String]) -> (Vec<Row>, Vec<Failure>) {
+    let (mut seen, mut failures) = (Vec::<HostFacts>::new(), Vec::new());
+    for looked in collect(topology, hosts, args.hosts.connect_options(), args.hosts.concurrency()) {
         match looked {
             Ok(one) => seen.push(one),
             Err(failure) => failures.push(failure),
         }
     }
-    let mut rows = judge(topology, &seen);
+    let mut rows = evaluate(topology, &seen);
     rows.retain(|row| args.category.is_empty() || args.category.contains(&row.category));
     (rows, failures)
 }

@@ -11,7 +11,7 @@ use kq::wire::consumer_protocol::{AssignedPartitions, ConsumerProtocolAssignment
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Assigns the partitions of all subscribed topics to the members.
-pub(super) fn deal(
+pub(super) fn assign(
     kafka: &mut Kafka,
     joined: &JoinGroupResponse<'_>,
 ) -> Result<Vec<SyncGroupRequestAssignment<'static>>, Failure> {

@@ -16,7 +16,7 @@ use kq::api::heartbeat::{Heartbeat, HeartbeatRequest};
 use kq::api::join_group::{JoinGroup, JoinGroupRequest, JoinGroupRequestProtocol};
 use kq::api::leave_group::{LeaveGroup, LeaveGroupRequest, MemberIdentity};
 use kq::api::sync_group::{SyncGroup, SyncGroupRequest};
-use kq::client::Answer;
+use kq::client::Response;
 use kq::error::ErrorCode;
 use kq::wire::consumer_protocol::{
     AssignedPartitions, ConsumerProtocolAssignment, ConsumerProtocolSubscription, PROTOCOL_TYPE,
@@ -31,15 +31,15 @@ const PROTOCOL: &str = "range";
 /// The version of the subscription and assignment format, which all clients can read.
 const EMBEDDED_VERSION: i16 = 1;
 /// Interval between checks for Ctrl-C while waiting.
-const LOOK: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Extra time beyond the rebalance timeout before the connection is considered dead.
 const JOIN_SLACK: Duration = Duration::from_secs(5);
 /// Time allowed for leaving the group. The command exits after it regardless.
-const LEAVE_PATIENCE: Duration = Duration::from_secs(5);
+const LEAVE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Group membership timeouts and intervals.
 #[derive(Clone, Copy, Debug)]
-pub struct Times {
+pub struct GroupTimeouts {
     /// `session.timeout.ms`
     pub session: Duration,
     /// `max.poll.interval.ms`: how long a rebalance waits for members.
@@ -50,11 +50,11 @@ pub struct Times {
 
 /// The outcome of a heartbeat or commit.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub enum Word {
+pub enum MemberStatus {
     /// The assignment is still valid.
-    Stay,
+    Stable,
     /// The request did not reach the coordinator and can be retried.
-    Unheard,
+    CoordinatorUnreachable,
     /// The group is rebalancing, and the member must rejoin.
     Rejoin,
 }
@@ -63,26 +63,26 @@ pub enum Word {
 pub struct Member {
     group: String,
     instance: Option<String>,
-    times: Times,
+    timeouts: GroupTimeouts,
     interrupted: Arc<AtomicBool>,
     id: String,
     generation: i32,
     link: Option<Link>,
-    beat: Instant,
+    last_heartbeat: Instant,
 }
 
 impl Member {
     /// Creates a member that has not joined yet.
-    pub fn new(group: &str, instance: Option<&str>, times: Times, interrupted: Arc<AtomicBool>) -> Member {
+    pub fn new(group: &str, instance: Option<&str>, times: GroupTimeouts, interrupted: Arc<AtomicBool>) -> Member {
         Member {
             group: group.into(),
             instance: instance.map(Into::into),
-            times,
+            timeouts: times,
             interrupted,
             id: String::new(),
             generation: -1,
             link: None,
-            beat: Instant::now(),
+            last_heartbeat: Instant::now(),
         }
     }
 
@@ -103,14 +103,14 @@ impl Member {
                 Ok(Attempt::Joined(partitions)) => return Ok(Some(partitions)),
                 Ok(Attempt::Interrupted) => return Ok(None),
                 // Another rebalance or a new member ID counts as progress, so the deadline is extended.
-                Ok(Attempt::Again) => deadline = Instant::now() + kafka.settings().timeout,
-                Ok(Attempt::Lost(failure)) => {
+                Ok(Attempt::Retry) => deadline = Instant::now() + kafka.settings().timeout,
+                Ok(Attempt::CoordinatorLost(failure)) => {
                     ui.detail(format!("{}; rediscovering the coordinator", failure.message));
                     self.link = None;
                     if Instant::now() >= deadline {
                         return Err(failure);
                     }
-                    std::thread::sleep(LOOK);
+                    std::thread::sleep(POLL_INTERVAL);
                 }
                 Err(failure) => return Err(failure),
             }
@@ -127,8 +127,8 @@ impl Member {
         };
         let request = JoinGroupRequest {
             group_id: self.group.clone().into(),
-            session_timeout_ms: millis(self.times.session),
-            rebalance_timeout_ms: millis(self.times.rebalance),
+            session_timeout_ms: millis(self.timeouts.session),
+            rebalance_timeout_ms: millis(self.timeouts.rebalance),
             member_id: self.id.clone().into(),
             group_instance_id: self.instance.clone().map(Into::into),
             protocol_type: PROTOCOL_TYPE.into(),
@@ -138,10 +138,10 @@ impl Member {
             }],
             reason: None,
         };
-        let answer = match self.ask::<JoinGroup>(kafka, &request, i16::MAX)? {
-            Asked::Answer(answer) => answer,
-            Asked::Interrupted => return Ok(Attempt::Interrupted),
-            Asked::Broken(failure) => return Ok(Attempt::Lost(failure)),
+        let answer = match self.call_coordinator::<JoinGroup>(kafka, &request, i16::MAX)? {
+            CoordinatorReply::Response(answer) => answer,
+            CoordinatorReply::Interrupted => return Ok(Attempt::Interrupted),
+            CoordinatorReply::Failed(failure) => return Ok(Attempt::CoordinatorLost(failure)),
         };
         let joined = answer.read()?;
         let code = ErrorCode::from_code(joined.error_code);
@@ -149,14 +149,14 @@ impl Member {
             ErrorCode::None => {}
             ErrorCode::MemberIdRequired => {
                 self.id = joined.member_id.to_string();
-                return Ok(Attempt::Again);
+                return Ok(Attempt::Retry);
             }
-            code => return self.refused(code),
+            code => return self.handle_join_error(code),
         }
         self.id = joined.member_id.to_string();
         self.generation = joined.generation_id;
         let leads = joined.leader == joined.member_id && !joined.skip_assignment;
-        let assignments = if leads { lead::deal(kafka, &joined)? } else { Vec::new() };
+        let assignments = if leads { lead::assign(kafka, &joined)? } else { Vec::new() };
         let request = SyncGroupRequest {
             group_id: self.group.clone().into(),
             generation_id: self.generation,
@@ -166,15 +166,15 @@ impl Member {
             protocol_name: joined.protocol_name.clone(),
             assignments,
         };
-        let answer = match self.ask::<SyncGroup>(kafka, &request, i16::MAX)? {
-            Asked::Answer(answer) => answer,
-            Asked::Interrupted => return Ok(Attempt::Interrupted),
-            Asked::Broken(failure) => return Ok(Attempt::Lost(failure)),
+        let answer = match self.call_coordinator::<SyncGroup>(kafka, &request, i16::MAX)? {
+            CoordinatorReply::Response(answer) => answer,
+            CoordinatorReply::Interrupted => return Ok(Attempt::Interrupted),
+            CoordinatorReply::Failed(failure) => return Ok(Attempt::CoordinatorLost(failure)),
         };
         let synced = answer.read()?;
         let code = ErrorCode::from_code(synced.error_code);
         if !code.is_none() {
-            return self.refused(code);
+            return self.handle_join_error(code);
         }
         let (_, assignment) = ConsumerProtocolAssignment::from_bytes(&synced.assignment).map_err(|error| {
             Failure::new("BAD_ANSWER", format!("group {}: cannot parse the assignment", self.group)).because(error)
@@ -185,7 +185,7 @@ impl Member {
         };
         let mut partitions: Vec<TopicPartition> = assignment.assigned_partitions.iter().flat_map(given).collect();
         partitions.sort();
-        self.beat = Instant::now();
+        self.last_heartbeat = Instant::now();
         let shown: Vec<String> = partitions.iter().map(|place| format!("{}-{}", place.0, place.1)).collect();
         ui.detail(format!(
             "group {}, generation {}: {} was assigned {} partition(s): {}",
@@ -199,7 +199,7 @@ impl Member {
     }
 
     /// Maps an error code from the coordinator to the next step in joining.
-    fn refused(&mut self, code: ErrorCode) -> Result<Attempt, Failure> {
+    fn handle_join_error(&mut self, code: ErrorCode) -> Result<Attempt, Failure> {
         let failure = explain(code, format!("group {}", self.group), None);
         match code {
             ErrorCode::UnknownMemberId | ErrorCode::IllegalGeneration => {
@@ -207,12 +207,12 @@ impl Member {
                     self.id.clear();
                 }
                 self.generation = -1;
-                Ok(Attempt::Again)
+                Ok(Attempt::Retry)
             }
-            ErrorCode::RebalanceInProgress => Ok(Attempt::Again),
+            ErrorCode::RebalanceInProgress => Ok(Attempt::Retry),
             ErrorCode::NotCoordinator
             | ErrorCode::CoordinatorNotAvailable
-            | ErrorCode::CoordinatorLoadInProgress => Ok(Attempt::Lost(failure)),
+            | ErrorCode::CoordinatorLoadInProgress => Ok(Attempt::CoordinatorLost(failure)),
             ErrorCode::InconsistentGroupProtocol => Err(failure.hint(format!(
                 "kq supports only the {PROTOCOL} assignor; `kq group describe {} --state` shows the group's assignor",
                 self.group
@@ -232,36 +232,36 @@ impl Member {
     ///
     /// # Errors
     /// Fails on a fatal group error, such as being fenced.
-    pub fn heartbeat(&mut self, kafka: &mut Kafka) -> Result<Word, Failure> {
-        if self.beat.elapsed() < self.times.heartbeat {
-            return Ok(Word::Stay);
+    pub fn heartbeat(&mut self, kafka: &mut Kafka) -> Result<MemberStatus, Failure> {
+        if self.last_heartbeat.elapsed() < self.timeouts.heartbeat {
+            return Ok(MemberStatus::Stable);
         }
-        self.beat = Instant::now();
+        self.last_heartbeat = Instant::now();
         let request = HeartbeatRequest {
             group_id: self.group.clone().into(),
             generation_id: self.generation,
             member_id: self.id.clone().into(),
             group_instance_id: self.instance.clone().map(Into::into),
         };
-        match self.ask::<Heartbeat>(kafka, &request, i16::MAX)? {
-            Asked::Answer(answer) => {
+        match self.call_coordinator::<Heartbeat>(kafka, &request, i16::MAX)? {
+            CoordinatorReply::Response(answer) => {
                 let code = answer.read()?.error_code;
-                self.told(ErrorCode::from_code(code))
+                self.status_for(ErrorCode::from_code(code))
             }
             // The next heartbeat rediscovers the coordinator. The session timeout spans several heartbeats.
-            Asked::Interrupted | Asked::Broken(_) => Ok(Word::Unheard),
+            CoordinatorReply::Interrupted | CoordinatorReply::Failed(_) => Ok(MemberStatus::CoordinatorUnreachable),
         }
     }
 
     /// Maps the error code of a heartbeat or commit to the member's status.
-    fn told(&mut self, code: ErrorCode) -> Result<Word, Failure> {
+    fn status_for(&mut self, code: ErrorCode) -> Result<MemberStatus, Failure> {
         match code {
-            ErrorCode::None => Ok(Word::Stay),
-            code => match self.refused(code)? {
-                Attempt::Again => Ok(Word::Rejoin),
+            ErrorCode::None => Ok(MemberStatus::Stable),
+            code => match self.handle_join_error(code)? {
+                Attempt::Retry => Ok(MemberStatus::Rejoin),
                 _ => {
                     self.link = None;
-                    Ok(Word::Unheard)
+                    Ok(MemberStatus::CoordinatorUnreachable)
                 }
             },
         }
@@ -282,53 +282,53 @@ impl Member {
                 reason: Some("kq console-consumer ends".into()),
             }],
         };
-        match self.ask::<LeaveGroup>(kafka, &request, i16::MAX) {
-            Ok(Asked::Answer(_) | Asked::Interrupted) => {}
-            Ok(Asked::Broken(failure)) | Err(failure) => {
+        match self.call_coordinator::<LeaveGroup>(kafka, &request, i16::MAX) {
+            Ok(CoordinatorReply::Response(_) | CoordinatorReply::Interrupted) => {}
+            Ok(CoordinatorReply::Failed(failure)) | Err(failure) => {
                 ui.detail(format!("cannot leave the group: {}", failure.message))
             }
         }
     }
 
     /// Clears the interrupt flag and shortens the timeouts, so that the final requests can be sent after Ctrl-C.
-    pub fn last_words(&mut self, kafka: &mut Kafka) {
+    pub fn prepare_close(&mut self, kafka: &mut Kafka) {
         self.interrupted = Arc::default();
-        self.times.rebalance = Duration::ZERO;
-        self.times.session = self.times.session.min(JOIN_SLACK);
-        kafka.set_deadline(Instant::now() + LEAVE_PATIENCE);
+        self.timeouts.rebalance = Duration::ZERO;
+        self.timeouts.session = self.timeouts.session.min(JOIN_SLACK);
+        kafka.set_deadline(Instant::now() + LEAVE_TIMEOUT);
     }
 
     /// Sends a request to the coordinator and waits for the response, which may take as long as a rebalance.
-    fn ask<A: Api>(
+    fn call_coordinator<A: Api>(
         &mut self,
         kafka: &mut Kafka,
         request: &A::Request<'_>,
         version_max: i16,
-    ) -> Result<Asked<A>, Failure> {
+    ) -> Result<CoordinatorReply<A>, Failure> {
         if self.link.is_none() {
             let id = match kafka.coordinator(&self.group) {
                 Ok(id) => id,
-                Err(failure) => return Ok(Asked::Broken(failure)),
+                Err(failure) => return Ok(CoordinatorReply::Failed(failure)),
             };
             let settings = Settings {
-                request_timeout: (self.times.rebalance + JOIN_SLACK).max(kafka.settings().request_timeout),
+                request_timeout: (self.timeouts.rebalance + JOIN_SLACK).max(kafka.settings().request_timeout),
                 ..kafka.settings().clone()
             };
             match kafka.open_with(id, &settings) {
                 Ok(link) => self.link = Some(link),
-                Err(failure) => return Ok(Asked::Broken(failure)),
+                Err(failure) => return Ok(CoordinatorReply::Failed(failure)),
             }
         }
-        let Some(link) = self.link.as_mut() else { return Ok(Asked::Interrupted) };
+        let Some(link) = self.link.as_mut() else { return Ok(CoordinatorReply::Interrupted) };
         // Only JoinGroup and SyncGroup wait for other members.
         let patience = match A::KEY {
-            JoinGroup::KEY | SyncGroup::KEY => self.times.rebalance + JOIN_SLACK,
-            _ => kafka.settings().request_timeout.min(self.times.session),
+            JoinGroup::KEY | SyncGroup::KEY => self.timeouts.rebalance + JOIN_SLACK,
+            _ => kafka.settings().request_timeout.min(self.timeouts.session),
         };
         let patience = Instant::now() + patience;
         let mut send = || {
             link.send_up_to::<A>(request, version_max)?;
-            while !link.has_answer(LOOK)? {
+            while !link.poll_response(POLL_INTERVAL)? {
                 if self.interrupted.load(Ordering::Relaxed) {
                     return Ok(None);
                 }
@@ -339,35 +339,35 @@ impl Member {
             link.receive::<A>(patience).map(Some)
         };
         match send() {
-            Ok(Some(answer)) => Ok(Asked::Answer(answer)),
+            Ok(Some(answer)) => Ok(CoordinatorReply::Response(answer)),
             Ok(None) => {
                 // Drop the connection, because the abandoned response would still arrive on it.
                 self.link = None;
-                Ok(Asked::Interrupted)
+                Ok(CoordinatorReply::Interrupted)
             }
             Err(failure) if failure.code == "PROTOCOL" => Err(failure),
             Err(failure) => {
                 self.link = None;
-                Ok(Asked::Broken(failure))
+                Ok(CoordinatorReply::Failed(failure))
             }
         }
     }
 }
 
 /// The result of a request to the coordinator.
-enum Asked<A: Api> {
-    Answer(Answer<A>),
+enum CoordinatorReply<A: Api> {
+    Response(Response<A>),
     Interrupted,
-    Broken(Failure),
+    Failed(Failure),
 }
 
 /// The result of one attempt to join.
 enum Attempt {
     Joined(Vec<TopicPartition>),
     /// Retry immediately with the updated member state.
-    Again,
+    Retry,
     /// The coordinator has moved or is not ready.
-    Lost(Failure),
+    CoordinatorLost(Failure),
     Interrupted,
 }
 

@@ -1,6 +1,6 @@
 //! Fetches and commits the offsets of a group member.
 
-use super::{Asked, Member, Word};
+use super::{CoordinatorReply, Member, MemberStatus};
 use crate::failure::Failure;
 use crate::kafka::groups::{Offsets, commit_topics, explain};
 use crate::kafka::offsets::TopicPartition;
@@ -9,7 +9,7 @@ use kq::api::offset_commit::{OffsetCommit, OffsetCommitRequest};
 use kq::api::offset_fetch::{
     OffsetFetch, OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopic, OffsetFetchRequestTopics,
 };
-use kq::client::Answer;
+use kq::client::Response;
 use kq::error::ErrorCode;
 use std::collections::BTreeMap;
 
@@ -49,10 +49,10 @@ impl Member {
         };
         let mut retry = kafka.retry();
         loop {
-            let trouble = match self.ask::<OffsetFetch>(kafka, &request, OFFSET_FETCH_VERSION_MAX)? {
-                Asked::Interrupted => return Ok(BTreeMap::new()),
-                Asked::Broken(failure) => failure,
-                Asked::Answer(answer) => match read_committed(&answer)? {
+            let trouble = match self.call_coordinator::<OffsetFetch>(kafka, &request, OFFSET_FETCH_VERSION_MAX)? {
+                CoordinatorReply::Interrupted => return Ok(BTreeMap::new()),
+                CoordinatorReply::Failed(failure) => failure,
+                CoordinatorReply::Response(answer) => match read_committed(&answer)? {
                     Ok(found) => return Ok(found),
                     Err(code) => {
                         let failure = explain(code, format!("offsets of group {}", self.group), None);
@@ -74,13 +74,13 @@ impl Member {
     ///
     /// # Errors
     /// Fails on a fatal group error or if an offset is rejected.
-    pub fn commit(&mut self, kafka: &mut Kafka, offsets: &Offsets) -> Result<Word, Failure> {
+    pub fn commit(&mut self, kafka: &mut Kafka, offsets: &Offsets) -> Result<MemberStatus, Failure> {
         if offsets.is_empty() {
-            return Ok(Word::Stay);
+            return Ok(MemberStatus::Stable);
         }
         if self.generation < 0 {
             // A commit without a generation could overwrite newer commits from other members.
-            return Ok(Word::Rejoin);
+            return Ok(MemberStatus::Rejoin);
         }
         let topics = commit_topics(offsets);
         let request = OffsetCommitRequest {
@@ -91,18 +91,20 @@ impl Member {
             topics,
             ..Default::default()
         };
-        let answer = match self.ask::<OffsetCommit>(kafka, &request, OFFSET_COMMIT_VERSION_MAX)? {
-            Asked::Answer(answer) => answer,
-            Asked::Interrupted | Asked::Broken(_) => return Ok(Word::Unheard),
+        let answer = match self.call_coordinator::<OffsetCommit>(kafka, &request, OFFSET_COMMIT_VERSION_MAX)? {
+            CoordinatorReply::Response(answer) => answer,
+            CoordinatorReply::Interrupted | CoordinatorReply::Failed(_) => {
+                return Ok(MemberStatus::CoordinatorUnreachable);
+            }
         };
         let response = answer.read()?;
-        let mut word = Word::Stay;
+        let mut word = MemberStatus::Stable;
         for partition in response.topics.iter().flat_map(|topic| &topic.partitions) {
             let code = ErrorCode::from_code(partition.error_code);
             // Ignore partitions that have been deleted.
             let gone = matches!(code, ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId);
             if !gone {
-                word = word.max(self.told(code)?);
+                word = word.max(self.status_for(code)?);
             }
         }
         Ok(word)
@@ -110,7 +112,7 @@ impl Member {
 }
 
 /// Extracts the offsets from either response layout, or returns the first error code.
-fn read_committed(answer: &Answer<OffsetFetch>) -> Result<Result<BTreeMap<TopicPartition, i64>, ErrorCode>, Failure> {
+fn read_committed(answer: &Response<OffsetFetch>) -> Result<Result<BTreeMap<TopicPartition, i64>, ErrorCode>, Failure> {
     let response = answer.read()?;
     let group = response.groups.first();
     let mut codes = vec![response.error_code];

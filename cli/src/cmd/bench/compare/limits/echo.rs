@@ -13,7 +13,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 /// Interval at which the server checks its stop flag.
-const PATIENCE: Timespec = Timespec { tv_sec: 0, tv_nsec: 50_000_000 };
+const POLL_TIMEOUT: Timespec = Timespec { tv_sec: 0, tv_nsec: 50_000_000 };
 const READ_BYTES: usize = 64 << 10;
 
 /// Measures requests per second for the given request and response sizes.
@@ -37,8 +37,14 @@ pub fn requests_per_sec(
     let wanted = Arc::clone(&over);
     let server = std::thread::spawn(move || serve(far, request_bytes as usize, &frame(answer_bytes), &wanted));
     let slots = (0..in_flight).flat_map(|_| 0..usize::from(connections)).collect();
-    let mut asking =
-        Asking { request: frame(request_bytes), slots, open: 0, answered: 0, until: Instant::now() + time, lost: None };
+    let mut asking = EchoClient {
+        request: frame(request_bytes),
+        slots,
+        open: 0,
+        answered: 0,
+        until: Instant::now() + time,
+        lost: None,
+    };
     let began = Instant::now();
     let ran = Engine::new(near).and_then(|mut engine| engine.run(&mut asking, &AtomicBool::new(false)));
     let seconds = began.elapsed().as_secs_f64();
@@ -65,7 +71,7 @@ fn serve(mut streams: Vec<TcpStream>, request_bytes: usize, answer: &[u8], over:
     let mut events: Vec<epoll::Event> = Vec::with_capacity(256);
     let mut answers = Vec::new();
     while !over.load(Ordering::Relaxed) {
-        epoll::wait(&watch, rustix::buffer::spare_capacity(&mut events), Some(&PATIENCE)).map_err(failed)?;
+        epoll::wait(&watch, rustix::buffer::spare_capacity(&mut events), Some(&POLL_TIMEOUT)).map_err(failed)?;
         for event in events.drain(..) {
             let index = event.data.u64() as usize;
             match streams[index].read(&mut buffer) {
@@ -85,7 +91,7 @@ fn serve(mut streams: Vec<TcpStream>, request_bytes: usize, answer: &[u8], over:
     Ok(())
 }
 
-struct Asking {
+struct EchoClient {
     request: Vec<u8>,
     slots: VecDeque<usize>,
     open: u64,
@@ -94,7 +100,7 @@ struct Asking {
     lost: Option<Failure>,
 }
 
-impl Load for Asking {
+impl Load for EchoClient {
     fn ready(&mut self, now: Instant) -> Option<usize> {
         if now >= self.until || self.lost.is_some() { None } else { self.slots.pop_front() }
     }

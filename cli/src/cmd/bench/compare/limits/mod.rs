@@ -3,10 +3,10 @@
 mod echo;
 
 use super::Bench;
-use super::child::unless_stopped;
-use super::disk::fresh;
+use super::child::check_interrupt;
+use super::disk::recreate_dir;
 use super::measure::Measure;
-use super::plan::Bound;
+use super::plan::Baseline;
 use super::report::Limit;
 use crate::cmd::bench::histogram::Histogram;
 use crate::failure::Failure;
@@ -26,7 +26,7 @@ const FILE_BYTES_MAX: u64 = 1 << 30;
 /// Size of the read buffer.
 const READ_BYTES: usize = 256 << 10;
 /// The request that triggers each send.
-const ASK: [u8; 64] = [7; 64];
+const REQUEST: [u8; 64] = [7; 64];
 /// Size of the file that is sent.
 const SENT_FILE_BYTES: u64 = 64 << 20;
 const MB: f64 = 1_048_576.0;
@@ -49,7 +49,7 @@ fn pair() -> Result<(TcpStream, TcpStream), Failure> {
     Ok((near, far))
 }
 
-fn ended(thread: JoinHandle<()>) -> Result<(), Failure> {
+fn join_thread(thread: JoinHandle<()>) -> Result<(), Failure> {
     thread.join().map_err(|_| failed("a thread panicked"))
 }
 
@@ -57,24 +57,24 @@ fn ended(thread: JoinHandle<()>) -> Result<(), Failure> {
 ///
 /// # Errors
 /// Fails on socket or file errors, or if the user interrupts.
-pub fn measure(bench: &Bench<'_>, bound: Bound, measure: Measure) -> Result<Limit, Failure> {
-    unless_stopped(&bench.stop)?;
+pub fn measure(bench: &Bench<'_>, bound: Baseline, measure: Measure) -> Result<Limit, Failure> {
+    check_interrupt(&bench.stop)?;
     let dir = bench.work.join("limit");
-    fresh(&dir)?;
+    recreate_dir(&dir)?;
     let limit = |about: String, value: f64| Limit { about, measure, value };
     let found = match bound {
-        Bound::Echo { request_bytes, answer_bytes, connections, in_flight } => {
+        Baseline::Echo { request_bytes, answer_bytes, connections, in_flight } => {
             let rate = echo::requests_per_sec((request_bytes, answer_bytes), connections, in_flight, TIME)?;
             limit(format!("sockets only, {request_bytes} B requests and {answer_bytes} B responses"), rate)
         }
-        Bound::Copy(bytes) => {
-            limit(format!("socket to page cache, {bytes} B per send"), copied(&dir.join("data"), bytes)?)
+        Baseline::Copy(bytes) => {
+            limit(format!("socket to page cache, {bytes} B per send"), measure_copy(&dir.join("data"), bytes)?)
         }
-        Bound::Send(bytes) => {
-            limit(format!("cached file to socket, {bytes} B per request"), sent(&dir.join("data"), bytes)?)
+        Baseline::Send(bytes) => {
+            limit(format!("cached file to socket, {bytes} B per request"), measure_sendfile(&dir.join("data"), bytes)?)
         }
-        Bound::Sync { bytes, at_once, files } => {
-            let synced = synced(&dir, bytes, at_once, files)?;
+        Baseline::Sync { bytes, at_once, files } => {
+            let synced = measure_sync(&dir, bytes, at_once, files)?;
             let how = if files == 1 { "fdatasync".to_string() } else { format!("syncfs over {files} files") };
             limit(format!("append {at_once} × {bytes} B, then {how}"), synced.in_units_of(measure))
         }
@@ -83,7 +83,7 @@ pub fn measure(bench: &Bench<'_>, bound: Bound, measure: Measure) -> Result<Limi
     Ok(found)
 }
 
-fn copied(path: &Path, bytes: u32) -> Result<f64, Failure> {
+fn measure_copy(path: &Path, bytes: u32) -> Result<f64, Failure> {
     let (mut near, mut far) = pair()?;
     let sender = std::thread::spawn(move || {
         let chunk = vec![0x5a; bytes as usize];
@@ -102,16 +102,16 @@ fn copied(path: &Path, bytes: u32) -> Result<f64, Failure> {
         total += got as u64;
     }
     let rate = total as f64 / MB / began.elapsed().as_secs_f64();
-    ended(sender).map(|()| rate)
+    join_thread(sender).map(|()| rate)
 }
 
-fn sent(path: &Path, bytes: u32) -> Result<f64, Failure> {
+fn measure_sendfile(path: &Path, bytes: u32) -> Result<f64, Failure> {
     let file = File::create_new(path).map_err(failed)?;
     file.write_all_at(&vec![0x5a; SENT_FILE_BYTES as usize], 0).map_err(failed)?;
     let file = File::open(path).map_err(failed)?;
     let (mut near, mut far) = pair()?;
     let server = std::thread::spawn(move || {
-        let (mut ask, mut at) = (ASK, 0u64);
+        let (mut ask, mut at) = (REQUEST, 0u64);
         while far.read_exact(&mut ask).is_ok() {
             let mut left = bytes as usize;
             at = if at + u64::from(bytes) > SENT_FILE_BYTES { 0 } else { at };
@@ -126,22 +126,22 @@ fn sent(path: &Path, bytes: u32) -> Result<f64, Failure> {
     let mut buffer = vec![0; bytes as usize];
     let (mut total, began) = (0u64, Instant::now());
     while began.elapsed() < TIME {
-        near.write_all(&ASK).and_then(|()| near.read_exact(&mut buffer)).map_err(failed)?;
+        near.write_all(&REQUEST).and_then(|()| near.read_exact(&mut buffer)).map_err(failed)?;
         total += u64::from(bytes);
     }
     let rate = total as f64 / MB / began.elapsed().as_secs_f64();
     drop(near);
-    ended(server).map(|()| rate)
+    join_thread(server).map(|()| rate)
 }
 
 /// Results of the group commit (append, then sync) baseline.
-struct Synced {
+struct SyncResult {
     commits: Histogram,
     requests_per_sec: f64,
     mb_per_sec: f64,
 }
 
-impl Synced {
+impl SyncResult {
     fn in_units_of(&self, measure: Measure) -> f64 {
         match measure {
             Measure::RequestsPerSec => self.requests_per_sec,
@@ -152,7 +152,7 @@ impl Synced {
     }
 }
 
-fn synced(dir: &Path, bytes: u32, at_once: u32, files: u32) -> Result<Synced, Failure> {
+fn measure_sync(dir: &Path, bytes: u32, at_once: u32, files: u32) -> Result<SyncResult, Failure> {
     let folder = File::open(dir).map_err(failed)?;
     let open = |index: u32| File::create(dir.join(index.to_string())).map_err(failed);
     let mut logs = (0..files.max(1)).map(open).collect::<Result<Vec<File>, Failure>>()?;
@@ -175,7 +175,7 @@ fn synced(dir: &Path, bytes: u32, at_once: u32, files: u32) -> Result<Synced, Fa
     }
     let rate = commits.count() as f64 / began.elapsed().as_secs_f64();
     let requests_per_sec = rate * f64::from(at_once);
-    Ok(Synced { commits, requests_per_sec, mb_per_sec: requests_per_sec * f64::from(bytes) / MB })
+    Ok(SyncResult { commits, requests_per_sec, mb_per_sec: requests_per_sec * f64::from(bytes) / MB })
 }
 
 #[cfg(test)]
@@ -186,10 +186,10 @@ mod tests {
     #[test]
     fn every_limit_comes_to_a_number() {
         let dir = tempfile::tempdir().unwrap();
-        assert!(copied(&dir.path().join("a"), 16_384).unwrap() > 0.0);
-        assert!(sent(&dir.path().join("b"), 65_536).unwrap() > 0.0);
-        let found = synced(dir.path(), 200, 8, 1).unwrap();
+        assert!(measure_copy(&dir.path().join("a"), 16_384).unwrap() > 0.0);
+        assert!(measure_sendfile(&dir.path().join("b"), 65_536).unwrap() > 0.0);
+        let found = measure_sync(dir.path(), 200, 8, 1).unwrap();
         assert!(found.in_units_of(Measure::RequestsPerSec) > 0.0 && found.in_units_of(Measure::P50) > 0.0);
-        assert!(synced(dir.path(), 200, 8, 4).unwrap().in_units_of(Measure::MbPerSec) > 0.0);
+        assert!(measure_sync(dir.path(), 200, 8, 4).unwrap().in_units_of(Measure::MbPerSec) > 0.0);
     }
 }

@@ -1,12 +1,12 @@
 //! A local cluster of three kqd or three Kafka brokers.
 
 use crate::cmd::bench::compare::Bench;
-use crate::cmd::bench::compare::broker::{Broker, Kind, PROBE, Site};
+use crate::cmd::bench::compare::broker::{Broker, BrokerSetup, Kind, PROBE};
 use crate::cmd::bench::compare::child::pause;
-use crate::cmd::bench::compare::load::Loaded;
-use crate::cmd::bench::compare::plan::Promise;
-use crate::cmd::bench::compare::seat::seats;
-use crate::cmd::bench::compare::serving::{Sign, client};
+use crate::cmd::bench::compare::load::LoadTarget;
+use crate::cmd::bench::compare::plan::Durability;
+use crate::cmd::bench::compare::seat::allocate_ports;
+use crate::cmd::bench::compare::serving::{ReadinessCheck, client};
 use crate::failure::Failure;
 use crate::kafka::Kafka;
 use kq::client::Partition;
@@ -15,27 +15,27 @@ use std::time::{Duration, Instant};
 
 pub const BROKERS: u16 = 3;
 /// The cluster is ready when each broker lists all three and a record can be written with acks=all.
-const SIGN: Sign<'_> = Sign { topic: PROBE, partition: 0, brokers: BROKERS as usize };
+const READINESS_CHECK: ReadinessCheck<'_> = ReadinessCheck { topic: PROBE, partition: 0, brokers: BROKERS as usize };
 /// Time allowed for all replicas to join the ISR.
-const PATIENCE: Duration = Duration::from_secs(120);
-const LOOK: Duration = Duration::from_millis(20);
+const IN_SYNC_TIMEOUT: Duration = Duration::from_secs(120);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// A cluster under test. Stopped brokers are `None` in `brokers`.
-pub struct Fleet {
+pub struct LocalCluster {
     pub kind: Kind,
-    sites: Vec<Site>,
+    setups: Vec<BrokerSetup>,
     brokers: Vec<Option<Broker>>,
     /// Time from the start of the first process until all brokers were ready.
     pub started: Duration,
 }
 
-impl Loaded for Fleet {
+impl LoadTarget for LocalCluster {
     fn kind(&self) -> Kind {
         self.kind
     }
 
     fn bootstrap(&self) -> String {
-        let addresses: Vec<String> = self.sites.iter().map(|site| site.address.to_string()).collect();
+        let addresses: Vec<String> = self.setups.iter().map(|site| site.address.to_string()).collect();
         addresses.join(",")
     }
 
@@ -48,22 +48,22 @@ impl Loaded for Fleet {
     }
 }
 
-impl Fleet {
+impl LocalCluster {
     /// Starts three new brokers concurrently and waits until they are ready.
     ///
     /// # Errors
     /// Fails if one of them does not become ready.
-    pub fn start(bench: &Bench<'_>, kind: Kind, promise: Promise) -> Result<Fleet, Failure> {
-        let seats = seats(BROKERS)?;
-        let site = |at| Site::among(bench, kind, promise, "fleet", (&seats, at));
-        let sites = (0..seats.len()).map(site).collect::<Result<Vec<Site>, Failure>>()?;
+    pub fn start(bench: &Bench<'_>, kind: Kind, promise: Durability) -> Result<LocalCluster, Failure> {
+        let seats = allocate_ports(BROKERS)?;
+        let site = |at| BrokerSetup::in_cluster(bench, kind, promise, "fleet", (&seats, at));
+        let sites = (0..seats.len()).map(site).collect::<Result<Vec<BrokerSetup>, Failure>>()?;
         let began = Instant::now();
         let mut brokers = sites.iter().map(|site| site.launch(bench)).collect::<Result<Vec<Broker>, Failure>>()?;
         for (site, broker) in sites.iter().zip(&mut brokers) {
-            site.await_serving(bench, broker, &SIGN)?;
+            site.await_ready(bench, broker, &READINESS_CHECK)?;
         }
         let started = began.elapsed();
-        Ok(Fleet { kind, sites, brokers: brokers.into_iter().map(Some).collect(), started })
+        Ok(LocalCluster { kind, setups: sites, brokers: brokers.into_iter().map(Some).collect(), started })
     }
 
     /// The running brokers.
@@ -73,7 +73,7 @@ impl Fleet {
 
     /// The IDs of the running brokers.
     pub fn ids_up(&self) -> Vec<NodeId> {
-        let up = self.sites.iter().zip(&self.brokers).filter(|(_, broker)| broker.is_some());
+        let up = self.setups.iter().zip(&self.brokers).filter(|(_, broker)| broker.is_some());
         up.map(|(site, _)| site.id).collect()
     }
 
@@ -99,7 +99,7 @@ impl Fleet {
 
     /// Kills a broker with SIGKILL.
     pub fn kill(&mut self, id: NodeId) {
-        if let Some(at) = self.place(id) {
+        if let Some(at) = self.index_of(id) {
             drop(self.brokers[at].take());
         }
     }
@@ -109,7 +109,7 @@ impl Fleet {
     /// # Errors
     /// Fails if it does not exit in time.
     pub fn stop(&mut self, bench: &Bench<'_>, id: NodeId) -> Result<(), Failure> {
-        let broker = self.place(id).and_then(|at| self.brokers[at].take());
+        let broker = self.index_of(id).and_then(|at| self.brokers[at].take());
         broker.map_or(Ok(()), |broker| broker.stop(bench))
     }
 
@@ -118,7 +118,7 @@ impl Fleet {
     /// # Errors
     /// Fails on timeout.
     pub fn await_in_sync(&self, bench: &Bench<'_>, topic: &str) -> Result<(), Failure> {
-        let end = Instant::now() + PATIENCE;
+        let end = Instant::now() + IN_SYNC_TIMEOUT;
         let mut kafka = self.client()?;
         loop {
             kafka.await_topics(&[topic])?;
@@ -127,14 +127,14 @@ impl Fleet {
             }
             if Instant::now() > end {
                 return Err(Failure::timed_out(format!(
-                    "the replicas of {topic} were not in sync within {PATIENCE:?}"
+                    "the replicas of {topic} were not in sync within {IN_SYNC_TIMEOUT:?}"
                 )));
             }
-            pause(LOOK, &bench.stop)?;
+            pause(POLL_INTERVAL, &bench.stop)?;
         }
     }
 
-    fn place(&self, id: NodeId) -> Option<usize> {
-        self.sites.iter().position(|site| site.id == id)
+    fn index_of(&self, id: NodeId) -> Option<usize> {
+        self.setups.iter().position(|site| site.id == id)
     }
 }

@@ -1,7 +1,7 @@
 //! Runs `kcat` as an unmodified librdkafka producer with default settings, and records when each record is
 //! acknowledged.
 
-use crate::cmd::bench::compare::child::Guard;
+use crate::cmd::bench::compare::child::KillOnDrop;
 use crate::failure::Failure;
 use std::io::{BufRead, BufReader, Write};
 use std::process::{ChildStdin, Command, Stdio};
@@ -11,26 +11,26 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 /// Interval between records, which is also the resolution of gap measurements.
-const PACE: Duration = Duration::from_millis(2);
+const RECORD_INTERVAL: Duration = Duration::from_millis(2);
 /// kcat reads its input in 1 KiB blocks. A longer line is sent without waiting for the next one.
 const VALUE_BYTES: usize = 1100;
 /// Number of keys to cycle through, enough to reach every partition of a small topic.
 const KEYS: u64 = 64;
 
 /// A `kcat` process that produces records until it is dropped.
-pub struct Writer {
+pub struct KcatProducer {
     acknowledged: Arc<Mutex<Vec<Instant>>>,
-    ends: Arc<AtomicBool>,
+    stop: Arc<AtomicBool>,
     feeder: Option<JoinHandle<()>>,
-    _child: Guard,
+    _child: KillOnDrop,
 }
 
-impl Writer {
+impl KcatProducer {
     /// Starts `kcat`.
     ///
     /// # Errors
     /// Fails if `kcat` is not installed.
-    pub fn start(bootstrap: &str, topic: &str) -> Result<Writer, Failure> {
+    pub fn start(bootstrap: &str, topic: &str) -> Result<KcatProducer, Failure> {
         let mut command = Command::new("kcat");
         // `-vvv` makes kcat report the delivery of every record.
         command.args(["-P", "-vvv", "-K:", "-b", bootstrap, "-t", topic]);
@@ -56,7 +56,7 @@ impl Writer {
             let ends = Arc::clone(&ends);
             std::thread::spawn(move || feed(stdin, &ends))
         });
-        Ok(Writer { acknowledged, ends, feeder, _child: Guard(child) })
+        Ok(KcatProducer { acknowledged, stop: ends, feeder, _child: KillOnDrop(child) })
     }
 
     /// The acknowledgement times, oldest first.
@@ -65,9 +65,9 @@ impl Writer {
     }
 }
 
-impl Drop for Writer {
+impl Drop for KcatProducer {
     fn drop(&mut self) {
-        self.ends.store(true, Ordering::Relaxed);
+        self.stop.store(true, Ordering::Relaxed);
         if let Some(feeder) = self.feeder.take() {
             let _ = feeder.join();
         }
@@ -78,7 +78,7 @@ fn feed(mut stdin: ChildStdin, ends: &AtomicBool) {
     let (mut number, mut due) = (0u64, Instant::now());
     while !ends.load(Ordering::Relaxed) && writeln!(stdin, "{}:{number:0VALUE_BYTES$}", number % KEYS).is_ok() {
         number += 1;
-        due += PACE;
+        due += RECORD_INTERVAL;
         std::thread::sleep(due.saturating_duration_since(Instant::now()));
     }
 }

@@ -1,11 +1,11 @@
 //! Measures coordinator failover with a group of Kafka's own consumers on default settings. Each consumer commits
 //! synchronously after every poll, so an unavailable coordinator shows up as a pause.
 
-use super::fleet::Fleet;
-use super::kcat::{Writer, longest_gap};
+use super::fleet::LocalCluster;
+use super::kcat::{KcatProducer, longest_gap};
 use crate::cmd::bench::compare::Bench;
-use crate::cmd::bench::compare::child::{Guard, pause};
-use crate::cmd::bench::compare::load::Loaded;
+use crate::cmd::bench::compare::child::{KillOnDrop, pause};
+use crate::cmd::bench::compare::load::LoadTarget;
 use crate::cmd::bench::compare::measure::Measure::*;
 use crate::cmd::bench::compare::serving::make_topic;
 use crate::cmd::bench::compare::target::Sample;
@@ -22,17 +22,17 @@ use std::time::{Duration, Instant};
 const TOPIC: &str = "compare";
 const GROUP: &str = "compare";
 /// Time allowed for the group to stabilize, both initially and after its coordinator is killed.
-const PATIENCE: Duration = Duration::from_secs(120);
+const STABILIZE_TIMEOUT: Duration = Duration::from_secs(120);
 /// Longest interval between a member's commits that still counts as stable.
-const STEP: Duration = Duration::from_millis(750);
+const COMMIT_GAP_MAX: Duration = Duration::from_millis(750);
 /// How long all members must commit steadily for the group to count as stable.
-const IN_STEP: Duration = Duration::from_secs(3);
-const LOOK: Duration = Duration::from_millis(50);
+const STABLE_PERIOD: Duration = Duration::from_secs(3);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A consumer process and the times of its successful commits.
 struct Member {
     committed: Arc<Mutex<Vec<Instant>>>,
-    _child: Guard,
+    _child: KillOnDrop,
 }
 
 impl Member {
@@ -53,7 +53,7 @@ impl Member {
                 }
             });
         }
-        Ok(Member { committed, _child: Guard(child) })
+        Ok(Member { committed, _child: KillOnDrop(child) })
     }
 
     fn longest_pause(&self, since: Instant) -> Duration {
@@ -62,44 +62,46 @@ impl Member {
 }
 
 /// Kills the group's coordinator and measures the longest time during which any member could not commit.
-pub fn pause_of(bench: &Bench<'_>, fleet: &mut Fleet, members: u32) -> Result<Sample, Failure> {
+pub fn measure_failover(bench: &Bench<'_>, fleet: &mut LocalCluster, members: u32) -> Result<Sample, Failure> {
     make_topic(&mut fleet.client()?, TOPIC, members)?;
     let bootstrap = fleet.bootstrap();
-    let _writer = Writer::start(&bootstrap, TOPIC)?;
+    let _writer = KcatProducer::start(&bootstrap, TOPIC)?;
     let members = (0..members).map(|_| Member::start(bench, &bootstrap)).collect::<Result<Vec<Member>, Failure>>()?;
-    in_step(bench, &members)?;
+    await_stable(bench, &members)?;
     let coordinator = coordinator(fleet)?;
     let killed = Instant::now();
     fleet.kill(coordinator);
-    pause(IN_STEP, &bench.stop)?;
-    in_step(bench, &members)?;
+    pause(STABLE_PERIOD, &bench.stop)?;
+    await_stable(bench, &members)?;
     let longest = members.iter().map(|member| member.longest_pause(killed)).max().unwrap_or_default();
     Ok(Sample::from([(Pause, longest.as_secs_f64() * 1e3)]))
 }
 
-fn in_step(bench: &Bench<'_>, members: &[Member]) -> Result<(), Failure> {
-    let end = Instant::now() + PATIENCE;
+fn await_stable(bench: &Bench<'_>, members: &[Member]) -> Result<(), Failure> {
+    let end = Instant::now() + STABILIZE_TIMEOUT;
     loop {
-        pause(LOOK, &bench.stop)?;
+        pause(POLL_INTERVAL, &bench.stop)?;
         let now = Instant::now();
-        let since = now.checked_sub(IN_STEP).unwrap_or(now);
-        if members.iter().all(|member| member.longest_pause(since) <= STEP) {
+        let since = now.checked_sub(STABLE_PERIOD).unwrap_or(now);
+        if members.iter().all(|member| member.longest_pause(since) <= COMMIT_GAP_MAX) {
             return Ok(());
         }
         if now > end {
-            return Err(Failure::timed_out(format!("the group members did not commit steadily within {PATIENCE:?}")));
+            return Err(Failure::timed_out(format!(
+                "the group members did not commit steadily within {STABILIZE_TIMEOUT:?}"
+            )));
         }
     }
 }
 
-fn coordinator(fleet: &Fleet) -> Result<NodeId, Failure> {
+fn coordinator(fleet: &LocalCluster) -> Result<NodeId, Failure> {
     let request = FindCoordinatorRequest { coordinator_keys: vec![GROUP.into()], ..Default::default() };
     let answer = fleet.client()?.call::<FindCoordinator>(To::Any, &request)?;
     let response = answer.read()?;
     let found = response.coordinators.first().map(|found| (found.node_id, ErrorCode::from_code(found.error_code)));
     match found {
         Some((id, ErrorCode::None)) => Ok(id),
-        Some((_, code)) => Err(Failure::answered(code, format!("group {GROUP}"), None)),
+        Some((_, code)) => Err(Failure::from_error_code(code, format!("group {GROUP}"), None)),
         None => Err(Failure::new("LOAD", "the FindCoordinator response has no coordinator for the group")),
     }
 }

@@ -1,11 +1,11 @@
 //! Benchmarks with many replicated partitions: leader election time after topic creation and after a broker failure,
 //! and idle resource usage.
 
-use super::fleet::Fleet;
+use super::fleet::LocalCluster;
 use crate::cmd::bench::compare::Bench;
 use crate::cmd::bench::compare::broker::Broker;
 use crate::cmd::bench::compare::child::pause;
-use crate::cmd::bench::compare::load::Loaded;
+use crate::cmd::bench::compare::load::LoadTarget;
 use crate::cmd::bench::compare::measure::Measure::*;
 use crate::cmd::bench::compare::serving::{client, create};
 use crate::cmd::bench::compare::target::Sample;
@@ -18,77 +18,77 @@ use std::time::{Duration, Instant};
 
 const TOPIC: &str = "wide";
 /// Time allowed for all partitions to get a leader.
-const PATIENCE: Duration = Duration::from_secs(120);
+const ELECTION_TIMEOUT: Duration = Duration::from_secs(120);
 /// Interval between checks. Polling faster would add load to the brokers.
-const LOOK: Duration = Duration::from_millis(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// Delay between creating the topic and starting a measurement.
-const REST: Duration = Duration::from_secs(5);
+const SETTLE_TIME: Duration = Duration::from_secs(5);
 /// How long idle brokers are observed. CPU time has a resolution of 10 ms, and they use only a few ticks.
-const WATCH: Duration = Duration::from_secs(20);
+const IDLE_SAMPLE_TIME: Duration = Duration::from_secs(20);
 /// The ListOffsets timestamp that selects the latest offset.
 const LATEST: i64 = -1;
 
 /// Creates a topic and waits until all its partitions have a leader.
-pub fn created(bench: &Bench<'_>, fleet: &Fleet, partitions: u32) -> Result<Sample, Failure> {
+pub fn measure_creation(bench: &Bench<'_>, fleet: &LocalCluster, partitions: u32) -> Result<Sample, Failure> {
     let began = Instant::now();
     make(bench, fleet, partitions)?;
-    Ok(Sample::from([(Led, began.elapsed().as_secs_f64() * 1e3)]))
+    Ok(Sample::from([(LeadersElected, began.elapsed().as_secs_f64() * 1e3)]))
 }
 
 /// Kills a broker and waits until all partitions have a leader among the remaining brokers.
-pub fn led_again(bench: &Bench<'_>, fleet: &mut Fleet, partitions: u32) -> Result<Sample, Failure> {
+pub fn measure_reelection(bench: &Bench<'_>, fleet: &mut LocalCluster, partitions: u32) -> Result<Sample, Failure> {
     make(bench, fleet, partitions)?;
     fleet.await_in_sync(bench, TOPIC)?;
-    pause(REST, &bench.stop)?;
+    pause(SETTLE_TIME, &bench.stop)?;
     let victim = fleet.partition(TOPIC, 0)?.leader.unwrap_or(1);
     let began = Instant::now();
     fleet.kill(victim);
-    await_led(bench, fleet, partitions)?;
-    Ok(Sample::from([(LedAgain, began.elapsed().as_secs_f64() * 1e3)]))
+    await_leaders(bench, fleet, partitions)?;
+    Ok(Sample::from([(LeadersReelected, began.elapsed().as_secs_f64() * 1e3)]))
 }
 
 /// Measures the memory of empty brokers and their idle CPU usage with `partitions` partitions. Reports the maximum over
 /// the brokers.
-pub fn idle(bench: &Bench<'_>, fleet: &Fleet, partitions: u32) -> Result<Sample, Failure> {
+pub fn idle(bench: &Bench<'_>, fleet: &LocalCluster, partitions: u32) -> Result<Sample, Failure> {
     pause(Duration::from_secs(1), &bench.stop)?;
     let memory = fleet.up().map(|broker| broker.memory_mib().0).fold(0.0, f64::max);
     make(bench, fleet, partitions)?;
     fleet.await_in_sync(bench, TOPIC)?;
-    pause(REST, &bench.stop)?;
+    pause(SETTLE_TIME, &bench.stop)?;
     let (before, began): (Vec<f64>, _) = (fleet.up().map(Broker::cpu_seconds).collect(), Instant::now());
-    pause(WATCH, &bench.stop)?;
+    pause(IDLE_SAMPLE_TIME, &bench.stop)?;
     let used = fleet.up().zip(before).map(|(broker, before)| broker.cpu_seconds() - before).fold(0.0, f64::max);
     Ok(Sample::from([(IdleMemory, memory), (IdleCpu, 100.0 * used / began.elapsed().as_secs_f64())]))
 }
 
-fn make(bench: &Bench<'_>, fleet: &Fleet, partitions: u32) -> Result<(), Failure> {
+fn make(bench: &Bench<'_>, fleet: &LocalCluster, partitions: u32) -> Result<(), Failure> {
     create(&mut fleet.client()?, TOPIC, partitions)?;
-    await_led(bench, fleet, partitions)
+    await_leaders(bench, fleet, partitions)
 }
 
 /// Waits until every running broker reports a live leader for each partition and the leaders serve requests.
-fn await_led(bench: &Bench<'_>, fleet: &Fleet, partitions: u32) -> Result<(), Failure> {
+fn await_leaders(bench: &Bench<'_>, fleet: &LocalCluster, partitions: u32) -> Result<(), Failure> {
     let up = fleet.ids_up();
     let mut clients = fleet.up().map(|broker| client(broker.bootstrap())).collect::<Result<Vec<Kafka>, Failure>>()?;
-    let end = Instant::now() + PATIENCE;
+    let end = Instant::now() + ELECTION_TIMEOUT;
     loop {
         let mut led = true;
         for kafka in &mut clients {
-            led = led && is_led(kafka, &up, partitions as usize)?;
+            led = led && has_all_leaders(kafka, &up, partitions as usize)?;
         }
         if led && clients.first_mut().is_some_and(|kafka| leaders_answer(kafka).unwrap_or(false)) {
             return Ok(());
         }
         if Instant::now() > end {
             return Err(Failure::timed_out(format!(
-                "not all {partitions} partitions had a leader within {PATIENCE:?}"
+                "not all {partitions} partitions had a leader within {ELECTION_TIMEOUT:?}"
             )));
         }
-        pause(LOOK, &bench.stop)?;
+        pause(POLL_INTERVAL, &bench.stop)?;
     }
 }
 
-fn is_led(kafka: &mut Kafka, up: &[NodeId], partitions: usize) -> Result<bool, Failure> {
+fn has_all_leaders(kafka: &mut Kafka, up: &[NodeId], partitions: usize) -> Result<bool, Failure> {
     kafka.refresh(&[TOPIC])?;
     let Some(topic) = kafka.cluster.topics.get(TOPIC) else { return Ok(false) };
     let led = |leader: Option<NodeId>| leader.is_some_and(|id| up.contains(&id));
