@@ -3,9 +3,9 @@
 //! Events are addressed by connection or by log. Record bytes are borrowed from their request frame, so an effect lives
 //! only for the event loop pass that processed its input.
 
-mod ensemble;
+mod zookeeper;
 
-pub use ensemble::{ZkCreateMode, ZkError, ZkEvent, ZkOp, ZkRequest, ZkResponse};
+pub use zookeeper::{ZkCreateMode, ZkError, ZkEvent, ZkOp, ZkRequest, ZkResponse};
 
 use crate::error::ErrorCode;
 use crate::record::inspect::{LogValidator, ValidationResult};

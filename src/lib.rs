@@ -25,7 +25,7 @@ pub mod group;
 pub mod log;
 pub mod meta;
 pub mod node;
-pub mod parked;
+pub mod purgatory;
 pub mod record;
 pub mod replica;
 pub mod storage;

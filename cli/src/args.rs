@@ -1,9 +1,9 @@
 //! Flags shared between commands. They come in small sets to flatten, so that `-o` can mean output in one command and
 //! offset in another.
 
-use crate::failure::Failure;
+use crate::output::failure::Failure;
+use crate::output::{Color, Format, Settings, Ui, Verbosity};
 use crate::time;
-use crate::ui::{Color, Format, Settings, Ui, Verbosity};
 use clap::Args;
 use kq::config::text::Legacy;
 use std::path::{Path, PathBuf};

@@ -1,22 +1,14 @@
 //! kq, the command-line tool for operators. Data goes to stdout, messages go to stderr, and the exit code reports the
 //! result.
 
-mod agent;
 mod args;
+mod client;
 mod cmd;
-mod failure;
-mod host;
-mod kafka;
-mod keeper;
-mod placement;
-mod plan;
-mod profile;
-mod release;
-mod step;
-mod sync;
+mod fleet;
+mod output;
+mod perf;
+mod playground;
 mod time;
-mod topology;
-mod ui;
 
 use clap::Parser;
 use std::process::ExitCode;

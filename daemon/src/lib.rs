@@ -1,59 +1,49 @@
 //! kqd, the I/O layer around the core. It owns the sockets, files, threads and clock, and the core makes all decisions.
 //!
 //! ```text
-//! args, start        command line, startup and shutdown
-//! input              reading user-supplied files, shared with the CLI
-//! cluster_id         cluster id discovery for a node with new directories
-//! drive              the event loop: wait, read, step the core, execute effects, write
-//! shell              executes the core's effects
-//! links inbound buffers outbound listen peers  client and inter-node connections
-//! store flusher disk helpers           log storage, group commit, thread pools for blocking work
-//! http pages probes metrics histogram note   HTTP endpoints, metrics and logging
-//! clock timers mailbox                 time, and completions from worker threads
-//! zookeeper                            the ZooKeeper session, if metadata is stored there
+//! cli, startup, bootstrap   from the command line to a running broker
+//! event_loop                wait, read, step, execute, write
+//! executor                  carries out the core's effects
+//! net                       listeners and connections
+//! disk                      the real disk, directory locks, and the threads that run storage jobs
+//! admin                     HTTP: health checks, probes and metrics
+//! runtime                   clock, timers, thread pool and completions
+//! logging, zookeeper        server.log; the ZooKeeper session
+//! input                     reads users' files, also for the CLI
 //! ```
 
-mod args;
-mod buffers;
-mod clock;
-mod cluster_id;
-mod completion;
+mod admin;
+mod bootstrap;
+mod cli;
 mod disk;
-mod drive;
-mod helpers;
-mod histogram;
-mod http;
-mod inbound;
+mod event_loop;
+mod executor;
 pub mod input;
-mod links;
-mod listen;
-mod mailbox;
-pub mod metrics;
-pub mod note;
-mod outbound;
-mod pages;
-mod peers;
-mod probes;
-mod shell;
-mod start;
-mod timers;
+pub mod logging;
+mod net;
+mod runtime;
+mod startup;
 mod zookeeper;
 
-use start::run;
+pub use admin::metrics;
+#[deprecated(note = "renamed to `logging`")]
+pub use logging as note;
+
+use startup::run;
 use std::ffi::OsString;
 use std::io::Write;
 use std::process::ExitCode;
 
 /// Runs kqd with the given arguments (excluding the program name) and returns its exit code.
 pub fn main(args: impl IntoIterator<Item = OsString>) -> ExitCode {
-    let options = match args::parse(args) {
+    let options = match cli::parse(args) {
         Ok(options) => options,
         Err(error) => {
             let _ = error.print();
             return if error.use_stderr() { ExitCode::from(2) } else { ExitCode::SUCCESS };
         }
     };
-    let loaded = match args::settings(&options) {
+    let loaded = match cli::settings(&options) {
         Ok(loaded) => loaded,
         Err(problems) => {
             problems.iter().for_each(|problem| eprintln!("kqd: {problem}"));
@@ -84,5 +74,5 @@ pub fn main(args: impl IntoIterator<Item = OsString>) -> ExitCode {
 
 /// The command line of kqd, for generating its man page and shell completions.
 pub fn command() -> clap::Command {
-    <args::Options as clap::CommandFactory>::command()
+    <cli::Options as clap::CommandFactory>::command()
 }

@@ -3,13 +3,13 @@
 //!
 //! Requests are sent in order. An expired session is replaced by a new one, and requests made in between are dropped.
 
-use crate::completion::Completion;
-use crate::mailbox::Mailbox;
+use crate::runtime::completion::Completion;
+use crate::runtime::mailbox::Mailbox;
 use futures::future::{AbortHandle, Abortable};
 use futures::stream::{FuturesUnordered, StreamExt};
 use kq::config::ZooKeeperSettings;
 use kq::event::{ZkCreateMode, ZkError, ZkEvent, ZkOp, ZkRequest, ZkResponse};
-use kq::meta::ensemble::{CLUSTER_ID, cluster_id_node, cluster_id_of};
+use kq::meta::zookeeper::{CLUSTER_ID, cluster_id_node, cluster_id_of};
 use kq::types::Uuid;
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};

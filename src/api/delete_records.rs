@@ -7,7 +7,7 @@ use crate::broker::Broker;
 use crate::error::ErrorCode;
 use crate::event::Effect;
 use crate::message;
-use crate::parked::{PartitionStatus, wait_ms};
+use crate::purgatory::{PartitionStatus, wait_ms};
 use crate::types::{LogId, Offset};
 use crate::wire::Str;
 

@@ -15,7 +15,7 @@ use crate::error::ErrorCode;
 use crate::event::{Effect, QueryResult, Read, StorageQuery};
 use crate::message;
 use crate::meta::TOPIC_NAME_BYTES_MAX;
-use crate::parked::{WAIT_MS_MAX, WakeReason};
+use crate::purgatory::{WAIT_MS_MAX, WakeReason};
 use crate::replica::{Leader, ReplicaView};
 use crate::types::{Epoch, LogId, Millis, NodeId, Offset, Uuid};
 use crate::wire::{Records, Str};

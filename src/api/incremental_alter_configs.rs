@@ -15,7 +15,7 @@ use crate::event::Effect;
 use crate::message;
 use crate::meta::controller::cordon::registered_log_dirs;
 use crate::meta::{Command, ConfigChange, DryRun, Overrides, Refusal, Reply, ResourceType};
-use crate::parked::Callback;
+use crate::purgatory::Callback;
 use crate::types::NodeId;
 use crate::wire::{Message, Str};
 use std::collections::BTreeSet;

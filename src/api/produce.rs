@@ -3,7 +3,7 @@
 //! v0 to v2 are advertised but rejected, because librdkafka disables compression if the minimum is above 0
 //! (KAFKA-18659). v10 adds leader hints (KIP-951), and v13 topic ids (KIP-516).
 
-mod inspect;
+mod validate;
 
 use super::metadata::is_internal;
 use super::{Api, Context};
@@ -12,14 +12,14 @@ use crate::config::{TimestampType, TopicSettings};
 use crate::error::ErrorCode;
 use crate::event::Effect;
 use crate::message;
-use crate::parked::{PartitionStatus, wait_ms};
+use crate::purgatory::{PartitionStatus, wait_ms};
 use crate::record::RecordError;
 use crate::record::batch::{self, BatchHeader};
 use crate::record::inspect::{ValidationError, ValidationResult};
 use crate::replica::Accepted;
 use crate::types::{LogId, Millis, Offset, TopicId, Uuid};
 use crate::wire::{Bytes, Records, Str};
-use inspect::ValidationResults;
+use validate::ValidationResults;
 
 pub enum Produce {}
 
@@ -157,7 +157,7 @@ pub(super) fn handle<'a>(
         }
     }
     let sender = Sender { to: cx.to, listener: cx.peer.listener, is_admin: cx.client_id == ADMIN_CLIENT };
-    inspect::validate_and_append(broker, sender, request, ValidationResults::new(), out);
+    validate::validate_and_append(broker, sender, request, ValidationResults::new(), out);
 }
 
 fn topic_of(broker: &Broker, version: i16, topic: &TopicProduceData<'_>) -> Result<TopicId, ErrorCode> {
@@ -357,7 +357,7 @@ fn append<'a>(
     out: &mut Vec<Effect<'a>>,
 ) -> Result<Outcome, BatchRejection> {
     let issued = broker.image.next_producer_id();
-    let (earliest, latest) = inspect::clocks(broker);
+    let (earliest, latest) = validate::clocks(broker);
     let hosted = broker.hosted_mut(log).ok_or(ErrorCode::UnknownTopicOrPartition)?;
     let settings = hosted.settings.clone();
     let generation = hosted.generation;
@@ -388,7 +388,7 @@ fn append<'a>(
         }
         return Err(too_large(bytes.len(), &settings));
     }
-    let demands = inspect::validation_rules(&settings, &header, (earliest, latest));
+    let demands = validate::validation_rules(&settings, &header, (earliest, latest));
     if finding.is_none() && demands.need_codec(&header) {
         hosted.leader_mut()?.record_retriable_rejection(now, &bytes);
         return Err(BatchRejection::new(

@@ -5,7 +5,7 @@
 use super::Broker;
 use crate::event::{Effect, Peer};
 use crate::meta::{self, Command, Reply};
-use crate::parked::{Callback, Token, Waiting};
+use crate::purgatory::{Callback, Token, Waiting};
 use crate::types::{ConnId, LogId, Millis};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 

@@ -7,7 +7,7 @@ use super::{Broker, DeferredRequest};
 use crate::error::ErrorCode;
 use crate::event::{Effect, PeerChannel};
 use crate::meta::{Command, Created, Refusal, Reply};
-use crate::parked::{Callback, Token, Waiting};
+use crate::purgatory::{Callback, Token, Waiting};
 use crate::types::{ConnId, Millis, NodeId};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 

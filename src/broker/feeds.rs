@@ -8,7 +8,7 @@
 use super::{Broker, ReplyTo};
 use crate::event::{Effect, StorageQuery};
 use crate::flaw::Flaw;
-use crate::parked::{Callback, Token, Waiting, WakeReason};
+use crate::purgatory::{Callback, Token, Waiting, WakeReason};
 use crate::replica::Leader;
 use crate::types::{ConnId, Epoch, LogId, Millis, NodeId, Offset, Partition, TopicId};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};

@@ -16,7 +16,7 @@ use crate::group::{
     self, Command, Cx, GroupOverrides, OFFSETS_TOPIC, Outcome, Record, Shard, Topics, command::Listed, partition_of,
 };
 use crate::meta::{self, Image, NewTopic};
-use crate::parked::{Callback, PARKED_REQUESTS_MAX, PartitionStatus, Purgatory, Token, Waiting};
+use crate::purgatory::{Callback, PARKED_REQUESTS_MAX, PartitionStatus, Purgatory, Token, Waiting};
 use crate::record::{self, BatchHeader, Builder, Codec};
 use crate::replica::Accepted;
 use crate::types::{LogId, Millis, Offset, Partition, TopicId, Uuid};

@@ -9,7 +9,7 @@ use crate::error::ErrorCode;
 use crate::event::{Effect, Level, LogName, Opened};
 use crate::flaw::Flaw;
 use crate::meta::{PartitionImage, ResourceType, record::Record};
-use crate::parked::PartitionStatus;
+use crate::purgatory::PartitionStatus;
 use crate::replica::{Assignment, Durability, Follower, Leader, Moved};
 use crate::types::{LogId, Millis, NodeId, Partition, TopicId};
 use std::sync::Arc;

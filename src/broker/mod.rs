@@ -51,7 +51,7 @@ use crate::config::BrokerSettings;
 use crate::error::ErrorCode;
 use crate::event::{Effect, QueryResult, StorageQuery};
 use crate::meta::{Command, Controller, Image, Reply};
-use crate::parked::{Callback, Purgatory, Token, Waiting};
+use crate::purgatory::{Callback, Purgatory, Token, Waiting};
 use crate::replica::{Leader, ReplicaView};
 use crate::types::{ConnId, Epoch, LogId, Millis, NodeId, Partition, TopicId, Uuid};
 use crate::wire::{Message, Writer, header};

@@ -5,7 +5,7 @@ use crate::config::TopicSettings;
 use crate::error::ErrorCode;
 use crate::event::{LogName, StorageError};
 use crate::log::LogConfig;
-use crate::parked::Token;
+use crate::purgatory::Token;
 use crate::record::BatchHeader;
 use crate::record::producer::Producers;
 use crate::replica::{Durability, Follower, IsrChange, Leader};

@@ -5,12 +5,13 @@ use super::voters::SESSION_TIMEOUT_DIVISOR;
 use super::{Broker, HostedPartition, META_LOG, StartupState};
 use crate::error::ErrorCode;
 use crate::event::{DisconnectReason, Effect, Opened, StorageError, ZkEvent};
-use crate::meta::ensemble::{self, ZkMetadataLog, ZkMetadataLogConfig};
 use crate::meta::quorum::{
     BadMessage, Entry, Index, Quorum, QuorumConfig, QuorumStatus, Ready, Restored, SnapshotData, Term, Write,
 };
+use crate::meta::zookeeper;
+use crate::meta::zookeeper::{ZkMetadataLog, ZkMetadataLogConfig};
 use crate::meta::{self, Image, MetaLog, Refusal, Reply, record::BadRecord, record::Record};
-use crate::parked::{PartitionStatus, Token, Waiting};
+use crate::purgatory::{PartitionStatus, Token, Waiting};
 use crate::types::{LogId, Millis, NodeId, Offset, Partition, TopicId, Uuid};
 use std::borrow::Cow;
 use std::collections::{BTreeSet, VecDeque};
@@ -179,7 +180,7 @@ impl Broker {
 
     /// Creates the ZooKeeper-backed metadata log.
     pub(super) fn open_zookeeper_log(&self, now: Millis) -> ZkMetadataLog {
-        let listener = |(listener, at): (&crate::config::Listener, &super::Endpoint)| ensemble::Endpoint {
+        let listener = |(listener, at): (&crate::config::Listener, &super::Endpoint)| zookeeper::Endpoint {
             name: listener.name.clone(),
             protocol: listener.protocol.name().to_owned(),
             host: at.host.clone(),

@@ -4,7 +4,7 @@ use super::damage::{Damage, is_damaged};
 use super::{Broker, HostedPartition, META_LOG, StartupState, State, partition};
 use crate::error::ErrorCode;
 use crate::event::{Appended, Effect, Level, Opened, StorageError, Tombstones};
-use crate::parked::PartitionStatus;
+use crate::purgatory::PartitionStatus;
 use crate::replica::{Durability, FOLLOW_BACKOFF_MS, Moved};
 use crate::types::{LogId, Millis, Offset, ProducerId};
 use std::sync::Arc;

@@ -7,7 +7,7 @@ use crate::error::ErrorCode;
 use crate::event::{Effect, PeerChannel};
 use crate::meta::quorum::{NodeProgress, QuorumStatus, Voter, VoterChangeError};
 use crate::meta::{MetaLog, Refusal, Reply};
-use crate::parked::{Callback, Token, Waiting};
+use crate::purgatory::{Callback, Token, Waiting};
 use crate::types::{Millis, NodeId, Uuid};
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -4,7 +4,7 @@
 use super::{Broker, HostedPartition, partition};
 use crate::error::ErrorCode;
 use crate::event::Effect;
-use crate::parked::{Callback, PartitionStatus, Token, Waiting, WakeReason};
+use crate::purgatory::{Callback, PartitionStatus, Token, Waiting, WakeReason};
 use crate::replica::{Leader, Moved};
 use crate::types::{LogId, Millis, NodeId, Offset};
 

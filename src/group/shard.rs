@@ -11,8 +11,8 @@ use crate::types::{Millis, TopicId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-mod keep;
 mod mixed;
+mod offsets_and_admin;
 
 /// A group of either protocol.
 #[derive(Debug)]

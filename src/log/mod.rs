@@ -78,28 +78,27 @@ mod aside;
 pub mod checkpoint;
 pub mod compact;
 mod config;
-mod cut;
 mod disk;
 mod epochs;
 mod index;
 pub mod memory;
 mod names;
 mod partition;
-mod places;
 mod read;
+mod read_positions;
 mod recover;
 mod retain;
 mod roll;
+mod scanner;
 mod segment;
 #[cfg(test)]
 mod tests;
 mod transfer;
-mod walk;
+mod truncate;
 
 pub use aside::{move_away, quarantine, restore_aside, set_aside};
 pub use compact::{Compacted, CompactionPlan};
 pub use config::LogConfig;
-pub use cut::Truncation;
 pub use disk::{Disk, DiskError, DiskErrorKind, DiskFile, DiskResult, DiskSpace};
 pub use epochs::{SavedEpochs, StagedEpochs};
 pub use names::{
@@ -109,3 +108,4 @@ pub use names::{
 pub use partition::{AppendBatch, DirtyFiles, Log};
 pub use recover::{Opening, Recovered, exists};
 pub use transfer::Transfer;
+pub use truncate::Truncation;

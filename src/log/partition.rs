@@ -9,10 +9,10 @@ use super::names::{
     INDEX, LOG, METADATA_FILE, SNAPSHOT, TIME_INDEX, metadata_text, parse_file_name, read_optional, remove_optional,
     segment_path,
 };
-use super::places::ReadPositionCache;
+use super::read_positions::ReadPositionCache;
 use super::recover::SNAPSHOT_BYTES_MAX;
+use super::scanner::{BatchSummary, HEADER_BYTES};
 use super::segment::{Pending, Segment, open_or_create};
-use super::walk::{BatchSummary, HEADER_BYTES};
 use crate::event::{Appended, LogName};
 use crate::types::{Epoch, FileRange, Millis, Offset};
 use std::sync::Arc;

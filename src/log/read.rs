@@ -3,8 +3,8 @@
 
 use super::disk::{Disk, DiskErrorKind, DiskFile, DiskResult};
 use super::partition::Log;
+use super::scanner::{BatchScanner, BatchSummary, HEADER_BYTES, HEADER_SCAN_BYTES};
 use super::segment::Segment;
-use super::walk::{BatchScanner, BatchSummary, HEADER_BYTES, HEADER_SCAN_BYTES};
 use crate::event::Read;
 use crate::record::records;
 use crate::types::{FileRange, Millis, Offset};

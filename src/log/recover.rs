@@ -10,8 +10,8 @@ use super::names::{
     read_optional, remove_optional, segment_path,
 };
 use super::partition::{Log, create_segment};
+use super::scanner::{BatchScanner, HEADER_SCAN_BYTES, SCAN_BYTES};
 use super::segment::{SEGMENT_BYTES_MAX, Segment, open_optional};
-use super::walk::{BatchScanner, HEADER_SCAN_BYTES, SCAN_BYTES};
 use crate::event::LogName;
 use crate::record::batch::{self, BatchHeader};
 use crate::record::producer::Producers;

@@ -3,8 +3,8 @@
 use super::disk::{Disk, DiskErrorKind, DiskFile, DiskResult};
 use super::names::{INDEX, TIME_INDEX, segment_path};
 use super::partition::{Log, create_segment};
+use super::scanner::{BatchScanner, HEADER_BYTES};
 use super::segment::{Segment, open_or_create};
-use super::walk::{BatchScanner, HEADER_BYTES};
 use crate::types::Millis;
 
 /// Minimum time since a segment was created or opened before the periodic check rolls it for record age.

@@ -4,7 +4,7 @@ use super::config::LogConfig;
 use super::disk::{Disk, DiskFile, DiskResult};
 use super::index::{OffsetIndex, TimeIndex, offset_entry, read_offset_entry, read_time_entry, time_entry};
 use super::names::{INDEX, LOG, TIME_INDEX, segment_path};
-use super::walk::{BatchScanner, BatchSummary, HEADER_SCAN_BYTES};
+use super::scanner::{BatchScanner, BatchSummary, HEADER_SCAN_BYTES};
 use crate::types::{Millis, Offset};
 
 /// Maximum segment size, because index positions are signed 32-bit integers.

@@ -4,8 +4,8 @@
 //! Both backends deliver committed entries in order, track the leader, and accept proposals from it. After every input,
 //! call [`MetaLog::ready`] until it returns `None`, then call [`MetaLog::take_zk_requests`].
 
-use super::ensemble::ZkMetadataLog;
 use super::quorum::{Index, NotLeader, Quorum, QuorumStatus, Ready, Term, Write};
+use super::zookeeper::ZkMetadataLog;
 use crate::event::{Level, ZkRequest};
 use crate::types::{Millis, NodeId};
 

@@ -4,12 +4,12 @@
 mod backend;
 pub(crate) mod controller;
 pub mod directory;
-pub mod ensemble;
 pub mod feature;
 mod image;
 pub mod quorum;
 pub mod record;
 mod snapshot;
+pub mod zookeeper;
 
 pub use backend::MetaLog;
 pub use controller::{

@@ -5,10 +5,10 @@ mod follower;
 mod isr;
 mod leader;
 mod local;
-mod reading;
 #[cfg(test)]
 mod tests;
 mod throttle;
+mod view;
 
 pub use epochs::Epochs;
 pub use follower::{
@@ -16,5 +16,5 @@ pub use follower::{
 };
 pub use isr::{Assignment, IsrChange, Refused};
 pub use leader::{Accepted, Durability, Leader, Moved};
-pub use reading::ReplicaView;
 pub use throttle::Throttle;
+pub use view::ReplicaView;

@@ -1,7 +1,7 @@
 //! `kq bench`: benchmarks finish, count correctly and print Kafka's output format.
 
 use crate::broker::brokers;
-use crate::screen::{check_without_broker, kq, scratch};
+use crate::transcript::{check_without_broker, kq, scratch};
 use expect_test::expect;
 use serde_json::Value;
 use std::time::{Duration, Instant};

@@ -129,7 +129,7 @@ fn start_apache_kafka(jars: &Path) -> Broker {
     }
     // Kafka accepts connections before it can serve requests.
     loop {
-        let mut probe = crate::screen::kq("none");
+        let mut probe = crate::transcript::kq("none");
         probe.args(["topic", "create", "probe", "--if-not-exists", "--wait", "-q", "-b", &address]);
         if probe.output().expect("run kq").status.success() {
             return Broker { name: "kafka", address, data };

@@ -1,7 +1,7 @@
 //! Health, reassignments and leader elections with a single broker. See `playground.rs` for several brokers.
 
 use crate::broker::brokers;
-use crate::screen::{check, kq};
+use crate::transcript::{check, kq};
 use expect_test::expect;
 
 #[test]

@@ -1,7 +1,7 @@
 //! `kq config`, `kq feature` and `kq broker`.
 
 use crate::broker::brokers;
-use crate::screen::{check, check_kqd, kq};
+use crate::transcript::{check, check_kqd, kq};
 use expect_test::expect;
 
 #[test]

@@ -1,6 +1,6 @@
 //! Round trips through console-producer and console-consumer, with identical output on kqd and Apache Kafka.
 
-use crate::screen::check;
+use crate::transcript::check;
 use expect_test::expect;
 
 #[test]

@@ -1,7 +1,7 @@
 //! A dry run has the same exit code as the real run.
 
 use crate::broker::kqd;
-use crate::screen::kq;
+use crate::transcript::kq;
 
 fn exit_code(line: &str) -> Option<i32> {
     let mut command = kq("none");

@@ -1,6 +1,6 @@
 //! `kq dump-log` on files built from the golden batches: the output matches that of Kafka's tool.
 
-use crate::screen::{check_without_broker, kq, scratch};
+use crate::transcript::{check_without_broker, kq, scratch};
 use expect_test::expect;
 use std::path::Path;
 

@@ -1,7 +1,7 @@
 //! Input files as users save them: byte order marks, other separators and line ends, config providers, odd values.
 
 use crate::broker::kqd;
-use crate::screen::{check_kqd, kq, scratch};
+use crate::transcript::{check_kqd, kq, scratch};
 use expect_test::expect;
 use std::fs::File;
 use std::io::Write;

@@ -1,6 +1,6 @@
 //! Completions and man pages are up to date, and every command and flag has help text.
 
-use crate::screen::{kq, scratch};
+use crate::transcript::{kq, scratch};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 

@@ -1,7 +1,7 @@
 //! `kq group`: offset administration, and console consumers that share a group.
 
 use crate::broker::{Broker, brokers};
-use crate::screen::{check, kq, scratch};
+use crate::transcript::{check, kq, scratch};
 use expect_test::expect;
 use rustix::process::{Pid, Signal, kill_process};
 use std::io::{BufRead, BufReader};

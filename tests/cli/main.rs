@@ -18,7 +18,7 @@ mod generated;
 mod group;
 mod group_live;
 mod playground;
-mod screen;
 mod topic;
 mod topology;
+mod transcript;
 mod usage;

@@ -1,6 +1,6 @@
 //! `kq playground`: startup, the suggested commands, killing and restarting brokers, and cleanup.
 
-use crate::screen::{kq, scratch};
+use crate::transcript::{kq, scratch};
 use std::io::{BufRead, BufReader, Read, Write};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};

@@ -1,7 +1,7 @@
 //! `kq topic`: identical output on kqd and Apache Kafka.
 
 use crate::broker::{brokers, jars, java, kqd};
-use crate::screen::{check, check_kqd, kq};
+use crate::transcript::{check, check_kqd, kq};
 use expect_test::expect;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::process::{Command, Stdio};

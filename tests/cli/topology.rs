@@ -1,6 +1,6 @@
 //! Validating and showing `cluster.toml`. Errors name the file, the line, and both sides of a conflict.
 
-use crate::screen::{kq, scratch, transcript};
+use crate::transcript::{kq, scratch, transcript};
 use expect_test::{Expect, expect};
 use std::sync::atomic::{AtomicUsize, Ordering};
 

@@ -1,7 +1,7 @@
 //! Usage errors and unreachable brokers: exit codes, hints and JSON output on failure.
 
 use crate::broker::{brokers, kqd};
-use crate::screen::{check_without_broker, kq};
+use crate::transcript::{check_without_broker, kq};
 use expect_test::expect;
 use std::io::Read;
 use std::net::TcpListener;

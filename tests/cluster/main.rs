@@ -6,7 +6,7 @@ mod member;
 
 mod config_files;
 mod config_resources;
-mod damage;
+mod data_loss;
 mod dirs;
 mod durability;
 mod foreign_data;
@@ -14,8 +14,8 @@ mod group_configs;
 mod groups;
 mod hostile;
 mod limits;
+mod observability;
 mod roles;
-mod seen;
 mod settings;
 mod start;
 mod validation;

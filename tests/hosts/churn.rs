@@ -1,8 +1,8 @@
 //! Creates and deletes a hundred topics a second, rotating through the brokers. A confirmed change must be visible to
 //! later requests: a topic cannot be created twice or deleted twice.
 
+use crate::client_conn::any;
 use crate::history::History;
-use crate::link::any;
 use crate::rows::rounds;
 use crate::stage::BROKERS;
 use kq::api::create_topics::{CreatableTopic, CreateTopics, CreateTopicsRequest};

@@ -1,11 +1,11 @@
 //! Rows with disk faults: power cuts that lose unsynced data, full disks, I/O errors and slow syncs.
 
-use crate::burden::{saturate, watch_isr_size};
-use crate::chance::Rng;
-use crate::link::ClientConn;
+use crate::client_conn::ClientConn;
 use crate::reader::{latest, read_first};
+use crate::rng::Rng;
 use crate::rows::rounds;
 use crate::stage::{BROKERS, HEAL_TIMEOUT, PARTITIONS, Stage, until};
+use crate::workloads::{saturate, watch_isr_size};
 use crate::writer::TOPIC;
 use std::fs::File;
 use std::io;

@@ -1,7 +1,7 @@
 //! Fault types and their injection.
 
-use crate::chance::Rng;
 use crate::member;
+use crate::rng::Rng;
 use crate::stage::{BROKERS, PARTITIONS, Stage};
 use std::time::Duration;
 

@@ -12,33 +12,33 @@
 //! The result table goes to stdout and the event logs to stderr. The exit code is 1 if there was a violation or a
 //! prerequisite is missing, otherwise 0.
 
-mod between;
-mod burden;
-mod chance;
 mod churn;
+mod client_conn;
 mod disk;
 mod disks;
 mod drive;
+mod external_clients;
 mod fault;
-mod foreign;
 mod history;
 mod host;
-mod link;
 mod member;
 mod net;
 mod private;
+mod proxy;
 mod quorum;
 mod reader;
 mod reboot;
+mod rng;
 mod rows;
 mod stage;
 mod verdict;
 mod verifiable;
 mod watcher;
+mod workloads;
 mod writer;
 
-use chance::Rng;
-use foreign::Kind;
+use crate::external_clients::Kind;
+use crate::rng::Rng;
 use rows::{ROWS, Row};
 use stage::{BROKERS, Stage, Verdict};
 use std::collections::VecDeque;

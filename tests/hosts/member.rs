@@ -1,8 +1,8 @@
 //! A consumer group member (KIP-848). It sends heartbeats, consumes its assigned partitions, commits offsets and
 //! releases revoked partitions.
 
+use crate::client_conn::{ClientConn, any};
 use crate::history::History;
-use crate::link::{ClientConn, any};
 use crate::reader::fetch;
 use crate::writer::{TOPIC, leader};
 use kq::api::consumer_group_heartbeat::{ConsumerGroupHeartbeat, ConsumerGroupHeartbeatRequest, TopicPartitions};

@@ -1,8 +1,8 @@
 //! The metadata quorum row. While topics are being created, the quorum loses one node, two nodes or a disk, or a voter
 //! is removed and added again. No topic may be lost, and every node must be a voter at the end.
 
-use crate::chance::Rng;
 use crate::fault::{Fault, Role};
+use crate::rng::Rng;
 use crate::rows::rounds;
 use crate::stage::{BROKERS, HEAL_TIMEOUT, Stage, until};
 use kq::api::add_raft_voter::{AddRaftVoter, AddRaftVoterRequest, Listener};

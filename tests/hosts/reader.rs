@@ -1,7 +1,7 @@
 //! Consumers without a group. One per partition tails the log during the run, and one rereads everything at the end.
 
+use crate::client_conn::ClientConn;
 use crate::history::History;
-use crate::link::ClientConn;
 use crate::writer::{TOPIC, leader};
 use kq::api::fetch::{Fetch, FetchPartition, FetchRequest, FetchTopic};
 use kq::api::list_offsets::{ListOffsets, ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};

@@ -2,10 +2,10 @@
 //! restarts before the controller receives the request. A fetch from the follower's previous broker epoch must not
 //! count. A cut link delays the request. After each race, a random broker is killed and restarted.
 
-use crate::chance::Rng;
-use crate::link::ClientConn;
+use crate::client_conn::ClientConn;
 use crate::net::{address, netns};
 use crate::private::run;
+use crate::rng::Rng;
 use crate::rows::rounds;
 use crate::stage::{BROKERS, HEAL_TIMEOUT, PARTITIONS, Stage, until};
 use crate::watcher::all_metadata;

@@ -1,14 +1,14 @@
 //! The rows of the fault matrix and their scripts.
 
-use crate::burden::{coordinators, leader_transfers, many_partitions, reassignments, slow_follower};
-use crate::chance::Rng;
 use crate::disks::{
     bad_directory, full_disks, last_standing, one_full_disk, power_cuts, power_cuts_of_all, power_cuts_of_one,
 };
 use crate::fault::{self, Fault, Role};
 use crate::quorum::quorum;
 use crate::reboot::reboots;
+use crate::rng::Rng;
 use crate::stage::{BROKERS, HEAL_TIMEOUT, PARTITIONS, Stage, until};
+use crate::workloads::{coordinators, leader_transfers, many_partitions, reassignments, slow_follower};
 use crate::writer::TOPIC;
 use std::time::{Duration, Instant};
 

@@ -1,11 +1,12 @@
 //! The environment of one run: three broker hosts, the oracle's clients and the final checks.
 
-use crate::between::{Proxy, start_proxy};
-use crate::foreign::{self, ExternalProducer, Kind};
+use crate::client_conn::{ClientConn, any};
+use crate::external_clients;
+use crate::external_clients::{ExternalProducer, Kind};
 use crate::history::History;
 use crate::host::Host;
-use crate::link::{ClientConn, any};
 use crate::member;
+use crate::proxy::{Proxy, start_proxy};
 use crate::rows::{Disk, Row};
 use crate::watcher::topic_metadata;
 use crate::writer::{TOPIC, WriterConfig};
@@ -406,7 +407,7 @@ impl Stage {
             lost += crate::verdict::check_partition(partition, &self.history);
         }
         for (kind, said) in &foreign {
-            let (acked, gone) = foreign::check_records(*kind, said, PARTITIONS, &self.history);
+            let (acked, gone) = external_clients::check_records(*kind, said, PARTITIONS, &self.history);
             self.log(&format!("{kind:?}: {acked} acknowledged, {gone} lost"));
             acknowledged += acked;
             lost += gone;

@@ -1,7 +1,7 @@
 //! Polls every broker for partition leaders, and checks that no epoch has two (I8).
 
+use crate::client_conn::ClientConn;
 use crate::history::History;
-use crate::link::ClientConn;
 use crate::writer::{METADATA_VERSION, TOPIC};
 use kq::api::metadata::{Metadata, MetadataRequest, MetadataRequestTopic};
 use kq::client::Cluster;

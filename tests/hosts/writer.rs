@@ -1,8 +1,8 @@
 //! An idempotent producer with acks=all and five batches in flight. Each batch is retried unchanged until it is
 //! acknowledged.
 
+use crate::client_conn::{ClientConn, any};
 use crate::history::{Batch, History, RecordId};
-use crate::link::{ClientConn, any};
 use kq::api::init_producer_id::{InitProducerId, InitProducerIdRequest};
 use kq::api::metadata::{Metadata, MetadataRequest, MetadataRequestTopic};
 use kq::api::produce::{PartitionProduceData, Produce, ProduceRequest, TopicProduceData};

@@ -1,16 +1,16 @@
 //! `kq dist` (alias `kq xsync`): copies paths to all hosts. Without paths, copies the release and each host's
 //! configuration.
 
-use crate::agent::service::{CONFIG_MODE, Chown, Deployment, State};
 use crate::args::OutputArgs;
 use crate::cmd::Ctx;
-use crate::failure::{Failure, Kind};
-use crate::host::{Agent, connect, each};
-use crate::plan::{Intent, Record, start_agent};
-use crate::release::{Home, Version};
-use crate::sync::{Excludes, Item, Options, Outcome, Source, Switch, put_with};
-use crate::topology::{HostArgs, Node, Target, Topology};
-use crate::ui::{Column, Ui};
+use crate::fleet::agent::service::{CONFIG_MODE, Chown, Deployment, State};
+use crate::fleet::host::{Agent, connect, each};
+use crate::fleet::plan::{Intent, Record, start_agent};
+use crate::fleet::release::{Home, Version};
+use crate::fleet::sync::{Excludes, Item, Options, Outcome, Source, Switch, put_with};
+use crate::fleet::topology::{HostArgs, Node, Target, Topology};
+use crate::output::failure::{Failure, Kind};
+use crate::output::{Column, Ui};
 use serde_json::json;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -58,7 +58,7 @@ pub struct Args {
     dry_run: bool,
     /// Show a diff of the text files that differ on the hosts
     #[arg(long)]
-    diff: bool,
+    pub diff: bool,
     /// Limit the total bytes per second sent to all hosts: 500K, 20M (K is 1024)
     #[arg(long, value_name = "RATE", value_parser = parse_rate)]
     bwlimit: Option<u64>,

@@ -1,13 +1,13 @@
 //! `kq doctor`: checks connectivity from this machine to the cluster, step by step.
 
 use crate::args::CommonArgs;
+use crate::client::moves::under_replicated;
+use crate::client::offsets::{LATEST, TopicPartition};
+use crate::client::{BOOTSTRAP_DEFAULT, FETCH_VERSION_MAX, Kafka, Link, PRODUCE_VERSION_MAX, To};
 use crate::cmd::Ctx;
-use crate::failure::{Failure, Kind};
-use crate::kafka::moves::under_replicated;
-use crate::kafka::offsets::{LATEST, TopicPartition};
-use crate::kafka::{BOOTSTRAP_DEFAULT, FETCH_VERSION_MAX, Kafka, Link, PRODUCE_VERSION_MAX, To};
+use crate::output::failure::{Failure, Kind};
+use crate::output::{Column, Ui};
 use crate::time::now_ms;
-use crate::ui::{Column, Ui};
 use kq::api::fetch::{Fetch, FetchPartition, FetchRequest, FetchTopic};
 use kq::api::produce::{PartitionProduceData, Produce, ProduceRequest, TopicProduceData};
 use kq::error::ErrorCode;

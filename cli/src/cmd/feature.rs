@@ -2,9 +2,9 @@
 
 use super::{Ctx, perform};
 use crate::args::{ChangeArgs, CommonArgs, key_value};
-use crate::failure::Failure;
-use crate::kafka::{Kafka, To};
-use crate::ui::{Column, Ui};
+use crate::client::{Kafka, To};
+use crate::output::failure::Failure;
+use crate::output::{Column, Ui};
 use clap::Subcommand;
 use kq::api::api_versions::{ApiVersions, ApiVersionsRequest};
 use kq::api::update_features::{FeatureUpdateKey, UpdateFeatures, UpdateFeaturesRequest};

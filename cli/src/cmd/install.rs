@@ -2,9 +2,9 @@
 
 use super::releases::list_remote;
 use crate::args::OutputArgs;
-use crate::failure::Failure;
-use crate::release::{Home, Keys, Mirror, Outcome, ReleaseRequirements, Version, target, unpack};
-use crate::ui::{Column, Ui};
+use crate::fleet::release::{Home, Keys, Mirror, Outcome, ReleaseRequirements, Version, target, unpack};
+use crate::output::failure::Failure;
+use crate::output::{Column, Ui};
 use serde_json::json;
 use std::fs::File;
 use std::path::{Path, PathBuf};
@@ -111,7 +111,7 @@ fn from_file(
     home: &Home,
     path: &Path,
     wanted: &ReleaseRequirements,
-) -> Result<(crate::release::Manifest, Outcome), Failure> {
+) -> Result<(crate::fleet::release::Manifest, Outcome), Failure> {
     let unreadable = |error| Failure::new("ARCHIVE", format!("cannot read {}", path.display())).because(error);
     let progress = ui.transfer("Unpacking", 0);
     let done = std::cell::Cell::new(0);

@@ -5,40 +5,38 @@
 //! match that runs it, and add a line to `CONTENTS`. A test checks `CONTENTS` against the enum.
 
 mod audit;
-mod bench;
-mod broker;
-mod cluster;
+pub mod bench;
+pub mod broker;
+pub mod cluster;
 mod completion;
 mod config;
-mod console;
 mod console_consumer;
-mod console_producer;
+pub mod console_producer;
 mod dist;
 mod doctor;
-mod dump_log;
+pub mod dump_log;
 mod feature;
 mod group;
 mod install;
 mod logs;
-mod moving;
-mod playground;
+pub mod playground;
 mod profile;
 mod ps;
 mod quorum;
 mod release;
 mod releases;
 mod resume;
-mod top;
-mod topic;
+pub mod top;
+pub mod topic;
 mod uninstall;
 mod version;
-mod xcall;
+pub mod xcall;
 
 use crate::args::ConnectArgs;
-use crate::failure::Failure;
-use crate::kafka::{Kafka, Settings, known_settings};
-use crate::profile::Profiles;
-use crate::ui::{Format, Settings as UiSettings, Ui};
+use crate::client::profile::Profiles;
+use crate::client::{Kafka, Settings, known_settings};
+use crate::output::failure::Failure;
+use crate::output::{Format, Settings as UiSettings, Ui};
 use clap::{CommandFactory, Parser, Subcommand};
 use signal_hook::consts::{SIGINT, SIGTERM};
 use std::ffi::{OsString, c_int};
@@ -322,11 +320,11 @@ pub fn run_before_parsing(words: &[OsString]) -> Option<ExitCode> {
     if words.get(1).is_some_and(|word| word == crate::DAEMON_FLAG) {
         return Some(kqd::main(words.iter().skip(2).cloned()));
     }
-    if words.get(1).is_some_and(|word| word == crate::agent::FLAG) {
-        return Some(crate::agent::main());
+    if words.get(1).is_some_and(|word| word == crate::fleet::agent::FLAG) {
+        return Some(crate::fleet::agent::main());
     }
-    if words.get(1).is_some_and(|word| word == crate::keeper::FLAG) {
-        return Some(crate::keeper::main(words.iter().skip(2).cloned()));
+    if words.get(1).is_some_and(|word| word == crate::fleet::supervisor::FLAG) {
+        return Some(crate::fleet::supervisor::main(words.iter().skip(2).cloned()));
     }
     let mine: Vec<&OsString> = words.iter().skip(1).take_while(|word| *word != "--").collect();
     if mine.iter().any(|word| *word == "--help-json") {

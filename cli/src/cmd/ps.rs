@@ -1,11 +1,11 @@
 //! `kq ps`: lists the kqd processes on all hosts, like `xcall.sh jps`.
 
-use crate::agent::daemons::{Daemon, Daemons};
 use crate::args::OutputArgs;
-use crate::failure::Failure;
-use crate::host::{Agent, connect, each};
-use crate::topology::{HostArgs, Target};
-use crate::ui::{Column, Ui};
+use crate::fleet::agent::daemons::{Daemon, Daemons};
+use crate::fleet::host::{Agent, connect, each};
+use crate::fleet::topology::{HostArgs, Target};
+use crate::output::failure::Failure;
+use crate::output::{Column, Ui};
 use serde_json::json;
 
 /// List the kqd processes on every host, with version, uptime, memory and ports

@@ -2,9 +2,9 @@
 //! is already done.
 
 use super::{Cli, Ctx, perform};
-use crate::failure::Failure;
-use crate::plan::journal::Run;
-use crate::ui::{Settings, Ui};
+use crate::fleet::plan::journal::Run;
+use crate::output::failure::Failure;
+use crate::output::{Settings, Ui};
 use clap::Parser;
 
 /// Continue a run that was interrupted by kq exiting, a lost connection or a host failure
@@ -48,7 +48,7 @@ fn find(ui: &Ui, args: &Args) -> Result<(Cli, Ctx), Failure> {
     }
     let began = run.began;
     let mut words = began.argv.clone();
-    if words.iter().any(|word| word.contains(crate::plan::HIDDEN)) {
+    if words.iter().any(|word| word.contains(crate::fleet::plan::HIDDEN)) {
         return Err(Failure::usage(format!("run {} used a secret, which was not recorded", began.id))
             .hint("run the same command again; completed steps are skipped"));
     }

@@ -1,8 +1,8 @@
 //! `kq version`.
 
 use crate::args::OutputArgs;
-use crate::failure::Failure;
-use crate::ui::{Format, Settings, Ui};
+use crate::output::failure::Failure;
+use crate::output::{Format, Settings, Ui};
 use serde_json::json;
 
 /// Print the version

@@ -1,6 +1,6 @@
 //! `RealDisk`: one log directory on a real file system. Every error names the operation and the full path.
 
-use crate::helpers::ThreadPool;
+use crate::runtime::thread_pool::ThreadPool;
 use kq::log::{Disk, DiskError, DiskErrorKind, DiskFile, DiskResult, DiskSpace};
 use kq::types::Millis;
 use rustix::fd::{AsFd, BorrowedFd, OwnedFd};
@@ -294,7 +294,7 @@ mod tests {
         let mut last = [0; 8];
         assert_eq!(file.read_at(&mut last, 12_001), Ok(4));
         assert_eq!(last[..4], 2999u32.to_be_bytes());
-        assert!((file.modified().unwrap().unwrap() - crate::clock::wall_us() / 1000).abs() < 600_000);
+        assert!((file.modified().unwrap().unwrap() - crate::runtime::clock::wall_us() / 1000).abs() < 600_000);
         file.start_writeback();
         file.sync().unwrap();
         disk.rename("t-0/a", "t-0/b").unwrap();

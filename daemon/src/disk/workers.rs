@@ -1,9 +1,9 @@
 //! The threads that run the log manager's jobs and post the results to the event loop.
 
 use super::RealDisk;
-use crate::completion::Completion;
-use crate::helpers::ThreadPool;
-use crate::mailbox::Mailbox;
+use crate::runtime::completion::Completion;
+use crate::runtime::mailbox::Mailbox;
+use crate::runtime::thread_pool::ThreadPool;
 use kq::config::BrokerSettings;
 use kq::storage::{Job, Worker};
 use std::sync::mpsc::{Sender, channel};

@@ -5,7 +5,7 @@ use crate::api::Context;
 use crate::broker::{Broker, FetchPosition, FollowerFetchRequest, PendingFetch, diverging_epoch, is_prefix_of_leader};
 use crate::error::ErrorCode;
 use crate::event::{Effect, QueryResult, Read, StorageQuery};
-use crate::parked::WakeReason;
+use crate::purgatory::WakeReason;
 use crate::replica::Leader;
 use crate::types::{LogId, NodeId, Offset};
 use crate::wire::Records;

@@ -1,6 +1,6 @@
 //! Broker settings for node identity, the controller quorum and replication.
 
-use super::why::{LINGER, LOOP, METADATA_LOG, QUORUM, QUORUM_SENDS, QUOTAS, TIERED};
+use super::ignore_reasons::{LINGER, LOOP, METADATA_LOG, QUORUM, QUORUM_SENDS, QUOTAS, TIERED};
 use crate::config::setting::{Kind, Rule, Setting};
 
 /// Sorted by name.

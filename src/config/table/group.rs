@@ -1,6 +1,6 @@
 //! Per-group configs (KIP-848, KIP-932, KIP-1071), and the broker settings that provide their defaults and bounds.
 
-use super::why::{SHARE, STREAMS};
+use super::ignore_reasons::{SHARE, STREAMS};
 use crate::config::setting::{Kind, Rule, Setting};
 
 /// Sorted by name.

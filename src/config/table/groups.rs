@@ -1,6 +1,6 @@
 //! Broker settings for groups, offsets, transactions and producers.
 
-use super::why::{BUFFER, LINGER, LOOP, PURGATORY, TRANSACTIONS};
+use super::ignore_reasons::{BUFFER, LINGER, LOOP, PURGATORY, TRANSACTIONS};
 use crate::config::setting::{Kind, Rule, Setting};
 
 /// Sorted by name.

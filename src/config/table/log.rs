@@ -1,6 +1,6 @@
 //! Broker settings for log storage. Most are the default of a topic config.
 
-use super::why::TIERED;
+use super::ignore_reasons::TIERED;
 use crate::config::setting::{Kind, Rule, Setting};
 
 /// Sorted by name.

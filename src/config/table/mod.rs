@@ -7,6 +7,7 @@ mod clean;
 mod cluster;
 pub mod group;
 mod groups;
+mod ignore_reasons;
 mod log;
 mod node;
 mod remote;
@@ -15,7 +16,6 @@ mod sasl;
 mod security;
 mod share;
 pub mod topic;
-mod why;
 
 use super::error::ConfigError;
 use super::nearest::nearest;
@@ -53,13 +53,13 @@ const FAMILIES: &[&[&str]] = &[
 /// Prefixes that are accepted with any suffix, each with the reason why it has no effect.
 const PREFIXES: &[(&str, &str)] = &[
     ("listener.name.", "per-listener settings are not supported yet"),
-    ("rlmm.config.", why::TIERED),
-    ("rsm.config.", why::TIERED),
-    ("remote.log.storage.", why::TIERED),
-    ("remote.log.metadata.", why::TIERED),
+    ("rlmm.config.", ignore_reasons::TIERED),
+    ("rsm.config.", ignore_reasons::TIERED),
+    ("remote.log.storage.", ignore_reasons::TIERED),
+    ("remote.log.metadata.", ignore_reasons::TIERED),
     ("config.providers.", "config providers are read from the file at startup"),
-    ("metrics.context.", why::METRICS),
-    ("kafka.metrics.", why::METRICS),
+    ("metrics.context.", ignore_reasons::METRICS),
+    ("kafka.metrics.", ignore_reasons::METRICS),
 ];
 
 /// How a setting name was recognized.

@@ -1,6 +1,6 @@
 //! Broker settings for connections, threads, topics and metrics.
 
-use super::why::{CONNECT, METRICS, PURGATORY, QUOTAS};
+use super::ignore_reasons::{CONNECT, METRICS, PURGATORY, QUOTAS};
 use crate::config::setting::{Kind, Rule, Setting};
 
 /// Sorted by name.

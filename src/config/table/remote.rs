@@ -1,6 +1,6 @@
 //! Broker settings for tiered storage.
 
-use super::why::TIERED;
+use super::ignore_reasons::TIERED;
 use crate::config::setting::{Kind, Rule, Setting};
 
 /// Sorted by name.

@@ -1,7 +1,7 @@
 //! Settings that existing files may contain but Kafka 4.3's own table does not: legacy, plugin and dynamic-only
 //! settings.
 
-use super::why::{METRICS, QUOTAS, RETIRED, SECURITY, ZOOKEEPER};
+use super::ignore_reasons::{METRICS, QUOTAS, RETIRED, SECURITY, ZOOKEEPER};
 use crate::config::setting::{Kind, Rule, Setting};
 
 /// Sorted by name.

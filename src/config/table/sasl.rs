@@ -1,6 +1,6 @@
 //! Broker settings for SASL.
 
-use super::why::SECURITY;
+use super::ignore_reasons::SECURITY;
 use crate::config::setting::{Kind, Rule, Setting};
 
 /// Sorted by name.

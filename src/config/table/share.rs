@@ -1,6 +1,6 @@
 //! Broker settings for share groups and streams groups.
 
-use super::why::{PURGATORY, SHARE, STREAMS};
+use super::ignore_reasons::{PURGATORY, SHARE, STREAMS};
 use crate::config::setting::{Kind, Rule, Setting};
 
 /// Sorted by name.

@@ -1,6 +1,6 @@
 //! Topic configs, and the broker settings that provide their defaults.
 
-use super::why::TIERED;
+use super::ignore_reasons::TIERED;
 use crate::config::setting::{Kind, Rule, Setting};
 
 const MINUTE_MS: i64 = 60_000;

@@ -5,10 +5,10 @@
 //! A cooperative member revokes the partitions it lost before its next join; an eager member joins owning nothing.
 
 use super::convert::{assignment_bytes, by_id, classic_group, downgrades_by_replacing, tombstones_after, version_of};
-use super::draft::{MemberUpdate, check_instance, check_size, find, find_static, is_within_assignment_interval};
 use super::member::{ClassicMetadata, Member, MemberState, holds, without_epochs};
 use super::soft::Timer;
 use super::state::State;
+use super::update::{MemberUpdate, check_instance, check_size, find, find_static, is_within_assignment_interval};
 use super::{Answer, ConsumerGroup, Decision};
 use crate::config::MigrationPolicy;
 use crate::error::ErrorCode;

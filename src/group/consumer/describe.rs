@@ -1,7 +1,7 @@
 //! Group state for ConsumerGroupDescribe and ListGroups.
 
-use super::draft::preferred;
 use super::member::Partitions;
+use super::update::preferred;
 use super::{Assignor, ConsumerGroup};
 use crate::group::Cx;
 use crate::types::Epoch;

@@ -1,12 +1,12 @@
 //! ConsumerGroupHeartbeat: joining, heartbeating and leaving with the consumer protocol (KIP-848).
 
 use super::assign::Assignor;
-use super::draft::{MemberUpdate, check_instance, check_released, check_size, find, find_static};
 use super::member::{
     Held, JOIN_EPOCH, LEAVE_EPOCH, Member, Partitions, STATIC_LEAVE_EPOCH, holds, with_epoch, without_epochs,
 };
 use super::record::{Current, Record};
 use super::soft::Timer;
+use super::update::{MemberUpdate, check_instance, check_released, check_size, find, find_static};
 use super::{Answer, ConsumerGroup, Decision};
 use crate::error::ErrorCode;
 use crate::group::{Cx, Refusal};

@@ -29,7 +29,6 @@ mod assign;
 mod classic;
 mod convert;
 mod describe;
-mod draft;
 mod heartbeat;
 mod member;
 mod offsets;
@@ -39,6 +38,7 @@ mod regex;
 mod soft;
 mod state;
 mod topics;
+mod update;
 
 #[cfg(test)]
 mod tests;
@@ -55,10 +55,10 @@ use crate::group::classic::ClassicGroup;
 use crate::group::{Alarm, Cx};
 use crate::types::Millis;
 use convert::downgrade;
-use draft::member_tombstones;
 use soft::{Deadlines, Overdue, SeenVersions, Timer};
 use state::{State, sub};
 use std::collections::BTreeSet;
+use update::member_tombstones;
 
 /// The result of a command.
 pub type Decision<A> = crate::group::Decision<Record, Answer<A>>;

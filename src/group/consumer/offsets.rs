@@ -1,8 +1,8 @@
 //! Validates member ids and epochs for a consumer group's offset commits and fetches.
 
 use super::ConsumerGroup;
-use super::draft::find;
 use super::member::Member;
+use super::update::find;
 use crate::error::ErrorCode;
 use crate::group::Refusal;
 use crate::types::{Epoch, Partition, TopicId};

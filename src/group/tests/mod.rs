@@ -3,13 +3,13 @@
 mod classic;
 mod limits;
 mod offsets;
-mod own;
+mod overrides;
 mod restarts;
+mod script_runner;
 mod statics;
-mod teller;
 
 use expect_test::Expect;
-use teller::ScriptRunner;
+use script_runner::ScriptRunner;
 
 /// Disables the initial rebalance delay.
 const AT_ONCE: &str = "group.initial.rebalance.delay.ms=0\n";

@@ -2,11 +2,11 @@
 
 mod compaction;
 mod crash;
-mod cut;
 mod damage;
 mod lookup;
 mod retention;
 mod transfer;
+mod truncation;
 
 use super::memory::MemoryDisk;
 use super::{AppendBatch, DiskResult, Log, LogConfig, Opening, Recovered, exists};

@@ -13,7 +13,7 @@
 use super::Controller;
 use super::command::{Heartbeat, Refusal, Registration, Reply};
 use super::elect::PartitionChangeBuilder;
-use super::rules::ReplicationPolicy;
+use super::replication_policy::ReplicationPolicy;
 use crate::error::ErrorCode;
 use crate::event::{DisconnectReason, Level};
 use crate::flaw::Flaw;

@@ -7,7 +7,7 @@
 use super::Controller;
 use super::command::{DirectoryAssignment, Reply};
 use super::elect::{ElectionMode, PartitionChangeBuilder};
-use super::rules::ReplicationPolicy;
+use super::replication_policy::ReplicationPolicy;
 use crate::error::ErrorCode;
 use crate::event::Level;
 use crate::meta::NO_LEADER;

@@ -10,7 +10,7 @@
 
 use super::Controller;
 use super::command::{Election, PartitionResult, PartitionSelection, Refusal, Reply};
-use super::rules::ReplicationPolicy;
+use super::replication_policy::ReplicationPolicy;
 use crate::error::ErrorCode;
 use crate::event::Level;
 use crate::meta::image::{PartitionImage, TopicImage};

@@ -14,10 +14,10 @@ pub(crate) mod cordon;
 mod dirs;
 mod elect;
 mod features;
-mod move_replicas;
+mod limits;
 mod place;
-mod room;
-mod rules;
+mod reassignment;
+mod replication_policy;
 mod topics;
 
 #[cfg(test)]
@@ -28,7 +28,7 @@ pub use command::{
     Heartbeat, IsrChange, LevelChange, LogEnds, MorePartitions, NewTopic, OngoingReassignment, PartitionResult,
     PartitionSelection, PartitionState, Reassignment, Refusal, Registration, Reply,
 };
-pub use rules::static_config_features;
+pub use replication_policy::static_config_features;
 pub use topics::{TOPIC_NAME_BYTES_MAX, TOPIC_PARTITIONS_MAX, check_topic_name};
 
 use super::NO_LEADER;

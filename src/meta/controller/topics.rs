@@ -2,8 +2,8 @@
 
 use super::command::{Created, DryRun, MorePartitions, NewTopic, Refusal, Reply};
 use super::cordon::is_fully_cordoned;
+use super::limits::ReplicaBudget;
 use super::place::{UsableBroker, place};
-use super::room::ReplicaBudget;
 use super::{Controller, splitmix};
 use crate::config::{TopicSettings, check_length};
 use crate::error::ErrorCode;

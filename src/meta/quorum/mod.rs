@@ -14,34 +14,34 @@
 //! the same identity. A node with a new journal starts as an observer ([`bootstrap`]) until the leader promotes it
 //! ([`reconfiguration`]).
 
-mod care;
-mod greet;
+mod bootstrap;
+mod election_timeout;
 mod journal;
 mod message;
 mod open;
-mod patience;
-mod pieces;
 mod raft_logging;
 mod ready;
+mod reconfiguration;
+mod snapshot_chunks;
 mod store;
 mod voters;
 
-pub use care::VoterChangeError;
 pub use journal::{JournalRecord, has_zookeeper_marker, zookeeper_marker};
 pub use message::BadMessage;
 pub use ready::{Entry, NodeProgress, NotLeader, QuorumConfig, QuorumStatus, Ready, Restored, SnapshotData, Write};
+pub use reconfiguration::VoterChangeError;
 pub use voters::{Peer, Voter, node_of};
 
 use super::record::BadRecord;
 use crate::event::Level;
 use crate::types::{Millis, NodeId};
-use care::Contact;
-use greet::Bootstrap;
+use bootstrap::Bootstrap;
 use message::{Codec, QuorumMessage};
 use open::raft_node;
-use pieces::IncomingSnapshot;
 use raft::eraftpb::{ConfChange, ConfChangeType, EntryType, Message, MessageType, Snapshot};
 use raft::{RawNode, ReadState};
+use reconfiguration::Contact;
+use snapshot_chunks::IncomingSnapshot;
 use std::collections::{BTreeMap, VecDeque};
 use store::{Base, Store};
 

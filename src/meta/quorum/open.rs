@@ -1,6 +1,6 @@
 //! Restores a quorum node from its journal.
 
-use super::greet::Bootstrap;
+use super::bootstrap::Bootstrap;
 use super::message::Codec;
 use super::store::{Store, conf};
 use super::voters::{self, PLACEHOLDER_VOTER, initial_peer_id, new_peer_id};

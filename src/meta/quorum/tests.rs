@@ -220,7 +220,7 @@ impl Group {
         loop {
             if quorum.wants_snapshot() {
                 let index = quorum.applied();
-                let write = quorum.compact(now, index, || vec![7; 5 * pieces::CHUNK_BYTES / 2]);
+                let write = quorum.compact(now, index, || vec![7; 5 * snapshot_chunks::CHUNK_BYTES / 2]);
                 if let Some(write) = write {
                     *journal = write.batch;
                     quorum.persisted(write.mark);
@@ -291,10 +291,10 @@ fn a_majority_founds_a_cluster_after_a_while_and_the_third_comes_later() {
     group.start(1, &THREE);
     assert!(group.run(1_000, |group| group.quorum(1).votes()), "{:?}", group.quorum(2).status());
     assert!(group.run(1_000, |group| group.voters(2) == THREE), "node 1's unused initial voter is removed");
-    assert!(group.largest < 2 * pieces::CHUNK_BYTES, "a message of {} bytes", group.largest);
+    assert!(group.largest < 2 * snapshot_chunks::CHUNK_BYTES, "a message of {} bytes", group.largest);
     assert_eq!(
         group.applied[&1].iter().map(Vec::len).max(),
-        Some(5 * pieces::CHUNK_BYTES / 2),
+        Some(5 * snapshot_chunks::CHUNK_BYTES / 2),
         "the whole snapshot arrives"
     );
 }

@@ -2,8 +2,8 @@
 
 use crate::Story;
 use crate::cluster::{pids, topology};
+use crate::faults::on;
 use crate::stage::Stage;
-use crate::trouble::on;
 use std::fs::{Permissions, set_permissions, write};
 use std::os::unix::fs::PermissionsExt;
 

@@ -3,7 +3,7 @@
 use crate::Story;
 use crate::stage::Stage;
 use kq::event::Level;
-use kqd::note::Logger;
+use kqd::logging::Logger;
 use rustix::process::Signal;
 use std::io::{BufRead, BufReader};
 use std::process::Stdio;

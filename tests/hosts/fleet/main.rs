@@ -16,6 +16,7 @@ mod boot;
 mod check;
 mod cluster;
 mod dist;
+mod faults;
 mod load;
 mod logs;
 mod machine;
@@ -27,7 +28,6 @@ mod sudo;
 mod systemd;
 mod top;
 mod tree;
-mod trouble;
 mod upgrade;
 mod xcall;
 
@@ -55,7 +55,7 @@ const STORIES: &[&[Story]] = &[
     sudo::STORIES,
     systemd::STORIES,
     top::STORIES,
-    trouble::STORIES,
+    faults::STORIES,
     xcall::STORIES,
 ];
 

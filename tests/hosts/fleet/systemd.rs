@@ -3,8 +3,8 @@
 
 use crate::Story;
 use crate::cluster::pids;
+use crate::faults::{on, ssh};
 use crate::stage::Stage;
-use crate::trouble::{on, ssh};
 use std::process::{Child, Stdio};
 use std::time::{Duration, Instant};
 

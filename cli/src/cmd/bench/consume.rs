@@ -1,17 +1,18 @@
 //! `kq bench consume`: reads a topic from the beginning. The output has the format of Kafka's `ConsumerPerformance`.
 
-use super::engine::Engine;
-use super::figures::{self, Reporter, Stats, summarize_errors};
 use super::flags::{ConnectionTarget, DialArgs, KafkaArgs, TOPIC, cpu_seconds, reset_deadline};
 use super::interrupted;
-use super::reader::{AtEnd, ConsumeLoad, ConsumerConnection, PartitionCursor, Plan, Verify};
 use crate::args::CommonArgs;
+use crate::client::offsets::{EARLIEST, LATEST, TopicPartition};
+use crate::client::{FETCH_VERSION_MAX, Kafka};
 use crate::cmd::{Ctx, stop_flag};
-use crate::failure::Failure;
-use crate::kafka::offsets::{EARLIEST, LATEST, TopicPartition};
-use crate::kafka::{FETCH_VERSION_MAX, Kafka};
+use crate::output::failure::Failure;
+use crate::output::{Format, Ui, Verbosity};
+use crate::perf::engine::Engine;
+use crate::perf::reader::{AtEnd, ConsumeLoad, ConsumerConnection, PartitionCursor, Plan, Verify};
+use crate::perf::stats;
+use crate::perf::stats::{Reporter, Stats, summarize_errors};
 use crate::time::{format_time, now_ms};
-use crate::ui::{Format, Ui, Verbosity};
 use kq::api::fetch::Fetch;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -61,7 +62,7 @@ const HEADER: &str = "start.time, end.time, data.consumed.in.MB, MB.sec, data.co
 
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     if ui.wants_schema() {
-        return ui.text(figures::SCHEMA);
+        return ui.text(stats::SCHEMA);
     }
     if args.repeat && args.num_records.is_none() && args.duration.is_none() {
         return Err(Failure::usage("--repeat requires --num-records or --duration"));

@@ -1,16 +1,16 @@
 //! `kq bench e2e`: measures end-to-end latency, one record at a time.
 
 use super::flags::{KafkaArgs, TopicArgs, disable_timer_slack};
-use super::histogram::Histogram;
-use super::payload;
 use super::{interrupted, response_deadline};
 use crate::args::CommonArgs;
+use crate::client::offsets::{LATEST, TopicPartition};
+use crate::client::{FETCH_VERSION_MAX, Link, PRODUCE_VERSION_MAX};
 use crate::cmd::{Ctx, stop_flag};
-use crate::failure::Failure;
-use crate::kafka::offsets::{LATEST, TopicPartition};
-use crate::kafka::{FETCH_VERSION_MAX, Link, PRODUCE_VERSION_MAX};
+use crate::output::failure::Failure;
+use crate::output::{Format, Ui};
+use crate::perf::histogram::Histogram;
+use crate::perf::payload;
 use crate::time::now_ms;
-use crate::ui::{Format, Ui};
 use kq::api::fetch::{Fetch, FetchPartition, FetchRequest, FetchTopic};
 use kq::api::produce::{PartitionProduceData, Produce, ProduceRequest, TopicProduceData};
 use kq::error::ErrorCode;

@@ -1,10 +1,10 @@
 //! Flags shared by the benchmarks, and the assignment of connections to partition leaders.
 
 use crate::args::{ConnectArgs, key_value};
-use crate::failure::Failure;
-use crate::kafka::Kafka;
-use crate::kafka::offsets::{LATEST, TopicPartition};
-use crate::ui::Ui;
+use crate::client::Kafka;
+use crate::client::offsets::{LATEST, TopicPartition};
+use crate::output::Ui;
+use crate::output::failure::Failure;
 use kq::error::ErrorCode;
 use kq::types::NodeId;
 use rustix::net::sockopt::set_tcp_congestion;

@@ -1,22 +1,14 @@
 //! `kq bench`: throughput and latency benchmarks, a comparison of kqd with Apache Kafka, and scalability curves.
 
-mod compare;
+pub mod compare;
 mod consume;
-mod curves;
+pub mod curves;
 mod e2e;
-mod engine;
-mod figures;
 mod flags;
-mod frame;
-mod histogram;
-mod outbox;
-mod payload;
 mod produce;
-mod reader;
-mod writer;
 
 use super::{Ctx, perform};
-use crate::failure::{Failure, Kind};
+use crate::output::failure::{Failure, Kind};
 use clap::Subcommand;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};

@@ -1,20 +1,21 @@
 //! `kq bench produce`: sends pipelined, prebuilt Produce requests. The summary line has the format of Kafka's
 //! `ProducerPerformance`.
 
-use super::engine::Engine;
-use super::figures::{self, Reporter, summarize_errors};
 use super::flags::{
     ConnectionTarget, DialArgs, KafkaArgs, TopicArgs, cpu_seconds, disable_timer_slack, reset_deadline,
 };
-use super::frame::FixedFields;
 use super::interrupted;
-use super::payload::Values;
-use super::writer::{Plan, ProduceLoad, ProducerConnection};
 use crate::args::CommonArgs;
+use crate::client::{Kafka, Link, PRODUCE_VERSION_MAX};
 use crate::cmd::{Ctx, stop_flag};
-use crate::failure::Failure;
-use crate::kafka::{Kafka, Link, PRODUCE_VERSION_MAX};
-use crate::ui::{Format, Ui, Verbosity};
+use crate::output::failure::Failure;
+use crate::output::{Format, Ui, Verbosity};
+use crate::perf::engine::Engine;
+use crate::perf::frame::FixedFields;
+use crate::perf::payload::Values;
+use crate::perf::stats;
+use crate::perf::stats::{Reporter, summarize_errors};
+use crate::perf::writer::{Plan, ProduceLoad, ProducerConnection};
 use clap::ValueEnum;
 use kq::api::init_producer_id::{InitProducerId, InitProducerIdRequest};
 use kq::api::produce::Produce;
@@ -110,7 +111,7 @@ request_bytes      integer: size of a full request
 
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     if ui.wants_schema() {
-        return ui.text(&format!("{}{SCHEMA}", figures::SCHEMA));
+        return ui.text(&format!("{}{SCHEMA}", stats::SCHEMA));
     }
     let stop = stop_flag()?;
     let connect = args.kafka.connect(ui, &args.common.connect)?;

@@ -1,10 +1,10 @@
 //! `kq broker api-versions`.
 
 use crate::args::CommonArgs;
+use crate::client::To;
 use crate::cmd::Ctx;
-use crate::failure::Failure;
-use crate::kafka::To;
-use crate::ui::{Column, Ui};
+use crate::output::failure::Failure;
+use crate::output::{Column, Ui};
 use kq::client::Version;
 use serde_json::json;
 

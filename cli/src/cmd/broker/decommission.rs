@@ -1,14 +1,15 @@
 //! `kq broker decommission`.
 
 use crate::args::CommonArgs;
+use crate::client::moves::{Reassignments, ReplicationFactorPolicy, Results};
+use crate::client::offsets::TopicPartition;
+use crate::client::placement::{Assignments, drain};
+use crate::client::reassignment;
+use crate::client::reassignment::{COLUMNS, Row};
+use crate::client::{Kafka, brokers, quorum, unknown_broker};
 use crate::cmd::Ctx;
-use crate::cmd::moving::{self, COLUMNS, Row};
-use crate::failure::Failure;
-use crate::kafka::moves::{Reassignments, ReplicationFactorPolicy, Results};
-use crate::kafka::offsets::TopicPartition;
-use crate::kafka::{Kafka, brokers, quorum, unknown_broker};
-use crate::placement::{Assignments, drain};
-use crate::ui::Ui;
+use crate::output::Ui;
+use crate::output::failure::Failure;
 use std::collections::BTreeMap;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -103,7 +104,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
 
 /// Plans new replicas for the partitions that are not yet being moved off the broker.
 fn plan_remaining(kafka: &Kafka, standing: &DecommissionState, id: i32) -> Result<Assignments, Failure> {
-    drain(&standing.targets, id, &moving::live_brokers(kafka)).map_err(|stuck| {
+    drain(&standing.targets, id, &reassignment::live_brokers(kafka)).map_err(|stuck| {
         Failure::new(
             "INVALID_REPLICATION_FACTOR",
             format!("no other broker is available for {}", format_partitions(&stuck)),
@@ -128,7 +129,7 @@ fn fetch_state(kafka: &mut Kafka, id: i32) -> Result<DecommissionState, Failure>
     let moves = kafka.moves()?;
     let brokers = brokers::rows(kafka)?;
     let names: Vec<String> = kafka.cluster.topics.keys().cloned().collect();
-    let all = moving::assignments(kafka, &names);
+    let all = reassignment::assignments(kafka, &names);
     let mut here = all.clone();
     here.retain(|_, replicas| replicas.contains(&id));
     let known = brokers.iter().find(|row| row.broker.id == id);
@@ -229,7 +230,7 @@ fn execute(ui: &mut Ui, kafka: &mut Kafka, args: &Args, mut standing: Decommissi
         }
         failures.extend(said.into_values().filter_map(Result::err));
         wanted.retain(|place, _| rows.get(place).is_some_and(|row| row.result == "moving"));
-        match moving::wait(ui, kafka, &wanted, deadline) {
+        match reassignment::wait(ui, kafka, &wanted, deadline) {
             Ok(words) => {
                 for (place, word) in words {
                     rows.entry(place).and_modify(|row| row.result = word.into());

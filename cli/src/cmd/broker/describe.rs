@@ -2,11 +2,11 @@
 
 use super::{list, logdirs};
 use crate::args::CommonArgs;
+use crate::client::configs::{Documented, Entity, Setting, Source};
+use crate::client::{brokers, unknown_broker};
 use crate::cmd::Ctx;
-use crate::failure::Failure;
-use crate::kafka::configs::{Documented, Entity, Setting, Source};
-use crate::kafka::{brokers, unknown_broker};
-use crate::ui::{Column, Ui, section};
+use crate::output::failure::Failure;
+use crate::output::{Column, Ui, section};
 use serde_json::json;
 
 /// Show a broker's address, load, log directories and settings

@@ -1,10 +1,10 @@
 //! `kq broker list`.
 
 use crate::args::CommonArgs;
+use crate::client::brokers::{Row, rows};
 use crate::cmd::{Ctx, quorum};
-use crate::failure::Failure;
-use crate::kafka::brokers::{Row, rows};
-use crate::ui::{Column, Ui};
+use crate::output::failure::Failure;
+use crate::output::{Column, Ui};
 use serde_json::json;
 
 /// List the cluster's brokers

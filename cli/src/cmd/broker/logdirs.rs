@@ -1,10 +1,10 @@
 //! `kq broker logdirs`.
 
 use crate::args::CommonArgs;
+use crate::client::{Kafka, To};
 use crate::cmd::Ctx;
-use crate::failure::Failure;
-use crate::kafka::{Kafka, To};
-use crate::ui::{Column, Ui};
+use crate::output::failure::Failure;
+use crate::output::{Column, Ui};
 use clap::ValueEnum;
 use kq::api::describe_log_dirs::{DescribeLogDirs, DescribeLogDirsRequest};
 use kq::error::ErrorCode;

@@ -3,10 +3,10 @@
 use super::fleet::{FleetArgs, WaitArgs};
 use super::restart::sort_for_rolling_restart;
 use crate::cmd::Ctx;
-use crate::failure::Failure;
-use crate::plan::Plan;
-use crate::step::{Hooks, IsRelease, Prepare, PushConfig, Restart, RestartPolicy, Service};
-use crate::ui::Ui;
+use crate::fleet::plan::Plan;
+use crate::fleet::step::{Hooks, IsRelease, Prepare, PushConfig, Restart, RestartPolicy, Service};
+use crate::output::Ui;
+use crate::output::failure::Failure;
 
 /// Apply cluster.toml to the hosts: write the files that changed and restart only the affected nodes
 #[derive(clap::Args, Debug)]

@@ -1,13 +1,13 @@
 //! `kq cluster destroy`.
 
 use super::fleet::{FleetArgs, WaitArgs};
+use crate::client::profile::Profiles;
 use crate::cmd::Ctx;
-use crate::failure::Failure;
-use crate::plan::Plan;
-use crate::profile::Profiles;
-use crate::step::{Remove, Stop};
-use crate::topology::Topology;
-use crate::ui::Ui;
+use crate::fleet::plan::Plan;
+use crate::fleet::step::{Remove, Stop};
+use crate::fleet::topology::Topology;
+use crate::output::Ui;
+use crate::output::failure::Failure;
 
 /// Stop the cluster and remove it from its hosts, including all data
 #[derive(clap::Args, Debug)]

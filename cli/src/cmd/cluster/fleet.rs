@@ -1,16 +1,16 @@
 //! Arguments and helpers shared by the subcommands that change hosts.
 
-use crate::agent::health::{Health, HealthReport};
-use crate::agent::service::State;
 use crate::args::OutputArgs;
+use crate::client::profile::{Profile, Profiles};
 use crate::cmd::Ctx;
-use crate::failure::Failure;
-use crate::host::{Agent, connect};
-use crate::plan::{Plan, RunOptions, run, start_agent_read_only};
-use crate::profile::{Profile, Profiles};
+use crate::fleet::agent::health::{Health, HealthReport};
+use crate::fleet::agent::service::State;
+use crate::fleet::host::{Agent, connect};
+use crate::fleet::plan::{Plan, RunOptions, run, start_agent_read_only};
+use crate::fleet::topology::{HostArgs, Node, Role, Topology};
+use crate::output::failure::Failure;
+use crate::output::{Settings, Ui};
 use crate::time::parse_duration;
-use crate::topology::{HostArgs, Node, Role, Topology};
-use crate::ui::{Settings, Ui};
 use std::time::Duration;
 
 /// Host selection, dry-run and output flags.

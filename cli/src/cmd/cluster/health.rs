@@ -1,11 +1,11 @@
 //! `kq cluster health`.
 
 use crate::args::CommonArgs;
+use crate::client::health::{Health, fetch_health};
 use crate::cmd::{Ctx, stop_flag_on};
-use crate::failure::{Failure, Kind};
-use crate::kafka::health::{Health, fetch_health};
+use crate::output::failure::{Failure, Kind};
+use crate::output::{Column, Format, Ui, section};
 use crate::time::parse_duration;
-use crate::ui::{Column, Format, Ui, section};
 use serde_json::json;
 use signal_hook::consts::SIGINT;
 use std::sync::Arc;

@@ -1,9 +1,9 @@
 //! `kq cluster init`.
 
 use crate::args::VerbosityArgs;
-use crate::failure::Failure;
-use crate::topology::{FILE, Topology};
-use crate::ui::{Format, Settings, Ui};
+use crate::fleet::topology::{FILE, Topology};
+use crate::output::failure::Failure;
+use crate::output::{Format, Settings, Ui};
 use std::fmt::Write as _;
 use std::fs::File;
 use std::io::{ErrorKind, Write as _};

@@ -2,7 +2,7 @@
 
 mod apply;
 mod boot;
-mod check;
+pub mod check;
 mod deploy;
 mod destroy;
 mod fleet;

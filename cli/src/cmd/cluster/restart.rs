@@ -1,13 +1,13 @@
 //! `kq cluster restart`.
 
 use super::fleet::{FleetArgs, WaitArgs};
-use crate::agent::health::HealthReport;
 use crate::cmd::Ctx;
-use crate::failure::Failure;
-use crate::plan::Plan;
-use crate::step::{Healthy, Hooks, Restart, RestartPolicy};
-use crate::topology::Node;
-use crate::ui::Ui;
+use crate::fleet::agent::health::HealthReport;
+use crate::fleet::plan::Plan;
+use crate::fleet::step::{Healthy, Hooks, Restart, RestartPolicy};
+use crate::fleet::topology::Node;
+use crate::output::Ui;
+use crate::output::failure::Failure;
 
 /// Restart kqd on all hosts at once, or one host at a time without downtime (--rolling)
 #[derive(clap::Args, Debug)]

@@ -1,9 +1,9 @@
 //! `kq cluster show` and `validate`: read the topology without contacting any host.
 
 use crate::args::OutputArgs;
-use crate::failure::Failure;
-use crate::topology::{HostArgs, Node, Topology};
-use crate::ui::{Column, Ui};
+use crate::fleet::topology::{HostArgs, Node, Topology};
+use crate::output::failure::Failure;
+use crate::output::{Column, Ui};
 use serde_json::json;
 use std::path::PathBuf;
 

@@ -2,11 +2,11 @@
 
 use super::fleet::{FleetArgs, WaitArgs, save_profile};
 use crate::cmd::Ctx;
-use crate::failure::Failure;
-use crate::plan::Plan;
-use crate::step::{Check, Healthy, Start};
-use crate::topology::{Node, Topology};
-use crate::ui::Ui;
+use crate::fleet::plan::Plan;
+use crate::fleet::step::{Check, Healthy, Start};
+use crate::fleet::topology::{Node, Topology};
+use crate::output::Ui;
+use crate::output::failure::Failure;
 use std::time::Duration;
 
 /// Start kqd on the hosts and wait until the cluster is healthy

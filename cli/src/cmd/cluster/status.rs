@@ -1,13 +1,13 @@
 //! `kq cluster status`.
 
-use crate::agent::health::{Health, HealthReport};
-use crate::agent::service::{ServiceStatus, State};
 use crate::args::OutputArgs;
-use crate::failure::{Failure, Kind};
-use crate::host::each;
-use crate::plan::start_agent_read_only;
-use crate::topology::{HostArgs, Node, Topology};
-use crate::ui::{Column, Ui, section};
+use crate::fleet::agent::health::{Health, HealthReport};
+use crate::fleet::agent::service::{ServiceStatus, State};
+use crate::fleet::host::each;
+use crate::fleet::plan::start_agent_read_only;
+use crate::fleet::topology::{HostArgs, Node, Topology};
+use crate::output::failure::{Failure, Kind};
+use crate::output::{Column, Ui, section};
 use serde_json::json;
 use std::time::Duration;
 
@@ -137,7 +137,8 @@ pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
 fn query_node(args: &Args, topology: &Topology, node: &Node) -> Result<(ServiceStatus, Option<HealthReport>), Failure> {
     let (mut agent, place) = start_agent_read_only(topology, node, args.hosts.connect_options())?;
     let standing = agent.call(&State(place))?;
-    let brokers = topology.nodes.iter().filter(|node| node.is(crate::topology::Role::Broker)).map(|node| node.id);
+    let brokers =
+        topology.nodes.iter().filter(|node| node.is(crate::fleet::topology::Role::Broker)).map(|node| node.id);
     let question = Health { bootstrap: topology.bootstrap(), brokers: brokers.collect(), within: Duration::ZERO };
     let picture = if standing.running.is_some() { agent.call(&question).ok() } else { None };
     Ok((standing, picture))

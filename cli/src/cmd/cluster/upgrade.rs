@@ -1,15 +1,15 @@
 //! `kq cluster upgrade` and `kq cluster rollback`: switch the release, one host at a time.
 
 use super::fleet::{FleetArgs, WaitArgs};
-use crate::agent::service::{Probe, Releases, ServiceStatus, State};
 use crate::cmd::Ctx;
-use crate::failure::Failure;
-use crate::host::each;
-use crate::plan::{Plan, start_agent_read_only};
-use crate::release::{Release, Version};
-use crate::step::{Healthy, Hooks, PushRelease, Restart, RestartPolicy, Start, Stop, Switch, VerifyRelease};
-use crate::topology::{Node, Role, Topology};
-use crate::ui::Ui;
+use crate::fleet::agent::service::{Probe, Releases, ServiceStatus, State};
+use crate::fleet::host::each;
+use crate::fleet::plan::{Plan, start_agent_read_only};
+use crate::fleet::release::{Release, Version};
+use crate::fleet::step::{Healthy, Hooks, PushRelease, Restart, RestartPolicy, Start, Stop, Switch, VerifyRelease};
+use crate::fleet::topology::{Node, Role, Topology};
+use crate::output::Ui;
+use crate::output::failure::Failure;
 use std::collections::BTreeSet;
 use std::time::Duration;
 

@@ -2,10 +2,10 @@
 
 use super::EntityArgs;
 use crate::args::{CommonArgs, key_value};
+use crate::client::configs::{Change, Documented, Entity, Setting, ValidateOnly};
 use crate::cmd::Ctx;
-use crate::failure::Failure;
-use crate::kafka::configs::{Change, Documented, Entity, Setting, ValidateOnly};
-use crate::ui::{Column, Ui};
+use crate::output::failure::Failure;
+use crate::output::{Column, Ui};
 use serde_json::json;
 
 /// Change settings without a restart

@@ -2,10 +2,10 @@
 
 use super::{EntityArgs, Kind, parse_entity};
 use crate::args::CommonArgs;
+use crate::client::configs::Documented;
 use crate::cmd::Ctx;
-use crate::failure::Failure;
-use crate::kafka::configs::Documented;
-use crate::ui::{Column, Ui};
+use crate::output::failure::Failure;
+use crate::output::{Column, Ui};
 use serde_json::json;
 use std::collections::BTreeMap;
 
@@ -58,7 +58,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         None => sides[0]
             .iter()
             .map(|s| {
-                let at_default = s.source == crate::kafka::configs::Source::DEFAULT;
+                let at_default = s.source == crate::client::configs::Source::DEFAULT;
                 (s.name.clone(), if at_default { s.value.clone() } else { s.default.clone() })
             })
             .collect(),

@@ -2,10 +2,10 @@
 
 use super::EntityArgs;
 use crate::args::CommonArgs;
+use crate::client::configs::{Documented, Setting, Source};
 use crate::cmd::Ctx;
-use crate::failure::Failure;
-use crate::kafka::configs::{Documented, Setting, Source};
-use crate::ui::{Column, Format, Ui};
+use crate::output::failure::Failure;
+use crate::output::{Column, Format, Ui};
 use serde_json::json;
 
 /// Show current settings: the named ones, or those that override a default

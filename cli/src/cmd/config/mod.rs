@@ -5,8 +5,8 @@ mod diff;
 mod get;
 
 use super::{Ctx, perform};
-use crate::failure::Failure;
-use crate::kafka::configs::Entity;
+use crate::client::configs::Entity;
+use crate::output::failure::Failure;
 use clap::{Subcommand, ValueEnum};
 
 /// Subcommands of `kq config`.

@@ -1,11 +1,11 @@
 //! Flags of `kq console-consumer`: Kafka's current and deprecated long flags, plus short options.
 
-use super::filter::Condition;
-use super::output::{Output, Text};
-use super::range::{Point, Range};
 use crate::args::{ConnectArgs, VerbosityArgs};
-use crate::cmd::console::{Properties, Template};
-use crate::failure::Failure;
+use crate::client::console::{Properties, Template};
+use crate::client::consumer::filter::Condition;
+use crate::client::consumer::output::{Output, Text};
+use crate::client::consumer::range::{Point, Range};
+use crate::output::failure::Failure;
 use crate::time::now_ms;
 use clap::{Args, ValueEnum};
 use regex_lite::Regex;

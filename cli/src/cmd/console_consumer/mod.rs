@@ -3,30 +3,21 @@
 //! Reads all partitions, or with --group only the assigned ones. Verifies every batch's checksum, and prints the record
 //! count to stderr on exit.
 
-mod alone;
 mod args;
-mod assignor;
-mod fetcher;
-mod filter;
-mod grouped;
-mod member;
-mod output;
-mod places;
-mod range;
 
 pub use args::ConsumerArgs;
 
+use crate::client::Kafka;
+use crate::client::consumer::fetcher::{Fetched, Limits, Next};
+use crate::client::consumer::group_consumer::GroupConsumer;
+use crate::client::consumer::offset_resolver::TopicPartition;
+use crate::client::consumer::output::OutputRecord;
+use crate::client::consumer::standalone::StandaloneConsumer;
 use crate::cmd::{Ctx, stop_flag};
-use crate::failure::Failure;
-use crate::kafka::Kafka;
-use crate::ui::{Ui, no_reader};
-use alone::StandaloneConsumer;
+use crate::output::failure::Failure;
+use crate::output::{Ui, no_reader};
 use args::Isolation;
-use fetcher::{Fetched, Limits, Next};
-use grouped::GroupConsumer;
 use kq::client::{Verdict, verdict};
-use output::OutputRecord;
-use places::TopicPartition;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};

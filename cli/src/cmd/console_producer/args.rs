@@ -1,9 +1,9 @@
 //! Flags of `kq console-producer`: Kafka's current and deprecated long flags, plus short options.
 
 use crate::args::{ConnectArgs, VerbosityArgs};
-use crate::cmd::console::{Properties, Template};
-use crate::failure::Failure;
-use crate::kafka::Settings;
+use crate::client::Settings;
+use crate::client::console::{Properties, Template};
+use crate::output::failure::Failure;
 use crate::time;
 use clap::{Args, ValueEnum};
 use kq::record::Codec;

@@ -3,28 +3,24 @@
 //! The producer is idempotent by default. It prints the record count to stderr on exit, and exits with code 1 if any
 //! record could not be sent.
 
-mod args;
-mod csv;
-mod json;
-mod lane;
-mod message;
-mod partitioner;
-mod sender;
-mod source;
+pub mod args;
 
+use crate::client::producer::csv;
+use crate::client::producer::json;
+use crate::client::producer::message;
 pub use args::ProducerArgs;
 
-use crate::cmd::console::escape::unescape;
-use crate::cmd::console::template::Piece;
+use crate::client::Kafka;
+use crate::client::console::escape::unescape;
+use crate::client::console::template::Piece;
+use crate::client::producer::message::{LineReader, Message};
+use crate::client::producer::sender::Sender;
+use crate::client::producer::source::{Delimiter, Source};
 use crate::cmd::{Ctx, stop_flag};
-use crate::failure::Failure;
-use crate::kafka::Kafka;
+use crate::output::Ui;
+use crate::output::failure::Failure;
 use crate::time::now_ms;
-use crate::ui::Ui;
 use args::InputFormat;
-use message::{LineReader, Message};
-use sender::Sender;
-use source::{Delimiter, Source};
 use std::borrow::Cow;
 use std::io::IsTerminal;
 use std::sync::Arc;

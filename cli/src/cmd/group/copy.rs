@@ -1,13 +1,13 @@
 //! `kq group copy`.
 
 use super::seek::{commit_all, offsets_of_inactive_group};
-use super::select::{TopicSelection, filter_selected};
 use crate::args::{ChangeArgs, CommonArgs};
+use crate::client::groups::Offsets;
+use crate::client::groups::select::{TopicSelection, filter_selected};
+use crate::client::offsets::TopicPartition;
 use crate::cmd::Ctx;
-use crate::failure::Failure;
-use crate::kafka::groups::Offsets;
-use crate::kafka::offsets::TopicPartition;
-use crate::ui::{Column, Ui};
+use crate::output::failure::Failure;
+use crate::output::{Column, Ui};
 use serde_json::json;
 use std::collections::BTreeMap;
 
@@ -76,7 +76,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         }
         said = commit_all(&mut kafka, &args.to, &offsets, "copied", &mut failures)?;
     }
-    let row = |(place, committed): (&TopicPartition, &crate::kafka::groups::Committed)| Row {
+    let row = |(place, committed): (&TopicPartition, &crate::client::groups::Committed)| Row {
         partition: place.clone(),
         before: current.get(place).map(|committed| committed.offset),
         after: committed.offset,

@@ -1,10 +1,10 @@
 //! `kq group delete`.
 
 use crate::args::{ChangeArgs, CommonArgs};
+use crate::client::groups::explain;
 use crate::cmd::Ctx;
-use crate::failure::Failure;
-use crate::kafka::groups::explain;
-use crate::ui::{Column, Ui};
+use crate::output::failure::Failure;
+use crate::output::{Column, Ui};
 use kq::error::ErrorCode;
 use serde_json::json;
 

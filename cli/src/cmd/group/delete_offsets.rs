@@ -1,13 +1,13 @@
 //! `kq group delete-offsets`.
 
-use super::select::{TopicSelection, filter_selected};
 use crate::args::{ChangeArgs, CommonArgs};
+use crate::client::groups::Offsets;
+use crate::client::groups::explain;
+use crate::client::groups::select::{TopicSelection, filter_selected};
+use crate::client::offsets::TopicPartition;
 use crate::cmd::Ctx;
-use crate::failure::Failure;
-use crate::kafka::groups::Offsets;
-use crate::kafka::groups::explain;
-use crate::kafka::offsets::TopicPartition;
-use crate::ui::{Column, Ui};
+use crate::output::failure::Failure;
+use crate::output::{Column, Ui};
 use kq::error::ErrorCode;
 use serde_json::json;
 use std::collections::BTreeSet;

@@ -1,11 +1,11 @@
 //! `kq group describe`.
 
-use super::standing::{GroupOffsets, PartitionLag, fetch_group_offsets, named_or_all};
 use crate::args::CommonArgs;
+use crate::client::groups::positions::{GroupOffsets, PartitionLag, fetch_group_offsets, named_or_all};
+use crate::client::groups::{GroupDescription, Member};
 use crate::cmd::Ctx;
-use crate::failure::Failure;
-use crate::kafka::groups::{GroupDescription, Member};
-use crate::ui::{Column, Section, Ui, section};
+use crate::output::failure::Failure;
+use crate::output::{Column, Section, Ui, section};
 use serde_json::json;
 
 /// Show the offsets, lag, members or state of groups

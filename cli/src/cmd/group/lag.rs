@@ -1,12 +1,12 @@
 //! `kq group lag`.
 
-use super::standing::{GroupOffsets, PartitionLag, fetch_group_offsets, named_or_all};
 use crate::args::CommonArgs;
+use crate::client::Kafka;
+use crate::client::groups::positions::{GroupOffsets, PartitionLag, fetch_group_offsets, named_or_all};
 use crate::cmd::{Ctx, stop_flag_on};
-use crate::failure::{Failure, Kind};
-use crate::kafka::Kafka;
+use crate::output::failure::{Failure, Kind};
+use crate::output::{Column, Format, Ui};
 use crate::time::parse_duration;
-use crate::ui::{Column, Format, Ui};
 use clap::ValueEnum;
 use kq::error::ErrorCode;
 use serde_json::json;

@@ -1,10 +1,10 @@
 //! `kq group list`.
 
 use crate::args::CommonArgs;
+use crate::client::groups::GroupListing;
 use crate::cmd::Ctx;
-use crate::failure::Failure;
-use crate::kafka::groups::GroupListing;
-use crate::ui::{Column, Ui};
+use crate::output::failure::Failure;
+use crate::output::{Column, Ui};
 use serde_json::json;
 
 /// Kafka's group states. User input is matched case-insensitively.

@@ -6,11 +6,7 @@ mod delete_offsets;
 mod describe;
 mod lag;
 mod list;
-mod place;
-mod plan;
 mod seek;
-mod select;
-pub mod standing;
 
 use super::{Ctx, perform};
 use clap::Subcommand;

@@ -1,16 +1,16 @@
 //! `kq group seek`: the equivalent of `kafka-consumer-groups.sh --reset-offsets`.
 
-use super::place::Target;
-use super::plan::{plan, to_csv};
-use super::select::TopicSelection;
 use crate::args::CommonArgs;
+use crate::client::Kafka;
+use crate::client::groups::reset_plan::{plan, to_csv};
+use crate::client::groups::reset_target::Target;
+use crate::client::groups::select::TopicSelection;
+use crate::client::groups::{Committed, Offsets};
+use crate::client::offsets::TopicPartition;
 use crate::cmd::Ctx;
-use crate::failure::Failure;
-use crate::kafka::Kafka;
-use crate::kafka::groups::{Committed, Offsets};
-use crate::kafka::offsets::TopicPartition;
+use crate::output::failure::Failure;
+use crate::output::{Column, Ui};
 use crate::time::now_ms;
-use crate::ui::{Column, Ui};
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::path::PathBuf;

@@ -1,28 +1,25 @@
 //! `kq playground`: temporary local brokers for experiments.
 
-mod crew;
-mod daemon;
-mod drill;
-mod state;
+mod faults;
 
 use crate::args::VerbosityArgs;
+use crate::client::profile::{Profile, Profiles};
+use crate::client::{Kafka, Settings};
 use crate::cmd::{graceful_stop_flag_on, perform};
-use crate::failure::Failure;
-use crate::kafka::{Kafka, Settings};
-use crate::profile::{Profile, Profiles};
-use crate::ui::{Format, Ui};
-use crew::LocalCluster;
-use drill::BrokerArgs;
+use crate::output::failure::Failure;
+use crate::output::{Format, Ui};
+use crate::playground::cluster::LocalCluster;
+use crate::playground::state::StateDir;
+use faults::BrokerArgs;
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
-use state::StateDir;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 /// Timeout for a broker to become ready, and to stop.
-const BROKER_TIMEOUT: Duration = Duration::from_secs(30);
+pub const BROKER_TIMEOUT: Duration = Duration::from_secs(30);
 /// The preferred port.
-const PORT: u16 = 9092;
+pub const PORT: u16 = 9092;
 /// Maximum number of brokers in a playground.
 const BROKERS_MAX: i64 = 9;
 /// The profile that points to the running playground.
@@ -40,19 +37,19 @@ pub struct Args {
     verb: Option<Verb>,
     /// Number of brokers in the cluster
     #[arg(short = 'n', long = "brokers", value_name = "N", default_value = "1", value_parser = clap::value_parser!(u16).range(1..=BROKERS_MAX))]
-    brokers: u16,
+    pub brokers: u16,
     /// Keep the data in this directory across runs [default: a temporary directory, removed on exit]
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
     /// First port to listen on; more brokers use the following ports [default: 9092 if it is free, else any free port]
     #[arg(long, value_name = "PORT")]
-    port: Option<u16>,
+    pub port: Option<u16>,
     /// Topic to create
     #[arg(long, value_name = "NAME", default_value = "demo")]
     topic: String,
     /// Set a broker setting by its Kafka name; can be repeated
     #[arg(long = "override", value_name = "K=V")]
-    overrides: Vec<String>,
+    pub overrides: Vec<String>,
     #[command(flatten)]
     pub story: VerbosityArgs,
 }
@@ -73,10 +70,10 @@ impl Args {
     pub fn run(self) -> u8 {
         match &self.verb {
             Some(Verb::Kill(args)) => {
-                perform("playground.kill", args.story.settings(Format::Table), |ui| drill::kill(ui, args))
+                perform("playground.kill", args.story.settings(Format::Table), |ui| faults::kill(ui, args))
             }
             Some(Verb::Restart(args)) => {
-                perform("playground.restart", args.story.settings(Format::Table), |ui| drill::restart(ui, args))
+                perform("playground.restart", args.story.settings(Format::Table), |ui| faults::restart(ui, args))
             }
             None => perform("playground", self.story.settings(Format::Table), |ui| run(ui, &self)),
         }
@@ -84,14 +81,14 @@ impl Args {
 }
 
 /// The playground's directory. A temporary one is removed on drop.
-struct PlaygroundDir {
-    dir: PathBuf,
+pub struct PlaygroundDir {
+    pub dir: PathBuf,
     temporary: bool,
 }
 
 impl PlaygroundDir {
     /// Returns the data directory. The broker writes its server log next to it.
-    fn data_dir(&self) -> PathBuf {
+    pub fn data_dir(&self) -> PathBuf {
         if self.temporary { self.dir.join("data") } else { self.dir.clone() }
     }
 }

@@ -1,11 +1,11 @@
 //! `kq quorum add`, `remove` and `transfer`.
 
 use crate::args::CommonArgs;
+use crate::client::quorum::{OBSERVER, describe, leader};
+use crate::client::{Kafka, To};
 use crate::cmd::Ctx;
-use crate::failure::Failure;
-use crate::kafka::quorum::{OBSERVER, describe, leader};
-use crate::kafka::{Kafka, To};
-use crate::ui::{Column, Ui};
+use crate::output::failure::Failure;
+use crate::output::{Column, Ui};
 use kq::api::add_raft_voter::{AddRaftVoter, AddRaftVoterRequest, Listener};
 use kq::api::remove_raft_voter::{RemoveRaftVoter, RemoveRaftVoterRequest};
 use kq::api::transfer_quorum_leader::{TransferQuorumLeader, TransferQuorumLeaderRequest};

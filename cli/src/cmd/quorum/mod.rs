@@ -4,10 +4,11 @@ mod change;
 
 use super::{Ctx, perform};
 use crate::args::CommonArgs;
-use crate::failure::Failure;
-use crate::kafka::Kafka;
-use crate::kafka::quorum::{self, Member, Summary};
-use crate::ui::{Column, Ui, section};
+use crate::client::Kafka;
+use crate::client::quorum;
+use crate::client::quorum::{Member, Summary};
+use crate::output::failure::Failure;
+use crate::output::{Column, Ui, section};
 use clap::Subcommand;
 use serde_json::json;
 

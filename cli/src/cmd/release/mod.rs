@@ -5,7 +5,7 @@ mod pack;
 mod trust;
 
 use super::perform;
-use crate::ui::Format;
+use crate::output::Format;
 use clap::{Command, Subcommand};
 
 /// Subcommands of `kq release`.

@@ -2,9 +2,9 @@
 
 use crate::args::OutputArgs;
 use crate::cmd::completion;
-use crate::failure::Failure;
-use crate::release::{Keys, Packed, pack};
-use crate::ui::{Column, Ui};
+use crate::fleet::release::{Keys, Packed, pack};
+use crate::output::failure::Failure;
+use crate::output::{Column, Ui};
 use clap::Command;
 use serde_json::json;
 use std::path::PathBuf;

@@ -1,9 +1,9 @@
 //! `kq release trust`.
 
 use crate::args::OutputArgs;
-use crate::failure::Failure;
-use crate::release::{Key, Keys};
-use crate::ui::{Column, Ui};
+use crate::fleet::release::{Key, Keys};
+use crate::output::failure::Failure;
+use crate::output::{Column, Ui};
 use serde_json::json;
 
 /// Trust releases signed by a key; without a key, list the trusted keys

@@ -1,11 +1,11 @@
 //! `kq topic alter`.
 
 use crate::args::{CommonArgs, key_value};
+use crate::client::configs::{Change, Entity, ValidateOnly};
+use crate::client::{Kafka, To};
 use crate::cmd::Ctx;
-use crate::failure::Failure;
-use crate::kafka::configs::{Change, Entity, ValidateOnly};
-use crate::kafka::{Kafka, To};
-use crate::ui::{Column, Ui};
+use crate::output::failure::Failure;
+use crate::output::{Column, Ui};
 use kq::api::create_partitions::{CreatePartitions, CreatePartitionsRequest, CreatePartitionsTopic};
 use kq::error::ErrorCode;
 use serde_json::json;

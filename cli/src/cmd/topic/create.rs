@@ -1,11 +1,11 @@
 //! `kq topic create`.
 
 use crate::args::{CommonArgs, key_value};
+use crate::client::To;
+use crate::client::configs::Entity;
 use crate::cmd::Ctx;
-use crate::failure::Failure;
-use crate::kafka::To;
-use crate::kafka::configs::Entity;
-use crate::ui::{Column, Ui};
+use crate::output::failure::Failure;
+use crate::output::{Column, Ui};
 use kq::api::create_topics::{
     CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig, CreateTopics, CreateTopicsRequest,
 };

@@ -2,12 +2,12 @@
 
 use super::matching;
 use crate::args::{ChangeArgs, CommonArgs};
+use crate::client::Kafka;
+use crate::client::To;
+use crate::client::configs::{Documented, Entity};
 use crate::cmd::Ctx;
-use crate::failure::Failure;
-use crate::kafka::Kafka;
-use crate::kafka::To;
-use crate::kafka::configs::{Documented, Entity};
-use crate::ui::{Column, Ui};
+use crate::output::failure::Failure;
+use crate::output::{Column, Ui};
 use kq::api::delete_topics::{DeleteTopicState, DeleteTopics, DeleteTopicsRequest};
 use kq::client::{Verdict, verdict};
 use kq::error::ErrorCode;

@@ -2,12 +2,12 @@
 
 use super::offsets::select_partitions;
 use crate::args::{ChangeArgs, CommonArgs};
+use crate::client::Kafka;
+use crate::client::moves::Results;
+use crate::client::offsets::TopicPartition;
 use crate::cmd::Ctx;
-use crate::failure::Failure;
-use crate::kafka::Kafka;
-use crate::kafka::moves::Results;
-use crate::kafka::offsets::TopicPartition;
-use crate::ui::{Column, Ui};
+use crate::output::failure::Failure;
+use crate::output::{Column, Ui};
 use clap::ValueEnum;
 use kq::client::Partition;
 use kq::error::ErrorCode;

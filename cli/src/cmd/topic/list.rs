@@ -2,10 +2,10 @@
 
 use super::full_match_regex;
 use crate::args::CommonArgs;
+use crate::client::moves::{Reassignments, under_replicated};
 use crate::cmd::Ctx;
-use crate::failure::Failure;
-use crate::kafka::moves::{Reassignments, under_replicated};
-use crate::ui::{Column, Format, Ui};
+use crate::output::failure::Failure;
+use crate::output::{Column, Format, Ui};
 use kq::client::Topic;
 use serde_json::json;
 

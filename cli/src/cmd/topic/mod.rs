@@ -8,15 +8,13 @@ mod elect_leaders;
 mod list;
 mod moves;
 mod offsets;
-mod plan_file;
-mod throttle;
 mod trim;
 
 pub use offsets::select_partitions;
 
 use super::{Ctx, perform};
-use crate::failure::Failure;
-use crate::kafka::Kafka;
+use crate::client::Kafka;
+use crate::output::failure::Failure;
 use clap::Subcommand;
 use regex_lite::Regex;
 

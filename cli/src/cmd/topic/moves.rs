@@ -1,16 +1,17 @@
 //! `kq topic move`.
 
-use super::plan_file;
-use super::throttle::Throttle;
 use crate::args::CommonArgs;
+use crate::client::Kafka;
+use crate::client::moves::{Reassignments, ReplicationFactorPolicy, Results};
+use crate::client::offsets::TopicPartition;
+use crate::client::placement::{Assignments, Load, spread};
+use crate::client::reassignment;
+use crate::client::reassignment::{COLUMNS, Row};
+use crate::client::reassignment_file;
+use crate::client::throttle::Throttle;
 use crate::cmd::Ctx;
-use crate::cmd::moving::{self, COLUMNS, Row};
-use crate::failure::Failure;
-use crate::kafka::Kafka;
-use crate::kafka::moves::{Reassignments, ReplicationFactorPolicy, Results};
-use crate::kafka::offsets::TopicPartition;
-use crate::placement::{Assignments, Load, spread};
-use crate::ui::{Column, Ui};
+use crate::output::failure::Failure;
+use crate::output::{Column, Ui};
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -35,7 +36,7 @@ pub struct Args {
     parts: Vec<PartitionAssignment>,
     /// Spread the partitions over these brokers, moving as few replicas as possible
     #[arg(long, value_name = "ID,ID…", value_delimiter = ',')]
-    brokers: Vec<i32>,
+    pub brokers: Vec<i32>,
     /// Read the reassignments from this plan file
     #[arg(long, value_name = "FILE")]
     plan: Option<PathBuf>,
@@ -125,7 +126,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let mut origins = before.clone();
     origins.extend(moves.iter().filter(|(place, _)| before.contains_key(*place)).map(|(p, m)| (p.clone(), m.origin())));
     if let Some(path) = &args.export {
-        plan_file::write(path, &origins)?;
+        reassignment_file::write(path, &origins)?;
     }
     let moves_already =
         |place: &TopicPartition, target: &Vec<i32>| moves.get(place).is_some_and(|moving| moving.target() == *target);
@@ -173,7 +174,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let mut arrived = BTreeMap::new();
     if args.yes && args.wait && !awaited.is_empty() {
         let deadline = args.common.timeout.get().map(|timeout| Instant::now() + timeout);
-        match moving::wait(ui, &mut kafka, &awaited, deadline) {
+        match reassignment::wait(ui, &mut kafka, &awaited, deadline) {
             Ok(words) => arrived = words,
             Err(failure) => late = Some(failure),
         }
@@ -237,7 +238,7 @@ fn cancel_targets(args: &Args, moves: &Reassignments) -> (Assignments, Assignmen
 /// Returns the current and the target replicas. A partition that is already being reassigned is planned from its
 /// target.
 fn targets(kafka: &mut Kafka, args: &Args, moves: &Reassignments) -> Result<(Assignments, Assignments), Failure> {
-    let planned = args.plan.as_deref().map(plan_file::read).transpose()?;
+    let planned = args.plan.as_deref().map(reassignment_file::read).transpose()?;
     let mut names: Vec<String> = match &planned {
         Some(plan) => plan.keys().map(|place| place.0.clone()).collect(),
         None => args.names.clone(),
@@ -248,7 +249,7 @@ fn targets(kafka: &mut Kafka, args: &Args, moves: &Reassignments) -> Result<(Ass
     for name in &names {
         kafka.topic(name)?;
     }
-    let mut now = moving::assignments(kafka, &names);
+    let mut now = reassignment::assignments(kafka, &names);
     let wanted = if let Some(plan) = planned {
         plan
     } else if args.brokers.is_empty() {
@@ -279,7 +280,7 @@ fn broker_unavailable(id: i32) -> Failure {
 }
 
 fn spread_all(kafka: &Kafka, args: &Args, names: &[String], goes: &Assignments) -> Result<Assignments, Failure> {
-    let sites = moving::live_brokers(kafka);
+    let sites = reassignment::live_brokers(kafka);
     let chosen: Vec<_> = sites.iter().filter(|site| args.brokers.contains(&site.id)).cloned().collect();
     if let Some(id) = args.brokers.iter().find(|id| !chosen.iter().any(|site| site.id == **id)) {
         return Err(broker_unavailable(*id));
@@ -308,7 +309,7 @@ fn status(ui: &mut Ui, kafka: &mut Kafka, args: &Args) -> Result<(), Failure> {
         let partitions = kafka.cluster.topics.get(topic).map(|topic| &topic.partitions)?;
         Some(&partitions.iter().find(|partition| partition.index == index)?.isr)
     };
-    let row = |((topic, partition), moving): (&(String, i32), &crate::kafka::moves::Reassignment)| Ongoing {
+    let row = |((topic, partition), moving): (&(String, i32), &crate::client::moves::Reassignment)| Ongoing {
         topic: topic.clone(),
         partition: *partition,
         replicas: moving.replicas.clone(),

@@ -1,11 +1,11 @@
 //! `kq topic offsets`.
 
 use crate::args::CommonArgs;
+use crate::client::offsets::{EARLIEST, LATEST, MAX_TIMESTAMP, OffsetAndTimestamp, TopicPartition};
 use crate::cmd::Ctx;
-use crate::failure::Failure;
-use crate::kafka::offsets::{EARLIEST, LATEST, MAX_TIMESTAMP, OffsetAndTimestamp, TopicPartition};
+use crate::output::failure::Failure;
+use crate::output::{Column, Ui};
 use crate::time::{format_time, now_ms, parse_time};
-use crate::ui::{Column, Ui};
 use kq::error::ErrorCode;
 use serde_json::json;
 use std::collections::BTreeMap;
@@ -67,7 +67,7 @@ fn found_offset(row: &OffsetAtTimeRow) -> Option<OffsetAndTimestamp> {
 /// # Errors
 /// If a listed partition does not exist.
 pub fn select_partitions(
-    kafka: &crate::kafka::Kafka,
+    kafka: &crate::client::Kafka,
     topic: &str,
     chosen: &[i32],
 ) -> Result<Vec<TopicPartition>, Failure> {

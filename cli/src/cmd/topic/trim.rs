@@ -2,14 +2,14 @@
 
 use super::offsets::{select_partitions, split};
 use crate::args::{ChangeArgs, CommonArgs};
+use crate::client::Kafka;
+use crate::client::To;
+use crate::client::configs::{Documented, Entity};
+use crate::client::offsets::{EARLIEST, LATEST, TopicPartition};
 use crate::cmd::Ctx;
-use crate::failure::Failure;
-use crate::kafka::Kafka;
-use crate::kafka::To;
-use crate::kafka::configs::{Documented, Entity};
-use crate::kafka::offsets::{EARLIEST, LATEST, TopicPartition};
+use crate::output::failure::Failure;
+use crate::output::{Column, Ui};
 use crate::time::{now_ms, parse_time};
-use crate::ui::{Column, Ui};
 use kq::api::delete_records::{DeleteRecords, DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic};
 use kq::error::ErrorCode;
 use kq::types::NodeId;

@@ -2,7 +2,7 @@
 //!
 //! Every partition of a subscribed topic goes to exactly one of its subscribers. Assignment is deterministic.
 
-mod mixed;
+mod heterogeneous;
 mod range;
 mod uniform;
 
@@ -47,7 +47,7 @@ impl Assignor {
         match self {
             Assignor::Range => range::assign(members, counts),
             Assignor::Uniform if is_homogeneous(members) => uniform::assign(members, counts),
-            Assignor::Uniform => mixed::assign(members, counts),
+            Assignor::Uniform => heterogeneous::assign(members, counts),
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Upgrades and downgrades between the two protocols.
 
-use super::teller::ScriptRunner;
+use super::script_runner::ScriptRunner;
 use expect_test::{Expect, expect};
 
 fn check(story: &str, expected: Expect) {

@@ -1,6 +1,6 @@
 //! Members of both protocols in one group.
 
-use super::teller::ScriptRunner;
+use super::script_runner::ScriptRunner;
 use expect_test::{Expect, expect};
 
 fn check(story: &str, expected: Expect) {

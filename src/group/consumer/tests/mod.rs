@@ -1,13 +1,13 @@
 //! Scripted and randomized tests of the consumer group state machine.
 
-mod chance;
+mod errors;
+mod membership;
 mod migration;
 mod mixed;
-mod refusals;
+mod script_runner;
+mod simulation;
 mod statics;
-mod stories;
 mod subscriptions;
-mod teller;
 
 use crate::group::Topics;
 use crate::types::TopicId;

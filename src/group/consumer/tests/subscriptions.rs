@@ -1,6 +1,6 @@
 //! Subscription changes: by name, by regular expression and through topic changes.
 
-use super::teller::ScriptRunner;
+use super::script_runner::ScriptRunner;
 use expect_test::{Expect, expect};
 
 fn check(story: &str, expected: Expect) {

@@ -1,15 +1,15 @@
 //! Scripted controller tests, grouped by the replication rules that they cover.
 
 mod dirs;
+mod lifecycle;
 mod limits;
-mod lives;
-mod moves;
 mod proposals;
-mod returns;
-mod teller;
+mod reassignments;
+mod restarts;
+mod script_runner;
 
 use expect_test::Expect;
 
 fn check(story: &str, expected: Expect) {
-    expected.assert_eq(&teller::ScriptRunner::default().run_script(story));
+    expected.assert_eq(&script_runner::ScriptRunner::default().run_script(story));
 }

@@ -1,9 +1,9 @@
 //! Flags of `kq bench compare`, including those shared with `kq bench curves`.
 
-use super::broker::Kind;
-use super::rows::ROWS;
-use super::trio;
 use crate::args::OutputArgs;
+use crate::perf::compare::broker::Kind;
+use crate::perf::compare::rows::ROWS;
+use crate::perf::compare::trio;
 use std::path::PathBuf;
 
 /// Compare kqd with Apache Kafka on this machine, alternating the same workloads between them

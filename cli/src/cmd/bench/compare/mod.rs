@@ -2,42 +2,28 @@
 //! durability settings, and reports medians, ratios and targets.
 
 mod args;
-pub mod broker;
-pub mod child;
-pub mod disk;
-mod groups;
-mod jars;
-mod limits;
-pub mod load;
-pub mod measure;
-pub mod plan;
-mod process;
-mod report;
-mod rows;
-pub mod seat;
-pub mod serving;
-mod svg;
-pub mod target;
-mod tools;
-mod trio;
-mod warm_up;
-mod work;
 
+use crate::perf::compare::disk;
+use crate::perf::compare::limits;
+use crate::perf::compare::report;
+use crate::perf::compare::svg;
+use crate::perf::compare::trio;
+use crate::perf::compare::work;
 pub use args::{Args, RunArgs};
 
 use crate::cmd::stop_flag;
-use crate::failure::{Failure, Kind as FailureKind};
-use crate::ui::{Format, Ui};
-use broker::Kind;
-use jars::Jars;
-use report::Outcome;
-use rows::{ROWS, Row};
+use crate::output::failure::{Failure, Kind as FailureKind};
+use crate::output::{Format, Ui};
+use crate::perf::compare::broker::Kind;
+use crate::perf::compare::jars::Jars;
+use crate::perf::compare::report::Outcome;
+use crate::perf::compare::rows::{ROWS, Row};
+use crate::perf::compare::target::{Sample, findings};
+use crate::perf::compare::trio::LocalCluster;
+use crate::perf::compare::work::ReusedSetups;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
-use target::{Sample, findings};
-use trio::LocalCluster;
-use work::ReusedSetups;
 
 /// State shared by all runs. The work directory is deleted on drop.
 pub struct Bench<'a> {
@@ -45,9 +31,9 @@ pub struct Bench<'a> {
     /// The directory that holds all files of the benchmark.
     pub work: PathBuf,
     /// Path of the running `kq` binary.
-    program: PathBuf,
+    pub program: PathBuf,
     /// The binary given with `--kqd`.
-    kqd: Option<PathBuf>,
+    pub kqd: Option<PathBuf>,
     /// Set by Ctrl-C.
     pub stop: Arc<AtomicBool>,
     /// See [`RunArgs`].
@@ -87,7 +73,7 @@ impl<'a> Bench<'a> {
     }
 
     /// Duration of the warm-up load, in seconds.
-    fn warm_seconds(&self, kind: Kind) -> f64 {
+    pub fn warm_seconds(&self, kind: Kind) -> f64 {
         if kind == Kind::Kqd { self.warm_seconds.min(1.0) } else { self.warm_seconds }
     }
 
@@ -95,7 +81,7 @@ impl<'a> Bench<'a> {
     ///
     /// # Errors
     /// Fails if they are missing.
-    fn jars(&self) -> Result<Jars, Failure> {
+    pub fn jars(&self) -> Result<Jars, Failure> {
         let env = std::env::var_os("KAFKA_JARS").filter(|value| !value.is_empty()).map(PathBuf::from);
         Jars::find(self.kafka_jars.or(env.as_deref()), &self.work)
     }

@@ -1,0 +1,523 @@
+//! Fetches from all partition leaders, prefetches while records are printed, and follows leader changes.
+
+use super::offset_resolver::{OffsetResolver, TopicPartition};
+use super::range::{Point, Range};
+use crate::client::{FETCH_VERSION_MAX, Kafka, Link};
+use crate::output::Ui;
+use crate::output::failure::Failure;
+use kq::api::fetch::{Fetch, FetchPartition, FetchRequest, FetchTopic};
+use kq::client::{Response, Retry, Verdict, verdict};
+use kq::error::ErrorCode;
+use kq::record::{Record, TimestampType, batches, decode};
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
+
+/// Metadata refresh interval while a partition has no leader.
+const LEADERLESS_REFRESH_INTERVAL: Duration = Duration::from_secs(1);
+/// Maximum decompressed size of a batch.
+const BATCH_BYTES_MAX: usize = 1 << 30;
+
+/// Fetch settings.
+#[derive(Clone, Copy, Debug)]
+pub struct Limits {
+    /// `fetch.max.wait.ms`
+    pub max_wait_ms: i32,
+    /// `fetch.min.bytes`
+    pub min_bytes: i32,
+    /// `fetch.max.bytes`
+    pub max_bytes: i32,
+    /// `max.partition.fetch.bytes`
+    pub partition_max_bytes: i32,
+    /// 0 for `read_uncommitted`, 1 for `read_committed`.
+    pub isolation_level: i8,
+    /// Whether an unreadable batch is skipped with a warning.
+    pub skip_unreadable: bool,
+}
+
+/// The fetch state of one partition.
+#[derive(Clone, Debug)]
+struct FetchState {
+    position: i64,
+    end: Option<i64>,
+    epoch: i32,
+}
+
+impl FetchState {
+    fn is_done(&self) -> bool {
+        self.end.is_some_and(|end| self.position >= end)
+    }
+}
+
+/// A record delivered by [`Fetcher::poll`].
+pub struct Fetched<'a> {
+    pub topic: &'a str,
+    pub partition: i32,
+    pub leader_epoch: i32,
+    pub timestamp_type: TimestampType,
+    pub record: &'a Record<'a>,
+}
+
+/// Whether to continue reading.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Next {
+    /// There is more to read.
+    More,
+    /// All requested records have been read.
+    Done,
+}
+
+/// The data fetched for one partition in one poll.
+struct FetchedPartition {
+    partition: TopicPartition,
+    /// Records before this offset have already been read.
+    from: i64,
+    /// The location of the data: response index, topic index and partition index.
+    at: (usize, usize, usize),
+}
+
+/// Reads records from a set of partitions.
+pub struct Fetcher {
+    limits: Limits,
+    states: BTreeMap<TopicPartition, FetchState>,
+    /// The offset after the last delivered record of each partition.
+    delivered: BTreeMap<TopicPartition, i64>,
+    links: BTreeMap<i32, Link>,
+    in_flight: BTreeSet<i32>,
+    retry: Option<Retry>,
+    /// When metadata was last refreshed for a leaderless partition.
+    refreshed_at: Instant,
+}
+
+impl Fetcher {
+    /// Resolves the start and end offsets of each partition.
+    ///
+    /// # Errors
+    /// Fails if a leader cannot be reached.
+    pub fn new(
+        kafka: &mut Kafka,
+        partitions: &[TopicPartition],
+        range: Range,
+        limits: Limits,
+    ) -> Result<Fetcher, Failure> {
+        let mut places = OffsetResolver::new(kafka, limits.isolation_level);
+        let from = places.offsets(partitions, range.from)?;
+        let to = range.to.map(|to| places.offsets(partitions, to)).transpose()?;
+        let mut fetcher = Fetcher::at(from, to, limits);
+        // An explicit end offset may be beyond the log end, in which case the fetcher waits for it.
+        if let Some(Point::At(offset)) = range.to {
+            fetcher.states.values_mut().for_each(|reading| reading.end = Some(offset));
+        }
+        Ok(fetcher)
+    }
+
+    /// Reads from the offsets in `from` up to those in `to`, if given.
+    pub fn at(
+        from: BTreeMap<TopicPartition, i64>,
+        to: Option<BTreeMap<TopicPartition, i64>>,
+        limits: Limits,
+    ) -> Fetcher {
+        let end = |place: &TopicPartition| to.as_ref().map(|to| to.get(place).copied().unwrap_or(0));
+        let reading = |(place, &position): (&TopicPartition, &i64)| {
+            (place.clone(), FetchState { position, end: end(place), epoch: -1 })
+        };
+        Fetcher {
+            limits,
+            states: from.iter().map(reading).collect(),
+            delivered: from,
+            links: BTreeMap::new(),
+            in_flight: BTreeSet::new(),
+            retry: None,
+            refreshed_at: Instant::now(),
+        }
+    }
+
+    /// Whether this partition is being read.
+    pub fn reads(&self, place: &TopicPartition) -> bool {
+        self.states.contains_key(place)
+    }
+
+    /// Adds partitions, starting at `point`.
+    ///
+    /// # Errors
+    /// Fails if a leader cannot be reached.
+    pub fn add(&mut self, kafka: &mut Kafka, places: &[TopicPartition], point: Point) -> Result<(), Failure> {
+        if places.is_empty() {
+            return Ok(());
+        }
+        let from = OffsetResolver::new(kafka, self.limits.isolation_level).offsets(places, point)?;
+        let reading = |(place, position): (&TopicPartition, &i64)| {
+            (place.clone(), FetchState { position: *position, end: None, epoch: -1 })
+        };
+        self.states.extend(from.iter().map(reading));
+        self.delivered.extend(from);
+        Ok(())
+    }
+
+    /// Whether there are no partitions to read.
+    pub fn is_empty(&self) -> bool {
+        self.states.is_empty()
+    }
+
+    /// The offset after the last delivered record of each partition.
+    pub fn delivered(&self) -> impl Iterator<Item = (&TopicPartition, i64)> {
+        self.delivered.iter().map(|(place, offset)| (place, *offset))
+    }
+
+    /// Waits up to `max_wait_ms` for records and passes each to `show`, which returns whether to continue.
+    ///
+    /// # Errors
+    /// Fails if a partition can no longer be read or its data is corrupt.
+    pub fn poll(
+        &mut self,
+        kafka: &mut Kafka,
+        ui: &Ui,
+        show: &mut dyn FnMut(Fetched<'_>) -> Result<Next, Failure>,
+    ) -> Result<Next, Failure> {
+        kafka.set_deadline(Instant::now() + kafka.settings().timeout);
+        self.send(kafka, ui)?;
+        let mut answers: Vec<Response<Fetch>> = Vec::new();
+        for leader in std::mem::take(&mut self.in_flight) {
+            let Some(link) = self.links.get_mut(&leader) else { continue };
+            match link.receive::<Fetch>(kafka.deadline()) {
+                Ok(answer) => answers.push(answer),
+                Err(failure) => {
+                    self.links.remove(&leader);
+                    self.recover(kafka, ui, failure)?;
+                }
+            }
+        }
+        let responses = answers.iter().map(Response::read).collect::<Result<Vec<_>, _>>()?;
+        let mut found: Vec<FetchedPartition> = Vec::new();
+        for (a, response) in responses.iter().enumerate() {
+            let code = ErrorCode::from_code(response.error_code);
+            if !code.is_none() {
+                return Err(Failure::from_error_code(code, "fetch", None));
+            }
+            for (t, topic) in response.responses.iter().enumerate() {
+                for (p, partition) in topic.partitions.iter().enumerate() {
+                    let place = (topic.topic.to_string(), partition.partition_index);
+                    let code = ErrorCode::from_code(partition.error_code);
+                    let bytes = partition.records.as_ref().map_or(&[][..], |records| records.bytes());
+                    if !code.is_none() {
+                        self.partition_failed(kafka, ui, &place, code)?;
+                        continue;
+                    }
+                    // Any successful response, even an empty one, resets the retry state.
+                    self.retry = None;
+                    if !bytes.is_empty() {
+                        let Some(reading) = self.states.get_mut(&place) else { continue };
+                        let from = reading.position;
+                        for (header, _) in batches(bytes).map_while(Result::ok) {
+                            reading.position = reading.position.max(header.next_offset());
+                            reading.epoch = header.leader_epoch;
+                        }
+                        if reading.position > from {
+                            found.push(FetchedPartition { partition: place, from, at: (a, t, p) });
+                        } else if batches(bytes).next().is_none_or(|first| first.is_err()) {
+                            return Err(self.incomplete_batch_error(&place, from, bytes));
+                        }
+                        // Otherwise this repeats a response from the previous leader.
+                    }
+                }
+            }
+        }
+        // Prefetch, so that the broker works while these records are printed.
+        self.send(kafka, ui)?;
+        for batch in &found {
+            let (a, t, p) = batch.at;
+            let partition = &responses[a].responses[t].partitions[p];
+            let bytes = partition.records.as_ref().map_or(&[][..], |records| records.bytes());
+            let mut aborted: Vec<(i64, i64)> = partition
+                .aborted_transactions
+                .iter()
+                .flatten()
+                .filter(|_| self.limits.isolation_level == 1)
+                .map(|aborted| (aborted.first_offset, aborted.producer_id))
+                .collect();
+            aborted.sort_unstable();
+            let Some(reading) = self.states.get(&batch.partition) else { continue };
+            let mut last = batch.from;
+            let mut counted = |fetched: Fetched<'_>| {
+                let after = fetched.record.offset + 1;
+                let next = show(fetched)?;
+                last = after;
+                Ok(next)
+            };
+            let mut unreadable = |failure: Failure| {
+                if !self.limits.skip_unreadable {
+                    return Err(failure.hint("use --skip-message-on-error to skip such batches"));
+                }
+                ui.warn(format!("{failure} skipped: {}", failure.causes.join(": ")));
+                Ok(())
+            };
+            let next = deliver_records(batch, reading.end, bytes, &aborted, &mut counted, &mut unreadable);
+            // Also advance past trailing control records and aborted records.
+            let whole = matches!(next, Ok(Next::More));
+            let end = reading.end.unwrap_or(i64::MAX);
+            self.delivered.insert(batch.partition.clone(), if whole { reading.position.min(end) } else { last });
+            if next? == Next::Done {
+                return Ok(Next::Done);
+            }
+        }
+        Ok(if self.states.values().all(FetchState::is_done) { Next::Done } else { Next::More })
+    }
+
+    /// Sends a Fetch request to each leader that has none in flight.
+    fn send(&mut self, kafka: &mut Kafka, ui: &Ui) -> Result<(), Failure> {
+        let mut by_leader: BTreeMap<i32, Vec<(&TopicPartition, &FetchState)>> = BTreeMap::new();
+        let mut leaderless = None;
+        for (place, reading) in self.states.iter().filter(|(_, reading)| !reading.is_done()) {
+            match kafka.cluster.leader(&place.0, place.1) {
+                Ok(leader) if self.in_flight.contains(&leader.id) => {}
+                Ok(leader) => by_leader.entry(leader.id).or_default().push((place, reading)),
+                Err(code) => leaderless = Some((place.clone(), code)),
+            }
+        }
+        let mut broken = Vec::new();
+        for (leader, wanted) in by_leader {
+            let mut topics: Vec<FetchTopic<'_>> = Vec::new();
+            for ((topic, partition), reading) in wanted {
+                if topics.last().is_none_or(|last| last.topic != topic.as_str()) {
+                    topics.push(FetchTopic { topic: topic.as_str().into(), ..Default::default() });
+                }
+                let wanted = FetchPartition {
+                    partition: *partition,
+                    fetch_offset: reading.position,
+                    partition_max_bytes: self.limits.partition_max_bytes,
+                    ..Default::default()
+                };
+                topics.last_mut().into_iter().for_each(|last| last.partitions.push(wanted.clone()));
+            }
+            let request = FetchRequest {
+                replica_id: -1,
+                max_wait_ms: self.limits.max_wait_ms,
+                min_bytes: self.limits.min_bytes,
+                max_bytes: self.limits.max_bytes,
+                isolation_level: self.limits.isolation_level,
+                topics,
+                ..Default::default()
+            };
+            let sent = match self.links.get_mut(&leader) {
+                Some(link) => send_fetch(link, &request),
+                None => kafka.open(leader).and_then(|mut link| {
+                    send_fetch(&mut link, &request)?;
+                    self.links.insert(leader, link);
+                    Ok(())
+                }),
+            };
+            match sent {
+                Ok(()) => drop(self.in_flight.insert(leader)),
+                Err(failure) => broken.push((leader, failure)),
+            }
+        }
+        for (leader, failure) in broken {
+            self.links.remove(&leader);
+            self.recover(kafka, ui, failure)?;
+        }
+        match leaderless {
+            // Keep reading the other partitions in the meantime.
+            Some(((topic, _), _)) if !self.in_flight.is_empty() => {
+                if self.refreshed_at.elapsed() >= LEADERLESS_REFRESH_INTERVAL {
+                    self.refreshed_at = Instant::now();
+                    let _ = kafka.refresh(&[topic]);
+                }
+                Ok(())
+            }
+            Some((place, code)) => self.partition_failed(kafka, ui, &place, code),
+            None => Ok(()),
+        }
+    }
+
+    fn partition_failed(
+        &mut self,
+        kafka: &mut Kafka,
+        ui: &Ui,
+        place: &TopicPartition,
+        code: ErrorCode,
+    ) -> Result<(), Failure> {
+        let what = format!("{}-{}", place.0, place.1);
+        if code == ErrorCode::OffsetOutOfRange {
+            return self.reset(kafka, ui, place);
+        }
+        let failure = Failure::from_error_code(code, what, None);
+        match verdict(code) {
+            Verdict::Done => Ok(()),
+            Verdict::Fail => Err(failure),
+            Verdict::Again | Verdict::Elsewhere => self.recover(kafka, ui, failure),
+        }
+    }
+
+    /// Handles an out-of-range offset (after retention or DeleteRecords) by moving to the nearest valid offset.
+    fn reset(&mut self, kafka: &mut Kafka, ui: &Ui, place: &TopicPartition) -> Result<(), Failure> {
+        let Some(reading) = self.states.get_mut(place) else { return Ok(()) };
+        let mut places = OffsetResolver::new(kafka, self.limits.isolation_level);
+        let offsets = places.offsets(std::slice::from_ref(place), Point::At(reading.position))?;
+        let position = offsets.get(place).copied().unwrap_or(0);
+        ui.warn(format!(
+            "{}-{}: offset {} is out of range; continuing at {position}",
+            place.0, place.1, reading.position
+        ));
+        reading.position = position;
+        self.delivered.insert(place.clone(), position);
+        Ok(())
+    }
+
+    /// Backs off and refreshes metadata before a retry. Returns `failure` once the retries time out.
+    fn recover(&mut self, kafka: &mut Kafka, ui: &Ui, failure: Failure) -> Result<(), Failure> {
+        if self.retry.is_none() {
+            ui.detail(format!("{}; retrying", failure.message));
+        }
+        let mut retry = self.retry.take().unwrap_or_else(|| kafka.retry());
+        let topics: Vec<String> =
+            self.states.keys().map(|place| place.0.clone()).collect::<BTreeSet<_>>().into_iter().collect();
+        loop {
+            if !kafka.pause(&mut retry) {
+                return Err(failure);
+            }
+            match kafka.refresh(&topics) {
+                Ok(()) => break,
+                Err(_) => kafka.set_deadline(Instant::now() + Duration::from_secs(5)),
+            }
+        }
+        self.retry = Some(retry);
+        Ok(())
+    }
+
+    /// The error for data without a complete batch: the first batch is corrupt or, on old brokers, exceeds the fetch
+    /// limits.
+    fn incomplete_batch_error(&self, place: &TopicPartition, from: i64, bytes: &[u8]) -> Failure {
+        let what = format!("{}-{} at offset {from}", place.0, place.1);
+        match batches(bytes).next() {
+            Some(Err(error)) => Failure::new("CORRUPT_MESSAGE", what).because(error),
+            _ => Failure::new("RECORD_TOO_LARGE", format!("{what}: the next batch is larger than the fetch size"))
+                .hint("increase it with -X max.partition.fetch.bytes=N and -X fetch.max.bytes=N"),
+        }
+    }
+}
+
+fn send_fetch(link: &mut Link, request: &FetchRequest<'_>) -> Result<(), Failure> {
+    link.send_up_to::<Fetch>(request, FETCH_VERSION_MAX)?;
+    link.flush()
+}
+
+/// Validates one partition's batches and delivers their records, skipping control records and aborted transactions.
+fn deliver_records(
+    batch: &FetchedPartition,
+    end: Option<i64>,
+    bytes: &[u8],
+    aborted: &[(i64, i64)],
+    show: &mut dyn FnMut(Fetched<'_>) -> Result<Next, Failure>,
+    unreadable: &mut dyn FnMut(Failure) -> Result<(), Failure>,
+) -> Result<Next, Failure> {
+    let (topic, partition) = (batch.partition.0.as_str(), batch.partition.1);
+    let mut begun = aborted.iter().copied().peekable();
+    let mut open: BTreeSet<i64> = BTreeSet::new();
+    for found in batches(bytes) {
+        let damaged = |offset: i64, error: &dyn std::fmt::Display| {
+            Failure::new("CORRUPT_MESSAGE", format!("{topic}-{partition} at offset {offset}")).because(error)
+        };
+        let (header, bytes) = found.map_err(|error| damaged(batch.from, &error))?;
+        while let Some((_, producer)) = begun.next_if(|(first, _)| *first <= header.last_offset()) {
+            open.insert(producer);
+        }
+        if header.is_control() {
+            open.remove(&header.producer_id);
+            continue;
+        }
+        if header.is_transactional() && open.contains(&header.producer_id) {
+            continue;
+        }
+        let decoded = match decode(bytes, BATCH_BYTES_MAX) {
+            Ok(decoded) => decoded,
+            Err(error) => {
+                unreadable(damaged(header.base_offset, &error))?;
+                continue;
+            }
+        };
+        let (leader_epoch, timestamp_type) = (header.leader_epoch, header.timestamp_type());
+        for record in &decoded {
+            let record = match record {
+                Ok(record) => record,
+                Err(error) => {
+                    unreadable(damaged(header.base_offset, &error))?;
+                    break;
+                }
+            };
+            if record.offset < batch.from {
+                continue;
+            }
+            if end.is_some_and(|end| record.offset >= end) {
+                break;
+            }
+            let fetched = Fetched { topic, partition, leader_epoch, timestamp_type, record: &record };
+            if show(fetched)? == Next::Done {
+                return Ok(Next::Done);
+            }
+        }
+    }
+    Ok(Next::More)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use kq::record::{Builder, Codec};
+
+    /// A transactional batch at offset `base`, containing either records or the transaction marker.
+    fn batch(base: i64, producer: i64, values: &[&str], marker: bool) -> Vec<u8> {
+        let mut builder = Builder::new(Codec::Lz4, None);
+        builder.set_position(base, 0);
+        builder.set_producer(producer, 0, 0);
+        builder.set_transactional();
+        if marker {
+            builder.set_control();
+        }
+        values.iter().for_each(|value| builder.push(0, None, Some(value.as_bytes()), &[]));
+        builder.finish()
+    }
+
+    fn read(bytes: &[u8], from: i64, end: Option<i64>, aborted: &[(i64, i64)]) -> Result<String, Failure> {
+        let mut seen = String::new();
+        let mut show = |fetched: Fetched<'_>| {
+            seen += &String::from_utf8_lossy(fetched.record.value.unwrap_or_default());
+            Ok(Next::More)
+        };
+        deliver_records(
+            &FetchedPartition { partition: ("t".into(), 0), from, at: (0, 0, 0) },
+            end,
+            bytes,
+            aborted,
+            &mut show,
+            &mut Err,
+        )?;
+        Ok(seen)
+    }
+
+    #[test]
+    fn aborted_transactions_and_markers_are_left_out() {
+        // Producers 1 and 2 interleave. Producer 1 aborts one transaction and commits another; producer 2 commits.
+        let log = [
+            batch(0, 1, &["a", "b"], false),
+            batch(2, 2, &["c"], false),
+            batch(3, 1, &["d"], false),
+            batch(4, 1, &["M"], true),
+            batch(5, 1, &["e"], false),
+            batch(6, 2, &["M"], true),
+            batch(7, 1, &["M"], true),
+        ]
+        .concat();
+        assert_eq!(read(&log, 0, None, &[]).unwrap(), "abcde");
+        assert_eq!(read(&log, 0, None, &[(0, 1)]).unwrap(), "ce");
+        assert_eq!(read(&log, 1, Some(4), &[]).unwrap(), "bcd");
+        assert_eq!(read(&log[..log.len() - 3], 0, None, &[]).unwrap(), "abcde");
+    }
+
+    #[test]
+    fn corruption_error_names_partition_and_offset() {
+        let mut log = [batch(0, 1, &["a"], false), batch(1, 1, &["b"], false)].concat();
+        let at = log.len() - 1;
+        log[at] ^= 1;
+        let failure = read(&log, 0, None, &[]).unwrap_err();
+        assert_eq!((failure.code.as_str(), failure.message.as_str()), ("CORRUPT_MESSAGE", "t-0 at offset 1"));
+    }
+}

@@ -1,0 +1,103 @@
+//! Consumes without a group. Also picks up partitions that are added later or have no leader at first.
+
+use super::fetcher::{Fetched, Fetcher, Limits, Next};
+use super::offset_resolver::TopicPartition;
+use super::range::{Point, Range};
+use crate::client::Kafka;
+use crate::output::Ui;
+use crate::output::failure::Failure;
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
+
+/// How long to wait for a leaderless partition before starting with the others.
+const LEADER_WAIT: Duration = Duration::from_secs(1);
+/// Metadata refresh interval while a partition has no leader.
+const LEADERLESS_REFRESH_INTERVAL: Duration = Duration::from_secs(1);
+
+/// A consumer that assigns all partitions to itself.
+pub struct StandaloneConsumer {
+    fetcher: Fetcher,
+    range: Range,
+    /// Partitions that have no leader yet.
+    leaderless: BTreeSet<TopicPartition>,
+    refreshed_at: Instant,
+    /// Interval between checks for new partitions (`metadata.max.age.ms`).
+    metadata_age: Duration,
+}
+
+impl StandaloneConsumer {
+    /// Resolves the start and end offsets of each partition.
+    ///
+    /// # Errors
+    /// Fails if a leader cannot be reached or no partition has a leader.
+    pub fn new(
+        kafka: &mut Kafka,
+        ui: &Ui,
+        places: &[TopicPartition],
+        range: Range,
+        limits: Limits,
+    ) -> Result<StandaloneConsumer, Failure> {
+        let metadata_age = kafka.settings().number("metadata.max.age.ms")?.unwrap_or(300_000);
+        let topics: BTreeSet<&str> = places.iter().map(|place| place.0.as_str()).collect();
+        let topics: Vec<&str> = topics.into_iter().collect();
+        let since = Instant::now();
+        let is_led = |kafka: &Kafka, place: &TopicPartition| kafka.cluster.leader(&place.0, place.1).is_ok();
+        while !places.iter().all(|place| is_led(kafka, place)) && since.elapsed() < LEADER_WAIT {
+            std::thread::sleep(LEADER_WAIT / 10);
+            kafka.refresh(&topics)?;
+        }
+        let (led, absent): (Vec<TopicPartition>, Vec<TopicPartition>) =
+            places.iter().cloned().partition(|place| is_led(kafka, place));
+        // Leaderless partitions can be deferred only if the range has no end and at least one partition has a leader.
+        let goes_on = range.to.is_none() && !led.is_empty();
+        let here = if goes_on { &led[..] } else { places };
+        let absent: BTreeSet<TopicPartition> = absent.into_iter().filter(|_| goes_on).collect();
+        for (topic, partition) in &absent {
+            ui.warn(format!("{topic}-{partition} has no leader; it will be read once it has one"));
+        }
+        let fetcher = Fetcher::new(kafka, here, range, limits)?;
+        let metadata_age = Duration::from_millis(metadata_age).max(LEADERLESS_REFRESH_INTERVAL);
+        Ok(StandaloneConsumer { fetcher, range, leaderless: absent, refreshed_at: Instant::now(), metadata_age })
+    }
+
+    /// Like [`Fetcher::poll`]. `places` lists all partitions that should be read.
+    ///
+    /// # Errors
+    /// Same as [`Fetcher::poll`].
+    pub fn poll(
+        &mut self,
+        kafka: &mut Kafka,
+        ui: &Ui,
+        places: &mut dyn FnMut(&mut Kafka) -> Result<Vec<TopicPartition>, Failure>,
+        show: &mut dyn FnMut(Fetched<'_>) -> Result<Next, Failure>,
+    ) -> Result<Next, Failure> {
+        let age = if self.leaderless.is_empty() { self.metadata_age } else { LEADERLESS_REFRESH_INTERVAL };
+        if self.range.to.is_none() && self.refreshed_at.elapsed() >= age {
+            self.refreshed_at = Instant::now();
+            // Failures are retried at a later refresh.
+            if let Ok(places) = places(kafka)
+                && let Err(failure) = self.add_partitions(kafka, &places)
+            {
+                ui.detail(format!("{}; retrying", failure.message));
+                self.refreshed_at = self
+                    .refreshed_at
+                    .checked_sub(age.saturating_sub(LEADERLESS_REFRESH_INTERVAL))
+                    .unwrap_or(self.refreshed_at);
+            }
+        }
+        self.fetcher.poll(kafka, ui, show)
+    }
+
+    /// Starts reading partitions that have gained a leader. Those known from the start use the range's start position,
+    /// and new ones are read from the beginning.
+    fn add_partitions(&mut self, kafka: &mut Kafka, places: &[TopicPartition]) -> Result<(), Failure> {
+        let led = |place: &&TopicPartition| kafka.cluster.leader(&place.0, place.1).is_ok();
+        let come: Vec<TopicPartition> =
+            places.iter().filter(|place| !self.fetcher.reads(place)).filter(led).cloned().collect();
+        let (late, new): (Vec<TopicPartition>, Vec<TopicPartition>) =
+            come.into_iter().partition(|place| self.leaderless.contains(place));
+        self.fetcher.add(kafka, &late, self.range.from)?;
+        self.leaderless.retain(|place| !late.contains(place));
+        self.fetcher.add(kafka, &new, Point::Start)
+    }
+}

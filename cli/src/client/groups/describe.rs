@@ -1,0 +1,210 @@
+//! Describes the members and assignments of classic and consumer-protocol (KIP-848) groups.
+
+use super::{GroupError, GroupResults, Kafka};
+use crate::client::To;
+use crate::output::failure::Failure;
+use kq::api::consumer_group_describe::{
+    self as consumer, ConsumerGroupDescribe, ConsumerGroupDescribeRequest, DescribedGroup,
+};
+use kq::api::describe_groups::{self as classic, DescribeGroups, DescribeGroupsRequest};
+use kq::error::ErrorCode;
+use kq::types::NodeId;
+use kq::wire::consumer_protocol::{ConsumerProtocolAssignment, ConsumerProtocolSubscription, PROTOCOL_TYPE};
+use std::collections::BTreeMap;
+
+/// First DescribeGroups version that returns an error for an unknown group (KIP-1043).
+const NOT_FOUND_FROM: i16 = 6;
+/// The state that older coordinators report for an unknown group.
+const DEAD: &str = "Dead";
+
+/// A group as its coordinator describes it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct GroupDescription {
+    /// The group id.
+    pub group: String,
+    /// `Classic` or `Consumer`.
+    pub kind: &'static str,
+    /// `Stable`, `Empty`, …
+    pub state: String,
+    /// The assignor or protocol in use. Empty if there is none.
+    pub assignor: String,
+    /// The group epoch (consumer protocol only).
+    pub epoch: Option<i32>,
+    /// The target assignment epoch (consumer protocol only).
+    pub assignment_epoch: Option<i32>,
+    pub coordinator: NodeId,
+    pub members: Vec<Member>,
+}
+
+impl GroupDescription {
+    /// Whether the group has no members, so that an admin client may change its offsets.
+    pub fn is_inactive(&self) -> bool {
+        matches!(self.state.as_str(), "Empty" | DEAD)
+    }
+}
+
+/// A member as the coordinator describes it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Member {
+    pub id: String,
+    /// `group.instance.id` of a static member.
+    pub instance: Option<String>,
+    pub client_id: String,
+    /// The client address in Kafka's format, such as `/127.0.0.1`.
+    pub host: String,
+    /// The member epoch (consumer protocol only).
+    pub epoch: Option<i32>,
+    /// Subscribed topic names, or the subscription regex.
+    pub subscribed: Vec<String>,
+    /// Assigned partitions by topic.
+    pub assigned: BTreeMap<String, Vec<i32>>,
+    /// The target assignment, if it differs from the current one.
+    pub target: Option<BTreeMap<String, Vec<i32>>>,
+}
+
+impl Member {
+    /// Returns the number of assigned partitions.
+    pub fn partitions(&self) -> usize {
+        self.assigned.values().map(Vec::len).sum()
+    }
+}
+
+impl Kafka {
+    /// Describes groups of either protocol. Errors are returned per group.
+    ///
+    /// # Errors
+    /// If a coordinator is unreachable.
+    pub fn describe_groups(
+        &mut self,
+        groups: &[String],
+    ) -> Result<BTreeMap<String, Result<GroupDescription, Failure>>, Failure> {
+        self.call_coordinators(groups, |kafka, id, groups| {
+            let speaks = kafka.link(To::Broker(id))?.connection().version_of::<ConsumerGroupDescribe>().is_ok();
+            let mut told = if speaks { describe_consumer_groups(kafka, id, groups)? } else { Vec::new() };
+            // ConsumerGroupDescribe does not find classic groups, so fall back to DescribeGroups.
+            let elsewhere = |result: &Result<GroupDescription, GroupError>| {
+                matches!(result, Err(trouble)
+                    if matches!(trouble.code, ErrorCode::GroupIdNotFound | ErrorCode::UnsupportedVersion))
+            };
+            told.retain(|(_, result)| !elsewhere(result));
+            let rest: Vec<String> =
+                groups.iter().filter(|group| !told.iter().any(|(name, _)| name == *group)).cloned().collect();
+            if !rest.is_empty() {
+                told.extend(describe_classic_groups(kafka, id, &rest)?);
+            }
+            Ok(told)
+        })
+    }
+}
+
+fn describe_consumer_groups(
+    kafka: &mut Kafka,
+    id: NodeId,
+    groups: &[String],
+) -> Result<GroupResults<GroupDescription>, Failure> {
+    let request = ConsumerGroupDescribeRequest {
+        group_ids: groups.iter().map(|group| group.as_str().into()).collect(),
+        include_authorized_operations: false,
+    };
+    let answer = kafka.call::<ConsumerGroupDescribe>(To::Broker(id), &request)?;
+    let response = answer.read()?;
+    let one = |group: &DescribedGroup<'_>| match ErrorCode::from_code(group.error_code) {
+        ErrorCode::None => Ok(GroupDescription {
+            group: group.group_id.to_string(),
+            kind: "Consumer",
+            state: group.group_state.to_string(),
+            assignor: group.assignor_name.to_string(),
+            epoch: Some(group.group_epoch),
+            assignment_epoch: Some(group.assignment_epoch),
+            coordinator: id,
+            members: sorted_by_id(group.members.iter().map(consumer_member)),
+        }),
+        code => Err(GroupError { code, message: group.error_message.as_ref().map(|words| words.to_string()) }),
+    };
+    Ok(response.groups.iter().map(|group| (group.group_id.to_string(), one(group))).collect())
+}
+
+fn consumer_member(member: &consumer::Member<'_>) -> Member {
+    let partitions = |assignment: &consumer::Assignment<'_>| -> BTreeMap<String, Vec<i32>> {
+        let topics = assignment.topic_partitions.iter();
+        sorted(topics.map(|topic| (topic.topic_name.to_string(), topic.partitions.clone())))
+    };
+    let (assigned, target) = (partitions(&member.assignment), partitions(&member.target_assignment));
+    let names = member.subscribed_topic_names.iter().chain(&member.subscribed_topic_regex);
+    Member {
+        id: member.member_id.to_string(),
+        instance: member.instance_id.as_ref().map(|id| id.to_string()),
+        client_id: member.client_id.to_string(),
+        host: member.client_host.to_string(),
+        epoch: Some(member.member_epoch),
+        subscribed: names.map(|name| name.to_string()).filter(|name| !name.is_empty()).collect(),
+        target: (target != assigned).then_some(target),
+        assigned,
+    }
+}
+
+fn describe_classic_groups(
+    kafka: &mut Kafka,
+    id: NodeId,
+    groups: &[String],
+) -> Result<GroupResults<GroupDescription>, Failure> {
+    let request = DescribeGroupsRequest {
+        groups: groups.iter().map(|group| group.as_str().into()).collect(),
+        include_authorized_operations: false,
+    };
+    let answer = kafka.call::<DescribeGroups>(To::Broker(id), &request)?;
+    let response = answer.read()?;
+    let missing = |group: &classic::DescribedGroup<'_>| answer.version() < NOT_FOUND_FROM && group.group_state == DEAD;
+    let one = |group: &classic::DescribedGroup<'_>| match ErrorCode::from_code(group.error_code) {
+        ErrorCode::None if missing(group) => Err(ErrorCode::GroupIdNotFound.into()),
+        ErrorCode::None => Ok(GroupDescription {
+            group: group.group_id.to_string(),
+            kind: "Classic",
+            state: group.group_state.to_string(),
+            assignor: group.protocol_data.to_string(),
+            epoch: None,
+            assignment_epoch: None,
+            coordinator: id,
+            members: sorted_by_id(group.members.iter().map(|member| classic_member(member, &group.protocol_type))),
+        }),
+        code => Err(GroupError { code, message: group.error_message.as_ref().map(|words| words.to_string()) }),
+    };
+    Ok(response.groups.iter().map(|group| (group.group_id.to_string(), one(group))).collect())
+}
+
+/// Metadata and assignments of other protocol types, such as Connect, are opaque and not decoded.
+fn classic_member(member: &classic::DescribedGroupMember<'_>, protocol_type: &str) -> Member {
+    let ours = protocol_type == PROTOCOL_TYPE;
+    let subscription = ConsumerProtocolSubscription::from_bytes(&member.member_metadata);
+    let subscription = subscription.ok().filter(|_| ours).map(|(_, subscription)| subscription);
+    let assignment = ConsumerProtocolAssignment::from_bytes(&member.member_assignment);
+    let assignment = assignment.ok().filter(|_| ours).map(|(_, assignment)| assignment);
+    let topics = assignment.iter().flat_map(|assignment| &assignment.assigned_partitions);
+    Member {
+        id: member.member_id.to_string(),
+        instance: member.group_instance_id.as_ref().map(|id| id.to_string()),
+        client_id: member.client_id.to_string(),
+        host: member.client_host.to_string(),
+        epoch: None,
+        subscribed: subscription.iter().flat_map(|s| &s.topics).map(|topic| topic.to_string()).collect(),
+        assigned: sorted(topics.map(|topic| (topic.topic.to_string(), topic.partitions.clone()))),
+        target: None,
+    }
+}
+
+/// Sorts members by id, because coordinators return them in arbitrary order.
+fn sorted_by_id(members: impl Iterator<Item = Member>) -> Vec<Member> {
+    let mut members: Vec<Member> = members.collect();
+    members.sort_by(|a, b| a.id.cmp(&b.id));
+    members
+}
+
+fn sorted(topics: impl Iterator<Item = (String, Vec<i32>)>) -> BTreeMap<String, Vec<i32>> {
+    let mut by_name: BTreeMap<String, Vec<i32>> = BTreeMap::new();
+    for (name, partitions) in topics {
+        by_name.entry(name).or_default().extend(partitions);
+    }
+    by_name.values_mut().for_each(|partitions| partitions.sort_unstable());
+    by_name.retain(|_, partitions| !partitions.is_empty());
+    by_name
+}

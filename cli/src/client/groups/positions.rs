@@ -1,0 +1,180 @@
+//! Joins a group's committed offsets with the log end offsets and the member assignments.
+
+use crate::client::Kafka;
+use crate::client::groups::{Committed, GroupDescription, Member, Offsets};
+use crate::client::offsets::{LATEST, TopicPartition};
+use crate::output::failure::Failure;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// A partition that is assigned in a group or has a committed offset.
+pub struct PartitionLag {
+    pub group: String,
+    /// `None` for a member without partitions.
+    pub partition: Option<TopicPartition>,
+    pub committed: Option<Committed>,
+    /// The log end offset.
+    pub end: Option<i64>,
+    /// The member that the partition is assigned to.
+    pub member: Option<Member>,
+}
+
+impl PartitionLag {
+    /// Returns `None` if there is no committed offset or the log end offset is unknown.
+    pub fn lag(&self) -> Option<i64> {
+        Some(self.end?.saturating_sub(self.committed.as_ref()?.offset).max(0))
+    }
+}
+
+/// A group with its per-partition offsets.
+pub struct GroupOffsets {
+    pub described: GroupDescription,
+    /// Sorted by topic and partition, followed by the members without partitions.
+    pub partitions: Vec<PartitionLag>,
+}
+
+/// Fetches the offsets of these groups. Per-group errors are appended to `failures`.
+///
+/// # Errors
+/// If a coordinator or leader is unreachable.
+pub fn fetch_group_offsets(
+    kafka: &mut Kafka,
+    groups: &[String],
+    failures: &mut Vec<Failure>,
+) -> Result<Vec<GroupOffsets>, Failure> {
+    let mut described: Vec<GroupDescription> = Vec::new();
+    let mut told = kafka.describe_groups(groups)?;
+    for group in groups {
+        match told.remove(group) {
+            Some(Ok(found)) => described.push(found),
+            Some(Err(failure)) => failures.push(failure),
+            None => {}
+        }
+    }
+    let names: Vec<String> = described.iter().map(|found| found.group.clone()).collect();
+    let mut committed: BTreeMap<String, Offsets> = BTreeMap::new();
+    for (group, offsets) in kafka.committed(&names)? {
+        match offsets {
+            Ok(offsets) => drop(committed.insert(group, offsets)),
+            Err(failure) => failures.push(failure),
+        }
+    }
+    let mut places: BTreeSet<TopicPartition> = committed.values().flat_map(|offsets| offsets.keys().cloned()).collect();
+    places.extend(described.iter().flat_map(|found| owners(found).into_keys()));
+    let ends = log_end_offsets(kafka, &places)?;
+    let standing = |found: GroupDescription| {
+        let offsets = committed.remove(&found.group).unwrap_or_default();
+        let lines = lines(&found, &offsets, &ends);
+        GroupOffsets { described: found, partitions: lines }
+    };
+    Ok(described.into_iter().map(standing).collect())
+}
+
+/// Returns the log end offsets of these partitions, omitting those that are unavailable.
+///
+/// # Errors
+/// If a leader does not respond.
+pub fn log_end_offsets(
+    kafka: &mut Kafka,
+    places: &BTreeSet<TopicPartition>,
+) -> Result<BTreeMap<TopicPartition, i64>, Failure> {
+    let topics: BTreeSet<String> = places.iter().map(|place| place.0.clone()).collect();
+    kafka.refresh(&topics.into_iter().collect::<Vec<_>>())?;
+    // Committed offsets can outlive their topic, so skip partitions without a leader.
+    let there: Vec<TopicPartition> =
+        places.iter().filter(|place| kafka.cluster.leader(&place.0, place.1).is_ok()).cloned().collect();
+    let found = kafka.list_offsets(&there, LATEST)?;
+    Ok(found.into_iter().filter_map(|(place, found)| Some((place, found.ok()?.0))).collect())
+}
+
+fn owners(described: &GroupDescription) -> BTreeMap<TopicPartition, &Member> {
+    let mut owners = BTreeMap::new();
+    for member in &described.members {
+        for (topic, partitions) in &member.assigned {
+            owners.extend(partitions.iter().map(|partition| ((topic.clone(), *partition), member)));
+        }
+    }
+    owners
+}
+
+fn lines(described: &GroupDescription, offsets: &Offsets, ends: &BTreeMap<TopicPartition, i64>) -> Vec<PartitionLag> {
+    let owners = owners(described);
+    let places: BTreeSet<&TopicPartition> = offsets.keys().chain(owners.keys()).collect();
+    let line = |place: &TopicPartition| PartitionLag {
+        group: described.group.clone(),
+        partition: Some(place.clone()),
+        committed: offsets.get(place).cloned(),
+        end: ends.get(place).copied(),
+        member: owners.get(place).map(|member| (*member).clone()),
+    };
+    let idle = described.members.iter().filter(|member| member.assigned.is_empty()).map(|member| PartitionLag {
+        group: described.group.clone(),
+        partition: None,
+        committed: None,
+        end: None,
+        member: Some(member.clone()),
+    });
+    places.into_iter().map(line).chain(idle).collect()
+}
+
+/// Returns the named groups or, if none are named, all classic and consumer groups.
+///
+/// # Errors
+/// If a broker is unreachable.
+pub fn named_or_all(kafka: &mut Kafka, named: &[String]) -> Result<Vec<String>, Failure> {
+    if !named.is_empty() {
+        return Ok(named.to_vec());
+    }
+    let listed = kafka.list_groups(&[], &[])?;
+    // Share and streams groups have no committed offsets of this kind.
+    let ours = listed.into_iter().filter(|group| !matches!(group.kind.as_str(), "Share" | "Streams"));
+    Ok(ours.map(|group| group.group).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn member(id: &str, assigned: &[(&str, &[i32])]) -> Member {
+        Member {
+            id: id.into(),
+            instance: None,
+            client_id: "c".into(),
+            host: "/h".into(),
+            epoch: None,
+            subscribed: Vec::new(),
+            assigned: assigned.iter().map(|(topic, partitions)| ((*topic).into(), partitions.to_vec())).collect(),
+            target: None,
+        }
+    }
+
+    #[test]
+    fn a_line_for_each_partition_committed_or_read_and_for_each_idle_member() {
+        let described = GroupDescription {
+            group: "g".into(),
+            kind: "Classic",
+            state: "Stable".into(),
+            assignor: "range".into(),
+            epoch: None,
+            assignment_epoch: None,
+            coordinator: 1,
+            members: vec![member("m1", &[("a", &[0, 1])]), member("m2", &[])],
+        };
+        let place = |topic: &str, partition| (topic.to_string(), partition);
+        let offsets = Offsets::from([(place("a", 0), Committed::at(7)), (place("gone", 3), Committed::at(9))]);
+        let ends = BTreeMap::from([(place("a", 0), 10), (place("a", 1), 5)]);
+        let lines = lines(&described, &offsets, &ends);
+        let said: Vec<_> = lines
+            .iter()
+            .map(|line| (line.partition.clone(), line.lag(), line.member.as_ref().map(|member| member.id.as_str())))
+            .collect();
+        assert_eq!(
+            said,
+            [
+                (Some(place("a", 0)), Some(3), Some("m1")),
+                (Some(place("a", 1)), None, Some("m1")),
+                (Some(place("gone", 3)), None, None),
+                (None, None, Some("m2")),
+            ]
+        );
+    }
+}

@@ -1,0 +1,168 @@
+//! Computes the new offsets for `kq group seek`, and reads and writes them in Kafka's CSV format.
+
+use super::reset_target::Target;
+use super::select::{TopicSelection, existing, filter_selected};
+use crate::client::Kafka;
+use crate::client::groups::Offsets;
+use crate::client::offsets::{EARLIEST, LATEST, OffsetAndTimestamp, TopicPartition};
+use crate::output::Ui;
+use crate::output::failure::Failure;
+use kq::config::excerpt;
+use kq::error::ErrorCode;
+use std::collections::BTreeMap;
+
+/// Maximum line length in an offsets file. A group id can take up to 32,767 bytes.
+const CSV_LINE_BYTES_MAX: usize = 64 << 10;
+
+/// New offsets by partition.
+pub type Plan = BTreeMap<TopicPartition, i64>;
+
+/// Computes each partition's new offset, clamped to the range of its log.
+///
+/// # Errors
+/// If a partition does not exist, has no committed offset to shift, or its leader is unreachable.
+pub fn plan(
+    ui: &Ui,
+    kafka: &mut Kafka,
+    group: &str,
+    current: &Offsets,
+    target: &Target,
+    selected: &[TopicSelection],
+) -> Result<Plan, Failure> {
+    let wished: Plan = match target {
+        Target::File(path) => {
+            let text = crate::args::read_plan(path).map_err(|error| {
+                Failure::usage(format!("--to file:{}: cannot read the file", path.display())).because(error)
+            })?;
+            let rows = read_csv(&text, group).map_err(|why| Failure::usage(format!("{}: {why}", path.display())))?;
+            let wanted = filter_selected(selected, rows.keys().cloned());
+            rows.into_iter().filter(|(place, _)| wanted.contains(place)).collect()
+        }
+        Target::Group(other) => {
+            let told = kafka.committed(std::slice::from_ref(other))?.remove(other);
+            let theirs = told.unwrap_or_else(|| Ok(Offsets::new()))?;
+            let wanted = filter_selected(selected, theirs.keys().cloned());
+            wanted.into_iter().filter_map(|place| Some((place.clone(), theirs.get(&place)?.offset))).collect()
+        }
+        _ => {
+            let places =
+                if selected.is_empty() { current.keys().cloned().collect() } else { existing(kafka, selected)? };
+            places.into_iter().map(|place| (place, 0)).collect()
+        }
+    };
+    let places: Vec<TopicPartition> = wished.keys().cloned().collect();
+    let topics: Vec<&str> = places.iter().map(|place| place.0.as_str()).collect();
+    kafka.require_topics(&topics)?;
+    let starts = require_offsets(kafka.list_offsets(&places, EARLIEST)?)?;
+    let ends = require_offsets(kafka.list_offsets(&places, LATEST)?)?;
+    let times = match target {
+        Target::Time(time) => require_offsets(kafka.list_offsets(&places, *time)?)?,
+        _ => BTreeMap::new(),
+    };
+    let mut plan = Plan::new();
+    for (place, wish) in wished {
+        let of = |offsets: &BTreeMap<TopicPartition, i64>| offsets.get(&place).copied().unwrap_or(0);
+        let (start, end) = (of(&starts), of(&ends));
+        let committed = current.get(&place).map(|committed| committed.offset);
+        let offset = match target {
+            Target::Earliest => start,
+            Target::Latest => end,
+            Target::Current => committed.unwrap_or(end),
+            Target::At(offset) => *offset,
+            Target::Shift(by) => {
+                let from = committed.ok_or_else(|| {
+                    Failure::new(
+                        "NO_OFFSET",
+                        format!("group {group} has no committed offset to shift for {}-{}", place.0, place.1),
+                    )
+                    .hint("select partitions that have one with --topic T:0,1; `kq group describe` lists them")
+                })?;
+                from.saturating_add(*by)
+            }
+            Target::Time(_) => times.get(&place).copied().filter(|offset| *offset >= 0).unwrap_or(end),
+            Target::Group(_) | Target::File(_) => wish,
+        };
+        let inside = if *target == Target::Current { offset } else { offset.clamp(start, end.max(start)) };
+        if inside != offset {
+            ui.warn(format!(
+                "{}-{}: offset {offset} is outside the log's range of {start} to {end}; using {inside}",
+                place.0, place.1
+            ));
+        }
+        plan.insert(place, inside);
+    }
+    Ok(plan)
+}
+
+fn require_offsets(
+    found: BTreeMap<TopicPartition, Result<OffsetAndTimestamp, ErrorCode>>,
+) -> Result<BTreeMap<TopicPartition, i64>, Failure> {
+    let one = |(place, found): (TopicPartition, Result<OffsetAndTimestamp, ErrorCode>)| match found {
+        Ok((offset, _)) => Ok((place, offset)),
+        Err(code) => Err(Failure::from_error_code(code, format!("topic {}, partition {}", place.0, place.1), None)),
+    };
+    found.into_iter().map(one).collect()
+}
+
+/// Parses Kafka's CSV format: `topic,partition,offset` or `group,topic,partition,offset`. Rows of other groups are
+/// ignored. Also accepts a header row, and the semicolons or tabs that spreadsheets write.
+fn read_csv(text: &str, group: &str) -> Result<Plan, String> {
+    let first = text.lines().find(|line| !line.trim().is_empty()).unwrap_or_default();
+    // Read from the right: only the group id, on the left, can contain a delimiter.
+    let delimiter = first.bytes().rfind(|byte| b",;\t".contains(byte)).unwrap_or(b',');
+    if let Some(at) = text.lines().position(|line| line.len() > CSV_LINE_BYTES_MAX) {
+        return Err(format!("line {} is longer than {CSV_LINE_BYTES_MAX} bytes", at + 1));
+    }
+    let mut reader = csv::ReaderBuilder::new();
+    reader.has_headers(false).flexible(true).delimiter(delimiter).trim(csv::Trim::All);
+    let mut plan = Plan::new();
+    for row in reader.from_reader(text.as_bytes()).records() {
+        let row = row.map_err(|error| error.to_string())?;
+        let cells: Vec<&str> = row.iter().map(|cell| cell.trim_matches('"')).collect();
+        let wrong = |why: &str| {
+            let line = row.position().map_or(0, csv::Position::line);
+            format!("line {line}: `{}` {why}", excerpt(&cells.join(",")))
+        };
+        let (owner, topic, partition, offset) = match cells[..] {
+            _ if cells.iter().all(|cell| cell.is_empty()) => continue,
+            [topic, partition, offset] => (group, topic, partition, offset),
+            [owner, topic, partition, offset] => (owner, topic, partition, offset),
+            _ => ("", "", "", ""),
+        };
+        match (partition.parse(), offset.parse()) {
+            (Ok(partition @ 0..), Ok(offset @ 0..)) if !topic.is_empty() => {
+                if owner == group && plan.insert((topic.into(), partition), offset).is_some_and(|other| other != offset)
+                {
+                    return Err(wrong("contradicts an earlier line"));
+                }
+            }
+            _ if partition.eq_ignore_ascii_case("partition") && offset.eq_ignore_ascii_case("offset") => {}
+            _ => return Err(wrong("is not in the form TOPIC,PARTITION,OFFSET")),
+        }
+    }
+    Ok(plan)
+}
+
+/// Formats a plan as Kafka's CSV, without the group column.
+pub fn to_csv(plan: &Plan) -> String {
+    plan.iter().map(|((topic, partition), offset)| format!("{topic},{partition},{offset}\n")).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn csv_round_trips_and_ignores_other_groups() {
+        let plan = Plan::from([(("a".to_string(), 0), 7), (("b".to_string(), 1), 9)]);
+        assert_eq!(to_csv(&plan), "a,0,7\nb,1,9\n");
+        assert_eq!(read_csv(&to_csv(&plan), "g"), Ok(plan));
+        let several = "g,a,0,7\nother,a,0,8\n\n\"g\",\"b\",1,9\r\n";
+        assert_eq!(read_csv(several, "g").map(|plan| to_csv(&plan)), Ok("a,0,7\nb,1,9\n".into()));
+        let spreadsheet = "Group;Topic;Partition;Offset\n\"g;1,2\";a;0;7\n;;;\n";
+        assert_eq!(read_csv(spreadsheet, "g;1,2").map(|plan| to_csv(&plan)), Ok("a,0,7\n".into()));
+        for wrong in ["a,0,1\na,0,2", "other,a,0,x", "a", "a,0", "a,0,x", "a,-1,5", "a,0,-5", ",0,5", "1,2,3,4,5"] {
+            assert!(read_csv(wrong, "g").is_err(), "{wrong}");
+        }
+    }
+}

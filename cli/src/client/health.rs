@@ -1,0 +1,117 @@
+//! Collects a cluster's health summary and lists its problems.
+
+use super::brokers::{Row, rows};
+use super::configs::{Documented, Entity, Setting};
+use super::moves::{Reassignments, is_under_min_isr, under_replicated};
+use super::{Kafka, quorum};
+use crate::output::failure::Failure;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// A summary of the cluster's health.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Health {
+    /// The metadata quorum leader.
+    pub controller: Option<i32>,
+    /// Non-voting members of the quorum.
+    pub observers: Vec<i32>,
+    /// Number of registered brokers.
+    pub brokers: usize,
+    /// Registered brokers that are down.
+    pub fenced: Vec<i32>,
+    /// Number of topics, including internal ones.
+    pub topics: usize,
+    /// Total number of partitions.
+    pub partitions: usize,
+    /// Partitions without a leader.
+    pub leaderless: usize,
+    /// Partitions below `min.insync.replicas`, which reject acks=all.
+    pub under_min_isr: usize,
+    /// Partitions with out-of-sync replicas.
+    pub under_replicated: usize,
+    /// Partitions being reassigned.
+    pub moving: usize,
+}
+
+impl Health {
+    /// Returns the reasons why the cluster is unhealthy, if any.
+    pub fn reasons(&self) -> Vec<String> {
+        let mut reasons = Vec::new();
+        if self.controller.is_none() {
+            reasons.push("the metadata quorum has no leader".to_string());
+        }
+        if !self.fenced.is_empty() {
+            let ids: Vec<String> = self.fenced.iter().map(i32::to_string).collect();
+            reasons.push(format!("down: broker {}", ids.join(", broker ")));
+        }
+        for (count, what) in [
+            (self.leaderless, "without a leader"),
+            (self.under_min_isr, "below min.insync.replicas"),
+            (self.under_replicated, "with out-of-sync replicas"),
+        ] {
+            let partitions = if count == 1 { "partition" } else { "partitions" };
+            if count > 0 {
+                reasons.push(format!("{count} {partitions} {what}"));
+            }
+        }
+        reasons
+    }
+}
+
+/// Fetches the health summary.
+///
+/// # Errors
+/// If the cluster is unreachable.
+pub fn fetch_health(kafka: &mut Kafka) -> Result<Health, Failure> {
+    fetch_health_and_brokers(kafka).map(|(health, _)| health)
+}
+
+/// Fetches the health summary and the per-broker partition counts.
+///
+/// # Errors
+/// If the cluster is unreachable.
+pub fn fetch_health_and_brokers(kafka: &mut Kafka) -> Result<(Health, Vec<Row>), Failure> {
+    let brokers = rows(kafka)?;
+    // ZooKeeper-mode Kafka brokers have no quorum, so take the controller from the metadata.
+    let (controller, observers) = match quorum::leader(kafka) {
+        Err(failure) if failure.code == "PROTOCOL" => (kafka.cluster.controller, Vec::new()),
+        leader => leader?,
+    };
+    // Only the controller can list reassignments.
+    let moves = if controller.is_some() { kafka.moves_if_supported()? } else { Reassignments::new() };
+    let topics: Vec<String> = kafka.cluster.topics.keys().cloned().collect();
+    let min_isr = min_isr(kafka, &topics)?;
+    let mut health = Health {
+        controller,
+        observers,
+        brokers: brokers.len(),
+        fenced: brokers.iter().filter(|row| row.fenced).map(|row| row.broker.id).collect(),
+        topics: topics.len(),
+        moving: moves.len(),
+        ..Health::default()
+    };
+    for topic in kafka.cluster.topics.values() {
+        let min = min_isr.get(&topic.name).copied().unwrap_or(1);
+        health.under_replicated += under_replicated(topic, &moves);
+        for partition in &topic.partitions {
+            health.partitions += 1;
+            health.leaderless += usize::from(partition.leader.is_none());
+            health.under_min_isr += usize::from(is_under_min_isr(partition, min));
+        }
+    }
+    Ok((health, brokers))
+}
+
+fn min_isr(kafka: &mut Kafka, topics: &[String]) -> Result<BTreeMap<String, usize>, Failure> {
+    let entities: Vec<Entity> = topics.iter().map(|name| Entity::Topic(name.clone())).collect();
+    let settings = kafka.describe_configs(&entities, Documented::No)?;
+    let value = |settings: &Vec<Setting>| {
+        let setting = settings.iter().find(|setting| setting.name == "min.insync.replicas")?;
+        setting.value.as_ref()?.parse().ok()
+    };
+    let known = topics.iter().zip(settings).filter_map(|(name, settings)| {
+        let settings = settings.ok()?;
+        Some((name.clone(), value(&settings)?))
+    });
+    Ok(known.collect())
+}

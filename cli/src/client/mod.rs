@@ -1,0 +1,423 @@
+//! Drives [`kq::client`] over blocking sockets, with one lazily opened connection per broker.
+
+pub mod brokers;
+pub mod configs;
+pub mod console;
+pub mod consumer;
+pub mod eligible;
+pub mod groups;
+pub mod health;
+mod link;
+pub mod moves;
+pub mod offsets;
+pub mod placement;
+pub mod producer;
+pub mod profile;
+pub mod quorum;
+pub mod reassignment;
+pub mod reassignment_file;
+mod settings;
+pub mod throttle;
+mod topics;
+
+pub use link::Link;
+pub use settings::{BOOTSTRAP_DEFAULT, Settings, check_name, known_settings, parse_seeds};
+
+use crate::output::Verbosity;
+use crate::output::failure::{Failure, Kind};
+use crate::time::now_ms;
+use kq::api::metadata::{Metadata, MetadataRequest, MetadataRequestTopic};
+use kq::api::{Api, ServedBy};
+use kq::client::{Cluster, Response, Retry, Topic, Verdict, verdict};
+use kq::error::ErrorCode;
+use kq::types::NodeId;
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+/// The destination of a request.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum To {
+    /// The connected bootstrap broker, or the first one that is reachable.
+    Any,
+    /// The controller.
+    Controller,
+    /// A specific broker.
+    Broker(NodeId),
+}
+
+/// Number of brokers from the metadata to try after the bootstrap servers.
+const FALLBACK_BROKERS_MAX: usize = 3;
+
+/// Last Produce version that uses topic names. Later versions use topic ids.
+pub const PRODUCE_VERSION_MAX: i16 = 12;
+/// Last Fetch version that uses topic names.
+pub const FETCH_VERSION_MAX: i16 = 12;
+/// Last OffsetCommit version that uses topic names.
+pub const OFFSET_COMMIT_VERSION_MAX: i16 = 9;
+/// Last OffsetFetch version that uses topic names.
+pub const OFFSET_FETCH_VERSION_MAX: i16 = 9;
+
+/// Failure code for a connection that cannot be established.
+pub const UNREACHABLE: &str = "UNREACHABLE";
+/// Failure code for a lost connection.
+pub const DISCONNECTED: &str = "DISCONNECTED";
+/// Hint for a controller request without a response. A broker that cannot forward a request holds it and then
+/// disconnects.
+const NO_CONTROLLER_HINT: &str =
+    "the cluster may have no active controller, which needs a majority of the quorum voters; see `kq cluster health`";
+
+/// A blocking Kafka client for the duration of one command.
+pub struct Kafka {
+    settings: Settings,
+    loudness: Verbosity,
+    deadline: Instant,
+    seed: Option<Link>,
+    links: BTreeMap<NodeId, Link>,
+    /// Cached cluster metadata.
+    pub cluster: Cluster,
+}
+
+impl Kafka {
+    /// Creates a client without connecting.
+    pub fn new(settings: Settings, loudness: Verbosity) -> Kafka {
+        let deadline = Instant::now() + settings.timeout;
+        Kafka { settings, loudness, deadline, seed: None, links: BTreeMap::new(), cluster: Cluster::default() }
+    }
+
+    pub fn settings(&self) -> &Settings {
+        &self.settings
+    }
+
+    /// Returns the command's deadline.
+    pub fn deadline(&self) -> Instant {
+        self.deadline
+    }
+
+    /// Replaces the deadline. Long-running commands set one per step.
+    pub fn set_deadline(&mut self, deadline: Instant) {
+        self.deadline = deadline;
+    }
+
+    /// Restarts the timeout, so that time spent at a prompt does not count.
+    pub fn reset_deadline(&mut self) {
+        self.deadline = Instant::now() + self.settings.timeout;
+    }
+
+    /// Returns the remaining time for a request's timeout field, capped at `request.timeout.ms`.
+    pub fn timeout_ms(&self) -> i32 {
+        let left = self.deadline.saturating_duration_since(Instant::now()).min(self.settings.request_timeout);
+        i32::try_from(left.as_millis()).unwrap_or(i32::MAX).max(1)
+    }
+
+    /// Returns a retry schedule that ends at the command's deadline.
+    pub fn retry(&self) -> Retry {
+        let left = self.deadline.saturating_duration_since(Instant::now());
+        Retry::until(now_ms().saturating_add(i64::try_from(left.as_millis()).unwrap_or(i64::MAX)))
+    }
+
+    /// Runs `ask` with the deadline temporarily shortened to at most `most` from now.
+    pub fn with_timeout<T>(&mut self, most: Duration, ask: impl FnOnce(&mut Kafka) -> T) -> T {
+        let whole = self.deadline;
+        self.deadline = whole.min(Instant::now() + most);
+        let answer = ask(self);
+        self.deadline = whole;
+        answer
+    }
+
+    /// Sends one request and waits for its response. If a reused connection is dead, reconnects once.
+    ///
+    /// # Errors
+    /// If no broker is reachable, or no response arrives.
+    pub fn call<A: Api>(&mut self, to: To, request: &A::Request<'_>) -> Result<Response<A>, Failure> {
+        self.call_up_to::<A>(to, request, i16::MAX)
+    }
+
+    /// Like [`Kafka::call`], but uses at most version `version_max`.
+    ///
+    /// # Errors
+    /// See [`Kafka::call`].
+    pub fn call_up_to<A: Api>(
+        &mut self,
+        to: To,
+        request: &A::Request<'_>,
+        version_max: i16,
+    ) -> Result<Response<A>, Failure> {
+        let deadline = self.deadline;
+        let mut reused = self.is_connected(to);
+        loop {
+            let failure = match self.link_with_fallback(to)?.call_up_to::<A>(request, version_max, deadline) {
+                Err(failure) if is_no_response(&failure) => failure,
+                answer => return answer,
+            };
+            // Drop the connection, so that a late response is not matched to the next request.
+            self.drop_link(to);
+            if failure.code == DISCONNECTED && std::mem::take(&mut reused) {
+                continue;
+            }
+            return Err(if A::AT == ServedBy::Controller { failure.hint(NO_CONTROLLER_HINT) } else { failure });
+        }
+    }
+
+    /// Like [`Kafka::link`], but falls back to any broker if the controller is unreachable. Brokers forward controller
+    /// requests, and the controller may have changed.
+    fn link_with_fallback(&mut self, to: To) -> Result<&mut Link, Failure> {
+        if to == To::Controller && !self.is_connected(to) {
+            let patience = self.settings.connect_timeout;
+            if let Err(failure) = self.with_timeout(patience, |kafka| kafka.link(to).map(drop)) {
+                if failure.code != UNREACHABLE && !is_no_response(&failure) {
+                    return Err(failure);
+                }
+                self.cluster.controller = None;
+            }
+        }
+        self.link(to)
+    }
+
+    /// Returns the connection to a destination, opening it if necessary.
+    ///
+    /// # Errors
+    /// If the connection fails.
+    pub fn link(&mut self, to: To) -> Result<&mut Link, Failure> {
+        match self.resolve(to)? {
+            Some(id) => {
+                if !self.links.contains_key(&id) {
+                    let link = self.open(id)?;
+                    self.links.insert(id, link);
+                }
+                self.links.get_mut(&id).ok_or_else(|| unknown_broker(id))
+            }
+            None => {
+                if self.seed.is_none() {
+                    self.seed = Some(self.open_seed()?);
+                }
+                self.seed.as_mut().ok_or_else(|| Failure::new(UNREACHABLE, "no broker could be reached"))
+            }
+        }
+    }
+
+    /// Opens a dedicated, uncached connection to a broker, for producers, consumers and benchmarks.
+    ///
+    /// # Errors
+    /// If the connection fails.
+    pub fn open(&self, id: NodeId) -> Result<Link, Failure> {
+        self.open_with(id, &self.settings)
+    }
+
+    /// Like [`Kafka::open`], but with other settings, such as a longer `request.timeout.ms` for long-polling requests.
+    ///
+    /// # Errors
+    /// See [`Kafka::open`].
+    pub fn open_with(&self, id: NodeId, settings: &Settings) -> Result<Link, Failure> {
+        let broker = self.cluster.brokers.get(&id).ok_or_else(|| unknown_broker(id))?;
+        Link::open(&broker.host, broker.port, settings, self.loudness, self.deadline).map_err(|mut failure| {
+            failure.message = format!("broker {id}: {}", failure.message);
+            failure.hint.get_or_insert_with(|| {
+                "this is the address that the broker advertises (advertised.listeners); run `kq doctor` to check \
+                 connectivity"
+                    .into()
+            });
+            failure
+        })
+    }
+
+    /// Closes a connection, so that the next call reconnects.
+    pub fn drop_link(&mut self, to: To) {
+        match self.resolve(to) {
+            Ok(Some(id)) => drop(self.links.remove(&id)),
+            _ => self.seed = None,
+        }
+    }
+
+    /// Refreshes the metadata of the brokers, the controller and all topics.
+    ///
+    /// # Errors
+    /// See [`Kafka::call`].
+    pub fn refresh_all(&mut self) -> Result<(), Failure> {
+        self.refresh_with(&MetadataRequest { topics: None, allow_auto_topic_creation: false, ..Default::default() })
+    }
+
+    /// Refreshes the metadata of the brokers, the controller and these topics. Unknown topics are cached with their
+    /// error.
+    ///
+    /// # Errors
+    /// See [`Kafka::call`].
+    pub fn refresh<S: AsRef<str>>(&mut self, topics: &[S]) -> Result<(), Failure> {
+        self.refresh_with(&MetadataRequest {
+            topics: Some(request_topics(topics)),
+            allow_auto_topic_creation: false,
+            ..Default::default()
+        })
+    }
+
+    /// Like [`Kafka::refresh`], but lets the broker auto-create missing topics if its settings allow it.
+    ///
+    /// # Errors
+    /// See [`Kafka::call`].
+    pub fn refresh_creating<S: AsRef<str>>(&mut self, topics: &[S]) -> Result<(), Failure> {
+        self.refresh_with(&MetadataRequest {
+            topics: Some(request_topics(topics)),
+            allow_auto_topic_creation: true,
+            ..Default::default()
+        })
+    }
+
+    fn refresh_with(&mut self, request: &MetadataRequest<'_>) -> Result<(), Failure> {
+        let answer = self.call::<Metadata>(To::Any, request)?;
+        let response = answer.read()?;
+        let error = ErrorCode::from_code(response.error_code);
+        if !error.is_none() {
+            return Err(Failure::from_error_code(error, "cannot fetch cluster metadata", None));
+        }
+        if request.topics.is_none() {
+            self.cluster.topics.clear();
+        }
+        self.cluster.absorb(&response);
+        Ok(())
+    }
+
+    /// Returns a topic from the cached metadata.
+    ///
+    /// # Errors
+    /// The topic's metadata error, or `UNKNOWN_TOPIC_OR_PARTITION` if it is not cached.
+    pub fn topic(&self, name: &str) -> Result<&Topic, Failure> {
+        let found = self.cluster.topics.get(name);
+        found.filter(|topic| topic.error.is_none()).ok_or_else(|| {
+            let code = found.map_or(ErrorCode::UnknownTopicOrPartition, |topic| topic.error);
+            Failure::from_error_code(code, format!("topic {name}"), None)
+                .hint("run `kq topic list` to see the existing topics")
+        })
+    }
+
+    /// Refreshes these topics and waits, up to the command's deadline, until every partition has a leader.
+    ///
+    /// # Errors
+    /// A topic's metadata error, or a timeout that names the partition without a leader.
+    pub fn require_topics<S: AsRef<str>>(&mut self, topics: &[S]) -> Result<(), Failure> {
+        let mut retry = self.retry();
+        loop {
+            self.refresh(topics)?;
+            let Some((name, partition, code)) = self.first_missing(topics) else { return Ok(()) };
+            let what = partition.map_or(format!("topic {name}"), |index| format!("topic {name}, partition {index}"));
+            let waits = code != ErrorCode::UnknownTopicOrPartition && verdict(code) != Verdict::Fail;
+            if !waits || !self.pause(&mut retry) {
+                let mut failure = Failure::from_error_code(code, what, None);
+                if code == ErrorCode::UnknownTopicOrPartition {
+                    failure = failure.hint(format!(
+                        "create it with `kq topic create {name}`, or run `kq topic list` to \
+                             see the existing topics"
+                    ));
+                } else if waits {
+                    failure.kind = Kind::TimedOut;
+                }
+                return Err(failure);
+            }
+        }
+    }
+
+    /// Like [`Kafka::require_topics`], but also retries unknown topics, because new topics reach the brokers
+    /// asynchronously.
+    ///
+    /// # Errors
+    /// Those of [`Kafka::require_topics`], once the deadline has passed.
+    pub fn await_topics<S: AsRef<str>>(&mut self, topics: &[S]) -> Result<(), Failure> {
+        let mut retry = self.retry();
+        loop {
+            match self.require_topics(topics) {
+                Err(failure) if failure.code == ErrorCode::UnknownTopicOrPartition.name() && self.pause(&mut retry) => {
+                }
+                result => return result,
+            }
+        }
+    }
+
+    fn first_missing<S: AsRef<str>>(&self, topics: &[S]) -> Option<(String, Option<i32>, ErrorCode)> {
+        for name in topics.iter().map(AsRef::as_ref) {
+            let Some(topic) = self.cluster.topics.get(name) else {
+                return Some((name.into(), None, ErrorCode::UnknownTopicOrPartition));
+            };
+            if !topic.error.is_none() {
+                return Some((name.into(), None, topic.error));
+            }
+            for partition in &topic.partitions {
+                if let Err(code) = self.cluster.leader(name, partition.index) {
+                    return Some((name.into(), Some(partition.index), code));
+                }
+            }
+        }
+        None
+    }
+
+    /// Sleeps before the next attempt. Returns false if that would exceed the deadline.
+    pub fn pause(&self, retry: &mut Retry) -> bool {
+        match retry.pause_ms(now_ms()) {
+            Some(pause_ms) => {
+                std::thread::sleep(Duration::from_millis(u64::try_from(pause_ms).unwrap_or(0)));
+                true
+            }
+            None => false,
+        }
+    }
+
+    fn resolve(&self, to: To) -> Result<Option<NodeId>, Failure> {
+        match to {
+            To::Any => Ok(None),
+            To::Controller => Ok(self.cluster.controller.filter(|id| self.cluster.brokers.contains_key(id))),
+            To::Broker(id) if self.cluster.brokers.contains_key(&id) => Ok(Some(id)),
+            To::Broker(id) => Err(unknown_broker(id)),
+        }
+    }
+
+    fn is_connected(&self, to: To) -> bool {
+        match self.resolve(to) {
+            Ok(Some(id)) => self.links.contains_key(&id),
+            _ => self.seed.is_some(),
+        }
+    }
+
+    fn open_seed(&self) -> Result<Link, Failure> {
+        let mut failures: Vec<Failure> = Vec::new();
+        // A long-running command may outlive its bootstrap servers, so also try a few known brokers, different ones
+        // each time. All attempts share the remaining time.
+        let mut doors = self.settings.seeds.clone();
+        let known = self.cluster.brokers.values().map(|broker| (broker.host.clone(), broker.port));
+        let mut known: Vec<(String, u16)> = known.filter(|door| !doors.contains(door)).collect();
+        let first = usize::try_from(now_ms()).unwrap_or(0) % known.len().max(1);
+        known.rotate_left(first);
+        doors.extend(known.into_iter().take(FALLBACK_BROKERS_MAX));
+        for (at, (host, port)) in doors.iter().enumerate() {
+            // A broker that accepts the connection but never responds must leave time for the remaining candidates.
+            let (now, behind) = (Instant::now(), (doors.len() - at - 1) as u32);
+            let share = self.deadline.saturating_duration_since(now) / (behind + 1);
+            let until = if behind == 0 { self.deadline } else { now + share.min(self.settings.connect_timeout) };
+            match Link::open(host, *port, &self.settings, self.loudness, until) {
+                Ok(link) => return Ok(link),
+                Err(failure) => failures.push(failure),
+            }
+        }
+        let mut failure = failures.remove(0);
+        for other in failures {
+            failure.causes.push(other.message);
+            failure.causes.extend(other.causes);
+        }
+        failure.hint.get_or_insert_with(|| {
+            "start a broker with `kq playground`, or specify one with -b HOST:PORT; run `kq doctor` to check \
+             connectivity"
+                .into()
+        });
+        Err(failure)
+    }
+}
+
+/// Whether the failure is a timeout or a lost connection.
+pub fn is_no_response(failure: &Failure) -> bool {
+    failure.code == DISCONNECTED || failure.kind == Kind::TimedOut
+}
+
+/// Returns the failure for an unknown broker id.
+pub fn unknown_broker(id: NodeId) -> Failure {
+    Failure::new("BROKER_NOT_AVAILABLE", format!("broker {id} is not part of the cluster")).hint("see `kq broker list`")
+}
+
+fn request_topics<S: AsRef<str>>(topics: &[S]) -> Vec<MetadataRequestTopic<'_>> {
+    topics.iter().map(|name| MetadataRequestTopic { name: Some(name.as_ref().into()), ..Default::default() }).collect()
+}

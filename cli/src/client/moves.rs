@@ -1,0 +1,252 @@
+//! Partition reassignments (KIP-455), leader elections and broker unregistration.
+
+use super::offsets::TopicPartition;
+use super::{DISCONNECTED, Kafka, To, quorum};
+use crate::output::failure::Failure;
+use kq::api::Api;
+use kq::api::alter_partition_reassignments::{
+    AlterPartitionReassignments, AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic,
+};
+use kq::api::elect_leaders::{ElectLeaders, ElectLeadersRequest, TopicPartitions};
+use kq::api::list_partition_reassignments::{ListPartitionReassignments, ListPartitionReassignmentsRequest};
+use kq::api::unregister_broker::{UnregisterBroker, UnregisterBrokerRequest};
+use kq::client::{Partition, Response, Retry, Topic, Verdict, verdict};
+use kq::error::ErrorCode;
+use std::collections::BTreeMap;
+
+/// A reassignment in progress.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Reassignment {
+    /// All replicas, including those being added and removed.
+    pub replicas: Vec<i32>,
+    pub adding: Vec<i32>,
+    pub removing: Vec<i32>,
+}
+
+impl Reassignment {
+    /// Returns the replicas after the reassignment.
+    pub fn target(&self) -> Vec<i32> {
+        self.replicas.iter().copied().filter(|id| !self.removing.contains(id)).collect()
+    }
+
+    /// Returns the replicas before the reassignment.
+    pub fn origin(&self) -> Vec<i32> {
+        self.replicas.iter().copied().filter(|id| !self.adding.contains(id)).collect()
+    }
+}
+
+/// The reassignments in progress, by partition.
+pub type Reassignments = BTreeMap<TopicPartition, Reassignment>;
+
+/// Whether a reassignment may change the replication factor.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ReplicationFactorPolicy {
+    /// Reject a change, which would mean that the plan is based on stale metadata.
+    Fixed,
+    /// Allow a change.
+    MayChange,
+}
+
+/// Per-partition results.
+pub type Results = BTreeMap<TopicPartition, Result<(), Failure>>;
+
+/// Whether the ISR is smaller than the replication factor. Replicas being added by a reassignment do not count toward
+/// the factor, and any in-sync replica counts toward the ISR.
+pub fn is_under_replicated(partition: &Partition, moving: Option<&Reassignment>) -> bool {
+    let wanted = moving.map_or_else(|| partition.replicas.len(), |moving| moving.origin().len());
+    partition.isr.len() < wanted
+}
+
+/// Counts a topic's under-replicated partitions.
+pub fn under_replicated(topic: &Topic, moves: &Reassignments) -> usize {
+    let moving = |index: i32| moves.get(&(topic.name.clone(), index));
+    topic.partitions.iter().filter(|partition| is_under_replicated(partition, moving(partition.index))).count()
+}
+
+/// Whether acks=all is rejected: the ISR is smaller than `min_isr`, capped at the replica count.
+pub fn is_under_min_isr(partition: &Partition, min_isr: usize) -> bool {
+    partition.isr.len() < min_isr.min(partition.replicas.len())
+}
+
+fn by_topic<T>(parts: impl IntoIterator<Item = (TopicPartition, T)>) -> BTreeMap<String, Vec<(i32, T)>> {
+    let mut topics: BTreeMap<String, Vec<(i32, T)>> = BTreeMap::new();
+    for ((topic, partition), value) in parts {
+        topics.entry(topic).or_default().push((partition, value));
+    }
+    topics
+}
+
+fn result(place: &TopicPartition, code: i16, words: Option<&str>) -> Result<(), Failure> {
+    let code = ErrorCode::from_code(code);
+    let what = || format!("topic {}, partition {}", place.0, place.1);
+    if code.is_none() { Ok(()) } else { Err(Failure::from_error_code(code, what(), words)) }
+}
+
+impl Kafka {
+    /// Sends an idempotent request to the controller. Retries after a lost connection, which happens on controller
+    /// failover.
+    fn call_controller<A: Api>(&mut self, request: &A::Request<'_>, retry: &mut Retry) -> Result<Response<A>, Failure> {
+        loop {
+            match self.call::<A>(To::Controller, request) {
+                Err(failure) if failure.code == DISCONNECTED && self.pause(retry) => self.cluster.controller = None,
+                answer => return answer,
+            }
+        }
+    }
+
+    /// Returns whether to retry. For a retriable `code`, backs off and refreshes the controller first.
+    ///
+    /// # Errors
+    /// Any other error code, as a failure about `what` with the controller's message if there is one.
+    fn should_retry(&mut self, code: i16, what: &str, words: Option<&str>, retry: &mut Retry) -> Result<bool, Failure> {
+        let code = ErrorCode::from_code(code);
+        if matches!(verdict(code), Verdict::Elsewhere | Verdict::Again) && self.pause(retry) {
+            self.refresh::<&str>(&[])?;
+            return Ok(true);
+        }
+        if code.is_none() { Ok(false) } else { Err(Failure::from_error_code(code, what, words)) }
+    }
+
+    /// Lists all reassignments in progress.
+    ///
+    /// # Errors
+    /// Those of [`Kafka::call`], or the controller's error.
+    pub fn moves(&mut self) -> Result<Reassignments, Failure> {
+        let mut retry = self.retry();
+        loop {
+            let request = ListPartitionReassignmentsRequest { timeout_ms: self.timeout_ms(), topics: None };
+            let answer = self.call_controller::<ListPartitionReassignments>(&request, &mut retry)?;
+            let response = answer.read()?;
+            let (code, words) = (response.error_code, response.error_message.as_deref());
+            if self.should_retry(code, "cannot list partition reassignments", words, &mut retry)? {
+                continue;
+            }
+            let mut moves = Reassignments::new();
+            for topic in &response.topics {
+                for part in &topic.partitions {
+                    let moving = Reassignment {
+                        replicas: part.replicas.clone(),
+                        adding: part.adding_replicas.clone(),
+                        removing: part.removing_replicas.clone(),
+                    };
+                    moves.insert((topic.name.to_string(), part.partition_index), moving);
+                }
+            }
+            return Ok(moves);
+        }
+    }
+
+    /// Like [`Kafka::moves`], but empty if the broker does not support the API.
+    ///
+    /// # Errors
+    /// See [`Kafka::call`].
+    pub fn moves_if_supported(&mut self) -> Result<Reassignments, Failure> {
+        let told = self.link(To::Any)?.connection().version_of::<ListPartitionReassignments>().is_ok();
+        if told { self.moves() } else { Ok(Reassignments::new()) }
+    }
+
+    /// Lists reassignments on a best-effort basis, for counting under-replicated partitions of the cached topics. Skips
+    /// the request if all replicas are in sync, or if the quorum has no leader to respond.
+    pub fn moves_if_under_replicated(&mut self) -> Reassignments {
+        let mut partitions = self.cluster.topics.values().flat_map(|topic| &topic.partitions);
+        let behind = partitions.any(|partition| is_under_replicated(partition, None));
+        if behind && quorum::has_leader(self) {
+            self.moves_if_supported().unwrap_or_default()
+        } else {
+            Reassignments::new()
+        }
+    }
+
+    /// Reassigns partitions to these replicas. `None` cancels a reassignment.
+    ///
+    /// # Errors
+    /// Those of [`Kafka::call`], or the controller's top-level error. Other errors are returned per partition.
+    pub fn reassign(
+        &mut self,
+        wanted: &BTreeMap<TopicPartition, Option<Vec<i32>>>,
+        factor: ReplicationFactorPolicy,
+    ) -> Result<Results, Failure> {
+        let mut retry = self.retry();
+        loop {
+            let topics = by_topic(wanted.clone()).into_iter().map(|(name, partitions)| ReassignableTopic {
+                name: name.into(),
+                partitions: partitions
+                    .into_iter()
+                    .map(|(partition_index, replicas)| ReassignablePartition { partition_index, replicas })
+                    .collect(),
+            });
+            let request = AlterPartitionReassignmentsRequest {
+                timeout_ms: self.timeout_ms(),
+                allow_replication_factor_change: factor == ReplicationFactorPolicy::MayChange,
+                topics: topics.collect(),
+            };
+            let answer = self.call_controller::<AlterPartitionReassignments>(&request, &mut retry)?;
+            let response = answer.read()?;
+            let (code, words) = (response.error_code, response.error_message.as_deref());
+            if self.should_retry(code, "cannot reassign partitions", words, &mut retry)? {
+                continue;
+            }
+            let mut results = Results::new();
+            for topic in &response.responses {
+                for part in &topic.partitions {
+                    let place = (topic.name.to_string(), part.partition_index);
+                    let result = result(&place, part.error_code, part.error_message.as_deref());
+                    results.insert(place, result);
+                }
+            }
+            return Ok(results);
+        }
+    }
+
+    /// Triggers leader elections. `kind` is Kafka's election type: 0 for preferred, 1 for unclean.
+    ///
+    /// # Errors
+    /// See [`Kafka::reassign`].
+    pub fn elect(&mut self, kind: i8, places: &[TopicPartition]) -> Result<Results, Failure> {
+        let mut retry = self.retry();
+        loop {
+            let topics = by_topic(places.iter().map(|place| (place.clone(), ())));
+            let topics = topics.into_iter().map(|(topic, partitions)| TopicPartitions {
+                topic: topic.into(),
+                partitions: partitions.into_iter().map(|(partition, ())| partition).collect(),
+            });
+            let request = ElectLeadersRequest {
+                election_type: kind,
+                topic_partitions: Some(topics.collect()),
+                timeout_ms: self.timeout_ms(),
+            };
+            let answer = self.call_controller::<ElectLeaders>(&request, &mut retry)?;
+            let response = answer.read()?;
+            if self.should_retry(response.error_code, "cannot elect leaders", None, &mut retry)? {
+                continue;
+            }
+            let mut results = Results::new();
+            for topic in &response.replica_election_results {
+                for part in &topic.partition_result {
+                    let place = (topic.topic.to_string(), part.partition_id);
+                    let result = result(&place, part.error_code, part.error_message.as_deref());
+                    results.insert(place, result);
+                }
+            }
+            return Ok(results);
+        }
+    }
+
+    /// Unregisters a broker.
+    ///
+    /// # Errors
+    /// Those of [`Kafka::call`], or the controller's error.
+    pub fn unregister(&mut self, broker_id: i32) -> Result<(), Failure> {
+        let mut retry = self.retry();
+        loop {
+            let answer =
+                self.call_controller::<UnregisterBroker>(&UnregisterBrokerRequest { broker_id }, &mut retry)?;
+            let response = answer.read()?;
+            let (code, words) = (response.error_code, response.error_message.as_deref());
+            if self.should_retry(code, &format!("broker {broker_id}"), words, &mut retry)? {
+                continue;
+            }
+            return Ok(());
+        }
+    }
+}

@@ -1,0 +1,9 @@
+//! The producer behind `kq console-producer`.
+
+pub mod csv;
+pub mod json;
+pub mod message;
+pub mod partitioner;
+pub mod queue;
+pub mod sender;
+pub mod source;

@@ -1,0 +1,586 @@
+//! Batches records and sends them to the partition leaders, in order, with idempotence and retries.
+//!
+//! Each partition's batches carry sequence numbers. After an error, the sender waits for all in-flight requests and
+//! then resends in the original order with the original sequence numbers, so that the broker can detect duplicates. A
+//! batch that fails permanently leaves a sequence gap, so the sender then gets a new producer ID.
+
+use super::partitioner;
+use super::queue::{Batch, LeaderConnection, PartitionQueue};
+use crate::client::console::Template;
+use crate::client::console::template::{Field, Piece};
+use crate::client::{Kafka, PRODUCE_VERSION_MAX, To};
+use crate::cmd::console_producer::args::ProducerConfig;
+use crate::output::Ui;
+use crate::output::failure::Failure;
+use kq::api::init_producer_id::{InitProducerId, InitProducerIdRequest};
+use kq::api::produce::{PartitionProduceData, Produce, ProduceRequest, TopicProduceData};
+use kq::client::{ClientError, Verdict, verdict};
+use kq::error::ErrorCode;
+use kq::record::Builder;
+use kq::record::batch::add_sequence;
+use kq::record::builder::HeaderRef;
+use kq::wire::Records;
+use std::borrow::Cow;
+use std::collections::{BTreeMap, VecDeque};
+use std::io::Write;
+use std::time::{Duration, Instant};
+
+/// How long to wait for a missing topic to be created.
+const MISSING_TOPIC_WAIT: Duration = Duration::from_secs(3);
+/// Maximum number of failures that are reported individually.
+const FAILURES_REPORTED_MAX: u64 = 10;
+
+/// Sends records to one topic.
+pub struct Sender {
+    topic: String,
+    config: ProducerConfig,
+    ack_format: Option<Template>,
+    queues: Vec<PartitionQueue>,
+    connections: BTreeMap<i32, LeaderConnection>,
+    producer: Option<(i64, i16)>,
+    sticky: usize,
+    open_bytes: usize,
+    next_order: u64,
+    to_retry: Vec<(usize, Batch)>,
+    /// There is a sequence gap, so a new producer ID is needed.
+    sequence_gap: bool,
+    /// A partition has no leader, so a metadata refresh is needed.
+    leaderless: bool,
+    /// Number of records acknowledged or, with acks=0, sent.
+    pub produced: u64,
+    /// Number of records that failed permanently.
+    pub failed: u64,
+    failure_count: u64,
+}
+
+impl Sender {
+    /// Loads the topic's metadata and, for an idempotent producer, gets a producer ID.
+    ///
+    /// # Errors
+    /// Fails if the topic does not exist or no broker is reachable.
+    pub fn new(
+        kafka: &mut Kafka,
+        topic: &str,
+        sending: ProducerConfig,
+        ack_format: Option<Template>,
+    ) -> Result<Sender, Failure> {
+        let started = Instant::now();
+        let mut retry = kafka.retry();
+        loop {
+            kafka.refresh_creating(&[topic])?;
+            let missing =
+                kafka.cluster.topics.get(topic).map_or(ErrorCode::UnknownTopicOrPartition, |topic| topic.error);
+            let patient = missing != ErrorCode::UnknownTopicOrPartition || started.elapsed() < MISSING_TOPIC_WAIT;
+            // One leader is enough to start. Other partitions may get a leader before their records time out.
+            let led = missing.is_none() && leaders(kafka, topic).any(|leader| leader.is_ok());
+            if led {
+                break;
+            }
+            if !missing.is_none() && (verdict(missing) == Verdict::Fail || !patient) {
+                return Err(Failure::from_error_code(missing, format!("topic {topic}"), None).hint(format!(
+                    "create it with `kq topic create {topic}`, or list the topics with `kq topic list`"
+                )));
+            }
+            if !kafka.pause(&mut retry) {
+                let code = leaders(kafka, topic).find_map(Result::err).unwrap_or(missing);
+                return Err(Failure::from_error_code(code, format!("topic {topic}"), None));
+            }
+        }
+        let partitions = kafka.cluster.topics.get(topic).map(|topic| &topic.partitions[..]).unwrap_or_default();
+        let lanes: Vec<PartitionQueue> =
+            partitions.iter().map(|partition| PartitionQueue::new(partition.index)).collect();
+        if lanes.is_empty() {
+            return Err(Failure::new("UNKNOWN_TOPIC_OR_PARTITION", format!("topic {topic} has no partitions")));
+        }
+        let led: Vec<usize> =
+            (0..).zip(leaders(kafka, topic)).filter(|(_, leader)| leader.is_ok()).map(|(at, _)| at).collect();
+        let sticky = led.get(started.elapsed().subsec_nanos() as usize % led.len().max(1)).copied().unwrap_or(0);
+        let mut sender = Sender {
+            topic: topic.to_string(),
+            config: sending,
+            ack_format,
+            queues: lanes,
+            connections: BTreeMap::new(),
+            producer: None,
+            sticky,
+            open_bytes: 0,
+            next_order: 0,
+            to_retry: Vec::new(),
+            sequence_gap: false,
+            leaderless: false,
+            produced: 0,
+            failed: 0,
+            failure_count: 0,
+        };
+        sender.update_leaders(kafka);
+        sender.init_producer_id(kafka)?;
+        Ok(sender)
+    }
+
+    fn update_leaders(&mut self, kafka: &Kafka) {
+        for lane in &mut self.queues {
+            lane.has_leader = kafka.cluster.leader(&self.topic, lane.index).is_ok();
+        }
+    }
+
+    /// Whether the topic has partition `index`.
+    pub fn has_partition(&self, index: i32) -> bool {
+        self.queue_index(index).is_some()
+    }
+
+    fn queue_index(&self, index: i32) -> Option<usize> {
+        self.queues.iter().position(|lane| lane.index == index)
+    }
+
+    /// Appends a record and sends any batches that are full.
+    ///
+    /// # Errors
+    /// Fails if the cluster is no longer reachable.
+    #[allow(clippy::too_many_arguments)] // one argument per record field
+    pub fn push(
+        &mut self,
+        kafka: &mut Kafka,
+        ui: &mut Ui,
+        partition: Option<i32>,
+        timestamp: i64,
+        key: Option<&[u8]>,
+        value: Option<&[u8]>,
+        headers: &[HeaderRef<'_>],
+    ) -> Result<(), Failure> {
+        if let Some(index) = partition.filter(|index| !self.has_partition(*index)) {
+            let message = format!("topic {} has no partition {index}", self.topic);
+            self.fail_records(ui, 1, Failure::new(ErrorCode::UnknownTopicOrPartition.name(), message));
+            return Ok(());
+        }
+        let at = match (partition.and_then(|index| self.queue_index(index)), key) {
+            (Some(at), _) => at,
+            (None, Some(key)) => partitioner::of_key(key, self.queues.len()),
+            (None, None) => self.sticky,
+        };
+        let size = Builder::size_of(key, value, headers);
+        if size > self.config.request_bytes_max {
+            let max = self.config.request_bytes_max;
+            self.fail_records(
+                ui,
+                1,
+                Failure::new("MESSAGE_TOO_LARGE", format!("a record of {size} bytes exceeds the limit of {max}"))
+                    .hint("increase the limit with -X max.request.size=N; the broker's message.max.bytes also applies"),
+            );
+            return Ok(());
+        }
+        if self.queues[at].open.as_ref().is_some_and(|(builder, _)| builder.size() + size > self.config.batch_bytes) {
+            self.seal(at);
+            self.pump(kafka, ui)?;
+        }
+        let sending = &self.config;
+        let (builder, _) = self.queues[at].open.get_or_insert_with(|| {
+            let room = sending.batch_bytes.clamp(1024, 1 << 20);
+            (Builder::with_capacity(sending.compression.codec, sending.compression.level, room), Instant::now())
+        });
+        builder.push(timestamp, key, value, headers);
+        self.open_bytes += size;
+        if self.open_bytes > self.config.memory_bytes {
+            self.seal_all();
+            self.pump(kafka, ui)?;
+        }
+        Ok(())
+    }
+
+    /// Sends batches that have been open for at least `linger`.
+    ///
+    /// # Errors
+    /// Same as [`Sender::push`].
+    pub fn send_lingered(&mut self, kafka: &mut Kafka, ui: &mut Ui) -> Result<(), Failure> {
+        let linger = self.config.linger;
+        let old: Vec<usize> = (0..self.queues.len())
+            .filter(|&at| self.queues[at].open.as_ref().is_some_and(|(_, opened)| opened.elapsed() >= linger))
+            .collect();
+        if old.is_empty() && !self.needs_recovery() {
+            return Ok(());
+        }
+        old.into_iter().for_each(|at| self.seal(at));
+        self.pump(kafka, ui)
+    }
+
+    /// Whether no records are buffered or in flight.
+    pub fn is_idle(&self) -> bool {
+        self.to_retry.is_empty()
+            && self.queues.iter().all(|lane| lane.open.is_none() && lane.ready.is_empty())
+            && self.connections.values().all(|wire| wire.in_flight.is_empty())
+    }
+
+    /// Sends all buffered records and waits for the responses.
+    ///
+    /// # Errors
+    /// Same as [`Sender::push`].
+    pub fn flush(&mut self, kafka: &mut Kafka, ui: &mut Ui) -> Result<(), Failure> {
+        while !self.is_idle() {
+            self.flush_some(kafka, ui)?;
+        }
+        ui.flush()
+    }
+
+    /// Sends all batches that can be sent, and waits for one response.
+    ///
+    /// # Errors
+    /// Same as [`Sender::push`].
+    pub fn flush_some(&mut self, kafka: &mut Kafka, ui: &mut Ui) -> Result<(), Failure> {
+        self.seal_all();
+        self.pump(kafka, ui)?;
+        if let Some(&leader) =
+            self.connections.iter().find(|(_, wire)| !wire.in_flight.is_empty()).map(|(leader, _)| leader)
+        {
+            self.receive(kafka, ui, leader)?;
+        }
+        ui.flush()
+    }
+
+    fn seal_all(&mut self) {
+        (0..self.queues.len()).for_each(|at| self.seal(at));
+        self.open_bytes = 0;
+    }
+
+    fn seal(&mut self, at: usize) {
+        let lane = &mut self.queues[at];
+        let Some((mut builder, _)) = lane.open.take() else { return };
+        self.open_bytes = self.open_bytes.saturating_sub(builder.size());
+        if let Some((id, epoch)) = self.producer {
+            builder.set_producer(id, epoch, lane.next_sequence);
+            lane.next_sequence = add_sequence(lane.next_sequence, builder.len() as i32);
+        }
+        let batch = Batch { bytes: builder.finish(), order: self.next_order, sealed_at: Instant::now(), tries: 0 };
+        self.next_order += batch.records();
+        lane.ready.push_back(batch);
+        if at == self.sticky {
+            let count = self.queues.len();
+            let mut next = (1..=count).map(|step| (at + step) % count);
+            self.sticky = next.find(|next| self.queues[*next].has_leader).unwrap_or((at + 1) % count);
+        }
+    }
+
+    /// Sends the sealed batches. Waits for responses only at the in-flight limit or after an error.
+    fn pump(&mut self, kafka: &mut Kafka, ui: &mut Ui) -> Result<(), Failure> {
+        kafka.set_deadline(Instant::now() + kafka.settings().timeout);
+        loop {
+            if self.needs_recovery() {
+                self.recover(kafka, ui)?;
+            }
+            let mut by_leader: BTreeMap<i32, Vec<usize>> = BTreeMap::new();
+            for (at, lane) in self.queues.iter().enumerate().filter(|(_, lane)| !lane.ready.is_empty()) {
+                match kafka.cluster.leader(&self.topic, lane.index) {
+                    Ok(leader) => by_leader.entry(leader.id).or_default().push(at),
+                    Err(_) => self.leaderless = true,
+                }
+            }
+            if by_leader.is_empty() {
+                // Batches for leaderless partitions wait for the next call, unless the buffer is full.
+                let held: usize = self.queues.iter().flat_map(|lane| &lane.ready).map(|batch| batch.bytes.len()).sum();
+                if held > self.config.memory_bytes {
+                    continue;
+                }
+                return Ok(());
+            }
+            for (leader, lanes) in by_leader {
+                if self.connections.get(&leader).is_some_and(|wire| wire.in_flight.len() >= self.config.in_flight_max) {
+                    self.receive(kafka, ui, leader)?;
+                } else if let Err(failure) = self.send(kafka, ui, leader, &lanes) {
+                    self.handle_disconnect(ui, leader, failure);
+                }
+                // Stop early only for retries: a leaderless partition must not block the others.
+                if self.sequence_gap || !self.to_retry.is_empty() {
+                    break;
+                }
+            }
+        }
+    }
+
+    fn needs_recovery(&self) -> bool {
+        self.sequence_gap || self.leaderless || !self.to_retry.is_empty()
+    }
+
+    fn send(&mut self, kafka: &mut Kafka, ui: &mut Ui, leader: i32, lanes: &[usize]) -> Result<(), Failure> {
+        let mut batches: Vec<(usize, Batch)> = Vec::new();
+        let mut bytes = 0;
+        for &at in lanes {
+            let ready = &mut self.queues[at].ready;
+            let Some(size) = ready.front().map(|batch| batch.bytes.len()) else { continue };
+            if bytes > 0 && bytes + size > self.config.request_bytes_max {
+                break;
+            }
+            bytes += size;
+            batches.extend(ready.pop_front().map(|batch| (at, batch)));
+        }
+        let opened = match self.connections.contains_key(&leader) {
+            true => Ok(None),
+            false => kafka.open(leader).map(Some),
+        };
+        match opened {
+            Ok(None) => {}
+            Ok(Some(link)) => {
+                drop(self.connections.insert(leader, LeaderConnection { link, in_flight: VecDeque::new() }))
+            }
+            Err(failure) => {
+                self.to_retry.extend(batches);
+                return Err(failure);
+            }
+        }
+        let Some(wire) = self.connections.get_mut(&leader) else { return Ok(()) };
+        let partition_data = batches
+            .iter()
+            .map(|(at, batch)| PartitionProduceData {
+                index: self.queues[*at].index,
+                records: Some(Records::Bytes(Cow::Borrowed(&batch.bytes))),
+            })
+            .collect();
+        let request = ProduceRequest {
+            transactional_id: None,
+            acks: self.config.acks,
+            timeout_ms: i32::try_from(kafka.settings().request_timeout.as_millis()).unwrap_or(i32::MAX),
+            topic_data: vec![TopicProduceData {
+                name: self.topic.as_str().into(),
+                partition_data,
+                ..Default::default()
+            }],
+        };
+        let sent = match self.config.acks {
+            0 => wire.link.send_without_response::<Produce>(&request, PRODUCE_VERSION_MAX),
+            _ => wire.link.send_up_to::<Produce>(&request, PRODUCE_VERSION_MAX),
+        };
+        drop(request);
+        match sent.and_then(|()| wire.link.flush()) {
+            Ok(()) if self.config.acks == 0 => {
+                for (at, batch) in batches {
+                    self.acknowledge(ui, at, &batch, -1, -1)?;
+                }
+                Ok(())
+            }
+            Ok(()) => {
+                wire.in_flight.push_back(batches);
+                Ok(())
+            }
+            Err(failure) => {
+                self.to_retry.extend(batches);
+                Err(failure)
+            }
+        }
+    }
+
+    /// Handles the response to the oldest in-flight request to `leader`.
+    fn receive(&mut self, kafka: &mut Kafka, ui: &mut Ui, leader: i32) -> Result<(), Failure> {
+        let deadline = Instant::now() + kafka.settings().request_timeout;
+        let Some(wire) = self.connections.get_mut(&leader) else { return Ok(()) };
+        if wire.in_flight.is_empty() {
+            return Ok(());
+        }
+        let answer = match wire.link.receive::<Produce>(deadline) {
+            Ok(answer) => answer,
+            Err(failure) => {
+                self.handle_disconnect(ui, leader, failure);
+                return Ok(());
+            }
+        };
+        let batches = wire.in_flight.pop_front().unwrap_or_default();
+        let response = answer.read()?;
+        for (at, batch) in batches {
+            let index = self.queues[at].index;
+            let found =
+                response.responses.iter().flat_map(|topic| &topic.partition_responses).find(|p| p.index == index);
+            let Some(found) = found else {
+                return Err(Failure::new(
+                    "BAD_ANSWER",
+                    format!("the Produce response is missing {}-{index}", self.topic),
+                ));
+            };
+            let code = ErrorCode::from_code(found.error_code);
+            let words = found.record_errors.first().and_then(|e| e.batch_index_error_message.as_deref());
+            let words = words.or(found.error_message.as_deref());
+            match code {
+                ErrorCode::None | ErrorCode::DuplicateSequenceNumber => {
+                    self.acknowledge(ui, at, &batch, found.base_offset, found.log_append_time_ms)?;
+                }
+                code => self.handle_error(ui, at, batch, code, words),
+            }
+        }
+        Ok(())
+    }
+
+    fn acknowledge(
+        &mut self,
+        ui: &mut Ui,
+        at: usize,
+        batch: &Batch,
+        base_offset: i64,
+        time: i64,
+    ) -> Result<(), Failure> {
+        let records = batch.records();
+        self.produced += records;
+        let Some(template) = &self.ack_format else { return Ok(()) };
+        let mut out = Vec::new();
+        for index in 0..records as i64 {
+            let offset = if base_offset < 0 { -1 } else { base_offset + index };
+            for piece in &template.pieces {
+                let _ = match piece {
+                    Piece::Bytes(bytes) => out.write_all(bytes),
+                    Piece::Field(Field::Topic) => out.write_all(self.topic.as_bytes()),
+                    Piece::Field(Field::Partition) => write!(out, "{}", self.queues[at].index),
+                    Piece::Field(Field::Offset) => write!(out, "{offset}"),
+                    Piece::Field(Field::Timestamp) => write!(out, "{time}"),
+                    Piece::Field(_) => Ok(()),
+                };
+            }
+        }
+        ui.bytes(&out)
+    }
+
+    /// Splits, retries or fails a batch that the broker rejected.
+    fn handle_error(&mut self, ui: &mut Ui, at: usize, mut batch: Batch, code: ErrorCode, words: Option<&str>) {
+        let what = format!("{}-{}", self.topic, self.queues[at].index);
+        let failure = Failure::from_error_code(code, format!("{what}: {} records", batch.records()), words);
+        batch.tries += 1;
+        let in_time = batch.tries <= self.config.retries && batch.sealed_at.elapsed() < self.config.delivery_timeout;
+        // Either an earlier batch is about to be retried, or the broker no longer knows this producer ID.
+        let sequence = matches!(
+            code,
+            ErrorCode::OutOfOrderSequenceNumber | ErrorCode::UnknownProducerId | ErrorCode::InvalidProducerEpoch
+        );
+        if code == ErrorCode::MessageTooLarge && batch.records() > 1 {
+            self.to_retry.extend(batch.halves(self.config.compression).into_iter().map(|half| (at, half)));
+        } else if sequence && self.producer.is_some() && in_time {
+            let gap = self.sequence_gap || self.to_retry.iter().any(|(lane, _)| *lane == at);
+            self.sequence_gap |= !gap;
+            self.to_retry.push((at, batch));
+        } else if verdict(code) != Verdict::Fail && in_time {
+            ui.detail(format!("{}; retrying", failure.message));
+            self.to_retry.push((at, batch));
+        } else {
+            self.sequence_gap |= self.producer.is_some();
+            self.fail_records(ui, batch.records(), failure);
+        }
+    }
+
+    fn fail_records(&mut self, ui: &mut Ui, records: u64, failure: Failure) {
+        self.failed += records;
+        self.failure_count += 1;
+        match self.failure_count {
+            ..=FAILURES_REPORTED_MAX => ui.error(&failure),
+            n if n == FAILURES_REPORTED_MAX + 1 => ui.warn("further failures are counted but not printed"),
+            _ => {}
+        }
+    }
+
+    /// Handles a lost connection. The outcome of its in-flight batches is unknown, so they are retried unless expired.
+    fn handle_disconnect(&mut self, ui: &mut Ui, leader: i32, failure: Failure) {
+        let unanswered = self.connections.remove(&leader).into_iter().flat_map(|wire| wire.in_flight).flatten();
+        self.to_retry.extend(unanswered);
+        let expired = |batch: &Batch| batch.sealed_at.elapsed() >= self.config.delivery_timeout;
+        let again = std::mem::take(&mut self.to_retry);
+        let (late, again): (Vec<_>, Vec<_>) = again.into_iter().partition(|(_, batch)| expired(batch));
+        self.to_retry = again;
+        if late.is_empty() {
+            ui.detail(format!("{}; retrying", failure.message));
+            return;
+        }
+        self.sequence_gap |= self.producer.is_some();
+        let records = late.iter().map(|(_, batch)| batch.records()).sum();
+        self.fail_records(ui, records, failure);
+    }
+
+    /// Waits for all in-flight requests, backs off, requeues the batches to retry in order, and refreshes metadata.
+    fn recover(&mut self, kafka: &mut Kafka, ui: &mut Ui) -> Result<(), Failure> {
+        while let Some(&leader) =
+            self.connections.iter().find(|(_, wire)| !wire.in_flight.is_empty()).map(|(leader, _)| leader)
+        {
+            self.receive(kafka, ui, leader)?;
+        }
+        std::thread::sleep(self.config.backoff);
+        for (at, batch) in std::mem::take(&mut self.to_retry) {
+            self.queues[at].ready.push_back(batch);
+        }
+        for lane in &mut self.queues {
+            lane.ready.make_contiguous().sort_by_key(|batch| batch.order);
+        }
+        kafka.set_deadline(Instant::now() + self.config.delivery_timeout.min(Duration::from_secs(5)));
+        let refreshed = kafka.refresh(&[self.topic.as_str()]);
+        let ready = match refreshed {
+            Ok(()) if self.sequence_gap && self.producer.is_some() => self.init_producer_id(kafka),
+            refreshed => refreshed,
+        };
+        match ready {
+            Ok(()) => {
+                self.update_leaders(kafka);
+                let led = self.queues.iter().all(|lane| lane.has_leader);
+                (self.sequence_gap, self.leaderless) = (false, false);
+                if !led {
+                    self.expire(ui, Failure::from_error_code(ErrorCode::LeaderNotAvailable, self.topic.clone(), None));
+                }
+            }
+            Err(failure) => self.expire(ui, failure),
+        }
+        kafka.set_deadline(Instant::now() + kafka.settings().timeout);
+        Ok(())
+    }
+
+    /// Fails the batches that have exceeded the delivery timeout.
+    fn expire(&mut self, ui: &mut Ui, failure: Failure) {
+        let timeout = self.config.delivery_timeout;
+        let mut late = 0;
+        for lane in &mut self.queues {
+            while lane.ready.front().is_some_and(|batch| batch.sealed_at.elapsed() >= timeout) {
+                late += lane.ready.pop_front().map_or(0, |batch| batch.records());
+            }
+        }
+        if late > 0 {
+            self.sequence_gap |= self.producer.is_some();
+            self.fail_records(ui, late, failure);
+        }
+    }
+
+    /// Gets a new producer ID and reassigns the sequence numbers of all queued batches.
+    fn init_producer_id(&mut self, kafka: &mut Kafka) -> Result<(), Failure> {
+        if !self.config.idempotent {
+            return Ok(());
+        }
+        let served = kafka.link(To::Any)?.connection().version_of::<InitProducerId>();
+        if matches!(served, Err(ClientError::NotServed { .. })) {
+            self.config.idempotent = false;
+            return Ok(());
+        }
+        let mut retry = kafka.retry();
+        let request = InitProducerIdRequest {
+            transactional_id: None,
+            transaction_timeout_ms: i32::MAX,
+            producer_id: -1,
+            producer_epoch: -1,
+            ..Default::default()
+        };
+        loop {
+            let answer = kafka.call::<InitProducerId>(To::Any, &request)?;
+            let response = answer.read()?;
+            let code = ErrorCode::from_code(response.error_code);
+            if code.is_none() {
+                self.producer = Some((response.producer_id, response.producer_epoch));
+                break;
+            }
+            if verdict(code) == Verdict::Fail || !kafka.pause(&mut retry) {
+                return Err(Failure::from_error_code(code, "cannot get a producer id", None));
+            }
+        }
+        for lane in &mut self.queues {
+            lane.next_sequence = 0;
+            for batch in &mut lane.ready {
+                let count = batch.header().count;
+                if let Some((id, epoch)) = self.producer {
+                    kq::record::batch::set_producer(&mut batch.bytes, id, epoch, lane.next_sequence);
+                }
+                lane.next_sequence = add_sequence(lane.next_sequence, count);
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Whether each partition has a leader.
+fn leaders<'k>(kafka: &'k Kafka, topic: &'k str) -> impl Iterator<Item = Result<(), ErrorCode>> + 'k {
+    let partitions = kafka.cluster.topics.get(topic).map(|topic| &topic.partitions[..]).unwrap_or_default();
+    partitions.iter().map(move |partition| kafka.cluster.leader(topic, partition.index).map(|_| ()))
+}

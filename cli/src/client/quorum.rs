@@ -1,0 +1,148 @@
+//! Describes the metadata quorum: its leader and the replication progress of its members.
+
+use super::{Kafka, To, is_no_response};
+use crate::output::failure::Failure;
+use kq::api::describe_quorum::{
+    DescribeQuorum, DescribeQuorumRequest, DescribeQuorumResponse, PartitionData, PartitionResult, TopicData,
+};
+use kq::error::ErrorCode;
+use kq::meta::METADATA_TOPIC;
+use kq::types::Uuid;
+use std::time::{Duration, Instant};
+
+/// A live leader responds immediately, and electing a new one takes less than this.
+const ELECTION_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Failure code for a quorum without a leader.
+const NO_CONTROLLER: &str = "NO_CONTROLLER";
+
+/// The role of a non-voting member.
+pub const OBSERVER: &str = "observer";
+
+/// Quorum-wide state.
+pub struct Summary {
+    /// The broker's message if the metadata is stored in ZooKeeper instead of the quorum.
+    pub zookeeper_message: Option<String>,
+    /// The leader's node id, or -1 if there is none.
+    pub leader: i32,
+    /// The leader epoch.
+    pub epoch: i32,
+    /// All records below this offset are committed.
+    pub high_watermark: i64,
+    /// Number of voters.
+    pub voters: usize,
+}
+
+/// A voter or observer.
+pub struct Member {
+    pub id: i32,
+    /// `leader`, `follower`, or [`OBSERVER`].
+    pub role: &'static str,
+    /// The log end offset, if the leader knows it.
+    pub end: Option<i64>,
+    /// Number of records behind the leader.
+    pub lag: Option<i64>,
+    /// Name, host and port of the controller listener.
+    pub listener: Option<(String, String, u16)>,
+    /// Id of the metadata log directory. Zero if the broker does not report it.
+    pub directory: Uuid,
+}
+
+/// Describes the quorum and its members, waiting up to the command's deadline.
+///
+/// # Errors
+/// If no leader responds in time, or the cluster has no metadata quorum.
+pub fn describe(kafka: &mut Kafka) -> Result<(Vec<Summary>, Vec<Member>), Failure> {
+    let partitions = vec![PartitionData { partition_index: 0 }];
+    let request = DescribeQuorumRequest { topics: vec![TopicData { topic_name: METADATA_TOPIC.into(), partitions }] };
+    let answer = kafka.call::<DescribeQuorum>(To::Any, &request)?;
+    let response = answer.read()?;
+    let failed = |code: i16, words: Option<&str>| {
+        let code = ErrorCode::from_code(code);
+        if code.is_none() { Ok(()) } else { Err(Failure::from_error_code(code, "the metadata quorum", words)) }
+    };
+    failed(response.error_code, response.error_message.as_deref())?;
+    let quorum = response.topics.first().and_then(|topic| topic.partitions.first());
+    let quorum = quorum.ok_or_else(|| Failure::new("PROTOCOL", "the response does not include the metadata quorum"))?;
+    failed(quorum.error_code, quorum.error_message.as_deref())?;
+    // Only the ZooKeeper backend adds a message to a successful response.
+    let elsewhere = response.error_message.as_deref().filter(|words| words.contains("ZooKeeper")).map(str::to_owned);
+    let summary = Summary {
+        zookeeper_message: elsewhere,
+        leader: quorum.leader_id,
+        epoch: quorum.leader_epoch,
+        high_watermark: quorum.high_watermark,
+        voters: quorum.current_voters.len(),
+    };
+    Ok((vec![summary], members(&response, quorum)))
+}
+
+/// Like [`describe`], but gives up early if there is no leader.
+///
+/// # Errors
+/// See [`describe`].
+pub fn describe_with_short_timeout(kafka: &mut Kafka) -> Result<(Vec<Summary>, Vec<Member>), Failure> {
+    kafka.link(To::Any)?;
+    // Leave time for the caller's other requests.
+    let left = kafka.deadline().saturating_duration_since(Instant::now());
+    kafka.with_timeout(ELECTION_TIMEOUT.min(left / 2), describe).map_err(|failure| {
+        if !is_no_response(&failure) {
+            return failure;
+        }
+        Failure::new(NO_CONTROLLER, "the metadata quorum has no leader, as far as this broker knows")
+            .hint("a majority of the voters must be running: start the ones that are down")
+    })
+}
+
+/// Returns the quorum leader, if any, and the observers.
+///
+/// # Errors
+/// If no broker is reachable, or the cluster has no metadata quorum.
+pub fn leader(kafka: &mut Kafka) -> Result<(Option<i32>, Vec<i32>), Failure> {
+    let (summary, members) = match describe_with_short_timeout(kafka) {
+        Err(failure) if failure.code == NO_CONTROLLER => return Ok((None, Vec::new())),
+        answer => answer?,
+    };
+    let leader = summary.first().map(|summary| summary.leader).filter(|id| *id >= 0);
+    Ok((leader, members.iter().filter(|member| member.role == OBSERVER).map(|member| member.id).collect()))
+}
+
+/// Returns false only if the metadata quorum is known to have no leader.
+pub fn has_leader(kafka: &mut Kafka) -> bool {
+    !matches!(leader(kafka), Ok((None, _)))
+}
+
+/// Whether a node is a quorum voter. Returns false if the quorum cannot be described.
+pub fn is_voter(kafka: &mut Kafka, id: i32) -> bool {
+    describe(kafka).is_ok_and(|(_, members)| members.iter().any(|member| member.id == id && member.role != OBSERVER))
+}
+
+fn members(response: &DescribeQuorumResponse<'_>, quorum: &PartitionResult<'_>) -> Vec<Member> {
+    let voters = quorum
+        .current_voters
+        .iter()
+        .map(|voter| (voter, if voter.replica_id == quorum.leader_id { "leader" } else { "follower" }));
+    let observers = quorum.observers.iter().map(|observer| (observer, OBSERVER));
+    let all: Vec<_> = voters.chain(observers).collect();
+    let known = |end: i64| (end >= 0).then_some(end);
+    let leader = all.iter().find(|(_, role)| *role == "leader").and_then(|(state, _)| known(state.log_end_offset));
+    let mut members: Vec<Member> = all
+        .iter()
+        .map(|(state, role)| {
+            let end = known(state.log_end_offset);
+            let listener = response.nodes.iter().find(|node| node.node_id == state.replica_id);
+            let listener = listener.and_then(|node| node.listeners.first());
+            let listener = listener.map(|one| (one.name.to_string(), one.host.to_string(), one.port));
+            Member {
+                id: state.replica_id,
+                role,
+                end,
+                lag: leader.zip(end).map(|(leader, end)| (leader - end).max(0)),
+                listener,
+                directory: state.replica_directory_id,
+            }
+        })
+        .collect();
+    members.sort_by_key(|member| member.id);
+    members
+}

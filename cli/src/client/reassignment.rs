@@ -1,0 +1,101 @@
+//! Shared by the commands that reassign partitions: the output rows, and waiting for completion.
+
+use crate::client::Kafka;
+use crate::client::offsets::TopicPartition;
+use crate::client::placement::{Assignments, CandidateBroker};
+use crate::output::failure::Failure;
+use crate::output::{Column, Ui};
+use crate::time::now_ms;
+use serde_json::json;
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+/// Interval between polls of the reassignments in progress.
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// Time allowed for the new replica set to appear in broker metadata after a reassignment ends.
+const METADATA_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// A partition with its current and target replicas.
+pub struct Row {
+    pub partition: TopicPartition,
+    pub before: Vec<i32>,
+    pub after: Vec<i32>,
+    pub result: String,
+}
+
+/// Columns of the reassignment table.
+pub const COLUMNS: &[Column<Row>] = &[
+    Column::new("topic", "string: topic name", |r| json!(r.partition.0)),
+    Column::new("partition", "integer: partition index", |r| json!(r.partition.1)),
+    Column::new("replicas", "list of integers: current replicas, preferred leader first", |r| json!(r.before)),
+    Column::new("target", "list of integers: replicas after the reassignment", |r| json!(r.after)),
+    Column::new(
+        "result",
+        "string: planned (without -y), same, moving, moved, called-off (cancelled), or the Kafka error name",
+        |r| json!(r.result),
+    ),
+];
+
+/// Returns the live brokers.
+pub fn live_brokers(kafka: &Kafka) -> Vec<CandidateBroker> {
+    kafka.cluster.brokers.values().map(|broker| CandidateBroker { id: broker.id, rack: broker.rack.clone() }).collect()
+}
+
+/// Returns the current replica assignments of these topics.
+pub fn assignments<'a>(kafka: &Kafka, topics: impl IntoIterator<Item = &'a String>) -> Assignments {
+    let topics = topics.into_iter().filter_map(|name| kafka.cluster.topics.get(name));
+    let parts = topics.flat_map(|topic| {
+        topic.partitions.iter().map(|p| ((topic.name.clone(), p.index), p.replicas.clone())).collect::<Vec<_>>()
+    });
+    parts.collect()
+}
+
+/// Waits until these reassignments end or `deadline` passes. They continue on the cluster after a timeout.
+///
+/// # Errors
+/// If the deadline passes or no broker is reachable.
+pub fn wait(
+    ui: &Ui,
+    kafka: &mut Kafka,
+    wanted: &Assignments,
+    deadline: Option<Instant>,
+) -> Result<BTreeMap<TopicPartition, &'static str>, Failure> {
+    let progress = ui.progress("moving partitions", wanted.len() as u64);
+    loop {
+        let patience = kafka.settings().timeout;
+        kafka.set_deadline(Instant::now() + patience);
+        let left = kafka.moves()?.keys().filter(|place| wanted.contains_key(*place)).count();
+        progress.at((wanted.len() - left) as u64);
+        if left == 0 {
+            break;
+        }
+        if deadline.is_some_and(|deadline| Instant::now() >= deadline) {
+            let mut failure =
+                Failure::timed_out(format!("{left} of {} partitions are still being reassigned", wanted.len()));
+            failure.hint = Some(
+                "the reassignments continue: `kq topic move --status` shows them, and --cancel cancels them".into(),
+            );
+            return Err(failure);
+        }
+        std::thread::sleep(POLL_INTERVAL);
+    }
+    drop(progress);
+    outcomes(kafka, wanted)
+}
+
+/// Returns the outcome of each finished reassignment, which another client may have cancelled.
+fn outcomes(kafka: &mut Kafka, wanted: &Assignments) -> Result<BTreeMap<TopicPartition, &'static str>, Failure> {
+    let until = now_ms().saturating_add(i64::try_from(METADATA_TIMEOUT.as_millis()).unwrap_or(0));
+    let mut names: Vec<String> = wanted.keys().map(|place| place.0.clone()).collect();
+    names.dedup();
+    loop {
+        kafka.refresh(&names)?;
+        let now = assignments(kafka, &names);
+        let there = |place: &TopicPartition, target: &Vec<i32>| now.get(place) == Some(target);
+        if now_ms() >= until || wanted.iter().all(|(place, target)| there(place, target)) {
+            let word = |place, target| if there(place, target) { "moved" } else { "called-off" };
+            return Ok(wanted.iter().map(|(place, target)| (place.clone(), word(place, target))).collect());
+        }
+        std::thread::sleep(POLL_INTERVAL);
+    }
+}

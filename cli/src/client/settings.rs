@@ -1,0 +1,290 @@
+//! Resolves and validates client settings from flags, files, profiles and the environment.
+
+use crate::args::{ConnectArgs, key_value};
+use crate::client::profile::{Profile, Profiles};
+use crate::output::failure::{Failure, Kind};
+use kq::config::{ConfigError, Entry, client, excerpt, provider};
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::time::Duration;
+
+pub use client::BOOTSTRAP_DEFAULT;
+
+/// Default timeout of a command.
+const TIMEOUT_DEFAULT: Duration = Duration::from_secs(30);
+
+/// A file with more unknown keys than this is rejected.
+const UNKNOWN_MAX: usize = 500;
+
+/// Returns the client settings that kq uses, sorted by name.
+pub fn known_settings() -> impl Iterator<Item = &'static kq::config::Setting> {
+    client::all().iter().filter(|setting| client::is_used(setting.name))
+}
+
+/// Rejects a setting name on the command line that Kafka's clients do not know.
+///
+/// # Errors
+/// A usage error with a suggestion.
+pub fn check_name(name: &str) -> Result<(), Failure> {
+    if client::is_known(name) {
+        return Ok(());
+    }
+    let near = client::suggestion(name).map(|near| format!("did you mean {near}? ")).unwrap_or_default();
+    Err(Failure::usage(format!("-X {}: no such client setting", excerpt(name)))
+        .hint(format!("{near}`-X list` shows all settings")))
+}
+
+/// A setting's effective value and its source.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Origin {
+    pub value: String,
+    /// `flag -b`, `-X`, `env KQ_BOOTSTRAP_SERVER`, `profile NAME`, a file, or `default`.
+    pub from: String,
+}
+
+/// Everything a client needs before the first connection.
+#[derive(Clone, Debug)]
+pub struct Settings {
+    /// Host and port of each bootstrap server, in the order given.
+    pub seeds: Vec<(String, u16)>,
+    /// The explicitly set values by Kafka name, with their sources. Defaults are not included.
+    pub all: BTreeMap<String, Origin>,
+    /// Timeout of the whole command.
+    pub timeout: Duration,
+    /// Timeout of one request.
+    pub request_timeout: Duration,
+    /// Timeout of one connection attempt.
+    pub connect_timeout: Duration,
+    /// Warnings about settings that were given but have no effect.
+    pub warnings: Vec<String>,
+}
+
+impl Settings {
+    /// Resolves the settings. From highest to lowest, the precedence is flags, `-X`, the file, the profile and the
+    /// defaults. `KQ_BOOTSTRAP_SERVER` overrides the current profile's brokers, but not those of an explicitly named
+    /// profile or file.
+    ///
+    /// # Errors
+    /// A usage error that names the invalid setting.
+    pub fn resolve(args: &ConnectArgs, timeout: Option<Duration>, profiles: &Profiles) -> Result<Self, Failure> {
+        let mut all: BTreeMap<String, Origin> = BTreeMap::new();
+        // A cluster named for this command takes precedence over the environment.
+        let mut is_named = false;
+        let mut set = |name: &str, value: &str, from: &str| {
+            all.insert(name.to_string(), Origin { value: value.to_string(), from: from.to_string() });
+        };
+        if let Some((name, profile)) = selected_profile(args, profiles)? {
+            let from = format!("profile {name}");
+            profile.settings.iter().for_each(|(name, value)| set(name, value, &from));
+            if let Some(servers) = &profile.bootstrap_server {
+                set("bootstrap.servers", servers, &from);
+                is_named = args.cluster.is_some();
+            }
+        }
+        let mut warnings = Vec::new();
+        // The error to report instead of falling back to the default address, if the user probably meant another one.
+        let mut no_address =
+            profiles.current.as_ref().filter(|name| !profiles.profiles.contains_key(*name)).map(|name| {
+                let failure = Failure { kind: Kind::Usage, ..profiles.unknown(name) };
+                failure.because("it is the current profile; choose another with `kq profile use`, or pass -b")
+            });
+        if let Some(path) = &args.command_config {
+            for entry in read_client_config(path)? {
+                let place = format!("{}: line {}", path.display(), entry.line);
+                if let Some(warning) = client::warning(&entry.key).filter(|_| !client::is_known(&entry.key)) {
+                    match client::suggestion(&entry.key) {
+                        Some("bootstrap.servers") => no_address = Some(Failure::usage(format!("{place}: {warning}"))),
+                        Some("security.protocol") => return Err(Failure::usage(format!("{place}: {warning}"))),
+                        _ => {}
+                    }
+                    warnings.push(format!("{place}: {warning}"));
+                    if warnings.len() > UNKNOWN_MAX {
+                        return Err(Failure::usage(format!(
+                            "{place}: too many unknown settings; is this a client configuration?"
+                        )));
+                    }
+                }
+                set(&entry.key, &entry.value, &path.display().to_string());
+                is_named |= entry.key == "bootstrap.servers";
+            }
+        }
+        if let Some(servers) = env("KQ_BOOTSTRAP_SERVER").filter(|_| !is_named) {
+            set("bootstrap.servers", &servers, "env KQ_BOOTSTRAP_SERVER");
+        }
+        for text in &args.settings {
+            let (name, value) = key_value("-X", text)?;
+            check_name(name)?;
+            warnings.extend(client::warning(name));
+            set(name, value, "-X");
+        }
+        if let Some(servers) = &args.bootstrap_server {
+            set("bootstrap.servers", servers, "flag -b");
+        }
+        if let Some(timeout) = timeout {
+            set("default.api.timeout.ms", &timeout.as_millis().to_string(), "flag --timeout");
+        }
+        if let Some(failure) = no_address.filter(|_| !all.contains_key("bootstrap.servers")) {
+            return Err(failure);
+        }
+        for (name, origin) in &mut all {
+            // kq's `codec:level` syntax, such as `zstd:9`, is validated where it is used.
+            if name != "compression.type" || !origin.value.contains(':') {
+                origin.value = client::check(name, &origin.value).map_err(|error| invalid(&origin.from, error))?;
+            }
+        }
+        let security = all.get("security.protocol").map_or("PLAINTEXT", |origin| &origin.value);
+        if security != "PLAINTEXT" {
+            return Err(Failure::usage(format!("security.protocol={security}: this version supports only PLAINTEXT")));
+        }
+        let servers = all.get("bootstrap.servers").map_or(BOOTSTRAP_DEFAULT, |origin| &origin.value);
+        let seeds = parse_seeds(servers)?;
+        let mut settings = Settings {
+            seeds,
+            all,
+            timeout: TIMEOUT_DEFAULT,
+            request_timeout: Duration::from_secs(30),
+            connect_timeout: Duration::from_secs(5),
+            warnings,
+        };
+        settings.timeout = settings.millis("default.api.timeout.ms", settings.timeout)?;
+        settings.request_timeout = settings.millis("request.timeout.ms", settings.request_timeout)?;
+        settings.connect_timeout = settings.millis("socket.connection.setup.timeout.ms", settings.connect_timeout)?;
+        Ok(settings)
+    }
+
+    /// Returns a setting by its Kafka name, if it was set explicitly.
+    pub fn get(&self, name: &str) -> Option<&str> {
+        self.all.get(name).map(|origin| origin.value.as_str())
+    }
+
+    /// Returns `client.id`.
+    pub fn client_id(&self) -> &str {
+        self.get("client.id").unwrap_or("kq")
+    }
+
+    /// Returns a setting in milliseconds as a duration.
+    ///
+    /// # Errors
+    /// A usage error if the value is not a number.
+    pub fn millis(&self, name: &str, default: Duration) -> Result<Duration, Failure> {
+        Ok(self.number(name)?.map_or(default, Duration::from_millis))
+    }
+
+    /// Returns a numeric setting.
+    ///
+    /// # Errors
+    /// A usage error if the value is not a number.
+    pub fn number(&self, name: &str) -> Result<Option<u64>, Failure> {
+        let Some(origin) = self.all.get(name) else { return Ok(None) };
+        let parsed = origin.value.parse();
+        parsed.map(Some).map_err(|_| {
+            Failure::usage(format!("{name}={} ({}): expected a whole number", excerpt(&origin.value), origin.from))
+        })
+    }
+}
+
+fn selected_profile<'p>(args: &ConnectArgs, profiles: &'p Profiles) -> Result<Option<(&'p str, &'p Profile)>, Failure> {
+    let named = args.cluster.clone().or_else(|| env("KQ_CLUSTER"));
+    let Some(name) = named.as_ref().or(profiles.current.as_ref()) else { return Ok(None) };
+    match profiles.profiles.get_key_value(name) {
+        Some((name, profile)) => Ok(Some((name, profile))),
+        // The current profile no longer exists. That is an error only if no broker is given elsewhere.
+        None if named.is_none() => Ok(None),
+        // The missing profile comes only from the environment, and -b makes it unnecessary.
+        None if args.cluster.is_none() && args.bootstrap_server.is_some() => Ok(None),
+        // An unknown profile is a usage error, like any invalid flag.
+        None => Err(Failure { kind: Kind::Usage, ..profiles.unknown(name) }),
+    }
+}
+
+fn env(name: &str) -> Option<String> {
+    std::env::var_os(name).map(|value| value.to_string_lossy().into_owned()).filter(|value| !value.trim().is_empty())
+}
+
+fn invalid(place: &str, error: ConfigError) -> Failure {
+    let hint = error.hint.clone();
+    Failure { hint, ..Failure::usage(format!("{place}: {}", ConfigError { hint: None, ..error })) }
+}
+
+/// The entries of a client's properties file, with config providers resolved.
+fn read_client_config(path: &Path) -> Result<Vec<Entry>, Failure> {
+    let mut entries = kqd::input::read_properties(path).map_err(|error| {
+        Failure::usage(format!("--command-config {}: cannot read the file", path.display())).because(error)
+    })?;
+    match provider::resolve(&mut entries, &kqd::input::Process, client::is_used).into_iter().next() {
+        Some(error) => Err(invalid(&path.display().to_string(), error)),
+        None => Ok(entries),
+    }
+}
+
+/// Parses broker addresses: `host:port,[::1]:port,host`.
+///
+/// # Errors
+/// A usage error that shows the invalid part.
+pub fn parse_seeds(text: &str) -> Result<Vec<(String, u16)>, Failure> {
+    client::parse_servers(text).map_err(|error| Failure { hint: error.hint, ..Failure::usage(error.message) })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn from_file(bytes: &[u8]) -> Result<Settings, Failure> {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, bytes).unwrap();
+        let args = ConnectArgs { command_config: Some(file.path().into()), ..Default::default() };
+        Settings::resolve(&args, None, &Profiles::default())
+    }
+
+    #[test]
+    fn files_are_read_as_java_reads_them() {
+        for text in [
+            &b"bootstrap.servers h:21500"[..],
+            b"\xef\xbb\xbfbootstrap.servers=h:21500\r\n",
+            b"# \xc4\xac\xc8\xcf\rsecurity.protocol = plaintext \rbootstrap.servers: PLAINTEXT://h\\:21500,\\\r  ",
+        ] {
+            let settings = from_file(text).unwrap();
+            assert_eq!((settings.seeds, settings.warnings), (vec![("h".into(), 21500)], Vec::new()));
+        }
+        let settings = from_file(b"bootstrap.servers=h\nenable.idempotence=FALSE\nlinger.mss=1").unwrap();
+        assert_eq!(settings.get("enable.idempotence"), Some("false"));
+        assert!(
+            settings.warnings[0]
+                .ends_with("line 3: linger.mss is not a known client setting (did you mean linger.ms?)")
+        );
+    }
+
+    #[test]
+    fn the_default_address_is_never_a_silent_fallback() {
+        for text in
+            ["bootstrap.server=h:1", "metadata.broker.list=h:1", "bootstrap.servers=", "b\0o\0", "security.protocl=SSL"]
+        {
+            assert!(from_file(text.as_bytes()).is_err(), "{text}");
+        }
+        let profiles = Profiles { current: Some("gone".into()), ..Default::default() };
+        assert!(Settings::resolve(&ConnectArgs::default(), None, &profiles).is_err());
+    }
+
+    #[test]
+    fn an_unknown_setting_suggests_a_known_one() {
+        let args = ConnectArgs { settings: vec!["timeout.ms=3".into()], ..Default::default() };
+        let failure = Settings::resolve(&args, None, &Profiles::default()).unwrap_err();
+        assert!(failure.hint.unwrap().contains("-X list"));
+    }
+
+    #[test]
+    fn flags_win_over_settings_over_profiles() {
+        let mut profiles = Profiles { current: Some("p".into()), ..Default::default() };
+        let profile = Profile { bootstrap_server: Some("p:1".into()), ..Default::default() };
+        profiles.profiles.insert("p".into(), profile);
+        let mut args = ConnectArgs::default();
+        let seed = |args: &ConnectArgs| Settings::resolve(args, None, &profiles).unwrap().seeds[0].0.clone();
+        if env("KQ_BOOTSTRAP_SERVER").is_none() {
+            assert_eq!(seed(&args), "p");
+        }
+        args.settings.push("bootstrap.servers=x:1".into());
+        assert_eq!(seed(&args), "x");
+        args.bootstrap_server = Some("b:1".into());
+        assert_eq!(seed(&args), "b");
+    }
+}

@@ -1,0 +1,154 @@
+//! `kq dump-log`: prints the contents of log files in the format of Kafka's `kafka-dump-log.sh`.
+//!
+//! Recognizes `.log`, `.index`, `.timeindex`, `.snapshot`, `.txnindex` and `.checkpoint` files by extension. Indexes
+//! are verified against their log segment. Mismatches are reported on stderr and result in exit code 1.
+
+use crate::args::VerbosityArgs;
+use crate::client::console::decoder::Decoder;
+use crate::cmd::Ctx;
+use crate::output::Ui;
+use crate::output::dump::index;
+use crate::output::dump::segment;
+use crate::output::dump::snapshot;
+use crate::output::failure::Failure;
+use std::path::{Path, PathBuf};
+
+/// Maximum size of an index or producer snapshot file.
+pub const SIDE_FILE_BYTES_MAX: u64 = 256 << 20;
+
+/// Print the contents of log segments, indexes and snapshots
+///
+/// Accepts the flags of Kafka's kafka-dump-log.sh and prints the same output. Works on files written by kqd or Apache
+/// Kafka, even while the broker is running.
+#[derive(clap::Args, Clone, Debug)]
+#[command(
+    after_help = "Examples:\n  kq dump-log --files data/orders-0/00000000000000000000.log --print-data-log\n  kq dump-log --files data/orders-0/00000000000000000000.index,data/orders-0/00000000000000000000.timeindex\n  kq dump-log --files data/__cluster_metadata-0/00000000000000000000.log --cluster-metadata-decoder"
+)]
+pub struct DumpArgs {
+    /// Comma-separated list of files to dump
+    #[arg(long, value_name = "FILE", value_delimiter = ',', required = true)]
+    pub files: Vec<PathBuf>,
+    /// Print each record with its key and value
+    #[arg(long)]
+    pub print_data_log: bool,
+    /// Print each record as well as each batch
+    #[arg(long)]
+    pub deep_iteration: bool,
+    /// Omit record metadata and print only keys and values
+    #[arg(long)]
+    pub skip_record_metadata: bool,
+    /// Check indexes against the log without printing them
+    #[arg(long)]
+    pub verify_index_only: bool,
+    /// Run the broker's startup sanity check on indexes without printing them
+    #[arg(long)]
+    pub index_sanity_check: bool,
+    /// Maximum size of a batch that an index entry may point to
+    #[arg(long, value_name = "BYTES", default_value_t = 5 << 20)]
+    pub max_message_size: usize,
+    /// Maximum number of bytes to read from each log file
+    #[arg(long, value_name = "BYTES", default_value_t = u64::MAX, hide_default_value = true)]
+    pub max_bytes: u64,
+    /// Decoder for keys: StringDecoder, LongDecoder, IntegerDecoder
+    #[arg(long, value_name = "CLASS", num_args = 0..=1, default_missing_value = "StringDecoder")]
+    pub key_decoder_class: Option<String>,
+    /// Decoder for values: StringDecoder, LongDecoder, IntegerDecoder
+    #[arg(long, value_name = "CLASS", num_args = 0..=1, default_missing_value = "StringDecoder")]
+    pub value_decoder_class: Option<String>,
+    /// Decode records as cluster metadata
+    #[arg(long)]
+    pub cluster_metadata_decoder: bool,
+    /// Decode __consumer_offsets records (not supported by this version of kq)
+    #[arg(long, hide = true)]
+    pub offsets_decoder: bool,
+    /// Decode __transaction_state records (not supported by this version of kq)
+    #[arg(long, hide = true)]
+    pub transaction_log_decoder: bool,
+    /// Decode tiered storage metadata records (not supported by this version of kq)
+    #[arg(long, hide = true)]
+    pub remote_log_metadata_decoder: bool,
+    /// Decode share group state records (not supported by this version of kq)
+    #[arg(long, hide = true)]
+    pub share_group_state_decoder: bool,
+    #[command(flatten)]
+    pub story: VerbosityArgs,
+}
+
+/// Options for printing a log segment.
+pub struct DumpOptions {
+    /// Print each record.
+    pub records: bool,
+    /// Print keys and values.
+    pub contents: bool,
+    /// Print each record's offset, timestamp and sizes.
+    pub metadata: bool,
+    pub key: Decoder,
+    pub value: Decoder,
+    /// Decode values as cluster metadata records.
+    pub cluster: bool,
+    /// Maximum number of bytes to read from each file.
+    pub max_bytes: u64,
+}
+
+/// Runs the command.
+///
+/// # Errors
+/// Fails if a file cannot be read or an index does not match its log.
+pub fn run(ui: &mut Ui, _ctx: &Ctx, args: &DumpArgs) -> Result<(), Failure> {
+    let later = [
+        ("--offsets-decoder", args.offsets_decoder),
+        ("--transaction-log-decoder", args.transaction_log_decoder),
+        ("--remote-log-metadata-decoder", args.remote_log_metadata_decoder),
+        ("--share-group-state-decoder", args.share_group_state_decoder),
+    ];
+    if let Some((flag, _)) = later.iter().find(|(_, given)| *given) {
+        return Err(Failure::usage(format!("{flag}: this version of kq cannot decode these records"))
+            .hint("use --print-data-log to print them undecoded"));
+    }
+    let decoder = |class: &Option<String>| class.as_deref().map_or(Ok(Decoder::Bytes), Decoder::from_class);
+    let depth = DumpOptions {
+        contents: args.print_data_log || args.cluster_metadata_decoder,
+        records: args.print_data_log || args.cluster_metadata_decoder || args.deep_iteration,
+        metadata: !args.skip_record_metadata,
+        key: decoder(&args.key_decoder_class)?,
+        value: decoder(&args.value_decoder_class)?,
+        cluster: args.cluster_metadata_decoder,
+        max_bytes: args.max_bytes,
+    };
+    let mut complaints: Vec<String> = Vec::new();
+    let mut failures: Vec<Failure> = Vec::new();
+    for path in &args.files {
+        ui.text(&format!("Dumping {}\n", path.display()))?;
+        let result = match path.extension().and_then(|extension| extension.to_str()) {
+            Some("log" | "checkpoint") => segment::dump(ui, path, &depth, &mut complaints),
+            Some("index") => index::dump_offsets(ui, path, args, &mut complaints),
+            Some("timeindex") => index::dump_times(ui, path, args, &mut complaints),
+            Some("snapshot") => snapshot::dump_producers(ui, path),
+            Some("txnindex") => snapshot::dump_transactions(ui, path),
+            _ => {
+                ui.note(format!("Ignoring unknown file {}", path.display()));
+                Ok(())
+            }
+        };
+        failures.extend(result.err());
+    }
+    ui.flush()?;
+    complaints.iter().for_each(|complaint| eprintln!("{complaint}"));
+    if !complaints.is_empty() {
+        failures.push(Failure::new("MISMATCH", "the files are inconsistent (see above)"));
+    }
+    Failure::of_many(failures, args.files.len())
+}
+
+/// Parses the base offset from a file name.
+pub fn base_offset(path: &Path) -> Result<i64, Failure> {
+    let stem = path.file_stem().and_then(|stem| stem.to_str()).unwrap_or_default();
+    stem.split('-').next().unwrap_or_default().parse().map_err(|_| {
+        Failure::usage(format!("{}: the file name does not start with an offset", path.display()))
+            .hint("log files have names like 00000000000000000000.log")
+    })
+}
+
+pub fn unreadable(path: &Path, error: &dyn std::fmt::Display) -> Failure {
+    Failure::new("UNREADABLE", format!("{}: cannot be read", path.display())).because(error)
+}

@@ -1,0 +1,110 @@
+//! `kq top`: live per-second activity of brokers, topics and groups. Most of the data comes from the Kafka protocol and
+//! works with any cluster. Broker metrics are added if kq can reach the hosts.
+
+use crate::args::{ConnectArgs, OutputArgs};
+use crate::cmd::Ctx;
+use crate::fleet::topology::Topology;
+use crate::output::failure::Failure;
+use crate::output::top::gauges::Gauges;
+use crate::output::top::sample::{BROKERS, GROUPS, Sample, TOPICS};
+use crate::output::top::sampler::Sampler;
+use crate::output::top::screen;
+use crate::output::{Ui, section};
+use crate::time::parse_duration;
+use std::io::{IsTerminal, stdout};
+use std::path::PathBuf;
+use std::time::Duration;
+
+/// Default interval between the two samples that `--once` needs to compute rates.
+const ONCE_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Show live throughput and lag of brokers, topics and groups
+#[derive(clap::Args, Debug)]
+#[command(after_help = "Keys: q quits, s changes the sort order, the arrows scroll. Broker traffic, requests and \
+         connections require a topology (./cluster.toml or --topology) and ssh access to its hosts. Everything \
+         else works with any Kafka cluster.\n\nExamples:\n  kq top\n  kq top --sort lag\n  kq top --once -o json")]
+pub struct Args {
+    /// Sort by bytes-in, lag or size (largest first), or by name
+    #[arg(long, value_enum, default_value_t, value_name = "WHAT", hide_possible_values = true)]
+    sort: Sort,
+    /// Refresh interval [default: 2s]
+    #[arg(long, value_name = "TIME", value_parser = parse_duration)]
+    interval: Option<Duration>,
+    /// Print one sample and exit, for use in scripts
+    #[arg(long)]
+    once: bool,
+    /// Topology file with the brokers' hosts [env: KQ_TOPOLOGY] [default: ./cluster.toml]
+    #[arg(long, value_name = "FILE")]
+    topology: Option<PathBuf>,
+    #[command(flatten)]
+    connect: ConnectArgs,
+    #[command(flatten)]
+    pub output: OutputArgs,
+}
+
+/// Sort order.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
+pub enum Sort {
+    #[default]
+    BytesIn,
+    Lag,
+    Size,
+    Name,
+}
+
+impl Sort {
+    pub fn next(self) -> Sort {
+        match self {
+            Sort::BytesIn => Sort::Lag,
+            Sort::Lag => Sort::Size,
+            Sort::Size => Sort::Name,
+            Sort::Name => Sort::BytesIn,
+        }
+    }
+
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Sort::BytesIn => "bytes-in",
+            Sort::Lag => "lag",
+            Sort::Size => "size",
+            Sort::Name => "name",
+        }
+    }
+}
+
+pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
+    if ui.wants_schema() {
+        return show(ui, &Sample::default());
+    }
+    let live = stdout().is_terminal() && ui.is_for_people();
+    if !args.once && !live {
+        return Err(Failure::usage("kq top requires a terminal")
+            .hint("use --once to print a single sample; it also supports -o json"));
+    }
+    let topology = match Topology::load(args.topology.as_deref(), args.connect.cluster.as_deref()) {
+        Ok(topology) => Some(topology),
+        Err(failure) if args.topology.is_some() || failure.code == "TOPOLOGY" => return Err(failure),
+        Err(_) => None,
+    };
+    let interval = args.interval.unwrap_or(if args.once { ONCE_INTERVAL } else { Duration::from_secs(2) });
+    let kafka = ctx.kafka(ui, &args.connect, None)?;
+    let gauges = topology.map_or_else(Gauges::none, |topology| Gauges::start(&topology, interval));
+    let mut looker = Sampler::new(kafka, gauges);
+    if !args.once {
+        return screen::run(looker, interval, args.sort);
+    }
+    looker.sample()?;
+    std::thread::sleep(interval);
+    looker.gauges.wait_for_first_readings();
+    let mut picture = looker.sample()?;
+    picture.sort(args.sort);
+    show(ui, &picture)
+}
+
+fn show(ui: &mut Ui, picture: &Sample) -> Result<(), Failure> {
+    ui.sections(&[
+        section("brokers", BROKERS, &picture.brokers),
+        section("topics", TOPICS, &picture.topics),
+        section("groups", GROUPS, &picture.groups),
+    ])
+}

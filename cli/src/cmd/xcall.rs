@@ -1,0 +1,178 @@
+//! `kq xcall`: runs one command on all hosts in parallel.
+
+use crate::args::OutputArgs;
+use crate::cmd::stop_flag_on;
+use crate::fleet::host::quoted;
+use crate::fleet::topology::HostArgs;
+use crate::fleet::xcall::call::{Event, Plan, shell_text, start_all};
+use crate::fleet::xcall::screen::Screen;
+use crate::fleet::xcall::tally;
+use crate::fleet::xcall::tally::{Call, End, tally};
+use crate::output::Ui;
+use crate::output::failure::Failure;
+use crate::time::parse_duration;
+use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
+use std::path::PathBuf;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::mpsc::{RecvTimeoutError, sync_channel};
+use std::time::{Duration, Instant};
+
+/// Run a command on all hosts in parallel
+///
+/// A single argument is run as shell code. Several arguments are a program and its arguments, passed unchanged,
+/// including spaces and quotes. The command's standard input is empty. If kq exits, the command is terminated.
+#[derive(clap::Args, Debug)]
+#[command(
+    after_help = "Exit codes: 0 every command exited with 0, 4 a host is unreachable, otherwise 5 a command failed, \
+         124 a command exceeded --timeout, 130 interrupted.\n\nExamples:\n  kq xcall jps\n  kq xcall 'df -h | grep \
+         data'\n  kq xcall -N kq[1-3] --gather uname -r\n  kq xcall --sudo -- systemctl restart chrony"
+)]
+pub struct Args {
+    /// Run as root, using `sudo -n` unless the login user is root
+    #[arg(long)]
+    sudo: bool,
+    /// Terminate a command that runs longer than this
+    #[arg(long, value_name = "TIME", value_parser = parse_duration)]
+    timeout: Option<Duration>,
+    /// Print the output after all commands finish, showing identical output once
+    #[arg(long)]
+    pub gather: bool,
+    /// Like --gather, but show other outputs as a diff against the most common one
+    #[arg(long)]
+    pub diff: bool,
+    /// Do not prefix lines with the host name
+    #[arg(long)]
+    pub no_prefix: bool,
+    /// Write the output to HOST.out and HOST.err in this directory instead
+    #[arg(long, value_name = "DIR")]
+    pub outdir: Option<PathBuf>,
+    /// Run on this machine first, and skip the hosts if it fails
+    #[arg(long)]
+    local_first: bool,
+    #[command(flatten)]
+    hosts: HostArgs,
+    #[command(flatten)]
+    pub output: OutputArgs,
+    /// Command to run
+    #[arg(value_name = "CMD", required = true, trailing_var_arg = true, allow_hyphen_values = true)]
+    command: Vec<String>,
+}
+
+/// How long to wait for a terminated command. The remote shell sends SIGKILL after 2 s.
+const TERMINATE_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long to wait for more output after a command exits, because background processes may hold its output open.
+const OUTPUT_DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
+/// Poll interval for interrupts and timeouts.
+const TICK: Duration = Duration::from_millis(50);
+/// Capacity of the event channel.
+const EVENTS_MAX: usize = 64;
+
+pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
+    if ui.wants_schema() {
+        return ui.rows(tally::COLUMNS, &[]);
+    }
+    let hosts: Vec<String> = args.hosts.targets()?.into_iter().map(|target| target.host).collect();
+    // If a second Ctrl-C exits kq immediately, the control pipes close and the commands still end.
+    let stop = stop_flag_on(&[SIGINT, SIGTERM, SIGHUP])?;
+    if args.local_first {
+        run_on_hosts(ui, args, vec!["local".to_owned()], &stop)?;
+    }
+    run_on_hosts(ui, args, hosts, &stop)
+}
+
+/// Runs the command on these hosts and waits until all have finished.
+fn run_on_hosts(ui: &mut Ui, args: &Args, hosts: Vec<String>, stop: &AtomicBool) -> Result<(), Failure> {
+    let began = Instant::now();
+    let (sender, events) = sync_channel(EVENTS_MAX);
+    let mut calls: Vec<Call> = hosts.iter().map(|host| Call::new(host)).collect();
+    let mut screen = Screen::new(ui, args, &hosts)?;
+    let plan = Plan {
+        hosts,
+        text: shell_text(&args.command),
+        sudo: args.sudo,
+        reach: args.hosts.connect_options(),
+        concurrency: args.hosts.concurrency.map(usize::from),
+    };
+    start_all(plan, &sender)?;
+    drop(sender);
+    while calls.iter().any(|call| !call.closed) {
+        let event = match events.try_recv() {
+            Ok(event) => Ok(event),
+            Err(_) => {
+                ui.flush()?;
+                events.recv_timeout(TICK)
+            }
+        };
+        // Check idle timeouts only when the queue is empty, because a host may just be blocked on a slow terminal.
+        let quiet = event.is_err();
+        match event {
+            Ok((at, event)) => handle_event(ui, &mut screen, &mut calls, at, event)?,
+            Err(RecvTimeoutError::Timeout) => {}
+            Err(RecvTimeoutError::Disconnected) => break,
+        }
+        let interrupted = stop.load(Ordering::Relaxed);
+        calls.iter_mut().for_each(|call| enforce_timeouts(call, args.timeout, interrupted, quiet));
+        // Do not wait for hosts that are not connected yet.
+        if interrupted && calls.iter().all(|call| call.closed || call.began.is_none()) {
+            break;
+        }
+    }
+    screen.end(ui, &calls)?;
+    ui.flush()?;
+    tally(ui, &calls, began.elapsed(), &|names| retry_command(args, names))
+}
+
+fn handle_event(ui: &mut Ui, screen: &mut Screen, calls: &mut [Call], at: usize, event: Event) -> Result<(), Failure> {
+    let call = &mut calls[at];
+    match event {
+        Event::Began(line) => (call.began, call.control_pipe) = (Some(Instant::now()), Some(line)),
+        Event::Lines(stream, lines) => {
+            call.last_activity = Instant::now();
+            screen.lines(ui, call, at, stream, &lines)?;
+        }
+        Event::Exited(code) => {
+            call.last_activity = Instant::now();
+            call.end.get_or_insert(End::Code(code));
+        }
+        Event::Lost(failure) => {
+            if call.end.is_none() {
+                screen.lost(ui, at, &failure);
+                call.end = Some(End::Lost(failure));
+            }
+        }
+        Event::Closed => call.close(),
+    }
+    Ok(())
+}
+
+/// Terminates a command on timeout or interrupt, and stops waiting for output that does not arrive.
+fn enforce_timeouts(call: &mut Call, limit: Option<Duration>, interrupted: bool, quiet: bool) {
+    let (Some(began), false) = (call.began, call.closed) else { return };
+    if call.end.is_none() && (interrupted || limit.is_some_and(|limit| began.elapsed() > limit)) {
+        call.end = Some(if interrupted { End::Interrupted } else { End::TimedOut });
+        call.control_pipe = None;
+        call.last_activity = Instant::now();
+    }
+    let patience = match call.end {
+        None => return,
+        Some(End::Code(_)) => OUTPUT_DRAIN_TIMEOUT,
+        Some(_) => TERMINATE_TIMEOUT,
+    };
+    if quiet && call.last_activity.elapsed() > patience {
+        call.close();
+    }
+}
+
+/// Returns the command line that retries on these hosts.
+fn retry_command(args: &Args, names: &str) -> String {
+    let mut line = format!("kq xcall -N {}", quoted(names));
+    if args.sudo {
+        line.push_str(" --sudo");
+    }
+    if let Some(limit) = args.timeout {
+        line.push_str(&format!(" --timeout {}ms", limit.as_millis()));
+    }
+    line.push_str(" --");
+    args.command.iter().for_each(|word| line.extend([" ", &quoted(word)]));
+    line
+}

@@ -1,0 +1,86 @@
+//! Checks cluster health from one of its hosts, which works even if the operator's machine cannot reach the client
+//! ports.
+
+use super::{AgentRequest, Link};
+use crate::args::ConnectArgs;
+use crate::client::health;
+use crate::client::health::fetch_health_and_brokers;
+use crate::client::profile::Profiles;
+use crate::client::{Kafka, Settings};
+use crate::output::Verbosity;
+use crate::output::failure::{Failure, Kind};
+use serde::{Deserialize, Serialize};
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+/// Interval between health checks.
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// Timeout of a single health check.
+const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Request: report cluster health. With a non-zero `within`, wait until the cluster is healthy.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Health {
+    /// Bootstrap servers.
+    pub bootstrap: String,
+    /// Ids of the brokers that must be registered.
+    pub brokers: Vec<i32>,
+    /// Maximum time to wait.
+    pub within: Duration,
+}
+
+/// The result of a health check.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct HealthReport {
+    pub id: Option<String>,
+    pub health: health::Health,
+    /// Reasons why the cluster is unhealthy.
+    pub reasons: Vec<String>,
+    /// Per broker: its id, the number of partitions it leads, and its number of out-of-sync replicas.
+    pub load: Vec<(i32, usize, usize)>,
+}
+
+impl AgentRequest for Health {
+    const NAME: &'static str = "health";
+    type Response = HealthReport;
+
+    fn idle_timeout(&self) -> Duration {
+        self.within + 2 * CHECK_TIMEOUT
+    }
+
+    fn handle(self, _: &mut Link) -> Result<HealthReport, Failure> {
+        let args = ConnectArgs { bootstrap_server: Some(self.bootstrap.clone()), ..ConnectArgs::default() };
+        let settings = Settings::resolve(&args, Some(CHECK_TIMEOUT), &Profiles::default())?;
+        let mut kafka = Kafka::new(settings, Verbosity::Quiet);
+        let deadline = Instant::now() + self.within;
+        loop {
+            let look = if self.within.is_zero() { CHECK_TIMEOUT } else { self.within.max(Duration::from_secs(1)) };
+            kafka.set_deadline(Instant::now() + CHECK_TIMEOUT.min(look));
+            let picture = self.report(&mut kafka);
+            let over = Instant::now() > deadline;
+            match picture {
+                Ok(picture) if picture.reasons.is_empty() || self.within.is_zero() => return Ok(picture),
+                Err(failure) if over => return Err(failure),
+                Ok(picture) if over => {
+                    let message = format!("the cluster is not healthy after {:?}", self.within);
+                    return Err(Failure { kind: Kind::TimedOut, ..Failure::new("UNHEALTHY", message) }
+                        .because(picture.reasons.join("; "))
+                        .hint("`kq cluster status` shows which nodes are down; raise --wait to wait longer"));
+                }
+                _ => sleep(POLL_INTERVAL),
+            }
+        }
+    }
+}
+
+impl Health {
+    fn report(&self, kafka: &mut Kafka) -> Result<HealthReport, Failure> {
+        let (health, rows) = fetch_health_and_brokers(kafka)?;
+        let load: Vec<_> = rows.iter().map(|row| (row.broker.id, row.leaders, row.out_of_sync)).collect();
+        let mut reasons = health.reasons();
+        for id in self.brokers.iter().filter(|id| !load.iter().any(|(there, ..)| there == *id)) {
+            reasons.push(format!("broker {id} has not registered yet"));
+        }
+        Ok(HealthReport { id: kafka.cluster.id.clone(), health, reasons, load })
+    }
+}

@@ -1,0 +1,148 @@
+//! Collects the host properties that matter to kqd, without evaluating them. The agent also listens on kqd's free ports
+//! so that other hosts can test connectivity.
+
+mod disk;
+mod ports;
+
+pub use disk::Disk;
+pub use ports::TryConnect;
+
+use super::{AgentRequest, Link, daemons};
+use crate::output::failure::Failure;
+use rustix::process::{Resource, getrlimit};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::fs;
+use std::net::ToSocketAddrs;
+use std::path::PathBuf;
+use std::process::Command;
+
+/// The `sysctl` settings that are reported.
+const KERNEL: [&str; 3] = ["vm.swappiness", "fs.file-max", "net.core.somaxconn"];
+
+/// Request: inspect the host.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Inspect {
+    /// Directories that kqd writes to.
+    pub dirs: Vec<PathBuf>,
+    /// Ports that kqd listens on.
+    pub ports: Vec<u16>,
+    /// Advertised hostnames of the nodes.
+    pub names: Vec<String>,
+}
+
+/// The result of [`Inspect`].
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct HostInspection {
+    /// Total memory in bytes.
+    pub memory_bytes: u64,
+    /// Hard limit on open files per process.
+    pub open_files: u64,
+    /// The readable settings among [`KERNEL`].
+    pub kernel: BTreeMap<String, u64>,
+    /// The CPU frequency governor.
+    pub governor: Option<String>,
+    /// Whether the clock is synchronised by NTP; `None` if unknown.
+    pub clock_kept: Option<bool>,
+    /// In the order of the requested directories.
+    pub disks: Vec<Disk>,
+    /// Ports in use by processes other than kqd, each with its owner.
+    pub taken: Vec<(u16, String)>,
+    /// Hostnames that do not resolve on this host.
+    pub unknown_names: Vec<String>,
+    /// Versions of the running kqd processes.
+    pub versions: Vec<String>,
+}
+
+impl AgentRequest for Inspect {
+    const NAME: &'static str = "inspect";
+    type Response = HostInspection;
+
+    fn handle(self, link: &mut Link) -> Result<HostInspection, Failure> {
+        let running = daemons::Daemons.handle(link)?;
+        let kernel = KERNEL.into_iter().filter_map(|name| {
+            let text = fs::read_to_string(path(name)).ok()?;
+            Some((name.to_owned(), text.trim().parse().ok()?))
+        });
+        let memory = fs::read_to_string("/proc/meminfo").unwrap_or_default();
+        let memory = memory.lines().find_map(|line| line.strip_prefix("MemTotal:")?.split_whitespace().next());
+        let free: Vec<u16> =
+            self.ports.into_iter().filter(|port| !running.iter().any(|kqd| kqd.ports.contains(port))).collect();
+        Ok(HostInspection {
+            memory_bytes: memory.and_then(|kib| kib.parse::<u64>().ok()).unwrap_or(0) << 10,
+            open_files: getrlimit(Resource::Nofile).maximum.unwrap_or(u64::MAX),
+            kernel: kernel.collect(),
+            governor: fs::read_to_string("/sys/devices/system/cpu/cpu0/cpufreq/scaling_governor")
+                .ok()
+                .map(|governor| governor.trim().to_owned()),
+            clock_kept: clock_synchronized(),
+            disks: self.dirs.into_iter().map(disk::inspect).collect(),
+            taken: ports::listen(&free),
+            unknown_names: self
+                .names
+                .into_iter()
+                .filter(|name| (name.as_str(), 0).to_socket_addrs().is_err())
+                .collect(),
+            versions: running.into_iter().filter_map(|kqd| kqd.version).collect(),
+        })
+    }
+}
+
+/// The path of a `sysctl` setting under `/proc/sys`.
+fn path(name: &str) -> PathBuf {
+    PathBuf::from("/proc/sys").join(name.replace('.', "/"))
+}
+
+fn clock_synchronized() -> Option<bool> {
+    let said = Command::new("timedatectl").args(["show", "-p", "NTPSynchronized", "--value"]).output().ok()?;
+    match String::from_utf8_lossy(&said.stdout).trim() {
+        "yes" => Some(true),
+        "no" => Some(false),
+        _ => None,
+    }
+}
+
+/// Request: set a kernel parameter immediately and persist it across reboots.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Tune {
+    /// The `sysctl` name.
+    pub name: String,
+    pub value: u64,
+}
+
+impl AgentRequest for Tune {
+    const NAME: &'static str = "tune";
+    type Response = ();
+
+    fn handle(self, _: &mut Link) -> Result<(), Failure> {
+        const FILE: &str = "/etc/sysctl.d/90-kq.conf";
+        let Tune { name, value } = self;
+        let failed = |error: std::io::Error| {
+            Failure::new("KERNEL", format!("cannot set {name}"))
+                .because(error)
+                .hint(format!("as root: sysctl -w {name}={value}"))
+        };
+        if !KERNEL.contains(&name.as_str()) {
+            return Err(Failure::new("KERNEL", format!("kq does not manage the kernel parameter {name}")));
+        }
+        fs::write(path(&name), value.to_string()).map_err(failed)?;
+        let others = fs::read_to_string(FILE).unwrap_or_default();
+        let own = format!("{name} = ");
+        let mut text: String = others.lines().filter(|line| !line.starts_with(&own)).flat_map(|l| [l, "\n"]).collect();
+        text.push_str(&format!("{own}{value}\n"));
+        fs::create_dir_all("/etc/sysctl.d").and_then(|()| fs::write(FILE, text)).map_err(failed)
+    }
+}
+
+/// Request: read the host's clock, in microseconds since the Unix epoch.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Clock;
+
+impl AgentRequest for Clock {
+    const NAME: &'static str = "clock";
+    type Response = i64;
+
+    fn handle(self, _: &mut Link) -> Result<i64, Failure> {
+        Ok(crate::time::now_us())
+    }
+}

@@ -1,0 +1,102 @@
+//! The remote agent: this executable, started on a host as `kq --agent` by [`host::Agent`](crate::host::Agent), serving
+//! requests on stdin and stdout. It does what a shell does poorly, such as comparing thousands of files, replacing a
+//! file atomically or watching a process. Each file defines a request together with its response.
+//!
+//! To add a request, implement [`AgentRequest`] and add it to [`dispatch`].
+
+pub mod daemons;
+pub mod facts;
+pub mod health;
+pub mod inspect;
+pub mod link;
+pub mod lock;
+pub mod metrics;
+pub mod service;
+pub mod tail;
+
+pub use link::Link;
+
+use crate::output::failure::Failure;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+use std::io::{stdin, stdout};
+use std::process::ExitCode;
+use std::time::Duration;
+
+/// The first argument that runs this executable as the agent.
+pub const FLAG: &str = "--agent";
+
+/// A request to the agent on a host.
+pub trait AgentRequest: Serialize + DeserializeOwned {
+    /// The request's name in the protocol.
+    const NAME: &'static str;
+    type Response: Serialize + DeserializeOwned;
+
+    /// How long the agent may work on the request without sending anything. The client times out after this plus the
+    /// host's base timeout.
+    fn idle_timeout(&self) -> Duration {
+        Duration::from_secs(30)
+    }
+
+    /// Handles the request on the host. Bulk data is exchanged over `link` in request-specific frames.
+    ///
+    /// # Errors
+    /// A failure to show to the user. The client adds the host name.
+    fn handle(self, link: &mut Link) -> Result<Self::Response, Failure>;
+}
+
+/// Serves requests until the client closes the connection.
+pub fn main() -> ExitCode {
+    let mut link = Link::new(Box::new(stdin()), Box::new(stdout()));
+    if link.hello(&facts::Facts::local()).is_err() {
+        return ExitCode::FAILURE;
+    }
+    while let Ok(Some((name, question))) = link.receive_request() {
+        let outcome = dispatch(&name, question, &mut link);
+        if link.send_response(outcome).is_err() {
+            return ExitCode::FAILURE;
+        }
+    }
+    ExitCode::SUCCESS
+}
+
+fn dispatch(name: &str, question: Value, link: &mut Link) -> Result<Value, Failure> {
+    fn one<A: AgentRequest>(question: Value, link: &mut Link) -> Result<Value, Failure> {
+        let garbled =
+            |error: serde_json::Error| Failure::new("AGENT", format!("malformed {} request", A::NAME)).because(error);
+        let question: A = serde_json::from_value(question).map_err(garbled)?;
+        serde_json::to_value(question.handle(link)?).map_err(garbled)
+    }
+    match name {
+        daemons::Daemons::NAME => one::<daemons::Daemons>(question, link),
+        crate::fleet::sync::Switch::NAME => one::<crate::fleet::sync::Switch>(question, link),
+        crate::fleet::sync::Put::NAME => one::<crate::fleet::sync::Put>(question, link),
+        lock::Lock::NAME => one::<lock::Lock>(question, link),
+        health::Health::NAME => one::<health::Health>(question, link),
+        service::State::NAME => one::<service::State>(question, link),
+        service::Config::NAME => one::<service::Config>(question, link),
+        service::Prepare::NAME => one::<service::Prepare>(question, link),
+        service::Chown::NAME => one::<service::Chown>(question, link),
+        service::FixOwnership::NAME => one::<service::FixOwnership>(question, link),
+        service::Ports::NAME => one::<service::Ports>(question, link),
+        service::Install::NAME => one::<service::Install>(question, link),
+        service::Boot::NAME => one::<service::Boot>(question, link),
+        service::Start::NAME => one::<service::Start>(question, link),
+        service::Ready::NAME => one::<service::Ready>(question, link),
+        service::Probe::NAME => one::<service::Probe>(question, link),
+        service::Stop::NAME => one::<service::Stop>(question, link),
+        service::Releases::NAME => one::<service::Releases>(question, link),
+        service::VerifyRelease::NAME => one::<service::VerifyRelease>(question, link),
+        service::LastLines::NAME => one::<service::LastLines>(question, link),
+        service::Remove::NAME => one::<service::Remove>(question, link),
+        crate::fleet::sync::ReceiveFiles::NAME => one::<crate::fleet::sync::ReceiveFiles>(question, link),
+        inspect::Inspect::NAME => one::<inspect::Inspect>(question, link),
+        inspect::TryConnect::NAME => one::<inspect::TryConnect>(question, link),
+        inspect::Tune::NAME => one::<inspect::Tune>(question, link),
+        inspect::Clock::NAME => one::<inspect::Clock>(question, link),
+        metrics::ReadMetrics::NAME => one::<metrics::ReadMetrics>(question, link),
+        tail::Tail::NAME => one::<tail::Tail>(question, link),
+        other => Err(Failure::new("AGENT", format!("unknown agent request {other}"))),
+    }
+}

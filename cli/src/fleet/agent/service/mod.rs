@@ -1,0 +1,92 @@
+//! Manages kqd as a service on a host, either under systemd or under kq's own [`supervisor`](crate::supervisor).
+
+mod boot;
+pub(super) mod http;
+mod ownership;
+mod prepare;
+mod ready;
+mod releases;
+mod remove;
+mod start;
+mod state;
+mod stop;
+mod unit;
+
+pub use http::BAD_CONFIG;
+pub use prepare::{Chown, FixOwnership, Ports, Prepare};
+pub use ready::{Probe, Ready};
+pub use releases::{LastLines, Releases, VerifyRelease};
+pub use remove::Remove;
+pub use start::Start;
+pub use state::{Config, Running, ServiceStatus, State};
+pub use stop::Stop;
+pub use unit::{Boot, Install};
+
+use crate::fleet::topology::{Node, Topology};
+use serde::{Deserialize, Serialize};
+use std::path::PathBuf;
+
+/// File mode of the configuration. It may contain secrets, so only kqd's user can read it.
+pub const CONFIG_MODE: u32 = 0o600;
+
+/// The directories, user and service manager of kqd on one host.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Deployment {
+    /// The cluster name.
+    pub cluster: String,
+    /// Holds `releases/VERSION`, `current` and `config/server.properties`.
+    pub deploy_dir: PathBuf,
+    /// `log.dirs`.
+    pub data_dirs: Vec<PathBuf>,
+    /// The directory of `server.log`.
+    pub log_dir: PathBuf,
+    /// The user that kqd runs as. Defaults to the agent's user.
+    pub user: Option<String>,
+    /// Whether systemd manages kqd.
+    pub systemd: bool,
+}
+
+impl Deployment {
+    /// The deployment of `node`.
+    pub fn of(cluster: &Topology, node: &Node, systemd: bool) -> Deployment {
+        let global = &cluster.global;
+        Deployment {
+            cluster: cluster.name.clone(),
+            deploy_dir: global.deploy_dir.clone(),
+            data_dirs: node.data_dirs.clone(),
+            log_dir: global.log_dir.clone(),
+            user: global.user.clone(),
+            systemd,
+        }
+    }
+
+    /// The path of kqd's configuration file.
+    pub fn config(&self) -> PathBuf {
+        self.deploy_dir.join("config/server.properties")
+    }
+
+    /// The symlink to the active release.
+    pub fn current(&self) -> PathBuf {
+        self.deploy_dir.join("current")
+    }
+
+    /// The file that captures kqd's stderr: output from before `server.log` is opened, and the reason for an exit.
+    pub fn stderr_file(&self) -> PathBuf {
+        self.log_dir.join("kqd.err")
+    }
+
+    /// A marker file that exists while kqd is stopped for a restart.
+    pub fn restart_marker(&self) -> PathBuf {
+        self.deploy_dir.join("config/restarting")
+    }
+
+    /// All directories that belong to the cluster.
+    fn directories(&self) -> impl Iterator<Item = PathBuf> {
+        let own = ["releases", "config"].map(|part| self.deploy_dir.join(part));
+        [self.deploy_dir.clone()]
+            .into_iter()
+            .chain(own)
+            .chain(self.data_dirs.iter().cloned())
+            .chain([self.log_dir.clone()])
+    }
+}

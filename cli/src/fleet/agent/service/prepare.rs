@@ -1,0 +1,296 @@
+//! Prepares a host for deployment: the user, the directories and the ports.
+
+use super::Deployment;
+use super::ownership::find_foreign_entry;
+use super::state::kqd;
+use super::unit::runs_as_wanted;
+use crate::fleet::agent::{AgentRequest, Link, daemons};
+use crate::output::failure::{Failure, Kind};
+use kq::log::checkpoint::META_PROPERTIES;
+use kq::log::parse_dir_name;
+use rustix::fs::{Access, access};
+use rustix::process::Pid;
+use serde::{Deserialize, Serialize};
+use std::fs;
+use std::io;
+use std::net::TcpListener;
+use std::os::unix::fs::{MetadataExt, lchown};
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::Duration;
+
+/// Request: create the cluster's user and directories.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Prepare {
+    pub place: Deployment,
+    /// Only report what is missing.
+    pub dry_run: bool,
+}
+
+impl AgentRequest for Prepare {
+    const NAME: &'static str = "prepare";
+    /// The items that were missing.
+    type Response = Vec<String>;
+
+    fn idle_timeout(&self) -> Duration {
+        // Changing the owner of a large directory tree is slow.
+        Duration::from_secs(300)
+    }
+
+    fn handle(self, _: &mut Link) -> Result<Vec<String>, Failure> {
+        let Prepare { place, dry_run } = self;
+        if let Some(left) = dropped_data_dir(&place) {
+            let message = format!("{} contains partitions but is no longer listed in cluster.toml", left.display());
+            return Err(Failure { kind: Kind::Preflight, ..Failure::new("DATA", message) }.hint(
+                "kqd would start without them: list the directory again, or stop kqd (`kq cluster stop`) and move \
+                 its contents",
+            ));
+        }
+        let mut missing = Vec::new();
+        if let Some(user) = place.user.as_deref().filter(|user| ids(user).is_none()) {
+            missing.push(format!("user {user}"));
+            if !dry_run {
+                add_user(user, &place.deploy_dir)?;
+            }
+        }
+        let owner = match other_user(&place) {
+            // The user has not been created yet.
+            Err(_) if dry_run => None,
+            owner => owner.map_err(|error| write_failure(&place.deploy_dir, &error))?,
+        };
+        // A running kqd would lose access to the paths it uses. Their owner is changed before its next start.
+        let (runs, configured) = (kqd(&place), log_dirs(&place));
+        let in_use = |path: &Path| {
+            let is_next = place.data_dirs.iter().any(|dir| dir == path) && !configured.iter().any(|dir| dir == path);
+            runs.is_some_and(|pid| !is_next || is_locked_by(path, pid))
+        };
+        let is_anothers = |path: &Path| {
+            !in_use(path) && owner.is_some_and(|(uid, _)| fs::metadata(path).is_ok_and(|meta| meta.uid() != uid))
+        };
+        let config = place.config();
+        if is_anothers(&config) {
+            missing.push(format!("ownership of {}", config.display()));
+            if let Some((uid, gid)) = owner.filter(|_| !dry_run) {
+                chown_target(&config, uid, gid)?;
+            }
+        }
+        let mut settle = |folder: &Path| -> Result<(), Failure> {
+            let is_new = !folder.is_dir();
+            if is_new {
+                missing.push(folder.display().to_string());
+                if !dry_run {
+                    fs::create_dir_all(folder).map_err(|error| write_failure(folder, &error))?;
+                }
+            } else if is_anothers(folder) {
+                missing.push(format!("ownership of {}", folder.display()));
+            }
+            if let Some((uid, gid)) = owner.filter(|_| folder.is_dir() && (runs.is_some() || !dry_run)) {
+                check_not_shared(&place, folder, uid)?;
+                if !dry_run && (is_new || !in_use(folder)) {
+                    chown_target(folder, uid, gid)?;
+                }
+            }
+            if folder.is_dir() {
+                access(folder, Access::WRITE_OK).map_err(|error| write_failure(folder, &error.into()))?;
+            }
+            Ok(())
+        };
+        // A failure in one directory does not prevent the others from being prepared.
+        let failures: Vec<Failure> = place.directories().filter_map(|folder| settle(&folder).err()).collect();
+        failures.into_iter().next().map_or(Ok(missing), Err)
+    }
+}
+
+/// Whether `pid` holds the directory's lock file. The configuration may have changed since kqd started.
+fn is_locked_by(dir: &Path, pid: Pid) -> bool {
+    let owner = fs::read_to_string(dir.join(".lock")).unwrap_or_default();
+    owner.trim().parse() == Ok(pid.as_raw_nonzero().get())
+}
+
+/// The data directories in the deployed configuration.
+fn log_dirs(place: &Deployment) -> Vec<PathBuf> {
+    let entries = kqd::input::read_properties(&place.config()).unwrap_or_default();
+    let dirs = entries.iter().rfind(|entry| entry.key == "log.dirs");
+    dirs.into_iter().flat_map(|dirs| kq::config::setting::list(&dirs.value)).map(PathBuf::from).collect()
+}
+
+/// Finds a data directory that contains partitions and is in the deployed configuration but not in the new one.
+fn dropped_data_dir(place: &Deployment) -> Option<PathBuf> {
+    let dropped = log_dirs(place).into_iter().filter(|dir| !place.data_dirs.contains(dir));
+    // Nothing can be moved off a failed disk.
+    let mut dropped = dropped.filter(|dir| access(dir, Access::WRITE_OK).is_ok());
+    let is_log = |entry: fs::DirEntry| entry.file_name().to_str().is_some_and(|name| parse_dir_name(name).is_some());
+    dropped.find(|dir| fs::read_dir(dir).is_ok_and(|mut names| names.any(|entry| entry.is_ok_and(is_log))))
+}
+
+fn write_failure(folder: &Path, error: &io::Error) -> Failure {
+    let hint = match error.kind() {
+        io::ErrorKind::ReadOnlyFilesystem => "remount it read-write, or choose another directory in the topology",
+        io::ErrorKind::PermissionDenied => {
+            "set `user` under [global] so that kq uses sudo, or choose directories that the login user can write to"
+        }
+        io::ErrorKind::StorageFull => "free some disk space on the host",
+        _ => "check the path on the host",
+    };
+    let message = format!("cannot write to {}", folder.display());
+    Failure { kind: Kind::Preflight, ..Failure::new("FOLDER", message) }.because(error).hint(hint)
+}
+
+/// Checks that a directory can be given to the cluster's user. A directory with unrelated files keeps its owner.
+fn check_not_shared(place: &Deployment, folder: &Path, uid: u32) -> Result<(), Failure> {
+    let failed = |error: io::Error| write_failure(folder, &error);
+    let is_part = folder.parent() == Some(&place.deploy_dir);
+    if !is_part
+        && fs::metadata(folder).map_err(failed)?.uid() != uid
+        && let Some(other) = find_foreign_entry(place, folder).map_err(failed)?
+    {
+        let (folder, user) = (folder.display(), place.user.as_deref().unwrap_or_default());
+        let message = format!(
+            "cannot make {user} the owner of {folder}: it contains files that do not belong to kq, such as {}",
+            other.display()
+        );
+        return Err(Failure { kind: Kind::Preflight, ..Failure::new("FOLDER", message) }
+            .hint(format!("use a subdirectory in the topology, such as {folder}/kq")));
+    }
+    Ok(())
+}
+
+/// Changes the owner of `path`, or of its target if it is a symlink.
+fn chown_target(path: &Path, uid: u32, gid: u32) -> Result<(), Failure> {
+    fs::canonicalize(path)
+        .and_then(|real| chown_recursive(&real, uid, gid))
+        .map_err(|error| write_failure(path, &error))
+}
+
+/// Changes the owner recursively, skipping subtrees whose root already has that owner.
+fn chown_recursive(path: &Path, uid: u32, gid: u32) -> io::Result<()> {
+    let meta = fs::symlink_metadata(path)?;
+    if (meta.uid(), meta.gid()) == (uid, gid) {
+        return Ok(());
+    }
+    lchown(path, Some(uid), Some(gid))?;
+    if meta.is_dir() {
+        for entry in fs::read_dir(path)? {
+            chown_recursive(&entry?.path(), uid, gid)?;
+        }
+    }
+    Ok(())
+}
+
+/// The uid and primary gid of a user. Uses `id` so that any user database works.
+pub fn ids(user: &str) -> Option<(u32, u32)> {
+    let number = |flag: &str| {
+        let said = Command::new("id").args([flag, "--", user]).output().ok()?;
+        String::from_utf8(said.stdout).ok()?.trim().parse().ok()
+    };
+    Some((number("-u")?, number("-g")?))
+}
+
+/// The uid and gid of the cluster's user, if that is not the agent's user.
+pub fn other_user(place: &Deployment) -> io::Result<Option<(u32, u32)>> {
+    let Some(user) = &place.user else { return Ok(None) };
+    let ids =
+        ids(user).ok_or_else(|| io::Error::new(io::ErrorKind::NotFound, format!("user {user} does not exist")))?;
+    Ok(Some(ids).filter(|(uid, _)| *uid != rustix::process::getuid().as_raw()))
+}
+
+fn add_user(user: &str, home: &Path) -> Result<(), Failure> {
+    let mut command = Command::new("useradd");
+    command.args(["--system", "--user-group", "--no-create-home", "--shell", "/usr/sbin/nologin", "--home-dir"]);
+    let said = command.arg(home).args(["--", user]).output();
+    let failed = |why: &dyn std::fmt::Display| {
+        Failure::new("USER", format!("cannot create user {user}"))
+            .because(why)
+            .hint("create the user manually, or set another user in the topology")
+    };
+    let said = said.map_err(|error| failed(&error))?;
+    if said.status.success() { Ok(()) } else { Err(failed(&String::from_utf8_lossy(&said.stderr).trim())) }
+}
+
+/// Request: give the cluster's files to its user, since kqd may have last run as a different one. Creates nothing,
+/// because a missing directory may belong to an unmounted disk.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct FixOwnership(pub Deployment);
+
+impl AgentRequest for FixOwnership {
+    const NAME: &'static str = "hand-over";
+    type Response = ();
+
+    fn idle_timeout(&self) -> Duration {
+        Duration::from_secs(300)
+    }
+
+    fn handle(self, _: &mut Link) -> Result<(), Failure> {
+        let place = self.0;
+        let owner = other_user(&place).map_err(|error| write_failure(&place.deploy_dir, &error))?;
+        // Under systemd, kqd runs as the user in its unit until `kq cluster apply` rewrites the unit.
+        let Some((uid, gid)) = owner.filter(|_| !place.systemd || runs_as_wanted(&place)) else { return Ok(()) };
+        if kqd(&place).is_some() {
+            return Ok(());
+        }
+        // A data directory that has no `meta.properties` and is not a mount may be the mount point of a missing disk.
+        let is_whole = |folder: &PathBuf| {
+            let device = |path: &Path| fs::metadata(path).map(|meta| meta.dev()).ok();
+            let real = fs::canonicalize(folder).unwrap_or_else(|_| folder.clone());
+            let is_mounted = real.parent().is_some_and(|parent| device(parent) != device(&real));
+            !place.data_dirs.contains(folder) || folder.join(META_PROPERTIES).exists() || is_mounted
+        };
+        let settle = |path: &Path| {
+            if path.is_dir() {
+                check_not_shared(&place, path, uid)?;
+            }
+            chown_target(path, uid, gid)
+        };
+        let folders = place.directories().filter(|folder| folder.is_dir() && is_whole(folder));
+        let all = [place.config()].into_iter().filter(|config| config.exists()).chain(folders);
+        let failures: Vec<Failure> = all.filter_map(|path| settle(&path).err()).collect();
+        failures.into_iter().next().map_or(Ok(()), Err)
+    }
+}
+
+/// Request: make the cluster's user the owner of a file or directory.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Chown {
+    pub place: Deployment,
+    pub path: PathBuf,
+}
+
+impl AgentRequest for Chown {
+    const NAME: &'static str = "own";
+    type Response = ();
+
+    fn handle(self, _: &mut Link) -> Result<(), Failure> {
+        let owner = other_user(&self.place).map_err(|error| write_failure(&self.path, &error))?;
+        let Some((uid, gid)) = owner else { return Ok(()) };
+        chown_recursive(&self.path, uid, gid).map_err(|error| write_failure(&self.path, &error))
+    }
+}
+
+/// Request: check that the ports are free. Skipped while the cluster's own kqd is running.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Ports {
+    pub place: Deployment,
+    pub ports: Vec<u16>,
+}
+
+impl AgentRequest for Ports {
+    const NAME: &'static str = "ports";
+    type Response = ();
+
+    fn handle(self, _: &mut Link) -> Result<(), Failure> {
+        if kqd(&self.place).is_some() {
+            return Ok(());
+        }
+        for port in self.ports {
+            let Err(error) = TcpListener::bind(("0.0.0.0", port)) else { continue };
+            let by = daemons::port_owner(port).map(|who| format!(" by {who}")).unwrap_or_default();
+            let failure = match error.kind() {
+                io::ErrorKind::AddrInUse => Failure::new("PORT", format!("port {port} is in use{by}")),
+                _ => Failure::new("PORT", format!("cannot listen on port {port}")).because(error),
+            };
+            return Err(Failure { kind: Kind::Preflight, ..failure }
+                .hint("stop the process that uses the port, or choose another port in the topology"));
+        }
+        Ok(())
+    }
+}

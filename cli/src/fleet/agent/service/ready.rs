@@ -1,0 +1,175 @@
+//! Waits until kqd is ready, or until its probes report that it is safe to stop or has caught up.
+
+use super::http::{self, local};
+use super::state::{kqd, supervisor_pid};
+use super::{Deployment, ServiceStatus, unit};
+use crate::fleet::agent::{AgentRequest, Link};
+use crate::output::failure::{Failure, Kind};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use std::fs;
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+/// Interval between readiness checks.
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
+/// How long kqd may be missing before it counts as exited. A process briefly has no command line during `exec`.
+const EXIT_GRACE: Duration = Duration::from_millis(300);
+/// Interval between probe requests.
+const PROBE_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Request: wait until kqd is serving clients.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Ready {
+    pub place: Deployment,
+    /// Maximum time to wait.
+    pub within: Duration,
+}
+
+impl AgentRequest for Ready {
+    const NAME: &'static str = "ready";
+    type Response = ServiceStatus;
+
+    fn idle_timeout(&self) -> Duration {
+        self.within + http::TIMEOUT
+    }
+
+    fn handle(self, _: &mut Link) -> Result<ServiceStatus, Failure> {
+        let Ready { place, within } = self;
+        let settings = http::settings(&place)?;
+        let pages = http::listener_address(&place, &settings);
+        let deadline = Instant::now() + within;
+        let mut seen = Instant::now();
+        loop {
+            let pid = kqd(&place);
+            let ready = match &pages {
+                Some(address) => http::get(address, "/readyz").is_some_and(|(status, _)| status == 200),
+                None => settings.listeners.iter().all(|l| http::connect(local(&l.host), l.port).is_some()),
+            };
+            if ready && pid.is_some() && kqd(&place) == pid {
+                return Ok(super::state::service_status(&place));
+            }
+            let words = last_stderr_line(&place);
+            if pid.is_some() || (!place.systemd && supervisor_pid(&place).is_some()) {
+                seen = Instant::now();
+            }
+            if pid.is_none() && words.is_some() {
+                return Err(startup_failure(&place, words));
+            }
+            if seen.elapsed() > EXIT_GRACE {
+                match place.systemd.then(unit::failure_reason) {
+                    // The unit is waiting for a dependency, such as the network.
+                    Some(None) => seen = Instant::now(),
+                    trouble => return Err(startup_failure(&place, trouble.flatten())),
+                }
+            }
+            if Instant::now() > deadline {
+                let message = format!("kqd is not ready after {within:?}");
+                let failure = Failure { kind: Kind::TimedOut, ..Failure::new("TIMED_OUT", message) };
+                return Err(failure.hint("`kq logs` shows its progress; raise --wait to wait longer"));
+            }
+            sleep(POLL_INTERVAL);
+        }
+    }
+}
+
+fn startup_failure(place: &Deployment, words: Option<String>) -> Failure {
+    let failure = Failure { kind: Kind::Remote, ..Failure::new("KQD", "kqd exited during startup") };
+    let hint = hint_for(words.as_deref().unwrap_or_default());
+    let log = place.log_dir.join("server.log");
+    let why = words.unwrap_or_else(|| format!("it printed no error message; see {}", log.display()));
+    failure.because(why).hint(hint)
+}
+
+fn hint_for(words: &str) -> &'static str {
+    // "in use" alone could also refer to a log directory.
+    if words.contains("cannot listen") && words.contains("in use") {
+        "stop the process that uses the port, or choose another port in the topology"
+    } else if words.contains("No space left") {
+        "free some disk space on the host"
+    } else {
+        "see `kq logs` for details"
+    }
+}
+
+/// The last line that kqd wrote to stderr since it was started.
+fn last_stderr_line(place: &Deployment) -> Option<String> {
+    let said = fs::read_to_string(place.stderr_file()).ok()?;
+    let line = said
+        .lines()
+        .rfind(|line| !line.trim().is_empty() && !line.starts_with(crate::fleet::supervisor::LINE_PREFIX))?;
+    Some(line.trim().trim_start_matches("kqd: ").to_owned())
+}
+
+/// Request: wait until a probe succeeds.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Probe {
+    place: Deployment,
+    page: String,
+    within: Duration,
+}
+
+impl Probe {
+    /// The pre-restart probe: whether the broker can be stopped safely.
+    pub fn before(place: &Deployment, within: Duration) -> Probe {
+        Probe { place: place.clone(), page: "/probe/pre-restart".into(), within }
+    }
+
+    /// The post-restart probe: whether the broker has caught up.
+    pub fn after(place: &Deployment, within: Duration) -> Probe {
+        Probe { place: place.clone(), page: "/probe/post-restart".into(), within }
+    }
+}
+
+impl AgentRequest for Probe {
+    const NAME: &'static str = "probe";
+    /// The body of the successful probe response.
+    type Response = Value;
+
+    fn idle_timeout(&self) -> Duration {
+        self.within + http::TIMEOUT
+    }
+
+    fn handle(self, _: &mut Link) -> Result<Value, Failure> {
+        let settings = http::settings(&self.place)?;
+        let Some(address) = http::listener_address(&self.place, &settings) else {
+            return Err(Failure::new(
+                "PROBE",
+                "cannot probe kqd: http.listener is empty, or was empty when kqd started",
+            )
+            .hint("set http.listener to 127.0.0.1:9644; until then, use --skip-probe or restart without --rolling"));
+        };
+        let deadline = Instant::now() + self.within;
+        loop {
+            let answer = http::get(&address, &self.page);
+            let told = answer.as_ref().and_then(|(_, body)| serde_json::from_str::<Value>(body).ok());
+            if let (Some((200, _)), Some(told)) = (&answer, &told) {
+                return Ok(told.clone());
+            }
+            if Instant::now() > deadline {
+                let reasons = told.as_ref().and_then(|told| told["reasons"].as_array()).cloned().unwrap_or_default();
+                let reasons: Vec<&str> = reasons.iter().filter_map(Value::as_str).collect();
+                let why = if reasons.is_empty() { "kqd does not respond".to_owned() } else { reasons.join("; ") };
+                let message = format!("kqd's {} still fails after {:?}", self.page, self.within);
+                let failure = Failure { kind: Kind::TimedOut, ..Failure::new("PROBE", message) };
+                return Err(failure
+                    .because(why)
+                    .hint("raise --wait to wait longer; `kq cluster health` shows the state of the cluster"));
+            }
+            sleep(PROBE_INTERVAL);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_port_conflicts_get_the_port_hint() {
+        let port = "cannot listen on 127.0.0.1:9092: port 9092 is in use by pid 7 (java)";
+        assert!(hint_for(port).contains("port"));
+        let folder = "the log directory /srv/kq is in use by another process (pid 7)";
+        assert!(!hint_for(folder).contains("port"));
+    }
+}

@@ -1,0 +1,91 @@
+//! Stops kqd gracefully: it hands over leadership, flushes, and writes the clean shutdown marker that lets the next
+//! start skip log recovery.
+
+use super::ready::Probe;
+use super::state::{kqd, supervisor_pid};
+use super::unit::{UNIT, is_ours, systemctl};
+use super::{Deployment, http};
+use crate::fleet::agent::{AgentRequest, Link};
+use crate::output::failure::{Failure, Kind};
+use rustix::process::{Signal, kill_process};
+use serde::{Deserialize, Serialize};
+use std::fs;
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+/// Interval between checks for the process exit.
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
+/// Time to wait after SIGKILL. Only a process blocked on a hung disk takes longer.
+const KILL_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Request: stop kqd and wait until it has exited.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Stop {
+    pub place: Deployment,
+    /// Maximum time to wait.
+    pub within: Duration,
+    /// Kill kqd if it does not stop in time.
+    pub force: bool,
+    /// Wait for the pre-restart probe first, for at most `within`. An earlier result may be stale.
+    pub probe: bool,
+    /// The stop is part of a restart. If this run is interrupted, the next run starts kqd again.
+    pub returns: bool,
+}
+
+impl AgentRequest for Stop {
+    const NAME: &'static str = "stop";
+    /// Whether kqd had to be killed.
+    type Response = bool;
+
+    fn idle_timeout(&self) -> Duration {
+        self.within * 2 + KILL_TIMEOUT + http::TIMEOUT
+    }
+
+    fn handle(self, link: &mut Link) -> Result<bool, Failure> {
+        let Stop { place, within, force, probe, returns } = self;
+        if probe {
+            Probe::before(&place, within).handle(link)?;
+        }
+        if returns {
+            // Best effort: without the marker, only this run knows that a restart is pending.
+            let _ = fs::write(place.restart_marker(), "");
+        } else {
+            let _ = fs::remove_file(place.restart_marker());
+        }
+        let by_systemd = place.systemd && is_ours(&place);
+        if by_systemd {
+            systemctl(&["stop", "--no-block", UNIT])?;
+        }
+        // The supervisor forwards the signal and does not restart kqd. One may remain from before the unit was
+        // installed.
+        if let Some(pid) = supervisor_pid(&place).or_else(|| if by_systemd { None } else { kqd(&place) }) {
+            let _ = kill_process(pid, Signal::TERM);
+        }
+        if wait_for_exit(&place, within) {
+            return Ok(false);
+        }
+        let message = format!("kqd is still running after {within:?}");
+        let late = Failure { kind: Kind::TimedOut, ..Failure::new("TIMED_OUT", message) };
+        if !force {
+            return Err(late.hint(
+                "raise --wait to wait longer, or add --force to kill it after the timeout (its \
+                 next start then runs log recovery)",
+            ));
+        }
+        for pid in [supervisor_pid(&place), kqd(&place)].into_iter().flatten() {
+            let _ = kill_process(pid, Signal::KILL);
+        }
+        if wait_for_exit(&place, KILL_TIMEOUT) { Ok(true) } else { Err(late.because("it did not exit after SIGKILL")) }
+    }
+}
+
+fn wait_for_exit(place: &Deployment, within: Duration) -> bool {
+    let deadline = Instant::now() + within;
+    while kqd(place).is_some() || supervisor_pid(place).is_some() {
+        if Instant::now() > deadline {
+            return false;
+        }
+        sleep(POLL_INTERVAL);
+    }
+    true
+}

@@ -1,0 +1,249 @@
+//! Runs kqd under systemd: generates its unit file and calls `systemctl`.
+
+use super::Deployment;
+use crate::fleet::agent::{AgentRequest, Link};
+use crate::output::failure::{Failure, Kind};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+pub const UNIT: &str = "kqd.service";
+/// The directory for administrator-installed units.
+const UNITS: &str = "/etc/systemd/system";
+
+/// Renders the unit file.
+fn text(place: &Deployment) -> String {
+    let user = place.user.as_ref().map(|user| format!("User={user}\n")).unwrap_or_default();
+    // kqd runs without a failed data directory, except the first, which holds the metadata. For the others the unit only
+    // waits until their mounts have succeeded or failed, and a leading `-` lets their paths be missing.
+    let (first, others) = place.data_dirs.split_at(place.data_dirs.len().min(1));
+    let required: Vec<String> = first.iter().chain([&place.log_dir]).map(|path| quote_path(path)).collect();
+    let optional = others.iter().map(|dir| quote_path(Path::new(&format!("-{}", dir.display()))));
+    let written: Vec<String> = required.iter().cloned().chain(optional).collect();
+    let above = others.iter().flat_map(|dir| dir.ancestors()).filter(|path| path.parent().is_some());
+    let mounts: BTreeSet<String> = above.map(|path| format!(" {}", mount_unit(path))).collect();
+    let in_home =
+        place.directories().any(|folder| ["/home", "/root", "/run/user"].iter().any(|h| folder.starts_with(h)));
+    let home = if in_home { "" } else { "ProtectHome=yes\n" };
+    format!(
+        "# {owner}\n# Made by kq: `kq cluster deploy` writes it anew.\n\n\
+         [Unit]\nDescription=kqd, a Kafka-compatible broker\nAfter=network-online.target{mounts}\n\
+         Wants=network-online.target\nRequiresMountsFor={required}\nStartLimitIntervalSec=0\n\n\
+         [Service]\nExecStart={program} --config {config} --quiet\n{user}WorkingDirectory={dir}\n\
+         StandardError=append:{words}\n\
+         # SIGTERM flushes, writes checkpoints and the mark that lets the next start skip recovery.\n\
+         KillSignal=SIGTERM\nTimeoutStopSec=600\nRestart=on-failure\nRestartSec=2\nRestartPreventExitStatus=2\n\
+         LimitNOFILE=1000000\nNoNewPrivileges=yes\nProtectSystem=strict\nReadWritePaths={written}\n{home}\
+         PrivateTmp=yes\nPrivateDevices=yes\nRestrictAddressFamilies=AF_INET AF_INET6 AF_UNIX\n\n\
+         [Install]\nWantedBy=multi-user.target\n",
+        owner = owner(place),
+        program = quote_path(&place.current().join("bin/kqd")),
+        config = quote_path(&place.config()),
+        dir = place.deploy_dir.display().to_string().replace('%', "%%"),
+        words = place.stderr_file().display().to_string().replace('%', "%%"),
+        written = written.join(" "),
+        required = required.join(" "),
+        mounts = String::from_iter(mounts),
+    )
+}
+
+/// The name of the unit that mounts a file system at `path`, as `systemd-escape --path --suffix=mount` gives it.
+fn mount_unit(path: &Path) -> String {
+    let escape = |(at, byte): (usize, u8)| match byte {
+        b'/' => "-".to_owned(),
+        b'.' if at > 0 => ".".to_owned(),
+        _ if byte.is_ascii_alphanumeric() || b":_".contains(&byte) => char::from(byte).to_string(),
+        _ => format!("\\x{byte:02x}"),
+    };
+    path.to_string_lossy().trim_matches('/').bytes().enumerate().map(escape).collect::<String>() + ".mount"
+}
+
+fn owner(place: &Deployment) -> String {
+    format!("kqd of cluster {} in {}", place.cluster, place.deploy_dir.display())
+}
+
+/// Quotes a path as a single argument in a unit file.
+fn quote_path(path: &Path) -> String {
+    let text = path.display().to_string().replace('%', "%%");
+    if text.contains([' ', '"', '\'', '\\', '\t']) {
+        format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\""))
+    } else {
+        text
+    }
+}
+
+/// Request: install or update the systemd unit.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Install {
+    pub place: Deployment,
+    /// Only report whether a change is needed.
+    pub dry_run: bool,
+}
+
+impl AgentRequest for Install {
+    const NAME: &'static str = "install";
+    /// Whether the unit changed, or would change in a dry run.
+    type Response = bool;
+
+    fn handle(self, _: &mut Link) -> Result<bool, Failure> {
+        let Install { place, dry_run } = self;
+        let path = Path::new(UNITS).join(UNIT);
+        let (old, new) = (fs::read_to_string(&path).unwrap_or_default(), text(&place));
+        if old == new {
+            return Ok(false);
+        }
+        if !old.is_empty() && !old.contains(&format!("# {}\n", owner(&place))) {
+            let message = format!("{} belongs to another kqd deployment", path.display());
+            return Err(Failure { kind: Kind::Preflight, ..Failure::new("UNIT", message) }
+                .hint("remove it, or set service = \"process\" in the topology"));
+        }
+        if !dry_run {
+            let written = fs::write(&path, new);
+            written.map_err(|e| Failure::new("UNIT", format!("cannot write {}", path.display())).because(e))?;
+            systemctl(&["daemon-reload"])?;
+        }
+        Ok(true)
+    }
+}
+
+impl Install {
+    /// Disables and removes the unit if it belongs to this cluster.
+    ///
+    /// # Errors
+    /// `systemctl` fails or the file cannot be removed.
+    pub fn uninstall(place: &Deployment) -> Result<(), Failure> {
+        let path = Path::new(UNITS).join(UNIT);
+        if !is_ours(place) {
+            return Ok(());
+        }
+        systemctl(&["disable", UNIT])?;
+        let removed = fs::remove_file(&path);
+        removed.map_err(|e| Failure::new("UNIT", format!("cannot remove {}", path.display())).because(e))?;
+        systemctl(&["daemon-reload"])
+    }
+}
+
+/// Request: enable or disable starting kqd at boot.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Boot {
+    pub place: Deployment,
+    /// True to enable, false to disable.
+    pub wanted: bool,
+    /// Only report whether the host is already in the wanted state.
+    pub dry_run: bool,
+}
+
+impl AgentRequest for Boot {
+    const NAME: &'static str = "boot";
+    /// Whether the host is in the wanted state.
+    type Response = bool;
+
+    fn handle(self, _: &mut Link) -> Result<bool, Failure> {
+        let Boot { place, wanted, dry_run } = self;
+        if !place.systemd {
+            return super::boot::with_cron(&place, wanted, dry_run);
+        }
+        // Remove any crontab line from before the switch to systemd.
+        let _ = super::boot::with_cron(&place, false, dry_run);
+        if !is_ours(&place) {
+            return if wanted { Err(missing()) } else { Ok(true) };
+        }
+        if !dry_run {
+            systemctl(&[if wanted { "enable" } else { "disable" }, UNIT])?;
+        }
+        Ok(systemctl(&["is-enabled", "--quiet", UNIT]).is_ok() == wanted)
+    }
+}
+
+/// Whether the unit exists and belongs to this cluster. A host has only one kqd unit.
+pub fn is_ours(place: &Deployment) -> bool {
+    let text = fs::read_to_string(Path::new(UNITS).join(UNIT));
+    text.is_ok_and(|text| text.contains(&format!("# {}\n", owner(place))))
+}
+
+/// Whether the unit runs kqd as the cluster's user.
+pub fn runs_as_wanted(place: &Deployment) -> bool {
+    let text = fs::read_to_string(Path::new(UNITS).join(UNIT)).unwrap_or_default();
+    let user = text.lines().find_map(|line| line.strip_prefix("User="));
+    user == place.user.as_deref()
+}
+
+/// Whether the unit is active or in transition.
+pub fn is_active(place: &Deployment) -> bool {
+    if !is_ours(place) {
+        return false;
+    }
+    let said = Command::new("systemctl").args(["is-active", UNIT]).output();
+    said.is_ok_and(|said| {
+        matches!(said.stdout.trim_ascii(), b"active" | b"activating" | b"deactivating" | b"reloading")
+    })
+}
+
+/// The failure for a unit that is missing or belongs to another deployment.
+pub fn missing() -> Failure {
+    let message = format!("{UNITS}/{UNIT} is missing or belongs to another kqd deployment");
+    Failure { kind: Kind::Preflight, ..Failure::new("UNIT", message) }.hint("`kq cluster deploy` installs it")
+}
+
+/// The reason why the unit failed, if it did.
+pub fn failure_reason() -> Option<String> {
+    let asked = ["show", "--property=SubState,Result,ExecMainStatus", UNIT];
+    let said = Command::new("systemctl").args(asked).output().ok()?;
+    let said = String::from_utf8_lossy(&said.stdout).into_owned();
+    let value = |name: &str| said.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix('=')).unwrap_or("");
+    let ended = matches!(value("SubState"), "auto-restart" | "failed" | "dead") && value("Result") != "success";
+    ended.then(|| format!("systemd reports {}, exit status {}", value("Result"), value("ExecMainStatus")))
+}
+
+/// Runs `systemctl` and waits for it to exit.
+pub fn systemctl(args: &[&str]) -> Result<(), Failure> {
+    let command = format!("systemctl {}", args.join(" "));
+    let failed = |why: &dyn std::fmt::Display| {
+        Failure { kind: Kind::Remote, ..Failure::new("SYSTEMD", format!("`{command}` failed")) }
+            .because(why)
+            .hint("set service = \"process\" in the topology if the host does not use systemd")
+    };
+    let said = Command::new("systemctl").args(args).output().map_err(|error| failed(&error))?;
+    if said.status.success() { Ok(()) } else { Err(failed(&String::from_utf8_lossy(&said.stderr).trim())) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::path::PathBuf;
+
+    /// Checks the unit's text, and runs `systemd-analyze verify` on it if that is installed.
+    #[test]
+    fn systemd_accepts_the_unit() {
+        let dir = tempfile::tempdir().unwrap();
+        let deploy_dir = dir.path().join("with space");
+        let program = deploy_dir.join("current/bin/kqd");
+        fs::create_dir_all(program.parent().unwrap()).unwrap();
+        fs::copy("/bin/true", &program).unwrap();
+        let place = Deployment {
+            cluster: "prod".into(),
+            deploy_dir,
+            data_dirs: vec!["/var/lib/kq".into(), "/data 2/100%".into()],
+            log_dir: "/var/log/kq".into(),
+            user: Some("root".into()),
+            systemd: true,
+        };
+        let unit = text(&place);
+        for line in [
+            r#"ReadWritePaths=/var/lib/kq /var/log/kq "-/data 2/100%%""#,
+            "RequiresMountsFor=/var/lib/kq /var/log/kq",
+            r"After=network-online.target data\x202-100\x25.mount data\x202.mount",
+        ] {
+            assert!(unit.lines().any(|other| other == line), "{line} is missing in\n{unit}");
+        }
+        assert!(unit.contains("StandardError=append:"), "{unit}");
+        let path: PathBuf = dir.path().join(UNIT);
+        fs::write(&path, &unit).unwrap();
+        let Ok(said) = Command::new("systemd-analyze").args(["verify", "--man=no"]).arg(&path).output() else { return };
+        let complaints = String::from_utf8_lossy(&said.stderr).into_owned();
+        let complaints: Vec<&str> = complaints.lines().filter(|line| line.contains(UNIT)).collect();
+        assert!(complaints.is_empty(), "{complaints:#?}\n{unit}");
+    }
+}

@@ -1,0 +1,140 @@
+//! Collects facts from the hosts and applies fixes.
+
+use crate::cmd::cluster::check::Fix;
+use crate::fleet::agent::inspect::{Clock, HostInspection, Inspect, TryConnect, Tune};
+use crate::fleet::agent::service::{Deployment, Prepare};
+use crate::fleet::host::{Agent, ConnectOptions, connect, each};
+use crate::fleet::plan;
+use crate::fleet::plan::Record;
+use crate::fleet::topology::{Node, Topology};
+use crate::output::failure::Failure;
+use crate::time::now_us;
+use std::sync::Mutex;
+use std::time::{Duration, Instant};
+
+/// Number of clock samples. The one with the shortest round trip is the most accurate.
+const CLOCK_SAMPLES: usize = 8;
+
+/// The facts collected about one host.
+pub struct HostFacts {
+    pub host: String,
+    /// Time from the start of the connection to the agent's first response.
+    pub connect_time: Duration,
+    pub inspection: HostInspection,
+    /// Missing directories and users, or the reason they cannot be created.
+    pub missing_dirs: Result<Vec<String>, Failure>,
+    /// Whether systemd will run kqd. If so, the unit file sets the limits.
+    pub systemd: bool,
+    pub clock: ClockOffset,
+    /// Host, port and error for each port of another node that this host cannot reach.
+    pub unreachable_ports: Vec<(String, u16, String)>,
+}
+
+/// How far a clock is ahead of this machine's, in microseconds.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ClockOffset {
+    pub us: i64,
+    /// Maximum measurement error in either direction.
+    pub error_us: i64,
+}
+
+/// Ports that kqd listens on for other hosts.
+pub fn ports(node: &Node) -> Vec<u16> {
+    node.ports().map(|(_, port)| port).collect()
+}
+
+/// Starts the agent as the user that deploys the cluster.
+fn start_agent(topology: &Topology, host: &str, reach: ConnectOptions) -> Result<(Agent, Deployment), Failure> {
+    plan::start_agent(topology, topology.member(host)?, &connect(host, reach)?)
+}
+
+/// Inspects all hosts in parallel. The agents hold their ports open, so all stay alive until every host has probed the
+/// others.
+pub fn collect(
+    topology: &Topology,
+    hosts: &[String],
+    reach: ConnectOptions,
+    concurrency: usize,
+) -> Vec<Result<HostFacts, Failure>> {
+    let names: Vec<String> = topology.nodes.iter().map(|node| node.address.clone()).collect();
+    let begun = each(hosts, concurrency, |host| -> Result<(Agent, HostFacts), Failure> {
+        let began = Instant::now();
+        let (mut agent, place) = start_agent(topology, host, reach)?;
+        let took = began.elapsed();
+        let node = topology.node(host).expect("the agent started, so the host is a node");
+        let clock = clock(&mut agent)?;
+        let dirs = place.data_dirs.iter().chain([&place.log_dir]).cloned().collect();
+        let found = agent.call(&Inspect { dirs, ports: ports(node), names: names.clone() })?;
+        let systemd = place.systemd;
+        let folders = agent.call(&Prepare { place, dry_run: true });
+        Ok((
+            agent,
+            HostFacts {
+                host: host.clone(),
+                connect_time: took,
+                inspection: found,
+                missing_dirs: folders,
+                systemd,
+                clock,
+                unreachable_ports: Vec::new(),
+            },
+        ))
+    });
+    let open: Vec<&Node> = begun.iter().flatten().filter_map(|(_, seen)| topology.node(&seen.host)).collect();
+    // The second phase reuses each host's agent, possibly on another thread.
+    let begun: Vec<Mutex<Option<_>>> = begun.into_iter().map(|one| Mutex::new(Some(one))).collect();
+    let tried = each(&begun, concurrency, |one| {
+        let taken = one.lock().ok().and_then(|mut one| one.take());
+        let (mut agent, mut seen) = taken.expect("each agent is taken once")?;
+        let doors: Vec<(&str, (String, u16))> = open
+            .iter()
+            .filter(|node| node.host != seen.host)
+            .flat_map(|node| ports(node).into_iter().map(|port| (node.host.as_str(), (node.address.clone(), port))))
+            .collect();
+        let answers = agent.call(&TryConnect(doors.iter().map(|(_, door)| door.clone()).collect()))?;
+        let closed =
+            doors.into_iter().zip(answers).filter_map(|((host, (_, port)), why)| Some((host.to_owned(), port, why?)));
+        seen.unreachable_ports = closed.collect();
+        Ok((agent, seen))
+    });
+    tried.into_iter().map(|one| one.map(|(_, seen)| seen)).collect()
+}
+
+/// Measures the clock offset. The host reads its clock between request and response, so half the round trip is both the
+/// estimated delay and the error bound.
+fn clock(agent: &mut Agent) -> Result<ClockOffset, Failure> {
+    let mut best = ClockOffset { us: 0, error_us: i64::MAX };
+    for _ in 0..CLOCK_SAMPLES {
+        let (asked, began) = (now_us(), Instant::now());
+        let there = agent.call(&Clock)?;
+        let way = i64::try_from(began.elapsed().as_micros()).unwrap_or(i64::MAX);
+        if way / 2 < best.error_us {
+            best = ClockOffset { us: there - asked - way / 2, error_us: way / 2 };
+        }
+    }
+    Ok(best)
+}
+
+/// Applies the given fixes to one host.
+pub fn repair(
+    topology: &Topology,
+    host: &str,
+    reach: ConnectOptions,
+    record: &Record,
+    fixes: &[&Fix],
+) -> Result<(), Failure> {
+    let (mut agent, place) = start_agent(topology, host, reach)?;
+    let _lock = record.lock(agent.host(), topology)?;
+    if fixes.contains(&&Fix::Prepare) {
+        agent.call(&Prepare { place, dry_run: false })?;
+    }
+    let tunes: Vec<(&str, u64)> = fixes
+        .iter()
+        .filter_map(|fix| if let Fix::Tune(name, value) = fix { Some((*name, *value)) } else { None })
+        .collect();
+    if !tunes.is_empty() && agent.facts.uid != 0 {
+        let host = std::sync::Arc::clone(agent.host());
+        agent = Agent::start_as_root(&host)?;
+    }
+    tunes.into_iter().try_for_each(|(name, value)| agent.call(&Tune { name: name.to_owned(), value }))
+}

@@ -1,0 +1,276 @@
+//! Evaluates the collected host facts and suggests fixes. Only checks that apply to kqd are included: it does not
+//! memory-map indexes, so `vm.max_map_count` is irrelevant, and it sets its own listen backlog.
+
+use super::collect::HostFacts;
+use crate::cmd::cluster::check::{Category, Fix, Row};
+use crate::fleet::topology::{Node, Topology};
+
+/// Recommended open file limit, for segments and connections.
+const OPEN_FILES: u64 = 100_000;
+/// The listen backlog that kqd requests.
+const BACKLOG: u64 = 1024;
+const FILES_MAX: u64 = 1_000_000;
+const MEMORY_MIN: u64 = 512 << 20;
+/// Maximum clock skew between hosts. More skew misorders log messages and record timestamps.
+const SKEW_MAX_MS: i64 = 500;
+const SLOW_MS: u128 = 1_000;
+
+/// Result of a check.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Verdict {
+    Pass,
+    Warn,
+    Fail,
+}
+
+impl Verdict {
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Verdict::Pass => "pass",
+            Verdict::Warn => "warn",
+            Verdict::Fail => "fail",
+        }
+    }
+
+    fn unless(self, well: bool) -> Verdict {
+        if well { Verdict::Pass } else { self }
+    }
+}
+
+/// The check results collected for one host.
+struct HostReport<'a> {
+    host: &'a str,
+    rows: Vec<Row>,
+}
+
+impl HostReport<'_> {
+    fn add(
+        &mut self,
+        category: Category,
+        check: &str,
+        verdict: Verdict,
+        value: impl Into<String>,
+        want: &str,
+        fix: Fix,
+    ) {
+        let fix = if verdict == Verdict::Pass { Fix::None } else { fix };
+        let (node, check, want) = (self.host.to_owned(), check.to_owned(), want.to_owned());
+        self.rows.push(Row { node, category, check, verdict, value: value.into(), want, fix });
+    }
+}
+
+/// Evaluates each host, on its own and against the other hosts.
+pub fn evaluate(topology: &Topology, all: &[HostFacts]) -> Vec<Row> {
+    let ahead = median(all.iter().map(|seen| seen.clock.us));
+    let clusters: Vec<&str> =
+        all.iter().flat_map(|seen| seen.inspection.disks.iter().filter_map(|disk| disk.cluster.as_deref())).collect();
+    let mut rows = Vec::new();
+    for seen in all {
+        let Some(node) = topology.node(&seen.host) else { continue };
+        let mut sheet = HostReport { host: &seen.host, rows: Vec::new() };
+        machine(&mut sheet, seen);
+        disks(&mut sheet, seen, node, clusters.first().copied());
+        clock(&mut sheet, seen, ahead, all.len());
+        network(&mut sheet, seen, node, all);
+        rows.append(&mut sheet.rows);
+    }
+    rows
+}
+
+fn machine(sheet: &mut HostReport<'_>, seen: &HostFacts) {
+    use Category::{Net, Os, Ssh};
+    use Verdict::Warn;
+    let by_hand = |what: &str| Fix::Manual(what.to_owned());
+    let found = &seen.inspection;
+    let slow = seen.connect_time.as_millis();
+    let fix = by_hand("check DNS and UseDNS in sshd_config");
+    sheet.add(Ssh, "connection time", Warn.unless(slow <= SLOW_MS), format!("{slow} ms"), "at most 1 s", fix);
+    if !seen.systemd {
+        let value = if found.open_files > i64::MAX as u64 { "any".into() } else { found.open_files.to_string() };
+        let fix = by_hand("raise nofile in /etc/security/limits.conf, then log in again");
+        sheet.add(Os, "open file limit", Warn.unless(found.open_files >= OPEN_FILES), value, "100000 or more", fix);
+    }
+    let settings: [(Category, &str, u64, bool); 3] = [
+        (Os, "vm.swappiness", 1, false),
+        (Os, "fs.file-max", FILES_MAX, true),
+        (Net, "net.core.somaxconn", BACKLOG, true),
+    ];
+    for (category, name, want, or_more) in settings {
+        let Some(value) = found.kernel.get(name) else { continue };
+        let well = if or_more { *value >= want } else { *value <= want };
+        let words = format!("{want} or {}", if or_more { "more" } else { "less" });
+        sheet.add(category, name, Warn.unless(well), value.to_string(), &words, Fix::Tune(name, want));
+    }
+    let memory = format!("{} MiB", found.memory_bytes >> 20);
+    sheet.add(Os, "memory", Warn.unless(found.memory_bytes >= MEMORY_MIN), memory, "512 MiB or more", Fix::None);
+    if let Some(governor) = &found.governor {
+        let fix = by_hand("cpupower frequency-set -g performance");
+        sheet.add(Os, "CPU governor", Warn.unless(governor != "powersave"), governor, "not powersave", fix);
+    }
+}
+
+fn disks(sheet: &mut HostReport<'_>, seen: &HostFacts, node: &Node, cluster: Option<&str>) {
+    use Category::Disk;
+    use Verdict::{Fail, Pass, Warn};
+    match &seen.missing_dirs {
+        Ok(missing) => {
+            let value =
+                if missing.is_empty() { "there".to_owned() } else { format!("missing: {}", missing.join(", ")) };
+            sheet.add(Disk, "user and directories", Warn.unless(missing.is_empty()), value, "there", Fix::Prepare);
+        }
+        Err(failure) => {
+            let value = [&failure.message].into_iter().chain(&failure.causes).map(String::as_str).collect::<Vec<_>>();
+            let fix = failure.hint.clone().map_or(Fix::None, Fix::Manual);
+            sheet.add(Disk, "user and directories", Fail, value.join(": "), "writable", fix);
+        }
+    }
+    for disk in &seen.inspection.disks {
+        let path = disk.path.display();
+        let free = disk.free_bytes * 100 / disk.total_bytes.max(1);
+        let verdict = if free < 5 { Fail } else { Warn.unless(free >= 15) };
+        let value = format!("{free} % of {} GiB", disk.total_bytes >> 30);
+        let fix = Fix::Manual("free up space, or reduce log.retention".to_owned());
+        sheet.add(Disk, &format!("free space in {path}"), verdict, value, "15 % or more", fix);
+        if !node.data_dirs.contains(&disk.path) {
+            continue;
+        }
+        let verdict = match disk.kind.as_str() {
+            "ext4" | "xfs" | "btrfs" | "zfs" => Pass,
+            kind if kind.starts_with("nfs") || kind == "cifs" || kind == "9p" => Fail,
+            _ => Warn,
+        };
+        let fix = Fix::Manual("put data_dirs on a local disk".to_owned());
+        sheet.add(Disk, &format!("file system of {path}"), verdict, &disk.kind, "ext4 or xfs", fix);
+        let own = disk.mount.as_os_str() != "/";
+        let fix = Fix::Manual("use a dedicated data disk, so that logs cannot fill the root file system".to_owned());
+        let value = disk.mount.display().to_string();
+        sheet.add(Disk, &format!("mount point of {path}"), Warn.unless(own), value, "not /", fix);
+        if let (Some(id), Some(other)) = (disk.node, &disk.cluster) {
+            let well = id == node.id && cluster.is_none_or(|cluster| cluster == other);
+            let fix = Fix::Manual(format!(
+                "{path} belongs to another node or cluster: use another directory, or correct the node id"
+            ));
+            let want = format!("node {} of {}", node.id, cluster.unwrap_or(other));
+            sheet.add(
+                Disk,
+                &format!("owner of {path}"),
+                Fail.unless(well),
+                format!("node {id} of {other}"),
+                &want,
+                fix,
+            );
+        }
+    }
+}
+
+fn clock(sheet: &mut HostReport<'_>, seen: &HostFacts, ahead_us: i64, of: usize) {
+    use Category::Time;
+    let fix = Fix::Manual("install chrony, or run `timedatectl set-ntp true`".to_owned());
+    let kept = seen.inspection.clock_kept.map_or("unknown", |kept| if kept { "yes" } else { "no" });
+    sheet.add(Time, "clock synchronization", Verdict::Warn.unless(kept != "no"), kept, "yes", fix.clone());
+    if of > 1 {
+        let off = seen.clock.us - ahead_us;
+        // Subtract the measurement error, so that network delay alone cannot fail the check.
+        let sure_ms = (off.abs() - seen.clock.error_us).max(0) / 1_000;
+        let value = format!("{:+.1} ms ± {:.1}", off as f64 / 1e3, seen.clock.error_us as f64 / 1e3);
+        let verdict = Verdict::Fail.unless(sure_ms <= SKEW_MAX_MS);
+        sheet.add(Time, "clock skew", verdict, value, "at most 500 ms", fix);
+    }
+}
+
+fn network(sheet: &mut HostReport<'_>, seen: &HostFacts, node: &Node, all: &[HostFacts]) {
+    use Category::{Net, Os, Port};
+    use Verdict::{Fail, Warn};
+    let unknown = &seen.inspection.unknown_names;
+    let value = if unknown.is_empty() { "all".to_owned() } else { format!("cannot resolve {}", unknown.join(", ")) };
+    let fix = Fix::Manual("add the names to DNS or /etc/hosts, or set `address` in the topology".to_owned());
+    sheet.add(Net, "hostname resolution", Fail.unless(unknown.is_empty()), value, "all", fix);
+    for port in super::collect::ports(node) {
+        let by = seen.inspection.taken.iter().find(|(taken, _)| *taken == port).map(|(_, by)| by.as_str());
+        let fix = Fix::Manual("stop the process that uses the port, or choose another port in the topology".to_owned());
+        let check = format!("port {port} is free");
+        sheet.add(Port, &check, Fail.unless(by.is_none()), by.unwrap_or("yes"), "yes, or used by kqd", fix);
+        if all.len() < 2 {
+            continue;
+        }
+        let closed: Vec<String> = all
+            .iter()
+            .flat_map(|other| {
+                other.unreachable_ports.iter().map(move |(host, port, why)| (&other.host, host, port, why))
+            })
+            .filter(|(_, host, closed, _)| **host == seen.host && **closed == port)
+            .map(|(from, _, _, why)| format!("not from {from} ({why})"))
+            .collect();
+        let value = if closed.is_empty() { "from all nodes".to_owned() } else { closed.join(", ") };
+        let fix = Fix::Manual(format!("open the port, for example: firewall-cmd --permanent --add-port={port}/tcp"));
+        let check = format!("port {port} is reachable");
+        sheet.add(Port, &check, Fail.unless(closed.is_empty()), value, "from all nodes", fix);
+    }
+    let versions: Vec<&String> = all.iter().flat_map(|seen| &seen.inspection.versions).collect();
+    if let [own, ..] = seen.inspection.versions.as_slice() {
+        let same = versions.iter().all(|version| *version == own);
+        let fix = Fix::Manual("run `kq cluster upgrade` to put all nodes on one version".to_owned());
+        sheet.add(Os, "kqd version", Warn.unless(same), own, "same on all nodes", fix);
+    }
+}
+
+/// Returns the median, so that one wrong clock does not make the others look wrong.
+fn median(values: impl Iterator<Item = i64>) -> i64 {
+    let mut values: Vec<i64> = values.collect();
+    values.sort_unstable();
+    values.get(values.len() / 2).copied().unwrap_or(0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fleet::agent::inspect::HostInspection;
+    use crate::fleet::check::collect::ClockOffset;
+    use std::path::Path;
+    use std::time::Duration;
+
+    fn seen(host: &str, clock: ClockOffset) -> HostFacts {
+        let found = HostInspection { memory_bytes: 1 << 30, ..HostInspection::default() };
+        HostFacts {
+            host: host.into(),
+            connect_time: Duration::ZERO,
+            inspection: found,
+            missing_dirs: Ok(Vec::new()),
+            systemd: true,
+            clock,
+            unreachable_ports: Vec::new(),
+        }
+    }
+
+    #[test]
+    fn clock_skew_is_distinguished_from_network_delay() {
+        let text = "[cluster]\nname = \"t\"\n[[nodes]]\nid = 1\nhost = \"a\"\n[[nodes]]\nid = 2\nhost = \"b\"\n\
+                    [[nodes]]\nid = 3\nhost = \"c\"\n[[nodes]]\nid = 4\nhost = \"d\"\n";
+        let topology = Topology::read(Path::new("cluster.toml"), text).unwrap();
+        let clocks = [(1_000, 100), (0, 100), (900_000, 100), (-900_000, 800_000)];
+        let all: Vec<HostFacts> = ["a", "b", "c", "d"]
+            .iter()
+            .zip(clocks)
+            .map(|(host, (us, error_us))| seen(host, ClockOffset { us, error_us }))
+            .collect();
+        let rows = evaluate(&topology, &all);
+        let failed: Vec<(&str, &str)> = rows
+            .iter()
+            .filter(|row| row.verdict == Verdict::Fail)
+            .map(|row| (row.node.as_str(), row.value.as_str()))
+            .collect();
+        assert_eq!(failed, [("c", "+899.0 ms ± 0.1")]);
+    }
+
+    #[test]
+    fn closed_port_is_reported_on_the_unreachable_host() {
+        let text = "[cluster]\nname = \"t\"\n[[nodes]]\nid = 1\nhost = \"a\"\n[[nodes]]\nid = 2\nhost = \"b\"\n";
+        let topology = Topology::read(Path::new("cluster.toml"), text).unwrap();
+        let mut all = vec![seen("a", ClockOffset::default()), seen("b", ClockOffset::default())];
+        all[0].unreachable_ports.push(("b".into(), 9092, "timed out".into()));
+        let rows = evaluate(&topology, &all);
+        let failed: Vec<&Row> = rows.iter().filter(|row| row.verdict == Verdict::Fail).collect();
+        assert_eq!((failed.len(), failed[0].node.as_str()), (1, "b"));
+        assert_eq!(failed[0].value, "not from a (timed out)");
+    }
+}

@@ -1,0 +1,4 @@
+//! The preflight checks of `kq cluster check`.
+
+pub mod collect;
+pub mod evaluate;

@@ -1,0 +1,227 @@
+//! Starts and talks to the agent on a host. On first use the executable is compressed and uploaded to the user's cache
+//! directory; later runs reuse that copy. The agent exits when its connection closes.
+
+use super::strip_elf::strip_debug_data;
+use super::timeout_io::{IdleTimeout, TimeoutPipe};
+use super::{Host, Process, ProcessExit, quoted};
+use crate::fleet::agent::facts::Facts;
+use crate::fleet::agent::link::HELLO;
+use crate::fleet::agent::{AgentRequest, FLAG, Link};
+use crate::output::failure::{Failure, Kind};
+use flate2::Compression;
+use flate2::write::GzEncoder;
+use std::fs::File;
+use std::io::{self, PipeReader, Read, Write};
+use std::os::unix::fs::MetadataExt;
+use std::sync::mpsc::channel;
+use std::sync::{Arc, OnceLock};
+use std::thread;
+use std::time::Duration;
+
+/// The shell script that starts the agent. `$1` is the agent's file name, and the remaining arguments are a command
+/// prefix such as `sudo -n`. If the agent is missing, the script prints `need MACHINE`, then reads a line with a size
+/// followed by that many bytes. It can run concurrently, including on hosts that share a home directory.
+const BOOTSTRAP_SCRIPT: &str = r#"
+name=$1; shift
+for home in "${XDG_CACHE_HOME:-$HOME/.cache}/kq" "/tmp/kq-agent-$(id -u)"; do
+  mkdir -p "$home" 2>/dev/null && [ -w "$home" ] && [ -O "$home" ] && break
+done
+if ! [ -w "$home" ] || ! [ -O "$home" ]; then
+  echo "there is no folder of this user's own for kq: neither ~/.cache/kq nor $home" >&2; exit 1
+fi
+agent=$home/$name
+if ! [ -x "$agent" ]; then
+  echo "need $(uname -m)"
+  read -r size || exit 1
+  new=$home/new-$(uname -n)-$$
+  if head -c "$size" | gzip -dc >"$new" && chmod 755 "$new" && mv -f "$new" "$agent"; then
+    for old in "$home"/agent-*; do [ "$old" = "$agent" ] || rm -f "$old"; done
+    find "$home" -name 'new-*' -mmin +60 -exec rm -f {} + 2>/dev/null
+  else
+    rm -f "$new"; echo "kq cannot be put into $home" >&2; exit 1
+  fi
+fi
+exec "$@" "$agent" "#;
+
+/// How long to wait for the stderr and exit status of a failed agent.
+const EXIT_TIMEOUT: Duration = Duration::from_secs(2);
+/// Extra timeout for uploading the executable over a slow network.
+const UPLOAD_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// A running agent.
+pub struct Agent {
+    host: Arc<dyn Host>,
+    link: Link,
+    timeout: IdleTimeout,
+    /// The name of the latest request.
+    last_request: &'static str,
+    stderr: TimeoutPipe<PipeReader>,
+    wait: Option<Box<dyn FnOnce() -> Result<ProcessExit, Failure> + Send>>,
+    pub facts: Facts,
+}
+
+impl Agent {
+    /// Starts the agent as the login user.
+    ///
+    /// # Errors
+    /// The host is unreachable, cannot store the executable, or has a different architecture.
+    pub fn start(host: &Arc<dyn Host>) -> Result<Agent, Failure> {
+        Agent::start_with(host, &[])
+    }
+
+    /// Starts the agent as root, using `sudo -n` unless the login user is root.
+    ///
+    /// # Errors
+    /// As for [`Agent::start`], or sudo requires a password.
+    pub fn start_as_root(host: &Arc<dyn Host>) -> Result<Agent, Failure> {
+        let agent = Agent::start(host)?;
+        if agent.facts.uid == 0 { Ok(agent) } else { Agent::start_with(host, &["sudo", "-n"]) }
+    }
+
+    fn start_with(host: &Arc<dyn Host>, before: &[&str]) -> Result<Agent, Failure> {
+        let (name, _) = program()?;
+        let words: Vec<String> = std::iter::once(name.as_str()).chain(before.iter().copied()).map(quoted).collect();
+        let shell = format!("set -- {}\n{BOOTSTRAP_SCRIPT}{FLAG}", words.join(" "));
+        let (stdin, stdout, complaints, ended) = host.start(&shell).map(Process::into_parts)?;
+        let patience = IdleTimeout::new(host.response_timeout());
+        let failed = |error: io::Error| Failure::new("AGENT", "cannot configure a pipe").because(error).on(host.name());
+        let stdout = TimeoutPipe::new(stdout, &patience).map_err(failed)?;
+        let link = Link::new(Box::new(stdout), Box::new(TimeoutPipe::new(stdin, &patience).map_err(failed)?));
+        let mut agent = Agent {
+            host: Arc::clone(host),
+            link,
+            stderr: TimeoutPipe::new(complaints, &patience).map_err(failed)?,
+            timeout: patience,
+            last_request: "handshake",
+            wait: Some(ended),
+            facts: Facts::local(),
+        };
+        let mut line = agent.link.line().map_err(|error| agent.connection_failure(error))?;
+        if let Some(machine) = line.strip_prefix("need ") {
+            agent.send_program(machine)?;
+            line = agent.link.line().map_err(|error| agent.connection_failure(error))?;
+        }
+        let facts = line.strip_prefix(HELLO).and_then(|text| serde_json::from_str(text).ok());
+        agent.facts = facts
+            .ok_or_else(|| agent.connection_failure(io::Error::other(format!("unexpected handshake `{line}`"))))?;
+        Ok(agent)
+    }
+
+    fn send_program(&mut self, machine: &str) -> Result<(), Failure> {
+        let own = &self.facts.machine;
+        if own != machine {
+            let message = format!("{} has architecture {machine}, but this kq is built for {own}", self.host.name());
+            return Err(Failure { kind: Kind::Preflight, ..Failure::new("ARCHITECTURE", message) }
+                .hint(
+                    "run kq from a machine with that architecture, or install a matching release on the host \
+                     manually",
+                )
+                .on(self.host.name()));
+        }
+        let packed = packed()?;
+        self.timeout.set(self.host.response_timeout() + UPLOAD_TIMEOUT);
+        let out = self.link.raw();
+        let sent = writeln!(out, "{}", packed.len()).and_then(|()| out.write_all(packed)).and_then(|()| out.flush());
+        sent.map_err(|error| self.connection_failure(error))
+    }
+
+    /// Sends a request and waits for the response.
+    ///
+    /// # Errors
+    /// The agent's failure, tagged with the host name, or a broken connection.
+    pub fn call<A: AgentRequest>(&mut self, question: &A) -> Result<A::Response, Failure> {
+        self.begin(question)?;
+        self.end::<A>()
+    }
+
+    /// Sends a request that is followed by more frames. Exchange them over [`Agent::link`], then call [`Agent::end`].
+    ///
+    /// # Errors
+    /// The connection is broken.
+    pub fn begin<A: AgentRequest>(&mut self, question: &A) -> Result<(), Failure> {
+        self.last_request = A::NAME;
+        self.timeout.set(self.host.response_timeout() + question.idle_timeout());
+        self.link.send_request(A::NAME, question).map_err(|error| self.connection_failure(error))
+    }
+
+    /// The connection, for use between [`Agent::begin`] and [`Agent::end`].
+    pub fn link(&mut self) -> &mut Link {
+        &mut self.link
+    }
+
+    /// Waits for the response.
+    ///
+    /// # Errors
+    /// As for [`Agent::call`].
+    pub fn end<A: AgentRequest>(&mut self) -> Result<A::Response, Failure> {
+        let answer: Result<A::Response, Failure> =
+            self.link.receive_json().map_err(|error| self.connection_failure(error))?;
+        answer.map_err(|failure| failure.on(self.host.name()))
+    }
+
+    pub fn host(&self) -> &Arc<dyn Host> {
+        &self.host
+    }
+
+    /// Turns a connection error into a failure, preferring the agent's stderr as the more informative cause.
+    pub fn connection_failure(&mut self, error: io::Error) -> Failure {
+        let name = self.host.name();
+        let mut said = String::new();
+        let silence = self.timeout.get();
+        self.timeout.set(EXIT_TIMEOUT);
+        // Closing the connection makes the agent exit, if it has not already.
+        self.link = Link::new(Box::new(io::empty()), Box::new(io::sink()));
+        if error.kind() == io::ErrorKind::TimedOut {
+            let message =
+                format!("{name} stopped responding: no reply to the {} request for {silence:?}", self.last_request);
+            return Failure { kind: Kind::Unreachable, ..Failure::new("SILENT", message) }
+                .hint(format!("the host may be overloaded or blocked on a disk; check with `ssh {name} uptime`"))
+                .on(name);
+        }
+        let _ = (&mut self.stderr).take(4096).read_to_string(&mut said);
+        let ended = self.wait.take().and_then(|ended| {
+            let (tell, told) = channel();
+            thread::spawn(move || tell.send(ended()));
+            told.recv_timeout(EXIT_TIMEOUT).ok()?.ok()
+        });
+        let why = said.trim().lines().last().map_or_else(|| error.to_string(), str::to_owned);
+        let failure = Failure::new("AGENT", format!("the kq agent on {name} exited")).because(why).on(name);
+        match ended {
+            Some(ProcessExit::Code(_)) => {
+                failure.hint(format!("check that the home directory on {name} has free space"))
+            }
+            _ => Failure { kind: Kind::Unreachable, ..failure }
+                .hint(format!("the connection was lost; check with `ssh {name} true`")),
+        }
+    }
+}
+
+/// The agent's file name, which changes with the executable, and the executable's size.
+fn program() -> Result<(String, u64), Failure> {
+    let meta = own_file().and_then(|file| file.metadata()).map_err(unreadable)?;
+    let (size, changed) = (meta.size(), meta.mtime() * 1_000_000_000 + meta.mtime_nsec());
+    Ok((format!("agent-{}-{size:x}-{changed:x}", env!("CARGO_PKG_VERSION")), size))
+}
+
+/// Opens the running executable, even if its file has been replaced.
+fn own_file() -> io::Result<File> {
+    File::open("/proc/self/exe")
+}
+
+fn unreadable(error: io::Error) -> Failure {
+    Failure::new("AGENT", "kq cannot read its own executable").because(error)
+}
+
+/// The compressed executable, computed once for all hosts that need it.
+fn packed() -> Result<&'static [u8], Failure> {
+    static PACKED: OnceLock<Result<Vec<u8>, Failure>> = OnceLock::new();
+    let pack = || {
+        let mut program = Vec::new();
+        own_file()?.read_to_end(&mut program)?;
+        strip_debug_data(&mut program)?;
+        let mut packer = GzEncoder::new(Vec::with_capacity(program.len() / 2), Compression::fast());
+        packer.write_all(&program)?;
+        packer.finish()
+    };
+    PACKED.get_or_init(|| pack().map_err(unreadable)).as_deref().map_err(Clone::clone)
+}

@@ -1,0 +1,95 @@
+//! Hosts that kq manages, either through the user's ssh or locally. A host runs shell scripts with piped standard
+//! streams. Anything that needs more than a shell goes through the [`Agent`].
+
+mod agent;
+mod local;
+mod parallel;
+mod quote;
+mod ssh;
+mod strip_elf;
+mod timeout_io;
+
+pub use agent::Agent;
+pub use parallel::each;
+pub use quote::quoted;
+pub use strip_elf::strip_debug_data;
+
+use crate::output::failure::Failure;
+use std::io::{PipeReader, PipeWriter};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// A machine that can run shell scripts.
+pub trait Host: Send + Sync {
+    /// An ssh destination, or `local`.
+    fn name(&self) -> &str;
+
+    /// Starts a shell script as the login user, in that user's home directory.
+    ///
+    /// # Errors
+    /// [`Kind::Unreachable`](crate::failure::Kind::Unreachable) if the host cannot be reached or times out.
+    fn start(&self, shell: &str) -> Result<Process, Failure>;
+
+    /// The timeout for requests that should complete immediately, so that a hung host does not block the others.
+    fn response_timeout(&self) -> Duration {
+        ConnectOptions::default().response_timeout()
+    }
+}
+
+/// A process on a host, with piped standard streams. Dropping it does not kill the process.
+pub struct Process {
+    pub stdin: PipeWriter,
+    pub stdout: PipeReader,
+    pub stderr: PipeReader,
+    ended: Box<dyn FnOnce() -> Result<ProcessExit, Failure> + Send>,
+}
+
+/// How a process ended.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum ProcessExit {
+    /// Exited with this code.
+    Code(i32),
+    /// Killed by a signal or disconnected; ssh does not distinguish the two.
+    Killed,
+}
+
+impl Process {
+    /// Returns stdin, stdout, stderr and a function that waits for the exit.
+    #[allow(clippy::type_complexity, reason = "callers destructure the tuple into named parts")]
+    pub fn into_parts(
+        self,
+    ) -> (PipeWriter, PipeReader, PipeReader, Box<dyn FnOnce() -> Result<ProcessExit, Failure> + Send>) {
+        (self.stdin, self.stdout, self.stderr, self.ended)
+    }
+}
+
+/// Options for connecting to hosts.
+#[derive(Clone, Copy, Debug)]
+pub struct ConnectOptions {
+    /// A host that does not respond within this time is unreachable.
+    pub connect_timeout: Duration,
+}
+
+impl ConnectOptions {
+    /// Longer than the connect timeout, because a busy host may be slow to send its first response.
+    fn response_timeout(self) -> Duration {
+        2 * self.connect_timeout + Duration::from_secs(5)
+    }
+}
+
+impl Default for ConnectOptions {
+    fn default() -> Self {
+        ConnectOptions { connect_timeout: Duration::from_secs(5) }
+    }
+}
+
+/// Connects to a host. `local` is this machine, and any other name is an ssh destination.
+///
+/// # Errors
+/// [`Kind::Unreachable`](crate::failure::Kind::Unreachable), with ssh's error message as the cause.
+pub fn connect(name: &str, reach: ConnectOptions) -> Result<Arc<dyn Host>, Failure> {
+    Ok(match name {
+        local::NAME => Arc::new(local::Local),
+        _ => Arc::new(ssh::Ssh::connect(name, reach)?),
+    })
+}

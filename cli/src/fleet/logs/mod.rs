@@ -1,0 +1,4 @@
+//! Reads and merges the logs of several brokers.
+
+pub mod merge;
+pub mod source;

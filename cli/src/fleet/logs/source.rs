@@ -1,0 +1,100 @@
+//! Reads one host's log lines into a bounded queue. When following, it reconnects to an unreachable host and resumes at
+//! the last position.
+
+use crate::fleet::agent::tail::{Batch, LogPosition, Tail};
+use crate::fleet::host::{Agent, ConnectOptions, connect};
+use crate::output::failure::{Failure, Kind};
+use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
+use std::thread::Builder;
+use std::time::Duration;
+
+/// Maximum number of queued batches of lines per host.
+const QUEUED_BATCHES_MAX: usize = 4;
+/// Delay before reconnecting to a host.
+const RECONNECT_DELAY: Duration = Duration::from_secs(1);
+
+/// An event from a host's reader thread.
+pub enum Event {
+    /// Complete lines, in order.
+    Lines(Vec<u8>),
+    /// All existing lines have been sent. Later lines are new.
+    Live,
+    /// A status message for the user.
+    Note(String),
+    /// The log cannot be read.
+    Failed(Failure),
+}
+
+/// Starts reading a host's log. The channel closes after the last line.
+pub fn begin(host: String, reach: ConnectOptions, question: Tail) -> Result<Receiver<Event>, Failure> {
+    let (sender, receiver) = sync_channel(QUEUED_BATCHES_MAX);
+    let spawned = Builder::new().spawn(move || follow(&host, reach, question, &sender));
+    spawned.map_err(|error| Failure::new("THREAD", "cannot start a thread").because(error))?;
+    Ok(receiver)
+}
+
+/// The receiver was dropped.
+struct ReceiverDropped;
+
+fn follow(host: &str, reach: ConnectOptions, mut question: Tail, events: &SyncSender<Event>) {
+    let say = |event| events.send(event).map_err(|_| ReceiverDropped);
+    let mut lost = false;
+    loop {
+        let mut found =
+            || if std::mem::take(&mut lost) { say(Event::Note(format!("reconnected to {host}"))) } else { Ok(()) };
+        match read(host, reach, &mut question, events, &mut found) {
+            Err(ReceiverDropped) | Ok(Ok(())) => return,
+            Ok(Err(failure)) if question.follow && failure.kind == Kind::Unreachable => {
+                let why = failure.causes.last().unwrap_or(&failure.message);
+                // Mark the history as complete, so that the merge does not wait for this host.
+                let told = lost || say(Event::Note(format!("lost connection to {host}: {why}; retrying"))).is_ok();
+                if !told || say(Event::Live).is_err() {
+                    return;
+                }
+                lost = true;
+                std::thread::sleep(RECONNECT_DELAY);
+            }
+            Ok(Err(failure)) => return drop(say(Event::Failed(failure))),
+        }
+    }
+}
+
+fn read(
+    host: &str,
+    reach: ConnectOptions,
+    question: &mut Tail,
+    events: &SyncSender<Event>,
+    found: &mut dyn FnMut() -> Result<(), ReceiverDropped>,
+) -> Result<Result<(), Failure>, ReceiverDropped> {
+    let begun = connect(host, reach).and_then(|host| Agent::start(&host));
+    let mut agent = match begun.and_then(|mut agent| agent.begin(question).map(|()| agent)) {
+        Ok(agent) => agent,
+        Err(failure) => return Ok(Err(failure)),
+    };
+    let mut lines = Vec::new();
+    loop {
+        let batch: Batch = match agent.link().receive_json() {
+            Ok(batch) => batch,
+            Err(error) => return Ok(Err(as_unreachable(agent.connection_failure(error)))),
+        };
+        if batch.last {
+            return Ok(agent.end::<Tail>());
+        }
+        if let Err(error) = agent.link().receive(&mut lines) {
+            return Ok(Err(as_unreachable(agent.connection_failure(error))));
+        }
+        found()?;
+        question.after = Some(batch.place).filter(|place| *place != LogPosition::default());
+        if !lines.is_empty() {
+            events.send(Event::Lines(std::mem::take(&mut lines))).map_err(|_| ReceiverDropped)?;
+        }
+        if batch.live {
+            events.send(Event::Live).map_err(|_| ReceiverDropped)?;
+        }
+    }
+}
+
+/// Treats an agent that exits mid-stream as unreachable, so that it is started again.
+fn as_unreachable(failure: Failure) -> Failure {
+    Failure { kind: Kind::Unreachable, ..failure }
+}

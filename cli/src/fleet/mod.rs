@@ -1,0 +1,13 @@
+//! Everything that acts on hosts: the topology, SSH, the agent, plans and their steps, file sync and releases.
+
+pub mod agent;
+pub mod check;
+pub mod host;
+pub mod logs;
+pub mod plan;
+pub mod release;
+pub mod step;
+pub mod supervisor;
+pub mod sync;
+pub mod topology;
+pub mod xcall;

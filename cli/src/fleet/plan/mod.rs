@@ -1,0 +1,107 @@
+//! Plans: ordered steps, each run on all of its hosts in parallel. The plan is printed before anything changes. Each
+//! step first checks whether it is already done, so an interrupted run can be resumed ([`journal`]). A lock on each
+//! host excludes other operators ([`lock`]).
+
+mod host_context;
+pub mod journal;
+mod lock;
+mod progress;
+mod record;
+mod redact;
+mod run;
+
+pub use host_context::{HostContext, start_agent, start_agent_read_only};
+pub use record::{Intent, Record};
+pub use redact::HIDDEN;
+pub use run::{RunOptions, run};
+
+use crate::fleet::topology::{Node, Topology};
+use crate::output::failure::Failure;
+
+/// One operation on a host.
+pub trait Step: Send + Sync {
+    /// The title, in the imperative: `Start kqd`.
+    fn title(&self) -> String;
+
+    /// Returns a reason if there is nothing to do on this host. Makes no changes.
+    ///
+    /// # Errors
+    /// The host cannot be inspected, or its state makes the step unsafe.
+    fn done(&self, site: &mut HostContext<'_>) -> Result<Option<String>, Failure>;
+
+    /// Whether the step can only complete on one host if it also runs on the others. If so, it starts on all hosts at
+    /// once, ignoring the concurrency limit.
+    fn needs_all_hosts(&self) -> bool {
+        false
+    }
+
+    /// Performs the step and returns a short description of the result.
+    ///
+    /// # Errors
+    /// The step failed.
+    fn apply(&self, site: &mut HostContext<'_>) -> Result<String, Failure>;
+
+    /// Replaces [`Step::apply`] in a dry run. Performs the same checks and records the effect in
+    /// [`HostContext::planned`], so that later steps decide as they would in a real run.
+    ///
+    /// # Errors
+    /// The failure that a real run would have.
+    fn dry_run(&self, _: &mut HostContext<'_>) -> Result<String, Failure> {
+        Ok(String::new())
+    }
+}
+
+/// A step and the indexes of its hosts in the plan's nodes.
+struct Planned {
+    step: Box<dyn Step>,
+    on: Vec<usize>,
+}
+
+/// The steps of a run and the nodes they apply to.
+pub struct Plan {
+    /// A one-line summary: `start cluster prod`.
+    title: String,
+    /// Arguments appended to the command line on resume. They pin choices that the run made and might not make again.
+    resume_args: Vec<String>,
+    cluster: Topology,
+    nodes: Vec<Node>,
+    steps: Vec<Planned>,
+}
+
+impl Plan {
+    /// Creates an empty plan for some nodes of a cluster.
+    pub fn new(title: impl Into<String>, cluster: &Topology, nodes: &[&Node]) -> Plan {
+        assert!(!nodes.is_empty(), "a plan needs at least one host");
+        let nodes = nodes.iter().map(|node| (*node).clone()).collect();
+        Plan { title: title.into(), resume_args: Vec::new(), cluster: cluster.clone(), nodes, steps: Vec::new() }
+    }
+
+    /// Records a choice that the run made, as an extra argument to use on resume.
+    #[must_use]
+    pub fn resume_args(mut self, word: impl Into<String>) -> Plan {
+        self.resume_args.push(word.into());
+        self
+    }
+
+    /// Adds a step that runs on all hosts.
+    #[must_use]
+    pub fn all(mut self, step: impl Step + 'static) -> Plan {
+        let on = (0..self.nodes.len()).collect();
+        self.steps.push(Planned { step: Box::new(step), on });
+        self
+    }
+
+    /// Adds a step that runs on node `id` only.
+    #[must_use]
+    pub fn one(mut self, id: i32, step: impl Step + 'static) -> Plan {
+        let at = self.nodes.iter().position(|node| node.id == id);
+        let on = vec![at.expect("the node is part of the plan")];
+        self.steps.push(Planned { step: Box::new(step), on });
+        self
+    }
+
+    /// The host names of a step.
+    fn hosts(&self, planned: &Planned) -> Vec<String> {
+        planned.on.iter().map(|at| self.nodes[*at].host.clone()).collect()
+    }
+}

@@ -1,0 +1,137 @@
+//! Executes a plan. Each step runs on its hosts in parallel, and the next starts when all have finished. The run stops
+//! after the first step that fails on any host.
+
+use super::host_context::{HostContext, RunParams};
+use super::journal::{Entry, Outcome, StepResult};
+use super::progress::RunReporter;
+use super::record::{Intent, Record};
+use super::{Plan, Planned};
+use crate::fleet::host::each;
+use crate::fleet::topology::HostArgs;
+use crate::output::failure::Failure;
+use crate::output::{Column, Ui};
+use crate::time::now_ms;
+use serde_json::json;
+use std::sync::{Mutex, PoisonError};
+use std::time::Instant;
+
+/// Options for executing a plan.
+pub struct RunOptions<'a> {
+    /// Connection and concurrency flags.
+    pub hosts: &'a HostArgs,
+    /// Report what would happen without changing anything.
+    pub dry_run: bool,
+    /// The id of the run to resume.
+    pub resumes: Option<&'a str>,
+}
+
+const OUTCOMES: &[Column<Outcome>] = &[
+    Column::new("step", "string: the title of the step", |o| json!(o.step)),
+    Column::new("host", "string: the ssh destination", |o| json!(o.host)),
+    Column::new("result", "string: done, already (nothing to do), failed, or due (--dry-run)", |o| json!(o.result)),
+    Column::new("detail", "string: a description of the result", |o| json!(o.detail)),
+    Column::new("took_ms", "integer: duration in milliseconds", |o| json!(o.took_ms)),
+];
+
+/// Prints the plan and executes it.
+///
+/// # Errors
+/// The failure of the first step that failed, with its host, cause and hint.
+pub fn run(ui: &mut Ui, plan: &Plan, order: &RunOptions<'_>) -> Result<(), Failure> {
+    if ui.wants_schema() {
+        return ui.rows(OUTCOMES, &[]);
+    }
+    let record = if order.dry_run { None } else { Some(open(plan, order)?) };
+    let mut outcomes = Vec::new();
+    let result = perform(ui, plan, order, record.as_ref(), &mut outcomes);
+    if !ui.is_for_people() {
+        ui.rows(OUTCOMES, &outcomes)?;
+    }
+    match record {
+        Some(record) => record.end(result),
+        None => result,
+    }
+}
+
+fn open(plan: &Plan, order: &RunOptions<'_>) -> Result<Record, Failure> {
+    let steps = plan.steps.iter().map(|planned| (planned.step.title(), plan.hosts(planned))).collect();
+    let intent = Intent { cluster: &plan.cluster, title: &plan.title, steps, resume_args: &plan.resume_args };
+    Record::open(intent, order.resumes)
+}
+
+fn perform(
+    ui: &Ui,
+    plan: &Plan,
+    order: &RunOptions<'_>,
+    record: Option<&Record>,
+    outcomes: &mut Vec<Outcome>,
+) -> Result<(), Failure> {
+    let story = RunReporter::new(ui, plan);
+    story.plan(plan, record.map(|record| record.journal.id.as_str()));
+    let begin = RunParams {
+        reach: order.hosts.connect_options(),
+        at_ms: record.map_or_else(now_ms, |record| record.journal.began_ms),
+        resumed: order.resumes.is_some(),
+        earlier: record.map(|record| record.earlier.as_slice()).unwrap_or_default(),
+    };
+    let (nodes, connecting): (Vec<_>, _) = (plan.nodes.iter().collect(), Instant::now());
+    let opened = each(&nodes, order.hosts.concurrency(), |node| {
+        HostContext::open(&plan.cluster, node, begin, record.map(|record| &record.holder), &story).map(Mutex::new)
+    });
+    let (mut sites, mut failures) = (Vec::new(), Vec::new());
+    for site in opened {
+        match site {
+            Ok(site) => sites.push(site),
+            Err(failure) => failures.push(failure),
+        }
+    }
+    let out: Vec<_> = failures.iter().filter_map(|failure| failure.host.as_deref().map(str::to_owned)).collect();
+    Failure::of_hosts(ui, failures, plan.nodes.len()).map_err(|mut failure| {
+        if order.resumes.is_none() {
+            failure.hint.get_or_insert_with(|| {
+                format!("nothing was changed: fix these hosts, or exclude them with -x {}", out.join(","))
+            });
+        }
+        failure
+    })?;
+    ui.detail(format!("connected in {:?}", connecting.elapsed()));
+    for planned in &plan.steps {
+        let title = planned.step.title();
+        story.step(&title, planned.on.len());
+        let at_a_time = if planned.step.needs_all_hosts() { planned.on.len() } else { order.hosts.concurrency() };
+        let done = each(&planned.on, at_a_time, |at| {
+            let mut site = sites[*at].lock().unwrap_or_else(PoisonError::into_inner);
+            let (outcome, failure) = run_step(planned, &mut site, order.dry_run);
+            story.outcome(&outcome);
+            let written = record.map_or(Ok(()), |record| record.journal.write(&Entry::Step(outcome.clone())));
+            (outcome, failure.or(written.err()))
+        });
+        story.step_finished();
+        let mut failures = Vec::new();
+        for (outcome, failure) in done {
+            outcomes.push(outcome);
+            failures.extend(failure);
+        }
+        Failure::of_hosts(ui, failures, planned.on.len())?;
+    }
+    Ok(())
+}
+
+/// Runs one step on one host.
+fn run_step(planned: &Planned, site: &mut HostContext<'_>, dry_run: bool) -> (Outcome, Option<Failure>) {
+    let began = Instant::now();
+    let step = planned.step.as_ref();
+    let result = site.check_lock().and_then(|()| match step.done(site)? {
+        Some(why) => Ok((StepResult::Already, why)),
+        None if dry_run => Ok((StepResult::Due, step.dry_run(site)?)),
+        None => Ok((StepResult::Done, step.apply(site)?)),
+    });
+    let failure = result.as_ref().err().map(|failure| {
+        let mut failure = failure.clone().on(&site.node.host);
+        failure.message = format!("{}: {} failed: {}", site.node.host, step.title(), failure.message);
+        failure
+    });
+    let (result, detail) = result.unwrap_or_else(|failure| (StepResult::Failed, failure.message));
+    let took_ms = u64::try_from(began.elapsed().as_millis()).unwrap_or(u64::MAX);
+    (Outcome { step: step.title(), host: site.node.host.clone(), result, detail, took_ms }, failure)
+}

@@ -1,0 +1,220 @@
+//! Release signing keys. A release's manifest is signed with Ed25519 when it is packed, and only releases signed by a
+//! trusted key are installed. A locally generated key is trusted automatically.
+//!
+//! In kq's configuration directory, `release.key` holds the private key and `trusted-keys` has one public key per line.
+
+use crate::output::failure::Failure;
+use ed25519_dalek::{Signature, Signer, SigningKey, VerifyingKey};
+use std::fmt;
+use std::fs::{self, File, OpenOptions};
+use std::io::{self, Read, Write};
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::{Path, PathBuf};
+use std::str::FromStr;
+
+/// A public key, written as 64 hexadecimal digits.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Key([u8; 32]);
+
+impl fmt::Display for Key {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&hex(&self.0))
+    }
+}
+
+impl FromStr for Key {
+    type Err = Failure;
+
+    fn from_str(text: &str) -> Result<Key, Failure> {
+        let bytes = unhex(text).and_then(|bytes| <[u8; 32]>::try_from(bytes).ok());
+        bytes.filter(|bytes| VerifyingKey::from_bytes(bytes).is_ok_and(|key| !key.is_weak())).map(Key).ok_or_else(
+            || {
+                Failure::usage(format!("`{}` is not a valid public key", text.escape_debug()))
+                    .hint("`kq release key` prints one")
+            },
+        )
+    }
+}
+
+/// A user's signing key and trusted keys.
+pub struct Keys {
+    dir: PathBuf,
+}
+
+impl Keys {
+    /// The keys in kq's configuration directory.
+    pub fn own() -> Keys {
+        Keys::in_dir(crate::client::profile::config_home())
+    }
+
+    /// The keys in `dir`.
+    pub fn in_dir(dir: PathBuf) -> Keys {
+        Keys { dir }
+    }
+
+    /// The path of the private key.
+    pub fn secret_path(&self) -> PathBuf {
+        self.dir.join("release.key")
+    }
+
+    fn trusted_path(&self) -> PathBuf {
+        self.dir.join("trusted-keys")
+    }
+
+    /// Returns the public signing key, generating the key pair if necessary, and whether it was generated.
+    ///
+    /// # Errors
+    /// The key file cannot be read or written.
+    pub fn load_or_generate(&self) -> Result<(Key, bool), Failure> {
+        let path = self.secret_path();
+        let made = !path.exists();
+        if made {
+            let failed = |error: io::Error| cannot("write", &path, &error);
+            fs::create_dir_all(&self.dir).map_err(failed)?;
+            let mut seed = [0; 32];
+            File::open("/dev/urandom").and_then(|mut random| random.read_exact(&mut seed)).map_err(failed)?;
+            let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&path).map_err(failed)?;
+            writeln!(file, "{}", hex(&seed)).and_then(|()| file.sync_all()).map_err(failed)?;
+        }
+        let key = Key(self.secret()?.verifying_key().to_bytes());
+        if made {
+            self.trust(key, "made here")?;
+        }
+        Ok((key, made))
+    }
+
+    fn secret(&self) -> Result<SigningKey, Failure> {
+        let path = self.secret_path();
+        let text = kqd::input::read_config(&path).map_err(|error| cannot("read", &path, &error))?;
+        let seed = unhex(text.trim()).and_then(|bytes| <[u8; 32]>::try_from(bytes).ok());
+        seed.map(|seed| SigningKey::from_bytes(&seed)).ok_or_else(|| {
+            Failure::new("KEY", format!("{} is not a valid private key", path.display()))
+                .hint("restore the file, or remove it to generate a new key")
+        })
+    }
+
+    /// Signs `text` and returns the contents of the signature file: the public key and the signature, in hexadecimal.
+    ///
+    /// # Errors
+    /// The private key is missing or invalid.
+    pub fn sign(&self, text: &[u8]) -> Result<String, Failure> {
+        let secret = self.secret()?;
+        Ok(format!("{} {}\n", Key(secret.verifying_key().to_bytes()), hex(&secret.sign(text).to_bytes())))
+    }
+
+    /// Verifies a signature file and returns the trusted key that signed it.
+    ///
+    /// # Errors
+    /// The signature does not match `text`, or the key is not trusted.
+    pub fn verify(&self, text: &[u8], signature: &str) -> Result<Key, Failure> {
+        let wrong = || {
+            Failure::new("SIGNATURE", "the signature does not match this release")
+                .hint("the release was modified after signing: do not use it, and contact its publisher")
+        };
+        let (key, signed) = signature.trim_end().split_once(' ').ok_or_else(wrong)?;
+        let key: Key = key.parse().map_err(|_| wrong())?;
+        let signed = unhex(signed).and_then(|bytes| Signature::from_slice(&bytes).ok()).ok_or_else(wrong)?;
+        let verifying = VerifyingKey::from_bytes(&key.0).map_err(|_| wrong())?;
+        verifying.verify_strict(text, &signed).map_err(|_| wrong())?;
+        if self.trusted()?.iter().any(|(trusted, _)| *trusted == key) {
+            return Ok(key);
+        }
+        Err(Failure::new("UNKNOWN_KEY", format!("the release is signed by an untrusted key: {key}")).hint(format!(
+            "compare it with `kq release key` on the machine that packed the release, then run `kq release \
+                 trust {key}`"
+        )))
+    }
+
+    /// The trusted keys, each with its comment.
+    ///
+    /// # Errors
+    /// The file cannot be read or contains an invalid key.
+    pub fn trusted(&self) -> Result<Vec<(Key, String)>, Failure> {
+        let path = self.trusted_path();
+        let text = match kqd::input::read_config(&path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
+            text => text.map_err(|error| cannot("read", &path, &error))?,
+        };
+        let line = |line: &str| {
+            let (key, remark) = line.split_once(' ').unwrap_or((line, ""));
+            Ok((key.parse()?, remark.trim().to_owned()))
+        };
+        text.lines().map(str::trim).filter(|text| !text.is_empty() && !text.starts_with('#')).map(line).collect()
+    }
+
+    /// Adds a trusted key. Returns false if it was already trusted.
+    ///
+    /// # Errors
+    /// The file cannot be written.
+    pub fn trust(&self, key: Key, remark: &str) -> Result<bool, Failure> {
+        let mut keys = self.trusted()?;
+        if keys.iter().any(|(trusted, _)| *trusted == key) {
+            return Ok(false);
+        }
+        keys.push((key, remark.to_owned()));
+        self.save(&keys).map(|()| true)
+    }
+
+    /// Removes a trusted key. Returns false if it was not trusted.
+    ///
+    /// # Errors
+    /// The file cannot be written.
+    pub fn distrust(&self, key: Key) -> Result<bool, Failure> {
+        let mut keys = self.trusted()?;
+        let before = keys.len();
+        keys.retain(|(trusted, _)| *trusted != key);
+        if keys.len() == before { Ok(false) } else { self.save(&keys).map(|()| true) }
+    }
+
+    fn save(&self, keys: &[(Key, String)]) -> Result<(), Failure> {
+        let path = self.trusted_path();
+        let text: String = keys.iter().map(|(key, remark)| format!("{key} {remark}\n")).collect();
+        let partial = self.dir.join("trusted-keys.partial");
+        let written = fs::create_dir_all(&self.dir)
+            .and_then(|()| fs::write(&partial, text))
+            .and_then(|()| fs::rename(&partial, &path));
+        written.map_err(|error| cannot("write", &path, &error))
+    }
+}
+
+fn cannot(what: &str, path: &Path, error: &io::Error) -> Failure {
+    Failure::new("KEY", format!("cannot {what} {}", path.display())).because(error)
+}
+
+/// Encodes bytes as lower-case hexadecimal.
+pub fn hex(bytes: &[u8]) -> String {
+    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+}
+
+fn unhex(text: &str) -> Option<Vec<u8>> {
+    let digits: Option<Vec<u8>> =
+        text.chars().map(|c| c.to_digit(16).and_then(|digit| u8::try_from(digit).ok())).collect();
+    let digits = digits.filter(|digits| digits.len().is_multiple_of(2))?;
+    Some(digits.chunks_exact(2).map(|pair| pair[0] << 4 | pair[1]).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_signature_holds_for_its_text_and_for_those_who_trust_its_key() {
+        let (here, there) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let (here, there) = (Keys::in_dir(here.path().join("new")), Keys::in_dir(there.path().to_owned()));
+        let (key, made) = here.load_or_generate().unwrap();
+        assert!(made && !here.load_or_generate().unwrap().1);
+        let signature = here.sign(b"text").unwrap();
+        assert_eq!(here.verify(b"text", &signature).unwrap(), key);
+        assert_eq!(here.verify(b"other", &signature).unwrap_err().code, "SIGNATURE");
+        for garbled in ["", "x", &signature[1..], &signature.replace(' ', ""), &signature[..signature.len() - 3]] {
+            assert_eq!(here.verify(b"text", garbled).unwrap_err().code, "SIGNATURE", "{garbled}");
+        }
+        let unknown = there.verify(b"text", &signature).unwrap_err();
+        assert!(unknown.code == "UNKNOWN_KEY" && unknown.hint.unwrap().contains(&format!("trust {key}")));
+        assert!(there.trust(key, "from a friend").unwrap() && !there.trust(key, "again").unwrap());
+        assert_eq!(there.trusted().unwrap(), [(key, "from a friend".to_owned())]);
+        assert_eq!(there.verify(b"text", &signature).unwrap(), key);
+        assert!(there.distrust(key).unwrap() && !there.distrust(key).unwrap());
+        assert!(there.verify(b"text", &signature).is_err());
+    }
+}

@@ -1,0 +1,32 @@
+//! Step: wait until the cluster is healthy.
+
+use crate::fleet::agent::health::Health;
+use crate::fleet::plan::{HostContext, Step};
+use crate::fleet::topology::Role;
+use crate::output::failure::Failure;
+use std::time::Duration;
+
+/// Waits until all brokers are registered and all partitions are fully replicated. Needs to run on only one host.
+pub struct Healthy {
+    /// Maximum time to wait.
+    pub within: Duration,
+}
+
+impl Step for Healthy {
+    fn title(&self) -> String {
+        "Wait until the cluster is healthy".to_owned()
+    }
+
+    fn done(&self, _: &mut HostContext<'_>) -> Result<Option<String>, Failure> {
+        Ok(None)
+    }
+
+    fn apply(&self, site: &mut HostContext<'_>) -> Result<String, Failure> {
+        let brokers: Vec<i32> = site.cluster.nodes.iter().filter(|n| n.is(Role::Broker)).map(|n| n.id).collect();
+        let count = brokers.len();
+        let question = Health { bootstrap: site.cluster.bootstrap(), brokers, within: self.within };
+        let health = site.agent.call(&question)?.health;
+        let controller = health.controller.map(|id| format!(", node {id} leads the quorum")).unwrap_or_default();
+        Ok(format!("{count} brokers, {} partitions{controller}", health.partitions))
+    }
+}

@@ -1,0 +1,63 @@
+//! Hooks that run on the operator's machine around a broker restart, for example to update a load balancer or silence
+//! an alert.
+
+use crate::fleet::plan::HostContext;
+use crate::output::failure::{Failure, Kind};
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+
+/// User-supplied programs to run around each restart.
+#[derive(clap::Args, Clone, Debug, Default)]
+pub struct Hooks {
+    /// Run this program locally before stopping kqd on a host; if it fails, the host is left unchanged. KQ_HOST,
+    /// KQ_NODE and KQ_CLUSTER_NAME identify the host
+    #[arg(long, value_name = "FILE")]
+    pre_hook: Option<PathBuf>,
+    /// Run this program locally after kqd on a host has restarted and caught up
+    #[arg(long, value_name = "FILE")]
+    post_hook: Option<PathBuf>,
+}
+
+impl Hooks {
+    pub(super) fn has_before(&self) -> bool {
+        self.pre_hook.is_some()
+    }
+
+    pub(super) fn before(&self, site: &HostContext<'_>) -> Result<(), Failure> {
+        self.pre_hook.as_deref().map_or(Ok(()), |hook| run(hook, site))
+    }
+
+    pub(super) fn has_after(&self) -> bool {
+        self.post_hook.is_some()
+    }
+
+    pub(super) fn after(&self, site: &HostContext<'_>) -> Result<(), Failure> {
+        self.post_hook.as_deref().map_or(Ok(()), |hook| run(hook, site))
+    }
+}
+
+fn run(hook: &Path, site: &HostContext<'_>) -> Result<(), Failure> {
+    let name = hook.display();
+    site.report(&format!("running {name}"));
+    // A name without a slash would be looked up in PATH.
+    let program = std::path::absolute(hook).unwrap_or_else(|_| hook.to_owned());
+    let ended = Command::new(program)
+        .env("KQ_HOST", &site.node.host)
+        .env("KQ_NODE", site.node.id.to_string())
+        .env("KQ_CLUSTER_NAME", &site.cluster.name)
+        .stdin(Stdio::null())
+        .output()
+        .map_err(|error| {
+            Failure::new("HOOK", format!("cannot run {name}")).because(error).hint("it must be an executable file")
+        })?;
+    if ended.status.success() {
+        return Ok(());
+    }
+    let mut failure = Failure::new("HOOK", format!("{name} failed: {}", ended.status));
+    failure.kind = Kind::Remote;
+    let said = String::from_utf8_lossy(&ended.stderr);
+    Err(match said.trim() {
+        "" => failure,
+        said => failure.because(said),
+    })
+}

@@ -1,0 +1,24 @@
+//! Step: create the cluster's user and directories.
+
+use crate::fleet::agent::service;
+use crate::fleet::plan::{HostContext, Step};
+use crate::output::failure::Failure;
+
+/// Creates the user and directories that are missing.
+pub struct Prepare;
+
+impl Step for Prepare {
+    fn title(&self) -> String {
+        "Prepare user and folders".to_owned()
+    }
+
+    fn done(&self, site: &mut HostContext<'_>) -> Result<Option<String>, Failure> {
+        let missing = site.agent.call(&service::Prepare { place: site.deployment.clone(), dry_run: true })?;
+        Ok(missing.is_empty().then(|| "already present".to_owned()))
+    }
+
+    fn apply(&self, site: &mut HostContext<'_>) -> Result<String, Failure> {
+        let made = site.agent.call(&service::Prepare { place: site.deployment.clone(), dry_run: false })?;
+        Ok(format!("set up {}", made.join(", ")))
+    }
+}

@@ -1,0 +1,57 @@
+//! Step: write each node's `server.properties`, generated from the topology.
+
+use crate::fleet::agent::service::{CONFIG_MODE, Chown, Config};
+use crate::fleet::plan::{HostContext, Step};
+use crate::fleet::sync::put;
+use crate::output::failure::Failure;
+use std::collections::BTreeSet;
+
+/// Writes the configuration file if it has changed.
+pub struct PushConfig;
+
+impl Step for PushConfig {
+    fn title(&self) -> String {
+        "Write the configuration".to_owned()
+    }
+
+    fn done(&self, site: &mut HostContext<'_>) -> Result<Option<String>, Failure> {
+        let there = site.agent.call(&Config(site.deployment.clone()))?;
+        Ok((there.as_deref() == Some(&site.cluster.server_properties(site.node))).then(|| "unchanged".to_owned()))
+    }
+
+    fn dry_run(&self, site: &mut HostContext<'_>) -> Result<String, Failure> {
+        site.planned.config = true;
+        let (before, text) =
+            (site.agent.call(&Config(site.deployment.clone()))?, site.cluster.server_properties(site.node));
+        Ok(before.map(|before| format!("changes {}", differing(&before, &text).join(", "))).unwrap_or_default())
+    }
+
+    fn apply(&self, site: &mut HostContext<'_>) -> Result<String, Failure> {
+        let (path, text) = (site.deployment.config(), site.cluster.server_properties(site.node));
+        let before = site.agent.call(&Config(site.deployment.clone()))?;
+        put(&mut site.agent, &path, text.as_bytes(), CONFIG_MODE)?;
+        site.agent.call(&Chown { place: site.deployment.clone(), path: path.clone() })?;
+        Ok(match before {
+            Some(before) => format!("changed {}", differing(&before, &text).join(", ")),
+            None => path.display().to_string(),
+        })
+    }
+}
+
+/// The names of the settings that differ between two configurations.
+fn differing<'a>(before: &'a str, after: &'a str) -> Vec<&'a str> {
+    let lines = |text: &'a str| text.lines().collect::<BTreeSet<&str>>();
+    let (before, after) = (lines(before), lines(after));
+    let names = before.symmetric_difference(&after).filter_map(|line| line.split_once('=').map(|(name, _)| name));
+    names.collect::<BTreeSet<_>>().into_iter().collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::differing;
+
+    #[test]
+    fn names_of_what_changed() {
+        assert_eq!(differing("# a\na=1\nb=2\nc=3\n", "# b\na=1\nb=3\nd=4\n"), ["b", "c", "d"]);
+    }
+}

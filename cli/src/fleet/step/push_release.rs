@@ -1,0 +1,49 @@
+//! Step: copy a release to every host.
+
+use crate::fleet::plan::{HostContext, Step};
+use crate::fleet::release::{Home, Release};
+use crate::fleet::sync::{Excludes, Item, Options, Outcome, Source};
+use crate::fleet::topology::Topology;
+use crate::output::failure::Failure;
+
+/// Copies the missing files of a release. A new release appears atomically, and the active release does not change.
+pub struct PushRelease {
+    release: Release,
+    source: Source,
+}
+
+impl PushRelease {
+    /// Scans the release for copying to `hosts` hosts.
+    ///
+    /// # Errors
+    /// The release cannot be read.
+    pub fn new(release: Release, cluster: &Topology, hosts: usize) -> Result<PushRelease, Failure> {
+        let to = Home::at(&cluster.global.deploy_dir).release(&release.version.parse()?);
+        let item = Item { from: release.dir.clone(), to };
+        let source = Source::scan(&[item], &Excludes::default(), &Options::default(), hosts)?;
+        Ok(PushRelease { release, source })
+    }
+
+    fn push(&self, site: &mut HostContext<'_>, dry_run: bool) -> Result<Outcome, Failure> {
+        let outcome = self.source.push_atomic(&mut site.agent, &Options { dry_run, ..Options::default() })?;
+        let troubles = self.source.read_failures().into_iter().chain(outcome.failures.iter().cloned());
+        troubles.take(1).try_for_each(Err)?;
+        Ok(outcome)
+    }
+}
+
+impl Step for PushRelease {
+    fn title(&self) -> String {
+        format!("Distribute release {}", self.release.version)
+    }
+
+    fn done(&self, site: &mut HostContext<'_>) -> Result<Option<String>, Failure> {
+        let found = self.push(site, true)?;
+        Ok((found.changed + found.deleted == 0).then(|| format!("{} files unchanged", found.unchanged)))
+    }
+
+    fn apply(&self, site: &mut HostContext<'_>) -> Result<String, Failure> {
+        let done = self.push(site, false)?;
+        Ok(format!("{} files, {:.1} MiB sent", done.changed, done.sent_bytes as f64 / f64::from(1 << 20)))
+    }
+}

@@ -1,0 +1,223 @@
+//! Step: restart kqd. In a rolling restart, a broker is stopped only when that is safe, and the next one only after it
+//! has caught up.
+
+use super::hook::Hooks;
+use super::start::start;
+use super::switch::switch;
+use crate::fleet::agent::inspect::TryConnect;
+use crate::fleet::agent::service::{BAD_CONFIG, Deployment, LastLines, Probe, Ready, Running, Stop};
+use crate::fleet::plan::{HostContext, Step};
+use crate::fleet::topology::{Node, Role};
+use crate::output::failure::{Failure, Kind};
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+/// Selects the nodes to restart.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum RestartPolicy {
+    /// Nodes that have not been restarted since the run began.
+    Once,
+    /// Nodes whose deployed configuration, release or user differs from the running process.
+    Outdated,
+    /// Nodes that are not running the release, including stopped ones.
+    OtherRelease,
+}
+
+/// Prefix of the step's title. The suffix depends on the order of the hosts.
+const TITLE: &str = "Restart kqd";
+/// Interval between checks for a controller majority.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// How long to retry the probe of a broker that is not ready, and to wait for controllers that may be starting.
+const GRACE_PERIOD: Duration = Duration::from_secs(5);
+/// Number of server log lines shown if the broker fails to start.
+const LINES: usize = 20;
+
+/// Restarts kqd.
+pub struct Restart {
+    pub when: RestartPolicy,
+    /// Run the pre-restart and post-restart probes.
+    pub probes: bool,
+    /// The release to activate while kqd is stopped.
+    pub release: Option<String>,
+    /// Timeout for the stop, the start and each probe.
+    pub within: Duration,
+    /// Kill kqd if it does not stop in time.
+    pub force: bool,
+    /// The position in a rolling restart, such as `1/3`, for the title.
+    pub position: Option<String>,
+    pub hooks: Hooks,
+}
+
+impl Restart {
+    fn is_due(&self, site: &HostContext<'_>, running: &Running) -> bool {
+        match self.when {
+            _ if self.release.is_some() && running.release != self.release => true,
+            RestartPolicy::Once => running.uptime_ms >= site.run_age_ms(),
+            RestartPolicy::Outdated => running.outdated.is_some(),
+            RestartPolicy::OtherRelease => false,
+        }
+    }
+
+    /// Whether this run restarted the node but was interrupted before running the post-hook.
+    fn owes_hook(&self, site: &HostContext<'_>, running: &Running) -> bool {
+        let is_new = running.uptime_ms < site.run_age_ms();
+        self.hooks.has_after() && site.resumed && is_new && !site.completed_earlier(TITLE)
+    }
+
+    /// Only brokers have replicas that must catch up.
+    fn probe(&self, site: &mut HostContext<'_>, probe: fn(&Deployment, Duration) -> Probe) -> Result<(), Failure> {
+        if self.probes && site.node.is(Role::Broker) {
+            let question = probe(&site.deployment, self.within);
+            site.agent.call(&question)?;
+        }
+        Ok(())
+    }
+
+    /// Waits until the other controllers that are reachable from this host form a majority without this node.
+    fn wait_for_quorum(&self, site: &mut HostContext<'_>) -> Result<(), Failure> {
+        let is_other = |node: &&Node| node.is(Role::Controller) && node.id != site.node.id;
+        let others = site.cluster.nodes.iter().filter(is_other);
+        let doors: Vec<(String, u16)> = others.map(|node| (node.address.clone(), node.controller_port)).collect();
+        if !self.probes || !site.node.is(Role::Controller) || doors.is_empty() {
+            return Ok(());
+        }
+        let (all, began) = (doors.len() + 1, Instant::now());
+        loop {
+            let there = site.agent.call(&TryConnect(doors.clone()))?.iter().filter(|closed| closed.is_none()).count();
+            // Also proceed if all others are up, since no more can be started, or if there is no majority to lose.
+            if there > all / 2 || there == all - 1 || (there < all / 2 && began.elapsed() > GRACE_PERIOD) {
+                return Ok(());
+            }
+            if began.elapsed() > self.within.max(GRACE_PERIOD) {
+                let message =
+                    format!("stopping this node would leave {there} of {all} controllers, which is not a majority");
+                let failure = Failure { kind: Kind::TimedOut, ..Failure::new("PROBE", message) };
+                return Err(failure.hint("`kq cluster status` shows which controllers are down; start them first"));
+            }
+            sleep(POLL_INTERVAL);
+        }
+    }
+
+    /// Waits until the node is safe to stop. A broker that is not ready, for example after a failed upgrade, is not
+    /// waited for, because its probe may never succeed. Returns true if the probe succeeded and can be repeated.
+    fn probe_before(&self, site: &mut HostContext<'_>) -> Result<bool, Failure> {
+        // A broker's probe already covers the voters that are also brokers.
+        let is_other = |node: &&Node| node.is(Role::Controller) && node.id != site.node.id;
+        let all_told =
+            site.node.is(Role::Broker) && site.cluster.nodes.iter().filter(is_other).all(|n| n.is(Role::Broker));
+        let question = Ready { place: site.deployment.clone(), within: Duration::ZERO };
+        let mut asked = false;
+        let patience = |place: &Deployment, within: Duration| Probe::before(place, within.min(GRACE_PERIOD));
+        match site.agent.call(&question) {
+            Ok(_) => {
+                self.probe(site, Probe::before)?;
+                asked = self.probes && site.node.is(Role::Broker);
+                if all_told {
+                    return Ok(asked);
+                }
+            }
+            // kqd would not start again with this configuration.
+            Err(failure) if failure.code == BAD_CONFIG => return Err(failure),
+            Err(_) if self.probe(site, patience).is_err() => site.report("not serving clients"),
+            Err(_) => {}
+        }
+        self.wait_for_quorum(site).map(|()| asked)
+    }
+}
+
+impl Step for Restart {
+    fn title(&self) -> String {
+        let release = self.release.as_ref().map(|release| format!(" with release {release}")).unwrap_or_default();
+        let place = self.position.as_ref().map(|place| format!(" ({place})")).unwrap_or_default();
+        format!("{TITLE}{release}{place}")
+    }
+
+    fn done(&self, site: &mut HostContext<'_>) -> Result<Option<String>, Failure> {
+        let state = site.state()?;
+        let Some(running) = state.running else {
+            // kqd was stopped deliberately, unless a run was interrupted between stopping and starting it.
+            let leave = self.when == RestartPolicy::Outdated && !site.resumed && !state.restarting;
+            return Ok(leave.then(|| "not running; left stopped".to_owned()));
+        };
+        let is_in_place = self.release.is_none() || self.release == state.release;
+        if self.is_due(site, &running) || self.owes_hook(site, &running) || !is_in_place {
+            return Ok(None);
+        }
+        self.probe(site, Probe::after)?;
+        Ok(Some(match self.when {
+            RestartPolicy::Once => format!("already restarted (pid {})", running.pid),
+            RestartPolicy::Outdated => "no restart needed".to_owned(),
+            RestartPolicy::OtherRelease => format!("already running this release (pid {})", running.pid),
+        }))
+    }
+
+    /// When all nodes restart at once, the cluster has no controller until enough of them are back.
+    fn needs_all_hosts(&self) -> bool {
+        !self.probes && self.position.is_none()
+    }
+
+    fn dry_run(&self, site: &mut HostContext<'_>) -> Result<String, Failure> {
+        site.planned.release = self.release.clone();
+        let state = site.state()?;
+        state.require_deployed(&site.deployment)?;
+        if state.running.is_some_and(|running| self.is_due(site, &running)) {
+            self.probe_before(site)?;
+        }
+        Ok(String::new())
+    }
+
+    fn apply(&self, site: &mut HostContext<'_>) -> Result<String, Failure> {
+        let state = site.state()?;
+        let running = state.running;
+        if let Some(running) = running.as_ref().filter(|running| !self.is_due(site, running)) {
+            if let Some(version) = self.release.as_ref().filter(|release| state.release.as_ref() != Some(*release)) {
+                // kqd already runs this release, but another one is active for the next start.
+                switch(site, version)?;
+            }
+            self.probe(site, Probe::after)?;
+            self.hooks.after(site)?;
+            return Ok(format!("already restarted (pid {})", running.pid));
+        }
+        if running.is_some() {
+            let mut probe = self.probe_before(site)?;
+            if self.hooks.has_before() {
+                self.hooks.before(site)?;
+                // The hook may have taken a long time.
+                probe = self.probe_before(site)?;
+            }
+            // If kq was suspended, another run may have taken the lock.
+            site.check_lock()?;
+            site.report("safe to stop; stopping");
+            let (place, within, force) = (site.deployment.clone(), self.within, self.force);
+            let stop = Stop { place, within, force, probe, returns: true };
+            site.agent.call(&stop)?;
+        }
+        if let Some(version) = &self.release {
+            switch(site, version)?;
+        }
+        self.start_and_catch_up(site).map_err(|failure| with_log(site, failure))
+    }
+}
+
+impl Restart {
+    fn start_and_catch_up(&self, site: &mut HostContext<'_>) -> Result<String, Failure> {
+        let started = start(site, self.within)?;
+        site.report("started; catching up");
+        self.probe(site, Probe::after)?;
+        self.hooks.after(site)?;
+        Ok(started)
+    }
+}
+
+/// Adds the last lines of the server log to a failure.
+fn with_log(site: &mut HostContext<'_>, failure: Failure) -> Failure {
+    let question = LastLines { place: site.deployment.clone(), count: LINES };
+    // If the host is unreachable, the original failure is enough.
+    match site.agent.call(&question) {
+        Ok(lines) if !lines.is_empty() => {
+            let log = site.deployment.log_dir.join("server.log");
+            failure.because(format!("{} ends with\n    {}", log.display(), lines.join("\n    ")))
+        }
+        _ => failure,
+    }
+}

@@ -1,0 +1,27 @@
+//! Step: install the systemd unit. Hosts without systemd use kq's supervisor, which needs no setup.
+
+use crate::fleet::agent::service::Install;
+use crate::fleet::plan::{HostContext, Step};
+use crate::output::failure::Failure;
+
+/// Registers kqd with the host's service manager.
+pub struct Service;
+
+impl Step for Service {
+    fn title(&self) -> String {
+        "Set up the service".to_owned()
+    }
+
+    fn done(&self, site: &mut HostContext<'_>) -> Result<Option<String>, Failure> {
+        if !site.deployment.systemd {
+            return Ok(Some("no systemd: kq supervises kqd".to_owned()));
+        }
+        let due = site.agent.call(&Install { place: site.deployment.clone(), dry_run: true })?;
+        Ok((!due).then(|| "the unit is up to date".to_owned()))
+    }
+
+    fn apply(&self, site: &mut HostContext<'_>) -> Result<String, Failure> {
+        site.agent.call(&Install { place: site.deployment.clone(), dry_run: false })?;
+        Ok("kqd.service".to_owned())
+    }
+}

@@ -1,0 +1,42 @@
+//! Step: stop kqd gracefully.
+
+use crate::fleet::agent::service;
+use crate::fleet::plan::{HostContext, Step};
+use crate::output::failure::Failure;
+use std::time::Duration;
+
+/// Stops kqd and waits for it to exit.
+pub struct Stop {
+    /// Maximum time to wait.
+    pub within: Duration,
+    /// Kill kqd if it does not stop in time.
+    pub force: bool,
+    /// Skip a kqd that is already running this release.
+    pub unless: Option<String>,
+}
+
+impl Step for Stop {
+    fn title(&self) -> String {
+        "Stop kqd".to_owned()
+    }
+
+    fn done(&self, site: &mut HostContext<'_>) -> Result<Option<String>, Failure> {
+        let state = site.state()?;
+        let release = state.running.as_ref().and_then(|running| running.release.as_ref());
+        if let Some(release) = release.filter(|release| self.unless.as_ref() == Some(release)) {
+            return Ok(Some(format!("already running {release}")));
+        }
+        Ok((state.running.is_none() && !state.kept && !state.restarting).then(|| "not running".to_owned()))
+    }
+
+    fn dry_run(&self, site: &mut HostContext<'_>) -> Result<String, Failure> {
+        site.planned.stopped = true;
+        Ok(String::new())
+    }
+
+    fn apply(&self, site: &mut HostContext<'_>) -> Result<String, Failure> {
+        let (place, within, force) = (site.deployment.clone(), self.within, self.force);
+        let killed = site.agent.call(&service::Stop { place, within, force, probe: false, returns: false })?;
+        Ok(if killed { "killed: the next start runs log recovery" } else { "stopped cleanly" }.to_owned())
+    }
+}

@@ -1,0 +1,52 @@
+//! Creates a directory atomically by staging it as `NAME.partial` next to its destination. An existing directory is
+//! repaired in place instead. Uses the same lock as local installations on the host.
+
+use super::replace::io_failure;
+use crate::output::failure::Failure;
+use std::fs::{self, File, TryLockError};
+use std::io;
+use std::path::{Path, PathBuf};
+
+/// A directory that is being staged.
+pub struct StagedDir {
+    /// The final path.
+    pub place: PathBuf,
+    partial: PathBuf,
+    folder: File,
+}
+
+impl StagedDir {
+    /// Locks the parent directory against concurrent installations.
+    pub fn begin(place: &Path) -> Result<StagedDir, Failure> {
+        let above = place.parent().unwrap_or(Path::new("/"));
+        let opened = fs::create_dir_all(above).and_then(|()| File::open(above));
+        let folder = opened.map_err(|error| io_failure(place, &error))?;
+        match folder.try_lock() {
+            Err(TryLockError::WouldBlock) => {
+                let message = format!("another installation into {} is in progress", above.display());
+                return Err(Failure::new("LOCKED", message)
+                    .hint("try again when it has finished; check with `kq ps` and `ps aux`"));
+            }
+            Err(TryLockError::Error(error)) => return Err(io_failure(above, &error)),
+            Ok(()) => {}
+        }
+        let mut partial = place.as_os_str().to_owned();
+        partial.push(".partial");
+        Ok(StagedDir { place: place.to_owned(), partial: partial.into(), folder })
+    }
+
+    /// Rewrites a path under the destination to its staging path.
+    pub fn redirect(&self, path: &mut PathBuf) {
+        if let Ok(below) = path.strip_prefix(&self.place) {
+            // Joining an empty path would add a trailing slash.
+            let whole = below.as_os_str().is_empty();
+            *path = if whole { self.partial.clone() } else { self.partial.join(below) };
+        }
+    }
+
+    /// Renames the completed directory into place.
+    pub fn place(&self) -> io::Result<()> {
+        fs::rename(&self.partial, &self.place)?;
+        self.folder.sync_all()
+    }
+}

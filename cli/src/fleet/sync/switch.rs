@@ -1,0 +1,25 @@
+//! Switches the active release on a host.
+
+use crate::fleet::agent::{AgentRequest, Link};
+use crate::fleet::release::{Home, Version};
+use crate::output::failure::Failure;
+use serde::{Deserialize, Serialize};
+use std::path::PathBuf;
+
+/// Request: point `current` at this release. Returns whether it changed. A running kqd is not affected.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Switch {
+    /// `deploy_dir`.
+    pub dir: PathBuf,
+    /// Must be installed in `dir`.
+    pub version: Version,
+}
+
+impl AgentRequest for Switch {
+    const NAME: &'static str = "switch";
+    type Response = bool;
+
+    fn handle(self, _: &mut Link) -> Result<bool, Failure> {
+        Home::at(self.dir).switch(&self.version)
+    }
+}

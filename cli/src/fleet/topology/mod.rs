@@ -1,0 +1,181 @@
+//! `cluster.toml`: the nodes of a cluster and their shared settings. It is the source of truth from which host
+//! configurations are generated. A node's own settings override `[server]`, which overrides kqd's defaults.
+
+mod read;
+mod render;
+mod select;
+#[cfg(test)]
+mod tests;
+
+pub use render::cluster_of;
+pub use select::{HostArgs, Target};
+
+use crate::output::failure::Failure;
+use kq::config::Entry;
+use std::path::{Path, PathBuf};
+
+/// The default name of the topology file.
+pub const FILE: &str = "cluster.toml";
+/// The default directory of `server.log` on hosts.
+pub const LOG_DIR: &str = "/var/log/kq";
+
+/// A parsed topology file.
+#[derive(Clone, Debug)]
+pub struct Topology {
+    /// The file it was read from.
+    pub path: PathBuf,
+    /// `cluster.name`: the name used by kq, which must be typed to confirm destroying the cluster.
+    pub name: String,
+    /// `cluster.version`: the release that the hosts should run. Defaults to the active release.
+    pub version: Option<String>,
+    pub global: Global,
+    /// The nodes, in file order.
+    pub nodes: Vec<Node>,
+}
+
+/// Settings shared by all hosts.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Global {
+    /// The user that kqd runs as. Defaults to the login user.
+    pub user: Option<String>,
+    /// Holds `releases/VERSION`, `current` and `config/server.properties`.
+    pub deploy_dir: PathBuf,
+    /// The default `log.dirs`.
+    pub data_dirs: Vec<PathBuf>,
+    /// The directory of `server.log`.
+    pub log_dir: PathBuf,
+    pub service: Service,
+}
+
+/// The service manager that keeps kqd running on a host.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Service {
+    /// systemd if the host uses it, otherwise kq's supervisor.
+    #[default]
+    Auto,
+    /// A systemd unit.
+    Systemd,
+    /// A detached process under kq's supervisor.
+    #[serde(alias = "none")]
+    Process,
+}
+
+/// A node's role, as in `process.roles`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Deserialize, clap::ValueEnum)]
+#[serde(rename_all = "lowercase")]
+pub enum Role {
+    /// Stores partitions and serves clients.
+    Broker,
+    /// Votes in the metadata quorum.
+    Controller,
+}
+
+/// One machine and its kqd.
+#[derive(Clone, Debug)]
+pub struct Node {
+    /// `node.id`.
+    pub id: i32,
+    /// The ssh destination, or `local` for this machine.
+    pub host: String,
+    /// `broker.rack`.
+    pub rack: Option<String>,
+    /// The roles, in file order.
+    pub roles: Vec<Role>,
+    /// The hostname or IP address that other nodes connect to.
+    pub address: String,
+    /// The client port.
+    pub port: u16,
+    /// The `HOST:PORT` advertised to clients. Defaults to [`Node::address`] and the client port.
+    pub advertised: String,
+    /// The line number and value of the client `listeners`. By default kqd listens on all interfaces.
+    listeners: Option<(usize, String)>,
+    /// The port of the metadata quorum.
+    pub controller_port: u16,
+    /// `log.dirs`.
+    pub data_dirs: Vec<PathBuf>,
+    /// The merged `[server]` and node settings, each with its line number.
+    settings: Vec<Entry>,
+}
+
+impl Node {
+    /// The port of each of the node's roles.
+    pub fn ports(&self) -> impl Iterator<Item = (Role, u16)> {
+        let roles = [(Role::Broker, self.port), (Role::Controller, self.controller_port)];
+        roles.into_iter().filter(|(role, _)| self.is(*role))
+    }
+
+    /// Whether the node has `role`.
+    pub fn is(&self, role: Role) -> bool {
+        self.roles.contains(&role)
+    }
+}
+
+impl Topology {
+    /// Loads the topology. Uses the flag, else the named cluster's profile or `~/.config/kq/clusters/NAME.toml`, else
+    /// `KQ_TOPOLOGY`, else `./cluster.toml`.
+    ///
+    /// # Errors
+    /// A usage failure with the file, the line and the problem.
+    pub fn load(flag: Option<&Path>, cluster: Option<&str>) -> Result<Topology, Failure> {
+        let path = find(flag, cluster)?;
+        let text = kqd::input::read_config(&path).map_err(|error| {
+            Failure::usage(format!("cannot read {}", path.display()))
+                .because(error)
+                .hint("create one with `kq cluster init`")
+        })?;
+        read::read(&path, &text)
+    }
+
+    /// Parses `text` as the contents of the file at `path`.
+    ///
+    /// # Errors
+    /// As for [`Topology::load`].
+    pub fn read(path: &Path, text: &str) -> Result<Topology, Failure> {
+        read::read(path, text)
+    }
+
+    /// The node on `host`.
+    pub fn node(&self, host: &str) -> Option<&Node> {
+        self.nodes.iter().find(|node| node.host == host)
+    }
+
+    /// Like [`Topology::node`], but fails if there is none.
+    ///
+    /// # Errors
+    /// The host is not part of the cluster.
+    pub fn member(&self, host: &str) -> Result<&Node, Failure> {
+        self.node(host).ok_or_else(|| {
+            Failure::usage(format!("{host} is not a host of cluster {}", self.name))
+                .hint(format!("its hosts are listed in {}", self.path.display()))
+        })
+    }
+
+    /// The bootstrap servers: the advertised addresses of all brokers.
+    pub fn bootstrap(&self) -> String {
+        let brokers = self.nodes.iter().filter(|node| node.is(Role::Broker));
+        brokers.map(|node| node.advertised.as_str()).collect::<Vec<_>>().join(",")
+    }
+}
+
+fn find(flag: Option<&Path>, cluster: Option<&str>) -> Result<PathBuf, Failure> {
+    if let Some(path) = flag {
+        return Ok(path.to_owned());
+    }
+    if let Some(cluster) = cluster {
+        let mut profiles = crate::client::profile::Profiles::load()?.profiles;
+        let known = profiles.remove(cluster).and_then(|profile| profile.topology);
+        return Ok(known.unwrap_or_else(|| {
+            crate::client::profile::config_home().join("clusters").join(format!("{cluster}.toml"))
+        }));
+    }
+    if let Some(path) = std::env::var_os("KQ_TOPOLOGY").filter(|path| !path.is_empty()) {
+        return Ok(path.into());
+    }
+    let here = PathBuf::from(FILE);
+    match here.exists() {
+        true => Ok(here),
+        false => Err(Failure::usage(format!("there is no {FILE} in the current directory"))
+            .hint("create one with `kq cluster init --hosts a,b,c`, or give its path with --topology or KQ_TOPOLOGY")),
+    }
+}

@@ -1,0 +1,345 @@
+//! Parses and validates a [`Topology`]. Errors give the file and line, or both lines for a conflict.
+
+use super::{Global, Node, Role, Service, Topology};
+use crate::output::failure::Failure;
+use kq::config::text::LineIndex;
+use kq::config::{BrokerSettings, Entry, excerpt};
+use serde::Deserialize;
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use toml::{Spanned, Value};
+
+type Settings = BTreeMap<String, Spanned<Value>>;
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct File {
+    cluster: ClusterTable,
+    #[serde(default)]
+    global: GlobalTable,
+    #[serde(default)]
+    server: Settings,
+    nodes: Vec<Spanned<NodeTable>>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct ClusterTable {
+    name: Spanned<String>,
+    version: Option<String>,
+    id: Option<Spanned<String>>,
+}
+
+#[derive(Deserialize, Default)]
+#[serde(deny_unknown_fields)]
+struct GlobalTable {
+    user: Option<String>,
+    deploy_dir: Option<Spanned<PathBuf>>,
+    data_dirs: Option<Spanned<Vec<PathBuf>>>,
+    log_dir: Option<Spanned<PathBuf>>,
+    #[serde(default)]
+    service: Service,
+    port: Option<u16>,
+    controller_port: Option<u16>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct NodeTable {
+    id: Spanned<i32>,
+    host: Spanned<String>,
+    rack: Option<String>,
+    roles: Option<Spanned<Vec<Role>>>,
+    address: Option<String>,
+    advertised: Option<Spanned<String>>,
+    listeners: Option<Spanned<Vec<String>>>,
+    port: Option<Spanned<u16>>,
+    controller_port: Option<Spanned<u16>>,
+    data_dirs: Option<Spanned<Vec<PathBuf>>>,
+    #[serde(default)]
+    server: Settings,
+}
+
+/// The file being parsed, for locating errors.
+struct Source<'a> {
+    path: &'a Path,
+    lines: LineIndex,
+}
+
+impl Source<'_> {
+    fn line(&self, at: usize) -> usize {
+        self.lines.line_of(at)
+    }
+
+    fn error(&self, line: usize, what: impl std::fmt::Display) -> Failure {
+        Failure { code: "TOPOLOGY".into(), ..Failure::usage(format!("{}:{line}: {what}", self.path.display())) }
+    }
+
+    fn absolute(&self, paths: &Spanned<Vec<PathBuf>>) -> Result<(), Failure> {
+        let line = self.line(paths.span().start);
+        if paths.get_ref().is_empty() {
+            return Err(self.error(line, "at least one directory is required"));
+        }
+        match paths.get_ref().iter().find(|path| !path.is_absolute()) {
+            None => Ok(()),
+            Some(path) => Err(self.error(line, format!("`{}` is not an absolute path", path.display()))),
+        }
+    }
+
+    fn directory(&self, given: Option<Spanned<PathBuf>>, default: &str) -> Result<PathBuf, Failure> {
+        let Some(given) = given else { return Ok(PathBuf::from(default)) };
+        let span = given.span();
+        let path = given.into_inner();
+        self.absolute(&Spanned::new(span, vec![path.clone()]))?;
+        Ok(path)
+    }
+}
+
+/// Parses `text`, the contents of the file at `path`.
+pub fn read(path: &Path, text: &str) -> Result<Topology, Failure> {
+    let source = Source { path, lines: LineIndex::new(text) };
+    let file: File = toml::from_str(text).map_err(|error| {
+        let line = source.line(error.span().map_or(0, |span| span.start));
+        source
+            .error(line, excerpt(error.message().trim()))
+            .hint("`kq cluster init --help` describes the topology format")
+    })?;
+    let name = file.cluster.name;
+    if name.get_ref().is_empty() || !name.get_ref().chars().all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c)) {
+        let line = source.line(name.span().start);
+        return Err(source.error(line, "a cluster name may only contain letters, digits, `-`, `_` and `.`"));
+    }
+    if let Some(id) = file.cluster.id.filter(|id| id.get_ref() != "auto") {
+        let what =
+            format!("cannot set the cluster id to `{}`: the nodes generate it on their first start", id.get_ref());
+        return Err(source.error(source.line(id.span().start), what).hint("set id = \"auto\", or remove the line"));
+    }
+    let global = file.global;
+    if let Some(dirs) = &global.data_dirs {
+        source.absolute(dirs)?;
+    }
+    let data_dirs = global.data_dirs.map_or_else(|| vec!["/var/lib/kq".into()], Spanned::into_inner);
+    let (port, controller_port) = (global.port.unwrap_or(9092), global.controller_port.unwrap_or(9093));
+    let mut topology = Topology {
+        path: path.to_owned(),
+        name: name.into_inner(),
+        version: file.cluster.version,
+        global: Global {
+            user: global.user,
+            deploy_dir: source.directory(global.deploy_dir, "/opt/kq")?,
+            data_dirs: data_dirs.clone(),
+            log_dir: source.directory(global.log_dir, super::LOG_DIR)?,
+            service: global.service,
+        },
+        nodes: Vec::with_capacity(file.nodes.len()),
+    };
+    check_duplicates(&source, &file.nodes)?;
+    let shared = entries(&source, &file.server)?;
+    let lines: Vec<usize> = file.nodes.iter().map(|node| source.line(node.get_ref().host.span().start)).collect();
+    for table in file.nodes {
+        topology.nodes.push(node(&source, table, &shared, &data_dirs, port, controller_port)?);
+    }
+    check_addresses(&source, &topology, &lines)?;
+    check_cluster(&source, &topology)?;
+    Ok(topology)
+}
+
+/// Rejects duplicate node ids and hosts, citing the line of the first occurrence.
+fn check_duplicates(source: &Source<'_>, nodes: &[Spanned<NodeTable>]) -> Result<(), Failure> {
+    let mut ids: BTreeMap<i32, usize> = BTreeMap::new();
+    let mut hosts: BTreeMap<&str, usize> = BTreeMap::new();
+    for node in nodes.iter().map(Spanned::get_ref) {
+        let (id, host) = (*node.id.get_ref(), node.host.get_ref().as_str());
+        let (id_line, host_line) = (source.line(node.id.span().start), source.line(node.host.span().start));
+        if let Some(first) = ids.insert(id, id_line) {
+            return Err(source
+                .error(id_line, format!("id {id} is already used by the node on line {first}"))
+                .hint("every node needs a unique, permanent id"));
+        }
+        if let Some(first) = hosts.insert(host, host_line) {
+            return Err(source
+                .error(host_line, format!("host {host} is already listed on line {first}"))
+                .hint("use one node per host: nodes on the same host would fail together"));
+        }
+    }
+    Ok(())
+}
+
+/// Rejects nodes with the same address and port, such as two names for one machine.
+fn check_addresses(source: &Source<'_>, topology: &Topology, lines: &[usize]) -> Result<(), Failure> {
+    let mut taken: BTreeMap<(&str, u16), usize> = BTreeMap::new();
+    for (node, line) in topology.nodes.iter().zip(lines) {
+        for (_, port) in node.ports() {
+            if let Some(first) = taken.insert((&node.address, port), *line) {
+                let what = format!("{}:{port} is already used by the node on line {first}", node.address);
+                return Err(source
+                    .error(*line, what)
+                    .hint("use one node per machine: nodes on the same machine would fail together"));
+            }
+        }
+    }
+    Ok(())
+}
+
+fn node(
+    source: &Source<'_>,
+    table: Spanned<NodeTable>,
+    shared: &[Entry],
+    data_dirs: &[PathBuf],
+    port: u16,
+    controller_port: u16,
+) -> Result<Node, Failure> {
+    let line = source.line(table.span().start);
+    let table = table.into_inner();
+    let roles = table.roles.map_or_else(|| vec![Role::Broker, Role::Controller], Spanned::into_inner);
+    if roles.is_empty() || (roles.len() == 2 && roles[0] == roles[1]) || roles.len() > 2 {
+        return Err(source.error(line, "roles must be \"broker\", \"controller\", or both"));
+    }
+    if let Some(dirs) = &table.data_dirs {
+        source.absolute(dirs)?;
+    }
+    let ports = (table.port.as_ref().map(Spanned::get_ref), table.controller_port.as_ref().map(Spanned::get_ref));
+    let (port, controller_port) = (*ports.0.unwrap_or(&port), *ports.1.unwrap_or(&controller_port));
+    let (port, listeners) = match table.listeners {
+        None => (port, None),
+        Some(own) => {
+            let at = source.line(own.span().start);
+            if let Some(port) = &table.port {
+                let what = format!("listeners conflicts with port on line {}", source.line(port.span().start));
+                return Err(source.error(at, what).hint("remove `port`"));
+            }
+            let port = own.get_ref().first().and_then(|first| first.rsplit_once(':')?.1.parse().ok());
+            let port = port.ok_or_else(|| {
+                source
+                    .error(at, "at least one listener with a port is required")
+                    .hint("listeners = [\"PLAINTEXT://10.0.0.1:9092\"]")
+            })?;
+            (port, Some((at, own.into_inner().join(","))))
+        }
+    };
+    if port == controller_port {
+        let at = table.port.as_ref().or(table.controller_port.as_ref()).map_or(line, |p| source.line(p.span().start));
+        let what =
+            format!("port {port} is both the client port and the controller port of node {}", table.id.get_ref());
+        return Err(source.error(at, what).hint("port and controller_port must differ"));
+    }
+    let mut settings = shared.to_vec();
+    for own in entries(source, &table.server)? {
+        settings.retain(|entry| entry.key != own.key);
+        settings.push(own);
+    }
+    let host = table.host.into_inner();
+    let address = table.address.unwrap_or_else(|| plain_name(&host));
+    let advertised = match table.advertised {
+        None => format!("{address}:{port}"),
+        Some(told) if told.get_ref().rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok()) => {
+            told.into_inner()
+        }
+        Some(told) => {
+            let what = format!("`{}` is not a valid advertised address", told.get_ref());
+            return Err(source.error(source.line(told.span().start), what).hint("use the form NAME:PORT"));
+        }
+    };
+    Ok(Node {
+        id: table.id.into_inner(),
+        address,
+        advertised,
+        listeners,
+        host,
+        rack: table.rack,
+        roles,
+        port,
+        controller_port,
+        data_dirs: table.data_dirs.map_or_else(|| data_dirs.to_vec(), Spanned::into_inner),
+        settings,
+    })
+}
+
+/// The hostname in an ssh destination (`user@name`, `ssh://user@name:22`).
+fn plain_name(host: &str) -> String {
+    if host == "local" {
+        return "127.0.0.1".to_owned();
+    }
+    let host = host.strip_prefix("ssh://").unwrap_or(host);
+    let host = host.rsplit_once('@').map_or(host, |(_, host)| host);
+    host.split(':').next().unwrap_or(host).to_owned()
+}
+
+/// Converts a table of Kafka settings to configuration entries.
+fn entries(source: &Source<'_>, settings: &Settings) -> Result<Vec<Entry>, Failure> {
+    /// Settings that are derived from the topology, each with the fields that determine it.
+    const DECIDED: [(&str, &str); 9] = [
+        ("node.id", "id"),
+        ("broker.id", "id"),
+        ("process.roles", "roles"),
+        ("listeners", "address and port"),
+        ("advertised.listeners", "address and port"),
+        ("controller.quorum.voters", "the nodes' roles"),
+        ("broker.rack", "rack"),
+        ("log.dirs", "data_dirs"),
+        ("server.log.dir", "log_dir"),
+    ];
+    let mut entries = Vec::new();
+    for (key, value) in settings {
+        let line = source.line(value.span().start);
+        if let Some((_, by)) = DECIDED.iter().find(|(name, _)| name == key) {
+            return Err(source.error(line, format!("{key} is set by {by}")).hint("remove this setting"));
+        }
+        let value = text(value.get_ref()).ok_or_else(|| {
+            source
+                .error(line, format!("{key} has an unsupported value type"))
+                .hint("setting names that contain dots must be quoted")
+        })?;
+        entries.push(Entry { line, key: key.clone(), value });
+    }
+    Ok(entries)
+}
+
+fn text(value: &Value) -> Option<String> {
+    match value {
+        Value::String(text) => Some(text.clone()),
+        Value::Integer(number) => Some(number.to_string()),
+        Value::Float(number) => Some(number.to_string()),
+        Value::Boolean(yes) => Some(yes.to_string()),
+        Value::Array(items) => items.iter().map(text).collect::<Option<Vec<_>>>().map(|items| items.join(",")),
+        Value::Datetime(_) | Value::Table(_) => None,
+    }
+}
+
+/// Checks that need the whole topology. Each node's configuration is validated with kqd's own parser.
+fn check_cluster(source: &Source<'_>, topology: &Topology) -> Result<(), Failure> {
+    let brokers = topology.nodes.iter().filter(|node| node.is(Role::Broker)).count();
+    if brokers == 0 || !topology.nodes.iter().any(|node| node.is(Role::Controller)) {
+        return Err(source.error(1, "the cluster needs at least one broker and one controller"));
+    }
+    for node in &topology.nodes {
+        let entries = topology.entries(node);
+        let (settings, _) = BrokerSettings::load(&entries).map_err(|error| {
+            let line = error.line.filter(|line| *line > 0).unwrap_or(1);
+            let failure = source.error(line, format!("node {} ({}): {}", node.id, node.host, error.message));
+            match error.hint {
+                Some(hint) => failure.hint(hint),
+                None => failure,
+            }
+        })?;
+        let count = |name: &str| settings.value(name).and_then(|text| text.trim().parse::<usize>().ok()).unwrap_or(0);
+        let given = |name: &str| entries.iter().find(|entry| entry.key == name);
+        for name in ["default.replication.factor", "min.insync.replicas", "offsets.topic.replication.factor"] {
+            let wanted = count(name);
+            let Some(entry) = given(name).filter(|_| wanted > brokers) else { continue };
+            let what = format!("{name} = {wanted}, but there are only {brokers} brokers");
+            return Err(source.error(entry.line, what).hint("add brokers, or lower the value"));
+        }
+        let (copies, in_sync) = ("default.replication.factor", "min.insync.replicas");
+        if let (Some(less), Some(more)) = (given(copies), given(in_sync))
+            && count(in_sync) > count(copies)
+        {
+            let what =
+                format!("{in_sync} = {} exceeds {copies} = {} on line {}", count(in_sync), count(copies), less.line);
+            return Err(source
+                .error(more.line, what)
+                .hint("topics would reject acks=all: lower min.insync.replicas or raise the replication factor"));
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,176 @@
+//! Host selection: all hosts of the topology, filtered by `-N`, `-R` and `-x`.
+
+use super::{Node, Role, Topology};
+use crate::fleet::host::ConnectOptions;
+use crate::output::failure::Failure;
+use crate::time::parse_duration;
+use std::path::PathBuf;
+use std::time::Duration;
+
+/// Flags shared by all commands that operate on hosts.
+#[derive(clap::Args, Clone, Debug, Default)]
+pub struct HostArgs {
+    /// Only these hosts or node ids: `kq1,kq3`, `kq[1-3]`, `id=2`; names not in the topology are used as ssh
+    /// destinations
+    #[arg(short = 'N', long = "node", value_name = "HOSTS", help_heading = "Hosts")]
+    pub nodes: Vec<String>,
+    /// Only nodes with this role
+    #[arg(short = 'R', long = "role", value_name = "ROLE", value_enum, help_heading = "Hosts")]
+    pub role: Option<Role>,
+    /// Exclude these hosts or node ids
+    #[arg(short = 'x', long = "exclude", value_name = "HOSTS", help_heading = "Hosts")]
+    pub exclude: Vec<String>,
+    /// Number of hosts to work on in parallel [default: 16]
+    #[arg(short = 'c', long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..), help_heading = "Hosts")]
+    pub concurrency: Option<u16>,
+    /// Treat a host as unreachable if it does not respond within this time [default: 5s]
+    #[arg(long, value_name = "TIME", value_parser = parse_duration, help_heading = "Hosts")]
+    pub connect_timeout: Option<Duration>,
+    /// Use the cluster with this name, as recorded by `kq cluster start`
+    #[arg(short = 'C', long, value_name = "NAME", help_heading = "Hosts")]
+    pub cluster: Option<String>,
+    /// The topology file that lists the hosts [env: KQ_TOPOLOGY] [default: ./cluster.toml]
+    #[arg(long, value_name = "FILE", help_heading = "Hosts")]
+    pub topology: Option<PathBuf>,
+}
+
+/// A selected host.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Target {
+    /// The ssh destination.
+    pub host: String,
+    /// The node id, if the host is in the topology.
+    pub id: Option<i32>,
+}
+
+impl HostArgs {
+    pub fn connect_options(&self) -> ConnectOptions {
+        self.connect_timeout.map_or_else(ConnectOptions::default, |connect_timeout| ConnectOptions { connect_timeout })
+    }
+
+    /// The number of hosts to work on in parallel.
+    pub fn concurrency(&self) -> usize {
+        self.concurrency.unwrap_or(16).into()
+    }
+
+    /// Loads the topology given by the flags or the environment.
+    ///
+    /// # Errors
+    /// The topology is missing or invalid.
+    pub fn topology(&self) -> Result<Topology, Failure> {
+        Topology::load(self.topology.as_deref(), self.cluster.as_deref())
+    }
+
+    /// The selected hosts, in topology order. `-N` may also name other ssh destinations, and makes the topology
+    /// optional.
+    ///
+    /// # Errors
+    /// No host is selected, or a name is invalid.
+    pub fn targets(&self) -> Result<Vec<Target>, Failure> {
+        let topology = match self.topology() {
+            Ok(topology) => Some(topology),
+            Err(missing) => {
+                let named = self.topology.is_some() || self.cluster.is_some();
+                if self.nodes.is_empty() || named || missing.code == "TOPOLOGY" {
+                    return Err(missing);
+                }
+                None
+            }
+        };
+        self.choose(topology.as_ref())
+    }
+
+    /// Like [`HostArgs::targets`], with an already loaded topology.
+    ///
+    /// # Errors
+    /// As for [`HostArgs::targets`].
+    pub fn choose(&self, topology: Option<&Topology>) -> Result<Vec<Target>, Failure> {
+        let nodes = topology.map(|topology| topology.nodes.as_slice()).unwrap_or_default();
+        let all = nodes.iter().map(|node| Target { host: node.host.clone(), id: Some(node.id) }).collect::<Vec<_>>();
+        let wanted = expand(&self.nodes)?;
+        let mut chosen = match wanted.is_empty() {
+            true => all.clone(),
+            false => {
+                let known: Vec<Target> = all.iter().filter(|t| wanted.iter().any(|w| names(w, t))).cloned().collect();
+                let mut chosen = known;
+                for word in wanted.iter().filter(|word| !all.iter().any(|target| names(word, target))) {
+                    if word.starts_with("id=") {
+                        return Err(Failure::usage(format!("the topology has no node with {word}")));
+                    }
+                    chosen.push(Target { host: word.clone(), id: None });
+                }
+                chosen
+            }
+        };
+        if let Some(role) = self.role {
+            let has = |target: &Target| nodes.iter().any(|node| Some(node.id) == target.id && node.is(role));
+            chosen.retain(has);
+        }
+        let out = expand(&self.exclude)?;
+        if let Some(word) = out.iter().find(|word| !all.iter().chain(&chosen).any(|target| names(word, target))) {
+            return Err(Failure::usage(format!("-x {word}: no such host; nothing was changed")));
+        }
+        chosen.retain(|target| !out.iter().any(|word| names(word, target)));
+        match chosen.is_empty() {
+            true => Err(Failure::usage("no hosts are selected").hint("check -N, -R and -x")),
+            false => Ok(chosen),
+        }
+    }
+
+    /// Like [`HostArgs::choose`], but returns the topology's nodes.
+    ///
+    /// # Errors
+    /// No host is selected, or a host is not part of the cluster.
+    pub fn nodes<'t>(&self, topology: &'t Topology) -> Result<Vec<&'t Node>, Failure> {
+        self.choose(Some(topology))?.iter().map(|target| topology.member(&target.host)).collect()
+    }
+}
+
+fn names(word: &str, target: &Target) -> bool {
+    match word.strip_prefix("id=") {
+        Some(id) => target.id.is_some_and(|own| id == own.to_string()),
+        None => word == target.host,
+    }
+}
+
+/// Expands host patterns such as `a,b[1-3,7],c`. Leading zeros are kept: `kq[08-10]` is `kq08`, `kq09`, `kq10`.
+fn expand(words: &[String]) -> Result<Vec<String>, Failure> {
+    const HOSTS_MAX: usize = 10_000;
+    let mut out = Vec::new();
+    for word in words.iter().flat_map(|word| split(word)) {
+        let wrong = || Failure::usage(format!("`{word}` is not a valid host pattern")).hint("use kq1,kq2 or kq[1-3,7]");
+        let Some((before, rest)) = word.split_once('[') else {
+            out.push(word.to_owned());
+            continue;
+        };
+        let (ranges, after) = rest.split_once(']').ok_or_else(wrong)?;
+        for range in ranges.split(',') {
+            let (from, to) = range.split_once('-').unwrap_or((range, range));
+            let (first, last) = (from.parse::<u32>().map_err(|_| wrong())?, to.parse::<u32>().map_err(|_| wrong())?);
+            if first > last || (last - first) as usize >= HOSTS_MAX || out.len() >= HOSTS_MAX {
+                return Err(wrong());
+            }
+            out.extend((first..=last).map(|n| format!("{before}{n:0width$}{after}", width = from.len())));
+        }
+    }
+    Ok(out)
+}
+
+/// Splits at commas outside brackets.
+fn split(word: &str) -> Vec<&str> {
+    let (mut parts, mut start, mut inside) = (Vec::new(), 0, false);
+    for (at, c) in word.char_indices() {
+        match c {
+            '[' => inside = true,
+            ']' => inside = false,
+            ',' if !inside => {
+                parts.push(&word[start..at]);
+                start = at + 1;
+            }
+            _ => {}
+        }
+    }
+    parts.push(&word[start..]);
+    parts.retain(|part| !part.is_empty());
+    parts
+}

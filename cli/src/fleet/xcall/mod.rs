@@ -1,0 +1,6 @@
+//! Runs one command on many hosts and collates the output.
+
+pub mod call;
+pub mod fold;
+pub mod screen;
+pub mod tally;

@@ -1,0 +1,259 @@
+//! The CLI's error type: a message, causes, a hint and an exit code.
+
+use crate::output::Ui;
+use kq::client::ClientError;
+use kq::error::ErrorCode;
+use kq::wire::WireError;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use std::fmt;
+
+/// Code of failures that have already been printed to stderr.
+pub const ALREADY_REPORTED: &str = "HOSTS";
+
+/// The category of a failure, which determines the exit code.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub enum Kind {
+    /// The operation failed, for at least one item.
+    Failed,
+    /// The command line is invalid, or a confirmation prompt was not possible.
+    Usage,
+    /// A preflight check failed.
+    Preflight,
+    /// A host is unreachable or refused the login.
+    Unreachable,
+    /// A command on a host exited with a non-zero status.
+    Remote,
+    /// A monitored value exceeds the given limit.
+    OverLimit,
+    /// The command timed out.
+    TimedOut,
+    /// The user interrupted the command.
+    Interrupted,
+}
+
+impl Kind {
+    /// The process's exit code.
+    pub fn exit_code(self) -> u8 {
+        match self {
+            Kind::Failed => 1,
+            Kind::Usage => 2,
+            Kind::Preflight => 3,
+            Kind::Unreachable => 4,
+            Kind::Remote => 5,
+            Kind::OverLimit => 10,
+            Kind::TimedOut => 124,
+            Kind::Interrupted => 130,
+        }
+    }
+}
+
+/// An error to report to the user. Also sent by the agent in its responses.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Failure {
+    /// Determines the exit code.
+    pub kind: Kind,
+    /// A machine-readable code: Kafka's error name, or an upper-case code of kq's own.
+    pub code: String,
+    /// What failed, and where.
+    pub message: String,
+    /// The chain of causes, outermost first.
+    pub causes: Vec<String>,
+    /// What to do next.
+    pub hint: Option<String>,
+    /// The host on which the failure occurred, as kq names it.
+    pub host: Option<Box<str>>,
+}
+
+impl Failure {
+    /// A general failure (exit code 1).
+    pub fn new(code: &str, message: impl Into<String>) -> Self {
+        Failure {
+            kind: Kind::Failed,
+            code: code.into(),
+            message: message.into(),
+            causes: Vec::new(),
+            hint: None,
+            host: None,
+        }
+    }
+
+    /// A usage error (exit code 2).
+    pub fn usage(message: impl Into<String>) -> Self {
+        Failure { kind: Kind::Usage, ..Failure::new("USAGE", message) }
+    }
+
+    /// A timeout (exit code 124).
+    pub fn timed_out(message: impl Into<String>) -> Self {
+        Failure {
+            kind: Kind::TimedOut,
+            hint: Some("raise --timeout to wait longer".into()),
+            ..Failure::new("TIMED_OUT", message)
+        }
+    }
+
+    /// A failure on hosts that the command has already printed. It only affects the exit code and the JSON output.
+    pub fn already_reported(kind: Kind, message: impl Into<String>) -> Self {
+        Failure { kind, ..Failure::new(ALREADY_REPORTED, message) }
+    }
+
+    /// A failure from the broker's error code for one item, with the broker's error message if it sent one.
+    pub fn from_error_code(code: ErrorCode, what: impl fmt::Display, words: Option<&str>) -> Self {
+        let message = match words {
+            // Only some brokers send a message for this code, and it adds nothing to ours.
+            Some(words) if !words.is_empty() && code != ErrorCode::UnknownTopicOrPartition => {
+                format!("{what}: {words}")
+            }
+            _ => format!("{what}: {}", explain(code)),
+        };
+        let mut failure = Failure::new(code.name(), message);
+        if code == ErrorCode::RequestTimedOut {
+            failure.kind = Kind::TimedOut;
+        }
+        failure
+    }
+
+    /// Adds a cause.
+    pub fn because(mut self, cause: impl fmt::Display) -> Self {
+        self.causes.push(cause.to_string());
+        self
+    }
+
+    /// Sets the hint.
+    pub fn hint(mut self, hint: impl Into<String>) -> Self {
+        self.hint = Some(hint.into());
+        self
+    }
+
+    /// Sets the host, unless it is already set.
+    pub fn on(mut self, host: &str) -> Self {
+        self.host.get_or_insert_with(|| host.into());
+        self
+    }
+
+    /// The `error` object of the JSON envelope.
+    pub fn to_json(&self) -> Value {
+        let mut error = json!({ "code": self.code, "message": self.message, "cause": self.causes, "hint": self.hint });
+        if let Some(host) = &self.host {
+            error["host"] = json!(host);
+        }
+        error
+    }
+
+    /// Prints each host's failure with its cause and hint, and returns a summary. `of` is the total number of hosts.
+    ///
+    /// # Errors
+    /// `failures` is not empty.
+    pub fn of_hosts(ui: &Ui, mut failures: Vec<Failure>, of: usize) -> Result<(), Failure> {
+        if failures.len() == 1 && of == 1 {
+            return Err(failures.remove(0));
+        }
+        failures.iter().for_each(|failure| ui.error(failure));
+        let Some(worst) = failures.iter().rev().max_by_key(|failure| failure.kind.severity()) else { return Ok(()) };
+        let names = join(failures.iter().filter_map(|failure| failure.host.as_deref()).map(str::to_owned), ", ");
+        let message = format!("{} of {of} hosts failed: {names}", failures.len());
+        Err(Failure { kind: worst.kind, ..Failure::new(&worst.code, message) })
+    }
+
+    /// Combines the failures of `of` items. If they all have the same kind it sets the exit code; otherwise the code is
+    /// 1.
+    pub fn of_many(mut failures: Vec<Failure>, of: usize) -> Result<(), Failure> {
+        match failures.len() {
+            0 => Ok(()),
+            1 if of == 1 => Err(failures.remove(0)),
+            failed => {
+                let message =
+                    format!("{failed} of {of} failed: {}", join(failures.iter().map(|f| f.message.clone()), "; "));
+                let kind = failures[0].kind;
+                let all = Failure::new(&failures[0].code.clone(), message);
+                let kind = if failures.iter().all(|failure| failure.kind == kind) { kind } else { all.kind };
+                let hint = failures.iter().find_map(|failure| failure.hint.clone());
+                Err(Failure { kind, hint, ..all })
+            }
+        }
+    }
+}
+
+impl Kind {
+    /// When several hosts fail, the most severe kind sets the exit code: unreachable, then a failed remote command,
+    /// then anything else.
+    fn severity(self) -> u8 {
+        match self {
+            Kind::Unreachable => 2,
+            Kind::Remote => 1,
+            _ => 0,
+        }
+    }
+}
+
+fn join(items: impl Iterator<Item = String>, separator: &str) -> String {
+    items.collect::<Vec<_>>().join(separator)
+}
+
+/// A JSON error with its position. Serde quotes the offending text in full, however long it is.
+pub fn json_error(error: &serde_json::Error) -> String {
+    let position = format!(" at line {} column {}", error.line(), error.column());
+    kq::config::excerpt(error.to_string().trim_end_matches(&position)) + &position
+}
+
+/// Describes common error codes in plain words. Other codes are shown by name.
+pub fn explain(code: ErrorCode) -> String {
+    let words = match code {
+        ErrorCode::UnknownTopicOrPartition => "no such topic or partition",
+        ErrorCode::TopicAlreadyExists => "the topic already exists",
+        ErrorCode::InvalidTopicException => "not a valid topic name",
+        ErrorCode::LeaderNotAvailable => "the partition has no leader",
+        ErrorCode::NotController => "the broker is no longer the controller",
+        ErrorCode::OffsetOutOfRange => "the offset is out of range",
+        ErrorCode::UnsupportedVersion => "the broker does not support this request",
+        ErrorCode::TopicDeletionDisabled => "the broker has delete.topic.enable=false",
+        ErrorCode::PolicyViolation => "the request violates a policy",
+        ErrorCode::KafkaStorageError => "the log directory is offline",
+        ErrorCode::NotEnoughReplicas | ErrorCode::NotEnoughReplicasAfterAppend => {
+            "fewer in-sync replicas than min.insync.replicas"
+        }
+        other => return format!("the broker returned {other}"),
+    };
+    format!("{words} ({})", code.name())
+}
+
+impl fmt::Display for Failure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.message)
+    }
+}
+
+impl std::error::Error for Failure {}
+
+impl From<WireError> for Failure {
+    fn from(error: WireError) -> Self {
+        Failure::new("BAD_ANSWER", "cannot decode the broker's response").because(error)
+    }
+}
+
+impl From<ClientError> for Failure {
+    fn from(error: ClientError) -> Self {
+        Failure::new("PROTOCOL", error.to_string())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn exit_codes_are_the_documented_ones() {
+        let codes = [Kind::Failed, Kind::Usage, Kind::Preflight, Kind::Unreachable, Kind::Remote];
+        assert_eq!(codes.map(Kind::exit_code), [1, 2, 3, 4, 5]);
+        let codes = [Kind::OverLimit, Kind::TimedOut, Kind::Interrupted];
+        assert_eq!(codes.map(Kind::exit_code), [10, 124, 130]);
+    }
+
+    #[test]
+    fn several_failures_become_one() {
+        assert!(Failure::of_many(Vec::new(), 3).is_ok());
+        let two = vec![Failure::new("A", "a broke"), Failure::new("B", "b broke")];
+        let one = Failure::of_many(two, 3).unwrap_err();
+        assert_eq!((one.code.as_str(), one.message.as_str()), ("A", "2 of 3 failed: a broke; b broke"));
+    }
+}

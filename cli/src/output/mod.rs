@@ -1,0 +1,363 @@
+//! All user-facing output. Data goes to stdout and messages go to stderr.
+//!
+//! Columns are declared once ([`Column`]) and rendered as a table, wide table, JSON, YAML, TSV or schema (`-o schema`).
+//! JSON is wrapped in the envelope `{"kq":1,"command":"topic.list","data":…}`, with an `"error"` field if the command
+//! failed, so stdout is always valid JSON. If stdout is closed, the command exits quietly.
+
+mod column;
+pub mod dump;
+pub mod failure;
+mod paint;
+mod progress;
+mod text;
+pub mod top;
+
+pub use column::{Column, Section, section};
+pub use paint::Paint;
+pub use progress::Progress;
+pub use text::printable;
+
+#[cfg(test)]
+pub use text::table as text_table;
+
+use crate::output::failure::{ALREADY_REPORTED, Failure};
+use clap::ValueEnum;
+use serde_json::{Map, Value, json};
+use std::io::{self, BufWriter, IsTerminal, Write};
+
+/// The output format.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, ValueEnum)]
+pub enum Format {
+    /// Aligned columns
+    #[default]
+    Table,
+    /// Aligned columns, including the extra ones
+    Wide,
+    /// One JSON document
+    Json,
+    /// One YAML document
+    Yaml,
+    /// Tab-separated values without a header, for cut and awk
+    Tsv,
+    /// A description of the output fields
+    Schema,
+}
+
+/// When to use colours.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, ValueEnum)]
+pub enum Color {
+    /// On a terminal, unless NO_COLOR is set
+    #[default]
+    Auto,
+    /// Always
+    Always,
+    /// Never
+    Never,
+}
+
+/// How much is printed to stderr.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
+pub enum Verbosity {
+    /// Errors only.
+    Quiet,
+    /// Also notices and warnings.
+    #[default]
+    Normal,
+    /// Also progress details.
+    Verbose,
+    /// Also every request.
+    Trace,
+}
+
+/// Output settings from the command line.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Settings {
+    pub format: Format,
+    pub color: Color,
+    pub verbosity: Verbosity,
+}
+
+/// A command's interface for output and prompts.
+pub struct Ui {
+    command: &'static str,
+    settings: Settings,
+    out: BufWriter<io::Stdout>,
+    documents: Option<Value>,
+}
+
+/// Code of the pseudo-failure for a closed stdout, as in `kq … | head`.
+const NO_READER: &str = "NO_READER";
+
+/// The failure that a command writing directly to stdout returns on a broken pipe. It makes kq exit quietly.
+pub fn no_reader() -> Failure {
+    Failure::new(NO_READER, "standard output was closed")
+}
+
+/// Converts the result of a write. A broken pipe is propagated so that the command cleans up before exiting quietly.
+fn written(result: io::Result<()>) -> Result<(), Failure> {
+    match result {
+        Ok(()) => Ok(()),
+        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Err(no_reader()),
+        Err(error) => Err(Failure::new("STDOUT", "cannot write to standard output").because(error)),
+    }
+}
+
+impl Ui {
+    /// Creates the UI for `command`, the dotted name used in the JSON envelope.
+    pub fn new(command: &'static str, settings: Settings) -> Self {
+        Ui { command, settings, out: BufWriter::with_capacity(64 << 10, io::stdout()), documents: None }
+    }
+
+    pub fn format(&self) -> Format {
+        self.settings.format
+    }
+
+    /// Whether the output format is meant for humans.
+    pub fn is_for_people(&self) -> bool {
+        matches!(self.settings.format, Format::Table | Format::Wide)
+    }
+
+    /// True for `-o schema`: the command is described, not run.
+    pub fn wants_schema(&self) -> bool {
+        self.settings.format == Format::Schema
+    }
+
+    /// Switches table output to wide output, for a command's `--detailed` flag.
+    pub fn widen(&mut self) {
+        if self.settings.format == Format::Table {
+            self.settings.format = Format::Wide;
+        }
+    }
+
+    pub fn verbosity(&self) -> Verbosity {
+        self.settings.verbosity
+    }
+
+    /// Prints rows in the selected format.
+    ///
+    /// # Errors
+    /// Writing to stdout fails.
+    pub fn rows<T>(&mut self, columns: &[Column<T>], rows: &[T]) -> Result<(), Failure> {
+        let section = section("", columns, rows);
+        match self.settings.format {
+            Format::Json | Format::Yaml => self.document(section.to_json()),
+            Format::Table | Format::Wide => {
+                let wide = self.settings.format == Format::Wide;
+                let text = text::table(&section, wide, self.colored(&io::stdout()));
+                self.text(&text)
+            }
+            Format::Tsv => self.text(&text::tsv(&section)),
+            Format::Schema => self.text(&text::schema(&section)),
+        }
+    }
+
+    /// Prints several named sections.
+    ///
+    /// # Errors
+    /// Writing to stdout fails.
+    pub fn sections(&mut self, sections: &[Section]) -> Result<(), Failure> {
+        match self.settings.format {
+            Format::Json | Format::Yaml => {
+                let all: Map<String, Value> = sections.iter().map(|s| (s.name.clone(), s.to_json())).collect();
+                self.document(Value::Object(all))
+            }
+            Format::Table | Format::Wide => {
+                let wide = self.settings.format == Format::Wide;
+                let color = self.colored(&io::stdout());
+                for (index, section) in sections.iter().enumerate() {
+                    let gap = if index == 0 { "" } else { "\n" };
+                    let title = section.name.to_uppercase();
+                    let line = "=".repeat(title.len());
+                    self.text(&format!("{gap}{title}\n{line}\n{}", text::table(section, wide, color)))?;
+                }
+                Ok(())
+            }
+            Format::Tsv => {
+                for section in sections {
+                    for line in text::tsv(section).lines() {
+                        self.text(&format!("{}\t{line}\n", section.name))?;
+                    }
+                }
+                Ok(())
+            }
+            Format::Schema => {
+                for section in sections {
+                    self.text(&format!("{}:\n{}", section.name, text::schema(section)))?;
+                }
+                Ok(())
+            }
+        }
+    }
+
+    /// Writes text to stdout unchanged.
+    ///
+    /// # Errors
+    /// Writing to stdout fails.
+    pub fn text(&mut self, text: &str) -> Result<(), Failure> {
+        self.bytes(text.as_bytes())
+    }
+
+    /// Writes bytes to stdout unchanged.
+    ///
+    /// # Errors
+    /// Writing to stdout fails.
+    pub fn bytes(&mut self, bytes: &[u8]) -> Result<(), Failure> {
+        written(self.out.write_all(bytes))
+    }
+
+    /// Flushes stdout.
+    ///
+    /// # Errors
+    /// Writing to stdout fails.
+    pub fn flush(&mut self) -> Result<(), Failure> {
+        written(self.out.flush())
+    }
+
+    /// Sets the data of the JSON or YAML document, which is printed when the command ends.
+    ///
+    /// # Errors
+    /// Never fails. The `Result` matches the methods that write to stdout.
+    pub fn document(&mut self, data: Value) -> Result<(), Failure> {
+        self.documents = Some(data);
+        Ok(())
+    }
+
+    /// Prints a notice to stderr.
+    pub fn note(&self, text: impl AsRef<str>) {
+        if self.settings.verbosity >= Verbosity::Normal {
+            eprintln!("{}", printable(text.as_ref()));
+        }
+    }
+
+    /// Prints a multi-line notice.
+    pub fn note_lines(&self, text: impl AsRef<str>) {
+        text.as_ref().lines().for_each(|line| self.note(line));
+    }
+
+    /// Whether notices are printed.
+    pub fn prints_notices(&self) -> bool {
+        self.settings.verbosity >= Verbosity::Normal
+    }
+
+    /// Prints a warning to stderr.
+    pub fn warn(&self, text: impl AsRef<str>) {
+        if self.settings.verbosity >= Verbosity::Normal {
+            eprintln!("{} {}", self.painted("33", "warning:"), printable(text.as_ref()));
+        }
+    }
+
+    /// Prints a progress detail to stderr, with `-v`.
+    pub fn detail(&self, text: impl AsRef<str>) {
+        if self.settings.verbosity >= Verbosity::Verbose {
+            eprintln!("{}", self.painted("2", &printable(text.as_ref())));
+        }
+    }
+
+    /// Prints an error to stderr without ending the command.
+    pub fn error(&self, failure: &Failure) {
+        eprintln!("{} {}", self.painted("1;31", "error:"), printable(&failure.message));
+        for cause in &failure.causes {
+            eprintln!("  cause: {}", text::indented(cause));
+        }
+        if let Some(hint) = &failure.hint {
+            eprintln!("  {}  {}", self.painted("36", "hint:"), printable(hint));
+        }
+    }
+
+    /// A progress bar on stderr, hidden unless stderr is a terminal.
+    pub fn progress(&self, what: &str, total: u64) -> Progress {
+        Progress::new(what, total, self.settings.verbosity > Verbosity::Quiet && io::stderr().is_terminal())
+    }
+
+    /// Like [`Ui::progress`], for a byte count.
+    pub fn transfer(&self, what: &str, total: u64) -> Progress {
+        Progress::bytes(what, total, self.settings.verbosity > Verbosity::Quiet && io::stderr().is_terminal())
+    }
+
+    /// Asks for confirmation of an irreversible action. The default is no.
+    ///
+    /// # Errors
+    /// A usage failure if there is no terminal or the user declines.
+    pub fn confirm(&mut self, question: &str) -> Result<(), Failure> {
+        if !(io::stdin().is_terminal() && io::stderr().is_terminal()) {
+            return Err(Failure::usage(format!("{question}: cannot ask for confirmation without a terminal"))
+                .hint("add -y to proceed without confirmation"));
+        }
+        eprint!("{} [y/N] ", printable(question));
+        let mut line = String::new();
+        let read = io::stdin().read_line(&mut line);
+        match read {
+            Ok(_) if matches!(line.trim(), "y" | "Y" | "yes") => Ok(()),
+            _ => Err(Failure::usage("cancelled: the action was not confirmed")),
+        }
+    }
+
+    /// Prompts for a line of text.
+    ///
+    /// # Errors
+    /// A usage failure with `instead` as the hint if there is no terminal.
+    pub fn ask(&mut self, question: &str, instead: &str) -> Result<String, Failure> {
+        if !(io::stdin().is_terminal() && io::stderr().is_terminal()) {
+            return Err(Failure::usage(format!("{question} cannot prompt without a terminal")).hint(instead));
+        }
+        eprint!("{} ", printable(question));
+        let mut line = String::new();
+        io::stdin()
+            .read_line(&mut line)
+            .map_err(|error| Failure::usage("cancelled: cannot read the answer").because(error))?;
+        Ok(line.trim().to_owned())
+    }
+
+    /// Ends the command: prints the remaining output and any failure. Returns the exit code.
+    pub fn finish(mut self, result: Result<(), Failure>) -> u8 {
+        let quiet = |result: Result<(), Failure>| match result {
+            Err(failure) if failure.code == NO_READER => Ok(()),
+            result => result,
+        };
+        let result = quiet(result.and_then(|()| self.flush()));
+        if let Err(failure) = result.as_ref()
+            && failure.code != ALREADY_REPORTED
+        {
+            self.error(failure);
+        }
+        let mut code = result.as_ref().err().map_or(0, |failure| failure.kind.exit_code());
+        if let Err(failure) = quiet(self.envelope(result.err()).and_then(|()| self.flush())) {
+            self.error(&failure);
+            code = failure.kind.exit_code();
+        }
+        code
+    }
+
+    fn envelope(&mut self, failure: Option<Failure>) -> Result<(), Failure> {
+        let format = self.settings.format;
+        if !matches!(format, Format::Json | Format::Yaml) || (self.documents.is_none() && failure.is_none()) {
+            return Ok(());
+        }
+        let mut document = json!({ "kq": 1, "command": self.command });
+        if let Value::Object(fields) = &mut document {
+            if let Some(data) = self.documents.take() {
+                fields.insert("data".into(), data);
+            }
+            if let Some(failure) = failure {
+                fields.insert("error".into(), failure.to_json());
+            }
+        }
+        match format {
+            Format::Json => self.text(&text::escape_json(&format!("{document:#}\n"))),
+            _ => self.text(&text::yaml(&document)),
+        }
+    }
+
+    /// Whether to use colours on `stream`.
+    pub fn colored(&self, stream: &impl IsTerminal) -> bool {
+        match self.settings.color {
+            Color::Always => true,
+            Color::Never => false,
+            Color::Auto => stream.is_terminal() && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty()),
+        }
+    }
+
+    fn painted(&self, code: &str, text: &str) -> String {
+        if self.colored(&io::stderr()) { format!("\x1b[{code}m{text}\x1b[0m") } else { text.into() }
+    }
+}

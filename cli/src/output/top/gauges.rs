@@ -1,0 +1,93 @@
+//! Polls the brokers' own metrics. Each host has its own thread, so that an unreachable host does not block the others.
+
+use crate::fleet::agent::metrics::{Counts, ReadMetrics};
+use crate::fleet::host::ConnectOptions;
+use crate::fleet::plan::start_agent_read_only;
+use crate::fleet::topology::{Node, Role, Topology};
+use crate::output::failure::Failure;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+/// Delay before reconnecting to a host.
+const RECONNECT_DELAY: Duration = Duration::from_secs(5);
+
+/// The latest result from a host.
+#[derive(Clone, Copy)]
+enum HostReading {
+    Pending,
+    /// Bytes in, bytes out and requests per second, then the connection count.
+    Rates([f64; 4]),
+    Unreachable,
+}
+
+/// The latest metrics by node id.
+#[derive(Clone)]
+pub struct Gauges(Arc<Mutex<BTreeMap<i32, HostReading>>>);
+
+impl Gauges {
+    /// Creates an empty set, for use without a topology.
+    pub fn none() -> Gauges {
+        Gauges(Arc::default())
+    }
+
+    /// Starts polling the host of every broker.
+    pub fn start(topology: &Topology, interval: Duration) -> Gauges {
+        let gauges = Gauges::none();
+        for node in topology.nodes.iter().filter(|node| node.is(Role::Broker)) {
+            gauges.readings().insert(node.id, HostReading::Pending);
+            let (own, topology, node) = (gauges.clone(), topology.clone(), node.clone());
+            std::thread::spawn(move || {
+                loop {
+                    let _ = own.poll_host(&topology, &node, interval);
+                    own.readings().insert(node.id, HostReading::Unreachable);
+                    std::thread::sleep(RECONNECT_DELAY);
+                }
+            });
+        }
+        gauges
+    }
+
+    fn poll_host(&self, topology: &Topology, node: &Node, interval: Duration) -> Result<(), Failure> {
+        let (mut agent, place) = start_agent_read_only(topology, node, ConnectOptions::default())?;
+        let question = ReadMetrics(place);
+        let mut before: (Instant, Counts) = (Instant::now(), agent.call(&question)?);
+        loop {
+            std::thread::sleep(interval);
+            let (at, now) = (Instant::now(), agent.call(&question)?);
+            let (earlier, then) = before;
+            let seconds = (at - earlier).as_secs_f64();
+            // Counters reset to 0 when a broker restarts.
+            let rate = |now: f64, then: f64| (now - then).max(0.0) / seconds;
+            let rates = [
+                rate(now.bytes_in, then.bytes_in),
+                rate(now.bytes_out, then.bytes_out),
+                rate(now.requests, then.requests),
+                now.connections,
+            ];
+            self.readings().insert(node.id, HostReading::Rates(rates));
+            before = (at, now);
+        }
+    }
+
+    /// Returns the latest metrics of a broker.
+    pub fn get(&self, id: i32) -> Option<[f64; 4]> {
+        match self.readings().get(&id) {
+            Some(HostReading::Rates(rates)) => Some(*rates),
+            _ => None,
+        }
+    }
+
+    /// Waits until every host has reported or failed.
+    pub fn wait_for_first_readings(&self) {
+        let began = Instant::now();
+        let waits = || self.readings().values().any(|told| matches!(told, HostReading::Pending));
+        while waits() && began.elapsed() < ConnectOptions::default().connect_timeout * 2 {
+            std::thread::sleep(Duration::from_millis(20));
+        }
+    }
+
+    fn readings(&self) -> MutexGuard<'_, BTreeMap<i32, HostReading>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

@@ -1,0 +1,117 @@
+//! One sample of a cluster, with rates computed from earlier samples.
+
+use crate::cmd::top::Sort;
+use crate::output::Column;
+use serde_json::{Value, json};
+
+#[derive(Clone, Debug, Default)]
+pub struct Sample {
+    pub brokers: Vec<Broker>,
+    pub topics: Vec<Topic>,
+    pub groups: Vec<Group>,
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct Broker {
+    pub id: i32,
+    pub host: String,
+    pub state: &'static str,
+    pub leaders: usize,
+    pub out_of_sync: usize,
+    pub bytes: Option<i64>,
+    /// Bytes in, bytes out and requests per second, then the connection count.
+    pub gauges: Option<[f64; 4]>,
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct Topic {
+    pub name: String,
+    pub partitions: usize,
+    pub out_of_sync: usize,
+    pub bytes: Option<i64>,
+    pub records_s: Option<f64>,
+    pub bytes_s: Option<f64>,
+    pub lag: i64,
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct Group {
+    pub name: String,
+    pub state: String,
+    pub members: usize,
+    pub lag: i64,
+    pub records_s: Option<f64>,
+}
+
+/// Rounds a rate to one decimal place.
+fn rate(value: Option<f64>) -> Value {
+    json!(value.map(|value| (value * 10.0).round() / 10.0))
+}
+
+pub const BROKERS: &[Column<Broker>] = &[
+    Column::new("broker", "integer: broker id", |b| json!(b.id)),
+    Column::new("host", "string: advertised host", |b| json!(b.host)),
+    Column::new("state", "string: up or fenced", |b| json!(b.state)),
+    Column::new("leaders", "integer: number of partitions led", |b| json!(b.leaders)),
+    Column::new("out_of_sync", "integer: number of hosted replicas outside the ISR", |b| json!(b.out_of_sync)),
+    Column::new("size_bytes", "integer or null: total size of the hosted replicas", |b| json!(b.bytes)),
+    Column::new("in_bytes_s", "number or null: bytes received per second", |b| rate(b.gauges.map(|g| g[0]))),
+    Column::new("out_bytes_s", "number or null: bytes sent per second", |b| rate(b.gauges.map(|g| g[1]))),
+    Column::new("requests_s", "number or null: requests handled per second", |b| rate(b.gauges.map(|g| g[2]))),
+    Column::new("connections", "integer or null: number of client connections", |b| {
+        json!(b.gauges.map(|g| g[3] as i64))
+    }),
+];
+
+pub const TOPICS: &[Column<Topic>] = &[
+    Column::new("topic", "string: topic name", |t| json!(t.name)),
+    Column::new("partitions", "integer: number of partitions", |t| json!(t.partitions)),
+    Column::new("out_of_sync", "integer: partitions with out-of-sync replicas", |t| json!(t.out_of_sync)),
+    Column::new("records_s", "number or null: records written per second", |t| rate(t.records_s)),
+    Column::new("in_bytes_s", "number or null: log growth per second, counting one replica per partition", |t| {
+        rate(t.bytes_s)
+    }),
+    Column::new("size_bytes", "integer or null: total size of all replicas", |t| json!(t.bytes)),
+    Column::new("lag", "integer: total lag of all groups", |t| json!(t.lag)),
+];
+
+pub const GROUPS: &[Column<Group>] = &[
+    Column::new("group", "string: group id", |g| json!(g.name)),
+    Column::new("state", "string: Stable, Empty, …", |g| json!(g.state)),
+    Column::new("members", "integer: number of members", |g| json!(g.members)),
+    Column::new("lag", "integer: records left to read", |g| json!(g.lag)),
+    Column::new("records_s", "number or null: records committed per second", |g| rate(g.records_s)),
+];
+
+impl Sample {
+    /// Sorts each table by its closest equivalent of `sort`, largest first. Ties are broken by name or id.
+    pub fn sort(&mut self, sort: Sort) {
+        let most = |value: Option<f64>| -> i64 { -(value.unwrap_or(0.0) * 1_000.0) as i64 };
+        self.brokers.sort_by_key(|broker| {
+            let first = match sort {
+                Sort::BytesIn => most(broker.gauges.map(|gauges| gauges[0])),
+                Sort::Size => -broker.bytes.unwrap_or(0),
+                Sort::Lag => -(broker.out_of_sync as i64),
+                Sort::Name => 0,
+            };
+            (first, broker.id)
+        });
+        self.topics.sort_by(|a, b| {
+            let first = |topic: &Topic| match sort {
+                Sort::BytesIn => (most(topic.bytes_s), most(topic.records_s)),
+                Sort::Lag => (-topic.lag, 0),
+                Sort::Size => (-topic.bytes.unwrap_or(0), 0),
+                Sort::Name => (0, 0),
+            };
+            (first(a), &a.name).cmp(&(first(b), &b.name))
+        });
+        self.groups.sort_by(|a, b| {
+            let first = |group: &Group| match sort {
+                Sort::BytesIn => most(group.records_s),
+                Sort::Lag | Sort::Size => -group.lag,
+                Sort::Name => 0,
+            };
+            (first(a), &a.name).cmp(&(first(b), &b.name))
+        });
+    }
+}

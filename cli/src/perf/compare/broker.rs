@@ -1,0 +1,254 @@
+//! Configures, starts, monitors and stops the brokers under test (kqd and Apache Kafka).
+
+use super::broker_config::{NodePorts, allocate_ports, properties};
+use super::child::{KillOnDrop, last_lines, run, wait};
+use super::disk::{copy, recreate_dir};
+use super::load::LoadTarget;
+use super::plan::Durability;
+use super::process::{compiler_ticks, kib, ticks};
+use super::readiness;
+use super::readiness::ReadinessCheck;
+use crate::cmd::bench::compare::Bench;
+use crate::output::failure::Failure;
+use rustix::process::{Pid, Signal, kill_process};
+use std::fmt;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::time::{Duration, Instant};
+
+/// Time allowed for a broker to become ready. Kafka needs about 15 seconds after kill -9.
+const START_TIMEOUT: Duration = Duration::from_secs(120);
+const STOP_TIMEOUT: Duration = Duration::from_secs(60);
+/// An arbitrary cluster ID for these short-lived clusters.
+const CLUSTER_ID: &str = "MkU3OEVBNTcwNTJENDM2Qk";
+/// The topic used for the readiness check.
+pub const PROBE: &str = "probe";
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, clap::ValueEnum)]
+pub enum Kind {
+    /// kq's broker
+    Kqd,
+    /// Apache Kafka
+    Kafka,
+}
+
+impl fmt::Display for Kind {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Kind::Kqd => "kqd",
+            Kind::Kafka => "kafka",
+        })
+    }
+}
+
+/// A broker's configuration and data directory, which are deleted on drop.
+pub struct BrokerSetup {
+    pub kind: Kind,
+    /// The broker's `node.id`.
+    pub id: i32,
+    /// The client listener address.
+    pub address: SocketAddr,
+    dir: PathBuf,
+}
+
+impl Drop for BrokerSetup {
+    fn drop(&mut self) {
+        let _ = std::fs::remove_dir_all(&self.dir);
+    }
+}
+
+fn cannot_write(path: &Path) -> impl FnOnce(std::io::Error) -> Failure {
+    let what = format!("cannot write {}", path.display());
+    move |error| Failure::new("DATA_DIR", what).because(error)
+}
+
+impl BrokerSetup {
+    /// Sets up a new standalone broker.
+    ///
+    /// # Errors
+    /// Fails if its files cannot be written.
+    pub fn new(bench: &Bench<'_>, kind: Kind, promise: Durability, name: &str) -> Result<BrokerSetup, Failure> {
+        BrokerSetup::in_cluster(bench, kind, promise, name, (&allocate_ports(1)?, 0))
+    }
+
+    /// Sets up a new broker as node `seats[at]` of a cluster.
+    ///
+    /// # Errors
+    /// Fails if its files cannot be written.
+    pub fn in_cluster(
+        bench: &Bench<'_>,
+        kind: Kind,
+        promise: Durability,
+        name: &str,
+        (seats, at): (&[NodePorts], usize),
+    ) -> Result<BrokerSetup, Failure> {
+        let seat = seats[at];
+        let dir = bench.work.join(format!("{kind}-{name}-{}", seat.id));
+        recreate_dir(&dir)?;
+        let site = BrokerSetup { kind, id: seat.id, address: (Ipv4Addr::LOCALHOST, seat.port).into(), dir };
+        let text = properties(kind, seats, at, &site.data(), promise);
+        std::fs::write(site.config(), text).map_err(cannot_write(&site.config()))?;
+        if kind == Kind::Kafka {
+            let template = bench.work.join(format!("kafka-template-{}", seat.id));
+            if !template.join("meta.properties").exists() {
+                format_template(bench, &template, (seats, at))?;
+            }
+            copy(&template, &site.data())?;
+        }
+        Ok(site)
+    }
+
+    /// The broker's log directory.
+    pub fn data(&self) -> PathBuf {
+        self.dir.join("data")
+    }
+
+    fn config(&self) -> PathBuf {
+        self.dir.join("server.properties")
+    }
+
+    fn command(&self, bench: &Bench<'_>) -> Result<Command, Failure> {
+        let mut command = match (self.kind, &bench.kqd) {
+            (Kind::Kafka, _) => bench.jars()?.server(&self.config()),
+            (Kind::Kqd, Some(program)) => Command::new(program),
+            (Kind::Kqd, None) => {
+                let mut command = Command::new(&bench.program);
+                command.arg(crate::DAEMON_FLAG);
+                command
+            }
+        };
+        if self.kind == Kind::Kqd {
+            command.arg("--config").arg(self.config()).args(["--quiet", "--exit-with-parent"]);
+        }
+        Ok(command)
+    }
+
+    /// Starts the broker and waits until `partition` of `topic` accepts writes.
+    ///
+    /// # Errors
+    /// Fails if the broker does not become ready. The error includes its last output.
+    pub fn start(&self, bench: &Bench<'_>, topic: &str, partition: i32) -> Result<Broker, Failure> {
+        let mut broker = self.launch(bench)?;
+        self.await_ready(bench, &mut broker, &ReadinessCheck { topic, partition, brokers: 1 })?;
+        Ok(broker)
+    }
+
+    /// Starts the broker without waiting for it to become ready.
+    ///
+    /// # Errors
+    /// Fails if the process cannot be spawned.
+    pub fn launch(&self, bench: &Bench<'_>) -> Result<Broker, Failure> {
+        let log = self.output();
+        let open = || std::fs::OpenOptions::new().create(true).append(true).open(&log).map_err(cannot_write(&log));
+        let mut command = self.command(bench)?;
+        command.current_dir(&self.dir).stdin(Stdio::null()).stdout(open()?).stderr(open()?);
+        let began = Instant::now();
+        let child = command
+            .spawn()
+            .map_err(|error| Failure::new("BROKER", format!("cannot start {}", self.kind)).because(error))?;
+        Ok(Broker { kind: self.kind, address: self.address, began, started: Duration::ZERO, child: KillOnDrop(child) })
+    }
+
+    /// Waits until the broker passes the readiness check, and records its startup time.
+    ///
+    /// # Errors
+    /// Fails if the broker does not become ready. The error includes its last output.
+    pub fn await_ready(
+        &self,
+        bench: &Bench<'_>,
+        broker: &mut Broker,
+        sign: &ReadinessCheck<'_>,
+    ) -> Result<(), Failure> {
+        let kind = self.kind;
+        let mut alive = || match broker.child.0.try_wait() {
+            Ok(None) => Ok(()),
+            Ok(Some(status)) => Err(Failure::new("BROKER", format!("{kind} exited: {status}"))),
+            Err(error) => {
+                Err(Failure::new("BROKER", format!("cannot get the process status of {kind}")).because(error))
+            }
+        };
+        let serving = readiness::wait(self.address, sign, START_TIMEOUT, &bench.stop, &mut alive);
+        broker.started = broker.began.elapsed();
+        serving.map_err(|mut failure| {
+            failure.causes.extend(last_lines(&std::fs::read_to_string(self.output()).unwrap_or_default()));
+            failure
+        })
+    }
+
+    fn output(&self) -> PathBuf {
+        self.dir.join("output.log")
+    }
+}
+
+/// Formats a Kafka log directory. This takes about a second, so it is done once and the result is copied.
+fn format_template(bench: &Bench<'_>, template: &Path, (seats, at): (&[NodePorts], usize)) -> Result<(), Failure> {
+    recreate_dir(template)?;
+    let config = bench.work.join("format.properties");
+    let text = properties(Kind::Kafka, seats, at, template, Durability::PageCache);
+    std::fs::write(&config, text).map_err(cannot_write(&config))?;
+    let mut command = bench.jars()?.tool("kafka.tools.StorageTool");
+    command.args(["format", "-t", CLUSTER_ID, "-c"]).arg(&config);
+    let ended = run(&mut command, START_TIMEOUT, &bench.stop)?;
+    if ended.status.success() {
+        return Ok(());
+    }
+    let mut failure = Failure::new("KAFKA", format!("Kafka's StorageTool failed: {}", ended.status));
+    failure.causes.extend(last_lines(&ended.stderr));
+    Err(failure)
+}
+
+/// A running broker process, which is killed on drop.
+pub struct Broker {
+    pub kind: Kind,
+    /// The client listener address.
+    pub address: SocketAddr,
+    /// Time from process start until the broker was ready.
+    pub started: Duration,
+    began: Instant,
+    child: KillOnDrop,
+}
+
+impl LoadTarget for Broker {
+    fn kind(&self) -> Kind {
+        self.kind
+    }
+
+    fn bootstrap(&self) -> String {
+        self.address.to_string()
+    }
+
+    fn cpu_seconds(&self) -> f64 {
+        ticks(&self.proc("stat")).unwrap_or(0.0) / rustix::param::clock_ticks_per_second() as f64
+    }
+
+    fn compiler_seconds(&self) -> f64 {
+        let threads = std::fs::read_dir(format!("/proc/{}/task", self.child.0.id())).into_iter().flatten().flatten();
+        let stats = threads.filter_map(|thread| std::fs::read_to_string(thread.path().join("stat")).ok());
+        stats.filter_map(|stat| compiler_ticks(&stat)).sum::<f64>() / rustix::param::clock_ticks_per_second() as f64
+    }
+}
+
+impl Broker {
+    fn proc(&self, file: &str) -> String {
+        std::fs::read_to_string(format!("/proc/{}/{file}", self.child.0.id())).unwrap_or_default()
+    }
+
+    /// Current and peak resident memory, in MiB.
+    pub fn memory_mib(&self) -> (f64, f64) {
+        let status = self.proc("status");
+        (kib(&status, "VmRSS:").unwrap_or(0.0) / 1024.0, kib(&status, "VmHWM:").unwrap_or(0.0) / 1024.0)
+    }
+
+    /// Shuts the broker down cleanly.
+    ///
+    /// # Errors
+    /// Fails if it does not exit in time.
+    pub fn stop(mut self, bench: &Bench<'_>) -> Result<(), Failure> {
+        let _ = kill_process(Pid::from_child(&self.child.0), Signal::TERM);
+        match wait(&mut self.child.0, STOP_TIMEOUT, &bench.stop)? {
+            Some(_) => Ok(()),
+            None => Err(Failure::timed_out(format!("{} did not stop within {STOP_TIMEOUT:?}", self.kind))),
+        }
+    }
+}

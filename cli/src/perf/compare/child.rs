@@ -1,0 +1,150 @@
+//! Runs child processes with a timeout, and kills them when it expires or the user interrupts.
+
+use crate::output::failure::{Failure, Kind};
+use std::io::Read;
+use std::process::{Child, Command, ExitStatus, Stdio};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread::JoinHandle;
+use std::time::{Duration, Instant};
+
+/// Maximum number of bytes captured from each output stream.
+const OUTPUT_BYTES_MAX: u64 = 4 << 20;
+/// A child is polled at a high rate for this long, so that short runs are timed accurately.
+const FAST_POLL_PERIOD: Duration = Duration::from_millis(50);
+
+/// The result of a child process that has exited.
+pub struct ChildOutput {
+    pub status: ExitStatus,
+    pub stdout: String,
+    pub stderr: String,
+    /// Wall-clock time from spawn to exit.
+    pub took: Duration,
+}
+
+/// Kills the child process on drop.
+pub struct KillOnDrop(pub Child);
+
+impl Drop for KillOnDrop {
+    fn drop(&mut self) {
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
+
+pub fn interrupted() -> Failure {
+    Failure { kind: Kind::Interrupted, ..Failure::new("INTERRUPTED", "interrupted") }
+}
+
+/// Checks whether the user has interrupted the command.
+///
+/// # Errors
+/// Fails if `stop` is set.
+pub fn check_interrupt(stop: &AtomicBool) -> Result<(), Failure> {
+    if stop.load(Ordering::Relaxed) { Err(interrupted()) } else { Ok(()) }
+}
+
+/// Sleeps for `time`, returning early on an interrupt.
+///
+/// # Errors
+/// Fails if `stop` is set.
+pub fn pause(time: Duration, stop: &AtomicBool) -> Result<(), Failure> {
+    let until = Instant::now() + time;
+    while Instant::now() < until {
+        check_interrupt(stop)?;
+        std::thread::sleep(Duration::from_millis(10).min(time));
+    }
+    check_interrupt(stop)
+}
+
+/// Waits for `child` to exit. Returns `None` on timeout.
+///
+/// # Errors
+/// Fails if `stop` is set or the process status cannot be read.
+pub fn wait(child: &mut Child, patience: Duration, stop: &AtomicBool) -> Result<Option<ExitStatus>, Failure> {
+    let began = Instant::now();
+    loop {
+        let ended = child
+            .try_wait()
+            .map_err(|error| Failure::new("CHILD", "cannot get the status of a child process").because(error))?;
+        if ended.is_some() {
+            return Ok(ended);
+        }
+        check_interrupt(stop)?;
+        let age = began.elapsed();
+        if age > patience {
+            return Ok(None);
+        }
+        std::thread::sleep(Duration::from_micros(if age < FAST_POLL_PERIOD { 100 } else { 5_000 }));
+    }
+}
+
+fn reader(from: Option<impl Read + Send + 'static>) -> Option<JoinHandle<String>> {
+    let mut from = from?;
+    Some(std::thread::spawn(move || {
+        let mut bytes = Vec::new();
+        let _ = from.by_ref().take(OUTPUT_BYTES_MAX).read_to_end(&mut bytes);
+        // Drain the rest so that the child does not block on a full pipe.
+        let _ = std::io::copy(&mut from, &mut std::io::sink());
+        String::from_utf8_lossy(&bytes).into_owned()
+    }))
+}
+
+/// Runs a program to completion and captures its output.
+///
+/// # Errors
+/// Fails if it cannot be started, times out, or the user interrupts.
+pub fn run(command: &mut Command, patience: Duration, stop: &AtomicBool) -> Result<ChildOutput, Failure> {
+    let name = command.get_program().to_string_lossy().into_owned();
+    command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    let began = Instant::now();
+    let child =
+        command.spawn().map_err(|error| Failure::new("CHILD", format!("cannot start {name}")).because(error))?;
+    let mut child = KillOnDrop(child);
+    let (stdout, stderr) = (reader(child.0.stdout.take()), reader(child.0.stderr.take()));
+    let status = wait(&mut child.0, patience, stop)?;
+    let took = began.elapsed();
+    drop(child);
+    let text = |reader: Option<JoinHandle<String>>| reader.and_then(|thread| thread.join().ok()).unwrap_or_default();
+    let (stdout, stderr) = (text(stdout), text(stderr));
+    let status = status.ok_or_else(|| {
+        let mut failure = Failure::timed_out(format!("{name} did not exit within {patience:?} and was killed"));
+        failure.causes.extend(last_lines(&stderr));
+        failure
+    })?;
+    Ok(ChildOutput { status, stdout, stderr, took })
+}
+
+/// The last few non-empty lines of a program's output.
+pub fn last_lines(text: &str) -> Vec<String> {
+    let lines: Vec<&str> = text.lines().filter(|line| !line.trim().is_empty()).collect();
+    lines[lines.len().saturating_sub(8)..].iter().map(|line| line.to_string()).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn programs_end_by_themselves_or_are_ended() {
+        let stop = AtomicBool::new(false);
+        let mut shell = Command::new("sh");
+        shell.args(["-c", "echo out; echo err >&2; exit 3"]);
+        let ended = run(&mut shell, Duration::from_secs(10), &stop).unwrap();
+        assert_eq!((ended.status.code(), ended.stdout.as_str(), ended.stderr.as_str()), (Some(3), "out\n", "err\n"));
+        let mut sleeper = Command::new("sleep");
+        sleeper.arg("60");
+        let began = Instant::now();
+        let late = run(&mut sleeper, Duration::from_millis(50), &stop).err().unwrap();
+        assert_eq!(late.kind, Kind::TimedOut);
+        stop.store(true, Ordering::Relaxed);
+        assert_eq!(run(&mut sleeper, Duration::from_secs(60), &stop).err().unwrap().kind, Kind::Interrupted);
+        assert!(began.elapsed() < Duration::from_secs(30));
+    }
+
+    #[test]
+    fn the_last_lines_are_kept() {
+        let text: String = (0..20).map(|n| format!("{n}\n\n")).collect();
+        assert_eq!(last_lines(&text), ["12", "13", "14", "15", "16", "17", "18", "19"]);
+        assert!(last_lines("").is_empty());
+    }
+}

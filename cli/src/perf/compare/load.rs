@@ -1,0 +1,177 @@
+//! Runs `kq bench` workloads in a child process and turns their results into samples.
+
+use super::broker::Kind;
+use super::child::{last_lines, run};
+use super::measure::Measure::*;
+use super::plan::Produce;
+use super::target::Sample;
+use crate::cmd::bench::compare::Bench;
+use crate::output::failure::Failure;
+use serde_json::Value;
+use std::process::Command;
+use std::time::Duration;
+
+/// Time that a workload may take beyond its planned duration.
+const GRACE_PERIOD: Duration = Duration::from_secs(60);
+/// Bytes per gigabyte, for the CPU per GB metric.
+pub const GB: f64 = 1_073_741_824.0;
+
+/// The target of a workload: a single broker or a cluster.
+pub trait LoadTarget {
+    fn kind(&self) -> Kind;
+    /// The bootstrap servers, as `host:port,…`.
+    fn bootstrap(&self) -> String;
+    /// Total CPU time of all brokers so far, in seconds.
+    fn cpu_seconds(&self) -> f64;
+    /// The part of that CPU time spent in JIT compiler threads.
+    fn compiler_seconds(&self) -> f64;
+}
+
+/// When a workload stops.
+#[derive(Clone, Copy, PartialEq, Debug)]
+pub enum Length {
+    /// Duration in seconds.
+    Time(f64),
+    Records(u64),
+}
+
+fn length_args(length: Length) -> [String; 2] {
+    match length {
+        Length::Time(seconds) => ["--duration".into(), format!("{}ms", (seconds * 1000.0).round())],
+        Length::Records(records) => ["--num-records".into(), records.to_string()],
+    }
+}
+
+fn produce_args(plan: &Produce, length: Length) -> Vec<String> {
+    let mut words: Vec<String> = vec!["bench".into(), "produce".into(), "--acks".into(), "all".into()];
+    let rate = plan.rate.map(|requests| u64::from(requests) * u64::from(plan.records_per_batch));
+    for (flag, value) in [
+        ("--record-size", Some(u64::from(plan.record_bytes))),
+        ("--records-per-batch", Some(plan.records_per_batch.into())),
+        ("--connections", Some(plan.connections.into())),
+        ("--in-flight", Some(plan.in_flight.into())),
+        ("--throughput", rate),
+    ] {
+        words.extend(value.into_iter().flat_map(|value| [flag.to_string(), value.to_string()]));
+    }
+    words.extend(plan.idempotent.then(|| "--idempotent".to_string()));
+    words.extend(length_args(length));
+    words
+}
+
+/// Runs `kq` against the broker.
+fn run_kq_bench(
+    bench: &Bench<'_>,
+    broker: &dyn LoadTarget,
+    topic: &str,
+    words: &[String],
+    length: Length,
+) -> Result<Sample, Failure> {
+    let mut command = Command::new(&bench.program);
+    command.args(words).args(["-q", "-o", "json", "--reporting-interval", "60000"]);
+    command.args(["-t", topic, "-b", &broker.bootstrap()]);
+    let planned = match length {
+        Length::Time(seconds) => Duration::from_secs_f64(seconds),
+        Length::Records(_) => Duration::ZERO,
+    };
+    let (cpu_before, compilers_before) = (broker.cpu_seconds(), broker.compiler_seconds());
+    let ended = run(&mut command, planned + GRACE_PERIOD, &bench.stop)?;
+    let (cpu, compilers) = (broker.cpu_seconds() - cpu_before, broker.compiler_seconds() - compilers_before);
+    let document: Value = serde_json::from_str(&ended.stdout).unwrap_or_default();
+    if !ended.status.success() {
+        let mut failure = Failure::new("LOAD", format!("the workload on {} failed: {}", broker.kind(), ended.status));
+        failure.causes.extend(last_lines(&ended.stderr));
+        return Err(failure);
+    }
+    let mut sample = sample(&document["data"], cpu);
+    if broker.kind() == Kind::Kafka && cpu > 0.0 {
+        // The difference can be negative, because compiler threads that have exited are no longer counted.
+        sample.insert(Compiling, 100.0 * compilers.max(0.0) / cpu);
+    }
+    Ok(sample)
+}
+
+/// Builds a sample from the JSON output of `kq bench` and the CPU time that the broker used.
+fn sample(data: &Value, cpu_seconds: f64) -> Sample {
+    let names = [
+        (RequestsPerSec, "requests_per_sec"),
+        (MbPerSec, "mb_per_sec"),
+        (P50, "p50_ms"),
+        (P99, "p99_ms"),
+        (P999, "p999_ms"),
+    ];
+    let mut sample: Sample =
+        names.into_iter().filter_map(|(measure, name)| Some((measure, data[name].as_f64()?))).collect();
+    let (requests, bytes) = (data["requests"].as_f64().unwrap_or(0.0), data["bytes"].as_f64().unwrap_or(0.0));
+    if requests > 0.0 {
+        sample.insert(CpuPerRequest, cpu_seconds * 1e6 / requests);
+    }
+    if bytes > 0.0 {
+        sample.insert(CpuPerGb, cpu_seconds * GB / bytes);
+    }
+    sample
+}
+
+/// Sends pipelined Produce requests to an existing topic.
+///
+/// # Errors
+/// Fails if any request fails.
+pub fn produce(
+    bench: &Bench<'_>,
+    broker: &dyn LoadTarget,
+    topic: &str,
+    plan: &Produce,
+    length: Length,
+) -> Result<Sample, Failure> {
+    run_kq_bench(bench, broker, topic, &produce_args(plan, length), length)
+}
+
+/// Repeatedly reads the topic from the beginning over one connection.
+///
+/// # Errors
+/// Fails if any request fails.
+pub fn consume(
+    bench: &Bench<'_>,
+    broker: &dyn LoadTarget,
+    topic: &str,
+    fetch_bytes: u32,
+    seconds: f64,
+) -> Result<Sample, Failure> {
+    let mut words: Vec<String> = ["bench", "consume", "--repeat", "--fetch-size"].map(String::from).to_vec();
+    words.push(fetch_bytes.to_string());
+    words.extend(length_args(Length::Time(seconds)));
+    run_kq_bench(bench, broker, topic, &words, Length::Time(seconds))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn the_flags_are_those_of_the_row() {
+        let plan = Produce {
+            record_bytes: 100,
+            records_per_batch: 2,
+            connections: 64,
+            in_flight: 3,
+            partitions: 1,
+            rate: Some(2_000),
+            idempotent: true,
+        };
+        assert_eq!(
+            produce_args(&plan, Length::Time(1.5)).join(" "),
+            "bench produce --acks all --record-size 100 --records-per-batch 2 --connections 64 --in-flight 3 \
+             --throughput 4000 --idempotent --duration 1500ms"
+        );
+        let words = produce_args(&Produce { rate: None, idempotent: false, ..plan }, Length::Records(7));
+        assert!(words.ends_with(&["--in-flight".into(), "3".into(), "--num-records".into(), "7".into()]));
+    }
+
+    #[test]
+    fn processor_time_is_told_by_request_and_by_gigabyte() {
+        let data = json!({"requests": 2_000_000, "bytes": 536_870_912, "requests_per_sec": 5.0, "p50_ms": 0.25});
+        let got = sample(&data, 3.0);
+        assert_eq!(got, Sample::from([(RequestsPerSec, 5.0), (P50, 0.25), (CpuPerRequest, 1.5), (CpuPerGb, 6.0)]));
+    }
+}

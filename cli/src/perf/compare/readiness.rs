@@ -1,0 +1,197 @@
+//! Readiness check and topic helpers. A broker is ready when it answers ApiVersions and Metadata and accepts a record.
+
+use super::child::check_interrupt;
+use super::load::LoadTarget;
+use crate::args::ConnectArgs;
+use crate::client::profile::Profiles;
+use crate::client::{Kafka, PRODUCE_VERSION_MAX, Settings, To};
+use crate::cmd::bench::compare::Bench;
+use crate::output::Verbosity;
+use crate::output::failure::Failure;
+use crate::time::now_ms;
+use kq::api::delete_topics::{DeleteTopicState, DeleteTopics, DeleteTopicsRequest};
+use kq::api::find_coordinator::{FindCoordinator, FindCoordinatorRequest};
+use kq::api::produce::{PartitionProduceData, Produce, ProduceRequest, TopicProduceData};
+use kq::error::ErrorCode;
+use kq::record::{Builder, Codec};
+use kq::wire::Records;
+use std::net::{SocketAddr, TcpStream};
+use std::sync::atomic::AtomicBool;
+use std::time::{Duration, Instant};
+
+/// Delay between readiness checks while a broker starts.
+const ATTEMPT_PAUSE: Duration = Duration::from_millis(1);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+/// Timeout for each setup step.
+const STEP_TIMEOUT: Duration = Duration::from_secs(120);
+
+/// The conditions under which a broker counts as ready.
+#[derive(Clone, Copy, Debug)]
+pub struct ReadinessCheck<'a> {
+    /// The topic to write to. If missing, it is created with the broker's default replication factor.
+    pub topic: &'a str,
+    /// The partition to write to.
+    pub partition: i32,
+    /// Minimum number of brokers in the Metadata response.
+    pub brokers: usize,
+}
+
+/// Creates a client for the brokers under test, given as `host:port,…`.
+///
+/// # Errors
+/// Does not fail for loopback addresses.
+pub fn client(address: impl ToString) -> Result<Kafka, Failure> {
+    let connect = ConnectArgs { bootstrap_server: Some(address.to_string()), ..Default::default() };
+    let settings = Settings::resolve(&connect, Some(STEP_TIMEOUT), &Profiles::default())?;
+    Ok(Kafka::new(settings, Verbosity::Quiet))
+}
+
+/// Creates a topic if it does not exist, and waits until it is usable.
+///
+/// # Errors
+/// Fails if the broker rejects the request.
+pub fn make_topic(kafka: &mut Kafka, name: &str, partitions: u32) -> Result<(), Failure> {
+    create(kafka, name, partitions)?;
+    kafka.await_topics(&[name])
+}
+
+/// Like [`make_topic`], but does not wait.
+///
+/// # Errors
+/// Fails if the broker rejects the request.
+pub fn create(kafka: &mut Kafka, name: &str, partitions: u32) -> Result<(), Failure> {
+    kafka.ensure_topic(name, i32::try_from(partitions).unwrap_or(i32::MAX), None)
+}
+
+/// Creates a writable topic, calls `work` with its name, and then deletes it so that long-lived brokers do not fill the
+/// disk.
+///
+/// # Errors
+/// Fails if the brokers reject a request or `work` fails.
+pub fn with_new_topic<T>(
+    bench: &Bench<'_>,
+    brokers: &dyn LoadTarget,
+    partitions: u32,
+    work: impl FnOnce(&str) -> Result<T, Failure>,
+) -> Result<T, Failure> {
+    let (mut kafka, name) = (client(brokers.bootstrap())?, format!("load-{}", now_ms()));
+    make_topic(&mut kafka, &name, partitions)?;
+    // The leader may learn of the topic later than the broker that returned the metadata.
+    let mut retry = kafka.retry();
+    while let Err(failure) = write_one(&mut kafka, &name, 0) {
+        check_interrupt(&bench.stop)?;
+        if !kafka.pause(&mut retry) {
+            return Err(failure);
+        }
+    }
+    let done = work(&name)?;
+    kafka.reset_deadline();
+    let request = DeleteTopicsRequest {
+        topics: vec![DeleteTopicState { name: Some(name.as_str().into()), ..Default::default() }],
+        topic_names: vec![name.as_str().into()],
+        timeout_ms: kafka.timeout_ms(),
+    };
+    let answer = kafka.call::<DeleteTopics>(To::Controller, &request)?;
+    let code = answer.read()?.responses.first().map_or(ErrorCode::None, |it| ErrorCode::from_code(it.error_code));
+    match code {
+        // After a controller change the request is retried, so the topic may already be deleted.
+        ErrorCode::None | ErrorCode::UnknownTopicOrPartition => Ok(done),
+        code => Err(Failure::from_error_code(code, format!("topic {name}"), None)),
+    }
+}
+
+/// Writes one record and waits for the acknowledgement.
+fn write_one(kafka: &mut Kafka, topic: &str, partition: i32) -> Result<(), Failure> {
+    kafka.require_topics(&[topic])?;
+    let leader = kafka.cluster.leader(topic, partition).map_err(|code| Failure::from_error_code(code, topic, None))?.id;
+    let deadline = kafka.deadline();
+    let mut batch = Builder::new(Codec::None, None);
+    batch.push(now_ms(), None, Some(b"serving?"), &[]);
+    let batch = batch.finish();
+    let data = PartitionProduceData { index: partition, records: Some(Records::Bytes(batch.as_slice().into())) };
+    let request = ProduceRequest {
+        acks: -1,
+        timeout_ms: kafka.timeout_ms(),
+        topic_data: vec![TopicProduceData { name: topic.into(), partition_data: vec![data], ..Default::default() }],
+        ..Default::default()
+    };
+    let link = kafka.link(To::Broker(leader))?;
+    link.send_up_to::<Produce>(&request, PRODUCE_VERSION_MAX)?;
+    let answer = link.receive::<Produce>(deadline)?;
+    let response = answer.read()?;
+    let mut parts = response.responses.iter().flat_map(|topic| &topic.partition_responses);
+    let code = parts.next().map_or(ErrorCode::UnknownServerError, |part| ErrorCode::from_code(part.error_code));
+    if code.is_none() { Ok(()) } else { Err(Failure::from_error_code(code, topic, None)) }
+}
+
+fn attempt(
+    address: SocketAddr,
+    &ReadinessCheck { topic, partition, brokers }: &ReadinessCheck<'_>,
+) -> Result<(), Failure> {
+    let mut kafka = client(address)?;
+    kafka.refresh(&[topic])?;
+    if kafka.cluster.brokers.len() < brokers {
+        return Err(Failure::new("NOT_READY", "the Metadata response does not list all brokers yet"));
+    }
+    if kafka.cluster.topics.get(topic).is_none_or(|known| known.error == ErrorCode::UnknownTopicOrPartition) {
+        make_topic(&mut kafka, topic, 1)?;
+    }
+    write_one(&mut kafka, topic, partition)
+}
+
+/// Waits until the broker passes the readiness check. `alive` is called between attempts, and an error from it ends the
+/// wait.
+///
+/// # Errors
+/// Fails on timeout, with the last attempt's error as the cause, or if the user interrupts.
+pub fn wait(
+    address: SocketAddr,
+    sign: &ReadinessCheck<'_>,
+    patience: Duration,
+    stop: &AtomicBool,
+    alive: &mut dyn FnMut() -> Result<(), Failure>,
+) -> Result<(), Failure> {
+    let deadline = Instant::now() + patience;
+    loop {
+        // A plain connect is a cheap check until the broker is listening.
+        let tried = match TcpStream::connect_timeout(&address, CONNECT_TIMEOUT) {
+            Ok(_) => attempt(address, sign),
+            Err(error) => Err(Failure::new("UNREACHABLE", format!("cannot reach {address}")).because(error)),
+        };
+        let Err(last) = tried else { return Ok(()) };
+        alive()?;
+        check_interrupt(stop)?;
+        if Instant::now() > deadline {
+            let mut failure = Failure::timed_out(format!("{address} did not become ready within {patience:?}"));
+            failure.causes.push(last.message);
+            failure.causes.extend(last.causes);
+            failure.hint = None;
+            return Err(failure);
+        }
+        std::thread::sleep(ATTEMPT_PAUSE);
+    }
+}
+
+/// Whether the broker supports consumer groups.
+///
+/// # Errors
+/// Fails if the broker does not respond.
+pub fn has_groups(address: SocketAddr) -> Result<bool, Failure> {
+    let mut kafka = client(address)?;
+    let deadline = Instant::now() + Duration::from_secs(20);
+    loop {
+        let request = FindCoordinatorRequest { coordinator_keys: vec!["compare".into()], ..Default::default() };
+        let answer = kafka.call::<FindCoordinator>(To::Any, &request)?;
+        let response = answer.read()?;
+        let code = response.coordinators.first().map_or(response.error_code, |found| found.error_code);
+        let code = ErrorCode::from_code(code);
+        if code.is_none() {
+            return Ok(true);
+        }
+        // The first FindCoordinator request triggers the creation of `__consumer_offsets`.
+        if !code.is_retriable() || Instant::now() > deadline {
+            return Ok(false);
+        }
+        std::thread::sleep(Duration::from_millis(100));
+    }
+}

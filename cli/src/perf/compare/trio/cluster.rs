@@ -1,0 +1,140 @@
+//! A local cluster of three kqd or three Kafka brokers.
+
+use crate::client::Kafka;
+use crate::cmd::bench::compare::Bench;
+use crate::output::failure::Failure;
+use crate::perf::compare::broker::{Broker, BrokerSetup, Kind, PROBE};
+use crate::perf::compare::broker_config::allocate_ports;
+use crate::perf::compare::child::pause;
+use crate::perf::compare::load::LoadTarget;
+use crate::perf::compare::plan::Durability;
+use crate::perf::compare::readiness::{ReadinessCheck, client};
+use kq::client::Partition;
+use kq::types::NodeId;
+use std::time::{Duration, Instant};
+
+pub const BROKERS: u16 = 3;
+/// The cluster is ready when each broker lists all three and a record can be written with acks=all.
+const READINESS_CHECK: ReadinessCheck<'_> = ReadinessCheck { topic: PROBE, partition: 0, brokers: BROKERS as usize };
+/// Time allowed for all replicas to join the ISR.
+const IN_SYNC_TIMEOUT: Duration = Duration::from_secs(120);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+/// A cluster under test. Stopped brokers are `None` in `brokers`.
+pub struct LocalCluster {
+    pub kind: Kind,
+    setups: Vec<BrokerSetup>,
+    brokers: Vec<Option<Broker>>,
+    /// Time from the start of the first process until all brokers were ready.
+    pub started: Duration,
+}
+
+impl LoadTarget for LocalCluster {
+    fn kind(&self) -> Kind {
+        self.kind
+    }
+
+    fn bootstrap(&self) -> String {
+        let addresses: Vec<String> = self.setups.iter().map(|site| site.address.to_string()).collect();
+        addresses.join(",")
+    }
+
+    fn cpu_seconds(&self) -> f64 {
+        self.up().map(Broker::cpu_seconds).sum()
+    }
+
+    fn compiler_seconds(&self) -> f64 {
+        self.up().map(Broker::compiler_seconds).sum()
+    }
+}
+
+impl LocalCluster {
+    /// Starts three new brokers concurrently and waits until they are ready.
+    ///
+    /// # Errors
+    /// Fails if one of them does not become ready.
+    pub fn start(bench: &Bench<'_>, kind: Kind, promise: Durability) -> Result<LocalCluster, Failure> {
+        let seats = allocate_ports(BROKERS)?;
+        let site = |at| BrokerSetup::in_cluster(bench, kind, promise, "fleet", (&seats, at));
+        let sites = (0..seats.len()).map(site).collect::<Result<Vec<BrokerSetup>, Failure>>()?;
+        let began = Instant::now();
+        let mut brokers = sites.iter().map(|site| site.launch(bench)).collect::<Result<Vec<Broker>, Failure>>()?;
+        for (site, broker) in sites.iter().zip(&mut brokers) {
+            site.await_ready(bench, broker, &READINESS_CHECK)?;
+        }
+        let started = began.elapsed();
+        Ok(LocalCluster { kind, setups: sites, brokers: brokers.into_iter().map(Some).collect(), started })
+    }
+
+    /// The running brokers.
+    pub fn up(&self) -> impl Iterator<Item = &Broker> {
+        self.brokers.iter().flatten()
+    }
+
+    /// The IDs of the running brokers.
+    pub fn ids_up(&self) -> Vec<NodeId> {
+        let up = self.setups.iter().zip(&self.brokers).filter(|(_, broker)| broker.is_some());
+        up.map(|(site, _)| site.id).collect()
+    }
+
+    /// A client that bootstraps from the running brokers.
+    ///
+    /// # Errors
+    /// Does not fail for loopback addresses.
+    pub fn client(&self) -> Result<Kafka, Failure> {
+        let up: Vec<String> = self.up().map(Broker::bootstrap).collect();
+        client(up.join(","))
+    }
+
+    /// Fetches the metadata of a partition.
+    ///
+    /// # Errors
+    /// Fails if the metadata is unavailable or the partition does not exist.
+    pub fn partition(&self, topic: &str, index: usize) -> Result<Partition, Failure> {
+        let mut kafka = self.client()?;
+        kafka.require_topics(&[topic])?;
+        let found = kafka.topic(topic)?.partitions.get(index).cloned();
+        found.ok_or_else(|| Failure::new("LOAD", format!("topic {topic} has no partition {index}")))
+    }
+
+    /// Kills a broker with SIGKILL.
+    pub fn kill(&mut self, id: NodeId) {
+        if let Some(at) = self.index_of(id) {
+            drop(self.brokers[at].take());
+        }
+    }
+
+    /// Shuts a broker down cleanly and waits for it to exit.
+    ///
+    /// # Errors
+    /// Fails if it does not exit in time.
+    pub fn stop(&mut self, bench: &Bench<'_>, id: NodeId) -> Result<(), Failure> {
+        let broker = self.index_of(id).and_then(|at| self.brokers[at].take());
+        broker.map_or(Ok(()), |broker| broker.stop(bench))
+    }
+
+    /// Waits until every partition of `topic` has a leader and a full ISR.
+    ///
+    /// # Errors
+    /// Fails on timeout.
+    pub fn await_in_sync(&self, bench: &Bench<'_>, topic: &str) -> Result<(), Failure> {
+        let end = Instant::now() + IN_SYNC_TIMEOUT;
+        let mut kafka = self.client()?;
+        loop {
+            kafka.await_topics(&[topic])?;
+            if !kafka.topic(topic)?.partitions.iter().any(Partition::is_under_replicated) {
+                return Ok(());
+            }
+            if Instant::now() > end {
+                return Err(Failure::timed_out(format!(
+                    "the replicas of {topic} were not in sync within {IN_SYNC_TIMEOUT:?}"
+                )));
+            }
+            pause(POLL_INTERVAL, &bench.stop)?;
+        }
+    }
+
+    fn index_of(&self, id: NodeId) -> Option<usize> {
+        self.setups.iter().position(|site| site.id == id)
+    }
+}

@@ -1,0 +1,128 @@
+//! The three-broker comparison. Each run starts a cluster, runs the row's workload and stops the cluster. The exception
+//! is Kafka under produce load: it takes minutes to warm up, so one cluster is reused and sits idle during kqd's runs.
+
+mod cluster;
+mod coordinator_failover;
+mod kcat;
+mod many_partitions;
+pub mod rows;
+
+pub use cluster::{BROKERS, LocalCluster};
+
+use super::broker::{Broker, Kind};
+use super::child::pause;
+use super::disk::{sync_filesystem, warm_page_cache};
+use super::load::{Length, produce};
+use super::measure::Measure::*;
+use super::plan::{ClusterWorkload, Durability, Produce};
+use super::readiness::{make_topic, with_new_topic};
+use super::target::Sample;
+use super::warm_up::warm_up_producing;
+use crate::cmd::bench::compare::Bench;
+use crate::output::failure::Failure;
+use kcat::{KcatProducer, longest_gap};
+use std::time::{Duration, Instant};
+
+const TOPIC: &str = "compare";
+/// How long the producer writes before the fault is injected.
+const STEADY_BEFORE_FAULT: Duration = Duration::from_secs(3);
+/// How long acknowledgements must arrive steadily after the fault for the outage to be over.
+const STEADY_AFTER_FAULT: Duration = Duration::from_secs(2);
+/// Longest interval between acknowledgements that still counts as steady.
+const ACK_GAP_MAX: Duration = Duration::from_millis(250);
+/// Time allowed for acknowledgements to resume.
+const RECOVERY_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Runs the row once. `jvms` holds the Kafka cluster that is reused between produce runs.
+///
+/// # Errors
+/// Fails if a broker or the workload fails.
+pub fn sample(
+    bench: &Bench<'_>,
+    kind: Kind,
+    work: ClusterWorkload,
+    jvms: &mut Option<LocalCluster>,
+) -> Result<Sample, Failure> {
+    let cached = || LocalCluster::start(bench, kind, Durability::PageCache);
+    if !matches!(work, ClusterWorkload::Produce(..)) {
+        *jvms = None;
+    }
+    match work {
+        ClusterWorkload::Produce(plan, promise) if kind == Kind::Kqd => {
+            measure_produce(bench, &LocalCluster::start(bench, kind, promise)?, &plan)
+        }
+        // Kafka always runs with its default durability.
+        ClusterWorkload::Produce(plan, _) => {
+            let fleet = jvms.take().map_or_else(cached, Ok)?;
+            let sample = measure_produce(bench, &fleet, &plan)?;
+            *jvms = Some(fleet);
+            Ok(sample)
+        }
+        ClusterWorkload::LeaderFailover => {
+            let killed = gap(bench, &mut cached()?, Fault::Kill)?;
+            let stopped = gap(bench, &mut cached()?, Fault::Stop)?;
+            Ok(Sample::from([(GapKilled, killed), (GapStopped, stopped)]))
+        }
+        ClusterWorkload::Coordinator(members) => coordinator_failover::measure_failover(bench, &mut cached()?, members),
+        ClusterWorkload::Start => Ok(Sample::from([(StartEmpty, cached()?.started.as_secs_f64() * 1e3)])),
+        ClusterWorkload::CreateTopic(partitions) => many_partitions::measure_creation(bench, &cached()?, partitions),
+        ClusterWorkload::KillBroker(partitions) => {
+            many_partitions::measure_reelection(bench, &mut cached()?, partitions)
+        }
+        ClusterWorkload::Idle(partitions) => many_partitions::idle(bench, &cached()?, partitions),
+    }
+}
+
+fn measure_produce(bench: &Bench<'_>, fleet: &LocalCluster, plan: &Produce) -> Result<Sample, Failure> {
+    warm_up_producing(bench, fleet, plan)?;
+    let mut sample = with_new_topic(bench, fleet, plan.partitions, |topic| {
+        fleet.await_in_sync(bench, topic)?;
+        sync_filesystem(&bench.work);
+        warm_page_cache(&bench.work, bench.warm_bytes, &bench.stop)?;
+        produce(bench, fleet, topic, plan, Length::Time(bench.seconds))
+    })?;
+    sample.insert(PeakMemory, fleet.up().map(|broker: &Broker| broker.memory_mib().1).fold(0.0, f64::max));
+    Ok(sample)
+}
+
+/// The fault injected into the leader.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Fault {
+    Kill,
+    Stop,
+}
+
+/// Kills or stops a producer's leader and returns the longest time without an acknowledgement, in milliseconds.
+fn gap(bench: &Bench<'_>, fleet: &mut LocalCluster, fault: Fault) -> Result<f64, Failure> {
+    make_topic(&mut fleet.client()?, TOPIC, 1)?;
+    fleet.await_in_sync(bench, TOPIC)?;
+    let writer = KcatProducer::start(&super::load::LoadTarget::bootstrap(fleet), TOPIC)?;
+    await_steady_acks(bench, &writer, STEADY_BEFORE_FAULT)?;
+    let leader = fleet.partition(TOPIC, 0)?.leader.unwrap_or(1);
+    let began = Instant::now();
+    match fault {
+        Fault::Kill => fleet.kill(leader),
+        Fault::Stop => fleet.stop(bench, leader)?,
+    }
+    pause(STEADY_AFTER_FAULT, &bench.stop)?;
+    await_steady_acks(bench, &writer, STEADY_AFTER_FAULT)?;
+    Ok(longest_gap(&writer.acknowledged(), began, Instant::now()).as_secs_f64() * 1e3)
+}
+
+/// Waits until acknowledgements have arrived steadily for `time`.
+fn await_steady_acks(bench: &Bench<'_>, writer: &KcatProducer, time: Duration) -> Result<(), Failure> {
+    let end = Instant::now() + RECOVERY_TIMEOUT;
+    loop {
+        pause(ACK_GAP_MAX, &bench.stop)?;
+        let now = Instant::now();
+        let since = now.checked_sub(time).unwrap_or(now);
+        if longest_gap(&writer.acknowledged(), since, now) <= ACK_GAP_MAX {
+            return Ok(());
+        }
+        if now > end {
+            return Err(Failure::timed_out(format!(
+                "kcat's records were not acknowledged within {RECOVERY_TIMEOUT:?}"
+            )));
+        }
+    }
+}

@@ -1,0 +1,12 @@
+//! Load generation and measurement for `kq bench`.
+
+pub mod compare;
+pub mod curves;
+pub mod engine;
+pub mod frame;
+pub mod histogram;
+pub mod outbox;
+pub mod payload;
+pub mod reader;
+pub mod stats;
+pub mod writer;

@@ -1,0 +1,191 @@
+//! Accepts Kafka and HTTP connections, subject to `max.connections`, `max.connections.per.ip`, readiness and shutdown.
+
+use super::{EventLoop, KIND_HTTP, KIND_LISTENER, ListenSocket};
+use crate::net::connection::index_of;
+use crate::net::inbound::Inbound;
+use crate::net::peers::configure_peer_socket;
+use crate::runtime::timers::Timer;
+use kq::config::BrokerSettings;
+use kq::event::Peer;
+use rustix::event::epoll::{self, EventData, EventFlags};
+use rustix::fd::{AsRawFd, OwnedFd};
+use rustix::io::Errno;
+use rustix::net::sockopt::{set_socket_keepalive, set_socket_reuseaddr, set_tcp_congestion, set_tcp_nodelay};
+use rustix::net::{SocketFlags, acceptfrom_with, listen};
+use rustix::process::{Resource, getrlimit};
+use std::net::{IpAddr, SocketAddr};
+
+/// Maximum number of connections accepted from one listener per pass.
+const ACCEPTS_MAX: usize = 64;
+/// Connections that may use the file descriptors reserved for logs, so that an administrator can still delete topics.
+const CONNECTIONS_GUARANTEED: usize = 64;
+/// The file descriptor limit divided by this number is reserved for logs.
+const LOG_FD_RESERVE_DIVISOR: u64 = 8;
+/// Maximum number of file descriptors reserved for logs.
+const LOG_FD_RESERVE_MAX: u64 = 4_096;
+/// Delay before accepting again after running out of file descriptors.
+const ACCEPT_PAUSE_MS: i64 = 100;
+
+impl EventLoop {
+    /// Enables or disables the listeners according to `max.connections`, readiness and shutdown. Controller and HTTP
+    /// listeners accept from startup to exit, because the node cannot become ready without a quorum.
+    pub(super) fn update_accept_interest(&mut self) {
+        let open = !self.executor.accept_paused;
+        let serves = open && self.executor.ready && self.signals_seen == 0;
+        let wanted = [open, serves, serves && self.executor.connections.is_below_limit(&self.executor.settings)];
+        for visitor in [ListenerKind::ControllerOrHttp, ListenerKind::Broker, ListenerKind::Client] {
+            let open = wanted[visitor as usize];
+            if open != self.accepting[visitor as usize] {
+                self.watch_listeners(open, visitor);
+                self.accepting[visitor as usize] = open;
+            }
+        }
+    }
+
+    fn watch_listeners(&mut self, open: bool, visitor: ListenerKind) {
+        let EventLoop { executor: shell, sockets, epoll, .. } = self;
+        for (i, socket) in sockets.iter().enumerate() {
+            if ListenerKind::of(&shell.settings, socket) != visitor {
+                continue;
+            }
+            let changed = match open {
+                true => {
+                    // The first call to `listen` opens the port.
+                    let opened = set_socket_reuseaddr(&socket.socket, true);
+                    if let Err(e) = opened.and_then(|()| listen(&socket.socket, socket.backlog)) {
+                        shell.fatal = Some(format!("cannot listen for clients: {e}"));
+                        return;
+                    }
+                    let data = EventData::new_u64(KIND_LISTENER | i as u64);
+                    epoll::add(&*epoll, &socket.socket, data, EventFlags::IN)
+                }
+                false => epoll::delete(&*epoll, &socket.socket),
+            };
+            if let Err(e) = changed
+                && !matches!(e, Errno::EXIST | Errno::NOENT)
+            {
+                tracing::error!("cannot update the epoll registration of a listener: {e}");
+            }
+        }
+    }
+
+    pub(super) fn accept(&mut self, index: usize) {
+        for _ in 0..ACCEPTS_MAX {
+            let Some(ListenSocket { listener, socket, .. }) = self.sockets.get(index) else { return };
+            let http = listener.is_none();
+            let limited = listener.is_some_and(|listener| !self.executor.settings.is_for_nodes(listener));
+            if limited && !self.executor.connections.is_below_limit(&self.executor.settings) {
+                return;
+            }
+            let gives_way = limited && self.executor.connections.len() >= CONNECTIONS_GUARANTEED;
+            let flags = SocketFlags::NONBLOCK | SocketFlags::CLOEXEC;
+            match acceptfrom_with(socket, flags) {
+                // Drop the client: it can reconnect, whereas a log that cannot open a file goes offline.
+                Ok((client, _)) if gives_way && is_reserved_for_logs(&client) => return self.handle_fd_exhaustion(),
+                Ok((client, _)) if http => self.accept_http(client),
+                Ok((client, address)) => {
+                    let address = address.and_then(|any| SocketAddr::try_from(any).ok());
+                    let Some(ip) = address.map(|address| address.ip().to_canonical()) else { continue };
+                    let listener = listener.unwrap_or(0);
+                    self.admit(client, ip, listener);
+                }
+                Err(Errno::AGAIN) => return,
+                Err(Errno::MFILE | Errno::NFILE | Errno::NOBUFS | Errno::NOMEM) => return self.handle_fd_exhaustion(),
+                // The client aborted the connection before it was accepted.
+                Err(_) => {}
+            }
+        }
+    }
+
+    fn handle_fd_exhaustion(&mut self) {
+        let what = "no file descriptor is left for a new connection (hint: raise the nofile limit)";
+        self.executor.pause_accepting(ACCEPT_PAUSE_MS, what);
+    }
+
+    fn admit(&mut self, client: OwnedFd, ip: IpAddr, listener: usize) {
+        let shell = &mut self.executor;
+        let node = shell.settings.is_controller_listener(listener);
+        if !shell.settings.is_for_nodes(listener) && !shell.connections.admits(ip, &shell.settings) {
+            shell.metrics.connections_refused += 1;
+            let message = format!("refused a connection from {ip}: max.connections.per.ip reached");
+            tracing::debug!("{message}");
+            return;
+        }
+        // Both are best effort: TCP_NODELAY lowers latency, and keepalive detects dead clients.
+        let _ = (set_tcp_nodelay(&client, true), set_socket_keepalive(&client, true));
+        if node {
+            // Also best effort: it only shortens the time to detect a dead host.
+            let _ = configure_peer_socket(&client);
+        }
+        if let Some(name) = &self.congestion {
+            let _ = set_tcp_congestion(&client, name);
+        }
+        let id = shell.connections.insert(client, ip, shell.now);
+        let Some(link) = shell.connections.get(id) else { return };
+        let data = EventData::new_u64(id.0);
+        if let Err(e) = epoll::add(&self.epoll, &link.out.socket, data, link.interest) {
+            tracing::error!("cannot register a connection from {ip} with epoll: {e}");
+            shell.connections.remove(id);
+            return;
+        }
+        shell.metrics.connections_accepted += 1;
+        let idle_ms = shell.settings.connections_max_idle_ms;
+        let check = if idle_ms < 0 { 60_000 } else { idle_ms.max(1) };
+        shell.timers.add(shell.now + check, Timer::Idle(id));
+        let index = index_of(id);
+        if self.inbounds.len() <= index {
+            self.inbounds.resize_with(index + 1, || None);
+        }
+        let peer = Peer { listener, host: ip.to_string() };
+        let from_node = shell.settings.is_for_nodes(listener);
+        self.inbounds[index] = Some(if from_node { Inbound::from_node(peer) } else { Inbound::new(peer) });
+    }
+
+    fn accept_http(&mut self, client: OwnedFd) {
+        let number = self.pages.insert(client);
+        let data = EventData::new_u64(KIND_HTTP | number);
+        let added = self.pages.socket(number).map(|socket| epoll::add(&self.epoll, socket, data, EventFlags::IN));
+        if !matches!(added, Some(Ok(()))) {
+            return self.pages.remove(number);
+        }
+        self.executor.timers.add(self.executor.now + crate::admin::http::HTTP_TIME_MS_MAX, Timer::Http(number));
+        self.advance_http(number);
+    }
+
+    pub(super) fn advance_http(&mut self, number: u64) {
+        let wants_write = self.pages.advance(number, |page| self.executor.http_response(page, &self.node));
+        if let Some(socket) = self.pages.socket(number).filter(|_| wants_write) {
+            let data = EventData::new_u64(KIND_HTTP | number);
+            if epoll::modify(&self.epoll, socket, data, EventFlags::OUT).is_err() {
+                self.pages.remove(number);
+            }
+        }
+    }
+}
+
+/// The kind of peer that a listener serves.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum ListenerKind {
+    /// Controller and HTTP listeners, which accept even when the node is not ready.
+    ControllerOrHttp,
+    /// A dedicated inter-broker listener. It accepts only while this broker is serving, but ignores connection limits.
+    Broker,
+    Client,
+}
+
+impl ListenerKind {
+    fn of(settings: &BrokerSettings, socket: &ListenSocket) -> ListenerKind {
+        match socket.listener {
+            Some(listener) if !settings.is_for_nodes(listener) => ListenerKind::Client,
+            Some(listener) if !settings.is_controller_listener(listener) => ListenerKind::Broker,
+            _ => ListenerKind::ControllerOrHttp,
+        }
+    }
+}
+
+/// Whether the socket got one of the descriptors reserved for logs. The kernel assigns the lowest free number.
+fn is_reserved_for_logs(client: &OwnedFd) -> bool {
+    let Some(limit) = getrlimit(Resource::Nofile).current else { return false };
+    let left = (limit / LOG_FD_RESERVE_DIVISOR).min(LOG_FD_RESERVE_MAX);
+    u64::try_from(client.as_raw_fd()).is_ok_and(|number| number >= limit - left)
+}

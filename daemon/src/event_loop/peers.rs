@@ -1,0 +1,89 @@
+//! Event loop handling of connections to other nodes ([`crate::peers`]): epoll events, responses and disconnects.
+
+use super::{EventLoop, PEER};
+use crate::executor::EffectExecutor;
+use crate::net::peers::{PeerContext, Received};
+use crate::runtime::completion::Completion;
+use kq::event::{Input, PeerChannel};
+use kq::types::{Millis, NodeId};
+use rustix::event::epoll::EventFlags;
+use rustix::fd::OwnedFd;
+use std::net::ToSocketAddrs;
+
+/// A disconnect can make the core send again, which can fail again. After this many rounds the rest waits a pass.
+const POLL_ROUNDS_MAX: usize = 4;
+
+impl EventLoop {
+    /// Connects, sends queued frames and reports disconnects to the core.
+    pub(super) fn poll_peers(&mut self) {
+        for _ in 0..POLL_ROUNDS_MAX {
+            let EventLoop { executor: shell, epoll, congestion, .. } = self;
+            with_peer_context(shell, epoll, congestion.as_deref(), |peers, now, around| peers.poll(now, around));
+            for (level, note) in shell.peers.take_log_messages() {
+                crate::logging::emit(level, &note);
+            }
+            let lost = shell.peers.take_disconnects();
+            if lost.is_empty() {
+                break;
+            }
+            self.step_all(lost.into_iter().map(|(node, lane, loss)| Input::PeerLost { node, lane, loss }).collect());
+        }
+    }
+
+    /// The earliest deadline of any connection to another node.
+    pub(super) fn peer_deadline(&mut self) -> Option<Millis> {
+        let EventLoop { executor: shell, epoll, congestion, .. } = self;
+        with_peer_context(shell, epoll, congestion.as_deref(), |peers, _, around| peers.deadline(around))
+    }
+
+    pub(super) fn handle_peer_event(&mut self, token: u64, flags: EventFlags) {
+        self.executor.peers.event(token & !PEER, flags);
+    }
+
+    /// Reads responses and passes them to the core from the read buffer, so fetched batches are appended without a
+    /// copy.
+    pub(super) fn receive_replies(&mut self) {
+        while let Some(mut received) = self.executor.peers.receive(&mut self.buffers) {
+            let trouble = self.step_replies(&mut received);
+            received.inbound.consume(&mut self.buffers);
+            self.executor.peers.finish_receive(self.executor.now, received, trouble);
+        }
+    }
+
+    fn step_replies(&mut self, received: &mut Received) -> Option<String> {
+        let EventLoop { node, executor: shell, .. } = self;
+        let mut frames = Vec::new();
+        let trouble = loop {
+            match shell.peers.next_reply(received, &shell.settings) {
+                Ok(Some(bytes)) => frames.push(bytes),
+                Ok(None) => break None,
+                Err(why) => break Some(why),
+            }
+        };
+        let mut effects = Vec::new();
+        for frame in frames {
+            let bytes = received.inbound.bytes(frame);
+            node.step(shell.now, Input::PeerReply { node: received.node, lane: received.channel, bytes }, &mut effects);
+        }
+        shell.perform(node, effects);
+        trouble
+    }
+}
+
+fn with_peer_context<T>(
+    shell: &mut EffectExecutor,
+    epoll: &OwnedFd,
+    congestion: Option<&str>,
+    then: impl FnOnce(&mut crate::net::peers::Peers, Millis, &PeerContext<'_>) -> T,
+) -> T {
+    let EffectExecutor { peers, settings, resolvers, mailbox, now, .. } = shell;
+    let resolve = |node: NodeId, lane: PeerChannel, host: String, port: u16| {
+        let mailbox = mailbox.clone();
+        resolvers.run(move || {
+            let found = (host.as_str(), port).to_socket_addrs().map(Iterator::collect);
+            let found = found.map_err(|e| format!("cannot resolve {host}: {e}"));
+            mailbox.post(Completion::Resolved { node, lane, host, found });
+        });
+    };
+    then(peers, *now, &PeerContext { epoll, token: PEER, settings, congestion, resolve: &resolve })
+}

@@ -1,0 +1,319 @@
+//! Executes the core's effects. Storage effects go to the log manager, whose immediate results are fed back to the core
+//! until it emits no more effects.
+
+use crate::admin::connections;
+use crate::admin::http::HttpRoute;
+use crate::admin::metrics::{LogMetrics, Metrics, MetricsSnapshot};
+use crate::admin::probes;
+use crate::disk::{RealDisk, RealFile, StorageWorkers};
+use crate::logging;
+use crate::net::connection::ClientConnections;
+use crate::net::outbound::{FilePart, Part};
+use crate::net::peers::Peers;
+use crate::runtime::completion::Completion;
+use crate::runtime::mailbox::Mailbox;
+use crate::runtime::thread_pool::ThreadPool;
+use crate::runtime::timers::{Timer, Timers};
+use crate::zookeeper::ZooKeeper;
+use kq::config::BrokerSettings;
+use kq::event::{Effect, Input};
+use kq::log::DiskFile;
+use kq::node::Node;
+use kq::storage::{LogManager, Pass};
+use kq::types::{ConnId, FileRange, Millis};
+use kq::wire::Chunk;
+use std::sync::Arc;
+use std::time::Instant;
+
+/// File ranges smaller than this are copied into the response. Larger ones use sendfile.
+const SENDFILE_BYTES_MIN: u32 = 64 * 1024;
+/// Approximate limit on copied bytes in one connection's responses, because the client may be slow to read them.
+const COPIED_BYTES_MAX: usize = 1024 * 1024;
+/// Maximum number of concurrent hostname lookups.
+const RESOLVERS: usize = 2;
+
+/// All state outside the core that an effect can act on.
+pub struct EffectExecutor {
+    /// Accepted connections.
+    pub connections: ClientConnections,
+    /// Outgoing connections to other nodes.
+    pub peers: Peers,
+    /// The ZooKeeper client, if metadata is stored there.
+    pub zookeeper: Option<ZooKeeper>,
+    pub storage: LogManager<RealDisk>,
+    workers: StorageWorkers,
+    /// Completions from worker threads.
+    pub mailbox: Mailbox<Completion>,
+    /// The current broker settings.
+    pub settings: Arc<BrokerSettings>,
+    pub timers: Timers,
+    pub metrics: Metrics,
+    /// The time at the start of this pass.
+    pub now: Millis,
+    /// Microseconds since startup.
+    pub now_us: u64,
+    /// The node accepts clients.
+    pub ready: bool,
+    /// The core has stopped and answered all pending requests.
+    pub stopped: bool,
+    /// A fatal error that ends the event loop.
+    pub fatal: Option<String>,
+    /// Accepting connections is temporarily paused.
+    pub accept_paused: bool,
+    /// Threads for blocking hostname lookups.
+    pub resolvers: ThreadPool,
+    started: Instant,
+    started_seconds: f64,
+}
+
+impl EffectExecutor {
+    pub fn new(
+        storage: LogManager<RealDisk>,
+        workers: StorageWorkers,
+        mailbox: Mailbox<Completion>,
+        settings: Arc<BrokerSettings>,
+    ) -> EffectExecutor {
+        EffectExecutor {
+            connections: ClientConnections::default(),
+            peers: Peers::default(),
+            zookeeper: settings.cluster.zookeeper.clone().map(|at| ZooKeeper::new(at, mailbox.clone())),
+            storage,
+            workers,
+            mailbox,
+            settings,
+            timers: Timers::default(),
+            metrics: Metrics::default(),
+            now: 0,
+            now_us: 0,
+            ready: false,
+            stopped: false,
+            fatal: None,
+            accept_paused: false,
+            resolvers: ThreadPool::new("kqd-names", RESOLVERS),
+            started: Instant::now(),
+            started_seconds: crate::runtime::clock::wall_us() as f64 / 1e6,
+        }
+    }
+
+    /// Updates the time at the start of a pass.
+    pub fn new_pass(&mut self, now: Millis) {
+        self.now = now;
+        self.update_now_us();
+    }
+
+    /// Executes effects, and the effects of their immediate results.
+    pub fn perform<'a>(&mut self, node: &mut Node, mut effects: Vec<Effect<'a>>) {
+        let mut pass = Pass::default();
+        let mut redispatched = Vec::new();
+        loop {
+            self.update_now_us();
+            for effect in effects.drain(..) {
+                let Some(effect) = self.storage.submit(self.now, effect, &mut pass) else { continue };
+                match effect {
+                    Effect::Reply { conn, slot, chunks, throttle_ms } => self.reply(conn, slot, chunks, throttle_ms),
+                    Effect::Close { conn, reason } => {
+                        self.metrics.protocol_errors += 1;
+                        tracing::warn!("closed a connection: {reason}");
+                        self.connections.close(conn);
+                    }
+                    Effect::Again { conn, slot, peer, bytes } => redispatched.push((conn, slot, peer, bytes)),
+                    Effect::Note { level, message } => logging::emit(level, &message),
+                    Effect::Peer { node, lane, address } => self.peers.set_address(self.now, node, lane, address),
+                    Effect::Send { node, lane, frame } => self.peers.send(self.now, node, lane, frame),
+                    Effect::Ensemble(request) => {
+                        if let Some(Err(reason)) = self.zookeeper.as_mut().map(|zookeeper| zookeeper.request(request)) {
+                            self.fatal = Some(reason);
+                        }
+                    }
+                    Effect::Settings { settings } => {
+                        self.workers.configure(&settings);
+                        self.settings = settings;
+                    }
+                    Effect::Stopped => self.stopped = true,
+                    Effect::Fatal { reason } => self.fatal = Some(reason),
+                    other => unreachable!("the log manager handles {other:?}"),
+                }
+            }
+            self.storage.end_pass(self.now, &mut pass);
+            self.start_storage_jobs();
+            for input in self.storage.output().inputs.drain(..) {
+                node.step(self.now, input, &mut effects);
+            }
+            if effects.is_empty() {
+                break;
+            }
+        }
+        self.storage.drop_loaded();
+        if self.storage.all_dirs_offline() {
+            self.fatal.get_or_insert_with(|| "all log directories are offline".into());
+        }
+        for (conn, slot, peer, bytes) in redispatched {
+            let mut effects = Vec::new();
+            node.step(self.now, Input::Frame { conn, slot, peer: &peer, bytes: &bytes }, &mut effects);
+            self.perform(node, effects);
+        }
+    }
+
+    /// Starts the log manager's jobs and writes its log events.
+    pub fn start_storage_jobs(&mut self) {
+        let output = self.storage.output();
+        output.jobs.drain(..).for_each(|job| self.workers.run(job));
+        output.log_events.drain(..).for_each(|(level, message)| logging::emit(level, &message));
+    }
+
+    /// Takes the inputs that the log manager has for the core.
+    pub fn take_storage_inputs(&mut self, inputs: &mut Vec<Input<'_>>) {
+        self.start_storage_jobs();
+        for input in self.storage.output().inputs.drain(..) {
+            inputs.push(input);
+        }
+    }
+
+    /// Waits for the storage jobs and closes the logs.
+    pub fn close_logs(mut self) -> Result<(), String> {
+        self.start_storage_jobs();
+        self.workers.finish()?;
+        self.storage.close()
+    }
+
+    /// Handles a worker thread's result, and adds what the core has to know of it to `inputs`.
+    pub fn handle_completion(&mut self, completion: Completion, inputs: &mut Vec<Input<'_>>) {
+        match completion {
+            Completion::Storage(result) => {
+                if let Some((dir, us)) = result.flush_duration() {
+                    self.metrics.synced(dir, us);
+                }
+                self.storage.complete(self.now, result);
+            }
+            Completion::Resolved { node, lane, host, found } => self.peers.resolved(node, lane, &host, found),
+            Completion::ZooKeeper(event) => inputs.push(Input::Ensemble(event)),
+            Completion::Warmed { conn, failure: None, .. } => {
+                if let Some(link) = self.connections.get(conn) {
+                    link.cold = false;
+                    link.out.warmed();
+                }
+                self.connections.mark_dirty(conn);
+            }
+            Completion::Warmed { conn, path, failure: Some(error) } => {
+                if let Some(link) = self.connections.get(conn) {
+                    link.cold = false;
+                    link.out.discard_pending();
+                }
+                tracing::error!("closed a connection: {error}");
+                self.connections.close(conn);
+                self.storage.read_failed(&path, &error);
+            }
+        }
+        self.take_storage_inputs(inputs);
+    }
+
+    /// Stops accepting connections for `ms` milliseconds and logs `why`.
+    pub fn pause_accepting(&mut self, ms: i64, why: &str) {
+        if !self.accept_paused {
+            self.accept_paused = true;
+            self.timers.add(self.now + ms, Timer::Accept);
+            tracing::warn!("{why}");
+        }
+    }
+
+    /// Loads a file range into the page cache on a reader thread.
+    pub fn warm(&mut self, conn: ConnId, file: RealFile, position: u64, length: u64) {
+        let mailbox = self.mailbox.clone();
+        self.workers.readers().run(move || {
+            let mut buffer = vec![0; 256 * 1024];
+            let (mut at, end) = (position, position + length);
+            let mut failure = None;
+            while at < end {
+                let wanted = usize::try_from(end - at).unwrap_or(buffer.len()).min(buffer.len());
+                match file.read_at(&mut buffer[..wanted], at) {
+                    Ok(0) => break,
+                    Ok(n) => at += n as u64,
+                    Err(error) => {
+                        failure = Some(error);
+                        break;
+                    }
+                }
+            }
+            mailbox.post(Completion::Warmed { conn, path: file.path().to_owned(), failure });
+        });
+    }
+
+    /// Builds the response for an HTTP endpoint.
+    pub fn http_response(&mut self, page: HttpRoute, node: &Node) -> connections::HttpResponse {
+        match page {
+            HttpRoute::Health => ("200 OK", "text/plain", "alive\n".into()),
+            HttpRoute::Ready if self.ready && !self.stopped => ("200 OK", "text/plain", "ready\n".into()),
+            HttpRoute::Ready => ("503 Service Unavailable", "text/plain", "opening the logs, or stopping\n".into()),
+            HttpRoute::PreRestart => probes::pre_restart(&node.before_restart()),
+            HttpRoute::PostRestart => probes::post_restart(&node.after_restart()),
+            HttpRoute::Metrics => {
+                let counters = self.storage.counters();
+                self.metrics.batches_appended = counters.batches_appended;
+                self.metrics.append_writes = counters.append_writes;
+                let logs = self.storage.logs().map(|(_, _, log)| LogMetrics {
+                    topic: log.name().topic.clone(),
+                    partition: log.name().partition,
+                    bytes: log.size_bytes(),
+                    offsets: (log.start(), log.end()),
+                });
+                let dirs = self.storage.dir_states().map(|(path, online)| (path.display().to_string(), online));
+                let moment = MetricsSnapshot {
+                    connections: self.connections.len(),
+                    peers: self.peers.open_count(),
+                    parked: node.parked(),
+                    unclean_elections: node.unclean_elections(),
+                    started_seconds: self.started_seconds,
+                    logs: logs.collect(),
+                    dirs: dirs.collect(),
+                };
+                ("200 OK", "text/plain; version=0.0.4", self.metrics.render(&moment))
+            }
+        }
+    }
+
+    fn update_now_us(&mut self) {
+        self.now_us = self.started.elapsed().as_micros() as u64;
+    }
+
+    fn reply(&mut self, conn: ConnId, slot: u64, chunks: Vec<Chunk>, throttle_ms: u32) {
+        let mut parts = Vec::with_capacity(chunks.len());
+        // Stop copying file data into memory for a client that is not reading its responses.
+        let mut copied = self.connections.get(conn).map_or(0, |link| link.out.unsent_bytes());
+        for chunk in chunks {
+            match chunk {
+                Chunk::Bytes(bytes) => parts.push(Part::Bytes(bytes)),
+                Chunk::Range(range) => match self.file_part(&range, copied < COPIED_BYTES_MAX) {
+                    Ok(part) => {
+                        copied += part.memory_bytes();
+                        parts.push(part);
+                    }
+                    Err(why) => {
+                        tracing::error!("closed a connection: cannot build a fetch response: {why}");
+                        self.connections.close(conn);
+                        return;
+                    }
+                },
+            }
+        }
+        let Some(link) = self.connections.get(conn) else { return };
+        if let Some(slot) = link.out.fill(slot, parts, throttle_ms) {
+            let (key, since) = (slot.api_key, slot.since_us);
+            self.metrics.answered(key, self.now_us.saturating_sub(since));
+        }
+        self.connections.mark_dirty(conn);
+    }
+
+    fn file_part(&mut self, range: &FileRange, may_copy: bool) -> Result<Part, String> {
+        if let Some(bytes) = self.storage.take_loaded(range) {
+            return Ok(Part::Bytes(bytes));
+        }
+        let file = self.storage.file_of(range)?;
+        if may_copy && range.len < SENDFILE_BYTES_MIN {
+            let mut bytes = vec![0; range.len as usize];
+            if file.read_cached(&mut bytes, range.position) == bytes.len() {
+                return Ok(Part::Bytes(bytes));
+            }
+        }
+        Ok(Part::File(FilePart { file, position: range.position, left: u64::from(range.len), warm_to: 0 }))
+    }
+}

@@ -1,0 +1,290 @@
+//! The `tracing` subscriber of kqd. It writes one line per event to `server.log`, which is rotated by size, and to stderr.
+//!
+//! Events of libraries (Raft, the ZooKeeper client) are logged at DEBUG with their target, whatever their own level:
+//! kqd reports the conditions that an operator must act on itself.
+
+use crate::runtime::clock::wall_us;
+use kq::event::Level;
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use std::fmt::Write as _;
+use std::fs::{File, OpenOptions};
+use std::io::{self, Write};
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU8, Ordering};
+use std::sync::{Mutex, PoisonError};
+use tracing::field::{Field, Visit};
+use tracing::subscriber::Interest;
+use tracing::{Event, Metadata, Subscriber};
+use tracing_subscriber::layer::{Context, Layer, SubscriberExt};
+
+static LOGGER: Mutex<Option<Logger>> = Mutex::new(None);
+/// The lowest level that is logged, as the discriminant of [`Level`].
+static LEVEL: AtomicU8 = AtomicU8::new(Level::Info as u8);
+
+/// Sends the events of this process to `logger`.
+pub(crate) fn install(logger: Logger) {
+    set_level(logger.level.unwrap_or(Level::Info));
+    *LOGGER.lock().unwrap_or_else(PoisonError::into_inner) = Some(logger.with_debug());
+    // A program that embeds kqd may have its own subscriber, which then gets the events.
+    let _ = tracing::subscriber::set_global_default(tracing_subscriber::registry().with(ServerLog));
+}
+
+pub(crate) fn set_level(level: Level) {
+    LEVEL.store(level as u8, Ordering::Relaxed);
+}
+
+/// Logs an event of the core.
+pub(crate) fn emit(level: Level, message: &str) {
+    match level {
+        Level::Debug => tracing::debug!("{message}"),
+        Level::Info => tracing::info!("{message}"),
+        Level::Warn => tracing::warn!("{message}"),
+        Level::Error => tracing::error!("{message}"),
+    }
+}
+
+struct ServerLog;
+
+fn is_own(metadata: &Metadata<'_>) -> bool {
+    metadata.target().split("::").next() == Some("kqd")
+}
+
+fn level_of(metadata: &Metadata<'_>) -> Option<Level> {
+    Some(match *metadata.level() {
+        tracing::Level::TRACE => return None,
+        tracing::Level::ERROR if is_own(metadata) => Level::Error,
+        tracing::Level::WARN if is_own(metadata) => Level::Warn,
+        tracing::Level::INFO if is_own(metadata) => Level::Info,
+        _ => Level::Debug,
+    })
+}
+
+impl<S: Subscriber> Layer<S> for ServerLog {
+    /// The level can change at run time, so no decision is cached.
+    fn register_callsite(&self, _: &'static Metadata<'static>) -> Interest {
+        Interest::sometimes()
+    }
+
+    fn enabled(&self, metadata: &Metadata<'_>, _: Context<'_, S>) -> bool {
+        !metadata.is_span() && level_of(metadata).is_some_and(|level| level as u8 >= LEVEL.load(Ordering::Relaxed))
+    }
+
+    fn on_event(&self, event: &Event<'_>, _: Context<'_, S>) {
+        let metadata = event.metadata();
+        let mut text = EventText(if is_own(metadata) { String::new() } else { format!("{}: ", metadata.target()) });
+        event.record(&mut text);
+        let mut logger = LOGGER.lock().unwrap_or_else(PoisonError::into_inner);
+        if let (Some(logger), Some(level)) = (logger.as_mut(), level_of(metadata)) {
+            logger.write(level, &text.0);
+        }
+    }
+}
+
+/// The message of an event, followed by its other fields as `name=value`.
+struct EventText(String);
+
+impl Visit for EventText {
+    fn record_debug(&mut self, field: &Field, value: &dyn std::fmt::Debug) {
+        let _ = match field.name() {
+            "message" => write!(self.0, "{value:?}"),
+            name => write!(self.0, " {name}={value:?}"),
+        };
+    }
+}
+
+/// Writes log messages to a rotating file and optionally to stderr.
+#[derive(Debug, Default)]
+pub struct Logger {
+    file: Option<LogFile>,
+    stderr: bool,
+    /// Stderr was not writable last time, so the next write does not wait for it.
+    stuck: bool,
+    /// The lowest level that is written. Defaults to `Info`.
+    level: Option<Level>,
+    line: String,
+}
+
+/// How long a message waits for stderr to become writable before stderr is skipped.
+const STDERR_WAIT_MS: i64 = 100;
+/// `PIPE_BUF`: a writable pipe accepts this many bytes without blocking.
+const STDERR_BYTES_MAX: usize = 4096;
+
+#[derive(Debug)]
+struct LogFile {
+    file: File,
+    path: PathBuf,
+    bytes: u64,
+    max_bytes: u64,
+    keep: usize,
+}
+
+impl Logger {
+    /// Creates a logger with no output.
+    pub fn new() -> Logger {
+        Logger::default()
+    }
+
+    /// Also writes every message to stderr.
+    pub fn to_stderr(mut self) -> Logger {
+        self.stderr = true;
+        self
+    }
+
+    /// Also writes debug messages.
+    pub fn with_debug(mut self) -> Logger {
+        self.set_level(Level::Debug);
+        self
+    }
+
+    /// Sets the lowest level that is written.
+    pub fn set_level(&mut self, level: Level) {
+        self.level = Some(level);
+    }
+
+    /// Starts appending to `path`. At `max_bytes` the file is rotated to `path.1`, and so on up to `path.keep`.
+    ///
+    /// # Errors
+    /// Fails if the file cannot be opened for appending.
+    pub fn open(&mut self, path: &Path, max_bytes: u64, keep: usize) -> io::Result<()> {
+        let file = OpenOptions::new().create(true).append(true).open(path)?;
+        let bytes = file.metadata()?.len();
+        self.file = Some(LogFile { file, path: path.to_owned(), bytes, max_bytes: max_bytes.max(1024), keep });
+        Ok(())
+    }
+
+    /// Writes a message as one line. Line breaks and other control characters become spaces.
+    pub fn write(&mut self, level: Level, message: &str) {
+        if level < self.level.unwrap_or(Level::Info) {
+            return;
+        }
+        let name = match level {
+            Level::Debug => "DEBUG",
+            Level::Info => "INFO ",
+            Level::Warn => "WARN ",
+            Level::Error => "ERROR",
+        };
+        self.line.clear();
+        stamp(&mut self.line, wall_us() / 1000);
+        let _ = write!(self.line, " {name} ");
+        self.line.extend(message.chars().map(|c| if c.is_control() { ' ' } else { c }));
+        self.line.push('\n');
+        if self.stderr {
+            let wait_ms = if self.stuck { 0 } else { STDERR_WAIT_MS };
+            let wait = Timespec { tv_sec: 0, tv_nsec: wait_ms * 1_000_000 };
+            let stderr = io::stderr();
+            self.stuck = !matches!(poll(&mut [PollFd::new(&stderr, PollFlags::OUT)], Some(&wait)), Ok(1..));
+            if !self.stuck {
+                let mut line = self.line.as_bytes()[..self.line.len().min(STDERR_BYTES_MAX)].to_vec();
+                line.splice(line.len() - 1.., *b"\n");
+                let _ = stderr.lock().write_all(&line);
+            }
+        }
+        if let Some(file) = &mut self.file {
+            // A logging failure, such as a full disk, must not stop the broker.
+            let _ = file.append(self.line.as_bytes());
+        }
+    }
+
+    /// Logs a message about normal operation.
+    pub fn info(&mut self, message: &str) {
+        self.write(Level::Info, message);
+    }
+
+    /// Logs a problem that did not lose data.
+    pub fn warn(&mut self, message: &str) {
+        self.write(Level::Warn, message);
+    }
+
+    /// Logs a failure.
+    pub fn error(&mut self, message: &str) {
+        self.write(Level::Error, message);
+    }
+}
+
+impl LogFile {
+    fn append(&mut self, line: &[u8]) -> io::Result<()> {
+        if self.bytes > 0 && self.bytes + line.len() as u64 > self.max_bytes {
+            // If rotation fails, an oversized file is better than lost messages.
+            let _ = self.rotate();
+        }
+        self.file.write_all(line)?;
+        self.bytes += line.len() as u64;
+        Ok(())
+    }
+
+    /// Rotates the file. If the new file cannot be created (no space or descriptor), the current one keeps its name.
+    fn rotate(&mut self) -> io::Result<()> {
+        let mut next = self.path.as_os_str().to_owned();
+        next.push(".next");
+        let file = OpenOptions::new().create(true).append(true).open(&next)?;
+        for n in (1..self.keep).rev() {
+            let _ = std::fs::rename(numbered(&self.path, n), numbered(&self.path, n + 1));
+        }
+        if self.keep > 0 {
+            // The file may have been moved or deleted.
+            let _ = std::fs::rename(&self.path, numbered(&self.path, 1));
+        }
+        std::fs::rename(&next, &self.path)?;
+        self.file = file;
+        self.bytes = 0;
+        Ok(())
+    }
+}
+
+fn numbered(path: &Path, n: usize) -> PathBuf {
+    let mut name = path.as_os_str().to_owned();
+    name.push(format!(".{n}"));
+    name.into()
+}
+
+/// Appends `2026-01-02T03:04:05.678Z`.
+fn stamp(out: &mut String, ms: i64) {
+    let _ = write!(out, "{:.3}", jiff::Timestamp::from_millisecond(ms).unwrap_or_default());
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn stamps() {
+        let check = |ms, text: &str| {
+            let mut out = String::new();
+            stamp(&mut out, ms);
+            assert_eq!(out, text);
+        };
+        check(0, "1970-01-01T00:00:00.000Z");
+        check(951_826_154_321, "2000-02-29T12:09:14.321Z");
+        check(1_767_323_045_678, "2026-01-02T03:04:05.678Z");
+        check(4_102_444_800_000, "2100-01-01T00:00:00.000Z");
+    }
+
+    #[test]
+    fn rotation_respects_its_limits() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("server.log");
+        let mut notes = Logger::new();
+        notes.open(&path, 1024, 2).unwrap();
+        for i in 0..100 {
+            notes.info(&format!("note {i}\nof several lines"));
+        }
+        let mut names: Vec<_> =
+            std::fs::read_dir(&dir).unwrap().map(|e| e.unwrap().file_name().into_string().unwrap()).collect();
+        names.sort();
+        assert_eq!(names, ["server.log", "server.log.1", "server.log.2"]);
+        let newest = std::fs::read_to_string(&path).unwrap();
+        assert!(newest.ends_with(" INFO  note 99 of several lines\n"), "{newest}");
+        assert!(newest.len() <= 1024);
+        // Creating the new file fails, as on a full disk. Logging continues in the old file and loses nothing.
+        let next = dir.path().join("server.log.next");
+        std::fs::create_dir(&next).unwrap();
+        let older = std::fs::read_to_string(dir.path().join("server.log.1")).unwrap();
+        (0..100).for_each(|i| notes.info(&format!("more {i}")));
+        let newest = std::fs::read_to_string(&path).unwrap();
+        assert!((0..100).all(|i| newest.contains(&format!("more {i}\n"))), "{newest}");
+        assert_eq!(std::fs::read_to_string(dir.path().join("server.log.1")).unwrap(), older);
+        std::fs::remove_dir(&next).unwrap();
+        notes.info("room again");
+        assert!(std::fs::read_to_string(&path).unwrap().len() < 1024);
+    }
+}

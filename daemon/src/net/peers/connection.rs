@@ -1,0 +1,386 @@
+//! A connection to another node on one channel. It connects when there is something to send and reconnects with
+//! exponential backoff. When it fails, queued frames and unanswered requests are dropped.
+
+use super::{PeerContext, request_timeout_ms};
+use crate::net::inbound::Inbound;
+use crate::net::outbound::{Outbound, WriteEnd};
+use kq::event::{DisconnectReason, Peer, PeerChannel};
+use kq::types::{Millis, NodeId};
+use rustix::event::epoll::{self, EventData, EventFlags};
+use rustix::fd::{AsFd, OwnedFd};
+use rustix::io::Errno;
+use rustix::net::sockopt::{
+    set_socket_keepalive, set_tcp_congestion, set_tcp_keepcnt, set_tcp_keepidle, set_tcp_keepintvl, set_tcp_nodelay,
+    set_tcp_user_timeout, socket_error,
+};
+use rustix::net::{AddressFamily, SocketFlags, SocketType, connect, getpeername, getsockname, socket_with};
+use std::collections::VecDeque;
+use std::net::{IpAddr, SocketAddr};
+use std::time::Duration;
+
+/// Maximum number of bytes queued on one channel. A single larger frame is allowed.
+pub const QUEUE_BYTES_MAX: usize = 64 * 1024 * 1024;
+/// Timeout for a connection attempt, covering name resolution and all addresses of the host.
+const CONNECT_MS_MAX: i64 = 2000;
+/// Initial reconnect backoff. It doubles with each failure, up to [`BACKOFF_MS_MAX`].
+const BACKOFF_MS: i64 = 20;
+const BACKOFF_MS_MAX: i64 = 1000;
+/// A connection that stayed open this long resets the backoff.
+const STABLE_MS: i64 = 1000;
+/// `TCP_USER_TIMEOUT`: how long a host may leave data unacknowledged. Keepalive probes cover idle connections.
+const TCP_USER_TIMEOUT_MS: u32 = 4000;
+const KEEPALIVE_SECONDS: u64 = 1;
+const KEEPALIVES_MAX: u32 = 3;
+
+/// The connection to one node on one channel, with its send queue and reconnect state.
+#[derive(Debug)]
+pub struct PeerConnection {
+    pub node: NodeId,
+    pub channel: PeerChannel,
+    /// Identifies the current attempt or connection. Ids are never reused.
+    pub id: u64,
+    host: String,
+    port: u16,
+    state: State,
+    /// Frames queued until the connection is open.
+    waiting: Vec<Vec<u8>>,
+    waiting_bytes: usize,
+    /// Send times of the requests that are waiting for a response, oldest first.
+    unanswered: VecDeque<Millis>,
+    /// The result of resolving the hostname, once available.
+    addresses: Option<Result<Vec<SocketAddr>, String>>,
+    resolving: bool,
+    failures: u32,
+    retry_at: Millis,
+    /// The disconnect reason implied by the last connection attempt.
+    disconnect_reason: DisconnectReason,
+}
+
+#[derive(Debug)]
+enum State {
+    Idle,
+    Resolving { until: Millis },
+    Connecting { socket: OwnedFd, address: SocketAddr, left: VecDeque<SocketAddr>, until: Millis, woken: bool },
+    Open(Box<Open>),
+}
+
+#[derive(Debug)]
+struct Open {
+    out: Outbound,
+    inbound: Option<Inbound>,
+    interest: EventFlags,
+    readable: bool,
+    since: Millis,
+}
+
+impl PeerConnection {
+    pub fn new(node: NodeId, lane: PeerChannel, host: String, port: u16) -> PeerConnection {
+        PeerConnection {
+            node,
+            channel: lane,
+            id: 0,
+            host,
+            port,
+            state: State::Idle,
+            waiting: Vec::new(),
+            waiting_bytes: 0,
+            unanswered: VecDeque::new(),
+            addresses: None,
+            resolving: false,
+            failures: 0,
+            retry_at: 0,
+            disconnect_reason: DisconnectReason::Broken,
+        }
+    }
+
+    /// Whether the connection targets this host and port.
+    pub fn has_address(&self, host: &str, port: u16) -> bool {
+        self.host == host && self.port == port
+    }
+
+    /// Whether the connection targets this hostname.
+    pub fn has_host(&self, host: &str) -> bool {
+        self.host == host
+    }
+
+    /// A description for log messages: `node 2 at host:9093 (control)`.
+    pub fn name(&self) -> String {
+        let lane = match self.channel {
+            PeerChannel::Quorum => "quorum",
+            PeerChannel::Observe => "observer",
+            PeerChannel::Control => "control",
+            PeerChannel::Fetch => "fetch",
+        };
+        format!("node {} at {}:{} ({lane})", self.node, self.host, self.port)
+    }
+
+    pub fn is_open(&self) -> bool {
+        matches!(self.state, State::Open(_))
+    }
+
+    /// Whether the connection is closed and has no queued frames or pending requests.
+    pub fn is_idle(&self) -> bool {
+        matches!(self.state, State::Idle) && self.waiting.is_empty() && self.unanswered.is_empty()
+    }
+
+    /// Number of consecutive failed attempts.
+    pub fn failures(&self) -> u32 {
+        self.failures
+    }
+
+    /// Queues a frame.
+    ///
+    /// # Errors
+    /// Fails if the queue is full. The caller must then disconnect.
+    pub fn send(&mut self, now: Millis, frame: Vec<u8>) -> Result<(), String> {
+        let queued = match &self.state {
+            State::Open(open) => open.out.unsent_bytes(),
+            _ => self.waiting_bytes,
+        };
+        if queued > 0 && queued + frame.len() > QUEUE_BYTES_MAX {
+            return Err(format!("the send queue is full ({queued} bytes)"));
+        }
+        if self.channel != PeerChannel::Quorum {
+            self.unanswered.push_back(now);
+        }
+        match &mut self.state {
+            State::Open(open) => open.out.push(frame),
+            _ => {
+                self.waiting_bytes += frame.len();
+                self.waiting.push(frame);
+            }
+        }
+        Ok(())
+    }
+
+    /// Records an epoll event for the socket.
+    pub fn event(&mut self, flags: EventFlags) {
+        match &mut self.state {
+            State::Connecting { woken, .. } => *woken = true,
+            State::Open(open) => {
+                open.readable |= flags.intersects(EventFlags::IN | EventFlags::HUP | EventFlags::ERR);
+            }
+            State::Idle | State::Resolving { .. } => {}
+        }
+    }
+
+    /// Stores the result of resolving the hostname.
+    pub fn resolved(&mut self, result: Result<Vec<SocketAddr>, String>) {
+        self.resolving = false;
+        self.addresses = Some(result);
+    }
+
+    /// The next deadline: a retry, a connect timeout or a request timeout.
+    pub fn deadline(&self, around: &PeerContext<'_>) -> Option<Millis> {
+        let step = match &self.state {
+            State::Idle if self.waiting.is_empty() => None,
+            State::Idle => Some(self.retry_at),
+            State::Resolving { until } | State::Connecting { until, .. } => Some(*until),
+            State::Open(_) => None,
+        };
+        let oldest = self.unanswered.front();
+        let given_up = oldest.map(|since| since.saturating_add(request_timeout_ms(self.channel, around.settings)));
+        [step, given_up].into_iter().flatten().min()
+    }
+
+    /// Connects and sends as far as possible without blocking. `next_id` is the counter for connection ids.
+    ///
+    /// # Errors
+    /// Returns the reason why the caller must disconnect.
+    pub fn poll(&mut self, now: Millis, next_id: &mut u64, around: &PeerContext<'_>) -> Result<(), String> {
+        let patience_ms = request_timeout_ms(self.channel, around.settings);
+        if self.unanswered.front().is_some_and(|since| since.saturating_add(patience_ms) <= now) {
+            return Err(format!("a request timed out after {patience_ms} ms"));
+        }
+        loop {
+            match &mut self.state {
+                State::Idle if self.waiting.is_empty() || now < self.retry_at => return Ok(()),
+                State::Idle => {
+                    *next_id += 1;
+                    self.id = *next_id;
+                    self.resolve(around);
+                    self.state = State::Resolving { until: now + CONNECT_MS_MAX };
+                }
+                State::Resolving { until } => match self.addresses.take() {
+                    Some(found) => {
+                        let until = *until;
+                        let mut left: VecDeque<SocketAddr> = found?.into();
+                        // Start with a different address each time, because the first may never respond.
+                        left.rotate_left(self.failures as usize % left.len().max(1));
+                        self.state = self.connect(left, until, "the hostname has no addresses".into(), around)?;
+                    }
+                    None if now >= *until => return Err(format!("timed out resolving {}", self.host)),
+                    None => return Ok(()),
+                },
+                State::Connecting { woken: false, until, address, .. } => {
+                    return match now >= *until {
+                        true => Err(format!("connecting to {address} timed out after {CONNECT_MS_MAX} ms")),
+                        false => Ok(()),
+                    };
+                }
+                State::Connecting { .. } => self.state = self.finish_connect(now, around)?,
+                State::Open(open) => return open.flush(self.id, around),
+            }
+        }
+    }
+
+    /// Closes the connection, drops queued frames and pending requests, and starts the backoff. Returns the reason to
+    /// report to the core.
+    pub fn disconnect(&mut self, now: Millis) -> DisconnectReason {
+        if let State::Open(open) = &self.state
+            && now - open.since >= STABLE_MS
+        {
+            self.failures = 0;
+        }
+        self.retry_at = now + (BACKOFF_MS << self.failures.min(16)).min(BACKOFF_MS_MAX);
+        self.failures = self.failures.saturating_add(1);
+        self.state = State::Idle;
+        self.waiting.clear();
+        self.waiting_bytes = 0;
+        self.unanswered.clear();
+        std::mem::replace(&mut self.disconnect_reason, DisconnectReason::Broken)
+    }
+
+    /// Lends out the receive state if the socket is readable. Return it with [`PeerConnection::put_inbound`].
+    pub fn take_inbound(&mut self) -> Option<Inbound> {
+        match &mut self.state {
+            State::Open(open) if open.readable => {
+                open.readable = false;
+                open.inbound.take()
+            }
+            _ => None,
+        }
+    }
+
+    /// The socket, if the connection is open.
+    pub fn socket(&self) -> Option<&OwnedFd> {
+        match &self.state {
+            State::Open(open) => Some(&open.out.socket),
+            _ => None,
+        }
+    }
+
+    /// Returns the state lent out by [`PeerConnection::take_inbound`].
+    pub fn put_inbound(&mut self, inbound: Inbound) {
+        if let State::Open(open) = &mut self.state {
+            open.inbound = Some(inbound);
+        }
+    }
+
+    /// Completes the oldest pending request. Returns false if there is none.
+    pub fn complete_request(&mut self) -> bool {
+        self.unanswered.pop_front().is_some()
+    }
+
+    /// Uses an IP address directly, or resolves a hostname on a worker thread.
+    fn resolve(&mut self, around: &PeerContext<'_>) {
+        if let Ok(ip) = self.host.parse::<IpAddr>() {
+            self.addresses = Some(Ok(vec![SocketAddr::new(ip, self.port)]));
+        } else if !self.resolving && !matches!(self.addresses, Some(Ok(_))) {
+            // A result that arrived too late for the last attempt is reused instead of starting a new lookup.
+            self.resolving = true;
+            self.addresses = None;
+            (around.resolve)(self.node, self.channel, self.host.clone(), self.port);
+        }
+    }
+
+    /// Starts connecting to the next address. `why` is the error to return if there is none.
+    fn connect(
+        &mut self,
+        mut left: VecDeque<SocketAddr>,
+        until: Millis,
+        mut why: String,
+        around: &PeerContext<'_>,
+    ) -> Result<State, String> {
+        while let Some(address) = left.pop_front() {
+            match start_connect(address, self.id, around) {
+                Ok(socket) => {
+                    // An error from a previous address does not apply to this one.
+                    self.disconnect_reason = DisconnectReason::Broken;
+                    return Ok(State::Connecting { socket, address, left, until, woken: false });
+                }
+                Err(e) => {
+                    self.disconnect_reason = disconnect_reason(e);
+                    why = format!("cannot connect to {address}: {e}");
+                }
+            }
+        }
+        Err(why)
+    }
+
+    /// Completes a non-blocking connect. On failure, tries the next address.
+    fn finish_connect(&mut self, now: Millis, around: &PeerContext<'_>) -> Result<State, String> {
+        let state = std::mem::replace(&mut self.state, State::Idle);
+        let State::Connecting { socket, address, left, until, .. } = state else { return Ok(state) };
+        let outcome = socket_error(&socket).and_then(|result| result).and_then(|()| reject_self_connect(&socket));
+        if let Err(e) = outcome {
+            self.disconnect_reason = disconnect_reason(e);
+            return self.connect(left, until, format!("cannot connect to {address}: {e}"), around);
+        }
+        let mut out = Outbound::new(socket);
+        self.waiting_bytes = 0;
+        std::mem::take(&mut self.waiting).into_iter().for_each(|frame| out.push(frame));
+        // The listener index is unused, because this connection only receives responses.
+        let inbound = Inbound::from_node(Peer { listener: 0, host: address.ip().to_string() });
+        let interest = EventFlags::IN | EventFlags::OUT;
+        Ok(State::Open(Box::new(Open { out, inbound: Some(inbound), interest, readable: false, since: now })))
+    }
+}
+
+impl Open {
+    fn flush(&mut self, id: u64, around: &PeerContext<'_>) -> Result<(), String> {
+        if let (_, WriteEnd::Broken(why)) = self.out.write() {
+            return Err(why);
+        }
+        let mut wanted = EventFlags::IN;
+        wanted.set(EventFlags::OUT, self.out.has_unsent());
+        if wanted != self.interest {
+            self.interest = wanted;
+            epoll::modify(around.epoll, &self.out.socket, EventData::new_u64(around.token | id), wanted)
+                .map_err(|e| format!("cannot update the epoll registration: {e}"))?;
+        }
+        Ok(())
+    }
+}
+
+fn start_connect(address: SocketAddr, id: u64, around: &PeerContext<'_>) -> Result<OwnedFd, Errno> {
+    let family = if address.is_ipv6() { AddressFamily::INET6 } else { AddressFamily::INET };
+    let socket = socket_with(family, SocketType::STREAM, SocketFlags::CLOEXEC | SocketFlags::NONBLOCK, None)?;
+    configure_peer_socket(&socket)?;
+    if let Some(name) = around.congestion {
+        let _ = set_tcp_congestion(&socket, name);
+    }
+    match connect(&socket, &address) {
+        Ok(()) | Err(Errno::INPROGRESS | Errno::INTR) => {}
+        Err(e) => return Err(e),
+    }
+    epoll::add(around.epoll, &socket, EventData::new_u64(around.token | id), EventFlags::IN | EventFlags::OUT)?;
+    Ok(socket)
+}
+
+/// Sends small frames without delay, and detects a dead host within seconds even if the connection is idle.
+///
+/// # Errors
+/// Fails if a socket option cannot be set.
+pub fn configure_peer_socket(socket: impl AsFd) -> Result<(), Errno> {
+    let socket = socket.as_fd();
+    set_tcp_nodelay(socket, true)?;
+    set_socket_keepalive(socket, true)?;
+    set_tcp_keepidle(socket, Duration::from_secs(KEEPALIVE_SECONDS))?;
+    set_tcp_keepintvl(socket, Duration::from_secs(KEEPALIVE_SECONDS))?;
+    set_tcp_keepcnt(socket, KEEPALIVES_MAX)?;
+    set_tcp_user_timeout(socket, TCP_USER_TIMEOUT_MS)
+}
+
+/// A refused connection shows that the host is up but the node is not listening.
+fn disconnect_reason(error: Errno) -> DisconnectReason {
+    if error == Errno::CONNREFUSED { DisconnectReason::Refused } else { DisconnectReason::Broken }
+}
+
+/// Rejects a TCP self-connection, which can occur when the target is an unused port in the local ephemeral range.
+fn reject_self_connect(socket: &OwnedFd) -> Result<(), Errno> {
+    match getsockname(socket)? == getpeername(socket)?.ok_or(Errno::NOTCONN)? {
+        true => Err(Errno::CONNREFUSED),
+        false => Ok(()),
+    }
+}

@@ -1,0 +1,224 @@
+//! Outgoing connections to other nodes: one per node and channel, driven by the main event loop.
+//!
+//! The core supplies addresses ([`Peers::set_address`]) and frames ([`Peers::send`]). Responses arrive in order, and
+//! each disconnect is reported once. This module handles reconnects and backoff, so the core may send at any time.
+
+mod connection;
+#[cfg(test)]
+mod tests;
+
+pub use connection::configure_peer_socket;
+
+use crate::net::buffer_pool::BufferPool;
+use crate::net::inbound::{Inbound, NextFrame, ReadEnd};
+use connection::PeerConnection;
+use kq::config::BrokerSettings;
+use kq::event::{DisconnectReason, Level, PeerChannel};
+use kq::types::{Millis, NodeId};
+use rustix::event::epoll::EventFlags;
+use rustix::fd::OwnedFd;
+use std::net::SocketAddr;
+use std::ops::Range;
+
+/// Frames between nodes may always be this large, even if the limit for clients is lower.
+pub const NODE_FRAME_BYTES_MAX: i32 = 100 << 20;
+
+/// The event loop resources that a connection to another node needs.
+pub struct PeerContext<'a> {
+    pub epoll: &'a OwnedFd,
+    /// Bits that are combined with a connection id to form its epoll token.
+    pub token: u64,
+    /// The current broker settings.
+    pub settings: &'a BrokerSettings,
+    /// TCP congestion control algorithm, if not the system default.
+    pub congestion: Option<&'a str>,
+    /// Starts a hostname lookup. The result is passed to [`Peers::resolved`].
+    pub resolve: &'a dyn Fn(NodeId, PeerChannel, String, u16),
+}
+
+/// All outgoing connections.
+#[derive(Debug, Default)]
+pub struct Peers {
+    connections: Vec<PeerConnection>,
+    next_id: u64,
+    disconnects: Vec<(NodeId, PeerChannel, DisconnectReason)>,
+    log_messages: Vec<(Level, String)>,
+    /// There is new work since the last call to [`Peers::poll`].
+    needs_poll: bool,
+}
+
+/// Data received on a connection. It stays in `inbound` until this value is passed to [`Peers::finish_receive`].
+pub struct Received {
+    pub node: NodeId,
+    pub channel: PeerChannel,
+    pub inbound: Inbound,
+    id: u64,
+    closed: bool,
+}
+
+/// The request timeout of a channel.
+fn request_timeout_ms(lane: PeerChannel, settings: &BrokerSettings) -> i64 {
+    match lane {
+        // These channels may be silent indefinitely. TCP keepalive detects a dead host.
+        PeerChannel::Quorum | PeerChannel::Observe => i64::MAX,
+        PeerChannel::Control => settings.cluster.controller_socket_timeout_ms.max(1),
+        PeerChannel::Fetch => settings.cluster.replica.socket_timeout_ms.max(1),
+    }
+}
+
+impl Peers {
+    /// Sets a node's address on a channel. `None` removes the connection without reporting a disconnect.
+    pub fn set_address(&mut self, now: Millis, node: NodeId, lane: PeerChannel, address: Option<(String, u16)>) {
+        let at = self.position(node, lane);
+        let Some((host, port)) = address else {
+            if let Some(at) = at {
+                self.connections.swap_remove(at);
+            }
+            return;
+        };
+        match at {
+            None => self.connections.push(PeerConnection::new(node, lane, host, port)),
+            Some(at) if self.connections[at].has_address(&host, port) => {}
+            Some(at) => {
+                if !self.connections[at].is_idle() {
+                    self.disconnect(at, now, "its address changed");
+                }
+                self.connections[at] = PeerConnection::new(node, lane, host, port);
+            }
+        }
+    }
+
+    /// Queues a frame for a node. It is sent at the end of the pass, or once the connection is open.
+    pub fn send(&mut self, now: Millis, node: NodeId, lane: PeerChannel, frame: Vec<u8>) {
+        self.needs_poll = true;
+        let Some(at) = self.position(node, lane) else {
+            // The node's address is unknown.
+            self.disconnects.push((node, lane, DisconnectReason::Broken));
+            return;
+        };
+        if let Err(why) = self.connections[at].send(now, frame) {
+            self.disconnect(at, now, &why);
+        }
+    }
+
+    /// Records an epoll event for the connection with this id.
+    pub fn event(&mut self, id: u64, flags: EventFlags) {
+        if let Some(line) = self.connections.iter_mut().find(|line| line.id == id) {
+            line.event(flags);
+        }
+    }
+
+    /// Delivers the result of [`PeerContext::resolve`].
+    pub fn resolved(&mut self, node: NodeId, lane: PeerChannel, host: &str, found: Result<Vec<SocketAddr>, String>) {
+        self.needs_poll = true;
+        // The node's address may have changed during the lookup.
+        if let Some(at) = self.position(node, lane).filter(|at| self.connections[*at].has_host(host)) {
+            self.connections[at].resolved(found);
+        }
+    }
+
+    /// The earliest time at which [`Peers::poll`] must be called.
+    pub fn deadline(&self, around: &PeerContext<'_>) -> Option<Millis> {
+        let at_once = (self.needs_poll || !self.disconnects.is_empty()).then_some(0);
+        self.connections.iter().filter_map(|line| line.deadline(around)).chain(at_once).min()
+    }
+
+    /// Connects, sends, and closes connections that have failed or timed out.
+    pub fn poll(&mut self, now: Millis, around: &PeerContext<'_>) {
+        self.needs_poll = false;
+        for at in 0..self.connections.len() {
+            let line = &mut self.connections[at];
+            let was_open = line.is_open();
+            if let Err(why) = line.poll(now, &mut self.next_id, around) {
+                self.disconnect(at, now, &why);
+            } else if !was_open && line.is_open() {
+                // The first failure was logged, so log the recovery too.
+                let level = if line.failures() > 0 { Level::Info } else { Level::Debug };
+                self.log_messages.push((level, format!("connected to {}", line.name())));
+            }
+        }
+    }
+
+    /// Reads the next readable connection, up to the per-pass limit.
+    pub fn receive(&mut self, buffers: &mut BufferPool) -> Option<Received> {
+        self.connections.iter_mut().find_map(|line| {
+            let mut inbound = line.take_inbound()?;
+            let closed = line.socket().is_none_or(|socket| inbound.read(socket, buffers).1 == ReadEnd::Closed);
+            Some(Received { node: line.node, channel: line.channel, id: line.id, inbound, closed })
+        })
+    }
+
+    /// Returns the next complete response in the received data.
+    ///
+    /// # Errors
+    /// Fails on an unsolicited or oversized response. The connection must then be closed.
+    pub fn next_reply(
+        &mut self,
+        received: &mut Received,
+        settings: &BrokerSettings,
+    ) -> Result<Option<Range<usize>>, String> {
+        // A leader sends a whole batch regardless of the fetch size, and old batches may exceed the current size limit.
+        let most = match received.channel {
+            PeerChannel::Fetch => i32::MAX,
+            _ => settings.socket_request_max_bytes.max(NODE_FRAME_BYTES_MAX),
+        };
+        match received.inbound.next(most) {
+            NextFrame::Partial => Ok(None),
+            NextFrame::BadLength(length) => Err(format!("a response of {length} bytes is not allowed")),
+            NextFrame::Frame(_, bytes) => {
+                let line = self.connections.iter_mut().find(|line| line.id == received.id);
+                match line.map(PeerConnection::complete_request) {
+                    Some(true) => Ok(Some(bytes)),
+                    Some(false) => Err("received a response without a pending request".into()),
+                    None => Ok(None),
+                }
+            }
+        }
+    }
+
+    /// Hands the receive state back, or disconnects if `trouble` is set or the other node closed the connection.
+    pub fn finish_receive(&mut self, now: Millis, received: Received, trouble: Option<String>) {
+        let Received { id, inbound, closed, .. } = received;
+        let Some(at) = self.connections.iter().position(|line| line.id == id && line.is_open()) else { return };
+        match trouble {
+            Some(why) => self.disconnect(at, now, &why),
+            None if closed => self.disconnect(at, now, "the connection was closed"),
+            None => self.connections[at].put_inbound(inbound),
+        }
+    }
+
+    /// Takes the disconnects since the last call.
+    pub fn take_disconnects(&mut self) -> Vec<(NodeId, PeerChannel, DisconnectReason)> {
+        std::mem::take(&mut self.disconnects)
+    }
+
+    /// Takes the log messages since the last call.
+    pub fn take_log_messages(&mut self) -> Vec<(Level, String)> {
+        std::mem::take(&mut self.log_messages)
+    }
+
+    /// Number of open connections.
+    pub fn open_count(&self) -> usize {
+        self.connections.iter().filter(|line| line.is_open()).count()
+    }
+
+    fn position(&self, node: NodeId, lane: PeerChannel) -> Option<usize> {
+        self.connections.iter().position(|line| line.node == node && line.channel == lane)
+    }
+
+    fn disconnect(&mut self, at: usize, now: Millis, why: &str) {
+        let line = &mut self.connections[at];
+        let (name, was_open) = (line.name(), line.is_open());
+        let loss = match line.disconnect(now) {
+            DisconnectReason::Broken if !was_open => DisconnectReason::Unreached,
+            loss => loss,
+        };
+        self.disconnects.push((line.node, line.channel, loss));
+        // Warn once per series of failures, and log the rest at debug level.
+        match (was_open, line.failures()) {
+            (true, _) => self.log_messages.push((Level::Warn, format!("lost the connection to {name}: {why}"))),
+            (false, 1) => self.log_messages.push((Level::Warn, format!("cannot reach {name}: {why}; trying again"))),
+            (false, _) => self.log_messages.push((Level::Debug, format!("cannot reach {name}: {why}"))),
+        }
+    }
+}

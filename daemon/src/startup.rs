@@ -1,0 +1,349 @@
+//! Broker startup and shutdown.
+
+use crate::bootstrap::{discover_cluster_id, is_signalled};
+use crate::cli::{LoadedConfig, Options};
+use crate::disk::{self, LogDirs, StorageWorkers};
+use crate::event_loop::{EventLoop, ListenSocket, LoopExit, SIGNAL_DEBOUNCE};
+use crate::executor::EffectExecutor;
+use crate::logging;
+use crate::logging::Logger;
+use crate::net::listener::{SocketSizes, bind_all};
+use crate::runtime::mailbox::Mailbox;
+use crate::zookeeper;
+use kq::broker::Endpoint;
+use kq::config::{BrokerSettings, Listener};
+use kq::event::Level;
+use kq::node::{Node, NodeConfig};
+use kq::storage::{LogDir, LogManager};
+use kq::types::Uuid;
+use rustix::process::{Resource, Rlimit, Signal, getrlimit, set_parent_process_death_signal, setrlimit};
+use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM, SIGXFSZ};
+use std::io::Read;
+use std::net::{IpAddr, ToSocketAddrs};
+use std::os::unix::net::UnixStream;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread;
+
+/// Default length of the accept queue. With Kafka's default of 50, clients that reconnect at the same time overflow the
+/// queue and wait a second to retry.
+const BACKLOG: i32 = 1024;
+
+/// The addresses at which the broker can be reached.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Addresses {
+    /// The advertised address of each listener, as `NAME://host:port`.
+    pub listeners: Vec<String>,
+    /// The address for health checks and metrics, as `host:port`.
+    pub http: Option<String>,
+}
+
+/// Runs a broker until it is stopped. `on_ready` is called once, when the broker accepts clients.
+///
+/// # Errors
+/// Returns a one-line message for stderr.
+pub fn run(options: &Options, loaded: LoadedConfig, on_ready: impl FnOnce(&Addresses)) -> Result<(), String> {
+    let settings = Arc::new(loaded.settings);
+    let closing = Arc::new(AtomicBool::new(false));
+    let signals = catch_signals(options, &closing).map_err(|e| format!("cannot install signal handlers: {e}"))?;
+    raise_open_files();
+    let mut random = Random::open()?;
+    let seed = [random.number()?, random.number()?];
+    // Open the directories before the ports, so that a second kqd on the same data reports that conflict.
+    let mailbox = Mailbox::new().map_err(|e| format!("cannot set up the event loop: {e}"))?;
+    let id = |known, new_id: &mut dyn FnMut() -> Result<Uuid, String>| cluster_id(&settings, &signals, known, new_id);
+    let dirs = match disk::open_all(&settings, id, || random.id()) {
+        // Nothing has been changed yet, so this is a clean stop.
+        Err(why) if is_signalled(&signals) => {
+            eprintln!("kqd: {why}");
+            return Ok(());
+        }
+        opened => opened?,
+    };
+    logging::install(open_logger(options, &settings)?);
+    let mut warnings = loaded.warnings;
+    let outcome = bind(&settings, &mut warnings);
+    let (sockets, endpoints, addresses) = match outcome {
+        Ok(bound) => bound,
+        Err(why) => {
+            tracing::error!("cannot start: {why}");
+            dirs.loaded.iter().for_each(LogDir::abandon);
+            return Err(why);
+        }
+    };
+    log_startup(&settings, &loaded.notes, &dirs);
+    warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
+    let LogDirs { cluster_id, loaded, ids, unusable, locks: _locks } = dirs;
+    let is_incomplete = !unusable.is_empty();
+    let resolve = |dir: &String| std::fs::canonicalize(dir).unwrap_or_else(|_| dir.into());
+    let real_paths: Vec<PathBuf> = settings.log_dirs.iter().map(resolve).collect();
+    let mut node = Node::new(NodeConfig { settings: Arc::clone(&settings), cluster_id, endpoints, seed });
+    node.set_log_dirs(ids);
+    node.set_real_paths(real_paths.iter().map(|path| path.display().to_string()).collect());
+    let workers = StorageWorkers::start(loaded.len(), &settings, &mailbox)?;
+    let storage = LogManager::new(loaded, unusable.into_iter().map(|(path, _)| path).collect(), real_paths, &settings);
+    let shell = EffectExecutor::new(storage, workers, mailbox, settings);
+    node.set_log_level(if options.debug { Level::Debug } else { Level::Info });
+    if is_incomplete {
+        node.mark_log_dirs_incomplete();
+    }
+    if options.accept_damaged_metadata {
+        node.accept_damaged_metadata();
+    }
+    if options.accept_lost_logs {
+        node.accept_lost_logs();
+    }
+    let mut drive = EventLoop::new(node, shell, sockets, signals)?;
+    let end = drive.run(|shell| {
+        if options.accept_damaged_metadata {
+            shell.storage.rename_unopened_logs();
+        }
+        shell.storage.metadata_caught_up();
+        shell.start_storage_jobs();
+        let http = addresses.http.as_deref().unwrap_or("off");
+        let whom = if shell.settings.listeners.is_empty() { "the quorum" } else { "clients" };
+        tracing::info!("serving {whom} at {}; http at {http}", addresses.listeners.join(", "));
+        on_ready(&addresses);
+    });
+    let has_begun = drive.can_mark_clean_shutdown();
+    let mut shell = drive.into_executor();
+    // Closing the logs may take a while. Disconnect clients first, so that they move to other brokers.
+    shell.connections.shutdown_writes();
+    if let Some(zookeeper) = &mut shell.zookeeper {
+        zookeeper.close();
+    }
+    match end {
+        Ok(LoopExit::Stopped) if !has_begun => {
+            tracing::warn!("stopped while the logs were being opened: the next start will check them");
+            Ok(())
+        }
+        Ok(LoopExit::Stopped) => {
+            // After this delay, another signal exits immediately.
+            let later = thread::Builder::new().spawn(move || {
+                thread::sleep(SIGNAL_DEBOUNCE);
+                closing.store(true, Ordering::SeqCst);
+            });
+            drop(later);
+            let closed = shell.close_logs();
+            match &closed {
+                Ok(()) => tracing::info!("stopped cleanly: everything is on disk"),
+                Err(why) => tracing::error!("stopped, but not cleanly: {why}"),
+            }
+            closed
+        }
+        Ok(LoopExit::Killed) => {
+            tracing::warn!("stopped immediately by a second signal: the next start will check the logs");
+            Err("stopped immediately by a second signal".into())
+        }
+        Err(why) => {
+            tracing::error!("fatal error: {why}");
+            Err(why)
+        }
+    }
+}
+
+/// Determines the cluster id. It comes from ZooKeeper if metadata is stored there, otherwise from the log directories,
+/// then from a running cluster. If none has one, a new id is generated.
+fn cluster_id(
+    settings: &BrokerSettings,
+    signals: &UnixStream,
+    known: Option<Uuid>,
+    new_id: &mut dyn FnMut() -> Result<Uuid, String>,
+) -> Result<Uuid, String> {
+    match (&settings.cluster.zookeeper, known) {
+        (Some(at), known) => zookeeper::cluster_id(at, known, new_id, || is_signalled(signals)),
+        (None, Some(known)) => Ok(known),
+        (None, None) => discover_cluster_id(settings, signals, new_id),
+    }
+}
+
+/// Delivers stop signals to the event loop as bytes on the returned socket. Once `closing` is set, a signal exits the
+/// process.
+fn catch_signals(options: &Options, closing: &Arc<AtomicBool>) -> std::io::Result<UnixStream> {
+    let (ours, theirs) = UnixStream::pair()?;
+    ours.set_nonblocking(true)?;
+    // Closing the terminal stops the broker, unless it was started with `nohup`.
+    let hangup = (!is_ignored(SIGHUP)).then_some(SIGHUP);
+    for signal in [SIGTERM, SIGINT].into_iter().chain(hangup) {
+        signal_hook::low_level::pipe::register(signal, theirs.try_clone()?)?;
+        signal_hook::flag::register_conditional_shutdown(signal, 1, Arc::clone(closing))?;
+    }
+    // Makes a write beyond the file size limit return an error instead of killing the process.
+    signal_hook::flag::register(SIGXFSZ, Arc::new(AtomicBool::new(false)))?;
+    if options.exit_with_parent {
+        set_parent_process_death_signal(Some(Signal::TERM))?;
+    }
+    Ok(ours)
+}
+
+/// Whether this process was started with the signal ignored.
+fn is_ignored(signal: i32) -> bool {
+    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
+    mask.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok()).is_some_and(|mask| mask >> (signal - 1) & 1 == 1)
+}
+
+/// Raises the soft limit on open files to the hard limit, for connections and segments.
+fn raise_open_files() {
+    let Rlimit { maximum, .. } = getrlimit(Resource::Nofile);
+    let _ = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
+}
+
+fn open_logger(options: &Options, settings: &BrokerSettings) -> Result<Logger, String> {
+    let mut notes = Logger::new();
+    if !options.quiet {
+        notes = notes.to_stderr();
+    }
+    if options.debug {
+        notes = notes.with_debug();
+    }
+    let dir = settings.server_log_dir();
+    let path = Path::new(&dir).join("server.log");
+    std::fs::create_dir_all(&dir).map_err(|e| format!("cannot create the directory {dir} for server.log: {e}"))?;
+    let max_bytes = u64::try_from(settings.server_log_max_bytes).unwrap_or(u64::MAX);
+    let keep = usize::try_from(settings.server_log_files).unwrap_or(0);
+    notes.open(&path, max_bytes, keep).map_err(|e| format!("cannot write {}: {e}", path.display()))?;
+    Ok(notes)
+}
+
+type Bindings = (Vec<ListenSocket>, Vec<Endpoint>, Addresses);
+
+fn bind(settings: &BrokerSettings, warnings: &mut Vec<String>) -> Result<Bindings, String> {
+    let backlog = match settings.static_values.get("socket.listen.backlog.size") {
+        Some(_) => settings.socket_listen_backlog_size,
+        None => BACKLOG,
+    };
+    // An open port suggests that the broker is ready, so only bind here. The event loop listens later.
+    let sizes = SocketSizes {
+        backlog: None,
+        receive: explicit_buffer_size(settings, "socket.receive.buffer.bytes", settings.socket_receive_buffer_bytes),
+        send: explicit_buffer_size(settings, "socket.send.buffer.bytes", settings.socket_send_buffer_bytes),
+    };
+    let (mut sockets, mut endpoints) = (Vec::new(), Vec::new());
+    let mut addresses = Addresses { listeners: Vec::new(), http: None };
+    for (index, listener) in settings.listeners.iter().enumerate() {
+        let bound = bind_all(&listener.host, listener.port, sizes)?;
+        sockets.extend(bound.sockets.into_iter().map(|socket| ListenSocket { listener: Some(index), socket, backlog }));
+        let told = settings.advertised_listeners.iter().find(|told| told.name == listener.name).unwrap_or(listener);
+        let port = if told.port == 0 { bound.port } else { told.port };
+        let told = Listener { host: advertised_host(&told.host, settings.cluster.is_cluster()), port, ..told.clone() };
+        addresses.listeners.push(told.url());
+        endpoints.push(Endpoint { host: told.host, port });
+    }
+    for (index, listener) in (settings.listeners.len()..).zip(&settings.cluster.controller_listeners) {
+        let bound = bind_all(&listener.host, listener.port, SocketSizes { backlog: Some(backlog), ..sizes })?;
+        if settings.listeners.is_empty() {
+            // A controller-only node has no other listener to report.
+            addresses.listeners.push(Listener { port: bound.port, ..listener.clone() }.url());
+        }
+        sockets.extend(bound.sockets.into_iter().map(|socket| ListenSocket { listener: Some(index), socket, backlog }));
+    }
+    if let Some((host, port)) = &settings.http_listener {
+        let sizes = SocketSizes { backlog: Some(backlog), receive: None, send: None };
+        match bind_all(host, *port, sizes) {
+            Ok(bound) => {
+                sockets.extend(bound.sockets.into_iter().map(|socket| ListenSocket {
+                    listener: None,
+                    socket,
+                    backlog,
+                }));
+                let host = if host.contains(':') { format!("[{host}]") } else { host.clone() };
+                addresses.http = Some(format!("{host}:{}", bound.port));
+            }
+            // Kafka configuration files do not set this port, so several brokers on one machine all get the default.
+            Err(why) if settings.static_values.get("http.listener").is_none() => {
+                warnings.push(format!(
+                    "health checks and metrics are disabled: {why} (hint: set http.listener to a free port)"
+                ));
+            }
+            Err(why) => return Err(format!("http.listener: {why}")),
+        }
+    }
+    Ok((sockets, endpoints, addresses))
+}
+
+/// Returns a socket buffer size only if the user set it. Kernel autotuning is better than Kafka's default of 100 KiB.
+fn explicit_buffer_size(settings: &BrokerSettings, name: &str, bytes: i32) -> Option<usize> {
+    settings.static_values.get(name)?;
+    usize::try_from(bytes).ok()
+}
+
+/// The host to advertise. A wildcard becomes this machine's hostname, or `localhost` if that does not resolve. A
+/// cluster node always uses its hostname: if it started before DNS did, `localhost` would point other nodes at
+/// themselves.
+fn advertised_host(host: &str, in_cluster: bool) -> String {
+    let unspecified = host.parse::<IpAddr>().is_ok_and(|ip| ip.is_unspecified());
+    if !host.is_empty() && !unspecified {
+        return host.to_owned();
+    }
+    let name = rustix::system::uname().nodename().to_string_lossy().into_owned();
+    if in_cluster || (name.as_str(), 0).to_socket_addrs().is_ok() { name } else { "localhost".into() }
+}
+
+fn log_startup(settings: &BrokerSettings, config_notes: &[String], dirs: &LogDirs) {
+    tracing::info!(
+        "kqd {} is starting: node {}, cluster {}, pid {}",
+        env!("CARGO_PKG_VERSION"),
+        settings.node_id,
+        dirs.cluster_id,
+        std::process::id()
+    );
+    for line in config_notes {
+        tracing::info!("{line}");
+    }
+    for dir in &dirs.loaded {
+        let state = match (dir.partitions().len(), dir.was_clean()) {
+            (0, _) => "no logs yet".to_owned(),
+            (n, true) => format!("{n} logs, cleanly stopped"),
+            (n, false) => format!("{n} logs, not cleanly stopped: running recovery"),
+        };
+        tracing::info!("data is in {}: {state}", dir.path().display());
+    }
+    for (path, why) in &dirs.unusable {
+        tracing::error!("log directory {} and its partitions are offline until restart: {why}", path.display());
+    }
+    tracing::info!(
+        "{}",
+        match settings.acknowledged_is_on_disk() {
+            true => "writes are acknowledged after fsync (log.flush.interval.messages = 1, with group commit)",
+            false => {
+                "writes are acknowledged before fsync and may be lost in a power failure (set \
+             log.flush.interval.messages = 1 to prevent this)"
+            }
+        }
+    );
+}
+
+/// Reads random bytes from `/dev/urandom`.
+struct Random(std::fs::File);
+
+impl Random {
+    fn open() -> Result<Random, String> {
+        let file = std::fs::File::open("/dev/urandom").map_err(|e| format!("cannot open /dev/urandom: {e}"))?;
+        Ok(Random(file))
+    }
+
+    fn bytes<const N: usize>(&mut self) -> Result<[u8; N], String> {
+        let mut bytes = [0; N];
+        self.0.read_exact(&mut bytes).map_err(|e| format!("cannot read /dev/urandom: {e}"))?;
+        Ok(bytes)
+    }
+
+    fn number(&mut self) -> Result<u64, String> {
+        Ok(u64::from_be_bytes(self.bytes()?))
+    }
+
+    /// Generates a version 4 UUID as Kafka does. It never starts with a dash, which tools would parse as a flag.
+    fn id(&mut self) -> Result<Uuid, String> {
+        loop {
+            let mut bytes: [u8; 16] = self.bytes()?;
+            bytes[6] = bytes[6] & 0x0f | 0x40;
+            bytes[8] = bytes[8] & 0x3f | 0x80;
+            let id = Uuid(bytes);
+            if !id.to_text().starts_with('-') {
+                return Ok(id);
+            }
+        }
+    }
+}

@@ -1,0 +1,138 @@
+//! Log truncation: a follower discards records that its leader does not have.
+//!
+//! The caller must first durably lower the checkpointed recovery point to the truncation offset or below. After a power
+//! failure, recovery then scans from there (rule 19) and discards everything after a missing segment. The truncated log
+//! must be synced before it is used again. Until then, a crash may leave it ending anywhere between the new and the old
+//! end offset.
+
+use super::disk::{Disk, DiskFile, DiskResult};
+use super::names::{INDEX, LOG, SNAPSHOT, TIME_INDEX, parse_file_name, remove_optional, segment_path};
+use super::partition::Log;
+use super::recover::Recovered;
+use super::scanner::{BatchScanner, HEADER_SCAN_BYTES};
+use super::segment::Segment;
+use crate::types::{Millis, Offset};
+
+/// The extent of a truncation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Truncation {
+    /// Truncate everything at and above this offset. A batch that contains the offset is removed whole.
+    From(Offset),
+    /// Truncate fully and start an empty log at this offset.
+    All(Offset),
+}
+
+impl<D: Disk> Log<D> {
+    /// Truncates and syncs the log, along with its producer snapshots and leader epochs. Call [`Log::reload_state`]
+    /// afterwards.
+    ///
+    /// # Errors
+    /// Any disk error, including no space for the leader epoch checkpoint. The log must then be reopened.
+    pub fn apply_truncation(&mut self, cut: Truncation, now: Millis) -> DiskResult<()> {
+        match cut {
+            // Retention has moved the log start past `to`, so nothing remains.
+            Truncation::From(to) if to < self.start => self.truncate_fully_and_start_at(to, now)?,
+            Truncation::From(to) => self.truncate(to)?,
+            Truncation::All(start) => self.truncate_fully_and_start_at(start, now)?,
+        }
+        let dirty = self.take_dirty();
+        dirty.sync(&self.disk)?;
+        self.synced(dirty.end);
+        self.check_epochs()
+    }
+
+    fn truncate(&mut self, to: Offset) -> DiskResult<()> {
+        if to >= self.end {
+            return Ok(());
+        }
+        let i = self.segment_floor(to);
+        let (base, created) = (self.segments[i].base, self.segments[i].created);
+        let file = self.segment_file(base)?;
+        // Rebuild the indexes from the remaining batches.
+        let mut segment = Segment::empty(base, created);
+        let mut walk = BatchScanner::new(&file, 0, u64::from(self.segments[i].size), HEADER_SCAN_BYTES);
+        let mut end = base;
+        while let Some((_, head)) = walk.next()? {
+            if head.last_offset >= to {
+                break;
+            }
+            segment.track_batch(&head, self.config.index_interval_bytes);
+            end = head.last_offset + 1;
+        }
+        // Compaction may have left a gap before `to`, so the log ends after its last batch.
+        let end = end.max(self.start);
+        self.recovery_point = self.recovery_point.min(end);
+        for gone in self.segments.drain(i + 1..) {
+            for ext in [LOG, INDEX, TIME_INDEX] {
+                remove_optional(&self.disk, &segment_path(&self.dir, gone.base, ext))?;
+            }
+        }
+        file.set_len(u64::from(segment.size))?;
+        segment.renew_indexes(&self.disk, &self.dir)?;
+        self.segments[i] = segment;
+        self.sizes_bytes = self.segments.iter().map(|s| u64::from(s.size)).sum();
+        (self.active, self.end) = (file, end);
+        self.truncate_metadata(end)
+    }
+
+    fn truncate_fully_and_start_at(&mut self, start: Offset, now: Millis) -> DiskResult<()> {
+        self.recovery_point = self.recovery_point.min(start);
+        for doomed in std::mem::take(&mut self.pending_deletes) {
+            for ext in [LOG, INDEX, TIME_INDEX] {
+                remove_optional(&self.disk, &segment_path(&self.dir, doomed.base, ext))?;
+            }
+        }
+        self.restart_at(start, now)?;
+        self.truncate_metadata(-1)
+    }
+
+    /// Rebuilds the log's state. After a truncation, producer state reflects only the remaining batches (rule 25).
+    ///
+    /// # Errors
+    /// Any disk error.
+    pub fn reload_state(&mut self) -> DiskResult<Recovered> {
+        let mut found = Recovered { start: self.start, end: self.end, ..Recovered::default() };
+        self.load_producers(&mut found)?;
+        found.epochs = self.epochs.entries.clone();
+        Ok(found)
+    }
+
+    /// Resumes after a failed append without reopening the log, which matters on a full disk, where appends fail
+    /// repeatedly. Returns `None` if the active file extends past its known batches or the log start is not `durable`
+    /// yet.
+    ///
+    /// # Errors
+    /// Any disk error.
+    pub fn resume_after_failed_append(&mut self, durable: Offset) -> DiskResult<Option<Recovered>> {
+        // Segments pending deletion are still on disk, and a restart would load them.
+        let first = self.pending_deletes.first().map_or(self.segments[0].base, |doomed| doomed.base);
+        let is_told = self.start <= durable.max(first);
+        if !is_told || self.preallocated || self.active.len()? != u64::from(self.active_segment().size) {
+            return Ok(None);
+        }
+        let epochs = self.epochs.clone();
+        let mut found = self.reload_state()?;
+        found.epochs = self.inherit_epochs(epochs);
+        Ok(Some(found))
+    }
+
+    /// Drops snapshots and leader epochs above `end` (all of them for -1), and clears cached read positions.
+    fn truncate_metadata(&mut self, end: Offset) -> DiskResult<()> {
+        for name in self.disk.list(&self.dir)? {
+            if let Some((offset, SNAPSHOT)) = parse_file_name(&name)
+                && offset > end
+            {
+                remove_optional(&self.disk, &segment_path(&self.dir, offset, SNAPSHOT))?;
+            }
+        }
+        self.epochs.entries.retain(|(_, offset)| *offset < end);
+        // Rewrite the checkpoint even if unchanged, because an older staged version may be about to replace it.
+        self.epochs.due = true;
+        self.read_positions.clear();
+        let active = self.active_segment().base;
+        self.open_files.retain(|(base, _)| *base < active);
+        self.cleaned_to = self.cleaned_to.min(self.end);
+        (self.active_dirty, self.dir_dirty) = (true, true);
+        Ok(())
+    }
+}

@@ -1,0 +1,127 @@
+//! Reassignment (KIP-455): new replicas are added and catch up, and the old ones are removed once all new ones are in
+//! sync. Until then a reassignment can be cancelled, which restores the original replicas.
+
+use super::Controller;
+use super::command::{
+    FactorChange, OngoingReassignment, PartitionResult, PartitionSelection, Reassignment, Refusal, Reply,
+};
+use super::elect::{ElectionMode, PartitionChangeBuilder};
+use super::limits::ReplicaBudget;
+use crate::error::ErrorCode;
+use crate::meta::image::PartitionImage;
+use crate::meta::record::Record;
+use crate::types::{NodeId, Partition};
+use std::collections::BTreeSet;
+
+impl Controller {
+    pub(super) fn decide_reassign(
+        &mut self,
+        partitions: Vec<Reassignment>,
+        factor_change: FactorChange,
+    ) -> (Vec<Record>, Reply) {
+        let mut records = Vec::new();
+        let mut results: Vec<PartitionResult> = Vec::new();
+        let mut seen: BTreeSet<(String, Partition)> = BTreeSet::new();
+        let mut room = ReplicaBudget::default();
+        for wanted in partitions {
+            let (topic, partition) = (wanted.topic.clone(), wanted.partition);
+            let result = if seen.insert((topic.clone(), partition)) {
+                self.reassign_one(wanted, factor_change, &mut room).map(|record| records.extend(record))
+            } else {
+                let message = format!("Partition {topic}-{partition} appears more than once in this request.");
+                Err(Refusal::new(ErrorCode::InvalidRequest, message))
+            };
+            results.push((topic, partition, result));
+        }
+        (records, Reply::Reassigned(results))
+    }
+
+    fn reassign_one(
+        &mut self,
+        wanted: Reassignment,
+        factor_change: FactorChange,
+        room: &mut ReplicaBudget,
+    ) -> Result<Option<Record>, Refusal> {
+        let Reassignment { topic: name, partition: index, replicas } = wanted;
+        let unknown = |message: String| Refusal::new(ErrorCode::UnknownTopicOrPartition, message);
+        let topic = self.state.topic(&name).ok_or_else(|| unknown(format!("Unable to find a topic named {name}.")))?;
+        let partition = self
+            .state
+            .partition(topic.id, index)
+            .ok_or_else(|| unknown(format!("Unable to find partition {name}:{index}.")))?;
+        let rules = self.replication_policy(&name);
+        let mut change = PartitionChangeBuilder::new(topic.id, index, partition, &rules);
+        if rules.settings.unclean_leader_election_enable {
+            change.mode = ElectionMode::Unclean;
+        }
+        let original = original(partition);
+        let target = match replicas {
+            None if !partition.is_moving() => {
+                let message = "No partition reassignment is in progress.";
+                return Err(Refusal::new(ErrorCode::NoReassignmentInProgress, message));
+            }
+            None => original.clone(),
+            Some(target) => {
+                self.check_replicas(&target, None)?;
+                self.check_not_cordoned(target.iter().copied().filter(|id| !partition.replicas.contains(id)))?;
+                if factor_change == FactorChange::Forbidden && target.len() != original.len() {
+                    let message =
+                        format!("The replication factor is changed from {} to {}", original.len(), target.len());
+                    return Err(Refusal::new(ErrorCode::InvalidReplicationFactor, message));
+                }
+                target
+            }
+        };
+        // Replicas that were being added and are not in the new target are dropped immediately, since they never
+        // counted.
+        change.adding = target.iter().copied().filter(|id| !original.contains(id)).collect();
+        change.removing = original.iter().copied().filter(|id| !target.contains(id)).collect();
+        change.replicas = target;
+        change.replicas.extend(change.removing.iter().copied());
+        let come: Vec<NodeId> = change.replicas.iter().copied().filter(|id| !partition.replicas.contains(id)).collect();
+        change.new_directories = come.iter().map(|id| (*id, self.only_directory(*id))).collect();
+        room.reserve(self, &[(come, Vec::new())])?;
+        let stays = change.replicas.clone();
+        change.isr.retain(|id| stays.contains(id));
+        if change.isr.is_empty() && !partition.isr.is_empty() {
+            if !rules.settings.unclean_leader_election_enable {
+                let message = format!(
+                    "Unable to revert partition assignment for {name}:{index} because it would require an unclean \
+                     leader election."
+                );
+                return Err(Refusal::new(ErrorCode::InvalidReplicaAssignment, message));
+            }
+            // An ELR member is elected, or else any live replica.
+        } else if !rules.settings.unclean_leader_election_enable && change.leaves_too_few(&stays) {
+            let message = format!(
+                "Unable to revert partition assignment for {name}:{index} because too few of the remaining replicas \
+                 have every acknowledged record; min.insync.replicas requires {}. Bring the other replicas back in \
+                 sync first, or choose different replicas.",
+                rules.min_isr_for(partition.leader)
+            );
+            return Err(Refusal::new(ErrorCode::InvalidReplicaAssignment, message));
+        }
+        let built = change.build(&|id, directory| self.may_serve(id, directory));
+        Ok(self.build(&name, built).map(Record::PartitionChange))
+    }
+
+    pub(super) fn ongoing(&self, chosen: PartitionSelection) -> Vec<OngoingReassignment> {
+        let chosen = chosen.unwrap_or_else(|| self.every_partition());
+        let moving = |(topic, index): (String, Partition)| {
+            let partition = self.state.partition(self.state.topic(&topic)?.id, index)?;
+            partition.is_moving().then(|| OngoingReassignment {
+                topic,
+                partition: index,
+                replicas: partition.replicas.clone(),
+                adding: partition.adding.clone(),
+                removing: partition.removing.clone(),
+            })
+        };
+        chosen.into_iter().filter_map(moving).collect()
+    }
+}
+
+/// The replicas before a reassignment began.
+fn original(partition: &PartitionImage) -> Vec<NodeId> {
+    partition.replicas.iter().copied().filter(|id| !partition.adding.contains(id)).collect()
+}
