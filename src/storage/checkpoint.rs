@@ -66,6 +66,7 @@ impl<D: Disk> LogManager<D> {
     pub(super) fn flushed(&mut self, now: Millis, result: FlushResult<D>) {
         let dir = result.dir;
         let fault = result.failure.as_ref().map(storage_fault);
+        let checkpoint_error = result.failure.clone().or_else(|| result.checkpoint_failure.clone());
         if !result.synced.is_empty() {
             self.schedule_checkpoint(now);
         }
@@ -78,7 +79,8 @@ impl<D: Disk> LogManager<D> {
             let input = match entry.and_then(|entry| entry.unsynced_recovery.take()) {
                 Some(opened) => {
                     self.awaiting_sync -= 1;
-                    Input::Opened { log, generation, result: result.map(|()| *opened) }
+                    let result = result.and_then(|()| self.open_log(log, generation).map(|_| *opened));
+                    Input::Opened { log, generation, result }
                 }
                 None => Input::Synced { log, generation, result: result.map(|()| end) },
             };
@@ -87,7 +89,7 @@ impl<D: Disk> LogManager<D> {
         for (name, renamed) in result.renamed {
             self.renamed_for_deletion(dir, name, renamed);
         }
-        let start_fault = fault.or_else(|| result.checkpoint_failure.as_ref().map(storage_fault));
+        let start_fault = checkpoint_error.as_ref().map(storage_fault);
         for &(log, generation, start) in &result.advanced_starts {
             if let (None, Some(entry)) = (&start_fault, self.entry(log)) {
                 entry.start = entry.start.max(Some(start));
@@ -122,7 +124,7 @@ impl<D: Disk> LogManager<D> {
                 self.timers.retry_at.get_or_insert(now + RETRY_MS);
                 continue;
             }
-            if let Some(emptied) = self.emptied.remove(&name) {
+            if let Some(emptied) = self.emptied.remove(&name).filter(|_| checkpoint_error.is_none()) {
                 let removal = Removal::whole(self.dirs[dir].disk.clone(), emptied);
                 self.spawn(Worker::Recovery(dir), Work::Remove(removal));
             }
@@ -130,6 +132,9 @@ impl<D: Disk> LogManager<D> {
         }
         for (log, outcome) in result.truncated {
             self.truncated(log, outcome);
+        }
+        for job in result.promotions {
+            self.spawn(Worker::Recovery(dir), Work::Promote(Box::new(job.after_checkpoint(checkpoint_error.clone()))));
         }
     }
 
@@ -195,6 +200,8 @@ impl<D: Disk> LogManager<D> {
         dir: usize,
         offset: impl Fn(&Entry<D>) -> Option<Offset>,
     ) -> impl Iterator<Item = ((String, i32), Offset)> {
-        self.entries_in(dir).filter_map(move |entry| offset(entry).map(|offset| (checkpoint_key(&entry.name), offset)))
+        // A log that is being promoted may be found in either directory after a crash.
+        let entries = self.entries.iter().flatten().filter(move |entry| entry.dir == dir || entry.leaving == Some(dir));
+        entries.filter_map(move |entry| offset(entry).map(|offset| (checkpoint_key(&entry.name), offset)))
     }
 }

@@ -3,6 +3,7 @@
 use super::delete::Removal;
 use super::flush::{Flusher, LogOffset, Task};
 use super::ignore_missing;
+use crate::event::StorageError;
 use crate::log::checkpoint::{
     CACHE_TRUSTED, CLEANED, HIGH_WATERMARKS, LOG_STARTS, MetaProperties, Offsets, RECOVERY_POINTS, read_offsets,
     remove_clean_shutdown, write_clean_shutdown, write_offsets,
@@ -137,6 +138,10 @@ impl<D: Disk> LogDir<D> {
             // If this fails, the next startup only recovers logs that did not need it.
             let _ = write_clean_shutdown(&self.disk);
         }
+    }
+
+    pub(super) fn offline_error(&self) -> StorageError {
+        StorageError::new(format!("log directory {} is offline", self.path.display()))
     }
 
     /// Must be called before a log in the directory is changed.

@@ -5,6 +5,7 @@
 
 use super::dir::{InUseMark, sync_each_log};
 use super::ignore_missing;
+use super::moves::PromoteJob;
 use super::truncate::TruncatedLog;
 use crate::log::checkpoint::{LOG_STARTS, Offsets, write_offsets};
 use crate::log::{DirtyFiles, Disk, DiskError, DiskErrorKind, DiskFile, DiskResult, Log, StagedEpochs};
@@ -40,6 +41,8 @@ pub(super) enum Task<D: Disk> {
     Delete(String, Box<Log<D>>),
     /// Truncate a log once the checkpoints of this round are written.
     Truncate(Box<TruncatedLog<D>>),
+    /// Hand a promotion back once the checkpoints of this round are written.
+    Promote(Box<PromoteJob<D>>),
 }
 
 /// The state that a directory's flusher keeps between rounds.
@@ -74,6 +77,7 @@ pub(super) struct FlushResult<D: Disk> {
     /// The old and the new name of each deleted log's directory.
     pub renamed: Vec<(String, String)>,
     pub truncated: Vec<(Box<TruncatedLog<D>>, DiskResult<()>)>,
+    pub promotions: Vec<PromoteJob<D>>,
     /// Nothing in this round counts, and the directory goes offline.
     pub failure: Option<DiskError>,
     /// Only the checkpoints were not written, so `advanced_starts` and `released` do not count.
@@ -97,6 +101,7 @@ impl<D: Disk> FlushJob<D> {
             released: Vec::new(),
             renamed: Vec::new(),
             truncated: Vec::new(),
+            promotions: Vec::new(),
             failure: flusher.failure.clone(),
             checkpoint_failure: None,
         };
@@ -124,6 +129,7 @@ impl<D: Disk> FlushJob<D> {
                 Task::Release(name) => result.released.push(name),
                 Task::Delete(name, log) => deletions.push((name, log)),
                 Task::Truncate(log) => truncations.push(log),
+                Task::Promote(job) => result.promotions.push(*job),
             }
         }
         if result.failure.is_none() {
@@ -138,7 +144,9 @@ impl<D: Disk> FlushJob<D> {
             result.checkpoint_failure = files.try_for_each(|(name, offsets)| write_offsets(disk, name, offsets)).err();
         }
         truncations.into_iter().for_each(|log| result.truncate(log));
-        flusher.failure.clone_from(&result.failure);
+        // Writing a checkpoint syncs the log directory, so its IO errors are reported only once as well.
+        let checkpoint_error = result.checkpoint_failure.clone().filter(|error| error.kind == DiskErrorKind::Io);
+        flusher.failure = result.failure.clone().or(checkpoint_error);
         result.elapsed_us = disk.elapsed_us() - began;
         result
     }

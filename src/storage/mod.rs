@@ -120,6 +120,8 @@ struct Entry<D: Disk> {
     unsynced_recovery: Option<Box<Opened>>,
     /// A job is opening, truncating or promoting the log.
     in_job: bool,
+    /// The source directory, while the log is being promoted in `dir`.
+    leaving: Option<usize>,
     /// The target of a move that starts once the current job is done.
     deferred_move: Option<usize>,
 }
@@ -351,7 +353,7 @@ impl<D: Disk> LogManager<D> {
         }
         let dir = &self.dirs[entry.dir];
         if !dir.online {
-            return Err(StorageError::new(format!("log directory {} is offline", dir.path.display())));
+            return Err(dir.offline_error());
         }
         match &mut entry.log {
             Some(open) => Ok((entry.dir, open)),

@@ -1,12 +1,12 @@
 //! Moving a log to another log directory (KIP-113). A job copies it to a future log while it is in use. The node then
 //! stops using it, and a second job copies the rest and opens the copy.
 
-use super::flush::Flusher;
+use super::flush::{Flusher, Task};
 use super::job::{Work, Worker};
 use super::recover::{OpenResult, describe};
 use super::{LogManager, checkpoint_key};
 use crate::event::{Input, Level, LogName, Opened, StorageError};
-use crate::log::{Disk, DiskErrorKind, DiskResult, Log, Opening, Transfer};
+use crate::log::{Disk, DiskError, DiskErrorKind, DiskResult, Log, Opening, Transfer};
 use crate::types::{LogId, Millis};
 use std::sync::{Arc, Mutex};
 
@@ -65,22 +65,19 @@ pub(super) struct PromoteJob<D: Disk> {
     source: (usize, D),
     target: (usize, D),
     target_flusher: Arc<Mutex<Flusher>>,
+    /// Why the target's checkpoints do not have the log start offset.
+    checkpoint_error: Option<DiskError>,
     now: Millis,
 }
 
 impl<D: Disk> PromoteJob<D> {
+    pub fn after_checkpoint(self, checkpoint_error: Option<DiskError>) -> Self {
+        PromoteJob { checkpoint_error, ..self }
+    }
+
     /// Opens the log in the target directory, or in the source directory again if the move fails.
     pub fn run(self) -> OpenResult<D> {
-        let PromoteJob {
-            log,
-            generation,
-            mut old,
-            copy,
-            source: (from, source),
-            target: (to, target),
-            target_flusher,
-            now,
-        } = self;
+        let PromoteJob { log, generation, mut old, copy, source: (from, source), target: (to, target), now, .. } = self;
         let name = old.name().clone();
         if let Err(error) = sync_source(&mut old, &source) {
             // Writes through the old handle may be lost, so the log must not be opened as if they were there.
@@ -88,14 +85,17 @@ impl<D: Disk> PromoteJob<D> {
             return OpenResult::new(log, generation, name, from, Err(error.unsynced()));
         }
         // A sync error is reported only once. If the flusher got it, this job's sync of the same directory proves nothing.
-        let finished = copy.finish().and_then(|()| Flusher::failure(&target_flusher).map_or(Ok(()), Err));
+        let finished = self.checkpoint_error.map_or_else(|| copy.finish(), Err);
+        let finished = finished.and_then(|()| Flusher::failure(&self.target_flusher).map_or(Ok(()), Err));
         match finished.and_then(|()| old.move_folder_away()) {
             Ok(old_copy) => {
-                // The copy is complete, and from here on the only one under the log's name.
-                let warnings = source.sync_dir("").err().map(|error| error.what).into_iter().collect();
+                if let Err(error) = source.sync_dir("") {
+                    // The old copy may come back and be chosen after a crash, so neither copy may be written to.
+                    return OpenResult::new(log, generation, name, from, Err(error.unsynced()));
+                }
                 let result = reopen(target, to, &old, now);
                 let moved_from = result.is_ok().then_some((from, old_copy));
-                OpenResult { warnings, moved_from, ..OpenResult::new(log, generation, name, to, result) }
+                OpenResult { moved_from, ..OpenResult::new(log, generation, name, to, result) }
             }
             Err(error) => {
                 // The next startup could take a finished copy for the log, and an unfinished one takes space.
@@ -201,21 +201,31 @@ impl<D: Disk> LogManager<D> {
             let fault = StorageError::new(format!("cannot move {}: the log is not open", name.dir_name()));
             return self.out.inputs.push(Input::Opened { log, generation, result: Err(fault) });
         };
-        (entry.dir, entry.start, entry.in_job) = (dir, Some(old.start()), true);
-        self.dirs[from].log_count = self.dirs[from].log_count.saturating_sub(1);
+        (entry.dir, entry.leaving, entry.start, entry.in_job) = (dir, Some(from), Some(old.start()), true);
+        // The copy may replace a stale directory of the same name.
         let target = &mut self.dirs[dir];
-        target.log_count += 1;
-        target.due.log_starts = true;
-        if target.unopened.remove(&name.dir_name()) {
-            // The copy replaces a stale directory of the same name, whose checkpoint entries no longer apply.
-            let key = checkpoint_key(&name);
-            target.forget(&key);
-            target.high_watermarks.remove(&key);
-            (target.due.recovery_points, target.due.cleaner_offsets) = (true, true);
-        }
+        target.log_count -= usize::from(target.unopened.remove(&name.dir_name()));
+        self.forget_in_checkpoints(dir, &name);
+        // Until the job is done, the log counts in both directories.
+        self.dirs[dir].log_count += 1;
         let (source, target) = ((from, self.dirs[from].disk.clone()), (dir, self.dirs[dir].disk.clone()));
         let target_flusher = Arc::clone(&self.dirs[dir].flusher);
-        let job = PromoteJob { log, generation, old, copy, source, target, target_flusher, now };
-        self.spawn(Worker::Recovery(dir), Work::Promote(Box::new(job)));
+        let job =
+            PromoteJob { log, generation, old, copy, source, target, target_flusher, checkpoint_error: None, now };
+        // The log start offset must be durable in the target before the copy gets its name.
+        self.dirs[dir].tasks.push(Task::Promote(Box::new(job)));
+    }
+
+    /// A promotion has ended with the log in another directory than `dir`.
+    pub(super) fn left_dir(&mut self, dir: usize, name: &LogName) {
+        self.dirs[dir].log_count = self.dirs[dir].log_count.saturating_sub(1);
+        self.forget_in_checkpoints(dir, name);
+    }
+
+    fn forget_in_checkpoints(&mut self, dir: usize, name: &LogName) {
+        let (dir, key) = (&mut self.dirs[dir], checkpoint_key(name));
+        dir.forget(&key);
+        dir.high_watermarks.remove(&key);
+        (dir.due.log_starts, dir.due.recovery_points, dir.due.cleaner_offsets) = (true, true, true);
     }
 }

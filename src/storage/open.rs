@@ -52,6 +52,7 @@ impl<D: Disk> LogManager<D> {
                 missing_range: None,
                 unsynced_recovery: None,
                 in_job: online,
+                leaving: None,
                 deferred_move,
             }));
             if online {
@@ -147,8 +148,16 @@ impl<D: Disk> LogManager<D> {
         self.dirs[dir].due.log_starts |= done.restored;
         if let Some(entry) = self.entry(log).filter(|entry| entry.generation == generation) {
             // After a failed move, this is the source directory again.
+            let abandoned = entry.leaving.take().map(|source| if dir == source { entry.dir } else { source });
             (entry.in_job, entry.dir) = (false, dir);
+            if let Some(other) = abandoned {
+                self.left_dir(other, &done.name);
+            }
             match done.result {
+                Ok(_) if !self.dirs[dir].online => {
+                    let result = Err(self.dirs[dir].offline_error());
+                    self.out.inputs.push(Input::Opened { log, generation, result });
+                }
                 Ok((open, opened)) => self.install(log, generation, dir, open, opened),
                 Err(error) => {
                     self.disk_failed(dir, &error);

@@ -48,7 +48,9 @@ impl<D: Disk> LogManager<D> {
         let mut points = if state.was_clean { state.of_unopened(&state.recovery_points) } else { Offsets::new() };
         let (mut epochs, mut all_closed) = (Vec::new(), true);
         for (index, entry) in self.entries.iter_mut().enumerate() {
-            let Some(entry) = entry.as_mut().filter(|entry| entry.dir == dir) else { continue };
+            let Some(entry) = entry.as_mut().filter(|entry| entry.dir == dir || entry.leaving == Some(dir)) else {
+                continue;
+            };
             let Some(mut open) = entry.log.take() else {
                 all_closed = false;
                 points.extend(entry.recovery_point.map(|point| (checkpoint_key(&entry.name), point)));

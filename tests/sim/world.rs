@@ -355,7 +355,7 @@ impl World {
                 Some(Effect::Stopped) => self.stopped = true,
                 Some(Effect::Fatal { .. }) => self.metadata_hurt = true,
                 Some(Effect::Note { message, .. }) => {
-                    self.metadata_hurt |= message.starts_with("the metadata log is out of service");
+                    self.metadata_hurt |= message.starts_with("the metadata log is offline");
                 }
                 Some(Effect::Close { conn, reason }) => self.closed(conn.0, &reason),
                 Some(Effect::Again { conn, slot, peer, bytes }) => again.push((conn, slot, peer, bytes)),

@@ -37,14 +37,21 @@ impl World {
     fn lives(mut self, telling: Telling, finish: fn(&mut World)) -> Result<Summary, String> {
         self.oracle.tells = telling == Telling::Story;
         let lives = 1 + self.chance.below(4);
+        let mut was_unmounted = false;
         for life in 0..lives {
             self.unmounted = life > 0 && !self.unmounted && self.disks.len() > 1 && self.chance.one_in(8);
+            was_unmounted |= self.unmounted;
             self.live(life + 1 == lives);
             if let Some(what) = self.oracle.violation.take() {
                 return Err(what);
             }
         }
-        self.unmounted = false;
+        if was_unmounted {
+            self.unmounted = false;
+            // A partition that was never created stays offline in the first run after the directories changed.
+            self.start();
+            self.end(Ending::Kill);
+        }
         finish(&mut self);
         let oracle = &mut self.oracle;
         match oracle.violation.take() {
