@@ -7,14 +7,16 @@
 //! ```text
 //!  6  node  client                           entry points
 //!  5  api                                    wire <-> domain; the only layer that sees API versions
-//!  4  broker  parked                         wiring
+//!  4  broker                                 wiring
 //!  3  replica  group  txn  meta  security  storage    state machines; siblings never import each other
 //!  2  log  event                             storage over Disk; the Input and Effect enums
 //!  1  wire  record  config                   formats
 //!  0  types  error  flaw
 //! ```
 
+#[allow(clippy::unnecessary_mut_passed, reason = "`cx!` lends one kind of reference to readers and writers")]
 pub mod api;
+#[allow(clippy::unnecessary_mut_passed, reason = "as for `api`")]
 pub mod broker;
 pub mod client;
 pub mod config;
@@ -25,7 +27,6 @@ pub mod group;
 pub mod log;
 pub mod meta;
 pub mod node;
-pub mod purgatory;
 pub mod record;
 pub mod replica;
 pub mod storage;

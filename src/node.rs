@@ -1,7 +1,7 @@
 //! The entry point of the core: [`Node::step`] and [`Node::deadline`].
 
 use crate::api;
-use crate::broker::{AfterRestart, BeforeRestart, Broker, Endpoint};
+use crate::broker::{AfterRestart, BeforeRestart, Broker, Endpoint, cx};
 use crate::config::BrokerSettings;
 use crate::event::{Effect, Input, Level};
 use crate::group::CoordinatorStats;
@@ -58,38 +58,38 @@ impl Node {
     /// Sets the log directory ids, by index, before startup. A broker that restarts with the same ids is assumed to
     /// have its data (KIP-858).
     pub fn set_log_dirs(&mut self, ids: Vec<Uuid>) {
-        self.broker.set_log_dirs(ids);
+        self.broker.replicas.set_log_dirs(ids);
     }
 
     /// The real path of each entry of `log.dirs`, in that order: storage reports directories by these paths.
     pub fn set_real_paths(&mut self, paths: Vec<String>) {
-        self.broker.set_real_paths(paths);
+        self.broker.replicas.set_real_paths(paths);
     }
 
     /// The lowest level that is to be logged. Clients change it through the broker's `root` logger.
     pub fn log_level(&self) -> Level {
-        self.broker.log_level
+        self.broker.state.log_level
     }
 
     /// Sets the initial log level.
     pub fn set_log_level(&mut self, level: Level) {
-        self.broker.log_level = level;
+        self.broker.state.log_level = level;
     }
 
     /// Records that some configured log directories are unusable. Their partitions stay offline.
     pub fn mark_log_dirs_incomplete(&mut self) {
-        self.broker.mark_log_dirs_incomplete();
+        self.broker.replicas.mark_log_dirs_incomplete();
     }
 
     /// Allows logs in missing directories to be recreated empty, even without another replica. Call before startup.
     pub fn accept_lost_logs(&mut self) {
-        self.broker.accept_lost_logs();
+        self.broker.replicas.accept_lost_logs();
     }
 
     /// Accepts the remains of a damaged metadata log, although other nodes may have had more of it. Call before
     /// startup.
     pub fn accept_damaged_metadata(&mut self) {
-        self.broker.accept_damaged_metadata();
+        self.broker.metadata.accept_damaged_metadata();
     }
 
     /// Starts opening the logs. The node serves clients once all are open: see [`Node::is_ready`].
@@ -99,12 +99,12 @@ impl Node {
 
     /// Whether the node accepts clients.
     pub fn is_ready(&self) -> bool {
-        self.broker.is_ready()
+        self.broker.status().is_ready()
     }
 
     /// Whether all logs are open. The broker may still be fenced.
     pub fn logs_loaded(&self) -> bool {
-        self.broker.logs_loaded()
+        self.broker.status().logs_loaded()
     }
 
     /// When [`Input::Tick`] is due, unless another input arrives first.
@@ -118,7 +118,7 @@ impl Node {
 
     /// Sets the wall-clock time. The `now` passed to each step follows a forward jump of the wall clock only slowly.
     pub fn set_wall_clock(&mut self, wall: Millis) {
-        self.broker.wall_clock = wall;
+        self.broker.state.wall_clock = wall;
     }
 
     /// Number of delayed requests, for metrics.
@@ -128,86 +128,79 @@ impl Node {
 
     /// Number of unclean leader elections by this node as the controller, for metrics.
     pub fn unclean_elections(&self) -> u64 {
-        self.broker.unclean_elections()
+        self.broker.metadata.unclean_elections()
     }
 
     /// Bytes held by deferred requests. The daemon subtracts them from its request memory budget.
     pub fn deferred_request_bytes(&self) -> usize {
-        self.broker.sequencer.bytes()
+        self.broker.connections.bytes()
     }
 
     /// The impact of stopping this broker, according to its metadata.
     pub fn before_restart(&self) -> BeforeRestart {
-        self.broker.before_restart()
+        self.broker.cache().before_restart()
     }
 
     /// This broker's progress in catching up after a restart.
     pub fn after_restart(&self) -> AfterRestart {
-        self.broker.after_restart()
+        self.broker.cache().after_restart(self.is_ready())
     }
 
     /// Statistics of the group coordinator.
     pub fn coordinator_stats(&self) -> CoordinatorStats {
-        self.broker.coordinator_stats()
+        self.broker.groups.stats()
     }
 
     /// Processes one input and appends the resulting effects to `out`, in order.
     pub fn step<'a>(&mut self, now: Millis, input: Input<'a>, out: &mut Vec<Effect<'a>>) {
         let broker = &mut self.broker;
-        broker.now = now;
+        broker.state.now = now;
         let earlier = out.len();
         match input {
             // A standalone node drains without a deadline, so new requests could keep it from ever stopping. The
             // connection closes with the process, and the client retries.
             Input::Frame { conn, slot, .. }
                 if self.stop == (ShutdownPhase::Draining { until: None })
-                    && !broker.sequencer.is_active(conn, slot) => {}
+                    && !broker.connections.is_active(conn, slot) => {}
             Input::Frame { .. } if self.stop == ShutdownPhase::Done => {}
             Input::Frame { conn, slot, peer, bytes } => {
-                let frame = api::Frame { conn, slot, peer, bytes };
-                api::dispatch(broker, now, frame, out);
+                api::dispatch(broker, now, api::Frame { conn, slot, peer, bytes }, out)
             }
-            Input::Disconnected { conn } => broker.disconnected(now, conn, out),
-            Input::Opened { log, generation, result } => broker.opened(now, log, generation, result, out),
-            Input::Appended { log, generation, result } => broker.appended(now, log, generation, result, out),
-            Input::Synced { log, generation, result } => broker.synced(now, log, generation, result, out),
-            Input::Answer { token, answer } => broker.on_query_result(token, answer, out),
-            Input::Trimmed { log, generation, result } => broker.trimmed(log, generation, result, out),
             Input::PeerReply { node, lane, bytes } => api::peer::reply(broker, now, node, lane, bytes, out),
-            Input::PeerLost { node, lane, loss } => api::peer::lost(broker, now, node, (lane, loss), out),
-            Input::Ensemble(heard) => broker.on_zookeeper_event(now, heard, out),
-            Input::Carried { log, generation, dir } => broker.on_future_log_caught_up(log, generation, dir, out),
-            Input::DirFailed { dir } => broker.dir_failed(dir, out),
-            Input::Tick => {}
+            Input::Stop if self.stop != ShutdownPhase::Running => {}
             Input::Stop => {
-                if self.stop == ShutdownPhase::Running {
-                    self.stop = ShutdownPhase::MovingLeaders;
-                    broker.begin_shutdown(now, out);
-                }
+                self.stop = ShutdownPhase::MovingLeaders;
+                broker.on_input(input, out);
             }
+            _ => broker.on_input(input, out),
         }
-        broker.tick(now, out);
+        broker.tick(out);
         self.stop_if_due(now, out);
+        self.broker.route(out);
         api::peer::pump(&mut self.broker, now, out);
-        self.broker.sequencer.release_answered(earlier, out);
+        self.broker.connections.release_answered(earlier, out);
     }
 
     fn stop_if_due(&mut self, now: Millis, out: &mut Vec<Effect<'_>>) {
         let broker = &mut self.broker;
-        if self.stop == ShutdownPhase::MovingLeaders && broker.is_shutdown_complete() {
-            let until = broker.settings.cluster.is_cluster().then(|| now.saturating_add(DRAIN_MS));
+        if self.stop == ShutdownPhase::MovingLeaders && broker.status().is_shut_down {
+            let until = broker.state.settings.cluster.is_cluster().then(|| now.saturating_add(DRAIN_MS));
             self.stop = ShutdownPhase::Draining { until };
-            broker.drain_fetches(out);
-            broker.drain_groups(out);
+            // Requests that wait for the disk are left to finish.
+            broker.expire_all(broker.purgatory.fetches(), out);
+            broker.groups.drain(cx!(broker, out));
+            broker.route(out);
         }
         let ShutdownPhase::Draining { until } = self.stop else { return };
         let is_late = until.is_some_and(|until| until <= now);
         if is_late {
-            broker.drain_all(out);
+            broker.expire_all(broker.purgatory.all(), out);
         }
-        if is_late || (broker.purgatory.is_empty() && !broker.sequencer.has_appends() && !broker.is_opening_logs()) {
+        // Stopping while a log is being opened or truncated would force recovery on the next start.
+        let is_opening = || broker.state.settings.cluster.is_cluster() && broker.replicas.is_opening_logs();
+        if is_late || (broker.purgatory.is_empty() && !broker.connections.has_appends() && !is_opening()) {
             self.stop = ShutdownPhase::Done;
-            broker.save_producers(out);
+            broker.replicas.save_producers(cx!(broker, out));
             out.push(Effect::Stopped);
         }
     }

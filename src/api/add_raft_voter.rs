@@ -3,7 +3,7 @@
 //! The response is sent once the change is committed and known locally, even if a v1 request allows an earlier one.
 
 use super::{Api, Context, ServedBy};
-use crate::broker::{Broker, VoterChange};
+use crate::broker::{Broker, VoterChange, cx, respond};
 use crate::error::ErrorCode;
 use crate::event::Effect;
 use crate::message;
@@ -55,14 +55,14 @@ pub(super) fn handle(
     out: &mut Vec<Effect<'_>>,
 ) {
     let to = cx.to;
-    let answer = move |broker: &mut Broker, result: Result<(), Refusal>, out: &mut Vec<Effect<'_>>| {
+    let answer = move |_: &Broker, result: Result<(), Refusal>, out: &mut Vec<Effect<'_>>| {
         let (error_code, error_message) = error_fields(result);
-        broker.reply(to, &AddRaftVoterResponse { error_code, error_message, ..Default::default() }, out);
+        to.send(&AddRaftVoterResponse { error_code, error_message, ..Default::default() }, out);
     };
     if let Some(refusal) = check_cluster_id(broker, request.cluster_id.as_deref()) {
         return answer(broker, Err(refusal), out);
     }
-    let name = broker.settings.cluster.controller_listeners.first().map(|listener| listener.name.as_str());
+    let name = broker.state.settings.cluster.controller_listeners.first().map(|listener| listener.name.as_str());
     let listener = request.listeners.iter().find(|told| name.is_some_and(|name| told.name.eq_ignore_ascii_case(name)));
     let Some(listener) = listener else {
         let name = name.unwrap_or("CONTROLLER");
@@ -76,10 +76,10 @@ pub(super) fn handle(
         request.voter_id,
         request.voter_directory_id.to_text()
     );
-    let then = move |broker: &mut Broker, reply: Option<Reply>, out: &mut Vec<Effect<'_>>| {
+    let then = move |broker: &Broker, reply: Option<Reply>, out: &mut Vec<Effect<'_>>| {
         answer(broker, result_of(reply, late), out);
     };
-    broker.change_voters(cx.now, change, i64::from(request.timeout_ms), Box::new(then), out);
+    broker.metadata.change_voters(cx!(broker, out), change, i64::from(request.timeout_ms), respond(then));
 }
 
 /// Converts the reply to a voter change into a result. `late` is the message for a timeout.
@@ -101,7 +101,7 @@ pub(super) fn error_fields(result: Result<(), Refusal>) -> (i16, Option<Str<'sta
 
 /// The error for a request that names a different cluster.
 pub(super) fn check_cluster_id(broker: &Broker, id: Option<&str>) -> Option<Refusal> {
-    let id = id.filter(|id| *id != broker.cluster_id)?;
-    let message = format!("The request is for cluster {id}, but this is cluster {}", broker.cluster_id);
+    let id = id.filter(|id| *id != broker.state.cluster_id)?;
+    let message = format!("The request is for cluster {id}, but this is cluster {}", broker.state.cluster_id);
     Some(Refusal::new(ErrorCode::InconsistentClusterId, message))
 }

@@ -1,7 +1,7 @@
 //! AllocateProducerIds (67), v0. A broker gets a block of producer ids from the active controller (KIP-730).
 
 use super::{Api, Context, ServedBy};
-use crate::broker::Broker;
+use crate::broker::{Broker, respond};
 use crate::event::Effect;
 use crate::message;
 use crate::meta::{Command, PRODUCER_ID_BLOCK, Refusal, Reply};
@@ -42,7 +42,7 @@ pub(super) fn handle(
     out: &mut Vec<Effect<'_>>,
 ) {
     let to = cx.to;
-    let then = move |broker: &mut Broker, reply: Option<Reply>, out: &mut Vec<Effect<'_>>| {
+    let then = move |_: &Broker, reply: Option<Reply>, out: &mut Vec<Effect<'_>>| {
         let response = match reply {
             Some(Reply::ProducerIds(first)) => AllocateProducerIdsResponse {
                 producer_id_start: first,
@@ -51,8 +51,8 @@ pub(super) fn handle(
             },
             other => AllocateProducerIdsResponse { error_code: Refusal::of(other).code.code(), ..Default::default() },
         };
-        broker.reply(to, &response, out);
+        to.send(&response, out);
     };
     let command = Command::AllocateProducerIds { broker: request.broker_id, epoch: request.broker_epoch };
-    broker.command(cx.now, command, Box::new(then), out);
+    broker.command(command, respond(then), out);
 }

@@ -71,7 +71,7 @@ pub(super) fn handle(
     });
     let dry_run = if request.validate_only { DryRun::Yes } else { DryRun::No };
     let to = cx.to;
-    let then = move |broker: &mut Broker, results: Vec<(Change, Result<(), Refusal>)>, out: &mut Vec<Effect<'_>>| {
+    let then = move |_: &Broker, results: Vec<(Change, Result<(), Refusal>)>, out: &mut Vec<Effect<'_>>| {
         let responses = results.into_iter().map(|(change, result)| {
             let (error_code, error_message) = Change::answer(result);
             AlterConfigsResourceResponse {
@@ -81,7 +81,7 @@ pub(super) fn handle(
                 resource_name: change.name.into(),
             }
         });
-        broker.reply(to, &AlterConfigsResponse { responses: responses.collect(), ..Default::default() }, out);
+        to.send(&AlterConfigsResponse { responses: responses.collect(), ..Default::default() }, out);
     };
-    alter(broker, cx, changes.collect(), dry_run, Box::new(then), out);
+    alter(broker, cx, changes.collect(), dry_run, then, out);
 }

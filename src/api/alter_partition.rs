@@ -3,7 +3,7 @@
 //! v3 adds each member's broker epoch (KIP-903).
 
 use super::{Api, Context, ServedBy};
-use crate::broker::Broker;
+use crate::broker::{Broker, respond};
 use crate::event::Effect;
 use crate::message;
 use crate::meta::{Command, IsrChange, Refusal, Reply};
@@ -75,7 +75,7 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: AlterPartiti
         asked.push((topic.topic_id, topic.partitions.iter().map(|part| part.partition_index).collect()));
         parts.extend(topic.partitions.into_iter().map(|part| proposal(topic.topic_id, part)));
     }
-    let then = move |broker: &mut Broker, reply: Option<Reply>, out: &mut Vec<Effect<'_>>| {
+    let then = move |_: &Broker, reply: Option<Reply>, out: &mut Vec<Effect<'_>>| {
         let response = match reply {
             Some(Reply::Altered(results)) => {
                 let mut results = results.into_iter();
@@ -87,10 +87,10 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: AlterPartiti
             }
             other => AlterPartitionResponse { error_code: Refusal::of(other).code.code(), ..Default::default() },
         };
-        broker.reply(to, &response, out);
+        to.send(&response, out);
     };
     let command = Command::AlterPartition { broker: request.broker_id, epoch: request.broker_epoch, parts };
-    broker.command(cx.now, command, Box::new(then), out);
+    broker.command(command, respond(then), out);
 }
 
 fn proposal(topic: Uuid, part: PartitionData) -> IsrChange {

@@ -3,7 +3,7 @@
 //! v1 can forbid changes to the replication factor (KIP-860).
 
 use super::{Api, Context, ServedBy};
-use crate::broker::Broker;
+use crate::broker::{Broker, respond};
 use crate::error::ErrorCode;
 use crate::event::Effect;
 use crate::message;
@@ -75,7 +75,7 @@ pub(super) fn handle(
             replicas: part.replicas,
         }));
     }
-    let then = move |broker: &mut Broker, reply: Option<Reply>, out: &mut Vec<Effect<'_>>| {
+    let then = move |_: &Broker, reply: Option<Reply>, out: &mut Vec<Effect<'_>>| {
         let mut response = AlterPartitionReassignmentsResponse {
             allow_replication_factor_change: allowed,
             error_message: None,
@@ -107,8 +107,8 @@ pub(super) fn handle(
                 response.error_message = Some(message.into());
             }
         }
-        broker.reply(to, &response, out);
+        to.send(&response, out);
     };
     let factor_change = if allowed { FactorChange::Allowed } else { FactorChange::Forbidden };
-    broker.command(cx.now, Command::Reassign { partitions, factor_change }, Box::new(then), out);
+    broker.command(Command::Reassign { partitions, factor_change }, respond(then), out);
 }

@@ -2,7 +2,7 @@
 //! that the move has started; DescribeLogDirs shows its progress.
 
 use super::{Api, Context};
-use crate::broker::Broker;
+use crate::broker::{Broker, Delayed, ReplyTo, cx};
 use crate::error::ErrorCode;
 use crate::event::{DirUse, Effect, QueryResult, StorageQuery};
 use crate::message;
@@ -64,8 +64,19 @@ pub(super) fn handle(
         let path: Arc<str> = dir.path.into();
         wanted.extend(dir.topics.into_iter().map(|t| (Arc::clone(&path), t.name.into_owned(), t.partitions)));
     }
-    let to = cx.to;
-    let then = move |broker: &mut Broker, answer: QueryResult, out: &mut Vec<Effect<'_>>| {
+
+    broker.query_storage(StorageQuery::Dirs, Box::new(DelayedMoves { to: cx.to, wanted }), out);
+}
+
+/// A request that waits for the list of log directories.
+struct DelayedMoves {
+    to: ReplyTo,
+    wanted: RequestedMoves,
+}
+
+impl Delayed<QueryResult> for DelayedMoves {
+    fn complete(self: Box<Self>, broker: &mut Broker, answer: QueryResult, out: &mut Vec<Effect<'_>>) {
+        let DelayedMoves { to, wanted } = *self;
         let dirs = match answer {
             QueryResult::Dirs(dirs) => dirs,
             _ => Vec::new(),
@@ -74,14 +85,16 @@ pub(super) fn handle(
             let dir = find(&dirs, &path);
             let one = |partition_index: i32| {
                 let moved = dir.and_then(|dir| {
-                    let log = broker.log_of_name(&topic, partition_index).map_err(|code| match code {
+                    let log = broker.cache().log_of_name(&topic, partition_index).map_err(|code| match code {
                         ErrorCode::NotLeaderOrFollower => ErrorCode::ReplicaNotAvailable,
                         code => code,
                     })?;
-                    if broker.is_cordoned(&path) && broker.hosted(log).is_some_and(|hosted| hosted.dir != Some(dir)) {
+                    if broker.replicas.is_cordoned(&broker.state.settings, &path)
+                        && broker.replicas.hosted(log).is_some_and(|hosted| hosted.dir != Some(dir))
+                    {
                         return Err(ErrorCode::InvalidReplicaAssignment);
                     }
-                    broker.start_log_move(log, dir, out)
+                    broker.replicas.start_log_move(cx!(broker, out), log, dir)
                 });
                 let error_code = moved.err().unwrap_or(ErrorCode::None).code();
                 AlterReplicaLogDirPartitionResult { partition_index, error_code }
@@ -90,9 +103,8 @@ pub(super) fn handle(
             AlterReplicaLogDirTopicResult { topic_name: topic.into(), partitions }
         });
         let response = AlterReplicaLogDirsResponse { results: results.collect(), ..Default::default() };
-        broker.reply(to, &response, out);
-    };
-    broker.query_storage(StorageQuery::Dirs, Box::new(then), out);
+        to.send(&response, out);
+    }
 }
 
 /// The index of an online directory.

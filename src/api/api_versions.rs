@@ -77,7 +77,7 @@ pub(super) fn refuse(broker: &Broker, to: ReplyTo, listener: usize, out: &mut Ve
 }
 
 fn answer(broker: &Broker, to: ReplyTo, listener: usize, code: ErrorCode, own: &[Row], out: &mut Vec<Effect<'_>>) {
-    let here = match broker.settings.is_controller_listener(listener) {
+    let here = match broker.state.settings.is_controller_listener(listener) {
         true => Row::is_for_nodes,
         false => Row::is_for_clients,
     };
@@ -94,18 +94,18 @@ fn answer(broker: &Broker, to: ReplyTo, listener: usize, code: ErrorCode, own: &
     let is_told = |f: &Feature| to.version >= 4 || f.min > 0;
     let supported = |f: Feature| SupportedFeatureKey { name: f.name.into(), min_version: f.min, max_version: f.max };
     let finalized = |f: Feature| {
-        let level = f.level(&broker.image);
+        let level = f.level(&broker.state.image);
         FinalizedFeatureKey { name: f.name.into(), max_version_level: level, min_version_level: level }
     };
     let response = ApiVersionsResponse {
         error_code: code.code(),
         api_keys,
         supported_features: SUPPORTED.iter().copied().filter(is_told).map(supported).collect(),
-        finalized_features_epoch: broker.metadata_end(),
+        finalized_features_epoch: broker.metadata.metadata_end(),
         finalized_features: SUPPORTED.iter().copied().map(finalized).filter(|f| f.max_version_level > 0).collect(),
         ..Default::default()
     };
-    broker.reply(to, &response, out);
+    to.send(&response, out);
 }
 
 /// KIP-511's rule for client software names and versions: letters and digits, with dashes and dots only inside.

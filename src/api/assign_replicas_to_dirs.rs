@@ -2,7 +2,7 @@
 //! (KIP-858), so that the controller knows which replicas a directory failure affects.
 
 use super::{Api, Context, ServedBy};
-use crate::broker::Broker;
+use crate::broker::{Broker, respond};
 use crate::error::ErrorCode;
 use crate::event::Effect;
 use crate::message;
@@ -116,17 +116,17 @@ pub(super) fn handle(
         }
     }
     let (to, asked) = (cx.to, replicas.clone());
-    let then = move |broker: &mut Broker, reply: Option<Reply>, out: &mut Vec<Effect<'_>>| {
+    let then = move |_: &Broker, reply: Option<Reply>, out: &mut Vec<Effect<'_>>| {
         let response = match reply {
             Some(Reply::Assigned(results)) => {
                 AssignReplicasToDirsResponse { directories: directories(&asked, &results), ..Default::default() }
             }
             other => AssignReplicasToDirsResponse { error_code: Refusal::of(other).code.code(), ..Default::default() },
         };
-        broker.reply(to, &response, out);
+        to.send(&response, out);
     };
     let command = Command::AssignDirectories { broker: request.broker_id, epoch: request.broker_epoch, replicas };
-    broker.command(cx.now, command, Box::new(then), out);
+    broker.command(command, respond(then), out);
 }
 
 fn directories(replicas: &[DirectoryAssignment], results: &[Result<(), ErrorCode>]) -> Vec<DirectoryResult> {

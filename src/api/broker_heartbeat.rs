@@ -5,7 +5,7 @@
 //! the most complete replica.
 
 use super::{Api, Context, ServedBy};
-use crate::broker::Broker;
+use crate::broker::{Broker, respond};
 use crate::event::Effect;
 use crate::message;
 use crate::meta::{Command, Heartbeat, Refusal, Reply};
@@ -65,8 +65,8 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: BrokerHeartb
         offline_dirs: request.offline_log_dirs,
         log_ends: request.kq_log_ends.into_iter().map(log_end).collect(),
     };
-    broker.mark_broker_connection(to.conn, request.broker_id);
-    let then = move |broker: &mut Broker, reply: Option<Reply>, out: &mut Vec<Effect<'_>>| {
+    broker.connections.mark_broker_connection(to.conn, request.broker_id);
+    let then = move |_: &Broker, reply: Option<Reply>, out: &mut Vec<Effect<'_>>| {
         let response = match reply {
             Some(Reply::Heartbeat { caught_up, fenced, should_shutdown }) => BrokerHeartbeatResponse {
                 is_caught_up: caught_up,
@@ -76,7 +76,7 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: BrokerHeartb
             },
             other => BrokerHeartbeatResponse { error_code: Refusal::of(other).code.code(), ..Default::default() },
         };
-        broker.reply(to, &response, out);
+        to.send(&response, out);
     };
-    broker.command(cx.now, Command::Heartbeat(heartbeat), Box::new(then), out);
+    broker.command(Command::Heartbeat(heartbeat), respond(then), out);
 }

@@ -3,7 +3,7 @@
 //! v2 adds log directories (KIP-858), and v3 the broker epoch of the last clean shutdown (KIP-966).
 
 use super::{Api, Context, ServedBy};
-use crate::broker::Broker;
+use crate::broker::{Broker, respond};
 use crate::error::ErrorCode;
 use crate::event::Effect;
 use crate::message;
@@ -64,9 +64,9 @@ pub(super) fn handle(
     out: &mut Vec<Effect<'_>>,
 ) {
     let to = cx.to;
-    if request.cluster_id != broker.cluster_id {
+    if request.cluster_id != broker.state.cluster_id {
         let error_code = ErrorCode::InconsistentClusterId.code();
-        return broker.reply(to, &BrokerRegistrationResponse { error_code, ..Default::default() }, out);
+        return to.send(&BrokerRegistrationResponse { error_code, ..Default::default() }, out);
     }
     let listener = |l: Listener<'_>| (l.name.into_owned(), l.host.into_owned(), l.port);
     let feature = |f: Feature<'_>| (f.name.into_owned(), f.min_supported_version, f.max_supported_version);
@@ -79,8 +79,8 @@ pub(super) fn handle(
         log_dirs: request.log_dirs,
         features: request.features.into_iter().map(feature).collect(),
     };
-    broker.mark_broker_connection(to.conn, request.broker_id);
-    let then = move |broker: &mut Broker, reply: Option<Reply>, out: &mut Vec<Effect<'_>>| {
+    broker.connections.mark_broker_connection(to.conn, request.broker_id);
+    let then = move |_: &Broker, reply: Option<Reply>, out: &mut Vec<Effect<'_>>| {
         let response = match reply {
             Some(Reply::Registered { epoch }) => {
                 BrokerRegistrationResponse { broker_epoch: epoch, ..Default::default() }
@@ -90,7 +90,7 @@ pub(super) fn handle(
                 BrokerRegistrationResponse { error_code, ..Default::default() }
             }
         };
-        broker.reply(to, &response, out);
+        to.send(&response, out);
     };
-    broker.command(cx.now, Command::RegisterBroker(registration), Box::new(then), out);
+    broker.command(Command::RegisterBroker(registration), respond(then), out);
 }

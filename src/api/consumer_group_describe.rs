@@ -4,7 +4,7 @@
 //! v1 shows which members still use the classic protocol (KIP-1099).
 
 use super::{Api, Context, GROUP_OPERATIONS, code_of, dedup_names};
-use crate::broker::{Broker, GroupResult};
+use crate::broker::{Broker, GroupResult, cx, respond};
 use crate::error::ErrorCode;
 use crate::event::Effect;
 use crate::group::consumer::Partitions;
@@ -81,20 +81,20 @@ pub(super) fn handle(
 ) {
     let to = cx.to;
     let names = dedup_names(request.group_ids);
-    if !broker.settings.groups.consumer_protocol || feature::GROUP.level(&broker.image) == 0 {
+    if !broker.state.settings.groups.consumer_protocol || feature::GROUP.level(&broker.state.image) == 0 {
         let groups = names.into_iter().map(|name| one(broker, name, Err(ErrorCode::UnsupportedVersion))).collect();
-        return broker.reply(to, &ConsumerGroupDescribeResponse { groups, ..Default::default() }, out);
+        return to.send(&ConsumerGroupDescribeResponse { groups, ..Default::default() }, out);
     }
     let operations = if request.include_authorized_operations { GROUP_OPERATIONS } else { i32::MIN };
     let commands = names.iter().map(|name| (name.clone(), Command::DescribeConsumer)).collect();
-    let then = move |broker: &mut Broker, results: Vec<GroupResult>, out: &mut Vec<Effect<'_>>| {
+    let then = move |broker: &Broker, results: Vec<GroupResult>, out: &mut Vec<Effect<'_>>| {
         let groups = names
             .into_iter()
             .zip(results)
             .map(|(name, result)| DescribedGroup { authorized_operations: operations, ..one(broker, name, result) });
-        broker.reply(to, &ConsumerGroupDescribeResponse { groups: groups.collect(), ..Default::default() }, out);
+        to.send(&ConsumerGroupDescribeResponse { groups: groups.collect(), ..Default::default() }, out);
     };
-    broker.submit_group_commands(commands, Box::new(then), out);
+    broker.groups.submit_all(cx!(broker, out), &mut broker.replicas, commands, respond(then));
 }
 
 fn one(broker: &Broker, name: String, result: GroupResult) -> DescribedGroup<'static> {
@@ -142,7 +142,7 @@ const CONSUMER_MEMBER: i8 = 1;
 /// Adds topic names. Deleted topics are omitted.
 fn with_topic_names(broker: &Broker, partitions: Partitions) -> Assignment<'static> {
     let topic = |(topic_id, partitions): (Uuid, BTreeSet<i32>)| {
-        let topic_name = broker.image.topic_by_id(topic_id)?.name.clone().into();
+        let topic_name = broker.state.image.topic_by_id(topic_id)?.name.clone().into();
         Some(TopicPartitions { topic_id, topic_name, partitions: partitions.into_iter().collect() })
     };
     Assignment { topic_partitions: partitions.into_iter().filter_map(topic).collect() }

@@ -4,7 +4,7 @@
 //! v1 adds regular expression subscriptions and client-generated member ids (KIP-1082).
 
 use super::{Api, Context, code_of};
-use crate::broker::{Broker, GroupResult, ReplyTo};
+use crate::broker::{Broker, GroupResult, ReplyTo, cx, respond};
 use crate::error::ErrorCode;
 use crate::event::Effect;
 use crate::group::consumer::{Heartbeat, Partitions};
@@ -68,9 +68,9 @@ pub(super) fn handle(
     out: &mut Vec<Effect<'_>>,
 ) {
     let to = cx.to;
-    if !broker.settings.groups.consumer_protocol || feature::GROUP.level(&broker.image) == 0 {
+    if !broker.state.settings.groups.consumer_protocol || feature::GROUP.level(&broker.state.image) == 0 {
         let refusal = Refusal::from(ErrorCode::UnsupportedVersion);
-        return refuse(broker, to, refusal, out);
+        return refuse(to, refusal, out);
     }
     let owned = |text: Option<Str<'_>>| text.map(|text| text.into_owned());
     let heartbeat = Heartbeat {
@@ -86,11 +86,11 @@ pub(super) fn handle(
         client_id: cx.client_id.to_owned(),
         client_host: cx.client_host(),
     };
-    let then = move |broker: &mut Broker, result: GroupResult, out: &mut Vec<Effect<'_>>| {
+    let then = move |_broker: &Broker, result: GroupResult, out: &mut Vec<Effect<'_>>| {
         let reply = match result {
             Ok(Reply::Consuming(reply)) => reply,
-            Ok(Reply::Refused(refusal)) => return refuse(broker, to, refusal, out),
-            other => return refuse(broker, to, code_of(&other).into(), out),
+            Ok(Reply::Refused(refusal)) => return refuse(to, refusal, out),
+            other => return refuse(to, code_of(&other).into(), out),
         };
         let assignment = reply.assignment.map(|assigned| {
             let topic = |(topic_id, partitions): (Uuid, BTreeSet<i32>)| TopicPartitions {
@@ -106,10 +106,10 @@ pub(super) fn handle(
             assignment,
             ..Default::default()
         };
-        broker.reply(to, &response, out);
+        to.send(&response, out);
     };
     let command = Command::Consume(Box::new(heartbeat), to.version);
-    broker.submit_group_command(&request.group_id, command, Box::new(then), out);
+    broker.groups.submit(cx!(broker, out), &mut broker.replicas, &request.group_id, command, respond(then));
 }
 
 fn by_id(topics: Vec<TopicPartitions>) -> Partitions {
@@ -120,11 +120,11 @@ fn by_id(topics: Vec<TopicPartitions>) -> Partitions {
     partitions
 }
 
-fn refuse(broker: &Broker, to: ReplyTo, refusal: Refusal, out: &mut Vec<Effect<'_>>) {
+fn refuse(to: ReplyTo, refusal: Refusal, out: &mut Vec<Effect<'_>>) {
     let response = ConsumerGroupHeartbeatResponse {
         error_code: refusal.code.code(),
         error_message: refusal.message.map(Into::into),
         ..Default::default()
     };
-    broker.reply(to, &response, out);
+    to.send(&response, out);
 }

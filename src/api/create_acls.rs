@@ -45,11 +45,11 @@ message! {
     }
 }
 
-pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: CreateAclsRequest<'_>, out: &mut Vec<Effect<'_>>) {
+pub(super) fn handle(_: &mut Broker, cx: Context<'_>, request: CreateAclsRequest<'_>, out: &mut Vec<Effect<'_>>) {
     let refused = |_| AclCreationResult {
         error_code: ErrorCode::SecurityDisabled.code(),
         error_message: Some("No Authorizer is configured.".into()),
     };
     let results = request.creations.iter().map(refused).collect();
-    broker.reply(cx.to, &CreateAclsResponse { results, ..Default::default() }, out);
+    cx.to.send(&CreateAclsResponse { results, ..Default::default() }, out);
 }

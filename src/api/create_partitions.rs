@@ -4,7 +4,7 @@
 
 use super::metadata::is_internal;
 use super::{Api, Context, ServedBy};
-use crate::broker::Broker;
+use crate::broker::{Broker, respond};
 use crate::error::ErrorCode;
 use crate::event::Effect;
 use crate::message;
@@ -77,7 +77,7 @@ pub(super) fn handle(
         .collect();
     let names: Vec<String> = topics.iter().map(|more| more.topic.clone()).collect();
     let to = cx.to;
-    let then = move |broker: &mut Broker, reply: Option<Reply>, out: &mut Vec<Effect<'_>>| {
+    let then = move |_: &Broker, reply: Option<Reply>, out: &mut Vec<Effect<'_>>| {
         let results = match reply {
             Some(Reply::Partitions(results)) => results,
             other => {
@@ -92,8 +92,8 @@ pub(super) fn handle(
             };
             CreatePartitionsTopicResult { name: name.into(), error_code: code.code(), error_message: message }
         });
-        broker.reply(to, &CreatePartitionsResponse { results: results.collect(), ..Default::default() }, out);
+        to.send(&CreatePartitionsResponse { results: results.collect(), ..Default::default() }, out);
     };
     let dry_run = if request.validate_only { DryRun::Yes } else { DryRun::No };
-    broker.command(cx.now, Command::CreatePartitions { topics, dry_run }, Box::new(then), out);
+    broker.command(Command::CreatePartitions { topics, dry_run }, respond(then), out);
 }

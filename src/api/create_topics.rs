@@ -3,7 +3,7 @@
 //! The response includes the configs from v5 (KIP-525) and the topic id from v7 (KIP-516).
 
 use super::{Api, Context, ServedBy};
-use crate::broker::Broker;
+use crate::broker::{Broker, respond};
 use crate::config::{self, Described};
 use crate::event::Effect;
 use crate::message;
@@ -96,7 +96,7 @@ pub(super) fn handle(
     let to = cx.to;
     let asked: BTreeMap<String, Vec<(String, Option<String>)>> =
         topics.iter().map(|topic| (topic.name.clone(), topic.configs.clone())).collect();
-    let then = move |broker: &mut Broker, reply: Option<Reply>, out: &mut Vec<Effect<'_>>| {
+    let then = move |broker: &Broker, reply: Option<Reply>, out: &mut Vec<Effect<'_>>| {
         let results = match reply {
             Some(Reply::Topics(results)) => results,
             other => {
@@ -105,10 +105,10 @@ pub(super) fn handle(
             }
         };
         let topics = results.into_iter().map(|(name, result)| one(broker, &asked, name, result)).collect();
-        broker.reply(to, &CreateTopicsResponse { topics, ..Default::default() }, out);
+        to.send(&CreateTopicsResponse { topics, ..Default::default() }, out);
     };
     let dry_run = if request.validate_only { DryRun::Yes } else { DryRun::No };
-    broker.command(cx.now, Command::CreateTopics { topics, dry_run }, Box::new(then), out);
+    broker.command(Command::CreateTopics { topics, dry_run }, respond(then), out);
 }
 
 fn one(
@@ -128,7 +128,7 @@ fn one(
         Ok(created) => {
             let overrides = asked.get(&name).into_iter().flatten();
             let overrides = overrides.filter_map(|(key, value)| Some((key.clone(), value.clone()?))).collect();
-            let configs = config::describe_topic(&broker.settings, &overrides);
+            let configs = config::describe_topic(&broker.state.settings, &overrides);
             CreatableTopicResult {
                 name: name.into(),
                 topic_id: created.id,

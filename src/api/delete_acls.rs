@@ -57,12 +57,12 @@ message! {
     }
 }
 
-pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: DeleteAclsRequest<'_>, out: &mut Vec<Effect<'_>>) {
+pub(super) fn handle(_: &mut Broker, cx: Context<'_>, request: DeleteAclsRequest<'_>, out: &mut Vec<Effect<'_>>) {
     let refused = |_| DeleteAclsFilterResult {
         error_code: ErrorCode::SecurityDisabled.code(),
         error_message: Some("No Authorizer is configured.".into()),
         matching_acls: Vec::new(),
     };
     let filter_results = request.filters.iter().map(refused).collect();
-    broker.reply(cx.to, &DeleteAclsResponse { filter_results, ..Default::default() }, out);
+    cx.to.send(&DeleteAclsResponse { filter_results, ..Default::default() }, out);
 }

@@ -1,7 +1,7 @@
 //! DeleteGroups (42), v0–v2. Deletes empty groups and their offsets (KIP-229).
 
 use super::{Api, Context, code_of};
-use crate::broker::{Broker, GroupResult};
+use crate::broker::{Broker, GroupResult, cx, respond};
 use crate::event::Effect;
 use crate::group::Command;
 use crate::message;
@@ -45,12 +45,12 @@ pub(super) fn handle(
     let to = cx.to;
     let names: Vec<String> = request.groups_names.into_iter().map(|name| name.into_owned()).collect();
     let commands = names.iter().map(|name| (name.clone(), Command::Delete)).collect();
-    let then = move |broker: &mut Broker, results: Vec<GroupResult>, out: &mut Vec<Effect<'_>>| {
+    let then = move |_: &Broker, results: Vec<GroupResult>, out: &mut Vec<Effect<'_>>| {
         let results = names
             .into_iter()
             .zip(&results)
             .map(|(name, result)| DeletableGroupResult { group_id: name.into(), error_code: code_of(result).code() });
-        broker.reply(to, &DeleteGroupsResponse { results: results.collect(), ..Default::default() }, out);
+        to.send(&DeleteGroupsResponse { results: results.collect(), ..Default::default() }, out);
     };
-    broker.submit_group_commands(commands, Box::new(then), out);
+    broker.groups.submit_all(cx!(broker, out), &mut broker.replicas, commands, respond(then));
 }

@@ -3,11 +3,11 @@
 //! Offset -1 means the high watermark.
 
 use super::{Api, Context};
-use crate::broker::Broker;
+use crate::broker::{Broker, Delayed, ReplyTo, WaitFor, cx};
+use crate::broker::{PartitionStatus, wait_ms};
 use crate::error::ErrorCode;
 use crate::event::Effect;
 use crate::message;
-use crate::purgatory::{PartitionStatus, wait_ms};
 use crate::types::{LogId, Offset};
 use crate::wire::Str;
 
@@ -82,11 +82,33 @@ pub(super) fn handle(
         response.topics.push(DeleteRecordsTopicResult { name: topic.name.into_owned().into(), partitions });
     }
     if waits.is_empty() {
-        return broker.reply(cx.to, &response, out);
+        return cx.to.send(&response, out);
     }
-    let to = cx.to;
+
     let places: Vec<(usize, usize)> = waits.iter().map(|(_, _, place)| *place).collect();
-    let then = move |broker: &mut Broker, parts: Vec<PartitionStatus>, out: &mut Vec<Effect<'_>>| {
+    let is_local = waits.iter().any(|(log, ..)| broker.replicas.is_only_in_sync_replica(*log));
+    let deadline = cx.now.saturating_add(wait_ms(request.timeout_ms, is_local));
+    let offsets = waits.iter().map(|(log, start, _)| (*log, WaitFor::LogStart(*start)));
+    let delayed = Box::new(DelayedDeleteRecords { to: cx.to, response, places });
+    broker.replicas.delay_until_all(cx!(broker, out), offsets, deadline, delayed);
+    for (log, start, _) in waits {
+        if broker.replicas.leader_at(log, -1).is_ok_and(|leader| leader.start() < start) {
+            broker.replicas.trim(cx!(broker, out), log, start);
+        }
+    }
+}
+
+/// A request that waits until every in-sync replica has deleted the records.
+struct DelayedDeleteRecords {
+    to: ReplyTo,
+    response: DeleteRecordsResponse<'static>,
+    /// The topic and partition index in the response of each waiting partition.
+    places: Vec<(usize, usize)>,
+}
+
+impl Delayed<Vec<PartitionStatus>> for DelayedDeleteRecords {
+    fn complete(self: Box<Self>, _: &mut Broker, parts: Vec<PartitionStatus>, out: &mut Vec<Effect<'_>>) {
+        let DelayedDeleteRecords { to, mut response, places } = *self;
         for (part, (t, p)) in parts.into_iter().zip(places) {
             let code = match part {
                 PartitionStatus::Done => continue,
@@ -96,28 +118,13 @@ pub(super) fn handle(
             let answer = &mut response.topics[t].partitions[p];
             (answer.low_watermark, answer.error_code) = (-1, code.code());
         }
-        broker.reply(to, &response, out);
-    };
-    let is_local = waits.iter().any(|(log, ..)| broker.is_only_in_sync_replica(*log));
-    let deadline = cx.now.saturating_add(wait_ms(request.timeout_ms, is_local));
-    let token = broker.delay_until_all(vec![PartitionStatus::Open; waits.len()], Some(deadline), Box::new(then));
-    for (index, (log, start, _)) in waits.into_iter().enumerate() {
-        let Some(hosted) = broker.hosted_mut(log) else { continue };
-        let (here, everywhere) = hosted.leader().map_or((-1, -1), |leader| (leader.start(), leader.lowest_start()));
-        if everywhere >= start {
-            broker.complete_part(token, index, PartitionStatus::Done, out);
-            continue;
-        }
-        hosted.until_trimmed.push_back((start, token, index));
-        if here < start {
-            broker.trim(log, start, out);
-        }
+        to.send(&response, out);
     }
 }
 
 fn check(broker: &Broker, topic: &str, wanted: &DeleteRecordsPartition) -> Result<(LogId, Offset), ErrorCode> {
-    let log = broker.log_of_name(topic, wanted.partition_index)?;
-    let hosted = broker.hosted(log).ok_or(ErrorCode::UnknownTopicOrPartition)?;
+    let log = broker.cache().log_of_name(topic, wanted.partition_index)?;
+    let hosted = broker.replicas.hosted(log).ok_or(ErrorCode::UnknownTopicOrPartition)?;
     if hosted.settings.compact && !hosted.settings.delete {
         return Err(ErrorCode::PolicyViolation);
     }

@@ -3,7 +3,7 @@
 //! v5 adds error messages (KIP-599).
 
 use super::{Api, Context, ServedBy};
-use crate::broker::Broker;
+use crate::broker::{Broker, respond};
 use crate::error::ErrorCode;
 use crate::event::Effect;
 use crate::message;
@@ -77,11 +77,11 @@ pub(super) fn handle(
     }
     let to = cx.to;
     if ids.is_empty() {
-        return broker.reply(to, &DeleteTopicsResponse { responses, ..Default::default() }, out);
+        return to.send(&DeleteTopicsResponse { responses, ..Default::default() }, out);
     }
     let names: Vec<(Uuid, String)> =
-        ids.iter().filter_map(|id| Some((*id, broker.image.topic_by_id(*id)?.name.clone()))).collect();
-    let then = move |broker: &mut Broker, reply: Option<Reply>, out: &mut Vec<Effect<'_>>| {
+        ids.iter().filter_map(|id| Some((*id, broker.state.image.topic_by_id(*id)?.name.clone()))).collect();
+    let then = move |_: &Broker, reply: Option<Reply>, out: &mut Vec<Effect<'_>>| {
         let results = match reply {
             Some(Reply::Deleted(results)) => results,
             other => {
@@ -98,13 +98,13 @@ pub(super) fn handle(
                 Err(refusal) => refused(name, id, refusal),
             });
         }
-        broker.reply(to, &DeleteTopicsResponse { responses, ..Default::default() }, out);
+        to.send(&DeleteTopicsResponse { responses, ..Default::default() }, out);
     };
-    broker.command(cx.now, Command::DeleteTopics(ids), Box::new(then), out);
+    broker.command(Command::DeleteTopics(ids), respond(then), out);
 }
 
 fn find(broker: &Broker, name: Option<&str>, id: Uuid) -> Result<Uuid, Refusal> {
-    if !broker.settings.delete_topic_enable {
+    if !broker.state.settings.delete_topic_enable {
         return Err(Refusal::new(
             ErrorCode::TopicDeletionDisabled,
             "Topic deletion is disabled (delete.topic.enable).",
@@ -114,10 +114,11 @@ fn find(broker: &Broker, name: Option<&str>, id: Uuid) -> Result<Uuid, Refusal> 
         Some(_) if !id.is_zero() => {
             Err(Refusal::new(ErrorCode::InvalidRequest, "You may not specify both topic name and topic id."))
         }
-        Some(name) => broker.image.topic(name).map(|topic| topic.id).ok_or_else(|| {
+        Some(name) => broker.state.image.topic(name).map(|topic| topic.id).ok_or_else(|| {
             Refusal::new(ErrorCode::UnknownTopicOrPartition, "This server does not host this topic-partition.")
         }),
         None => broker
+            .state
             .image
             .topic_by_id(id)
             .map(|topic| topic.id)

@@ -53,11 +53,11 @@ message! {
     }
 }
 
-pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, _: DescribeAclsRequest<'_>, out: &mut Vec<Effect<'_>>) {
+pub(super) fn handle(_: &mut Broker, cx: Context<'_>, _: DescribeAclsRequest<'_>, out: &mut Vec<Effect<'_>>) {
     let response = DescribeAclsResponse {
         error_code: ErrorCode::SecurityDisabled.code(),
         error_message: Some("No Authorizer is configured on the broker".into()),
         ..Default::default()
     };
-    broker.reply(cx.to, &response, out);
+    cx.to.send(&response, out);
 }

@@ -57,9 +57,9 @@ const CONTROLLERS: i8 = 2;
 
 pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: DescribeClusterRequest, out: &mut Vec<Effect<'_>>) {
     let mut response = DescribeClusterResponse { endpoint_type: request.endpoint_type, ..Default::default() };
-    let here = if broker.settings.is_controller_listener(cx.peer.listener) { CONTROLLERS } else { BROKERS };
+    let here = if broker.state.settings.is_controller_listener(cx.peer.listener) { CONTROLLERS } else { BROKERS };
     if request.endpoint_type == here {
-        response.cluster_id = broker.cluster_id.clone().into();
+        response.cluster_id = broker.state.cluster_id.clone().into();
         (response.controller_id, response.brokers) = match here {
             CONTROLLERS => controllers(broker),
             _ => brokers(broker, cx.peer.listener, request.include_fenced_brokers),
@@ -74,12 +74,12 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: DescribeClus
         response.error_code = ErrorCode::MismatchedEndpointType.code();
         response.error_message = Some(message.into());
     }
-    broker.reply(cx.to, &response, out);
+    cx.to.send(&response, out);
 }
 
 fn brokers(broker: &Broker, listener: usize, with_fenced: bool) -> (NodeId, Vec<DescribeClusterBroker<'static>>) {
-    let controller = broker.advertised_controller(&broker.live_brokers(listener));
-    let mut brokers = broker.brokers_of(listener);
+    let controller = broker.cache().advertised_controller(&broker.cache().live_brokers(listener));
+    let mut brokers = broker.cache().brokers_of(listener);
     brokers.retain(|one| with_fenced || !one.fenced);
     let brokers = brokers.into_iter().map(|one| DescribeClusterBroker {
         broker_id: one.id,
@@ -92,12 +92,8 @@ fn brokers(broker: &Broker, listener: usize, with_fenced: bool) -> (NodeId, Vec<
 }
 
 fn controllers(broker: &Broker) -> (NodeId, Vec<DescribeClusterBroker<'static>>) {
-    let controllers = broker.controllers().into_iter().map(|(id, (host, port))| DescribeClusterBroker {
-        broker_id: id,
-        host: host.into(),
-        port: i32::from(port),
-        rack: None,
-        is_fenced: false,
+    let controllers = broker.metadata.controllers(&broker.state.settings).into_iter().map(|(id, (host, port))| {
+        DescribeClusterBroker { broker_id: id, host: host.into(), port: i32::from(port), rack: None, is_fenced: false }
     });
-    (broker.controller().unwrap_or(-1), controllers.collect())
+    (broker.status().controller.unwrap_or(-1), controllers.collect())
 }

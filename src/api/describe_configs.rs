@@ -96,7 +96,7 @@ pub(super) fn handle(
         }
     });
     let response = DescribeConfigsResponse { results: results.collect(), ..Default::default() };
-    broker.reply(cx.to, &response, out);
+    cx.to.send(&response, out);
 }
 
 /// All settings of a resource.
@@ -104,37 +104,39 @@ fn describe(broker: &Broker, kind: i8, name: &str) -> Result<Vec<Described>, Ref
     match ResourceType::from_code(kind) {
         Some(ResourceType::Topic) => {
             crate::meta::check_topic_name(name)?;
-            if broker.image.topic(name).is_none() {
+            if broker.state.image.topic(name).is_none() {
                 return Err(Refusal::new(
                     ErrorCode::UnknownTopicOrPartition,
                     "This server does not host this topic-partition.",
                 ));
             }
-            Ok(config::describe_topic(&broker.settings, broker.image.overrides(ResourceType::Topic, name)))
+            Ok(config::describe_topic(&broker.state.settings, broker.state.image.overrides(ResourceType::Topic, name)))
         }
         // The empty name selects the cluster-wide defaults. Only those that are set are returned.
         Some(ResourceType::Broker) if name.is_empty() => {
-            let cluster = broker.image.overrides(ResourceType::Broker, "");
-            let all = config::describe_broker(&broker.settings);
+            let cluster = broker.state.image.overrides(ResourceType::Broker, "");
+            let all = config::describe_broker(&broker.state.settings);
             Ok(all.into_iter().filter_map(|setting| cluster_wide(setting, cluster)).collect())
         }
-        Some(ResourceType::Broker) if name == broker.node.to_string() => Ok(config::describe_broker(&broker.settings)),
+        Some(ResourceType::Broker) if name == broker.state.node.to_string() => {
+            Ok(config::describe_broker(&broker.state.settings))
+        }
         Some(ResourceType::Broker) => Err(Refusal::new(
             ErrorCode::InvalidRequest,
-            format!("Unexpected broker id, expected {} or empty string, but received {name}", broker.node),
+            format!("Unexpected broker id, expected {} or empty string, but received {name}", broker.state.node),
         )),
         Some(ResourceType::Group) if name.is_empty() => {
             Err(Refusal::new(ErrorCode::InvalidRequest, "Group name must not be empty"))
         }
         // A group can have configs without existing.
         Some(ResourceType::Group) => {
-            Ok(config::describe_group(&broker.settings, broker.image.overrides(ResourceType::Group, name)))
+            Ok(config::describe_group(&broker.state.settings, broker.state.image.overrides(ResourceType::Group, name)))
         }
         Some(ResourceType::ClientMetrics) if name.is_empty() => {
             Err(Refusal::new(ErrorCode::InvalidRequest, "Client metrics subscription name must not be empty"))
         }
         Some(ResourceType::ClientMetrics) => {
-            Ok(config::client_metrics::describe(broker.image.overrides(ResourceType::ClientMetrics, name)))
+            Ok(config::client_metrics::describe(broker.state.image.overrides(ResourceType::ClientMetrics, name)))
         }
         None if kind == loggers::BROKER_LOGGER => loggers::describe(broker, name),
         None => {
@@ -150,7 +152,7 @@ fn custom_configs(
     name: &str,
 ) -> impl Iterator<Item = DescribeConfigsResourceResult<'static>> {
     let source = if name.is_empty() { config::Source::DynamicDefaultBroker } else { config::Source::DynamicBroker };
-    let own = (kind == ResourceType::Broker.code()).then(|| broker.image.overrides(ResourceType::Broker, name));
+    let own = (kind == ResourceType::Broker.code()).then(|| broker.state.image.overrides(ResourceType::Broker, name));
     let names = own.into_iter().flat_map(|own| own.keys()).filter(|name| config::table::find(name).is_none());
     names.map(move |name| DescribeConfigsResourceResult {
         name: name.clone().into(),

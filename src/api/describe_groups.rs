@@ -4,7 +4,7 @@
 //! a message (KIP-1043).
 
 use super::{Api, Context, GROUP_OPERATIONS, code_of, dedup_names};
-use crate::broker::{Broker, GroupResult};
+use crate::broker::{Broker, GroupResult, cx, respond};
 use crate::error::ErrorCode;
 use crate::event::Effect;
 use crate::group::{Command, Reply};
@@ -65,14 +65,14 @@ pub(super) fn handle(
     let names = dedup_names(request.groups);
     let operations = if request.include_authorized_operations { GROUP_OPERATIONS } else { i32::MIN };
     let commands = names.iter().map(|name| (name.clone(), Command::Describe)).collect();
-    let then = move |broker: &mut Broker, results: Vec<GroupResult>, out: &mut Vec<Effect<'_>>| {
+    let then = move |_: &Broker, results: Vec<GroupResult>, out: &mut Vec<Effect<'_>>| {
         let groups = names.into_iter().zip(results).map(|(name, result)| DescribedGroup {
             authorized_operations: operations,
             ..one(name, result, to.version)
         });
-        broker.reply(to, &DescribeGroupsResponse { groups: groups.collect(), ..Default::default() }, out);
+        to.send(&DescribeGroupsResponse { groups: groups.collect(), ..Default::default() }, out);
     };
-    broker.submit_group_commands(commands, Box::new(then), out);
+    broker.groups.submit_all(cx!(broker, out), &mut broker.replicas, commands, respond(then));
 }
 
 fn one(name: String, result: GroupResult, version: i16) -> DescribedGroup<'static> {

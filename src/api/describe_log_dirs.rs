@@ -3,7 +3,7 @@
 //! v4 adds total and usable bytes (KIP-827), and v5 whether a directory is cordoned (KIP-1066).
 
 use super::{Api, Context};
-use crate::broker::Broker;
+use crate::broker::{Broker, respond};
 use crate::error::ErrorCode;
 use crate::event::{DirUse, Effect, QueryResult, StorageQuery};
 use crate::message;
@@ -69,7 +69,7 @@ pub(super) fn handle(
     let wanted: PartitionFilter =
         request.topics.map(|topics| topics.into_iter().map(|t| (t.topic.into_owned(), t.partitions)).collect());
     let to = cx.to;
-    let then = move |broker: &mut Broker, answer: QueryResult, out: &mut Vec<Effect<'_>>| {
+    let then = move |broker: &Broker, answer: QueryResult, out: &mut Vec<Effect<'_>>| {
         let response = match answer {
             QueryResult::Dirs(dirs) => DescribeLogDirsResponse {
                 results: dirs.into_iter().map(|dir| describe(broker, dir, &wanted)).collect(),
@@ -77,9 +77,9 @@ pub(super) fn handle(
             },
             _ => DescribeLogDirsResponse { error_code: ErrorCode::UnknownServerError.code(), ..Default::default() },
         };
-        broker.reply(to, &response, out);
+        to.send(&response, out);
     };
-    broker.query_storage(StorageQuery::Dirs, Box::new(then), out);
+    broker.query_storage(StorageQuery::Dirs, respond(then), out);
 }
 
 fn describe(broker: &Broker, dir: DirUse, wanted: &PartitionFilter) -> DescribeLogDirsResult<'static> {
@@ -91,7 +91,7 @@ fn describe(broker: &Broker, dir: DirUse, wanted: &PartitionFilter) -> DescribeL
     // The progress of a future replica is unknown, so it is reported as empty.
     let coming = dir.coming.into_iter().map(|log| (log, 0, true));
     for (log, size, is_future_key) in dir.logs.into_iter().map(|(log, size)| (log, size, false)).chain(coming) {
-        let Some(hosted) = broker.hosted(log) else { continue };
+        let Some(hosted) = broker.replicas.hosted(log) else { continue };
         let name = &hosted.name;
         let asked = wanted.as_ref().is_none_or(|wanted| {
             wanted.iter().any(|(topic, partitions)| *topic == name.topic && partitions.contains(&name.partition))
@@ -114,7 +114,7 @@ fn describe(broker: &Broker, dir: DirUse, wanted: &PartitionFilter) -> DescribeL
     }
     DescribeLogDirsResult {
         error_code: 0,
-        is_cordoned: broker.is_cordoned(&dir.path),
+        is_cordoned: broker.replicas.is_cordoned(&broker.state.settings, &dir.path),
         log_dir: dir.path.into(),
         topics,
         total_bytes: dir.total_bytes,

@@ -69,12 +69,12 @@ pub(super) fn handle(
         TopicResponse { name: topic.name, partitions }
     });
     let response = DescribeProducersResponse { topics: topics.collect(), ..Default::default() };
-    broker.reply(cx.to, &response, out);
+    cx.to.send(&response, out);
 }
 
 fn one(broker: &Broker, topic: &str, partition_index: i32) -> PartitionResponse<'static> {
-    let log = broker.log_of_name(topic, partition_index);
-    match log.and_then(|log| broker.leader_at(log, -1)) {
+    let log = broker.cache().log_of_name(topic, partition_index);
+    match log.and_then(|log| broker.replicas.leader_at(log, -1)) {
         Err(code) => PartitionResponse { partition_index, error_code: code.code(), ..Default::default() },
         Ok(leader) => PartitionResponse {
             partition_index,

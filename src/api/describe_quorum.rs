@@ -91,15 +91,15 @@ pub(super) fn handle(
         topic_name: topic.topic_name.into_owned().into(),
     });
     let topics = topics.collect();
-    let cluster = &broker.settings.cluster;
+    let cluster = &broker.state.settings.cluster;
     let listener = cluster.controller_listeners.first().map_or("CONTROLLER", |listener| listener.name.as_str());
     let node = |(id, (host, port)): (i32, (String, u16))| Node {
         node_id: id,
         listeners: vec![Listener { name: listener.to_owned().into(), host: host.into(), port }],
     };
-    let status = broker.quorum_status().unwrap_or_default();
+    let status = broker.metadata.quorum_status().unwrap_or_default();
     // A removed voter may be in both lists, and the Java client fails on duplicate nodes.
-    let mut at = broker.controllers();
+    let mut at = broker.metadata.controllers(&broker.state.settings);
     at.extend(status.observers.into_iter().filter_map(|observer| Some((observer.node, observer.address?))));
     let nodes = at.into_iter().map(node).collect();
     let ensemble = cluster.zookeeper.as_ref();
@@ -107,13 +107,13 @@ pub(super) fn handle(
         format!("The metadata is stored in ZooKeeper at {}, not in a controller quorum.", at.connect()).into()
     });
     let response = DescribeQuorumResponse { error_message, topics, nodes, ..Default::default() };
-    broker.reply(cx.to, &response, out);
+    cx.to.send(&response, out);
 }
 
 fn describe(broker: &Broker, cx: Context<'_>, topic: &str, part: &PartitionData) -> PartitionResult<'static> {
     let mut result =
         PartitionResult { partition_index: part.partition_index, error_message: None, ..Default::default() };
-    let status = match broker.quorum_status() {
+    let status = match broker.metadata.quorum_status() {
         Some(status) if topic == METADATA_TOPIC && part.partition_index == 0 => status,
         _ => {
             result.error_code = ErrorCode::UnknownTopicOrPartition.code();
@@ -121,7 +121,7 @@ fn describe(broker: &Broker, cx: Context<'_>, topic: &str, part: &PartitionData)
         }
     };
     // The leader always knows the current commit index.
-    let leader = broker.controller();
+    let leader = broker.status().controller;
     result.leader_id = leader.unwrap_or(-1);
     result.leader_epoch = i32::try_from(status.term).unwrap_or(i32::MAX);
     result.high_watermark = i64::try_from(status.committed).unwrap_or(i64::MAX).saturating_add(1);

@@ -77,8 +77,8 @@ pub(super) fn handle(
     request: DescribeTopicPartitionsRequest<'_>,
     out: &mut Vec<Effect<'_>>,
 ) {
-    let response = answer(broker, &request, &broker.live_brokers(cx.peer.listener));
-    broker.reply(cx.to, &response, out);
+    let response = answer(broker, &request, &broker.cache().live_brokers(cx.peer.listener));
+    cx.to.send(&response, out);
 }
 
 fn answer(
@@ -86,14 +86,14 @@ fn answer(
     request: &DescribeTopicPartitionsRequest<'_>,
     living: &[LiveBroker],
 ) -> DescribeTopicPartitionsResponse<'static> {
-    let limit = broker.settings.max_request_partition_size_limit.max(1);
+    let limit = broker.state.settings.max_request_partition_size_limit.max(1);
     let mut left = request.response_partition_limit.clamp(1, limit) as usize;
     let (from_topic, from_partition) = match &request.cursor {
         Some(cursor) => (cursor.topic_name.to_string(), cursor.partition_index.max(0) as usize),
         None => (String::new(), 0),
     };
     let mut names: Vec<String> = if request.topics.is_empty() {
-        broker.image.topics_from(&from_topic).map(|topic| topic.name.clone()).collect()
+        broker.state.image.topics_from(&from_topic).map(|topic| topic.name.clone()).collect()
     } else {
         request.topics.iter().map(|topic| topic.name.to_string()).filter(|name| *name >= from_topic).collect()
     };
@@ -106,7 +106,7 @@ fn answer(
             response.next_cursor = Some(ResponseCursor { topic_name: name.into(), partition_index: 0 });
             break;
         }
-        let Some(topic) = broker.image.topic(&name) else {
+        let Some(topic) = broker.state.image.topic(&name) else {
             let code = check_topic_name(&name).err().map_or(ErrorCode::UnknownTopicOrPartition, |r| r.code);
             response.topics.push(DescribeTopicPartitionsResponseTopic {
                 error_code: code.code(),
@@ -134,7 +134,7 @@ fn describe(
     living: &[LiveBroker],
 ) -> DescribeTopicPartitionsResponseTopic<'static> {
     let partitions = (0..).zip(&topic.partitions).take(range.end).skip(range.start).map(|(index, partition)| {
-        let seen = broker.partition_metadata(topic, index, partition, living);
+        let seen = broker.cache().partition_metadata(topic, index, partition, living);
         DescribeTopicPartitionsResponsePartition {
             error_code: seen.code.code(),
             partition_index: index,

@@ -1,15 +1,16 @@
-//! Decodes a request frame and routes it to its handler. A request that cannot be answered closes the connection, as in
-//! Kafka.
+//! Takes a request through its stages: decode the header, admit it on its listener, order it on its connection, route it
+//! to the node that serves it, and handle it. A request that cannot be answered closes the connection, as in Kafka.
 
 use super::incremental_alter_configs::{self, IncrementalAlterConfigs};
 use super::observe_quorum::{self, ObserveQuorumRequest};
 use super::quorum_message::{self, QuorumMessageRequest};
-use super::{Api, ServedBy, Visitor, alter_partition, api_versions, find, handle, produce, visit};
-use crate::broker::{Broker, DeferredRequest, OrderingClass, ReplyTo};
+use super::{Api, Row, ServedBy, Visitor, alter_partition, api_versions, find, handle, produce, visit};
+use crate::broker::{Broker, DeferredRequest, OrderingClass, ReplyTo, cx};
 use crate::event::{Effect, Peer};
 use crate::types::{ConnId, Millis};
 use crate::wire::header::RequestHeader;
 use crate::wire::{Chunk, Message, Reader, WireError};
+use std::ops::ControlFlow;
 
 /// An incoming request frame.
 #[derive(Clone, Copy, Debug)]
@@ -23,7 +24,7 @@ pub struct Frame<'a> {
 }
 
 impl Frame<'_> {
-    fn to_deferred(&self) -> DeferredRequest {
+    fn to_deferred(self) -> DeferredRequest {
         DeferredRequest { conn: self.conn, slot: self.slot, peer: self.peer.clone(), bytes: self.bytes.to_vec() }
     }
 }
@@ -49,112 +50,166 @@ impl Context<'_> {
 pub fn dispatch<'a>(broker: &mut Broker, now: Millis, frame: Frame<'a>, out: &mut Vec<Effect<'a>>) {
     if let Err(reason) = try_dispatch(broker, now, frame, out) {
         out.push(Effect::Close { conn: frame.conn, reason });
-        broker.sequencer.release(frame.conn, frame.slot, out);
+        broker.connections.release(frame.conn, frame.slot, out);
     }
 }
 
+/// A request whose header is decoded, and whose API and version are served on its listener.
+struct Request<'a> {
+    frame: Frame<'a>,
+    row: &'static Row,
+    to: ReplyTo,
+    header: RequestHeader<'a>,
+    body: &'a [u8],
+    /// Another node sent it.
+    is_from_node: bool,
+    /// Only the active controller may handle it.
+    needs_controller: bool,
+}
+
+impl Request<'_> {
+    fn bad_body(&self, error: WireError) -> String {
+        format!("bad {} v{} request: {error}", self.row.name, self.to.version)
+    }
+}
+
+fn bad_header(error: WireError) -> String {
+    format!("bad request header: {error}")
+}
+
+/// A stage ends the request early by answering, deferring or forwarding it. An error is the reason for closing.
 fn try_dispatch<'a>(
     broker: &mut Broker,
     now: Millis,
     frame: Frame<'a>,
     out: &mut Vec<Effect<'a>>,
 ) -> Result<(), String> {
-    let bad = |e: WireError| format!("bad request header: {e}");
-    let (key, version, correlation_id) = RequestHeader::peek(frame.bytes).map_err(bad)?;
-    let for_nodes = broker.settings.is_controller_listener(frame.peer.listener);
+    let (key, version, correlation_id) = RequestHeader::peek(frame.bytes).map_err(bad_header)?;
     let to = ReplyTo { conn: frame.conn, slot: frame.slot, version, correlation_id };
+    let Some(row) = admit(broker, frame, key, to, out)? else { return Ok(()) };
+    let request = decode(broker, frame, row, to)?;
+    if order(broker, &request).is_break() || route(broker, &request, out)?.is_break() {
+        return Ok(());
+    }
+    run_handler(broker, now, &request, out)
+}
+
+/// Checks that the listener serves the API and version. Quorum traffic has no row and is handled here.
+fn admit(
+    broker: &mut Broker,
+    frame: Frame<'_>,
+    key: i16,
+    to: ReplyTo,
+    out: &mut Vec<Effect<'_>>,
+) -> Result<Option<&'static Row>, String> {
+    let (listener, version) = (frame.peer.listener, to.version);
+    let for_nodes = broker.state.settings.is_controller_listener(listener);
     if for_nodes && key == QuorumMessageRequest::KEY {
-        return quorum_message::handle_frame(broker, now, to, frame.bytes, out).map_err(bad);
+        return quorum_message::handle_frame(broker, to, frame.bytes, out).map(|()| None).map_err(bad_header);
     }
     if for_nodes && key == ObserveQuorumRequest::KEY {
-        return observe_quorum::handle_frame(broker, now, to, frame.bytes, out).map_err(bad);
+        return observe_quorum::handle_frame(broker, to, frame.bytes, out).map(|()| None).map_err(bad_header);
     }
-    let Some(row) = find(key) else {
-        return Err(format!("API key {key} version {version} is not supported"));
-    };
+    let row = find(key).ok_or_else(|| format!("API key {key} version {version} is not supported"))?;
+    if for_nodes && !row.is_for_nodes() {
+        return Err(format!("{} is not supported on a controller listener", row.name));
+    }
     // ZooKeeper mode has no controller listener. Brokers reach the controller on the inter-broker listener, which
     // clients may also use.
-    let shared = broker.settings.is_shared_with_nodes(frame.peer.listener);
-    match for_nodes {
-        true if !row.is_for_nodes() => return Err(format!("{} is not supported on a controller listener", row.name)),
-        false if !row.is_for_clients() && !shared => {
-            return Err(format!("{} is an internal API and is not supported on a client listener", row.name));
-        }
-        _ => {}
+    if !for_nodes && !row.is_for_clients() && !broker.state.settings.is_shared_with_nodes(listener) {
+        return Err(format!("{} is an internal API and is not supported on a client listener", row.name));
     }
-    let of_node = for_nodes || (shared && broker.is_broker_connection(frame.conn));
     if for_nodes && key == api_versions::ApiVersions::KEY {
-        broker.mark_controller_client(frame.conn);
+        broker.connections.mark_controller_client(frame.conn);
     }
-    if !row.serves(version) {
-        if key == api_versions::ApiVersions::KEY {
-            // KIP-511: return the version ranges in v0, which every client can parse.
-            let to = ReplyTo { version: 0, ..to };
-            api_versions::refuse(broker, to, frame.peer.listener, out);
-            return Ok(());
-        }
-        return Err(format!(
-            "{} version {version} is not supported (supported versions: {} to {})",
-            row.name, row.served.0, row.served.1
-        ));
+    if row.serves(version) {
+        return Ok(Some(row));
     }
+    if key == api_versions::ApiVersions::KEY {
+        // KIP-511: return the version ranges in v0, which every client can parse.
+        api_versions::refuse(broker, ReplyTo { version: 0, ..to }, listener, out);
+        return Ok(None);
+    }
+    let (min, max) = row.served;
+    Err(format!("{} version {version} is not supported (supported versions: {min} to {max})", row.name))
+}
+
+fn decode<'a>(broker: &Broker, frame: Frame<'a>, row: &'static Row, to: ReplyTo) -> Result<Request<'a>, String> {
     let mut reader = Reader::new(frame.bytes);
-    let header = RequestHeader::decode(&mut reader, version >= row.flexible_from).map_err(bad)?;
+    let header = RequestHeader::decode(&mut reader, to.version >= row.flexible_from).map_err(bad_header)?;
     let body = &frame.bytes[reader.position()..];
-    let bad_body = |e: WireError| format!("bad {} v{version} request: {e}", row.name);
-    if key == produce::Produce::KEY
-        && broker.sequencer.defer_if_blocked(OrderingClass::Produce, frame.conn, frame.slot, || frame.to_deferred())
-    {
-        return Ok(());
+    let (settings, listener) = (&broker.state.settings, frame.peer.listener);
+    let is_from_node = settings.is_controller_listener(listener)
+        || (settings.is_shared_with_nodes(listener) && broker.connections.is_broker_connection(frame.conn));
+    let is_local = row.key == IncrementalAlterConfigs::KEY && incremental_alter_configs::is_local(body, to.version);
+    // On a standalone node the handler reports a controller that is not available.
+    let needs_controller = row.at == ServedBy::Controller && !is_local && settings.cluster.is_cluster();
+    Ok(Request { frame, row, to, header, body, is_from_node, needs_controller })
+}
+
+/// Defers a request behind an earlier one of its class.
+fn order(broker: &mut Broker, request: &Request<'_>) -> ControlFlow<()> {
+    let frame = request.frame;
+    let class = match request.row.key {
+        produce::Produce::KEY => OrderingClass::Produce,
+        _ if request.needs_controller && !request.is_from_node => OrderingClass::Controller,
+        _ => return ControlFlow::Continue(()),
+    };
+    if broker.connections.defer_if_blocked(class, frame.conn, frame.slot, || frame.to_deferred()) {
+        return ControlFlow::Break(());
     }
-    let is_local = key == IncrementalAlterConfigs::KEY && incremental_alter_configs::is_local(body, version);
-    let for_controller = row.at == ServedBy::Controller && !is_local;
-    if for_controller && !of_node && broker.settings.cluster.is_cluster() {
-        if broker.sequencer.defer_if_blocked(OrderingClass::Controller, frame.conn, frame.slot, || frame.to_deferred())
-        {
-            return Ok(());
-        }
-        broker.sequencer.acquire(OrderingClass::Controller, frame.conn, frame.slot, frame.bytes.len());
+    if class == OrderingClass::Controller {
+        broker.connections.acquire(class, frame.conn, frame.slot, frame.bytes.len());
     }
-    // Requests from other nodes are never forwarded, to avoid loops during a controller change. On a standalone node
-    // the handler reports the error.
-    let elsewhere = broker.settings.cluster.is_cluster() && !broker.is_controller();
+    ControlFlow::Continue(())
+}
+
+/// Forwards a controller request to the controller, or holds it until this node has confirmed that it is the controller.
+fn route(broker: &mut Broker, request: &Request<'_>, out: &mut Vec<Effect<'_>>) -> Result<ControlFlow<()>, String> {
+    let Request { frame, row, to, .. } = *request;
     // Leaders also use AlterPartition to confirm their leadership.
-    let asks = for_controller || key == alter_partition::AlterPartition::KEY;
-    let certain = asks && broker.take_leadership_confirmation(frame.conn, frame.slot);
-    if for_controller && !of_node && elsewhere {
+    let confirms = row.key == alter_partition::AlterPartition::KEY && broker.state.settings.cluster.is_cluster();
+    if !request.needs_controller && !confirms {
+        return Ok(ControlFlow::Continue(()));
+    }
+    let is_confirmed = broker.connections.take_leadership_confirmation(frame.conn, frame.slot);
+    if broker.status().is_controller {
+        if is_confirmed {
+            return Ok(ControlFlow::Continue(()));
+        }
+        broker.cluster.checks.defer_until_confirmed(cx!(broker, out), &mut broker.metadata, frame.to_deferred());
+    } else if !request.needs_controller {
+        return Ok(ControlFlow::Continue(()));
+    } else if !request.is_from_node {
         // Validate first: on a malformed body the controller would close the connection that all forwarded requests
         // share.
-        visit(key, DecodeCheck { body, version }).unwrap_or(Ok(())).map_err(bad_body)?;
-        broker.forward_to_controller(now, frame.to_deferred(), out);
-        return Ok(());
-    }
-    if for_controller && elsewhere && broker.is_controller_client(frame.conn) {
+        let decoded = visit(row.key, DecodeCheck { body: request.body, version: to.version });
+        decoded.unwrap_or(Ok(())).map_err(|error| request.bad_body(error))?;
+        broker.cluster.channel.forward_to_controller(cx!(broker, out), frame.to_deferred());
+    } else if broker.connections.is_controller_client(frame.conn) {
         // The client rediscovers the controller when it reconnects.
         return Err(format!("{} must be sent to the active controller, which is another node", row.name));
-    }
-    if for_controller && of_node && elsewhere {
-        // Local metadata may be stale, so the request is not handled. A response without a body makes the sender retry
-        // on the controller.
-        let chunks = vec![Chunk::Bytes(correlation_id.to_be_bytes().to_vec())];
+    } else {
+        // A node's request is never forwarded, which avoids loops during a controller change. A response without a
+        // body makes the sender retry on the controller.
+        let chunks = vec![Chunk::Bytes(to.correlation_id.to_be_bytes().to_vec())];
         out.push(Effect::Reply { conn: frame.conn, slot: frame.slot, chunks, throttle_ms: 0 });
-        return Ok(());
     }
-    if asks && broker.settings.cluster.is_cluster() && !elsewhere && !certain {
-        broker.defer_until_confirmed(now, frame.to_deferred(), out);
-        return Ok(());
-    }
-    let cx = Context { now, to, peer: frame.peer, client_id: header.client_id.as_deref().unwrap_or_default() };
-    if for_controller && broker.settings.cluster.is_cluster() {
-        broker.set_current_request(frame.to_deferred());
-    }
-    let handled = handle(key, broker, cx, body, out);
-    broker.clear_current_request();
-    match handled {
-        Some(Ok(())) => Ok(()),
-        Some(Err(e)) => Err(bad_body(e)),
-        None => Err(format!("{} has no handler", row.name)),
-    }
+    Ok(ControlFlow::Break(()))
+}
+
+fn run_handler<'a>(
+    broker: &mut Broker,
+    now: Millis,
+    request: &Request<'a>,
+    out: &mut Vec<Effect<'a>>,
+) -> Result<(), String> {
+    let client_id = request.header.client_id.as_deref().unwrap_or_default();
+    let cx = Context { now, to: request.to, peer: request.frame.peer, client_id };
+    broker.metadata.set_current_request(request.needs_controller.then(|| request.frame.to_deferred()));
+    let handled = handle(request.row.key, broker, cx, request.body, out);
+    broker.metadata.set_current_request(None);
+    handled.ok_or_else(|| format!("{} has no handler", request.row.name))?.map_err(|error| request.bad_body(error))
 }
 
 /// Checks that a request body can be decoded.

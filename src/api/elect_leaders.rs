@@ -3,7 +3,7 @@
 //! v1 adds the election type and a top-level error code.
 
 use super::{Api, Context, ServedBy, each_partition};
-use crate::broker::Broker;
+use crate::broker::{Broker, respond};
 use crate::error::ErrorCode;
 use crate::event::Effect;
 use crate::message;
@@ -67,18 +67,18 @@ pub(super) fn handle(
         1 => Election::Unclean,
         other => {
             let refusal = Refusal::new(ErrorCode::InvalidRequest, format!("Unknown election type {other}."));
-            return broker.reply(to, &refused(refusal, chosen.unwrap_or_default()), out);
+            return to.send(&refused(refusal, chosen.unwrap_or_default()), out);
         }
     };
     let asked = chosen.clone().unwrap_or_default();
-    let then = move |broker: &mut Broker, reply: Option<Reply>, out: &mut Vec<Effect<'_>>| {
+    let then = move |_: &Broker, reply: Option<Reply>, out: &mut Vec<Effect<'_>>| {
         let response = match reply {
             Some(Reply::Elected(results)) => elected(results),
             other => refused(Refusal::of(other), asked),
         };
-        broker.reply(to, &response, out);
+        to.send(&response, out);
     };
-    broker.command(cx.now, Command::ElectLeaders { election, partitions: chosen }, Box::new(then), out);
+    broker.command(Command::ElectLeaders { election, partitions: chosen }, respond(then), out);
 }
 
 /// v0 has no top-level error code, so the error is also set on each partition.

@@ -9,13 +9,13 @@ mod follower;
 pub use follower::completes_fetch;
 
 use super::{Api, Context};
-use crate::broker::{Broker, LiveBroker, ReplyTo, SessionKey, SessionPart, next_epoch};
+use crate::broker::{Broker, Delayed, LeadershipChecks, LiveBroker, ReplyTo, SessionKey, SessionPart, cx, next_epoch};
+use crate::broker::{WAIT_MS_MAX, WakeReason};
 use crate::config::ReplicaSelector;
 use crate::error::ErrorCode;
 use crate::event::{Effect, QueryResult, Read, StorageQuery};
 use crate::message;
 use crate::meta::TOPIC_NAME_BYTES_MAX;
-use crate::purgatory::{WAIT_MS_MAX, WakeReason};
 use crate::replica::{Leader, ReplicaView};
 use crate::types::{Epoch, LogId, Millis, NodeId, Offset, Uuid};
 use crate::wire::{Records, Str};
@@ -131,7 +131,7 @@ const LEADER_HINTS_MIN_VERSION: i16 = 16;
 const FOLLOWER_FETCH_MIN_VERSION: i16 = 11;
 
 /// The state of a consumer fetch, kept while it is delayed.
-struct ConsumerFetch {
+struct DelayedFetch {
     to: ReplyTo,
     listener: usize,
     /// The consumer's rack, used to choose a preferred read replica; empty if not sent.
@@ -170,7 +170,7 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: FetchRequest
         _ => (request.replica_state.replica_id, request.replica_state.replica_epoch),
     };
     // A replica's fetch offset counts as an acknowledgment, so it is trusted only on the inter-broker listener.
-    let started = match cx.peer.listener == broker.settings.cluster.inter_broker_listener {
+    let started = match cx.peer.listener == broker.state.settings.cluster.inter_broker_listener {
         true if node >= 0 => return follower::handle(broker, &cx, (node, broker_epoch), &request, out),
         false if node >= 0 => Err(ErrorCode::ClusterAuthorizationFailed),
         _ => start(broker, &cx, &request),
@@ -179,23 +179,23 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: FetchRequest
         Ok(started) => started,
         Err(code) => {
             let response = FetchResponse { error_code: code.code(), ..Default::default() };
-            return broker.reply(cx.to, &response, out);
+            return cx.to.send(&response, out);
         }
     };
     parts.sort_by_key(|(_, part)| part.order);
-    let run = ConsumerFetch {
+    let fetch = DelayedFetch {
         to: cx.to,
         listener: cx.peer.listener,
         rack: request.rack_id.clone().into_owned(),
         deadline: cx.now.saturating_add(i64::from(request.max_wait_ms.max(0)).min(WAIT_MS_MAX)),
         min_bytes: request.min_bytes.max(0) as u64,
-        max_bytes: request.max_bytes.min(broker.settings.fetch_max_bytes).max(0) as u32,
+        max_bytes: request.max_bytes.min(broker.state.settings.fetch_max_bytes).max(0) as u32,
         committed_only: if request.isolation_level == 1 { CommittedOnly::Yes } else { CommittedOnly::No },
         session,
         parts,
         confirmed_leaders: None,
     };
-    attempt(broker, run, out);
+    attempt(broker, fetch, out);
 }
 
 type Started = (SessionMode, Vec<(SessionKey, SessionPart)>);
@@ -210,19 +210,19 @@ fn start(broker: &mut Broker, cx: &Context<'_>, request: &FetchRequest<'_>) -> R
     });
     if request.session_epoch <= 0 {
         if request.session_id != 0 {
-            broker.sessions.close(request.session_id);
+            broker.fetch.sessions.close(request.session_id);
         }
         let wanted: usize = request.topics.iter().map(|topic| topic.partitions.len()).sum();
         let opens = request.session_epoch == 0 && cx.to.version >= 7 && wanted <= SESSION_PARTS_MAX;
         let session = if opens { SessionMode::Open } else { SessionMode::None };
-        let parts = named.enumerate().map(|(turn, (key, part))| (key, SessionPart { order: turn as u64, ..part }));
+        let parts = named.enumerate().map(|(order, (key, part))| (key, SessionPart { order: order as u64, ..part }));
         let mut parts: Vec<_> = parts.collect();
         // Deduplicate, or a repeated partition would be checked once per occurrence on every append.
         parts.sort_by(|(a, _), (b, _)| a.cmp(b));
         parts.dedup_by(|(later, _), (first, _)| later == first);
         return Ok((session, parts));
     }
-    let session = broker.sessions.get_mut(cx.now, request.session_id).ok_or(ErrorCode::FetchSessionIdNotFound)?;
+    let session = broker.fetch.sessions.get_mut(cx.now, request.session_id).ok_or(ErrorCode::FetchSessionIdNotFound)?;
     if session.epoch != request.session_epoch {
         return Err(ErrorCode::InvalidFetchSessionEpoch);
     }
@@ -233,8 +233,8 @@ fn start(broker: &mut Broker, cx: &Context<'_>, request: &FetchRequest<'_>) -> R
     }
     session.epoch = next_epoch(session.epoch);
     for (key, wanted) in named {
-        let turn = session.next_order();
-        let known = session.parts.entry(key).or_insert(SessionPart { order: turn, ..wanted });
+        let order = session.next_order();
+        let known = session.parts.entry(key).or_insert(SessionPart { order, ..wanted });
         *known = SessionPart {
             sent_high_watermark: known.sent_high_watermark,
             sent_start: known.sent_start,
@@ -248,7 +248,7 @@ fn start(broker: &mut Broker, cx: &Context<'_>, request: &FetchRequest<'_>) -> R
         }
     }
     if session.parts.len() > SESSION_PARTS_MAX {
-        broker.sessions.close(request.session_id);
+        broker.fetch.sessions.close(request.session_id);
         return Err(ErrorCode::FetchSessionIdNotFound);
     }
     let parts = session.parts.iter().map(|(key, part)| (key.clone(), *part)).collect();
@@ -290,93 +290,120 @@ impl PartitionPlan {
 
     /// Whether the log has been truncated, reopened or deleted since the check.
     fn is_stale(&self, broker: &Broker) -> bool {
-        let current = |read: &Read| broker.hosted(read.log).is_some_and(|hosted| hosted.generation == self.generation);
+        let current =
+            |read: &Read| broker.replicas.hosted(read.log).is_some_and(|hosted| hosted.generation == self.generation);
         self.read.is_some_and(|read| !current(&read))
     }
 }
 
 /// Checks every partition, then reads the available records or delays the fetch.
-fn attempt(broker: &mut Broker, run: ConsumerFetch, out: &mut Vec<Effect<'_>>) {
-    let mut checked: Vec<PartitionPlan> = run.parts.iter().map(|(key, part)| check(broker, &run, key, part)).collect();
-    let doubtful: Vec<LogId> = checked.iter().filter(|c| c.needs_leader_check).filter_map(|c| c.log).collect();
-    if !doubtful.is_empty() && run.confirmed_leaders.is_none() {
-        let then = move |broker: &mut Broker, leads: Vec<LogId>, out: &mut Vec<Effect<'_>>| {
-            attempt(broker, ConsumerFetch { confirmed_leaders: Some(leads), ..run }, out);
-        };
-        return broker.confirm_partition_leadership(broker.now, doubtful, Box::new(then), out);
+fn attempt(broker: &mut Broker, fetch: DelayedFetch, out: &mut Vec<Effect<'_>>) {
+    let mut plans: Vec<PartitionPlan> =
+        fetch.parts.iter().map(|(key, part)| check(broker, &fetch, key, part)).collect();
+    let unconfirmed: Vec<LogId> = plans.iter().filter(|c| c.needs_leader_check).filter_map(|c| c.log).collect();
+    if !unconfirmed.is_empty() && fetch.confirmed_leaders.is_none() {
+        return LeadershipChecks::confirm_partitions(cx!(broker, out), &broker.replicas, &unconfirmed, Box::new(fetch));
     }
-    if let Some(first) = checked.iter_mut().find_map(|c| c.read.as_mut()) {
+    if let Some(first) = plans.iter_mut().find_map(|c| c.read.as_mut()) {
         first.at_least_one = true;
     }
-    let reads: Vec<Read> = checked.iter().filter_map(|c| c.read).collect();
+    let reads: Vec<Read> = plans.iter().filter_map(|c| c.read).collect();
     if reads.is_empty() {
-        return respond_or_delay(broker, run, checked, out);
+        return respond_or_delay(broker, fetch, plans, out);
     }
-    let max_bytes = run.max_bytes;
-    let then = move |broker: &mut Broker, answer: QueryResult, out: &mut Vec<Effect<'_>>| {
-        let QueryResult::Located(found) = answer else { return respond_or_delay(broker, run, checked, out) };
-        // File ranges from an earlier generation of a log must not be read.
-        if checked.iter().any(|c| c.is_stale(broker)) {
-            return attempt(broker, run, out);
-        }
-        let mut total = 0u64;
-        for (checked, found) in checked.iter_mut().filter(|c| c.read.is_some()).zip(found) {
-            match found {
-                // The first batch is always returned. Later ranges that do not fit wait for the next fetch.
-                Ok(Some(range)) if total == 0 || total + u64::from(range.len) <= u64::from(run.max_bytes) => {
-                    total += u64::from(range.len);
-                    checked.data.records = Some(Records::Range(range));
-                }
-                Ok(_) => {}
-                Err(fault) => checked.data.error_code = fault.code.code(),
-            }
-        }
-        respond_or_delay(broker, run, checked, out);
-    };
-    broker.query_storage(StorageQuery::Locate { reads, max_bytes }, Box::new(then), out);
+    let max_bytes = fetch.max_bytes;
+    broker.query_storage(StorageQuery::Locate { reads, max_bytes }, Box::new(LocatingFetch { fetch, plans }), out);
 }
 
-fn check(broker: &Broker, run: &ConsumerFetch, key: &SessionKey, part: &SessionPart) -> PartitionPlan {
+/// The leadership of these logs is confirmed.
+impl Delayed<Vec<LogId>> for DelayedFetch {
+    fn complete(self: Box<Self>, broker: &mut Broker, logs: Vec<LogId>, out: &mut Vec<Effect<'_>>) {
+        attempt(broker, DelayedFetch { confirmed_leaders: Some(logs), ..*self }, out);
+    }
+}
+
+impl Delayed<WakeReason> for DelayedFetch {
+    fn complete(self: Box<Self>, broker: &mut Broker, reason: WakeReason, out: &mut Vec<Effect<'_>>) {
+        let deadline = if reason == WakeReason::Late { broker.state.now.min(self.deadline) } else { self.deadline };
+        attempt(broker, DelayedFetch { deadline, ..*self }, out);
+    }
+}
+
+/// A fetch that waits for storage to locate its records.
+struct LocatingFetch {
+    fetch: DelayedFetch,
+    plans: Vec<PartitionPlan>,
+}
+
+impl Delayed<QueryResult> for LocatingFetch {
+    fn complete(self: Box<Self>, broker: &mut Broker, answer: QueryResult, out: &mut Vec<Effect<'_>>) {
+        let LocatingFetch { fetch, mut plans } = *self;
+        let QueryResult::Located(found) = answer else { return respond_or_delay(broker, fetch, plans, out) };
+        // File ranges from an earlier generation of a log must not be read.
+        if plans.iter().any(|c| c.is_stale(broker)) {
+            return attempt(broker, fetch, out);
+        }
+        let mut total = 0u64;
+        for (plan, found) in plans.iter_mut().filter(|c| c.read.is_some()).zip(found) {
+            match found {
+                // The first batch is always returned. Later ranges that do not fit wait for the next fetch.
+                Ok(Some(range)) if total == 0 || total + u64::from(range.len) <= u64::from(fetch.max_bytes) => {
+                    total += u64::from(range.len);
+                    plan.data.records = Some(Records::Range(range));
+                }
+                Ok(_) => {}
+                Err(fault) => plan.data.error_code = fault.code.code(),
+            }
+        }
+        respond_or_delay(broker, fetch, plans, out);
+    }
+}
+
+fn check(broker: &Broker, fetch: &DelayedFetch, key: &SessionKey, part: &SessionPart) -> PartitionPlan {
     let mut data = PartitionData {
         partition_index: key.partition,
         high_watermark: -1,
         // Kafka returns an empty list of aborted transactions only for read_committed, and null otherwise.
-        aborted_transactions: (run.committed_only == CommittedOnly::Yes).then(Vec::new),
+        aborted_transactions: (fetch.committed_only == CommittedOnly::Yes).then(Vec::new),
         records: Some(Records::Bytes(Vec::new().into())),
         ..Default::default()
     };
-    let log = log_of(broker, run.to.version, key);
-    let copy = match log.and_then(|log| replica_for(broker, run, log, part)) {
-        Ok(copy) => copy,
+    let log = log_of(broker, fetch.to.version, key);
+    let replica = match log.and_then(|log| replica_for(broker, fetch, log, part)) {
+        Ok(replica) => replica,
         Err(code) => {
             data.error_code = code.code();
             return PartitionPlan::without_read(data);
         }
     };
-    let committed = copy.high_watermark();
-    (data.high_watermark, data.last_stable_offset, data.log_start_offset) = (committed, committed, copy.start());
-    if let ReplicaView::Leader(leader) = copy
-        && let Some(nearer) = preferred_read_replica(broker, run, leader, part)
+    let committed = replica.high_watermark();
+    (data.high_watermark, data.last_stable_offset, data.log_start_offset) = (committed, committed, replica.start());
+    if let ReplicaView::Leader(leader) = replica
+        && let Some(nearer) = preferred_read_replica(broker, fetch, leader, part)
     {
         data.preferred_read_replica = nearer;
         return PartitionPlan::without_read(data);
     }
-    if let Some((epoch, end_offset)) = diverging(copy, part) {
+    if let Some((epoch, end_offset)) = diverging(replica, part) {
         data.diverging_epoch = EpochEndOffset { epoch, end_offset };
         return PartitionPlan::without_read(data);
     }
-    if let ReplicaView::Leader(leader) = copy
-        && part.fetch_offset > copy.end()
+    if let ReplicaView::Leader(leader) = replica
+        && part.fetch_offset > replica.end()
         && leader.has_followers()
-        && !run.confirmed_leaders.as_ref().is_some_and(|leads| leads.contains(&copy.log()))
+        && !fetch.confirmed_leaders.as_ref().is_some_and(|leads| leads.contains(&replica.log()))
     {
         // A newer leader may have this offset, and OFFSET_OUT_OF_RANGE would make the consumer reset its position.
         data.error_code = ErrorCode::OffsetNotAvailable.code();
-        return PartitionPlan { log: Some(copy.log()), needs_leader_check: true, ..PartitionPlan::without_read(data) };
+        return PartitionPlan {
+            log: Some(replica.log()),
+            needs_leader_check: true,
+            ..PartitionPlan::without_read(data)
+        };
     }
     // The end includes appends in progress, so a consumer positioned within them is not reset.
-    if part.fetch_offset < copy.start() || part.fetch_offset > copy.end() {
-        data.error_code = match copy {
+    if part.fetch_offset < replica.start() || part.fetch_offset > replica.end() {
+        data.error_code = match replica {
             // A consumer that sends no leader epoch may mistake this follower for the leader, which may have more
             // records.
             ReplicaView::Follower(_) if part.current_epoch < 0 => ErrorCode::NotLeaderOrFollower.code(),
@@ -388,29 +415,35 @@ fn check(broker: &Broker, run: &ConsumerFetch, key: &SessionKey, part: &SessionP
         return PartitionPlan::without_read(data);
     }
     let read = (part.fetch_offset < committed && part.max_bytes >= 0).then_some(Read {
-        log: copy.log(),
+        log: replica.log(),
         offset: part.fetch_offset,
         upto: committed,
-        max_bytes: (part.max_bytes as u32).min(run.max_bytes),
+        max_bytes: (part.max_bytes as u32).min(fetch.max_bytes),
         at_least_one: false,
         skip_empty: true,
     });
-    let generation = broker.hosted(copy.log()).map_or(0, |hosted| hosted.generation);
-    PartitionPlan { data, read, log: Some(copy.log()), generation, needs_leader_check: false }
+    let generation = broker.replicas.hosted(replica.log()).map_or(0, |hosted| hosted.generation);
+    PartitionPlan { data, read, log: Some(replica.log()), generation, needs_leader_check: false }
 }
 
 /// The most caught-up in-sync replica in the consumer's rack, unless the leader is in that rack (KIP-392, Kafka's
 /// `RackAwareReplicaSelector`).
-fn preferred_read_replica(broker: &Broker, run: &ConsumerFetch, leader: &Leader, part: &SessionPart) -> Option<NodeId> {
-    let asks = run.to.version >= FOLLOWER_FETCH_MIN_VERSION && !run.rack.is_empty();
-    let chooses = broker.settings.cluster.replica.selector == ReplicaSelector::RackAware;
+fn preferred_read_replica(
+    broker: &Broker,
+    fetch: &DelayedFetch,
+    leader: &Leader,
+    part: &SessionPart,
+) -> Option<NodeId> {
+    let asks = fetch.to.version >= FOLLOWER_FETCH_MIN_VERSION && !fetch.rack.is_empty();
+    let chooses = broker.state.settings.cluster.replica.selector == ReplicaSelector::RackAware;
     // The leader must report an out-of-range offset itself: clients treat that error from a follower as the follower's
     // fault.
     let is_there = part.fetch_offset >= leader.start();
-    if !asks || !chooses || !is_there || broker.settings.rack.as_ref() == Some(&run.rack) {
+    if !asks || !chooses || !is_there || broker.state.settings.rack.as_ref() == Some(&fetch.rack) {
         return None;
     }
-    let there = broker.image.brokers().filter(|other| other.is_active() && other.rack.as_ref() == Some(&run.rack));
+    let there =
+        broker.state.image.brokers().filter(|other| other.is_active() && other.rack.as_ref() == Some(&fetch.rack));
     let has = there.filter_map(|other| Some((leader.in_sync_range(other.id)?, other.id)));
     // Retention may have deleted more on that replica.
     let has = has.filter(|((start, end), _)| (*start..=*end).contains(&part.fetch_offset));
@@ -419,24 +452,24 @@ fn preferred_read_replica(broker: &Broker, run: &ConsumerFetch, leader: &Leader,
 
 fn log_of(broker: &Broker, version: i16, key: &SessionKey) -> Result<LogId, ErrorCode> {
     let found = match version {
-        13.. => broker.image.topic_by_id(key.topic_id).map(|topic| topic.id).ok_or(ErrorCode::UnknownTopicId),
-        _ => broker.image.topic(&key.topic).map(|topic| topic.id).ok_or(ErrorCode::UnknownTopicOrPartition),
+        13.. => broker.state.image.topic_by_id(key.topic_id).map(|topic| topic.id).ok_or(ErrorCode::UnknownTopicId),
+        _ => broker.state.image.topic(&key.topic).map(|topic| topic.id).ok_or(ErrorCode::UnknownTopicOrPartition),
     };
-    found.and_then(|id| broker.log_of(id, key.partition))
+    found.and_then(|id| broker.cache().log_of(id, key.partition))
 }
 
 /// The replica that serves the fetch: the leader or, for consumers that support it, a local follower.
 fn replica_for<'b>(
     broker: &'b Broker,
-    run: &ConsumerFetch,
+    fetch: &DelayedFetch,
     log: LogId,
     part: &SessionPart,
 ) -> Result<ReplicaView<'b>, ErrorCode> {
-    let found = match run.to.version {
-        FOLLOWER_FETCH_MIN_VERSION.. => broker.replica_at(log, part.current_epoch),
-        _ => broker.leader_at(log, part.current_epoch).map(ReplicaView::Leader),
+    let found = match fetch.to.version {
+        FOLLOWER_FETCH_MIN_VERSION.. => broker.replicas.replica_at(broker.state.node, log, part.current_epoch),
+        _ => broker.replicas.leader_at(log, part.current_epoch).map(ReplicaView::Leader),
     };
-    if matches!(found, Ok(ReplicaView::Follower(_))) && !broker.is_in_sync(log) {
+    if matches!(found, Ok(ReplicaView::Follower(_))) && !broker.cache().is_in_sync(log) {
         // A lagging follower could report an end offset that goes backwards, or a false OFFSET_OUT_OF_RANGE.
         return Err(ErrorCode::NotLeaderOrFollower);
     }
@@ -447,39 +480,40 @@ fn replica_for<'b>(
     })
 }
 
-fn diverging(copy: ReplicaView<'_>, part: &SessionPart) -> Option<(Epoch, Offset)> {
-    if part.last_fetched_epoch < 0 { None } else { copy.diverging(part.last_fetched_epoch, part.fetch_offset) }
+fn diverging(replica: ReplicaView<'_>, part: &SessionPart) -> Option<(Epoch, Offset)> {
+    if part.last_fetched_epoch < 0 { None } else { replica.diverging(part.last_fetched_epoch, part.fetch_offset) }
 }
 
 /// Responds if there is enough data, an error or a timeout. Otherwise delays the fetch.
-fn respond_or_delay(broker: &mut Broker, run: ConsumerFetch, checked: Vec<PartitionPlan>, out: &mut Vec<Effect<'_>>) {
-    let bytes: u64 = checked.iter().map(|c| bytes_of(&c.data)).sum();
-    let odd = checked
+fn respond_or_delay(broker: &mut Broker, fetch: DelayedFetch, plans: Vec<PartitionPlan>, out: &mut Vec<Effect<'_>>) {
+    let bytes: u64 = plans.iter().map(|c| bytes_of(&c.data)).sum();
+    let has_error = plans
         .iter()
         .any(|c| c.data.error_code != 0 || c.data.diverging_epoch.epoch >= 0 || c.data.preferred_read_replica >= 0);
     // A lagging consumer gets whatever fits, because new records cannot enlarge the response.
     let more = |c: &PartitionPlan| matches!(&c.data.records, Some(Records::Range(range)) if range.more);
-    let nothing_to_wait_for = checked.is_empty() || checked.iter().any(more);
-    if bytes >= run.min_bytes.max(1) || odd || nothing_to_wait_for || run.min_bytes == 0 || broker.now >= run.deadline {
-        return answer(broker, run, checked, out);
+    let nothing_to_wait_for = plans.is_empty() || plans.iter().any(more);
+    if bytes >= fetch.min_bytes.max(1)
+        || has_error
+        || nothing_to_wait_for
+        || fetch.min_bytes == 0
+        || broker.state.now >= fetch.deadline
+    {
+        return answer(broker, fetch, plans, out);
     }
     // Records committed during the storage query did not wake this fetch.
     let has_more = |c: &PartitionPlan| {
-        let known = c.log.and_then(|log| broker.hosted(log)).map(|hosted| hosted.known_high_watermark());
+        let known = c.log.and_then(|log| broker.replicas.hosted(log)).map(|hosted| hosted.known_high_watermark());
         c.data.high_watermark >= 0 && known.is_some_and(|known| known > c.data.high_watermark)
     };
-    if checked.iter().any(has_more) {
-        return attempt(broker, run, out);
+    if plans.iter().any(has_more) {
+        return attempt(broker, fetch, out);
     }
-    let mut logs: Vec<LogId> = checked.iter().filter_map(|c| c.log).collect();
+    let mut logs: Vec<LogId> = plans.iter().filter_map(|c| c.log).collect();
     logs.sort();
     logs.dedup();
-    let deadline = run.deadline;
-    let then = move |broker: &mut Broker, woken: WakeReason, out: &mut Vec<Effect<'_>>| {
-        let deadline = if woken == WakeReason::Late { broker.now.min(run.deadline) } else { run.deadline };
-        attempt(broker, ConsumerFetch { deadline, ..run }, out);
-    };
-    broker.delay_until_any(logs, deadline, Box::new(then));
+    let deadline = fetch.deadline;
+    broker.replicas.delay_until_any(cx!(broker, out), logs, deadline, Box::new(fetch));
 }
 
 fn bytes_of(data: &PartitionData<'_>) -> u64 {
@@ -489,21 +523,21 @@ fn bytes_of(data: &PartitionData<'_>) -> u64 {
     }
 }
 
-fn answer(broker: &mut Broker, run: ConsumerFetch, checked: Vec<PartitionPlan>, out: &mut Vec<Effect<'_>>) {
+fn answer(broker: &mut Broker, fetch: DelayedFetch, plans: Vec<PartitionPlan>, out: &mut Vec<Effect<'_>>) {
     let mut response = FetchResponse::default();
-    let now = broker.now;
-    if let SessionMode::Open = run.session {
-        let parts = || run.parts.iter().cloned().collect();
-        response.session_id = broker.sessions.open(now, run.to.conn, parts).unwrap_or(0);
+    let now = broker.state.now;
+    if let SessionMode::Open = fetch.session {
+        let parts = || fetch.parts.iter().cloned().collect();
+        response.session_id = broker.fetch.sessions.open(now, fetch.to.conn, parts).unwrap_or(0);
     }
-    if let SessionMode::Continue(id) = run.session {
+    if let SessionMode::Continue(id) = fetch.session {
         response.session_id = id;
     }
-    for ((key, _), checked) in run.parts.into_iter().zip(checked) {
-        let data = checked.data;
+    for ((key, _), plan) in fetch.parts.into_iter().zip(plans) {
+        let data = plan.data;
         let mut changed = true;
-        if let Some(session) = broker.sessions.get_mut(now, response.session_id) {
-            let turn = session.next_order();
+        if let Some(session) = broker.fetch.sessions.get_mut(now, response.session_id) {
+            let order = session.next_order();
             if let Some(known) = session.parts.get_mut(&key) {
                 let has_bytes = bytes_of(&data) > 0;
                 changed = has_bytes
@@ -519,32 +553,32 @@ fn answer(broker: &mut Broker, run: ConsumerFetch, checked: Vec<PartitionPlan>, 
                     known.sent_high_watermark = -1; // resent once the error clears
                 }
                 if has_bytes {
-                    known.order = turn;
+                    known.order = order;
                 }
             }
         }
-        if changed || !matches!(run.session, SessionMode::Continue(_)) {
+        if changed || !matches!(fetch.session, SessionMode::Continue(_)) {
             add(&mut response, key, data);
         }
     }
-    if run.to.version >= LEADER_HINTS_MIN_VERSION {
-        add_leader_hints(broker, run.listener, &mut response);
+    if fetch.to.version >= LEADER_HINTS_MIN_VERSION {
+        add_leader_hints(broker, fetch.listener, &mut response);
     }
-    broker.reply(run.to, &response, out);
+    fetch.to.send(&response, out);
 }
 
 /// Adds the current leader and its endpoint for partitions that this node no longer leads (KIP-951).
 fn add_leader_hints(broker: &Broker, listener: usize, response: &mut FetchResponse<'_>) {
     let moved = [ErrorCode::NotLeaderOrFollower, ErrorCode::FencedLeaderEpoch].map(ErrorCode::code);
-    let mut elsewhere = broker.leader_hints(listener);
+    let mut hints = broker.cache().leader_hints(listener);
     for topic in &mut response.responses {
         for part in topic.partitions.iter_mut().filter(|part| moved.contains(&part.error_code)) {
-            if let Some((leader_id, leader_epoch)) = elsewhere.leader_of(topic.topic_id, part.partition_index) {
+            if let Some((leader_id, leader_epoch)) = hints.leader_of(topic.topic_id, part.partition_index) {
                 part.current_leader = LeaderIdAndEpoch { leader_id, leader_epoch };
             }
         }
     }
-    response.node_endpoints = elsewhere.referenced().map(endpoint).collect();
+    response.node_endpoints = hints.referenced().map(endpoint).collect();
 }
 
 fn endpoint(of: LiveBroker) -> NodeEndpoint<'static> {

@@ -3,7 +3,7 @@
 //! Up to v3 a request has one key, and from v4 a batch (KIP-699).
 
 use super::{Api, Context};
-use crate::broker::{Broker, LiveBroker, ReplyTo};
+use crate::broker::{Broker, GroupCoordinator, LiveBroker, ReplyTo, cx, respond};
 use crate::error::ErrorCode;
 use crate::event::Effect;
 use crate::group::{OFFSETS_TOPIC, partition_of};
@@ -75,11 +75,11 @@ pub(super) fn handle(
     };
     if let Some((code, message)) = refused {
         let one = |key| Coordinator { error_message: Some(message.into()), ..error_coordinator(key, code) };
-        return answer(broker, to, keys.into_iter().map(one).collect(), out);
+        return answer(to, keys.into_iter().map(one).collect(), out);
     }
     // The first request creates the offsets topic.
-    let then = move |broker: &mut Broker, (), out: &mut Vec<Effect<'_>>| {
-        let living = broker.live_brokers(listener);
+    let then = move |broker: &Broker, (), out: &mut Vec<Effect<'_>>| {
+        let living = broker.cache().live_brokers(listener);
         let one = |key: String| match coordinator(broker, &key, &living) {
             Some(broker) => Coordinator {
                 key: key.into(),
@@ -90,14 +90,14 @@ pub(super) fn handle(
             },
             None => error_coordinator(key, ErrorCode::CoordinatorNotAvailable),
         };
-        answer(broker, to, keys.into_iter().map(one).collect(), out);
+        answer(to, keys.into_iter().map(one).collect(), out);
     };
-    broker.with_offsets_topic(Box::new(then), out);
+    GroupCoordinator::ensure_topic(cx!(broker, out), respond(then));
 }
 
 /// The leader of the group's offsets partition.
 fn coordinator<'l>(broker: &Broker, group: &str, living: &'l [LiveBroker]) -> Option<&'l LiveBroker> {
-    let topic = broker.image.topic(OFFSETS_TOPIC)?;
+    let topic = broker.state.image.topic(OFFSETS_TOPIC)?;
     let index = partition_of(group, i32::try_from(topic.partitions.len()).ok()?);
     let partition = topic.partitions.get(usize::try_from(index).ok()?)?;
     living.iter().find(|broker| broker.id == partition.leader)
@@ -107,9 +107,9 @@ fn error_coordinator(key: String, code: ErrorCode) -> Coordinator<'static> {
     Coordinator { key: key.into(), node_id: -1, port: -1, error_code: code.code(), ..Default::default() }
 }
 
-fn answer(broker: &Broker, to: ReplyTo, coordinators: Vec<Coordinator<'_>>, out: &mut Vec<Effect<'_>>) {
+fn answer(to: ReplyTo, coordinators: Vec<Coordinator<'_>>, out: &mut Vec<Effect<'_>>) {
     if to.version >= 4 {
-        return broker.reply(to, &FindCoordinatorResponse { coordinators, ..Default::default() }, out);
+        return to.send(&FindCoordinatorResponse { coordinators, ..Default::default() }, out);
     }
     let Some(one) = coordinators.into_iter().next() else { return };
     let message = if one.error_code == 0 { Some(ErrorCode::None.name().into()) } else { one.error_message };
@@ -121,5 +121,5 @@ fn answer(broker: &Broker, to: ReplyTo, coordinators: Vec<Coordinator<'_>>, out:
         port: one.port,
         ..Default::default()
     };
-    broker.reply(to, &response, out);
+    to.send(&response, out);
 }

@@ -3,7 +3,7 @@
 //! v3 adds static membership (KIP-345).
 
 use super::{Api, Context, code_of};
-use crate::broker::{Broker, GroupResult, ReplyTo};
+use crate::broker::{Broker, GroupResult, ReplyTo, cx, respond};
 use crate::error::ErrorCode;
 use crate::event::Effect;
 use crate::group::Command;
@@ -42,24 +42,30 @@ message! {
 pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: HeartbeatRequest<'_>, out: &mut Vec<Effect<'_>>) {
     let to = cx.to;
     if request.group_id.is_empty() {
-        return answer(broker, to, ErrorCode::InvalidGroupId, out);
+        return answer(to, ErrorCode::InvalidGroupId, out);
     }
     let who = Identity {
         member_id: request.member_id.into_owned(),
         instance_id: request.group_instance_id.map(|id| id.into_owned()),
         generation: request.generation_id,
     };
-    let then = move |broker: &mut Broker, result: GroupResult, out: &mut Vec<Effect<'_>>| {
+    let then = move |_broker: &Broker, result: GroupResult, out: &mut Vec<Effect<'_>>| {
         let code = match code_of(&result) {
             // Sessions cannot expire while the coordinator is loading, so report success, as Kafka does.
             ErrorCode::CoordinatorLoadInProgress => ErrorCode::None,
             code => code,
         };
-        answer(broker, to, code, out);
+        answer(to, code, out);
     };
-    broker.submit_group_command(&request.group_id, Command::Heartbeat(who), Box::new(then), out);
+    broker.groups.submit(
+        cx!(broker, out),
+        &mut broker.replicas,
+        &request.group_id,
+        Command::Heartbeat(who),
+        respond(then),
+    );
 }
 
-fn answer(broker: &Broker, to: ReplyTo, code: ErrorCode, out: &mut Vec<Effect<'_>>) {
-    broker.reply(to, &HeartbeatResponse { error_code: code.code(), ..Default::default() }, out);
+fn answer(to: ReplyTo, code: ErrorCode, out: &mut Vec<Effect<'_>>) {
+    to.send(&HeartbeatResponse { error_code: code.code(), ..Default::default() }, out);
 }

@@ -4,7 +4,7 @@
 
 use super::loggers::{self, BROKER_LOGGER};
 use super::{Api, Context, ServedBy};
-use crate::broker::Broker;
+use crate::broker::{Broker, cx, respond};
 use crate::config::change::{Layer, Resource};
 use crate::config::cordon::{self, CORDONED_LOG_DIRS};
 use crate::config::{
@@ -15,7 +15,6 @@ use crate::event::Effect;
 use crate::message;
 use crate::meta::controller::cordon::registered_log_dirs;
 use crate::meta::{Command, ConfigChange, DryRun, Overrides, Refusal, Reply, ResourceType};
-use crate::purgatory::Callback;
 use crate::types::NodeId;
 use crate::wire::{Message, Str};
 use std::collections::BTreeSet;
@@ -83,7 +82,7 @@ pub(super) fn handle(
     });
     let dry_run = if request.validate_only { DryRun::Yes } else { DryRun::No };
     let to = cx.to;
-    let then = move |broker: &mut Broker, results: Vec<(Change, Result<(), Refusal>)>, out: &mut Vec<Effect<'_>>| {
+    let then = move |_: &Broker, results: Vec<(Change, Result<(), Refusal>)>, out: &mut Vec<Effect<'_>>| {
         let responses = results.into_iter().map(|(change, result)| {
             let (error_code, error_message) = Change::answer(result);
             AlterConfigsResourceResponse {
@@ -93,13 +92,9 @@ pub(super) fn handle(
                 resource_name: change.name.into(),
             }
         });
-        broker.reply(
-            to,
-            &IncrementalAlterConfigsResponse { responses: responses.collect(), ..Default::default() },
-            out,
-        );
+        to.send(&IncrementalAlterConfigsResponse { responses: responses.collect(), ..Default::default() }, out);
     };
-    alter(broker, cx, changes.collect(), dry_run, Box::new(then), out);
+    alter(broker, cx, changes.collect(), dry_run, then, out);
 }
 
 /// Whether a request changes only log levels. Those are local to the receiving node, so it is not forwarded.
@@ -138,7 +133,7 @@ pub(super) fn alter(
     cx: Context<'_>,
     changes: Vec<Change>,
     dry_run: DryRun,
-    then: Callback<Vec<(Change, Result<(), Refusal>)>>,
+    then: impl FnOnce(&Broker, Vec<(Change, Result<(), Refusal>)>, &mut Vec<Effect<'_>>) + Send + 'static,
     out: &mut Vec<Effect<'_>>,
 ) {
     let mut records = Vec::new();
@@ -152,9 +147,9 @@ pub(super) fn alter(
         let results = changes.into_iter().map(altered).collect();
         return then(broker, results, out);
     }
-    let is_direct = broker.is_controller_client(cx.to.conn);
+    let is_direct = broker.connections.is_controller_client(cx.to.conn);
     // Validate against earlier changes, even uncommitted ones.
-    broker.ensure_controller_active(out);
+    broker.metadata.ensure_controller_active(cx!(broker, out));
     for change in changes {
         let result = if seen.insert((change.kind, change.name.clone())) {
             check(broker, &change, is_direct)
@@ -173,12 +168,12 @@ pub(super) fn alter(
     // A no-op change also waits, because the state it matches may be uncommitted.
     if dry_run == DryRun::Yes || results.iter().all(|(_, result)| result.is_err()) {
         // In a cluster so do dry runs and rejections, because another node may have become the controller.
-        if !broker.settings.cluster.is_cluster() {
+        if !broker.state.settings.cluster.is_cluster() {
             return then(broker, results, out);
         }
         records.clear();
     }
-    let done = move |broker: &mut Broker, reply: Option<Reply>, out: &mut Vec<Effect<'_>>| {
+    let done = move |broker: &Broker, reply: Option<Reply>, out: &mut Vec<Effect<'_>>| {
         if !matches!(reply, Some(Reply::Done)) {
             let refusal = Refusal::of(reply);
             for (_, result) in results.iter_mut().filter(|(_, result)| result.is_ok()) {
@@ -187,7 +182,7 @@ pub(super) fn alter(
         }
         then(broker, results, out);
     };
-    broker.command(cx.now, Command::SetConfigs(records), Box::new(done), out);
+    broker.command(Command::SetConfigs(records), respond(done), out);
 }
 
 /// The settings that would change, with their new values. `is_direct`: the client is connected to the controller itself.
@@ -203,38 +198,43 @@ fn check(broker: &Broker, change: &Change, is_direct: bool) -> Result<ConfigChan
         ResourceType::Topic if change.name.is_empty() => {
             return Err(Refusal::new(ErrorCode::InvalidRequest, "Default topic resources are not allowed."));
         }
-        ResourceType::Topic if broker.latest_image().topic(&change.name).is_none() => {
+        ResourceType::Topic if broker.cache().latest_image().topic(&change.name).is_none() => {
             return Err(Refusal::new(ErrorCode::UnknownTopicOrPartition, "The topic does not exist."));
         }
-        ResourceType::Topic => {
-            (Resource::Topic, describe_topic(&broker.settings, broker.latest_image().overrides(kind, &change.name)))
-        }
+        ResourceType::Topic => (
+            Resource::Topic,
+            describe_topic(&broker.state.settings, broker.cache().latest_image().overrides(kind, &change.name)),
+        ),
         ResourceType::Broker if change.name.is_empty() => {
-            (Resource::Broker(Layer::Cluster), describe_broker(&broker.settings))
+            (Resource::Broker(Layer::Cluster), describe_broker(&broker.state.settings))
         }
         // The controller accepts any broker's id, because requests are forwarded to it.
         ResourceType::Broker if is_broker(broker, &change.name) => {
-            (Resource::Broker(Layer::Broker), describe_broker(&broker.settings))
+            (Resource::Broker(Layer::Broker), describe_broker(&broker.state.settings))
         }
         ResourceType::Broker => {
-            let message =
-                format!("Unexpected broker id, expected {} or empty string, but received {}", broker.node, change.name);
+            let message = format!(
+                "Unexpected broker id, expected {} or empty string, but received {}",
+                broker.state.node, change.name
+            );
             return Err(Refusal::new(ErrorCode::InvalidRequest, message));
         }
         ResourceType::ClientMetrics if change.name.is_empty() => {
             return Err(Refusal::new(ErrorCode::InvalidRequest, "Subscription name can't be empty"));
         }
-        ResourceType::ClientMetrics => {
-            (Resource::ClientMetrics, client_metrics::describe(broker.latest_image().overrides(kind, &change.name)))
-        }
+        ResourceType::ClientMetrics => (
+            Resource::ClientMetrics,
+            client_metrics::describe(broker.cache().latest_image().overrides(kind, &change.name)),
+        ),
         ResourceType::Group if change.name.is_empty() => {
             return Err(Refusal::new(ErrorCode::InvalidRequest, "Default group resources are not allowed."));
         }
-        ResourceType::Group => {
-            (Resource::Group, describe_group(&broker.settings, broker.latest_image().overrides(kind, &change.name)))
-        }
+        ResourceType::Group => (
+            Resource::Group,
+            describe_group(&broker.state.settings, broker.cache().latest_image().overrides(kind, &change.name)),
+        ),
     };
-    let before = broker.latest_image().overrides(kind, &change.name);
+    let before = broker.cache().latest_image().overrides(kind, &change.name);
     let mut after = if change.replace_all { Overrides::new() } else { before.clone() };
     let mut named: BTreeSet<&str> = BTreeSet::new();
     for (name, op, value) in &change.ops {
@@ -249,9 +249,9 @@ fn check(broker: &Broker, change: &Change, is_direct: bool) -> Result<ConfigChan
     }
     match resource {
         Resource::Topic => {
-            TopicSettings::resolve(&broker.settings, &after).map_err(|e| invalid(e.to_string()))?;
+            TopicSettings::resolve(&broker.state.settings, &after).map_err(|e| invalid(e.to_string()))?;
         }
-        Resource::Group => group_config::check(&broker.settings, &after).map_err(|e| invalid(e.to_string()))?,
+        Resource::Group => group_config::check(&broker.state.settings, &after).map_err(|e| invalid(e.to_string()))?,
         Resource::ClientMetrics => {}
         Resource::Broker(layer) => {
             if let Some(value) = after.get(CORDONED_LOG_DIRS).filter(|_| named.contains(CORDONED_LOG_DIRS)) {
@@ -261,9 +261,9 @@ fn check(broker: &Broker, change: &Change, is_direct: bool) -> Result<ConfigChan
             let nothing = Overrides::new();
             let (cluster, own) = match layer {
                 Layer::Cluster => (&after, &nothing),
-                Layer::Broker => (broker.latest_image().overrides(kind, ""), &after),
+                Layer::Broker => (broker.cache().latest_image().overrides(kind, ""), &after),
             };
-            broker.file_settings.with_dynamic(cluster, own).map_err(|e| invalid(e.to_string()))?;
+            broker.state.file_settings.with_dynamic(cluster, own).map_err(|e| invalid(e.to_string()))?;
         }
     }
     let set = after.iter().filter(|(name, value)| before.get(*name) != Some(*value));
@@ -273,7 +273,7 @@ fn check(broker: &Broker, change: &Change, is_direct: bool) -> Result<ConfigChan
 }
 
 fn check_cordoned(broker: &Broker, id: &str, value: &str, is_direct: bool) -> Result<(), Refusal> {
-    let image = broker.latest_image();
+    let image = broker.cache().latest_image();
     let Some(target) = id.parse().ok().and_then(|id| image.broker(id)) else { return Ok(()) };
     let dirs = registered_log_dirs(image, target);
     if dirs.is_empty() && cordon::entries(value).next().is_some() {
@@ -292,5 +292,5 @@ fn check_cordoned(broker: &Broker, id: &str, value: &str, is_direct: bool) -> Re
 
 fn is_broker(broker: &Broker, name: &str) -> bool {
     let id = name.parse().ok().filter(|id: &NodeId| id.to_string() == name);
-    id.is_some_and(|id| id == broker.node || broker.latest_image().broker(id).is_some())
+    id.is_some_and(|id| id == broker.state.node || broker.cache().latest_image().broker(id).is_some())
 }

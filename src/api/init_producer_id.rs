@@ -4,7 +4,7 @@
 //! in Apache Kafka 4.3.
 
 use super::{Api, Context};
-use crate::broker::Broker;
+use crate::broker::{Broker, Delayed, ReplyTo};
 use crate::error::ErrorCode;
 use crate::event::Effect;
 use crate::message;
@@ -58,20 +58,34 @@ pub(super) fn handle(
         None => None,
     };
     if let Some(code) = refused {
-        return refuse(broker, cx, code, out);
+        return refuse(cx, code, out);
     }
-    if broker.producer_ids.0 < broker.producer_ids.1 {
-        return assign_next_id(broker, cx, out);
+    if let Some(producer_id) = broker.cluster.producer_ids.next() {
+        return to.send(&InitProducerIdResponse { producer_id, producer_epoch: 0, ..Default::default() }, out);
     }
-    let then = move |broker: &mut Broker, reply: Option<Reply>, out: &mut Vec<Effect<'_>>| {
+    let (node, epoch) = (broker.state.node, broker.status().broker_epoch);
+    let deadline = cx.now.saturating_add(broker.state.settings.cluster.request_timeout_ms.max(1));
+    broker.ask_controller(
+        deadline,
+        Command::AllocateProducerIds { broker: node, epoch },
+        Box::new(DelayedAllocation(to)),
+        out,
+    );
+}
+
+/// A request that waits for a new block of producer ids.
+struct DelayedAllocation(ReplyTo);
+
+impl Delayed<Option<Reply>> for DelayedAllocation {
+    fn complete(self: Box<Self>, broker: &mut Broker, reply: Option<Reply>, out: &mut Vec<Effect<'_>>) {
         let response = match reply {
             Some(Reply::ProducerIds(first)) => {
                 // Concurrent requests each get a block, and only the last one is kept.
-                broker.producer_ids = (first + 1, first + PRODUCER_ID_BLOCK);
+                broker.cluster.producer_ids = first + 1..first + PRODUCER_ID_BLOCK;
                 InitProducerIdResponse { producer_id: first, producer_epoch: 0, ..Default::default() }
             }
             // The controller timed out or no longer knows this broker. The producer retries.
-            _ if broker.settings.cluster.is_cluster() => InitProducerIdResponse {
+            _ if broker.state.settings.cluster.is_cluster() => InitProducerIdResponse {
                 error_code: ErrorCode::CoordinatorLoadInProgress.code(),
                 producer_epoch: -1,
                 ..Default::default()
@@ -82,19 +96,11 @@ pub(super) fn handle(
                 ..Default::default()
             },
         };
-        broker.reply(to, &response, out);
-    };
-    let (node, epoch) = (broker.node, broker.broker_epoch());
-    broker.ask_controller(cx.now, Command::AllocateProducerIds { broker: node, epoch }, Box::new(then), out);
+        self.0.send(&response, out);
+    }
 }
 
-fn assign_next_id(broker: &mut Broker, cx: Context<'_>, out: &mut Vec<Effect<'_>>) {
-    let producer_id = broker.producer_ids.0;
-    broker.producer_ids.0 += 1;
-    broker.reply(cx.to, &InitProducerIdResponse { producer_id, producer_epoch: 0, ..Default::default() }, out);
-}
-
-fn refuse(broker: &Broker, cx: Context<'_>, code: ErrorCode, out: &mut Vec<Effect<'_>>) {
+fn refuse(cx: Context<'_>, code: ErrorCode, out: &mut Vec<Effect<'_>>) {
     let response = InitProducerIdResponse { error_code: code.code(), producer_epoch: -1, ..Default::default() };
-    broker.reply(cx.to, &response, out);
+    cx.to.send(&response, out);
 }

@@ -4,7 +4,7 @@
 //! and name in the response (KIP-559), v8 a reason (KIP-800), and v9 lets the leader skip the assignment (KIP-814).
 
 use super::{Api, Context, code_of};
-use crate::broker::{Broker, GroupResult, ReplyTo};
+use crate::broker::{Broker, GroupResult, ReplyTo, cx, respond};
 use crate::error::ErrorCode;
 use crate::event::Effect;
 use crate::group::command::Join;
@@ -62,7 +62,7 @@ message! {
 
 pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: JoinGroupRequest<'_>, out: &mut Vec<Effect<'_>>) {
     let to = cx.to;
-    let settings = &broker.settings.groups;
+    let settings = &broker.state.settings.groups;
     let refused = if request.group_id.is_empty() {
         Some(ErrorCode::InvalidGroupId)
     } else if !(settings.min_session_timeout_ms..=settings.max_session_timeout_ms).contains(&request.session_timeout_ms)
@@ -73,7 +73,7 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: JoinGroupReq
     };
     let member_id = request.member_id.into_owned();
     if let Some(code) = refused {
-        return refuse(broker, to, code, member_id, out);
+        return refuse(to, code, member_id, out);
     }
     let join = Join {
         member_id,
@@ -88,7 +88,7 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: JoinGroupReq
         needs_member_id: to.version >= 4,
         may_skip_assignment: to.version >= 9,
     };
-    let then = move |broker: &mut Broker, result: GroupResult, out: &mut Vec<Effect<'_>>| {
+    let then = move |_broker: &Broker, result: GroupResult, out: &mut Vec<Effect<'_>>| {
         let joined = match result {
             Ok(Reply::Join(joined)) => joined,
             other => {
@@ -97,11 +97,11 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: JoinGroupReq
                     ErrorCode::RebalanceInProgress if to.version <= 7 => ErrorCode::CoordinatorLoadInProgress,
                     code => code,
                 };
-                return refuse(broker, to, code, String::new(), out);
+                return refuse(to, code, String::new(), out);
             }
         };
         if !joined.code.is_none() {
-            return refuse(broker, to, joined.code, joined.member_id, out);
+            return refuse(to, joined.code, joined.member_id, out);
         }
         let members = joined.members.into_iter().map(|m| JoinGroupResponseMember {
             member_id: m.member_id.into(),
@@ -118,12 +118,12 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: JoinGroupReq
             members: members.collect(),
             ..Default::default()
         };
-        broker.reply(to, &response, out);
+        to.send(&response, out);
     };
-    broker.submit_group_command(&request.group_id, Command::Join(join), Box::new(then), out);
+    broker.groups.submit(cx!(broker, out), &mut broker.replicas, &request.group_id, Command::Join(join), respond(then));
 }
 
-fn refuse(broker: &Broker, to: ReplyTo, code: ErrorCode, member_id: String, out: &mut Vec<Effect<'_>>) {
+fn refuse(to: ReplyTo, code: ErrorCode, member_id: String, out: &mut Vec<Effect<'_>>) {
     let response = JoinGroupResponse { error_code: code.code(), member_id: member_id.into(), ..Default::default() };
-    broker.reply(to, &response, out);
+    to.send(&response, out);
 }

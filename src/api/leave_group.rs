@@ -4,7 +4,7 @@
 //! (KIP-800).
 
 use super::{Api, Context, code_of};
-use crate::broker::{Broker, GroupResult, ReplyTo};
+use crate::broker::{Broker, GroupResult, ReplyTo, cx, respond};
 use crate::error::ErrorCode;
 use crate::event::Effect;
 use crate::group::command::Leaver;
@@ -53,7 +53,7 @@ message! {
 pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: LeaveGroupRequest<'_>, out: &mut Vec<Effect<'_>>) {
     let to = cx.to;
     if request.group_id.is_empty() {
-        return answer(broker, to, ErrorCode::InvalidGroupId, Vec::new(), out);
+        return answer(to, ErrorCode::InvalidGroupId, Vec::new(), out);
     }
     let leavers: Vec<Leaver> = if to.version <= 2 {
         vec![Leaver { member_id: request.member_id.into_owned(), instance_id: None }]
@@ -65,23 +65,29 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: LeaveGroupRe
         request.members.into_iter().map(leaver).collect()
     };
     let asked = leavers.clone();
-    let then = move |broker: &mut Broker, result: GroupResult, out: &mut Vec<Effect<'_>>| match result {
+    let then = move |_: &Broker, result: GroupResult, out: &mut Vec<Effect<'_>>| match result {
         Ok(Reply::Leave(codes)) => {
             let members = asked.into_iter().zip(codes).map(|(leaver, code)| MemberResponse {
                 member_id: leaver.member_id.into(),
                 group_instance_id: leaver.instance_id.map(Into::into),
                 error_code: code.code(),
             });
-            answer(broker, to, ErrorCode::None, members.collect(), out);
+            answer(to, ErrorCode::None, members.collect(), out);
         }
-        other => answer(broker, to, code_of(&other), Vec::new(), out),
+        other => answer(to, code_of(&other), Vec::new(), out),
     };
-    broker.submit_group_command(&request.group_id, Command::Leave(leavers), Box::new(then), out);
+    broker.groups.submit(
+        cx!(broker, out),
+        &mut broker.replicas,
+        &request.group_id,
+        Command::Leave(leavers),
+        respond(then),
+    );
 }
 
-fn answer(broker: &Broker, to: ReplyTo, code: ErrorCode, members: Vec<MemberResponse<'_>>, out: &mut Vec<Effect<'_>>) {
+fn answer(to: ReplyTo, code: ErrorCode, members: Vec<MemberResponse<'_>>, out: &mut Vec<Effect<'_>>) {
     // Up to v2 the single member's error is the top-level error.
     let one = members.first().filter(|_| to.version <= 2).map(|member| member.error_code);
     let error_code = one.unwrap_or(code.code());
-    broker.reply(to, &LeaveGroupResponse { error_code, members, ..Default::default() }, out);
+    to.send(&LeaveGroupResponse { error_code, members, ..Default::default() }, out);
 }

@@ -61,23 +61,23 @@ pub(super) fn handle(
     let mut response = ListConfigResourcesResponse::default();
     if wanted.iter().any(|kind| !known.contains(kind)) {
         response.error_code = ErrorCode::UnsupportedVersion.code();
-        return broker.reply(cx.to, &response, out);
+        return cx.to.send(&response, out);
     }
     let resource = |name: String, kind| ConfigResource { resource_name: name.into(), resource_type: kind };
     if wanted.contains(&TOPIC) {
-        response.config_resources.extend(broker.image.topics().map(|topic| resource(topic.name.clone(), TOPIC)));
+        response.config_resources.extend(broker.state.image.topics().map(|topic| resource(topic.name.clone(), TOPIC)));
     }
     for kind in [ResourceType::Group, ResourceType::ClientMetrics] {
         if wanted.contains(&kind.code()) {
-            let names = broker.image.configured(kind);
+            let names = broker.state.image.configured(kind);
             response.config_resources.extend(names.map(|name| resource(name.to_owned(), kind.code())));
         }
     }
     for kind in [BROKER, BROKER_LOGGER] {
         if wanted.contains(&kind) {
-            let brokers = broker.brokers_of(cx.peer.listener).into_iter();
+            let brokers = broker.cache().brokers_of(cx.peer.listener).into_iter();
             response.config_resources.extend(brokers.map(|one| resource(one.id.to_string(), kind)));
         }
     }
-    broker.reply(cx.to, &response, out);
+    cx.to.send(&response, out);
 }

@@ -3,10 +3,10 @@
 //! v4 can filter by state (KIP-518), and v5 by type (KIP-848).
 
 use super::{Api, Context};
-use crate::broker::Broker;
+use crate::broker::{Broker, GroupResult, cx, respond};
 use crate::error::ErrorCode;
 use crate::event::Effect;
-use crate::group::command::Listed;
+use crate::group::Reply;
 use crate::message;
 use crate::wire::Str;
 
@@ -47,14 +47,18 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: ListGroupsRe
     let to = cx.to;
     let owned = |filter: Vec<Str<'_>>| filter.into_iter().map(|word| word.trim().to_owned()).collect::<Vec<String>>();
     let (states, kinds) = (owned(request.states_filter), owned(request.types_filter));
-    let then = move |broker: &mut Broker, result: Result<Vec<Listed>, ErrorCode>, out: &mut Vec<Effect<'_>>| {
-        let groups = match result {
-            Ok(groups) => groups,
-            Err(code) => {
-                let response = ListGroupsResponse { error_code: code.code(), ..Default::default() };
-                return broker.reply(to, &response, out);
+    let then = move |_: &Broker, results: Vec<GroupResult>, out: &mut Vec<Effect<'_>>| {
+        let mut groups = Vec::new();
+        for result in results {
+            match result {
+                Ok(Reply::Listed(listed)) => groups.extend(listed),
+                // Groups whose coordinator has moved meanwhile are omitted.
+                Ok(_) | Err(ErrorCode::NotCoordinator) => {}
+                Err(code) => {
+                    return to.send(&ListGroupsResponse { error_code: code.code(), ..Default::default() }, out);
+                }
             }
-        };
+        }
         let wanted = |filter: &[String], value: &str| {
             filter.is_empty() || filter.iter().any(|word| word.eq_ignore_ascii_case(value))
         };
@@ -66,7 +70,7 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: ListGroupsRe
                 group_type: group.kind.into(),
             },
         );
-        broker.reply(to, &ListGroupsResponse { groups: groups.collect(), ..Default::default() }, out);
+        to.send(&ListGroupsResponse { groups: groups.collect(), ..Default::default() }, out);
     };
-    broker.list_groups(Box::new(then), out);
+    broker.groups.list(cx!(broker, out), &mut broker.replicas, respond(then));
 }

@@ -4,7 +4,7 @@
 //! Tiered storage adds -4 (KIP-405), -5 (KIP-1005) and -6 (KIP-1023). v4 adds leader epoch fencing (KIP-320).
 
 use super::{Api, Context};
-use crate::broker::{Broker, Reader, ReplyTo};
+use crate::broker::{Broker, Delayed, Reader, ReplyTo};
 use crate::error::ErrorCode;
 use crate::event::{Effect, QueryResult, StorageQuery};
 use crate::message;
@@ -108,15 +108,27 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: ListOffsetsR
 /// Runs the next query, or responds if none remain.
 fn next(broker: &mut Broker, mut lookups: Lookups, out: &mut Vec<Effect<'_>>) {
     let Some(((t, p), log, question)) = lookups.questions.pop() else {
-        return broker.reply(lookups.to, &lookups.response, out);
+        return lookups.to.send(&lookups.response, out);
     };
-    let then = move |broker: &mut Broker, answer: QueryResult, out: &mut Vec<Effect<'_>>| {
+    broker.query_storage(question, Box::new(DelayedListOffsets { lookups, place: (t, p), log }), out);
+}
+
+/// A request that waits for the lookup of the partition at `place` in the response.
+struct DelayedListOffsets {
+    lookups: Lookups,
+    place: (usize, usize),
+    log: LogId,
+}
+
+impl Delayed<QueryResult> for DelayedListOffsets {
+    fn complete(self: Box<Self>, broker: &mut Broker, answer: QueryResult, out: &mut Vec<Effect<'_>>) {
+        let DelayedListOffsets { mut lookups, place: (t, p), log } = *self;
         let partition = &mut lookups.response.topics[t].partitions[p];
         match answer {
             QueryResult::Found(Ok(Some((offset, timestamp)))) => {
                 partition.offset = offset;
                 partition.timestamp = timestamp;
-                let leader = broker.hosted(log).and_then(|hosted| hosted.leader().ok());
+                let leader = broker.replicas.hosted(log).and_then(|hosted| hosted.leader().ok());
                 partition.leader_epoch = leader.map_or(-1, |leader| leader.epochs().of(offset));
             }
             QueryResult::Found(Ok(None)) => {}
@@ -124,8 +136,7 @@ fn next(broker: &mut Broker, mut lookups: Lookups, out: &mut Vec<Effect<'_>>) {
             _ => partition.error_code = ErrorCode::UnknownServerError.code(),
         }
         next(broker, lookups, out);
-    };
-    broker.query_storage(question, Box::new(then), out);
+    }
 }
 
 fn refused(wanted: &ListOffsetsPartition, code: ErrorCode) -> ListOffsetsPartitionResponse {
@@ -144,10 +155,12 @@ fn one(
     wanted: &ListOffsetsPartition,
 ) -> (ListOffsetsPartitionResponse, Option<(LogId, StorageQuery)>) {
     let mut answer = refused(wanted, ErrorCode::None);
-    let found = broker.log_of_name(topic, wanted.partition_index);
+    let found = broker.cache().log_of_name(topic, wanted.partition_index);
     let found = found.and_then(|log| match reader {
-        Reader::Replica(DEBUGGING_REPLICA) => Ok((log, broker.replica_at(log, wanted.current_leader_epoch)?)),
-        _ => Ok((log, ReplicaView::Leader(broker.leader_at(log, wanted.current_leader_epoch)?))),
+        Reader::Replica(DEBUGGING_REPLICA) => {
+            Ok((log, broker.replicas.replica_at(broker.state.node, log, wanted.current_leader_epoch)?))
+        }
+        _ => Ok((log, ReplicaView::Leader(broker.replicas.leader_at(log, wanted.current_leader_epoch)?))),
     });
     let (log, copy) = match found {
         Ok(found) => found,

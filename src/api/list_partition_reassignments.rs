@@ -1,7 +1,7 @@
 //! ListPartitionReassignments (46), v0. Lists the reassignments in progress (KIP-455).
 
 use super::{Api, Context, ServedBy, each_partition};
-use crate::broker::Broker;
+use crate::broker::{Broker, respond};
 use crate::event::Effect;
 use crate::message;
 use crate::meta::{Command, Refusal, Reply};
@@ -60,7 +60,7 @@ pub(super) fn handle(
     let chosen: Option<Vec<(String, i32)>> = request
         .topics
         .map(|topics| each_partition(topics.into_iter().map(|topic| (topic.name, topic.partition_indexes))));
-    let then = move |broker: &mut Broker, reply: Option<Reply>, out: &mut Vec<Effect<'_>>| {
+    let then = move |_: &Broker, reply: Option<Reply>, out: &mut Vec<Effect<'_>>| {
         let mut response = ListPartitionReassignmentsResponse { error_message: None, ..Default::default() };
         match reply {
             Some(Reply::Reassignments(all)) => {
@@ -85,7 +85,7 @@ pub(super) fn handle(
                 response.error_message = Some(message.into());
             }
         }
-        broker.reply(to, &response, out);
+        to.send(&response, out);
     };
-    broker.command(cx.now, Command::ListReassignments(chosen), Box::new(then), out);
+    broker.command(Command::ListReassignments(chosen), respond(then), out);
 }

@@ -22,10 +22,10 @@ const LEVELS: [(&str, Level); 6] = [
 ];
 
 fn check_broker(broker: &Broker, name: &str) -> Result<(), Refusal> {
-    if name == broker.node.to_string() {
+    if name == broker.state.node.to_string() {
         return Ok(());
     }
-    let message = format!("Unexpected broker id, expected {} but received {}", broker.node, excerpt(name));
+    let message = format!("Unexpected broker id, expected {} but received {}", broker.state.node, excerpt(name));
     Err(Refusal::new(ErrorCode::InvalidRequest, message))
 }
 
@@ -33,7 +33,7 @@ pub(super) fn describe(broker: &Broker, name: &str) -> Result<Vec<Described>, Re
     check_broker(broker, name)?;
     Ok(vec![Described {
         name: ROOT,
-        value: LEVELS.iter().find(|(_, level)| *level == broker.log_level).map(|(name, _)| (*name).to_owned()),
+        value: LEVELS.iter().find(|(_, level)| *level == broker.state.log_level).map(|(name, _)| (*name).to_owned()),
         source: Source::DynamicBrokerLogger,
         is_default: false,
         read_only: false,
@@ -50,7 +50,7 @@ pub(super) fn alter(broker: &mut Broker, change: &Change, dry_run: DryRun) -> Re
         return refuse(ErrorCode::InvalidRequest, "Log levels are changed with IncrementalAlterConfigs.".to_owned());
     }
     check_broker(broker, &change.name)?;
-    let mut level = broker.log_level;
+    let mut level = broker.state.log_level;
     for (name, op, value) in &change.ops {
         if name != ROOT {
             let message = format!("Logger {} does not exist! kqd has one logger, {ROOT}.", excerpt(name));
@@ -68,7 +68,7 @@ pub(super) fn alter(broker: &mut Broker, change: &Change, dry_run: DryRun) -> Re
         level = *wanted;
     }
     if dry_run == DryRun::No {
-        broker.log_level = level;
+        broker.state.log_level = level;
     }
     Ok(())
 }

@@ -3,7 +3,7 @@
 //! All topics are requested by an empty list in v0, and by null from v1. v12 accepts topic ids (KIP-516).
 
 use super::{Api, Context};
-use crate::broker::{Broker, LiveBroker};
+use crate::broker::{Broker, LiveBroker, respond};
 use crate::error::ErrorCode;
 use crate::event::{Effect, Level};
 use crate::message;
@@ -115,7 +115,7 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: MetadataRequ
         .flatten()
         .filter(|(id, _)| id.is_zero())
         .filter_map(|(_, name)| name.clone())
-        .filter(|name| broker.image.topic(name).is_none() && !is_internal(name) && check_topic_name(name).is_ok())
+        .filter(|name| broker.state.image.topic(name).is_none() && !is_internal(name) && check_topic_name(name).is_ok())
         .collect();
     let asked = MetadataParams {
         listener: cx.peer.listener,
@@ -125,19 +125,19 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: MetadataRequ
         version: cx.to.version,
     };
     let to = cx.to;
-    if missing.is_empty() || !request.allow_auto_topic_creation || !broker.settings.auto_create_topics_enable {
+    if missing.is_empty() || !request.allow_auto_topic_creation || !broker.state.settings.auto_create_topics_enable {
         let response = answer(broker, &asked, &[]);
-        return broker.reply(to, &response, out);
+        return to.send(&response, out);
     }
     let mut missing = missing;
     missing.sort();
     missing.dedup();
     // Use this broker's defaults, because a dedicated controller may not have them configured.
-    let partitions = broker.settings.num_partitions;
-    let replication_factor = i16::try_from(broker.settings.default_replication_factor).unwrap_or(i16::MAX);
+    let partitions = broker.state.settings.num_partitions;
+    let replication_factor = i16::try_from(broker.state.settings.default_replication_factor).unwrap_or(i16::MAX);
     let new = |name| NewTopic { name, partitions, replication_factor, ..Default::default() };
     let topics = missing.into_iter().map(new).collect();
-    let then = move |broker: &mut Broker, reply: Option<Reply>, out: &mut Vec<Effect<'_>>| {
+    let then = move |broker: &Broker, reply: Option<Reply>, out: &mut Vec<Effect<'_>>| {
         let mut refused = Vec::new();
         if let Some(Reply::Topics(results)) = reply {
             for (name, refusal) in results.into_iter().filter_map(|(name, result)| Some((name, result.err()?))) {
@@ -152,21 +152,21 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: MetadataRequ
             }
         }
         let response = answer(broker, &asked, &refused);
-        broker.reply(to, &response, out);
+        to.send(&response, out);
     };
     let (command, until) = (Command::CreateTopics { topics, dry_run: DryRun::No }, cx.now.saturating_add(CREATION_MS));
-    broker.ask_controller_until(cx.now, until, command, Box::new(then), out);
+    broker.ask_controller(until, command, respond(then), out);
 }
 
 fn answer(broker: &Broker, asked: &MetadataParams, refused: &[(String, ErrorCode)]) -> MetadataResponse<'static> {
-    let living = broker.live_brokers(asked.listener);
+    let living = broker.cache().live_brokers(asked.listener);
     let topics = match &asked.topics {
-        None => broker.image.topics().map(|topic| describe(broker, asked, topic, &living)).collect(),
+        None => broker.state.image.topics().map(|topic| describe(broker, asked, topic, &living)).collect(),
         Some(topics) => {
             topics.iter().map(|(id, name)| one(broker, asked, *id, name.as_deref(), refused, &living)).collect()
         }
     };
-    let controller_id = broker.advertised_controller(&living);
+    let controller_id = broker.cache().advertised_controller(&living);
     let brokers = living.into_iter().map(|broker| MetadataResponseBroker {
         node_id: broker.id,
         host: broker.endpoint.host.into(),
@@ -175,7 +175,7 @@ fn answer(broker: &Broker, asked: &MetadataParams, refused: &[(String, ErrorCode
     });
     MetadataResponse {
         brokers: brokers.collect(),
-        cluster_id: Some(broker.cluster_id.clone().into()),
+        cluster_id: Some(broker.state.cluster_id.clone().into()),
         controller_id,
         topics,
         cluster_authorized_operations: if asked.cluster_operations { CLUSTER_OPERATIONS } else { i32::MIN },
@@ -192,8 +192,8 @@ fn one(
     living: &[LiveBroker],
 ) -> MetadataResponseTopic<'static> {
     let found = match name {
-        Some(name) if id.is_zero() => broker.image.topic(name),
-        _ => broker.image.topic_by_id(id),
+        Some(name) if id.is_zero() => broker.state.image.topic(name),
+        _ => broker.state.image.topic_by_id(id),
     };
     if let Some(topic) = found {
         return describe(broker, asked, topic, living);
@@ -224,7 +224,7 @@ fn describe(
     living: &[LiveBroker],
 ) -> MetadataResponseTopic<'static> {
     let partitions = (0..).zip(&topic.partitions).map(|(index, partition)| {
-        let seen = broker.partition_metadata(topic, index, partition, living);
+        let seen = broker.cache().partition_metadata(topic, index, partition, living);
         MetadataResponsePartition {
             error_code: seen.code.code(),
             partition_index: index,

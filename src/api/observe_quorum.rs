@@ -2,10 +2,10 @@
 //! Raft messages, and is answered when there are messages for the observer. Served on controller listeners only.
 
 use super::peer::frame;
-use crate::broker::{Broker, ReplyTo};
+use crate::broker::{Broker, ReplyTo, cx};
 use crate::event::{Effect, PeerChannel};
 use crate::message;
-use crate::types::{Millis, NodeId};
+use crate::types::NodeId;
 use crate::wire::header::{RequestHeader, decode_response};
 use crate::wire::{Bytes, Message, Reader, WireError};
 
@@ -36,7 +36,6 @@ message! {
 /// The frame cannot be decoded.
 pub(super) fn handle_frame(
     broker: &mut Broker,
-    now: Millis,
     to: ReplyTo,
     frame: &[u8],
     out: &mut Vec<Effect<'_>>,
@@ -45,22 +44,22 @@ pub(super) fn handle_frame(
     RequestHeader::decode(&mut reader, true)?;
     let request = ObserveQuorumRequest::read(&frame[reader.position()..], 0)?;
     for said in &request.messages {
-        if let Err(e) = broker.on_quorum_message(now, &said.message, out) {
+        if let Err(e) = broker.metadata.on_quorum_message(cx!(broker, out), &said.message) {
             out.push(Effect::Close { conn: to.conn, reason: format!("invalid message from a quorum observer: {e}") });
             return Ok(());
         }
     }
-    broker.hold_observer_request(request.observer as u64, to);
+    broker.metadata.hold_observer_request(request.observer as u64, to);
     Ok(())
 }
 
 /// Sends due responses to observers and this node's own observer requests. Called after every step.
 pub(super) fn pump(broker: &mut Broker, out: &mut Vec<Effect<'_>>) {
-    while let Some((to, messages)) = broker.next_observer_response() {
+    while let Some((to, messages)) = broker.metadata.next_observer_response() {
         let messages = messages.into_iter().map(|message| Told { message: message.into() }).collect();
-        broker.reply(to, &ObserveQuorumResponse { messages }, out);
+        to.send(&ObserveQuorumResponse { messages }, out);
     }
-    while let Some((node, observer, messages)) = broker.next_observer_request() {
+    while let Some((node, observer, messages)) = broker.metadata.next_observer_request(&broker.cluster.peers) {
         let messages = messages.into_iter().map(|message| Said { message: message.into() }).collect();
         let request = ObserveQuorumRequest { observer: observer as i64, messages };
         out.push(Effect::Send { node, lane: PeerChannel::Observe, frame: frame(0, 0, &request) });
@@ -68,18 +67,19 @@ pub(super) fn pump(broker: &mut Broker, out: &mut Vec<Effect<'_>>) {
 }
 
 /// Handles a voter's response.
-pub(super) fn reply(broker: &mut Broker, now: Millis, node: NodeId, bytes: &[u8], out: &mut Vec<Effect<'_>>) {
-    if !broker.count_observer_response(node) {
-        return broker.on_invalid_response(now, node, PeerChannel::Observe, "no request is in flight", out);
+pub(super) fn reply(broker: &mut Broker, node: NodeId, bytes: &[u8], out: &mut Vec<Effect<'_>>) {
+    if !broker.metadata.count_observer_response(node) {
+        return broker.on_invalid_response(node, PeerChannel::Observe, "no request is in flight", out);
     }
     let mut reader = Reader::new(bytes);
     let read = decode_response(&mut reader, ObserveQuorumResponse::KEY, true)
         .and_then(|_| ObserveQuorumResponse::read(&bytes[reader.position()..], 0));
     let told = read.map_err(|e| e.to_string()).and_then(|response| {
         let mut told = response.messages.iter();
-        told.try_for_each(|told| broker.on_quorum_message(now, &told.message, out)).map_err(|e| e.to_string())
+        told.try_for_each(|told| broker.metadata.on_quorum_message(cx!(broker, out), &told.message))
+            .map_err(|e| e.to_string())
     });
     if let Err(why) = told {
-        broker.on_invalid_response(now, node, PeerChannel::Observe, &why, out);
+        broker.on_invalid_response(node, PeerChannel::Observe, &why, out);
     }
 }

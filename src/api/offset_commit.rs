@@ -4,7 +4,7 @@
 //! topic ids (KIP-516).
 
 use super::{Api, Context, code_of};
-use crate::broker::{Broker, GroupResult};
+use crate::broker::{Broker, GroupResult, cx, respond};
 use crate::error::ErrorCode;
 use crate::event::Effect;
 use crate::group::command::{Commit, CommitTopic, Identity};
@@ -74,8 +74,8 @@ pub(super) fn handle(
     let mut commits = Vec::new();
     for topic in request.topics {
         let (known, unknown) = match to.version {
-            ..=9 => (broker.image.topic(&topic.name), ErrorCode::UnknownTopicOrPartition),
-            _ => (broker.image.topic_by_id(topic.topic_id), ErrorCode::UnknownTopicId),
+            ..=9 => (broker.state.image.topic(&topic.name), ErrorCode::UnknownTopicOrPartition),
+            _ => (broker.state.image.topic_by_id(topic.topic_id), ErrorCode::UnknownTopicId),
         };
         let partitions = topic.partitions.iter().map(|partition| OffsetCommitResponsePartition {
             partition_index: partition.partition_index,
@@ -106,7 +106,7 @@ pub(super) fn handle(
     }
     let mut response = OffsetCommitResponse { topics, ..Default::default() };
     if commits.is_empty() {
-        return broker.reply(to, &response, out);
+        return to.send(&response, out);
     }
     let commit = Commit {
         who: Identity {
@@ -118,7 +118,7 @@ pub(super) fn handle(
         version: to.version,
         topics: commits,
     };
-    let then = move |broker: &mut Broker, result: GroupResult, out: &mut Vec<Effect<'_>>| {
+    let then = move |_: &Broker, result: GroupResult, out: &mut Vec<Effect<'_>>| {
         let (mut codes, otherwise) = match result {
             Ok(Reply::Committed(codes)) => (codes.into_iter(), ErrorCode::UnknownServerError),
             other => (Vec::new().into_iter(), code_of(&other)),
@@ -127,9 +127,15 @@ pub(super) fn handle(
         for partition in partitions.filter(|partition| partition.error_code == PENDING) {
             partition.error_code = codes.next().unwrap_or(otherwise).code();
         }
-        broker.reply(to, &response, out);
+        to.send(&response, out);
     };
-    broker.submit_group_command(&request.group_id, Command::Commit(commit), Box::new(then), out);
+    broker.groups.submit(
+        cx!(broker, out),
+        &mut broker.replicas,
+        &request.group_id,
+        Command::Commit(commit),
+        respond(then),
+    );
 }
 
 /// Placeholder for an error code that the coordinator will supply. Kafka does not use this value.

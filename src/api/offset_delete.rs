@@ -1,7 +1,7 @@
 //! OffsetDelete (47), v0. Deletes a group's offsets for topics it is not subscribed to (KIP-496).
 
 use super::{Api, Context, code_of};
-use crate::broker::{Broker, GroupResult, ReplyTo};
+use crate::broker::{Broker, GroupResult, ReplyTo, cx, respond};
 use crate::error::ErrorCode;
 use crate::event::Effect;
 use crate::group::{Command, Reply};
@@ -58,11 +58,11 @@ pub(super) fn handle(
 ) {
     let to = cx.to;
     if request.group_id.is_empty() {
-        return refuse(broker, to, ErrorCode::InvalidGroupId, out);
+        return refuse(to, ErrorCode::InvalidGroupId, out);
     }
     let (mut topics, mut wanted) = (Vec::new(), Vec::new());
     for topic in request.topics {
-        let count = broker.image.topic(&topic.name).map_or(0, |known| known.partitions.len());
+        let count = broker.state.image.topic(&topic.name).map_or(0, |known| known.partitions.len());
         let is_known = |index: i32| usize::try_from(index).is_ok_and(|index| index < count);
         let name = topic.name.into_owned();
         let indexes = topic.partitions.iter().map(|partition| partition.partition_index);
@@ -76,23 +76,29 @@ pub(super) fn handle(
             wanted.push((name, known));
         }
     }
-    let then = move |broker: &mut Broker, result: GroupResult, out: &mut Vec<Effect<'_>>| match result {
+    let then = move |_: &Broker, result: GroupResult, out: &mut Vec<Effect<'_>>| match result {
         Ok(Reply::OffsetsDeleted(codes)) => {
             let mut codes = codes.into_iter();
             let partitions = topics.iter_mut().flat_map(|topic| &mut topic.partitions);
             for partition in partitions.filter(|partition| partition.error_code == PENDING) {
                 partition.error_code = codes.next().unwrap_or(ErrorCode::UnknownServerError).code();
             }
-            broker.reply(to, &OffsetDeleteResponse { topics, ..Default::default() }, out);
+            to.send(&OffsetDeleteResponse { topics, ..Default::default() }, out);
         }
-        other => refuse(broker, to, code_of(&other), out),
+        other => refuse(to, code_of(&other), out),
     };
-    broker.submit_group_command(&request.group_id, Command::DeleteOffsets(wanted), Box::new(then), out);
+    broker.groups.submit(
+        cx!(broker, out),
+        &mut broker.replicas,
+        &request.group_id,
+        Command::DeleteOffsets(wanted),
+        respond(then),
+    );
 }
 
 /// Placeholder for an error code that the coordinator will supply. Kafka does not use this value.
 const PENDING: i16 = i16::MIN;
 
-fn refuse(broker: &Broker, to: ReplyTo, code: ErrorCode, out: &mut Vec<Effect<'_>>) {
-    broker.reply(to, &OffsetDeleteResponse { error_code: code.code(), ..Default::default() }, out);
+fn refuse(to: ReplyTo, code: ErrorCode, out: &mut Vec<Effect<'_>>) {
+    to.send(&OffsetDeleteResponse { error_code: code.code(), ..Default::default() }, out);
 }

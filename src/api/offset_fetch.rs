@@ -4,7 +4,7 @@
 //! multiple groups (KIP-709), v9 consumer protocol members (KIP-848), and v10 topic ids (KIP-516).
 
 use super::{Api, Context, code_of};
-use crate::broker::{Broker, GroupResult};
+use crate::broker::{Broker, GroupResult, cx, respond};
 use crate::error::ErrorCode;
 use crate::event::Effect;
 use crate::group::command::FetchOffsets;
@@ -97,7 +97,7 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: OffsetFetchR
         let mut wanted = Vec::new();
         for topic in group.topics.into_iter().flatten() {
             let name = match to.version {
-                10.. => broker.image.topic_by_id(topic.topic_id).map(|known| known.name.clone()),
+                10.. => broker.state.image.topic_by_id(topic.topic_id).map(|known| known.name.clone()),
                 _ => Some(topic.name.into_owned()),
             };
             match name {
@@ -129,16 +129,16 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: OffsetFetchR
         commands.push((group.group_id.into_owned(), command));
         answers.push(answer);
     }
-    let then = move |broker: &mut Broker, results: Vec<GroupResult>, out: &mut Vec<Effect<'_>>| {
+    let then = move |broker: &Broker, results: Vec<GroupResult>, out: &mut Vec<Effect<'_>>| {
         let groups = answers.into_iter().zip(results).map(|(answer, result)| one(broker, to.version, answer, result));
         let groups: Vec<_> = groups.collect();
         if to.version >= 8 {
-            return broker.reply(to, &OffsetFetchResponse { groups, ..Default::default() }, out);
+            return to.send(&OffsetFetchResponse { groups, ..Default::default() }, out);
         }
         let Some(group) = groups.into_iter().next() else { return };
-        broker.reply(to, &old_response(group), out);
+        to.send(&old_response(group), out);
     };
-    broker.submit_group_commands(commands, Box::new(then), out);
+    broker.groups.submit_all(cx!(broker, out), &mut broker.replicas, commands, respond(then));
 }
 
 fn one(
@@ -173,7 +173,7 @@ fn one(
     // Topics with an unknown id come last, as in Kafka.
     let unknown = std::mem::take(&mut answer.topics);
     for (name, partitions) in topics {
-        let topic_id = broker.image.topic(&name).map(|topic| topic.id).unwrap_or_default();
+        let topic_id = broker.state.image.topic(&name).map(|topic| topic.id).unwrap_or_default();
         if version >= 10 && topic_id.is_zero() {
             continue; // deleted meanwhile, so it has no id
         }

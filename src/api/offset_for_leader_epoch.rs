@@ -64,13 +64,13 @@ pub(super) fn handle(
         OffsetForLeaderTopicResult { topic: topic.topic, partitions }
     });
     let response = OffsetForLeaderEpochResponse { topics: topics.collect(), ..Default::default() };
-    broker.reply(cx.to, &response, out);
+    cx.to.send(&response, out);
 }
 
 fn one(broker: &Broker, topic: &str, wanted: &OffsetForLeaderPartition) -> EpochEndOffset {
     let answer = EpochEndOffset { partition: wanted.partition, ..Default::default() };
-    let log = broker.log_of_name(topic, wanted.partition);
-    match log.and_then(|log| broker.leader_at(log, wanted.current_leader_epoch)) {
+    let log = broker.cache().log_of_name(topic, wanted.partition);
+    match log.and_then(|log| broker.replicas.leader_at(log, wanted.current_leader_epoch)) {
         Err(code) => EpochEndOffset { error_code: code.code(), ..answer },
         // The current epoch ends at the log end offset, even if it has no records yet.
         Ok(leader) if wanted.leader_epoch == leader.epoch => {

@@ -7,17 +7,15 @@ mod validate;
 
 use super::metadata::is_internal;
 use super::{Api, Context};
-use crate::broker::{Broker, LiveBroker, ReplyTo, SequenceRange, TopicRef};
-use crate::config::{TimestampType, TopicSettings};
+use crate::broker::{
+    AppendInfo, BatchRejection, Broker, Delayed, LiveBroker, ReplyTo, SequenceRange, TopicRef, WaitFor, cx,
+};
+use crate::broker::{PartitionStatus, wait_ms};
 use crate::error::ErrorCode;
 use crate::event::Effect;
 use crate::message;
-use crate::purgatory::{PartitionStatus, wait_ms};
-use crate::record::RecordError;
-use crate::record::batch::{self, BatchHeader};
-use crate::record::inspect::{ValidationError, ValidationResult};
-use crate::replica::Accepted;
-use crate::types::{LogId, Millis, Offset, TopicId, Uuid};
+use crate::record::batch::{self};
+use crate::types::{LogId, Offset, TopicId, Uuid};
 use crate::wire::{Bytes, Records, Str};
 use validate::ValidationResults;
 
@@ -92,13 +90,6 @@ message! {
 /// The only client id that may write to internal topics, as in Kafka.
 const ADMIN_CLIENT: &str = "__admin_client";
 
-/// The result for one partition, once its batch has been processed.
-struct Outcome {
-    response: PartitionProduceResponse<'static>,
-    /// The log and offset that the response waits for.
-    wait: Option<(LogId, Offset)>,
-}
-
 /// A batch whose acknowledgment is pending.
 #[derive(Clone, Copy)]
 struct Wait {
@@ -108,32 +99,6 @@ struct Wait {
     /// The indexes of its topic and partition in the request.
     place: (usize, usize),
     batch: Option<SequenceRange>,
-}
-
-/// The reason that a batch is rejected.
-struct BatchRejection {
-    code: ErrorCode,
-    message: Option<String>,
-    /// Indexes of the offending records, if the error is not about the whole batch (KIP-467).
-    records: Vec<i32>,
-}
-
-impl From<ErrorCode> for BatchRejection {
-    fn from(code: ErrorCode) -> Self {
-        BatchRejection { code, message: None, records: Vec::new() }
-    }
-}
-
-impl BatchRejection {
-    fn new(code: ErrorCode, message: impl Into<String>) -> Self {
-        BatchRejection { code, message: Some(message.into()), records: Vec::new() }
-    }
-}
-
-impl From<RecordError> for BatchRejection {
-    fn from(error: RecordError) -> Self {
-        BatchRejection::new(error.code(), error.to_string())
-    }
 }
 
 /// The origin of a request.
@@ -162,8 +127,8 @@ pub(super) fn handle<'a>(
 
 fn topic_of(broker: &Broker, version: i16, topic: &TopicProduceData<'_>) -> Result<TopicId, ErrorCode> {
     match version {
-        ..=12 => broker.image.topic(&topic.name).map(|known| known.id).ok_or(ErrorCode::UnknownTopicOrPartition),
-        _ => broker.image.topic_by_id(topic.topic_id).map(|known| known.id).ok_or(ErrorCode::UnknownTopicId),
+        ..=12 => broker.state.image.topic(&topic.name).map(|known| known.id).ok_or(ErrorCode::UnknownTopicOrPartition),
+        _ => broker.state.image.topic_by_id(topic.topic_id).map(|known| known.id).ok_or(ErrorCode::UnknownTopicId),
     }
 }
 
@@ -172,25 +137,25 @@ fn append_and_respond<'a>(
     broker: &mut Broker,
     sender: Sender,
     request: ProduceRequest<'a>,
-    mut findings: ValidationResults,
+    mut results: ValidationResults,
     out: &mut Vec<Effect<'a>>,
 ) {
-    let (now, to, acks) = (broker.now, sender.to, request.acks);
+    let (now, to, acks) = (broker.state.now, sender.to, request.acks);
     let mut response = ProduceResponse::default();
     let mut waits = Vec::new();
     for (t, topic) in request.topic_data.into_iter().enumerate() {
         let known = topic_of(broker, to.version, &topic);
-        let name = known.ok().and_then(|id| broker.image.topic_by_id(id)).map(|known| known.name.as_str());
+        let name = known.ok().and_then(|id| broker.state.image.topic_by_id(id)).map(|known| known.name.as_str());
         let is_refused = name.is_some_and(is_internal) && !sender.is_admin;
         let mut partition_responses = Vec::with_capacity(topic.partition_data.len());
         for (p, data) in topic.partition_data.into_iter().enumerate() {
-            let log = known.and_then(|id| broker.log_of(id, data.index));
+            let log = known.and_then(|id| broker.cache().log_of(id, data.index));
             if let (Err(_), Some(Records::Bytes(bytes))) = (log, &data.records) {
-                let named = match to.version {
+                let topic_ref = match to.version {
                     ..=12 => TopicRef::Name(topic.name.to_string()),
                     _ => TopicRef::Id(topic.topic_id),
                 };
-                broker.record_unhosted_batch(now, named, data.index, bytes);
+                broker.replicas.record_unhosted_batch(now, topic_ref, data.index, bytes);
             }
             let batch =
                 data.records.as_ref().and_then(|records| SequenceRange::of(known.ok(), data.index, records.bytes()));
@@ -200,28 +165,20 @@ fn append_and_respond<'a>(
                     Err(BatchRejection::new(ErrorCode::InvalidTopicException, "Cannot append to internal topic"))
                 }
                 (Err(code), _) => Err(code.into()),
-                (Ok(log), _) => append(broker, now, log, acks, data.records, findings.remove(&(t, p)), out),
-            };
-            let result = result.map_err(|refused| track_sequence_gap(broker, batch, refused));
-            let outcome = result.unwrap_or_else(|refused: BatchRejection| Outcome {
-                response: PartitionProduceResponse {
-                    error_code: refused.code.code(),
-                    base_offset: -1,
-                    record_errors: refused
+                (Ok(log), _) => {
+                    let bytes = data
                         .records
-                        .into_iter()
-                        .map(|batch_index| BatchIndexAndErrorMessage {
-                            batch_index,
-                            batch_index_error_message: Some(record_error(refused.code).into()),
-                        })
-                        .collect(),
-                    error_message: refused.message.map(Into::into),
-                    ..Default::default()
-                },
-                wait: None,
-            });
-            waits.extend(outcome.wait.map(|(log, until)| Wait { log, until, place: (t, p), batch }));
-            partition_responses.push(PartitionProduceResponse { index: data.index, ..outcome.response });
+                        .and_then(|records| if let Records::Bytes(bytes) = records { Some(bytes) } else { None });
+                    let appended =
+                        broker.replicas.append_produced(cx!(broker, out), log, acks, bytes, results.remove(&(t, p)));
+                    appended.inspect(|info| waits.push(Wait { log, until: info.end, place: (t, p), batch }))
+                }
+            };
+            let partition = match result {
+                Ok(info) => accepted(info),
+                Err(rejection) => rejected(broker.replicas.track_sequence_gap(batch, rejection)),
+            };
+            partition_responses.push(PartitionProduceResponse { index: data.index, ..partition });
         }
         response.responses.push(TopicProduceResponse {
             name: topic.name.into_owned().into(),
@@ -233,31 +190,17 @@ fn append_and_respond<'a>(
         0 => finish_without_ack(to, &response, out),
         _ if waits.is_empty() => {
             add_leader_hints(broker, sender.listener, &mut response);
-            broker.reply(to, &response, out);
+            to.send(&response, out);
         }
         _ => {
-            let is_local = acks == 1 || waits.iter().any(|wait| broker.is_only_in_sync_replica(wait.log));
-            park(broker, sender, acks, wait_ms(request.timeout_ms, is_local), response, waits, out);
+            let is_local = acks == 1 || waits.iter().any(|wait| broker.replicas.is_only_in_sync_replica(wait.log));
+            let deadline = now.saturating_add(wait_ms(request.timeout_ms, is_local));
+            let wait_for = if acks == 1 { WaitFor::Appended } else { WaitFor::Committed };
+            let offsets: Vec<_> = waits.iter().map(|wait| (wait.log, wait_for(wait.until))).collect();
+            let delayed = Box::new(DelayedProduce { sender, acks, response, waits });
+            broker.replicas.delay_until_all(cx!(broker, out), offsets.into_iter(), deadline, delayed);
         }
     }
-}
-
-/// Tracks the sequence gap left by a retriable error, and makes the next batch's sequence error retriable too.
-fn track_sequence_gap(
-    broker: &mut Broker,
-    batch: Option<SequenceRange>,
-    mut refused: BatchRejection,
-) -> BatchRejection {
-    let Some(batch) = batch else { return refused };
-    if refused.code == ErrorCode::OutOfOrderSequenceNumber && broker.rejected_sequences.take_if_follows_rejected(batch)
-    {
-        // Every client treats this error as "nothing was written, retry".
-        refused = BatchRejection::new(ErrorCode::NotEnoughReplicas, "the previous batch was rejected; retry both");
-    }
-    if refused.code.is_retriable() {
-        broker.rejected_sequences.record(batch);
-    }
-    refused
 }
 
 /// acks=0 has no response. The only way to signal an error is to close the connection.
@@ -272,18 +215,43 @@ fn finish_without_ack(to: ReplyTo, response: &ProduceResponse<'_>, out: &mut Vec
     }
 }
 
-fn park(
-    broker: &mut Broker,
-    Sender { to, listener, .. }: Sender,
+fn accepted(info: AppendInfo) -> PartitionProduceResponse<'static> {
+    PartitionProduceResponse {
+        // Clients treat this error as a success without an offset.
+        error_code: if info.base_offset.is_some() { 0 } else { ErrorCode::DuplicateSequenceNumber.code() },
+        base_offset: info.base_offset.unwrap_or(-1),
+        log_append_time_ms: info.timestamp,
+        log_start_offset: info.log_start,
+        ..Default::default()
+    }
+}
+
+fn rejected(BatchRejection { code, message, records }: BatchRejection) -> PartitionProduceResponse<'static> {
+    let record = |batch_index| BatchIndexAndErrorMessage {
+        batch_index,
+        batch_index_error_message: Some(record_error(code).into()),
+    };
+    PartitionProduceResponse {
+        error_code: code.code(),
+        base_offset: -1,
+        record_errors: records.into_iter().map(record).collect(),
+        error_message: message.map(Into::into),
+        ..Default::default()
+    }
+}
+
+/// A request whose batches are appended, waiting until they are written or committed.
+struct DelayedProduce {
+    sender: Sender,
     acks: i16,
-    timeout_ms: Millis,
-    mut response: ProduceResponse<'static>,
+    response: ProduceResponse<'static>,
     waits: Vec<Wait>,
-    out: &mut Vec<Effect<'_>>,
-) {
-    let places = waits.clone();
-    let then = move |broker: &mut Broker, parts: Vec<PartitionStatus>, out: &mut Vec<Effect<'_>>| {
-        for (part, Wait { log, place: (t, p), batch, .. }) in parts.into_iter().zip(places) {
+}
+
+impl Delayed<Vec<PartitionStatus>> for DelayedProduce {
+    fn complete(self: Box<Self>, broker: &mut Broker, parts: Vec<PartitionStatus>, out: &mut Vec<Effect<'_>>) {
+        let DelayedProduce { sender: Sender { to, listener, .. }, acks, mut response, waits } = *self;
+        for (part, Wait { log, place: (t, p), batch, .. }) in parts.into_iter().zip(waits) {
             let code = match part {
                 PartitionStatus::Done => continue,
                 // The batch is in the log and may still be committed once the ISR recovers.
@@ -294,46 +262,29 @@ fn park(
                 PartitionStatus::Failed(code) => code,
             };
             let answer = &mut response.responses[t].partition_responses[p];
-            answer.error_code = track_sequence_gap(broker, batch, code.into()).code.code();
+            answer.error_code = broker.replicas.track_sequence_gap(batch, code.into()).code.code();
             answer.base_offset = -1;
             answer.log_append_time_ms = -1;
         }
         add_leader_hints(broker, listener, &mut response);
-        broker.reply(to, &response, out);
-    };
-    let deadline = broker.now.saturating_add(timeout_ms);
-    let token = broker.delay_until_all(vec![PartitionStatus::Open; waits.len()], Some(deadline), Box::new(then));
-    for (index, Wait { log, until, .. }) in waits.into_iter().enumerate() {
-        let Some(hosted) = broker.hosted_mut(log) else { continue };
-        let reached = match hosted.leader() {
-            Ok(leader) if acks == 1 => leader.appended(),
-            Ok(leader) => leader.high_watermark(),
-            Err(_) => continue,
-        };
-        if reached >= until {
-            broker.complete_part(token, index, PartitionStatus::Done, out);
-        } else if acks == 1 {
-            hosted.until_appended.push_back((until, token, index));
-        } else {
-            hosted.until_committed.push_back((until, token, index));
-        }
+        to.send(&response, out);
     }
 }
 
 /// Adds the current leader and its endpoint for partitions that this node no longer leads (KIP-951).
 fn add_leader_hints(broker: &Broker, listener: usize, response: &mut ProduceResponse<'_>) {
-    let mut elsewhere = broker.leader_hints(listener);
+    let mut hints = broker.cache().leader_hints(listener);
     for topic in &mut response.responses {
         let parts = topic.partition_responses.iter_mut();
         for part in parts.filter(|part| part.error_code == ErrorCode::NotLeaderOrFollower.code()) {
-            let by_name = || broker.image.topic(&topic.name).map(|known| known.id);
+            let by_name = || broker.state.image.topic(&topic.name).map(|known| known.id);
             let id = if topic.topic_id.is_zero() { by_name() } else { Some(topic.topic_id) };
-            if let Some((leader_id, leader_epoch)) = id.and_then(|id| elsewhere.leader_of(id, part.index)) {
+            if let Some((leader_id, leader_epoch)) = id.and_then(|id| hints.leader_of(id, part.index)) {
                 part.current_leader = LeaderIdAndEpoch { leader_id, leader_epoch };
             }
         }
     }
-    response.node_endpoints = elsewhere.referenced().map(endpoint).collect();
+    response.node_endpoints = hints.referenced().map(endpoint).collect();
 }
 
 fn endpoint(of: LiveBroker) -> NodeEndpoint<'static> {
@@ -342,135 +293,8 @@ fn endpoint(of: LiveBroker) -> NodeEndpoint<'static> {
 }
 
 fn is_under_min_isr(broker: &Broker, log: LogId) -> bool {
-    let leader = broker.hosted(log).and_then(|hosted| hosted.leader().ok());
+    let leader = broker.replicas.hosted(log).and_then(|hosted| hosted.leader().ok());
     leader.is_some_and(|leader| leader.is_under_min_isr())
-}
-
-/// Validates one partition's batch, assigns its offsets and requests the append.
-fn append<'a>(
-    broker: &mut Broker,
-    now: Millis,
-    log: LogId,
-    acks: i16,
-    records: Option<Records<'a>>,
-    finding: Option<ValidationResult>,
-    out: &mut Vec<Effect<'a>>,
-) -> Result<Outcome, BatchRejection> {
-    let issued = broker.image.next_producer_id();
-    let (earliest, latest) = validate::clocks(broker);
-    let hosted = broker.hosted_mut(log).ok_or(ErrorCode::UnknownTopicOrPartition)?;
-    let settings = hosted.settings.clone();
-    let generation = hosted.generation;
-    if let Some(Records::Bytes(bytes)) = &records {
-        hosted.record_pre_leadership_batch(now, bytes);
-    }
-    let leader = hosted.leader_mut()?;
-    if acks == -1 && leader.is_under_min_isr() {
-        if let Some(Records::Bytes(bytes)) = &records {
-            leader.record_retriable_rejection(now, bytes);
-        }
-        return Err(ErrorCode::NotEnoughReplicas.into());
-    }
-    let Some(Records::Bytes(bytes)) = records else {
-        return Err(BatchRejection::new(ErrorCode::InvalidRecord, "no record batch for this partition"));
-    };
-    let header = batch::check_produced(&bytes)?;
-    if header.is_transactional() {
-        return Err(BatchRejection::new(
-            ErrorCode::InvalidTxnState,
-            "transactions are not supported by this version of kq",
-        ));
-    }
-    if bytes.len() > settings.max_message_bytes as usize {
-        // The producer may split the batch and send the parts after batches that are already in flight.
-        if header.count > 1 {
-            hosted.leader_mut()?.record_retriable_rejection(now, &bytes);
-        }
-        return Err(too_large(bytes.len(), &settings));
-    }
-    let demands = validate::validation_rules(&settings, &header, (earliest, latest));
-    if finding.is_none() && demands.need_codec(&header) {
-        hosted.leader_mut()?.record_retriable_rejection(now, &bytes);
-        return Err(BatchRejection::new(
-            ErrorCode::RequestTimedOut,
-            "too many batches are waiting for decompression; retry the request",
-        ));
-    }
-    let finding = finding.unwrap_or_else(|| demands.validate(&bytes, &mut 0));
-    let (bytes, header) = prepare(latest, &settings, bytes, header, finding)?;
-    // Ids that were never allocated skip the check: Kafka accepts any sequence from an unknown producer.
-    if header.producer_id < issued
-        && let Some(code) = hosted.check_first_batch_order(now, &header)
-    {
-        return Err(code.into());
-    }
-    let leader = hosted.leader_mut()?;
-    let append_time = if settings.timestamp_type == TimestampType::LogAppendTime { latest } else { -1 };
-    let mut error_code = ErrorCode::None;
-    let (base, end, time) = match leader.accept(now, &header)? {
-        Accepted::Duplicate { base, end, timestamp } => (base, end, if append_time == -1 { -1 } else { timestamp }),
-        // Clients treat this error as a success without an offset.
-        Accepted::Past { end } => {
-            error_code = ErrorCode::DuplicateSequenceNumber;
-            (-1, end, -1)
-        }
-        Accepted::Append { base, end, new_epoch } => {
-            let epoch = leader.epoch;
-            if new_epoch {
-                let epochs = leader.epochs().entries().to_vec();
-                out.push(Effect::SaveEpochs { log, generation, epochs });
-            }
-            out.push(Effect::Append { log, generation, base_offset: base, epoch, batch: bytes });
-            (base, end, append_time)
-        }
-    };
-    let response = PartitionProduceResponse {
-        error_code: error_code.code(),
-        base_offset: base,
-        log_append_time_ms: time,
-        log_start_offset: leader.start(),
-        ..Default::default()
-    };
-    Ok(Outcome { response, wait: (acks != 0).then_some((log, end)) })
-}
-
-fn too_large(bytes: usize, settings: &TopicSettings) -> BatchRejection {
-    let text = format!("the batch of {bytes} bytes is larger than max.message.bytes = {}", settings.max_message_bytes);
-    BatchRejection::new(ErrorCode::MessageTooLarge, text)
-}
-
-/// Applies the validation result, and stamps `now` on the batch if the topic uses LogAppendTime.
-fn prepare<'a>(
-    now: Millis,
-    settings: &TopicSettings,
-    mut bytes: Bytes<'a>,
-    mut header: BatchHeader,
-    finding: ValidationResult,
-) -> Result<(Bytes<'a>, BatchHeader), BatchRejection> {
-    match finding {
-        Ok(None) => {}
-        Ok(Some(other)) => (header, bytes) = (BatchHeader::peek(&other)?, other.into()),
-        // Clients retry CORRUPT_MESSAGE, but the checksum was valid, so a retry would send the same bytes.
-        Err(ValidationError::Unreadable(error)) if error.code() == ErrorCode::CorruptMessage => {
-            return Err(BatchRejection::new(ErrorCode::InvalidRecord, error.to_string()));
-        }
-        Err(ValidationError::Unreadable(error)) => return Err(error.into()),
-        Err(ValidationError::TooLarge(bytes)) => return Err(too_large(bytes, settings)),
-        Err(ValidationError::Keyless(records)) => {
-            let refused =
-                BatchRejection::new(ErrorCode::InvalidRecord, "a compacted topic cannot accept records without a key");
-            return Err(BatchRejection { records, ..refused });
-        }
-        Err(ValidationError::Timestamps(records)) => {
-            let message = "One or more records have been rejected due to invalid timestamp";
-            return Err(BatchRejection { records, ..BatchRejection::new(ErrorCode::InvalidTimestamp, message) });
-        }
-    }
-    if settings.timestamp_type == TimestampType::LogAppendTime {
-        batch::stamp_append_time(bytes.to_mut(), now);
-        header.max_timestamp = now;
-    }
-    Ok((bytes, header))
 }
 
 /// The message for each record listed in a rejection.

@@ -2,10 +2,9 @@
 //! and is served on controller listeners only.
 
 use super::peer::frame;
-use crate::broker::{Broker, ReplyTo};
+use crate::broker::{Broker, ReplyTo, cx};
 use crate::event::{Effect, PeerChannel};
 use crate::message;
-use crate::types::Millis;
 use crate::wire::header::RequestHeader;
 use crate::wire::{Bytes, Message, Reader, WireError};
 
@@ -22,7 +21,6 @@ message! {
 /// The frame cannot be decoded.
 pub(super) fn handle_frame(
     broker: &mut Broker,
-    now: Millis,
     to: ReplyTo,
     frame: &[u8],
     out: &mut Vec<Effect<'_>>,
@@ -31,7 +29,7 @@ pub(super) fn handle_frame(
     RequestHeader::decode(&mut reader, true)?;
     let request = QuorumMessageRequest::read(&frame[reader.position()..], 0)?;
     let ReplyTo { conn, slot, .. } = to;
-    match broker.on_quorum_message(now, &request.message, out) {
+    match broker.metadata.on_quorum_message(cx!(broker, out), &request.message) {
         Ok(()) => out.push(Effect::Reply { conn, slot, chunks: Vec::new(), throttle_ms: 0 }),
         Err(e) => out.push(Effect::Close { conn, reason: format!("invalid quorum message: {e}") }),
     }
@@ -40,7 +38,7 @@ pub(super) fn handle_frame(
 
 /// Sends the quorum's outgoing messages. Called after every step.
 pub fn pump(broker: &mut Broker, out: &mut Vec<Effect<'_>>) {
-    for (node, message) in broker.take_quorum_messages() {
+    for (node, message) in broker.metadata.take_quorum_messages() {
         let request = QuorumMessageRequest { message: message.into() };
         out.push(Effect::Send { node, lane: PeerChannel::Quorum, frame: frame(0, 0, &request) });
     }

@@ -34,11 +34,11 @@ message! {
     }
 }
 
-pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, _: SaslAuthenticateRequest<'_>, out: &mut Vec<Effect<'_>>) {
+pub(super) fn handle(_: &mut Broker, cx: Context<'_>, _: SaslAuthenticateRequest<'_>, out: &mut Vec<Effect<'_>>) {
     let response = SaslAuthenticateResponse {
         error_code: ErrorCode::IllegalSaslState.code(),
         error_message: Some("This listener does not use SASL; set security.protocol=PLAINTEXT.".into()),
         ..Default::default()
     };
-    broker.reply(cx.to, &response, out);
+    cx.to.send(&response, out);
 }

@@ -33,7 +33,7 @@ message! {
     }
 }
 
-pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, _: SaslHandshakeRequest<'_>, out: &mut Vec<Effect<'_>>) {
+pub(super) fn handle(_: &mut Broker, cx: Context<'_>, _: SaslHandshakeRequest<'_>, out: &mut Vec<Effect<'_>>) {
     let response = SaslHandshakeResponse { error_code: ErrorCode::IllegalSaslState.code(), mechanisms: Vec::new() };
-    broker.reply(cx.to, &response, out);
+    cx.to.send(&response, out);
 }

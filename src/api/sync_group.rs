@@ -3,7 +3,7 @@
 //! v3 adds static membership (KIP-345), and v5 validates the protocol type and name (KIP-559).
 
 use super::{Api, Context, code_of};
-use crate::broker::{Broker, GroupResult, ReplyTo};
+use crate::broker::{Broker, GroupResult, ReplyTo, cx, respond};
 use crate::error::ErrorCode;
 use crate::event::Effect;
 use crate::group::command::{Identity, Sync};
@@ -52,7 +52,7 @@ message! {
 pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: SyncGroupRequest<'_>, out: &mut Vec<Effect<'_>>) {
     let to = cx.to;
     if request.group_id.is_empty() {
-        return refuse(broker, to, ErrorCode::InvalidGroupId, out);
+        return refuse(to, ErrorCode::InvalidGroupId, out);
     }
     let assignments = request.assignments.into_iter().map(|a| (a.member_id.into_owned(), a.assignment.into_owned()));
     let sync = Sync {
@@ -65,7 +65,7 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: SyncGroupReq
         protocol: request.protocol_name.map(|name| name.into_owned()),
         assignments: assignments.collect(),
     };
-    let then = move |broker: &mut Broker, result: GroupResult, out: &mut Vec<Effect<'_>>| {
+    let then = move |_broker: &Broker, result: GroupResult, out: &mut Vec<Effect<'_>>| {
         let synced = match result {
             Ok(Reply::Sync(synced)) => synced,
             other => {
@@ -74,7 +74,7 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: SyncGroupReq
                     ErrorCode::CoordinatorLoadInProgress => ErrorCode::RebalanceInProgress,
                     code => code,
                 };
-                return refuse(broker, to, code, out);
+                return refuse(to, code, out);
             }
         };
         let response = SyncGroupResponse {
@@ -83,11 +83,11 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: SyncGroupReq
             assignment: synced.assignment.into(),
             ..Default::default()
         };
-        broker.reply(to, &response, out);
+        to.send(&response, out);
     };
-    broker.submit_group_command(&request.group_id, Command::Sync(sync), Box::new(then), out);
+    broker.groups.submit(cx!(broker, out), &mut broker.replicas, &request.group_id, Command::Sync(sync), respond(then));
 }
 
-fn refuse(broker: &Broker, to: ReplyTo, code: ErrorCode, out: &mut Vec<Effect<'_>>) {
-    broker.reply(to, &SyncGroupResponse { error_code: code.code(), ..Default::default() }, out);
+fn refuse(to: ReplyTo, code: ErrorCode, out: &mut Vec<Effect<'_>>) {
+    to.send(&SyncGroupResponse { error_code: code.code(), ..Default::default() }, out);
 }

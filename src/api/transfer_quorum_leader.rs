@@ -3,7 +3,7 @@
 
 use super::add_raft_voter::{error_fields, result_of};
 use super::{Api, Context, ServedBy};
-use crate::broker::{Broker, VoterChange};
+use crate::broker::{Broker, VoterChange, cx, respond};
 use crate::event::Effect;
 use crate::message;
 use crate::meta::Reply;
@@ -45,10 +45,10 @@ pub(super) fn handle(
     out: &mut Vec<Effect<'_>>,
 ) {
     let to = cx.to;
-    let then = move |broker: &mut Broker, reply: Option<Reply>, out: &mut Vec<Effect<'_>>| {
+    let then = move |_: &Broker, reply: Option<Reply>, out: &mut Vec<Effect<'_>>| {
         let late = format!("Node {} did not become the quorum leader in time", request.voter_id);
         let (error_code, error_message) = error_fields(result_of(reply, late));
-        broker.reply(to, &TransferQuorumLeaderResponse { error_code, error_message }, out);
+        to.send(&TransferQuorumLeaderResponse { error_code, error_message }, out);
     };
-    broker.change_voters(cx.now, VoterChange::Transfer(request.voter_id), CHANGE_MS, Box::new(then), out);
+    broker.metadata.change_voters(cx!(broker, out), VoterChange::Transfer(request.voter_id), CHANGE_MS, respond(then));
 }

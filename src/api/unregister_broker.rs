@@ -1,7 +1,7 @@
 //! UnregisterBroker (64), v0. Removes the registration of a decommissioned broker (KIP-500).
 
 use super::{Api, Context, ServedBy};
-use crate::broker::Broker;
+use crate::broker::{Broker, respond};
 use crate::event::Effect;
 use crate::message;
 use crate::meta::{Command, Refusal, Reply};
@@ -41,7 +41,7 @@ pub(super) fn handle(
     out: &mut Vec<Effect<'_>>,
 ) {
     let to = cx.to;
-    let then = move |broker: &mut Broker, reply: Option<Reply>, out: &mut Vec<Effect<'_>>| {
+    let then = move |_: &Broker, reply: Option<Reply>, out: &mut Vec<Effect<'_>>| {
         let response = match reply {
             Some(Reply::Done) => UnregisterBrokerResponse { error_message: None, ..Default::default() },
             other => {
@@ -53,7 +53,7 @@ pub(super) fn handle(
                 }
             }
         };
-        broker.reply(to, &response, out);
+        to.send(&response, out);
     };
-    broker.command(cx.now, Command::UnregisterBroker(request.broker_id), Box::new(then), out);
+    broker.command(Command::UnregisterBroker(request.broker_id), respond(then), out);
 }

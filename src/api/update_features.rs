@@ -3,7 +3,7 @@
 //! v1 adds `validate_only`. From v2 there is a single result for all features.
 
 use super::{Api, Context, ServedBy};
-use crate::broker::{Broker, ReplyTo};
+use crate::broker::{Broker, ReplyTo, respond};
 use crate::error::ErrorCode;
 use crate::event::Effect;
 use crate::message;
@@ -74,10 +74,10 @@ pub(super) fn handle(
     };
     let updates = request.feature_updates.into_iter().map(update).collect();
     let dry_run = if request.validate_only { DryRun::Yes } else { DryRun::No };
-    let then = move |broker: &mut Broker, reply: Option<Reply>, out: &mut Vec<Effect<'_>>| {
-        broker.reply(to, &answer(to, reply), out);
+    let then = move |_: &Broker, reply: Option<Reply>, out: &mut Vec<Effect<'_>>| {
+        to.send(&answer(to, reply), out);
     };
-    broker.command(cx.now, Command::UpdateFeatures { updates, dry_run }, Box::new(then), out);
+    broker.command(Command::UpdateFeatures { updates, dry_run }, respond(then), out);
 }
 
 fn answer(to: ReplyTo, reply: Option<Reply>) -> UpdateFeaturesResponse<'static> {

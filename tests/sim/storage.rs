@@ -19,7 +19,7 @@ use std::sync::Arc;
 pub enum StorageEvent {
     /// A worker takes its next job.
     Run(Worker),
-    Complete(JobResult<MemoryDisk>),
+    Complete(Box<JobResult<MemoryDisk>>),
     Tick,
 }
 
@@ -172,7 +172,7 @@ impl Storage {
         for result in self.finished.drain(..) {
             // All workers post to one mailbox, so results arrive in order.
             self.completed_at = self.completed_at.max(now + chance.below(3));
-            events.push((self.completed_at, StorageEvent::Complete(result)));
+            events.push((self.completed_at, StorageEvent::Complete(Box::new(result))));
         }
         let deadline = self.manager.deadline().map(|at| at - skew_ms);
         if let Some(at) = deadline.filter(|at| self.tick_at.is_none_or(|scheduled| *at < scheduled)) {
@@ -194,7 +194,7 @@ impl Storage {
                 };
                 self.finished.push(job.expect("a job").run());
             }
-            StorageEvent::Complete(result) => self.manager.complete(now, result),
+            StorageEvent::Complete(result) => self.manager.complete(now, *result),
             StorageEvent::Tick => {
                 self.tick_at = None;
                 self.manager.tick(now);

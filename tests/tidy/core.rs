@@ -3,8 +3,8 @@
 use crate::none;
 use crate::tree::root;
 
-/// Crates, or beginnings of their names, that belong to the shells.
-const SHELLS: [&str; 22] = [
+/// Crates, or name prefixes, that only the daemon and the CLI may use.
+const IO_CRATES: [&str; 22] = [
     "async",
     "clap",
     "crossbeam",
@@ -30,21 +30,21 @@ const SHELLS: [&str; 22] = [
 ];
 
 #[test]
-fn the_core_depends_on_no_shell() {
+fn the_core_depends_on_no_io_crate() {
     let text = std::fs::read_to_string(root().join("Cargo.toml")).expect("the manifest");
     let manifest: toml::Table = text.parse().expect("a manifest in TOML");
     let dependencies = manifest["dependencies"].as_table().expect("the core's dependencies");
     let mut wrong = Vec::new();
     for name in dependencies.keys() {
-        let shell = |start: &&str| name == *start || name.starts_with(&format!("{start}-"));
-        if let Some(start) = SHELLS.iter().find(|start| shell(start)) {
-            wrong.push(format!("Cargo.toml: the core depends on {name} ({start} belongs to a shell)"));
+        let matches = |start: &&str| name == *start || name.starts_with(&format!("{start}-"));
+        if let Some(start) = IO_CRATES.iter().find(|start| matches(start)) {
+            wrong.push(format!("Cargo.toml: the core depends on {name} ({start} is for the daemon and the CLI)"));
         }
     }
-    none(&wrong, "let the daemon or the CLI do it, and tell the core what came of it");
+    none(&wrong, "let the daemon or the CLI do it, and pass the result to the core");
 }
 
-/// The rules that keep the core pure are written for its own room, and lifted in the shells alone.
+/// The lints that keep I/O out of the core apply to it alone.
 #[test]
 fn each_member_has_its_own_lints() {
     for (path, must) in

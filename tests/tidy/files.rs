@@ -1,4 +1,4 @@
-//! Files: how long, whether anybody would miss them, and what stands at the top level.
+//! File lengths, undeclared files, and the entries of the top-level directory.
 
 use crate::none;
 use crate::tree::{files, root, rust};
@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 
 const LINES_MAX: usize = 600;
 
-/// What the user finds at the top, and what tools force.
+/// The entries that the top-level directory may have.
 const TOP_LEVEL: [&str; 14] = [
     "CHANGELOG.md",
     "Cargo.lock",
@@ -33,30 +33,30 @@ fn no_file_is_too_long() {
             wrong.push(format!("{}: {lines} lines, at most {LINES_MAX}", file.path));
         }
     }
-    none(&wrong, "cut the file where its subject changes");
+    none(&wrong, "split the file where its subject changes");
 }
 
 #[test]
-fn every_rust_file_opens_with_its_promise() {
+fn every_rust_file_opens_with_a_doc_comment() {
     let wrong: Vec<String> = rust()
         .iter()
         .filter(|file| !file.text.trim_start_matches("#!").starts_with("//!"))
         .map(|file| format!("{}: does not begin with //!", file.path))
         .collect();
-    none(&wrong, "say in the first line what the file promises");
+    none(&wrong, "say in the first line what the file is for");
 }
 
 #[test]
-fn there_is_no_drawer_for_odds_and_ends() {
-    const DRAWERS: [&str; 3] = ["util.rs", "utils.rs", "misc.rs"];
-    let in_drawer = |path: &str| DRAWERS.iter().any(|name| path.rsplit('/').next() == Some(name));
-    let wrong: Vec<String> = rust().iter().map(|file| file.path.clone()).filter(|path| in_drawer(path)).collect();
+fn no_file_has_a_generic_name() {
+    const GENERIC: [&str; 3] = ["util.rs", "utils.rs", "misc.rs"];
+    let is_generic = |path: &str| GENERIC.iter().any(|name| path.rsplit('/').next() == Some(name));
+    let wrong: Vec<String> = rust().iter().map(|file| file.path.clone()).filter(|path| is_generic(path)).collect();
     none(&wrong, "name the file after what is in it");
 }
 
 /// Cargo reads roots itself; every other file must be declared by the module above it.
 #[test]
-fn every_rust_file_is_part_of_something() {
+fn every_rust_file_is_declared() {
     let all = rust();
     let text_of = |path: &str| all.iter().find(|file| file.path == path).map(|file| file.text.as_str());
     let manifests: String = files().iter().filter(|f| f.path.ends_with("Cargo.toml")).map(|f| f.text.clone()).collect();
@@ -82,14 +82,14 @@ fn every_rust_file_is_part_of_something() {
         let line = format!("mod {module};");
         let declares = |text: &str| text.lines().any(|l| l.trim_start_matches("pub ").ends_with(&line));
         if !parents.iter().filter_map(|parent| text_of(parent)).any(declares) {
-            wrong.push(format!("{path}: nobody declares it with `{line}`"));
+            wrong.push(format!("{path}: no module declares it with `{line}`"));
         }
     }
     none(&wrong, "declare the file in the module above it, or delete it");
 }
 
 #[test]
-fn the_top_level_is_the_users() {
+fn the_top_level_has_only_known_entries() {
     let mut wrong = Vec::new();
     let known: BTreeSet<&str> = TOP_LEVEL.into_iter().collect();
     for entry in std::fs::read_dir(root()).expect("the root") {
@@ -98,7 +98,7 @@ fn the_top_level_is_the_users() {
             wrong.push(name);
         }
     }
-    none(&wrong, "put it into one of the folders that are there");
+    none(&wrong, "put it into an existing directory");
 }
 
 #[test]

@@ -1,14 +1,15 @@
-//! The shape of the house, checked: floors, sizes, forgotten files, marks that must not stay, what the core depends on.
+//! Checks of the repository's structure: layers, broker components, file sizes, leftovers and the core's dependencies.
 
 #![allow(clippy::disallowed_methods, reason = "it reads the repository's files")]
 
+mod components;
 mod core;
 mod files;
-mod floors;
+mod layers;
 mod text;
 mod tree;
 
-/// Fails with one line for each thing that is wrong.
+/// Fails with one line for each violation.
 fn none(wrong: &[String], what_next: &str) {
     assert!(wrong.is_empty(), "\n  {}\n  what next: {what_next}\n", wrong.join("\n  "));
 }

@@ -1,9 +1,9 @@
-//! What must not stay in a text: notes to oneself, switched-off tests, paths of one machine.
+//! Text that must not be committed: reminders, disabled tests and machine-specific paths.
 
 use crate::none;
 use crate::tree::{files, root};
 
-/// In two parts each, so that this file does not find itself.
+/// Split in two, so that this file does not match itself.
 const MARKS: [(&str, &str); 11] = [
     ("TO", "DO"),
     ("FIX", "ME"),
@@ -48,7 +48,7 @@ fn nothing_is_left_for_later() {
     none(&find(&marks), "do it now, or open an issue");
 }
 
-/// A path that exists only where somebody wrote the code: a home, or the folder of this very checkout.
+/// Home directories and the path of this checkout.
 #[test]
 fn no_path_of_one_machine() {
     let mut marks = vec![["/ho", "me/"].concat(), ["/Us", "ers/"].concat()];

@@ -1,4 +1,4 @@
-//! The files of the repository, without what is built or fetched.
+//! The files of the repository, without build output and caches.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -7,20 +7,19 @@ const SKIPPED: [&str; 4] = ["target", ".git", ".cache", "__pycache__"];
 
 /// One text file.
 pub struct File {
-    /// From the root, with `/`.
+    /// Relative to the root, with `/` as separator.
     pub path: String,
-    /// What it says.
     pub text: String,
 }
 
 impl File {
-    /// The end of the name: `rs`, `toml`; empty when there is none.
+    /// The extension, or an empty string.
     pub fn ending(&self) -> &str {
         let name = self.path.rsplit('/').next().unwrap_or_default();
         name.rsplit_once('.').map_or("", |(_, ending)| ending)
     }
 
-    /// True for files that people write line by line: code, scripts, documents.
+    /// Whether this is hand-written code, a script or a document.
     pub fn is_source(&self) -> bool {
         matches!(self.ending(), "rs" | "py" | "java" | "sh" | "md") || self.path == "tests/run"
     }
@@ -65,7 +64,7 @@ fn collect(folder: &Path, found: &mut Vec<PathBuf>) {
     }
 }
 
-/// Rust without comments and without what stands in quotes, line by line: enough to look for names in.
+/// Rust source without line comments and strings, for finding identifiers.
 pub fn code(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     for line in text.lines() {

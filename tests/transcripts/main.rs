@@ -134,8 +134,8 @@ fn who_sent_deleted_records_is_written_down_before_they_go() {
             producers t-0 as of 2
             trim t-0 below 1
             > trimmed t end=1
-            reply 3: begins at 1, ok
             producers t-0 as of 2
+            reply 3: begins at 1, ok
             > produce t pid=7 seq=0
             reply 4: t-0 at 0
         "#]],
@@ -159,7 +159,7 @@ fn a_failed_append_voids_what_was_given_out_after_it() {
             > produce t acks=1
             append t-0 at 1
             > append-failed t
-            Error: append to t-0 failed: no luck; opening the log anew
+            Error: append to t-0 failed: no luck; reopening the log
             open t-0 anew
             reply 2: t-0 KAFKA_STORAGE_ERROR (56)
             reply 1: t-0 KAFKA_STORAGE_ERROR (56)
@@ -304,8 +304,8 @@ fn a_deleted_topic_fails_who_waits_for_it() {
             > delete t
             append __cluster_metadata-0 at 8
             sync __cluster_metadata-0
-            reply 1: t-0 UNKNOWN_TOPIC_OR_PARTITION (3)
             delete t-0
+            reply 1: t-0 UNKNOWN_TOPIC_OR_PARTITION (3)
             reply 2: deleted, ok
             > appended t
         "#]],
@@ -417,7 +417,7 @@ fn a_full_disk_refuses_a_change_and_takes_the_next_one() {
             > metadata-full
             > create u
             append __cluster_metadata-0 at 8
-            Error: append to the metadata log failed: no space; opening it anew
+            Error: append to the metadata log failed: no space; reopening the log
             open __cluster_metadata-0 anew
             reply 1: u KAFKA_STORAGE_ERROR (56)
             > create v

@@ -1,11 +1,13 @@
-//! Handles follower fetches, which always use a session. `broker::feeds` holds the session state.
+//! Handles follower fetches, which always use a session. `broker::fetch` holds the session state.
 
 use super::{EpochEndOffset, FetchRequest, FetchResponse, FetchableTopicResponse, PartitionData};
 use crate::api::Context;
-use crate::broker::{Broker, FetchPosition, FollowerFetchRequest, PendingFetch, diverging_epoch, is_prefix_of_leader};
+use crate::broker::WakeReason;
+use crate::broker::{
+    Broker, Delayed, FetchPosition, FollowerFetchRequest, PendingFetch, cx, diverging_epoch, is_prefix_of_leader,
+};
 use crate::error::ErrorCode;
 use crate::event::{Effect, QueryResult, Read, StorageQuery};
-use crate::purgatory::WakeReason;
 use crate::replica::Leader;
 use crate::types::{LogId, NodeId, Offset};
 use crate::wire::Records;
@@ -28,7 +30,7 @@ pub(super) fn handle(
     request: &FetchRequest<'_>,
     out: &mut Vec<Effect<'_>>,
 ) {
-    let asks = request.topics.iter().flat_map(|topic| {
+    let positions = request.topics.iter().flat_map(|topic| {
         topic.partitions.iter().map(|part| FetchPosition {
             topic: topic.topic_id,
             partition: part.partition,
@@ -45,12 +47,19 @@ pub(super) fn handle(
         node,
         broker_epoch,
         session: (request.session_id, request.session_epoch),
-        positions: asks.collect(),
+        positions: positions.collect(),
         deadline: cx.now.saturating_add(i64::from(request.max_wait_ms.max(0))),
         min_bytes: request.min_bytes.max(0) as u64,
         max_bytes: request.max_bytes.max(0) as u32,
     };
-    if let Some(wanted) = broker.admit_follower_fetch(wanted, out) {
+    admit(broker, wanted, out);
+}
+
+/// Serves a node's requests in order. If its previous one is still waiting, that one is answered first.
+fn admit(broker: &mut Broker, wanted: FollowerFetchRequest, out: &mut Vec<Effect<'_>>) {
+    broker.fetch.followers.expire_waiting(cx!(broker, out), wanted.node);
+    broker.route(out);
+    if let Some(wanted) = broker.fetch.followers.admit(wanted) {
         serve(broker, wanted, out);
     }
 }
@@ -59,44 +68,50 @@ pub(super) fn handle(
 fn serve(broker: &mut Broker, wanted: FollowerFetchRequest, out: &mut Vec<Effect<'_>>) {
     let (id, number) = wanted.session;
     let session = match number {
-        0 => Ok(broker.follower_sessions.begin(&wanted)),
-        1.. if broker.follower_sessions.advance(&wanted) => Ok(id),
-        1.. if broker.follower_sessions.session(wanted.node) == Some(id) => Err(ErrorCode::InvalidFetchSessionEpoch),
+        0 => Ok(broker.fetch.followers.begin(&wanted)),
+        1.. if broker.fetch.followers.advance(&wanted) => Ok(id),
+        1.. if broker.fetch.followers.session(wanted.node) == Some(id) => Err(ErrorCode::InvalidFetchSessionEpoch),
         _ => Err(ErrorCode::FetchSessionIdNotFound),
     };
     let session = match session {
         Ok(session) => session,
         Err(code) => {
             let response = FetchResponse { error_code: code.code(), ..Default::default() };
-            return broker.reply(wanted.to, &response, out);
+            return wanted.to.send(&response, out);
         }
     };
-    let mut run = FollowerFetch { request: wanted, session, parts: Vec::new(), refused: Vec::new() };
-    for ask in std::mem::take(&mut run.request.positions) {
-        match leader_for(broker, run.request.node, &ask) {
+    let mut fetch = DelayedFollowerFetch { request: wanted, session, parts: Vec::new(), refused: Vec::new() };
+    for position in std::mem::take(&mut fetch.request.positions) {
+        match leader_for(broker, fetch.request.node, &position) {
             Ok(leader) => {
-                let (log, holds) = (leader.log, is_prefix_of_leader(leader, &ask));
-                broker.follower_sessions.set_position(run.request.node, log, ask);
-                if holds {
+                let (log, is_prefix) = (leader.log, is_prefix_of_leader(leader, &position));
+                broker.fetch.followers.set_position(fetch.request.node, log, position);
+                if is_prefix {
                     // Only a previous incarnation of the node is rejected here, and sending it data is harmless.
-                    let has = (ask.start, ask.offset);
-                    let _ = broker.record_follower_fetch(log, run.request.node, run.request.broker_epoch, has, out);
+                    let has = (position.start, position.offset);
+                    let _ = broker.replicas.record_follower_fetch(
+                        cx!(broker, out),
+                        log,
+                        fetch.request.node,
+                        fetch.request.broker_epoch,
+                        has,
+                    );
                 }
             }
             Err(code) => {
                 // The follower no longer waits for its earlier fetch, which may be from another epoch.
-                if let Ok(log) = broker.log_of(ask.topic, ask.partition) {
-                    broker.follower_sessions.complete(run.request.node, log);
+                if let Ok(log) = broker.cache().log_of(position.topic, position.partition) {
+                    broker.fetch.followers.complete(fetch.request.node, log);
                 }
-                run.refused.push((ask, code));
+                fetch.refused.push((position, code));
             }
         }
     }
-    try_complete(broker, run, out);
+    try_complete(broker, fetch, out);
 }
 
 /// The state of a follower fetch that is being served.
-struct FollowerFetch {
+struct DelayedFollowerFetch {
     request: FollowerFetchRequest,
     session: i32,
     parts: Vec<PartitionResult>,
@@ -115,10 +130,11 @@ struct PartitionResult {
 }
 
 /// The local leader for a follower's fetch. Both must be in the same leader epoch.
-fn leader_for<'b>(broker: &'b Broker, node: NodeId, ask: &FetchPosition) -> Result<&'b Leader, ErrorCode> {
-    broker.image.topic_by_id(ask.topic).ok_or(ErrorCode::UnknownTopicId)?;
-    let leader = broker.leader_at(broker.log_of(ask.topic, ask.partition)?, ask.epoch)?;
-    match ask.epoch {
+fn leader_for<'b>(broker: &'b Broker, node: NodeId, position: &FetchPosition) -> Result<&'b Leader, ErrorCode> {
+    broker.state.image.topic_by_id(position.topic).ok_or(ErrorCode::UnknownTopicId)?;
+    let leader =
+        broker.replicas.leader_at(broker.cache().log_of(position.topic, position.partition)?, position.epoch)?;
+    match position.epoch {
         ..0 => Err(ErrorCode::UnknownLeaderEpoch),
         _ if !leader.has_replica(node) => Err(ErrorCode::NotLeaderOrFollower),
         _ => Ok(leader),
@@ -126,55 +142,65 @@ fn leader_for<'b>(broker: &'b Broker, node: NodeId, ask: &FetchPosition) -> Resu
 }
 
 /// Checks every pending fetch that may have changed, then reads the available records or delays the request.
-fn try_complete(broker: &mut Broker, mut run: FollowerFetch, out: &mut Vec<Effect<'_>>) {
-    let node = run.request.node;
-    if broker.follower_sessions.session(node) != Some(run.session) {
+fn try_complete(broker: &mut Broker, mut fetch: DelayedFollowerFetch, out: &mut Vec<Effect<'_>>) {
+    let node = fetch.request.node;
+    if broker.fetch.followers.session(node) != Some(fetch.session) {
         return; // the connection closed, or the follower started a new session
     }
     let mut reads: Vec<Read> = Vec::new();
     let mut places: Vec<usize> = Vec::new();
-    for (log, open) in broker.follower_sessions.take_due(node) {
+    for (log, open) in broker.fetch.followers.take_due(node) {
         let (data, read) = check(broker, node, &open.position);
-        let (may_at, at_once) = broker.follower_quota(log, node);
+        let (allowed_at, quota_bytes) = broker.replicas.follower_quota(cx!(broker, out), log, node);
         let more = read.is_some();
-        if may_at > broker.now && more {
+        if allowed_at > broker.state.now && more {
             // Throttled: respond when the quota allows more, so that the follower fetches again.
-            run.request.deadline = run.request.deadline.min(may_at);
+            fetch.request.deadline = fetch.request.deadline.min(allowed_at);
         } else if let Some(read) = read {
             reads.push(Read {
                 at_least_one: reads.is_empty(),
                 skip_empty: false,
-                max_bytes: read.max_bytes.min(run.request.max_bytes).min(at_once),
+                max_bytes: read.max_bytes.min(fetch.request.max_bytes).min(quota_bytes),
                 ..read
             });
-            places.push(run.parts.len());
+            places.push(fetch.parts.len());
         }
-        let generation = broker.hosted(log).map_or(0, |hosted| hosted.generation);
-        run.parts.push(PartitionResult { log, generation, pending: open, data, more });
+        let generation = broker.replicas.hosted(log).map_or(0, |hosted| hosted.generation);
+        fetch.parts.push(PartitionResult { log, generation, pending: open, data, more });
     }
     if reads.is_empty() {
-        return respond_or_delay(broker, run, out);
+        return respond_or_delay(broker, fetch, out);
     }
-    broker.mark_follower_fetch_busy(node);
-    let max_bytes = run.request.max_bytes;
-    let then = move |broker: &mut Broker, answer: QueryResult, out: &mut Vec<Effect<'_>>| {
+    broker.fetch.followers.mark_follower_fetch_busy(node);
+    let max_bytes = fetch.request.max_bytes;
+    broker.query_storage(StorageQuery::Locate { reads, max_bytes }, Box::new(LocatingFetch { fetch, places }), out);
+}
+
+/// A fetch that waits for storage to locate the records of the partitions at `places`.
+struct LocatingFetch {
+    fetch: DelayedFollowerFetch,
+    places: Vec<usize>,
+}
+
+impl Delayed<QueryResult> for LocatingFetch {
+    fn complete(self: Box<Self>, broker: &mut Broker, answer: QueryResult, out: &mut Vec<Effect<'_>>) {
+        let LocatingFetch { mut fetch, places } = *self;
         if let QueryResult::Located(found) = answer {
-            fill(broker, &mut run, &places, found);
+            fill(broker, &mut fetch, &places, found);
         }
-        respond_or_delay(broker, run, out);
-    };
-    broker.query_storage(StorageQuery::Locate { reads, max_bytes }, Box::new(then), out);
+        respond_or_delay(broker, fetch, out);
+    }
 }
 
 type Located = Vec<Result<Option<crate::types::FileRange>, crate::event::StorageError>>;
 
-fn fill(broker: &Broker, run: &mut FollowerFetch, places: &[usize], found: Located) {
-    let (mut total, max) = (0u64, u64::from(run.request.max_bytes));
+fn fill(broker: &Broker, fetch: &mut DelayedFollowerFetch, places: &[usize], found: Located) {
+    let (mut total, max) = (0u64, u64::from(fetch.request.max_bytes));
     for (place, found) in places.iter().zip(found) {
-        let part = &mut run.parts[*place];
+        let part = &mut fetch.parts[*place];
         match found {
             // File ranges must not be read from a log that has since been truncated, reopened or deleted.
-            _ if broker.hosted(part.log).is_none_or(|hosted| hosted.generation != part.generation) => {
+            _ if broker.replicas.hosted(part.log).is_none_or(|hosted| hosted.generation != part.generation) => {
                 part.data.error_code = ErrorCode::NotLeaderOrFollower.code();
             }
             // The first batch is always returned. Later ranges that do not fit wait for the next fetch.
@@ -188,38 +214,41 @@ fn fill(broker: &Broker, run: &mut FollowerFetch, places: &[usize], found: Locat
     }
 }
 
-fn check(broker: &Broker, node: NodeId, ask: &FetchPosition) -> (PartitionData<'static>, Option<Read>) {
-    let mut data = error_partition(ask, ErrorCode::None);
-    let leader = match leader_for(broker, node, ask) {
+fn check(broker: &Broker, node: NodeId, position: &FetchPosition) -> (PartitionData<'static>, Option<Read>) {
+    let mut data = error_partition(position, ErrorCode::None);
+    let leader = match leader_for(broker, node, position) {
         Ok(leader) => leader,
-        Err(code) => return (error_partition(ask, code), None),
+        Err(code) => return (error_partition(position, code), None),
     };
     (data.high_watermark, data.log_start_offset) = (leader.high_watermark(), leader.start());
     data.last_stable_offset = data.high_watermark;
-    if let Some((epoch, end_offset)) = diverging_epoch(leader, ask) {
+    if let Some((epoch, end_offset)) = diverging_epoch(leader, position) {
         data.diverging_epoch = EpochEndOffset { epoch, end_offset };
         return (data, None);
     }
     let upto = leader.appended();
-    if ask.offset < leader.start() || ask.offset > upto {
+    if position.offset < leader.start() || position.offset > upto {
         // The log start offset tells the follower where to restart.
-        data = PartitionData { log_start_offset: leader.start(), ..error_partition(ask, ErrorCode::OffsetOutOfRange) };
+        data = PartitionData {
+            log_start_offset: leader.start(),
+            ..error_partition(position, ErrorCode::OffsetOutOfRange)
+        };
         return (data, None);
     }
     let read = Read {
         log: leader.log,
-        offset: ask.offset,
+        offset: position.offset,
         upto,
-        max_bytes: ask.max_bytes,
+        max_bytes: position.max_bytes,
         at_least_one: false,
         skip_empty: false,
     };
-    (data, (ask.offset < upto).then_some(read))
+    (data, (position.offset < upto).then_some(read))
 }
 
-fn error_partition(ask: &FetchPosition, code: ErrorCode) -> PartitionData<'static> {
+fn error_partition(position: &FetchPosition, code: ErrorCode) -> PartitionData<'static> {
     PartitionData {
-        partition_index: ask.partition,
+        partition_index: position.partition,
         error_code: code.code(),
         high_watermark: -1,
         aborted_transactions: None,
@@ -229,77 +258,79 @@ fn error_partition(ask: &FetchPosition, code: ErrorCode) -> PartitionData<'stati
 }
 
 /// Responds if there is enough data, an error or a timeout. Otherwise delays the request.
-fn respond_or_delay(broker: &mut Broker, run: FollowerFetch, out: &mut Vec<Effect<'_>>) {
-    let node = run.request.node;
-    if broker.follower_sessions.session(node) != Some(run.session) {
+fn respond_or_delay(broker: &mut Broker, fetch: DelayedFollowerFetch, out: &mut Vec<Effect<'_>>) {
+    let node = fetch.request.node;
+    if broker.fetch.followers.session(node) != Some(fetch.session) {
         return;
     }
-    let bytes: u64 = run.parts.iter().map(|part| super::bytes_of(&part.data)).sum();
-    let odd =
-        !run.refused.is_empty() || run.parts.iter().any(|p| completes_fetch(&p.data) && super::bytes_of(&p.data) == 0);
-    if bytes >= run.request.min_bytes.max(1) || odd || broker.now >= run.request.deadline {
-        answer(broker, run, out);
+    let bytes: u64 = fetch.parts.iter().map(|part| super::bytes_of(&part.data)).sum();
+    let has_error = !fetch.refused.is_empty()
+        || fetch.parts.iter().any(|p| completes_fetch(&p.data) && super::bytes_of(&p.data) == 0);
+    if bytes >= fetch.request.min_bytes.max(1) || has_error || broker.state.now >= fetch.request.deadline {
+        answer(broker, fetch, out);
     } else {
-        wait(broker, run);
+        wait(broker, fetch, out);
     }
-    if let Some(next) = broker.next_follower_fetch(node) {
+    if let Some(next) = broker.fetch.followers.next_follower_fetch(node) {
         // This request was queued while the previous one was being served.
-        if let Some(next) = broker.admit_follower_fetch(next, out) {
-            serve(broker, next, out);
-        }
+        admit(broker, next, out);
     }
 }
 
-fn wait(broker: &mut Broker, mut run: FollowerFetch) {
-    let node = run.request.node;
-    for part in run.parts.drain(..) {
+fn wait(broker: &mut Broker, mut fetch: DelayedFollowerFetch, out: &mut Vec<Effect<'_>>) {
+    let node = fetch.request.node;
+    for part in fetch.parts.drain(..) {
         if part.more || part.pending.position.known_offsets != known_offsets(&part.data) {
-            broker.follower_sessions.mark_due(node, part.log);
+            broker.fetch.followers.mark_due(node, part.log);
         }
     }
-    let deadline = run.request.deadline;
-    let then = move |broker: &mut Broker, woken: WakeReason, out: &mut Vec<Effect<'_>>| {
-        if woken == WakeReason::Late {
-            run.request.deadline = run.request.deadline.min(broker.now);
+    let deadline = fetch.request.deadline;
+    broker.fetch.followers.delay_follower_fetch(cx!(broker, out), node, deadline, Box::new(fetch));
+}
+
+impl Delayed<WakeReason> for DelayedFollowerFetch {
+    fn complete(self: Box<Self>, broker: &mut Broker, reason: WakeReason, out: &mut Vec<Effect<'_>>) {
+        let mut fetch = *self;
+        if reason == WakeReason::Late {
+            fetch.request.deadline = fetch.request.deadline.min(broker.state.now);
         }
-        try_complete(broker, run, out);
-    };
-    broker.delay_follower_fetch(node, deadline, Box::new(then));
+        try_complete(broker, fetch, out);
+    }
 }
 
 fn known_offsets(data: &PartitionData<'_>) -> (Offset, Offset) {
     (data.high_watermark, data.log_start_offset)
 }
 
-fn answer(broker: &mut Broker, run: FollowerFetch, out: &mut Vec<Effect<'_>>) {
-    let mut response = FetchResponse { session_id: run.session, ..Default::default() };
-    let node = run.request.node;
-    for (ask, code) in run.refused {
-        add(&mut response, &ask, error_partition(&ask, code));
+fn answer(broker: &mut Broker, fetch: DelayedFollowerFetch, out: &mut Vec<Effect<'_>>) {
+    let mut response = FetchResponse { session_id: fetch.session, ..Default::default() };
+    let node = fetch.request.node;
+    for (position, code) in fetch.refused {
+        add(&mut response, &position, error_partition(&position, code));
     }
-    for PartitionResult { log, pending: open, data, more, .. } in run.parts {
+    for PartitionResult { log, pending: open, data, more, .. } in fetch.parts {
         if completes_fetch(&data) {
-            broker.record_bytes_sent(log, node, super::bytes_of(&data));
-            broker.follower_sessions.complete(node, log);
+            broker.replicas.record_bytes_sent(cx!(broker, out), log, node, super::bytes_of(&data));
+            broker.fetch.followers.complete(node, log);
             add(&mut response, &open.position, data);
             continue;
         }
         if more {
-            broker.follower_sessions.mark_due(node, log);
+            broker.fetch.followers.mark_due(node, log);
         }
         if open.position.known_offsets != known_offsets(&data) {
-            broker.follower_sessions.set_known_offsets(node, log, known_offsets(&data));
+            broker.fetch.followers.set_known_offsets(node, log, known_offsets(&data));
             add(&mut response, &open.position, data);
         }
     }
-    broker.reply(run.request.to, &response, out);
+    fetch.request.to.send(&response, out);
 }
 
-fn add(response: &mut FetchResponse<'static>, ask: &FetchPosition, data: PartitionData<'static>) {
+fn add(response: &mut FetchResponse<'static>, position: &FetchPosition, data: PartitionData<'static>) {
     match response.responses.last_mut() {
-        Some(last) if last.topic_id == ask.topic => last.partitions.push(data),
+        Some(last) if last.topic_id == position.topic => last.partitions.push(data),
         _ => response.responses.push(FetchableTopicResponse {
-            topic_id: ask.topic,
+            topic_id: position.topic,
             partitions: vec![data],
             ..Default::default()
         }),

@@ -7,7 +7,7 @@ use crate::api::assign_replicas_to_dirs::{self as assign, AssignReplicasToDirs};
 use crate::api::broker_heartbeat::{BrokerHeartbeat, BrokerHeartbeatRequest, LogEnd};
 use crate::api::broker_registration::{self as registration, BrokerRegistration, BrokerRegistrationRequest};
 use crate::api::create_topics::{self, CreateTopics, CreateTopicsRequest};
-use crate::broker::{Broker, RequestBody, ResponseMatch};
+use crate::broker::{Broker, RequestBody, ResponseMatch, cx};
 use crate::error::ErrorCode;
 use crate::event::{Effect, PeerChannel};
 use crate::meta::{
@@ -30,44 +30,36 @@ enum DecodedReply {
     NotController,
 }
 
-pub(super) fn pump(broker: &mut Broker, now: Millis, out: &mut Vec<Effect<'_>>) {
-    while let Some((node, frame)) = next(broker, now) {
+pub(super) fn pump(broker: &mut Broker, out: &mut Vec<Effect<'_>>) {
+    while let Some((node, pending)) =
+        broker.cluster.channel.next_controller_request(cx!(broker, out), &broker.cluster.peers)
+    {
+        let frame = match &pending.body {
+            RequestBody::Forwarded(frame) => frame.bytes.clone(),
+            RequestBody::Command(command) => encode(command, &broker.state.cluster_id, pending.correlation_id),
+        };
         out.push(Effect::Send { node, lane: PeerChannel::Control, frame });
     }
 }
 
-fn next(broker: &mut Broker, now: Millis) -> Option<(NodeId, Vec<u8>)> {
-    // Moved out temporarily to avoid a clone, since this runs after every step.
-    let cluster_id = std::mem::take(&mut broker.cluster_id);
-    let next = broker.next_controller_request(now).map(|(node, errand)| {
-        let frame = match &errand.body {
-            RequestBody::Relay(frame) => frame.bytes.clone(),
-            RequestBody::Command(command) => encode(command, &cluster_id, errand.correlation_id),
-        };
-        (node, frame)
-    });
-    broker.cluster_id = cluster_id;
-    next
-}
-
 pub(super) fn reply(broker: &mut Broker, now: Millis, node: NodeId, bytes: &[u8], out: &mut Vec<Effect<'_>>) {
-    let errand = match broker.match_controller_response(now, node) {
-        ResponseMatch::Errand(errand) => errand,
+    let pending = match broker.cluster.channel.match_controller_response(now, node) {
+        ResponseMatch::Request(pending) => pending,
         ResponseMatch::Late => return,
-        ResponseMatch::Nobody => {
-            return broker.on_invalid_response(now, node, PeerChannel::Control, "no request is in flight", out);
+        ResponseMatch::Unsolicited => {
+            return broker.on_invalid_response(node, PeerChannel::Control, "no request is in flight", out);
         }
     };
     // A response with only a correlation id means that the node is not the controller.
     if bytes.len() == size_of::<i32>() {
-        return broker.retry_controller_request(now, errand);
+        return broker.cluster.channel.retry_controller_request(now, pending);
     }
-    let said = match &errand.body {
-        RequestBody::Relay(frame) => {
+    let decoded = match &pending.body {
+        RequestBody::Forwarded(frame) => {
             // The client's correlation id: bytes 4 to 8 of the request, and the first four of the response.
             if bytes.first_chunk::<4>().map(<[u8; 4]>::as_slice) == frame.bytes.get(4..8) {
                 let (conn, slot) = (frame.conn, frame.slot);
-                if broker.complete_forwarded_request(&errand) {
+                if broker.cluster.channel.complete_forwarded_request(cx!(broker, out), &pending) {
                     let chunks = vec![Chunk::Bytes(bytes.to_vec())];
                     out.push(Effect::Reply { conn, slot, chunks, throttle_ms: 0 });
                 }
@@ -75,14 +67,16 @@ pub(super) fn reply(broker: &mut Broker, now: Millis, node: NodeId, bytes: &[u8]
             }
             Err("the correlation id does not match the forwarded request".to_owned())
         }
-        RequestBody::Command(command) => decode(command, errand.correlation_id, bytes),
+        RequestBody::Command(command) => decode(command, pending.correlation_id, bytes),
     };
-    match said {
-        Ok(DecodedReply::Reply(reply)) => broker.complete_controller_request(errand, reply, out),
-        Ok(DecodedReply::NotController) => broker.retry_controller_request(now, errand),
+    match decoded {
+        Ok(DecodedReply::Reply(reply)) => {
+            broker.cluster.channel.complete_controller_request(cx!(broker, out), pending, reply)
+        }
+        Ok(DecodedReply::NotController) => broker.cluster.channel.retry_controller_request(now, pending),
         Err(why) => {
-            broker.on_invalid_response(now, node, PeerChannel::Control, &why, out);
-            broker.retry_controller_request(now, errand);
+            broker.on_invalid_response(node, PeerChannel::Control, &why, out);
+            broker.cluster.channel.retry_controller_request(now, pending);
         }
     }
 }
@@ -202,33 +196,37 @@ fn new_topic(topic: &NewTopic) -> create_topics::CreatableTopic<'_> {
 fn decode(command: &Command, number: i32, bytes: &[u8]) -> Result<DecodedReply, String> {
     match command {
         Command::RegisterBroker(_) => {
-            let said = response::<BrokerRegistration>(number, bytes)?;
-            Ok(reply_or_error(said.error_code, "BrokerRegistration", || Reply::Registered { epoch: said.broker_epoch }))
+            let decoded = response::<BrokerRegistration>(number, bytes)?;
+            Ok(reply_or_error(decoded.error_code, "BrokerRegistration", || Reply::Registered {
+                epoch: decoded.broker_epoch,
+            }))
         }
         Command::Heartbeat(_) => {
-            let said = response::<BrokerHeartbeat>(number, bytes)?;
-            Ok(reply_or_error(said.error_code, "BrokerHeartbeat", || Reply::Heartbeat {
-                caught_up: said.is_caught_up,
-                fenced: said.is_fenced,
-                should_shutdown: said.should_shut_down,
+            let decoded = response::<BrokerHeartbeat>(number, bytes)?;
+            Ok(reply_or_error(decoded.error_code, "BrokerHeartbeat", || Reply::Heartbeat {
+                caught_up: decoded.is_caught_up,
+                fenced: decoded.is_fenced,
+                should_shutdown: decoded.should_shut_down,
             }))
         }
         Command::AlterPartition { parts, .. } => {
-            let said = response::<AlterPartition>(number, bytes)?;
-            Ok(reply_or_error(said.error_code, "AlterPartition", || Reply::Altered(altered(parts, said.topics))))
+            let decoded = response::<AlterPartition>(number, bytes)?;
+            Ok(reply_or_error(decoded.error_code, "AlterPartition", || Reply::Altered(altered(parts, decoded.topics))))
         }
         Command::AssignDirectories { replicas, .. } => {
-            let said = response::<AssignReplicasToDirs>(number, bytes)?;
-            Ok(reply_or_error(said.error_code, "AssignReplicasToDirs", || {
-                Reply::Assigned(assign::results(replicas, said))
+            let decoded = response::<AssignReplicasToDirs>(number, bytes)?;
+            Ok(reply_or_error(decoded.error_code, "AssignReplicasToDirs", || {
+                Reply::Assigned(assign::results(replicas, decoded))
             }))
         }
         Command::AllocateProducerIds { .. } => {
-            let said = response::<AllocateProducerIds>(number, bytes)?;
-            if said.error_code == 0 && i64::from(said.producer_id_len) < PRODUCER_ID_BLOCK {
-                return Err(format!("the producer id block has only {} ids", said.producer_id_len));
+            let decoded = response::<AllocateProducerIds>(number, bytes)?;
+            if decoded.error_code == 0 && i64::from(decoded.producer_id_len) < PRODUCER_ID_BLOCK {
+                return Err(format!("the producer id block has only {} ids", decoded.producer_id_len));
             }
-            Ok(reply_or_error(said.error_code, "AllocateProducerIds", || Reply::ProducerIds(said.producer_id_start)))
+            Ok(reply_or_error(decoded.error_code, "AllocateProducerIds", || {
+                Reply::ProducerIds(decoded.producer_id_start)
+            }))
         }
         Command::CreateTopics { .. } => created(response::<CreateTopics>(number, bytes)?),
         other => unreachable!("brokers never send {other:?} to the controller"),
@@ -266,9 +264,9 @@ fn altered(parts: &[IsrChange], topics: Vec<alter::TopicResult>) -> Vec<Result<P
     parts.iter().map(one).map(|result| result.unwrap_or(Err(ErrorCode::UnknownServerError))).collect()
 }
 
-fn created(said: create_topics::CreateTopicsResponse<'_>) -> Result<DecodedReply, String> {
-    let mut results = Vec::with_capacity(said.topics.len());
-    for topic in said.topics {
+fn created(decoded: create_topics::CreateTopicsResponse<'_>) -> Result<DecodedReply, String> {
+    let mut results = Vec::with_capacity(decoded.topics.len());
+    for topic in decoded.topics {
         let result = match ErrorCode::from_code(topic.error_code) {
             ErrorCode::None => Ok(Created {
                 id: topic.topic_id,

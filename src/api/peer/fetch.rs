@@ -5,7 +5,7 @@ use super::{request, response};
 use crate::api::fetch::{
     Fetch, FetchPartition, FetchRequest, FetchTopic, PartitionData, ReplicaState, completes_fetch,
 };
-use crate::broker::{Broker, FetchPart, ResponseFreshness, SentFetch, State};
+use crate::broker::{Broker, FetchPart, ResponseFreshness, SentFetch, State, cx};
 use crate::error::ErrorCode;
 use crate::event::{Effect, PeerChannel};
 use crate::replica::FetchPartitionResponse;
@@ -14,17 +14,18 @@ use crate::wire::Records;
 use std::borrow::Cow;
 use std::sync::Arc;
 
-pub(super) fn pump(broker: &mut Broker, now: Millis, out: &mut Vec<Effect<'_>>) {
-    while let Some((node, frame)) = next(broker, now) {
+pub(super) fn pump(broker: &mut Broker, out: &mut Vec<Effect<'_>>) {
+    while let Some((node, frame)) = next(broker, out) {
         out.push(Effect::Send { node, lane: PeerChannel::Fetch, frame });
     }
 }
 
-fn next(broker: &mut Broker, now: Millis) -> Option<(NodeId, Vec<u8>)> {
-    let settings = Arc::clone(&broker.settings);
+fn next(broker: &mut Broker, out: &mut Vec<Effect<'_>>) -> Option<(NodeId, Vec<u8>)> {
+    let settings = Arc::clone(&broker.state.settings);
     let settings = &settings.cluster.replica;
-    let replica_state = ReplicaState { replica_id: broker.node, replica_epoch: broker.broker_epoch() };
-    let (node, sent, parts) = broker.next_fetch(now)?;
+    let replica_state = ReplicaState { replica_id: broker.state.node, replica_epoch: broker.status().broker_epoch };
+    let (node, sent, parts) =
+        broker.fetch.fetcher.next_fetch(cx!(broker, out), &broker.replicas, &broker.cluster.peers)?;
     // The first response carries the session id, so it must not wait for data.
     let begins = sent.session.0 == 0;
     let body = FetchRequest {
@@ -64,11 +65,11 @@ fn by_topic(parts: &[FetchPart]) -> Vec<FetchTopic<'static>> {
 }
 
 pub(super) fn reply<'a>(broker: &mut Broker, now: Millis, node: NodeId, bytes: &'a [u8], out: &mut Vec<Effect<'a>>) {
-    let Some(sent) = broker.take_sent_fetch(now, node) else {
-        return broker.on_invalid_response(now, node, PeerChannel::Fetch, "no request is in flight", out);
+    let Some(sent) = broker.fetch.fetcher.take_sent_fetch(now, node) else {
+        return broker.on_invalid_response(node, PeerChannel::Fetch, "no request is in flight", out);
     };
     if let Err(why) = handle_response(broker, now, node, &sent, bytes, out) {
-        broker.on_invalid_response(now, node, PeerChannel::Fetch, &why, out);
+        broker.on_invalid_response(node, PeerChannel::Fetch, &why, out);
     }
 }
 
@@ -80,19 +81,19 @@ fn handle_response<'a>(
     bytes: &'a [u8],
     out: &mut Vec<Effect<'a>>,
 ) -> Result<(), String> {
-    let said = response::<Fetch>(sent.correlation_id, bytes)?;
-    if said.error_code != 0 {
-        let code = ErrorCode::from_code(said.error_code);
-        broker.on_fetch_error(now, node, code, out);
+    let fetched = response::<Fetch>(sent.correlation_id, bytes)?;
+    if fetched.error_code != 0 {
+        let code = ErrorCode::from_code(fetched.error_code);
+        broker.fetch.fetcher.on_fetch_error(cx!(broker, out), node, code);
         return Ok(());
     }
-    broker.set_fetch_session_id(node, sent, said.session_id);
-    for topic in said.responses {
+    broker.fetch.fetcher.set_fetch_session_id(node, sent, fetched.session_id);
+    for topic in fetched.responses {
         for data in topic.partitions {
             let key = (topic.topic_id, data.partition_index);
-            match broker.match_fetch_response(node, sent, key) {
-                Some(ResponseFreshness::Holds(part)) => handle_partition(broker, now, node, &part, data, out),
-                Some(ResponseFreshness::Anew) => {}
+            match broker.fetch.fetcher.match_fetch_response(node, sent, key) {
+                Some(ResponseFreshness::Current(part)) => handle_partition(broker, now, node, &part, data, out),
+                Some(ResponseFreshness::Stale) => {}
                 None => return Err(format!("partition {} of {} was not requested", key.1, key.0)),
             }
         }
@@ -115,7 +116,7 @@ fn handle_partition<'a>(
     };
     let error = ErrorCode::from_code(data.error_code);
     let diverging = &data.diverging_epoch;
-    let heard = FetchPartitionResponse {
+    let partition = FetchPartitionResponse {
         error,
         high_watermark: data.high_watermark,
         start: data.log_start_offset,
@@ -124,12 +125,12 @@ fn handle_partition<'a>(
         batches,
     };
     // A log that is being reopened or must flush first ignores the response, so it has to fetch again.
-    let hears = broker.hosted(part.log).is_some_and(|hosted| match &hosted.state {
+    let is_accepted = broker.replicas.hosted(part.log).is_some_and(|hosted| match &hosted.state {
         State::Following(follower) => follower.position(now).is_some(),
         _ => false,
     });
-    broker.apply_fetch_response(now, part.log, part.position, heard, out);
-    if ends || !hears {
-        broker.reschedule_fetch(now, node, part, ends);
+    broker.replicas.apply_fetch_response(cx!(broker, out), part.log, part.position, partition);
+    if ends || !is_accepted {
+        broker.fetch.fetcher.reschedule_fetch(now, &broker.replicas, node, part, ends);
     }
 }

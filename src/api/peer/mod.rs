@@ -8,7 +8,7 @@ mod fetch;
 
 use super::{Api, observe_quorum, quorum_message};
 use crate::broker::Broker;
-use crate::event::{DisconnectReason, Effect, PeerChannel};
+use crate::event::{Effect, PeerChannel};
 use crate::types::{Millis, NodeId};
 use crate::wire::header::{RequestHeader, decode_response};
 use crate::wire::{Message, Reader, Writer};
@@ -17,14 +17,14 @@ use crate::wire::{Message, Reader, Writer};
 const CLIENT_ID: &str = "kqd";
 
 /// Sends the requests that are due. Called after every step.
-pub fn pump(broker: &mut Broker, now: Millis, out: &mut Vec<Effect<'_>>) {
-    if !broker.settings.cluster.is_cluster() {
+pub fn pump(broker: &mut Broker, _now: Millis, out: &mut Vec<Effect<'_>>) {
+    if !broker.state.settings.cluster.is_cluster() {
         return;
     }
     quorum_message::pump(broker, out);
     observe_quorum::pump(broker, out);
-    control::pump(broker, now, out);
-    fetch::pump(broker, now, out);
+    control::pump(broker, out);
+    fetch::pump(broker, out);
 }
 
 /// Handles the next response on a channel.
@@ -32,40 +32,15 @@ pub fn reply<'a>(
     broker: &mut Broker,
     now: Millis,
     node: NodeId,
-    lane: PeerChannel,
+    channel: PeerChannel,
     bytes: &'a [u8],
     out: &mut Vec<Effect<'a>>,
 ) {
-    match lane {
-        PeerChannel::Quorum => broker.on_invalid_response(now, node, lane, "no request is in flight", out),
-        PeerChannel::Observe => observe_quorum::reply(broker, now, node, bytes, out),
+    match channel {
+        PeerChannel::Quorum => broker.on_invalid_response(node, channel, "no request is in flight", out),
+        PeerChannel::Observe => observe_quorum::reply(broker, node, bytes, out),
         PeerChannel::Control => control::reply(broker, now, node, bytes, out),
         PeerChannel::Fetch => fetch::reply(broker, now, node, bytes, out),
-    }
-}
-
-/// Handles a channel failure. Its in-flight requests get no response.
-pub fn lost(
-    broker: &mut Broker,
-    now: Millis,
-    node: NodeId,
-    (lane, loss): (PeerChannel, DisconnectReason),
-    out: &mut Vec<Effect<'_>>,
-) {
-    broker.switch_voter_address(now, node, lane);
-    match lane {
-        PeerChannel::Quorum => {
-            broker.on_quorum_disconnect(now, node, loss, out);
-            broker.report_broker_disconnect(now, node, loss, out);
-        }
-        PeerChannel::Observe => broker.on_observer_disconnect(node, loss),
-        PeerChannel::Control => {
-            if loss == DisconnectReason::Broken {
-                broker.count_forwarding_failure(node, out);
-            }
-            broker.on_control_disconnect(now, node);
-        }
-        PeerChannel::Fetch => broker.on_fetch_disconnect(now, node),
     }
 }
 

@@ -32,7 +32,7 @@ fn a_broker_finds_the_quorum() {
     assert_eq!((settings.cluster.controller_address, settings.groups.offsets_topic_replication_factor), (None, 3));
     let settings = broker(&format!("node.id=7\n{SERVERS}=kq1:9093,kq2:9093")).expect("valid");
     assert_eq!(settings.cluster.bootstrap_servers, [("kq1".to_owned(), 9093), ("kq2".to_owned(), 9093)]);
-    assert_eq!(settings.cluster.founders(7), []);
+    assert_eq!(settings.cluster.founders(7), [0; 0]);
     let why = |more: &str| broker(more).expect_err(more);
     assert!(why("node.id=7").contains("needs the addresses of the controllers"));
     assert!(why(&format!("node.id=2\n{VOTERS}")).contains("which is among the voters"));

@@ -304,19 +304,19 @@ fn the_controller_hears_of_brokers_that_go() {
     let mut world = started(3);
     world.nodes[0].ensemble.watch_brokers([1, 2, 3].into_iter());
     world.settle();
-    assert_eq!(world.nodes[0].ensemble.take_gone(), []);
+    assert_eq!(world.nodes[0].ensemble.take_gone(), [0; 0]);
     for _ in 0..2 {
         world.expire(1);
         world.settle();
         assert_eq!(world.nodes[0].ensemble.take_gone(), [2]);
         world.connect(1);
         world.settle();
-        assert_eq!(world.nodes[0].ensemble.take_gone(), []);
+        assert_eq!(world.nodes[0].ensemble.take_gone(), [0; 0]);
     }
     world.nodes[1].ensemble.watch_brokers([1, 3].into_iter());
     world.expire(2);
     world.settle();
-    assert_eq!(world.nodes[1].ensemble.take_gone(), [], "only the controller watches brokers");
+    assert_eq!(world.nodes[1].ensemble.take_gone(), [0; 0], "only the controller watches brokers");
 }
 
 #[test]

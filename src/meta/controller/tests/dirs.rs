@@ -29,7 +29,7 @@ fn a_failed_directory_loses_its_partitions_and_no_others() {
             > beat 1 failed=12
             broker 1 has directories [11]
             t-1: leader 2, isr [2]
-            Warn: broker 1 lost log directories: 1; replicas that are out of service there: 1
+            Warn: broker 1 reported log directory failures (directories: 1, offline replicas: 1)
             > beat 1 failed=12
             > show t-0
               t-0 leader 1 in 0/1, replicas [1, 2], isr [1, 2]
@@ -62,12 +62,12 @@ fn the_last_in_sync_waits_for_its_directory() {
             > beat 1 failed=12
             broker 1 has directories [11]
             t-0: leader -1
-            Warn: broker 1 lost log directories: 1; replicas that are out of service there: 1
+            Warn: broker 1 reported log directory failures (directories: 1, offline replicas: 1)
             > show t-0
               t-0 leader -1 in 1/2, replicas [1], isr [1]
             > wait 9000
             broker 1 is fenced
-            Warn: broker 1 is fenced: it was silent for 9000 ms
+            Warn: broker 1 is fenced: no heartbeat for 9000 ms
             > register 1 dir=11
             broker 1 under epoch 2
             > beat 1
@@ -76,7 +76,7 @@ fn the_last_in_sync_waits_for_its_directory() {
               t-0 leader -1 in 1/2, replicas [1], isr [1]
             > wait 9000
             broker 1 is fenced
-            Warn: broker 1 is fenced: it was silent for 9000 ms
+            Warn: broker 1 is fenced: no heartbeat for 9000 ms
             > register 1 dir=11,12
             broker 1 under epoch 3
             > beat 1
@@ -153,7 +153,7 @@ fn a_replica_assigned_to_an_offline_directory_leaves_the_isr() {
             t-0: leader 1, replicas [1, 2], isr [1, 2]
             > beat 1 failed=12
             broker 1 has directories [11]
-            Warn: broker 1 lost log directories: 1; replicas that are out of service there: 0
+            Warn: broker 1 reported log directory failures (directories: 1, offline replicas: 0)
             > place t-0 on=1 dir=12
             t-0: leader 2, in [12, 21], isr [2]
             > show t-0
@@ -188,14 +188,14 @@ fn an_empty_replica_does_not_lead_before_one_that_has_something() {
             > wait 5000
             broker 2 is fenced
             t-0: isr [1]
-            Warn: broker 2 is fenced: it was silent for 10000 ms
+            Warn: broker 2 is fenced: no heartbeat for 10000 ms
             > beat 1
             > show t-0
               t-0 leader 1 in 0/1, replicas [1, 2], isr [1]
             > wait 9000
             broker 1 is fenced
             t-0: leader -1
-            Warn: broker 1 is fenced: it was silent for 9000 ms
+            Warn: broker 1 is fenced: no heartbeat for 9000 ms
             > register 1 dir=13
             broker 1 under epoch 3
             t-0: isr [], last known [1]
@@ -211,7 +211,7 @@ fn an_empty_replica_does_not_lead_before_one_that_has_something() {
             = LEADER_NOT_AVAILABLE
             > elect unclean t-0
             t-0: leader 2, isr [2], last known [], recovering
-            Error: unclean election: broker 2 leads t-0 though it may lack acknowledged records; those that it lacks are lost
+            Error: unclean election: broker 2 is the new leader of t-0; any acknowledged records that it does not have are lost
             = t-0 ok
             > place t-0 on=1 dir=13
             t-0: in [13, 21]
@@ -246,7 +246,7 @@ fn a_damaged_replica_leads_only_after_an_explicit_unclean_election() {
             > gone 2
             > wait 500
             broker 2 is fenced
-            Warn: broker 2 is fenced: its connection broke and it made no other one
+            Warn: broker 2 is fenced: it disconnected and did not reconnect
             > place t-0 on=1 dir=lost
             t-0: leader -1, in [0, 12]
             > show t-0
@@ -255,7 +255,7 @@ fn a_damaged_replica_leads_only_after_an_explicit_unclean_election() {
             = LEADER_NOT_AVAILABLE
             > elect unclean t-0
             t-0: leader 1, elr [], recovering
-            Error: unclean election: broker 1 leads t-0 though it may lack acknowledged records; those that it lacks are lost
+            Error: unclean election: broker 1 is the new leader of t-0; any acknowledged records that it does not have are lost
             = t-0 ok
             > show t-0
               t-0 leader 1 in 2/3, replicas [1, 2], isr [1], recovering

@@ -117,7 +117,7 @@ fn a_move_leaves_enough_in_sync() {
             v-0: isr [1, 4], elr []
             = isr [1, 4] in 0/3
             > move v-0 back
-            = v-0 INVALID_REPLICA_ASSIGNMENT: Unable to revert partition assignment for v:0 because too few of the replicas that stay have every acknowledged record; min.insync.replicas asks for 2. Bring back the others first, or name other replicas.
+            = v-0 INVALID_REPLICA_ASSIGNMENT: Unable to revert partition assignment for v:0 because too few of the remaining replicas have every acknowledged record; min.insync.replicas requires 2. Bring the other replicas back in sync first, or choose different replicas.
             > show v-0
               v-0 leader 1 in 0/3, replicas [1, 4, 5, 2, 3], isr [1, 4]
             > propose v-0 1,2,4
@@ -150,7 +150,7 @@ fn a_move_waits_for_another_whole_copy_when_the_one_that_leaves_is_down() {
             > wait 500
             broker 3 is fenced
             t-0: isr [1], elr [3]
-            Warn: broker 3 is fenced: its connection broke and it made no other one
+            Warn: broker 3 is fenced: it disconnected and did not reconnect
             > show t-0
               t-0 leader 1 in 0/3, replicas [1, 2, 3], isr [1], elr [3]
             > propose t-0 1,2
@@ -184,17 +184,17 @@ fn a_move_is_not_called_off_where_only_a_newcomer_has_everything() {
             > wait 500
             broker 2 is fenced
             t-0: isr [1, 4]
-            Warn: broker 2 is fenced: its connection broke and it made no other one
+            Warn: broker 2 is fenced: it disconnected and did not reconnect
             > gone 4
             > wait 500
             broker 4 is fenced
             t-0: isr [1], elr [4]
-            Warn: broker 4 is fenced: its connection broke and it made no other one
+            Warn: broker 4 is fenced: it disconnected and did not reconnect
             > gone 1
             > wait 500
             broker 1 is fenced
             t-0: leader -1
-            Warn: broker 1 is fenced: its connection broke and it made no other one
+            Warn: broker 1 is fenced: it disconnected and did not reconnect
             > register 2
             broker 2 under epoch 5
             > register 1
@@ -203,7 +203,7 @@ fn a_move_is_not_called_off_where_only_a_newcomer_has_everything() {
             > show t-0
               t-0 leader -1 in 1/6, replicas [3, 4, 1, 2], isr [], elr [4], last known [1]
             > move t-0 back
-            = t-0 INVALID_REPLICA_ASSIGNMENT: Unable to revert partition assignment for t:0 because too few of the replicas that stay have every acknowledged record; min.insync.replicas asks for 2. Bring back the others first, or name other replicas.
+            = t-0 INVALID_REPLICA_ASSIGNMENT: Unable to revert partition assignment for t:0 because too few of the remaining replicas have every acknowledged record; min.insync.replicas requires 2. Bring the other replicas back in sync first, or choose different replicas.
             > beat 1
             broker 1 is unfenced
             > register 4 clean
@@ -326,10 +326,10 @@ fn an_unclean_election_prefers_an_original_replica() {
             > wait 500
             broker 1 is fenced
             t-0: leader -1
-            Warn: broker 1 is fenced: its connection broke and it made no other one
+            Warn: broker 1 is fenced: it disconnected and did not reconnect
             > elect unclean t-0
             t-0: leader 2, isr [2], recovering
-            Error: unclean election: broker 2 leads t-0 though it may lack acknowledged records; those that it lacks are lost
+            Error: unclean election: broker 2 is the new leader of t-0; any acknowledged records that it does not have are lost
             = t-0 ok
         "#]],
     );
@@ -347,10 +347,10 @@ fn an_unclean_election_prefers_an_original_replica() {
             > wait 500
             broker 1 is fenced
             t-0: leader -1
-            Warn: broker 1 is fenced: its connection broke and it made no other one
+            Warn: broker 1 is fenced: it disconnected and did not reconnect
             > elect unclean t-0
             t-0: leader 2, isr [2], replicas [2], adding [], removing [], recovering
-            Error: unclean election: broker 2 leads t-0 though it may lack acknowledged records; those that it lacks are lost
+            Error: unclean election: broker 2 is the new leader of t-0; any acknowledged records that it does not have are lost
             = t-0 ok
         "#]],
     );

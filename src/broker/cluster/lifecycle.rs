@@ -1,0 +1,448 @@
+//! The broker lifecycle: registration, heartbeats and controlled shutdown.
+//!
+//! At startup the node reads the metadata log, opens the logs it lists, and registers to get a broker epoch. Once it
+//! has replayed its own registration and all logs are open, a heartbeat asks to be unfenced. When that is committed,
+//! the broker accepts clients. It then stays ready: a node that loses the quorum keeps serving the partitions it leads.
+
+use crate::broker::context::StartupState;
+use crate::broker::context::{Cx, Event};
+use crate::broker::continuation::ControllerCall;
+use crate::broker::{MetadataLog, ReplicaManager};
+use crate::error::ErrorCode;
+use crate::event::{Effect, Level};
+use crate::meta::controller::cordon::log_dir_features;
+use crate::meta::feature::SUPPORTED;
+use crate::meta::{BrokerImage, Command, Heartbeat, Registration, Reply, static_config_features};
+use crate::types::{Millis, NodeId};
+use std::collections::BTreeSet;
+
+/// Maximum duration of a controlled shutdown, in milliseconds. After that the node stops anyway.
+const SHUTDOWN_TIMEOUT_MS: i64 = 5_000;
+/// Maximum wait for one response during shutdown, in milliseconds. None arrives if most of the cluster is down.
+const SHUTDOWN_RESPONSE_TIMEOUT_MS: i64 = 1_500;
+/// Time allowed for another node to take over quorum leadership at shutdown, in milliseconds.
+const QUORUM_TRANSFER_TIMEOUT_MS: i64 = 500;
+/// Heartbeat interval while waiting to be unfenced or to shut down, in milliseconds.
+const FAST_HEARTBEAT_MS: i64 = 20;
+/// Delay before a rejected registration is retried, in milliseconds.
+const REGISTER_RETRY_MS: i64 = 500;
+/// Interval between log messages while startup is waiting, in milliseconds.
+const STARTUP_LOG_INTERVAL_MS: i64 = 10_000;
+
+/// This broker's registration and heartbeat state.
+#[derive(Debug)]
+pub struct BrokerLifecycle {
+    start: StartupState,
+    /// The broker epoch; -1 before registration.
+    epoch: i64,
+    /// The previous broker epoch, if all its data is known to be on disk; otherwise -1.
+    previous_epoch: i64,
+    /// A registration or heartbeat is in flight.
+    request_in_flight: bool,
+    /// When the next one is due.
+    due: Millis,
+    /// A heartbeat that asks to be unfenced has been scheduled.
+    unfence_requested: bool,
+    /// The controller responds but metadata updates have stopped, so the broker asks to be fenced.
+    metadata_stalled: bool,
+    shutdown: ShutdownState,
+    /// When to log the next startup message; 0 before the wait begins.
+    log_at: Millis,
+    /// Send the next heartbeat immediately, for example because a stopping broker waits for all others to learn the new
+    /// leaders.
+    expedite: bool,
+    /// The controller last contacted. A new controller needs a heartbeat promptly.
+    controller: Option<NodeId>,
+    /// Voters that have become unreachable since shutdown began.
+    lost_voters: BTreeSet<NodeId>,
+}
+
+/// The components that the lifecycle reports on.
+#[derive(Clone, Copy)]
+pub struct NodeView<'a> {
+    pub replicas: &'a ReplicaManager,
+    pub metadata: &'a MetadataLog,
+}
+
+impl NodeView<'_> {
+    /// Whether all logs found at startup, including the metadata log, had been closed cleanly.
+    fn stopped_cleanly(self) -> bool {
+        self.replicas.stopped_cleanly() && self.metadata.stopped_cleanly()
+    }
+}
+
+/// Progress of a controlled shutdown.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum ShutdownState {
+    /// No shutdown was requested.
+    Running,
+    /// Partition leaderships are being moved.
+    MovingLeaders {
+        /// The overall deadline.
+        until: Millis,
+        /// The deadline for the controller's next response.
+        silent_at: Millis,
+    },
+    /// Quorum leadership is being transferred.
+    TransferringQuorum { until: Millis },
+    /// All movable leaderships have moved, or the wait has timed out.
+    Done,
+}
+
+impl BrokerLifecycle {
+    /// The state of an unregistered broker.
+    pub fn new() -> BrokerLifecycle {
+        BrokerLifecycle {
+            start: StartupState::Metadata,
+            epoch: -1,
+            previous_epoch: -1,
+            request_in_flight: false,
+            due: 0,
+            unfence_requested: false,
+            metadata_stalled: false,
+            shutdown: ShutdownState::Running,
+            log_at: 0,
+            expedite: false,
+            controller: None,
+
+            lost_voters: BTreeSet::new(),
+        }
+    }
+}
+
+impl BrokerLifecycle {
+    pub fn startup_state(&self) -> StartupState {
+        self.start
+    }
+
+    /// The metadata is loaded, and the partition logs are being opened.
+    pub fn begin_opening_logs(&mut self) {
+        self.start = StartupState::Logs;
+    }
+
+    /// This broker's epoch; -1 before registration.
+    pub fn broker_epoch(&self) -> i64 {
+        self.epoch
+    }
+
+    /// Whether controlled shutdown has completed or timed out.
+    pub fn is_shutdown_complete(&self) -> bool {
+        self.shutdown == ShutdownState::Done
+    }
+
+    /// Starts registration, once all logs listed in the metadata are open.
+    pub fn begin_registration(&mut self, cx: &mut Cx<'_, '_>, node: NodeView<'_>) {
+        let known = cx.image.broker(cx.node).map_or(-1, |broker| broker.epoch);
+        self.previous_epoch = if node.stopped_cleanly() { known } else { -1 };
+        self.due = cx.now;
+        self.start = StartupState::Joining;
+        if !cx.settings.cluster.roles.broker {
+            // A controller-only node does not register and is never fenced.
+            self.start = StartupState::Ready;
+        }
+        self.poll_lifecycle(cx, node);
+    }
+
+    /// Starts shutdown. In a cluster, leaderships are moved to other brokers first.
+    pub fn begin_shutdown(&mut self, cx: &mut Cx<'_, '_>, node: NodeView<'_>) {
+        let cluster = &cx.settings.cluster;
+        let waits = cluster.is_cluster() && cluster.controlled_shutdown_enable && self.start == StartupState::Ready;
+        if !waits || self.epoch < 0 {
+            return self.finish_shutdown(cx, node);
+        }
+        let (until, silent_at) =
+            (cx.now.saturating_add(SHUTDOWN_TIMEOUT_MS), cx.now.saturating_add(SHUTDOWN_RESPONSE_TIMEOUT_MS));
+        self.shutdown = ShutdownState::MovingLeaders { until, silent_at };
+        self.due = cx.now;
+    }
+
+    /// Records an unreachable voter during shutdown. When the whole cluster stops at once, the last nodes have no
+    /// quorum to move their leaderships, so they do not wait.
+    pub fn voter_lost(&mut self, cx: &mut Cx<'_, '_>, node: NodeView<'_>, voter: NodeId) {
+        if !matches!(self.shutdown, ShutdownState::MovingLeaders { .. } | ShutdownState::TransferringQuorum { .. }) {
+            return;
+        }
+        self.lost_voters.insert(voter);
+        let voters = node.metadata.quorum_status().map_or_else(Vec::new, |status| status.voters);
+        let reachable = voters.iter().filter(|voter| !self.lost_voters.contains(&voter.node)).count();
+        if reachable <= voters.len() / 2 {
+            let message =
+                "a majority of the quorum is unreachable; shutting down without moving partition leadership".to_owned();
+            cx.log(Level::Info, message);
+            self.shutdown = ShutdownState::Done;
+            cx.emit(Event::ShutDown);
+        }
+    }
+
+    /// Expedites the next heartbeat if another broker is in controlled shutdown.
+    pub fn check_stopping_brokers(&mut self, cx: &Cx<'_, '_>) {
+        if cx.image.brokers().any(|broker| broker.shutting_down && !broker.fenced && broker.id != cx.node) {
+            self.expedite_heartbeat(cx.now);
+        }
+    }
+
+    /// Makes the next heartbeat due immediately.
+    pub fn expedite_heartbeat(&mut self, now: Millis) {
+        self.expedite = true;
+        self.due = self.due.min(now);
+    }
+
+    pub fn deadline(&self, is_broker: bool) -> Option<Millis> {
+        let until = match self.shutdown {
+            ShutdownState::Done => return None,
+            ShutdownState::TransferringQuorum { until } => return Some(until),
+            ShutdownState::MovingLeaders { until, silent_at } => Some(until.min(silent_at)),
+            ShutdownState::Running => None,
+        };
+        let due = (!self.request_in_flight && is_broker).then_some(self.due);
+        let note = (self.start == StartupState::Joining).then_some(self.log_at);
+        match self.start {
+            StartupState::Joining | StartupState::Ready => [until, due, note].into_iter().flatten().min(),
+            _ => None,
+        }
+    }
+
+    /// Runs after every step: advances startup and shutdown, and sends a registration or heartbeat if one is due.
+    pub fn poll_lifecycle(&mut self, cx: &mut Cx<'_, '_>, node: NodeView<'_>) {
+        if let ShutdownState::TransferringQuorum { until } = self.shutdown {
+            if until <= cx.now || cx.status.controller != Some(cx.node) {
+                self.shutdown = ShutdownState::Done;
+                cx.emit(Event::ShutDown);
+            }
+            return;
+        }
+        let is_broker = cx.settings.cluster.roles.broker;
+        if !is_broker
+            || !matches!(self.start, StartupState::Joining | StartupState::Ready)
+            || self.is_shutdown_complete()
+        {
+            return;
+        }
+        let controller = cx.status.controller;
+        if controller.is_some() && controller != self.controller {
+            self.controller = controller;
+            if self.epoch >= 0 {
+                self.expedite_heartbeat(cx.now);
+            }
+        }
+        if self.start == StartupState::Joining {
+            self.check_unfenced(cx, node);
+        }
+        if let ShutdownState::MovingLeaders { until, silent_at } = self.shutdown
+            && until.min(silent_at) <= cx.now
+        {
+            let message = match until <= cx.now {
+                true => format!("controlled shutdown did not complete within {SHUTDOWN_TIMEOUT_MS} ms"),
+                false => "no controller responded to the controlled shutdown request".to_owned(),
+            };
+            let message = format!("{message}; stopping anyway");
+            cx.log(Level::Warn, message);
+            return self.finish_shutdown(cx, node);
+        }
+        if !self.request_in_flight && self.due <= cx.now {
+            match self.epoch {
+                ..0 => self.register(cx, node),
+                _ => self.send_heartbeat(cx, node),
+            }
+        }
+    }
+
+    /// This process's registration with its current broker epoch, once replayed.
+    fn own_registration<'s>(&self, cx: &Cx<'s, '_>) -> Option<&'s BrokerImage> {
+        cx.image.broker(cx.node).filter(|known| known.epoch == self.epoch && known.incarnation == cx.state.incarnation)
+    }
+
+    /// Whether the broker may be unfenced: metadata is replayed up to its registration, and all logs are open.
+    fn may_serve(&self, cx: &Cx<'_, '_>, node: NodeView<'_>) -> bool {
+        self.own_registration(cx).is_some() && !node.replicas.is_opening_logs()
+    }
+
+    fn begin_to_serve(&mut self, cx: &mut Cx<'_, '_>) {
+        self.start = StartupState::Ready;
+        cx.emit(Event::Ready);
+    }
+
+    fn check_unfenced(&mut self, cx: &mut Cx<'_, '_>, node: NodeView<'_>) {
+        if self.own_registration(cx).is_some_and(|known| !known.fenced) && self.may_serve(cx, node) {
+            return self.begin_to_serve(cx);
+        }
+        if !self.unfence_requested && self.may_serve(cx, node) {
+            self.unfence_requested = true;
+            self.due = cx.now;
+        }
+        if self.log_at <= cx.now {
+            if self.log_at > 0 {
+                let uses_zookeeper = cx.settings.cluster.zookeeper.is_some();
+                let message = match (cx.status.controller, self.epoch) {
+                    (None, _) if uses_zookeeper => {
+                        "waiting for a controller: none is elected in ZooKeeper, or ZooKeeper is not responding"
+                            .to_owned()
+                    }
+                    (None, _) => "waiting for the quorum: no controller is elected or reachable (hint: is a \
+                         majority of controller.quorum.voters running?)"
+                        .to_owned(),
+                    (Some(id), ..0) => format!("waiting for the controller, node {id}, to register this broker"),
+                    (Some(id), epoch) => {
+                        format!(
+                            "registered with epoch {epoch}; waiting for the controller, node {id}, to unfence this \
+                             broker"
+                        )
+                    }
+                };
+                cx.log(Level::Info, message);
+            }
+            self.log_at = cx.now.saturating_add(STARTUP_LOG_INTERVAL_MS);
+        }
+    }
+
+    fn register(&mut self, cx: &mut Cx<'_, '_>, node: NodeView<'_>) {
+        let names = cx.settings.listeners.iter().map(|listener| listener.name.clone());
+        let features = SUPPORTED.iter().map(|known| (known.name.to_owned(), known.min, known.max));
+        let registration = Registration {
+            id: cx.node,
+            incarnation: cx.state.incarnation,
+            endpoints: names.zip(&cx.state.endpoints).map(|(name, at)| (name, at.host.clone(), at.port)).collect(),
+            rack: cx.settings.rack.clone(),
+            previous_epoch: self.previous_epoch,
+            log_dirs: node.replicas.dirs().online(),
+            features: features
+                .chain(static_config_features(&cx.state.file_settings))
+                .chain(log_dir_features(&cx.state.file_settings))
+                .collect(),
+        };
+        self.request_in_flight = true;
+        let deadline = cx.now.saturating_add(cx.settings.cluster.broker_session_timeout_ms.max(1));
+        cx.ask_controller_until(deadline, Command::RegisterBroker(registration), ControllerCall::Registration);
+    }
+
+    pub fn on_registration_response(&mut self, cx: &mut Cx<'_, '_>, node: NodeView<'_>, reply: Option<Reply>) {
+        let interval_ms = cx.settings.cluster.broker_heartbeat_interval_ms.max(1);
+
+        self.request_in_flight = false;
+        match reply {
+            Some(Reply::Registered { epoch }) => {
+                self.epoch = epoch;
+                self.unfence_requested = false;
+                // A running broker sends a heartbeat immediately. A starting one does so once it has replayed the
+                // registration.
+                self.due = if self.start == StartupState::Ready { cx.now } else { cx.now.saturating_add(interval_ms) };
+            }
+            Some(Reply::Refused(refusal)) => {
+                self.due = cx.now.saturating_add(REGISTER_RETRY_MS);
+                let message = format!("the controller rejected this broker's registration: {}", refusal.message);
+                cx.log(Level::Error, message);
+            }
+            _ => {
+                self.due = cx.now.saturating_add(REGISTER_RETRY_MS.min(interval_ms));
+                self.serve_unregistered(cx, node);
+            }
+        }
+    }
+
+    /// A standalone node serves its existing data even if it cannot write metadata, for example on a full disk.
+    fn serve_unregistered(&mut self, cx: &mut Cx<'_, '_>, node: NodeView<'_>) {
+        if cx.settings.cluster.is_cluster() || self.start != StartupState::Joining {
+            return;
+        }
+        self.begin_to_serve(cx);
+        let message = match node.stopped_cleanly() {
+            true => "cannot record this broker's registration; serving existing partitions anyway",
+            false => {
+                "cannot record new leader epochs after an unclean shutdown; clients cannot detect the loss of \
+                 unacknowledged records"
+            }
+        };
+        cx.out.push(Effect::Note { level: Level::Warn, message: message.to_owned() });
+    }
+
+    fn send_heartbeat(&mut self, cx: &mut Cx<'_, '_>, node: NodeView<'_>) {
+        let stops = matches!(self.shutdown, ShutdownState::MovingLeaders { .. });
+        let heartbeat = Heartbeat {
+            id: cx.node,
+            epoch: self.epoch,
+            caught_up: node.metadata.metadata_end(),
+            want_fence: (self.start == StartupState::Joining && !self.may_serve(cx, node))
+                || (self.metadata_stalled && node.metadata.is_zookeeper_unresponsive(cx)),
+            want_shutdown: stops,
+            offline_dirs: node.replicas.dirs().failed(),
+            log_ends: node.replicas.log_ends(cx),
+        };
+        (self.request_in_flight, self.expedite) = (true, false);
+        let deadline = cx.now.saturating_add(cx.settings.cluster.broker_session_timeout_ms.max(1));
+        cx.ask_controller_until(
+            deadline,
+            Command::Heartbeat(heartbeat),
+            ControllerCall::Heartbeat { wants_shutdown: stops },
+        );
+    }
+
+    pub fn on_heartbeat_response(
+        &mut self,
+        cx: &mut Cx<'_, '_>,
+        node: NodeView<'_>,
+        asked_to_stop: bool,
+        reply: Option<Reply>,
+    ) {
+        let interval_ms = cx.settings.cluster.broker_heartbeat_interval_ms.max(1);
+        self.request_in_flight = false;
+        self.metadata_stalled =
+            matches!(reply, Some(Reply::Heartbeat { .. })) && node.metadata.is_zookeeper_unresponsive(cx);
+        match reply {
+            Some(Reply::Heartbeat { fenced, should_shutdown, .. }) => {
+                if asked_to_stop && should_shutdown {
+                    return self.finish_shutdown(cx, node);
+                }
+                let mut stops = false;
+                if let ShutdownState::MovingLeaders { silent_at, .. } = &mut self.shutdown {
+                    *silent_at = cx.now.saturating_add(SHUTDOWN_RESPONSE_TIMEOUT_MS);
+                    stops = true;
+                }
+                // A broker that was fenced for missing heartbeats is unfenced once it has caught up on metadata.
+                let returns =
+                    fenced && (self.start != StartupState::Joining || self.unfence_requested) && !self.metadata_stalled;
+                let again = if stops || returns { FAST_HEARTBEAT_MS } else { interval_ms };
+                if !fenced && !cx.settings.cluster.is_cluster() {
+                    // A standalone node needs no heartbeats to its own controller.
+                    self.due = Millis::MAX;
+                    return;
+                }
+                // Shutdown may have started while this heartbeat was in flight, and needs a new one immediately.
+                let due =
+                    if (stops && !asked_to_stop) || self.expedite { cx.now } else { cx.now.saturating_add(again) };
+                self.due = due;
+            }
+            Some(Reply::Refused(refusal))
+                if matches!(refusal.code, ErrorCode::StaleBrokerEpoch | ErrorCode::BrokerIdNotRegistered) =>
+            {
+                let message = format!("registering this broker again: {}", refusal.message);
+                cx.log(Level::Warn, message);
+
+                (self.previous_epoch, self.epoch, self.due) = (self.epoch, -1, cx.now);
+            }
+            Some(Reply::Refused(refusal)) => {
+                let message = format!("the controller rejected a heartbeat: {}", refusal.message);
+                cx.log(Level::Error, message);
+                self.due = cx.now.saturating_add(interval_ms);
+            }
+            // The heartbeat was retried until its deadline.
+            _ if cx.settings.cluster.is_cluster() => self.due = cx.now.saturating_add(FAST_HEARTBEAT_MS),
+            _ => {
+                self.due = cx.now.saturating_add(interval_ms);
+                self.serve_unregistered(cx, node);
+            }
+        }
+    }
+
+    /// Finishes shutdown. Quorum leadership moves last, because the controller moves the partition leaderships.
+    fn finish_shutdown(&mut self, cx: &mut Cx<'_, '_>, node: NodeView<'_>) {
+        let others = node.metadata.quorum_status().is_none_or(|status| status.voters.iter().any(|v| v.node != cx.node));
+        let hands_over = others || cx.settings.cluster.zookeeper.is_some();
+        if cx.settings.cluster.is_cluster() && hands_over && cx.status.controller == Some(cx.node) {
+            self.shutdown =
+                ShutdownState::TransferringQuorum { until: cx.now.saturating_add(QUORUM_TRANSFER_TIMEOUT_MS) };
+            return cx.emit(Event::HandOverQuorum);
+        }
+        self.shutdown = ShutdownState::Done;
+        cx.emit(Event::ShutDown);
+    }
+}

@@ -1,0 +1,25 @@
+//! This broker's place in the cluster: its lifecycle, its channel to the controller, and its view of the other nodes.
+
+mod controller_channel;
+mod leadership_check;
+mod lifecycle;
+mod metadata_cache;
+mod peer_addresses;
+mod restart_probes;
+
+pub use controller_channel::{ControllerChannel, ControllerRequest, RequestBody, ResponseMatch};
+pub use leadership_check::LeadershipChecks;
+pub use lifecycle::{BrokerLifecycle, NodeView};
+pub use metadata_cache::{LiveBroker, MetadataCache, PartitionMetadata};
+pub use peer_addresses::PeerAddresses;
+pub use restart_probes::{AfterRestart, BeforeRestart, PartitionSample};
+
+#[derive(Debug)]
+pub struct Cluster {
+    pub lifecycle: BrokerLifecycle,
+    pub channel: ControllerChannel,
+    pub checks: LeadershipChecks,
+    pub peers: PeerAddresses,
+    /// The unused part of this broker's block of producer ids.
+    pub producer_ids: std::ops::Range<i64>,
+}

@@ -1,0 +1,116 @@
+//! Tracks the address of every other node for each peer channel.
+
+use crate::broker::context::{Cx, Event};
+
+use crate::broker::metadata_log::bootstrap_servers;
+use crate::event::{Effect, PeerChannel};
+use crate::types::NodeId;
+use std::collections::BTreeMap;
+
+#[derive(Debug, Default)]
+pub struct PeerAddresses {
+    /// The addresses last passed to the daemon.
+    published: BTreeMap<(NodeId, PeerChannel), (String, u16)>,
+    /// Broker registrations have changed, so the addresses must be refreshed.
+    brokers_changed: bool,
+}
+
+impl PeerAddresses {
+    /// Schedules an address refresh.
+    pub fn brokers_changed(&mut self) {
+        self.brokers_changed = true;
+    }
+
+    /// Whether the daemon has an address for a node.
+    pub fn has_address(&self, node: NodeId, lane: PeerChannel) -> bool {
+        self.published.contains_key(&(node, lane))
+    }
+}
+
+impl PeerAddresses {
+    /// Passes the controllers' addresses to the daemon. They are known before any metadata is loaded.
+    pub fn publish_controller_addresses(&mut self, cx: &mut Cx<'_, '_>, controllers: &BTreeMap<NodeId, (String, u16)>) {
+        let is_old =
+            |(node, lane): &&(NodeId, PeerChannel)| *lane == PeerChannel::Quorum && !controllers.contains_key(node);
+        let old: Vec<(NodeId, PeerChannel)> = self.published.keys().filter(is_old).copied().collect();
+        for (node, _) in old {
+            for lane in [PeerChannel::Quorum, PeerChannel::Control, PeerChannel::Observe] {
+                self.publish_address(cx, node, lane, None);
+            }
+        }
+        let me = cx.node;
+        for (node, address) in controllers.iter().filter(|(node, _)| **node != me) {
+            for lane in [PeerChannel::Quorum, PeerChannel::Control, PeerChannel::Observe] {
+                self.publish_address(cx, *node, lane, Some(address.clone()));
+            }
+        }
+        for (server, address) in bootstrap_servers(cx.settings) {
+            self.publish_address(cx, server, PeerChannel::Observe, Some(address));
+        }
+    }
+
+    /// Closes a channel, which may reconnect immediately. The daemon reports no disconnect for it.
+    pub fn reset_channel(&mut self, cx: &mut Cx<'_, '_>, node: NodeId, lane: PeerChannel) {
+        let Some(address) = self.published.get(&(node, lane)).cloned() else { return };
+        cx.out.push(Effect::Peer { node, lane, address: None });
+        cx.out.push(Effect::Peer { node, lane, address: Some(address) });
+    }
+
+    /// Refreshes the brokers' addresses if their registrations have changed.
+    pub fn poll_peers(&mut self, cx: &mut Cx<'_, '_>) {
+        if std::mem::take(&mut self.brokers_changed) {
+            self.publish_broker_addresses(cx);
+        }
+    }
+
+    /// Passes the other brokers' registered inter-broker endpoints to the daemon.
+    fn publish_broker_addresses(&mut self, cx: &mut Cx<'_, '_>) {
+        let Some(listener) = cx.settings.listeners.get(cx.settings.cluster.inter_broker_listener) else { return };
+        let others = cx.image.brokers().filter(|broker| broker.id != cx.node);
+        let current: BTreeMap<NodeId, (String, u16)> = others
+            .filter_map(|broker| {
+                let (host, port) = broker.endpoint(&listener.name)?;
+                Some((broker.id, (host.to_owned(), port)))
+            })
+            .collect();
+        // In ZooKeeper mode the controller is reached on its inter-broker listener.
+        let channels: &[PeerChannel] = match cx.settings.cluster.zookeeper {
+            Some(_) => &[PeerChannel::Fetch, PeerChannel::Control],
+            None => &[PeerChannel::Fetch],
+        };
+        let gone = self.published.keys().filter(|(node, lane)| channels.contains(lane) && !current.contains_key(node));
+        for (node, lane) in gone.copied().collect::<Vec<_>>() {
+            self.publish_address(cx, node, lane, None);
+        }
+        for (node, address) in current {
+            for lane in channels {
+                self.publish_address(cx, node, *lane, Some(address.clone()));
+            }
+        }
+    }
+
+    fn publish_address(
+        &mut self,
+        cx: &mut Cx<'_, '_>,
+        node: NodeId,
+        lane: PeerChannel,
+        address: Option<(String, u16)>,
+    ) {
+        let known = self.published.get(&(node, lane));
+        if known == address.as_ref() {
+            return;
+        }
+        let moved = known.is_some();
+        match &address {
+            Some(address) => self.published.insert((node, lane), address.clone()),
+            None => self.published.remove(&(node, lane)),
+        };
+        if moved {
+            cx.emit(Event::ChannelClosed(node, lane));
+        }
+        if moved && address.is_some() {
+            cx.out.push(Effect::Peer { node, lane, address: None });
+        }
+        cx.out.push(Effect::Peer { node, lane, address });
+    }
+}

@@ -1,0 +1,247 @@
+//! The state of each connection: who is at the other end, and the order of its requests.
+//!
+//! The requests of a connection take effect in the order they were sent. Most take effect in the step that receives
+//! them. One that cannot blocks its [`OrderingClass`]: later requests of that class are deferred and dispatched again
+//! one by one.
+
+use crate::event::{Effect, Peer};
+use crate::types::{ConnId, NodeId};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+/// No new validation is offloaded while this many closed connections have queued appends. No connection limit covers
+/// them.
+const ORPHANED_CONNS_MAX: usize = 128;
+
+/// A class of requests that must not be reordered within a connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum OrderingClass {
+    /// Produce requests. One blocks the class while its batches are being validated.
+    Produce,
+    /// Controller requests. One blocks the class until it is answered, because it may have to be forwarded to a new
+    /// controller.
+    Controller,
+}
+
+#[derive(Debug, Default)]
+struct RequestQueue {
+    /// The active request.
+    slot: u64,
+    /// Bytes held by the active request.
+    bytes: usize,
+    deferred: VecDeque<DeferredRequest>,
+}
+
+/// A request frame that is buffered to be dispatched again later.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct DeferredRequest {
+    pub conn: ConnId,
+    /// The request's sequence number on its connection.
+    pub slot: u64,
+    pub peer: Peer,
+    /// Header and body.
+    pub bytes: Vec<u8>,
+}
+
+impl DeferredRequest {
+    /// The effect that dispatches the request again.
+    pub(crate) fn redispatch(self) -> Effect<'static> {
+        let DeferredRequest { conn, slot, peer, bytes } = self;
+        Effect::Again { conn, slot, peer, bytes }
+    }
+}
+
+#[derive(Debug, Default)]
+struct Connection {
+    /// Indexed by [`OrderingClass`].
+    queues: [Option<RequestQueue>; 2],
+    /// The broker that has registered or sent a heartbeat here.
+    broker: Option<NodeId>,
+    /// A client, not a node, has connected to a controller listener.
+    is_controller_client: bool,
+    /// Requests whose leadership check has succeeded. They are handled when they are dispatched again.
+    confirmed: BTreeSet<u64>,
+    /// It is closed, but still has queued Produce requests.
+    is_orphaned: bool,
+}
+
+impl Connection {
+    fn is_default(&self) -> bool {
+        self.queues.iter().all(Option::is_none)
+            && self.broker.is_none()
+            && !self.is_controller_client
+            && self.confirmed.is_empty()
+    }
+}
+
+/// The connections that have any state. One that only produces and fetches normally has none.
+#[derive(Debug, Default)]
+pub struct Connections {
+    by_id: BTreeMap<ConnId, Connection>,
+    /// The number of request queues, and the bytes held by their active and deferred requests.
+    queue_count: usize,
+    bytes: usize,
+    orphaned: usize,
+}
+
+impl Connections {
+    /// Bytes held by active and deferred requests.
+    pub fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// Whether any Produce request is active or deferred.
+    pub fn has_appends(&self) -> bool {
+        self.by_id.values().any(|connection| connection.queues[OrderingClass::Produce as usize].is_some())
+    }
+
+    /// Whether this is the connection's active Produce request.
+    pub fn is_active(&self, conn: ConnId, slot: u64) -> bool {
+        let queue = self.by_id.get(&conn).and_then(|c| c.queues[OrderingClass::Produce as usize].as_ref());
+        queue.is_some_and(|queue| queue.slot == slot)
+    }
+
+    /// Whether a connection is closed but still has queued Produce requests.
+    pub fn is_orphaned(&self, conn: ConnId) -> bool {
+        self.by_id.get(&conn).is_some_and(|connection| connection.is_orphaned)
+    }
+
+    /// Whether closed connections have left so much work queued that no more is offloaded.
+    pub fn is_overloaded(&self) -> bool {
+        self.orphaned >= ORPHANED_CONNS_MAX
+    }
+
+    /// Defers the request and returns true if another one is active. It is dispatched again by [`Effect::Again`].
+    pub fn defer_if_blocked(
+        &mut self,
+        class: OrderingClass,
+        conn: ConnId,
+        slot: u64,
+        copy: impl FnOnce() -> DeferredRequest,
+    ) -> bool {
+        let queue = self.by_id.get_mut(&conn).and_then(|connection| connection.queues[class as usize].as_mut());
+        let Some(queue) = queue.filter(|queue| queue.slot != slot) else { return false };
+        let request = copy();
+        self.bytes += request.bytes.len();
+        queue.deferred.push_back(request);
+        true
+    }
+
+    /// Makes a request the active one of its class, holding `bytes` of memory.
+    pub fn acquire(&mut self, class: OrderingClass, conn: ConnId, slot: u64, bytes: usize) {
+        let queue = &mut self.by_id.entry(conn).or_default().queues[class as usize];
+        self.queue_count += usize::from(queue.is_none());
+        let queue = queue.get_or_insert_default();
+        self.bytes = self.bytes - queue.bytes + bytes;
+        (queue.slot, queue.bytes) = (slot, bytes);
+    }
+
+    /// Releases a request that has taken effect or was dropped. If it was active, the next one is dispatched.
+    pub fn release(&mut self, conn: ConnId, slot: u64, out: &mut Vec<Effect<'_>>) {
+        let Some(connection) = self.by_id.get_mut(&conn) else { return };
+        let is_active = |queue: &&mut Option<RequestQueue>| queue.as_ref().is_some_and(|queue| queue.slot == slot);
+        let Some(entry) = connection.queues.iter_mut().find(is_active) else { return };
+        let Some(queue) = entry else { return };
+        self.bytes -= queue.bytes;
+        if let Some(next) = queue.deferred.pop_front() {
+            (queue.slot, queue.bytes) = (next.slot, next.bytes.len());
+            return out.push(next.redispatch());
+        }
+        *entry = None;
+        self.queue_count -= 1;
+        self.orphaned -= usize::from(std::mem::take(&mut connection.is_orphaned));
+        if connection.is_default() {
+            self.by_id.remove(&conn);
+        }
+    }
+
+    /// Releases the requests that are answered in `out[from..]`.
+    pub fn release_answered(&mut self, from: usize, out: &mut Vec<Effect<'_>>) {
+        if self.queue_count == 0 {
+            return;
+        }
+        for index in from..out.len() {
+            if let Effect::Reply { conn, slot, .. } = out[index] {
+                self.release(conn, slot, out);
+            }
+        }
+    }
+
+    /// Records that a broker registered or sent a heartbeat on this connection.
+    pub fn mark_broker_connection(&mut self, conn: ConnId, broker: NodeId) {
+        self.by_id.entry(conn).or_default().broker = Some(broker);
+    }
+
+    pub fn is_broker_connection(&self, conn: ConnId) -> bool {
+        self.by_id.get(&conn).is_some_and(|connection| connection.broker.is_some())
+    }
+
+    pub fn has_connection_from(&self, broker: NodeId) -> bool {
+        self.by_id.values().any(|connection| connection.broker == Some(broker))
+    }
+
+    /// Marks a connection to a controller listener as a client's. Clients are recognized by ApiVersions, which nodes
+    /// never send.
+    pub fn mark_controller_client(&mut self, conn: ConnId) {
+        self.by_id.entry(conn).or_default().is_controller_client = true;
+    }
+
+    pub fn is_controller_client(&self, conn: ConnId) -> bool {
+        self.by_id.get(&conn).is_some_and(|connection| connection.is_controller_client)
+    }
+
+    pub fn confirm_leadership(&mut self, conn: ConnId, slot: u64) {
+        self.by_id.entry(conn).or_default().confirmed.insert(slot);
+    }
+
+    /// Whether the leadership check for this request has succeeded. Consumes the confirmation.
+    pub fn take_leadership_confirmation(&mut self, conn: ConnId, slot: u64) -> bool {
+        self.by_id.get_mut(&conn).is_some_and(|connection| connection.confirmed.remove(&slot))
+    }
+
+    /// Drops a closed connection, and returns the broker that used it. Its Produce requests stay queued, for those with
+    /// `acks=0`.
+    pub fn disconnected(&mut self, conn: ConnId) -> Option<NodeId> {
+        let Connection { queues: [produce, controller], broker, is_orphaned, .. } = self.by_id.remove(&conn)?;
+        if let Some(queue) = controller {
+            self.queue_count -= 1;
+            self.bytes -= queue.bytes + queue.deferred.iter().map(|request| request.bytes.len()).sum::<usize>();
+        }
+        if produce.is_some() {
+            self.orphaned += usize::from(!is_orphaned);
+            self.by_id.insert(conn, Connection { queues: [produce, None], is_orphaned: true, ..Connection::default() });
+        }
+        broker
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn orphaned_requests_are_counted_until_released() {
+        let (mut connections, mut out) = (Connections::default(), Vec::new());
+        let conns = (0..ORPHANED_CONNS_MAX as u64).map(ConnId);
+        for conn in conns.clone() {
+            assert!(!connections.is_overloaded());
+            for (class, slot) in [(OrderingClass::Produce, 1), (OrderingClass::Controller, 3)] {
+                connections.acquire(class, conn, slot - 1, 100);
+                let peer = Peer { listener: 0, host: String::new() };
+                assert!(connections.defer_if_blocked(class, conn, slot, || DeferredRequest {
+                    conn,
+                    slot,
+                    peer,
+                    bytes: vec![0; 10]
+                }));
+            }
+            connections.disconnected(conn);
+        }
+        assert_eq!((connections.is_overloaded(), connections.bytes()), (true, 110 * ORPHANED_CONNS_MAX));
+        conns.for_each(|conn| (0..4).for_each(|slot| connections.release(conn, slot, &mut out)));
+        assert!(
+            out.len() == ORPHANED_CONNS_MAX && out.iter().all(|effect| matches!(effect, Effect::Again { slot: 1, .. }))
+        );
+        assert_eq!((connections.is_overloaded(), connections.has_appends(), connections.bytes()), (false, false, 0));
+        assert!(connections.by_id.is_empty());
+    }
+}

@@ -1,0 +1,241 @@
+//! What every component may borrow from the broker, and the events that it reports back.
+
+use super::continuation::{ControllerCall, StorageCall};
+use super::purgatory::{Callback, Completion, PartitionStatus, Purgatory, Token, Waiting, WakeReason};
+use super::{Endpoint, GroupResult};
+use crate::config::{BrokerSettings, TopicSettings};
+use crate::event::{Effect, Level, PeerChannel, StorageQuery};
+use crate::meta::{Command, Image, Reply, ResourceType};
+use crate::types::{LogId, Millis, NodeId, Offset, Uuid};
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+
+/// The state that all components read. Only the broker changes it.
+#[derive(Debug)]
+pub struct NodeState {
+    /// The time of the current step.
+    pub now: Millis,
+    /// Wall-clock time; 0 if unknown. Only client-supplied timestamps are compared with it.
+    pub wall_clock: Millis,
+    pub node: NodeId,
+    /// Identifies this process.
+    pub incarnation: Uuid,
+    pub cluster_id: String,
+    /// Settings, dynamic ones included.
+    pub settings: Arc<BrokerSettings>,
+    /// The static settings, without dynamic overrides.
+    pub file_settings: Arc<BrokerSettings>,
+    /// Advertised endpoints, by listener index.
+    pub endpoints: Vec<Endpoint>,
+    /// Committed metadata.
+    pub image: Image,
+    pub log_level: Level,
+}
+
+impl NodeState {
+    /// Whether this process's registration has been replayed, with any broker epoch.
+    pub fn is_registered(&self) -> bool {
+        self.image.broker(self.node).is_some_and(|known| known.incarnation == self.incarnation)
+    }
+
+    /// A topic's settings: its overrides over the broker's defaults.
+    pub fn topic_settings(&self, topic: &str) -> Arc<TopicSettings> {
+        let overrides = self.image.overrides(ResourceType::Topic, topic);
+        if overrides.is_empty() {
+            return Arc::new(self.settings.topic.clone());
+        }
+        Arc::new(TopicSettings::in_force(&self.settings, overrides))
+    }
+
+    /// The time by the broker's clock and by the wall clock, earlier one first: they may be hours apart.
+    pub fn clocks(&self) -> (Millis, Millis) {
+        let wall = if self.wall_clock > 0 { self.wall_clock } else { self.now };
+        (self.now.min(wall), self.now.max(wall))
+    }
+}
+
+/// Startup progress.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum StartupState {
+    /// The metadata log is being read.
+    Metadata,
+    /// Partition logs are being opened.
+    Logs,
+    /// All logs are open, and the broker is waiting to be registered and unfenced.
+    Joining,
+    /// The broker is serving clients.
+    Ready,
+}
+
+/// The lifecycle and the controller as of the moment the context was made.
+#[derive(Clone, Copy, Debug)]
+pub struct Status {
+    pub startup: StartupState,
+    /// -1 before registration.
+    pub broker_epoch: i64,
+    /// Controlled shutdown has completed or timed out.
+    pub is_shut_down: bool,
+    /// The known quorum leader, which may not be active as the controller yet.
+    pub controller: Option<NodeId>,
+    /// This node is the active controller. A standalone node always is, whatever the state of its metadata log.
+    pub is_controller: bool,
+}
+
+impl Status {
+    pub fn logs_loaded(self) -> bool {
+        matches!(self.startup, StartupState::Joining | StartupState::Ready)
+    }
+
+    pub fn is_ready(self) -> bool {
+        self.startup == StartupState::Ready
+    }
+}
+
+/// Something that another component has to act on. The broker routes events in order, before the step ends.
+#[derive(Debug)]
+pub enum Event {
+    /// A delayed operation can continue.
+    Completed(Completion),
+    /// A command for the active controller, local or remote, with its deadline.
+    ControllerCommand(Box<(Millis, Command, ControllerCall)>),
+
+    /// All logs found at startup are open.
+    LogsLoaded,
+    /// The log is open or has a new role, so this node may now lead it.
+    LeaderReady(LogId),
+    /// The leader has written up to `appended`. `committed`: the high watermark has advanced.
+    LeaderAdvanced { log: LogId, appended: Offset, committed: bool },
+    /// The log is closed, or this node no longer leads it.
+    LeaderLost(LogId),
+    /// `is_awaited`: a DeleteRecords request waits for the followers to learn the new offset.
+    LogStartAdvanced { log: LogId, is_awaited: bool },
+    /// The leader has lost its followers' positions, which they have no reason to send again.
+    FollowerPositionsLost(LogId),
+    /// A local follower has a new leader or position.
+    FollowerChanged(LogId),
+    /// A local follower has written, and if necessary flushed, what it fetched.
+    FollowerPersisted { log: LogId, leader: NodeId },
+
+    /// The metadata log has work to do.
+    DriveQuorum,
+    /// The initial image is loaded.
+    ImageLoaded(Box<Image>),
+    /// The local controller is no longer active.
+    ControllerResigned,
+    /// The controllers have new addresses.
+    ControllersChanged(BTreeMap<NodeId, (String, u16)>),
+    /// A broker's ZooKeeper session has ended.
+    BrokerGone(NodeId),
+    /// Startup cannot finish unless retention frees disk space.
+    SpaceNeeded,
+
+    /// The controller should get a heartbeat at once.
+    HeartbeatDue,
+    /// This node has closed a channel. Its requests in flight get no response.
+    ChannelClosed(NodeId, PeerChannel),
+    /// The broker is unfenced for the first time.
+    Ready,
+    /// Shutdown needs another node to lead the quorum.
+    HandOverQuorum,
+    /// Controlled shutdown has ended.
+    ShutDown,
+}
+
+/// The context of one call to a component. `'a` is the lifetime of the record bytes that effects may borrow.
+pub struct Cx<'s, 'a> {
+    pub now: Millis,
+    pub node: NodeId,
+    pub settings: &'s Arc<BrokerSettings>,
+    pub image: &'s Image,
+    pub state: &'s NodeState,
+    pub status: Status,
+    pub purgatory: &'s mut Purgatory,
+    pub out: &'s mut Vec<Effect<'a>>,
+    events: &'s mut VecDeque<Event>,
+}
+
+/// Borrows a [`Cx`] from a broker's fields, which leaves its components free to be borrowed mutably.
+macro_rules! cx {
+    ($broker:ident, $out:expr) => {
+        &mut $crate::broker::Cx::new(
+            $broker.status(),
+            &$broker.state,
+            &mut $broker.purgatory,
+            &mut $broker.events,
+            $out,
+        )
+    };
+}
+pub(crate) use cx;
+
+impl<'s, 'a> Cx<'s, 'a> {
+    pub fn new(
+        status: Status,
+        state: &'s NodeState,
+        purgatory: &'s mut Purgatory,
+        events: &'s mut VecDeque<Event>,
+        out: &'s mut Vec<Effect<'a>>,
+    ) -> Self {
+        let NodeState { now, node, ref settings, ref image, .. } = *state;
+        Cx { now, node, settings, image, state, status, purgatory, out, events }
+    }
+
+    pub fn emit(&mut self, event: Event) {
+        self.events.push_back(event);
+    }
+
+    pub fn log(&mut self, level: Level, message: String) {
+        self.out.push(Effect::Note { level, message });
+    }
+
+    /// Continues an operation with `result`, after the current component returns.
+    pub fn complete<T: Send + 'static>(&mut self, operation: Callback<T>, result: T) {
+        self.emit(Event::Completed(Completion::new(operation, result)));
+    }
+
+    /// Completes one partition of an operation, and the operation if that was the last.
+    pub fn complete_part(&mut self, token: Token, index: usize, status: PartitionStatus) {
+        if let Some((operation, parts)) = self.purgatory.complete_part(token, index, status) {
+            self.complete(operation, parts);
+        }
+    }
+
+    /// Completes a controller command, unless it has timed out.
+    pub fn complete_command(&mut self, token: Token, reply: Option<Reply>) {
+        if let Some(Waiting::Controller(operation)) = self.purgatory.take(token) {
+            self.complete(operation, reply);
+        }
+    }
+
+    /// Completes a group command, unless it has timed out.
+    pub fn complete_group_command(&mut self, token: Token, result: GroupResult) {
+        if let Some(Waiting::Group(operation)) = self.purgatory.take(token) {
+            self.complete(operation, result);
+        }
+    }
+
+    /// Wakes a follower's fetch, unless it has timed out.
+    pub fn complete_fetch(&mut self, token: Token, reason: WakeReason) {
+        if let Some(Waiting::Fetch { operation, .. }) = self.purgatory.take(token) {
+            self.complete(operation, reason);
+        }
+    }
+
+    pub fn query_storage(&mut self, question: StorageQuery, call: StorageCall) {
+        let token = self.purgatory.put(Waiting::Storage(Box::new(call)), None);
+        self.out.push(Effect::Ask { token, question });
+    }
+
+    /// Sends a command to the active controller, with the default timeout.
+    pub fn ask_controller(&mut self, command: Command, call: ControllerCall) {
+        self.ask_controller_until(
+            self.now.saturating_add(self.settings.cluster.request_timeout_ms.max(1)),
+            command,
+            call,
+        );
+    }
+
+    pub fn ask_controller_until(&mut self, deadline: Millis, command: Command, call: ControllerCall) {
+        self.emit(Event::ControllerCommand(Box::new((deadline, command, call))));
+    }
+}

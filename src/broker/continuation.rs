@@ -1,0 +1,114 @@
+//! The calls that components make to the controller and to storage, and the routing of their results.
+
+use super::cluster::{ControllerRequest, NodeView};
+use super::coordinator::ShardRead;
+use super::purgatory::{Callback, Delayed, PartitionStatus, Token};
+use super::{Broker, cx};
+use crate::error::ErrorCode;
+use crate::event::{Effect, Level, QueryResult};
+use crate::meta::Reply;
+use crate::replica::IsrChange;
+use crate::types::{ConnId, LogId, NodeId, Uuid};
+
+/// Why a command was sent to the controller.
+#[derive(Debug)]
+pub enum ControllerCall {
+    Registration,
+    Heartbeat {
+        wants_shutdown: bool,
+    },
+    IsrProposals(Vec<(LogId, IsrChange)>),
+    Resignations(Vec<LogId>),
+    DirAssignments {
+        logs: Vec<LogId>,
+        dirs: Vec<Uuid>,
+    },
+    /// Whether this node still leads `logs`.
+    PartitionLeadership {
+        logs: Vec<LogId>,
+        operation: Callback<Vec<LogId>>,
+    },
+    /// Whether this node, which has confirmed `logs` as the controller, still is the controller.
+    ControllerLeadership {
+        logs: Vec<LogId>,
+        operation: Callback<Vec<LogId>>,
+    },
+    /// Creates a coordinator's topic. The operation continues whatever the result.
+    InternalTopic(Callback<()>),
+    /// A queued request that the local controller executes.
+    Local(Box<ControllerRequest>),
+    /// A client's request. The channel relays the response, so this call only ever ends in a failure.
+    Forwarded(ConnId),
+    /// Nothing waits for the reply.
+    Notification,
+}
+
+impl Delayed<Option<Reply>> for ControllerCall {
+    fn complete(self: Box<Self>, broker: &mut Broker, reply: Option<Reply>, out: &mut Vec<Effect<'_>>) {
+        let cx = cx!(broker, out);
+        let Broker { cluster, replicas, metadata, .. } = broker;
+        match *self {
+            ControllerCall::Registration => {
+                cluster.lifecycle.on_registration_response(cx, NodeView { replicas, metadata }, reply);
+            }
+            ControllerCall::Heartbeat { wants_shutdown } => {
+                cluster.lifecycle.on_heartbeat_response(cx, NodeView { replicas, metadata }, wants_shutdown, reply);
+            }
+            ControllerCall::IsrProposals(changes) => replicas.on_alter_partition_response(cx, changes, reply),
+            ControllerCall::Resignations(logs) => replicas.on_resignation_response(cx, logs, reply),
+            ControllerCall::DirAssignments { logs, dirs } => {
+                replicas.on_dir_assignment_response(cx, &logs, &dirs, reply)
+            }
+            ControllerCall::PartitionLeadership { logs, operation } => {
+                cluster.checks.on_partitions_checked(cx, metadata, logs, operation, reply);
+            }
+            ControllerCall::ControllerLeadership { logs, operation } => {
+                cx.complete(operation, if reply.is_some() { logs } else { Vec::new() });
+            }
+            ControllerCall::InternalTopic(operation) => {
+                let results = if let Some(Reply::Topics(results)) = reply { results } else { Vec::new() };
+                for (name, refusal) in results.into_iter().filter_map(|(name, result)| Some((name, result.err()?))) {
+                    if refusal.code != ErrorCode::TopicAlreadyExists {
+                        let message =
+                            format!("cannot create {name}: {}; its coordinator is unavailable", refusal.message);
+                        cx.log(Level::Error, message);
+                    }
+                }
+                cx.complete(operation, ());
+            }
+            ControllerCall::Local(request) => cluster.channel.on_local_reply(cx, *request, reply),
+            ControllerCall::Forwarded(conn) => {
+                let reason = "forwarded request timed out: there is no active controller, or it is changing";
+                cx.out.push(Effect::Close { conn, reason: reason.to_owned() });
+            }
+            ControllerCall::Notification => {}
+        }
+    }
+}
+
+/// Why storage was queried.
+#[derive(Debug)]
+pub enum StorageCall {
+    /// Marks the end of this pass's writes, after which a follower's fetch is answered.
+    WakeFollower(NodeId),
+    LoadGroups(ShardRead),
+}
+
+impl Delayed<QueryResult> for StorageCall {
+    fn complete(self: Box<Self>, broker: &mut Broker, result: QueryResult, out: &mut Vec<Effect<'_>>) {
+        let cx = cx!(broker, out);
+        match *self {
+            StorageCall::WakeFollower(node) => broker.fetch.followers.wake_follower_fetch(cx, node),
+            StorageCall::LoadGroups(read) => broker.groups.on_read(cx, &mut broker.replicas, read, result),
+        }
+    }
+}
+
+/// Replies to commands that created partitions. They wait for the new logs to open.
+pub struct DelayedCreate(pub Vec<(Token, Reply)>);
+
+impl Delayed<Vec<PartitionStatus>> for DelayedCreate {
+    fn complete(self: Box<Self>, broker: &mut Broker, _: Vec<PartitionStatus>, out: &mut Vec<Effect<'_>>) {
+        broker.metadata.answer_commands(cx!(broker, out), self.0);
+    }
+}

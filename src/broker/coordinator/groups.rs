@@ -1,0 +1,336 @@
+//! The group coordinator: runs [`group::Shard`] on the coordinator runtime, over `__consumer_offsets`.
+
+use super::load::ShardRead;
+use super::runtime::{CoordinatorRuntime, Shard, Write};
+use crate::broker::continuation::{ControllerCall, StorageCall};
+use crate::broker::purgatory::{Callback, PARKED_REQUESTS_MAX, Token, Waiting, fan_out};
+use crate::broker::{Cx, ReplicaManager, random_uuid};
+use crate::config::{BrokerSettings, group_config};
+use crate::error::ErrorCode;
+use crate::event::QueryResult;
+use crate::group::{self, Command, GroupOverrides, Loaded, OFFSETS_TOPIC, Outcome, Record, Topics, partition_of};
+use crate::meta::{self, Image, NewTopic, ResourceType};
+use crate::record::{Codec, RecordError};
+use crate::types::{LogId, Millis, Partition, TopicId};
+
+/// A timer that fires this late means that the process was paused.
+const PAUSE_THRESHOLD_MS: Millis = 1_000;
+
+/// The reply to a group command, or a coordinator error.
+pub type GroupResult = Result<group::Reply, ErrorCode>;
+
+impl Shard for group::Shard {
+    const TOPIC: &'static str = OFFSETS_TOPIC;
+    type Reply = group::Reply;
+
+    fn codec(settings: &BrokerSettings) -> Codec {
+        Codec::from_id(settings.groups.offsets_topic_codec).unwrap_or_default()
+    }
+
+    fn load_buffer_bytes(settings: &BrokerSettings) -> i32 {
+        settings.groups.offsets_load_buffer_bytes
+    }
+
+    fn read_call(read: ShardRead) -> StorageCall {
+        StorageCall::LoadGroups(read)
+    }
+
+    fn replay(&mut self, batches: &[u8]) -> Result<Loaded, RecordError> {
+        group::replay_batches(self, batches)
+    }
+
+    fn summary(&self) -> Option<String> {
+        let group::CoordinatorStats { groups, offsets, .. } = self.stats();
+        (groups > 0).then(|| format!("{groups} groups and {offsets} offsets"))
+    }
+
+    fn deadline(&self) -> Option<Millis> {
+        group::Shard::deadline(self)
+    }
+
+    fn abandon(&mut self) -> Vec<Token> {
+        group::Shard::abandon(self)
+    }
+
+    fn complete(cx: &mut Cx<'_, '_>, token: Token, result: GroupResult) {
+        cx.complete_group_command(token, result);
+    }
+}
+
+#[derive(Debug)]
+pub struct GroupCoordinator {
+    runtime: CoordinatorRuntime<group::Shard>,
+    /// The time and partition of the next offset expiration check.
+    expire_at: Option<(Millis, Partition)>,
+    /// Generates member ids.
+    seed: [u64; 2],
+    /// Incremented on every topic change.
+    topics_version: u64,
+    /// Settings of the groups that have config overrides. A change applies from the group's next operation.
+    overrides: GroupOverrides,
+}
+
+/// The metadata image as seen by groups, with its topics version.
+struct ImageTopics<'a>(&'a Image, u64);
+
+impl Topics for ImageTopics<'_> {
+    fn id_of(&self, name: &str) -> Option<TopicId> {
+        Some(self.0.topic(name)?.id)
+    }
+
+    fn name_of(&self, id: TopicId) -> Option<&str> {
+        Some(&self.0.topic_by_id(id)?.name)
+    }
+
+    fn partitions_of(&self, name: &str) -> Option<i32> {
+        i32::try_from(self.0.topic(name)?.partitions.len()).ok()
+    }
+
+    fn names(&self) -> Box<dyn Iterator<Item = &str> + '_> {
+        Box::new(self.0.topics().map(|topic| topic.name.as_str()))
+    }
+
+    fn version(&self) -> u64 {
+        self.1
+    }
+}
+
+impl GroupCoordinator {
+    pub fn new(seed: [u64; 2]) -> Self {
+        let (runtime, overrides) = (CoordinatorRuntime::default(), GroupOverrides::new());
+        GroupCoordinator { runtime, expire_at: None, seed, topics_version: 0, overrides }
+    }
+
+    pub fn deadline(&self) -> Option<Millis> {
+        [self.runtime.deadline(), self.expire_at.map(|(at, _)| at)].into_iter().flatten().min()
+    }
+
+    /// Statistics summed over all shards.
+    pub fn stats(&self) -> group::CoordinatorStats {
+        self.runtime.shards().fold(group::CoordinatorStats::default(), |all, (_, shard)| all + shard.stats())
+    }
+
+    /// Creates `__consumer_offsets` if it is missing. `operation` continues once it exists or creation has failed.
+    pub fn ensure_topic(cx: &mut Cx<'_, '_>, operation: Callback<()>) {
+        if cx.image.topic(OFFSETS_TOPIC).is_some() {
+            return cx.complete(operation, ());
+        }
+        let settings = &cx.settings.groups;
+        let config = |name: &str, value: String| (name.to_owned(), Some(value));
+        let topic = NewTopic {
+            name: OFFSETS_TOPIC.to_owned(),
+            partitions: settings.offsets_topic_num_partitions,
+            replication_factor: settings.offsets_topic_replication_factor,
+            configs: vec![
+                config("cleanup.policy", "compact".to_owned()),
+                config("compression.type", "producer".to_owned()),
+                config("segment.bytes", settings.offsets_topic_segment_bytes.to_string()),
+            ],
+            ..NewTopic::default()
+        };
+        let command = meta::Command::CreateTopics { topics: vec![topic], dry_run: meta::DryRun::No };
+        cx.ask_controller(command, ControllerCall::InternalTopic(operation));
+    }
+
+    /// Submits a command to a group. `operation` gets the reply once all records it depends on are committed.
+    pub fn submit(
+        &mut self,
+        cx: &mut Cx<'_, '_>,
+        replicas: &mut ReplicaManager,
+        group: &str,
+        command: Command,
+        operation: Callback<GroupResult>,
+    ) {
+        let Some(topic) = cx.image.topic(OFFSETS_TOPIC) else {
+            return cx.complete(operation, Err(ErrorCode::NotCoordinator));
+        };
+        // An empty group id maps to a partition too.
+        let partition = partition_of(group, i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX));
+        if let Err(code) = self.runtime.check(cx, replicas, partition) {
+            return cx.complete(operation, Err(code));
+        }
+        if cx.purgatory.len() >= PARKED_REQUESTS_MAX {
+            return cx.complete(operation, Err(ErrorCode::CoordinatorNotAvailable));
+        }
+        // Joins and syncs wait for other members. Other commands wait only for the log, so they get a timeout.
+        let has_timeout = !matches!(command, Command::Join(_) | Command::Sync(_));
+        let deadline = has_timeout.then(|| cx.now.saturating_add(cx.settings.groups.offsets_commit_timeout_ms));
+        let token = cx.purgatory.put(Waiting::Group(operation), deadline);
+        self.write(cx, replicas, partition, |shard, group_cx| shard.submit(group_cx, token, group, command));
+    }
+
+    /// Submits commands to several groups. `operation` gets all results, in order.
+    pub fn submit_all(
+        &mut self,
+        cx: &mut Cx<'_, '_>,
+        replicas: &mut ReplicaManager,
+        commands: Vec<(String, Command)>,
+        operation: Callback<Vec<GroupResult>>,
+    ) {
+        if commands.is_empty() {
+            return cx.complete(operation, Vec::new());
+        }
+        for (part, (group, command)) in fan_out(commands.len(), operation).zip(commands) {
+            self.submit(cx, replicas, &group, command, part);
+        }
+    }
+
+    /// Lists the groups of each shard, once their records are committed.
+    pub fn list(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager, operation: Callback<Vec<GroupResult>>) {
+        let partitions = self.partitions();
+        if self.runtime.is_loading() {
+            return cx.complete(operation, vec![Err(ErrorCode::CoordinatorLoadInProgress)]);
+        }
+        if partitions.is_empty() {
+            return cx.complete(operation, Vec::new());
+        }
+        if cx.purgatory.len() + partitions.len() > PARKED_REQUESTS_MAX {
+            return cx.complete(operation, vec![Err(ErrorCode::CoordinatorNotAvailable)]);
+        }
+        let deadline = cx.now.saturating_add(cx.settings.groups.offsets_commit_timeout_ms);
+        for (part, partition) in fan_out(partitions.len(), operation).zip(partitions) {
+            let token = cx.purgatory.put(Waiting::Group(part), Some(deadline));
+            self.write(cx, replicas, partition, |shard, _| Outcome {
+                replies: vec![(token, group::Reply::Listed(shard.list().collect()))],
+                ..Outcome::default()
+            });
+        }
+    }
+
+    pub fn on_leader_ready(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager, log: LogId) {
+        if self.runtime.load(cx, replicas, log) {
+            let interval = cx.settings.groups.offsets_retention_check_interval_ms.max(1);
+            self.expire_at.get_or_insert((cx.now.saturating_add(interval), 0));
+            self.activate_loaded(cx, replicas);
+        }
+    }
+
+    pub fn on_committed(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager, log: LogId) {
+        self.runtime.on_committed(cx, replicas, log);
+        self.activate_loaded(cx, replicas);
+    }
+
+    pub fn on_read(
+        &mut self,
+        cx: &mut Cx<'_, '_>,
+        replicas: &mut ReplicaManager,
+        read: ShardRead,
+        result: QueryResult,
+    ) {
+        self.runtime.on_read(cx, replicas, read, result);
+        self.activate_loaded(cx, replicas);
+    }
+
+    pub fn on_leader_lost(&mut self, cx: &mut Cx<'_, '_>, log: LogId) {
+        self.runtime.unload(cx, log);
+    }
+
+    /// Fails waiting joins and syncs at shutdown.
+    pub fn drain(&mut self, cx: &mut Cx<'_, '_>) {
+        self.runtime.drain(cx);
+    }
+
+    pub fn topics_changed(&mut self) {
+        self.topics_version += 1;
+    }
+
+    /// Deletes the committed offsets of a deleted topic.
+    pub fn delete_topic_offsets(
+        &mut self,
+        cx: &mut Cx<'_, '_>,
+        replicas: &mut ReplicaManager,
+        topic: &str,
+        id: TopicId,
+    ) {
+        for partition in self.partitions() {
+            self.write(cx, replicas, partition, |shard, _| shard.forget_topic(topic, id));
+        }
+    }
+
+    /// Recomputes one group's settings.
+    pub fn configure(&mut self, cx: &Cx<'_, '_>, group: &str) {
+        let overrides = cx.image.overrides(ResourceType::Group, group);
+        if overrides.is_empty() {
+            self.overrides.remove(group);
+        } else {
+            self.overrides.insert(group.to_owned(), group_config::effective(&cx.settings.groups, overrides));
+        }
+    }
+
+    /// Recomputes all groups' settings after the broker's settings change or the metadata is loaded.
+    pub fn configure_all(&mut self, cx: &Cx<'_, '_>) {
+        self.overrides.clear();
+        cx.image.configured(ResourceType::Group).for_each(|group| self.configure(cx, group));
+    }
+
+    /// Starts full session timeouts for the members of newly loaded shards, and drops the offsets of deleted topics.
+    /// This waits until the broker is ready: members can then connect, and the image has every topic with an offset.
+    pub fn activate_loaded(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager) {
+        if !cx.status.is_ready() {
+            return;
+        }
+        for partition in self.runtime.take_loaded() {
+            self.write(cx, replicas, partition, |shard, group_cx| shard.loaded(group_cx));
+            self.write(cx, replicas, partition, |shard, group_cx| shard.forget_dead(group_cx));
+        }
+    }
+
+    /// Runs due timers and offset expiration.
+    pub fn tick(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager) {
+        let now = cx.now;
+        self.runtime.retry_loads(cx, replicas);
+        self.activate_loaded(cx, replicas);
+        if let Some((due, overdue_ms)) = self.runtime.take_due(now) {
+            for partition in due {
+                self.write(cx, replicas, partition, |shard, group_cx| {
+                    let mut outcome = Outcome::default();
+                    if overdue_ms >= PAUSE_THRESHOLD_MS {
+                        outcome = shard.extend_sessions_after_pause(group_cx);
+                    }
+                    let woken = shard.wake(group_cx);
+                    outcome.records.extend(woken.records);
+                    outcome.replies.extend(woken.replies);
+                    outcome
+                });
+            }
+        }
+        // Check one partition per tick, so that a large scan does not stall the event loop.
+        if let Some((at, partition)) = self.expire_at.filter(|(at, _)| *at <= now) {
+            // A clock that was ahead at startup is corrected slowly, and must not expire offsets early.
+            let earlier = cx.state.clocks().0;
+            self.write(cx, replicas, partition, |shard, group_cx| {
+                shard.expire(&group::Cx { now: earlier, ..*group_cx })
+            });
+            let next = self.runtime.shards().map(|(other, _)| other).find(|other| *other > partition);
+            let interval = cx.settings.groups.offsets_retention_check_interval_ms.max(1);
+            self.expire_at = Some(next.map_or((now.saturating_add(interval), 0), |next| (at, next)));
+        }
+    }
+
+    fn partitions(&self) -> Vec<Partition> {
+        self.runtime.shards().map(|(partition, _)| partition).collect()
+    }
+
+    fn write(
+        &mut self,
+        cx: &mut Cx<'_, '_>,
+        replicas: &mut ReplicaManager,
+        partition: Partition,
+        decide: impl FnOnce(&mut group::Shard, &group::Cx<'_>) -> Outcome,
+    ) {
+        let (state, fresh) = (cx.state, random_uuid(&mut self.seed));
+        self.runtime.write(cx, replicas, partition, |shard, record_bytes_max| {
+            let group_cx = group::Cx {
+                now: state.now,
+                written_at: state.clocks().1,
+                settings: &state.settings.groups,
+                own: &self.overrides,
+                topics: &ImageTopics(&state.image, self.topics_version),
+                fresh,
+                record_bytes_max,
+            };
+            let outcome = decide(shard, &group_cx);
+            Write { records: outcome.records.iter().map(Record::encode).collect(), replies: outcome.replies }
+        });
+    }
+}

@@ -1,0 +1,134 @@
+//! Loads a shard from the committed part of its log, in chunks, and retries after a read failure.
+
+use super::runtime::{CoordinatorRuntime, Shard, ShardState};
+use crate::broker::{Cx, ReplicaManager};
+use crate::event::{Level, QueryResult, Read, StorageQuery};
+use crate::types::{LogId, Millis, Offset, Partition};
+
+/// Maximum size of one read. Other work runs between reads.
+const LOAD_BYTES_MAX: i32 = 1 << 20;
+/// Initial backoff after a failed load. It doubles with each failure.
+const LOAD_BACKOFF_MS_MIN: Millis = 1_000;
+/// Maximum backoff after a failed load.
+const LOAD_BACKOFF_MS_MAX: Millis = 300_000;
+
+#[derive(Debug)]
+pub(super) struct Load {
+    /// Identifies this load, so that reads of an earlier one are ignored.
+    id: u64,
+    next: Offset,
+    /// The log end offset when this node became the leader.
+    end: Offset,
+    is_reading: bool,
+    /// When to restart from the beginning after a failure.
+    retry_at: Option<Millis>,
+    backoff_ms: Millis,
+}
+
+/// A read in progress.
+#[derive(Debug)]
+pub struct ShardRead {
+    partition: Partition,
+    load_id: u64,
+    upto: Offset,
+}
+
+impl<S: Shard> CoordinatorRuntime<S> {
+    /// Starts loading if this node leads the log, it belongs to the topic, and it has no shard yet. Returns whether so.
+    pub fn load(&mut self, cx: &mut Cx<'_, '_>, replicas: &ReplicaManager, log: LogId) -> bool {
+        let hosted =
+            replicas.hosted(log).filter(|hosted| hosted.name.topic == S::TOPIC && !self.by_log.contains_key(&log));
+        let Some((partition, Ok(leader))) = hosted.map(|hosted| (hosted.name.partition, hosted.leader())) else {
+            return false;
+        };
+        self.last_load_id += 1;
+        let (id, next, end) = (self.last_load_id, leader.start(), leader.end());
+        let load = Load { id, next, end, is_reading: false, retry_at: None, backoff_ms: 0 };
+        self.partitions.insert(partition, ShardState::new(log, load));
+        self.by_log.insert(log, partition);
+        self.continue_load(cx, replicas, partition);
+        true
+    }
+
+    /// The partitions whose load has finished since the last call.
+    pub fn take_loaded(&mut self) -> Vec<Partition> {
+        std::mem::take(&mut self.loaded)
+    }
+
+    /// Reads the next chunk, up to the high watermark.
+    pub(super) fn continue_load(&mut self, cx: &mut Cx<'_, '_>, replicas: &ReplicaManager, partition: Partition) {
+        let Some(state) = self.partitions.get_mut(&partition) else { return };
+        let Some(load) = state.load.as_mut().filter(|load| !load.is_reading && load.retry_at.is_none()) else { return };
+        let Ok(leader) = replicas.leader_at(state.log, -1) else { return };
+        let upto = leader.high_watermark().min(load.end);
+        if load.next >= load.end {
+            state.load = None;
+            if let Some(summary) = state.shard.summary() {
+                cx.log(Level::Info, format!("loaded {summary} from {}-{partition}", S::TOPIC));
+            }
+            self.loaded.push(partition);
+        } else if load.next < upto {
+            load.is_reading = true;
+            let max_bytes = S::load_buffer_bytes(cx.settings).clamp(1, LOAD_BYTES_MAX) as u32;
+            let read =
+                Read { log: state.log, offset: load.next, upto, max_bytes, at_least_one: true, skip_empty: false };
+            cx.query_storage(
+                StorageQuery::Content(read),
+                S::read_call(ShardRead { partition, load_id: load.id, upto }),
+            );
+        }
+    }
+
+    pub fn on_read(&mut self, cx: &mut Cx<'_, '_>, replicas: &ReplicaManager, read: ShardRead, result: QueryResult) {
+        let partition = read.partition;
+        let (Some(state), QueryResult::Content(content)) = (self.partitions.get_mut(&partition), result) else {
+            return;
+        };
+        let Some(load) = state.load.as_mut().filter(|load| load.id == read.load_id) else { return };
+        load.is_reading = false;
+        let content = content.map_err(|error| error.message);
+        match content.and_then(|batches| state.shard.replay(&batches).map_err(|error| error.to_string())) {
+            Ok(loaded) => {
+                // Compaction may have left no batches in the remaining range.
+                load.next = loaded.end.unwrap_or(read.upto);
+                if let Some(first) = loaded.first {
+                    let (topic, skipped) = (S::TOPIC, loaded.skipped);
+                    let message =
+                        format!("{topic}-{partition}: skipped {skipped} unreadable records, the first one {first}");
+                    cx.log(Level::Warn, message);
+                }
+                self.continue_load(cx, replicas, partition);
+            }
+            // A partially loaded shard must not serve requests.
+            Err(reason) => {
+                load.backoff_ms = load.backoff_ms.saturating_mul(2).clamp(LOAD_BACKOFF_MS_MIN, LOAD_BACKOFF_MS_MAX);
+                load.retry_at = Some(cx.now.saturating_add(load.backoff_ms));
+                self.retry_at = [self.retry_at, load.retry_at].into_iter().flatten().min();
+                let (topic, backoff_ms) = (S::TOPIC, load.backoff_ms);
+                let message = format!(
+                    "cannot load {topic}-{partition}: {reason}; its coordinator is unavailable, retrying in {backoff_ms} ms"
+                );
+                cx.log(Level::Error, message);
+            }
+        }
+    }
+
+    /// Restarts failed loads whose backoff has expired.
+    pub fn retry_loads(&mut self, cx: &mut Cx<'_, '_>, replicas: &ReplicaManager) {
+        if self.retry_at.is_none_or(|at| at > cx.now) {
+            return;
+        }
+        let mut restarted = Vec::new();
+        for (partition, state) in &mut self.partitions {
+            if let Some(load) = &mut state.load
+                && load.retry_at.take_if(|at| *at <= cx.now).is_some()
+                && let Ok(leader) = replicas.leader_at(state.log, -1)
+            {
+                (state.shard, load.next) = (S::default(), leader.start());
+                restarted.push(*partition);
+            }
+        }
+        restarted.into_iter().for_each(|partition| self.continue_load(cx, replicas, partition));
+        self.retry_at = self.partitions.values().filter_map(|state| state.load.as_ref()?.retry_at).min();
+    }
+}

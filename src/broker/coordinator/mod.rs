@@ -1,0 +1,8 @@
+//! Coordinators: state machines whose state is kept in the partitions of an internal topic.
+
+mod groups;
+mod load;
+mod runtime;
+
+pub use groups::{GroupCoordinator, GroupResult};
+pub use load::ShardRead;

@@ -1,0 +1,266 @@
+//! [`CoordinatorRuntime`]: one [`Shard`] for each partition of an internal topic that this broker leads. It loads
+//! shards from their logs, appends the records they produce, and replies once those are committed.
+//!
+//! A shard exists only while this node leads its partition. It serves requests once the log is committed and loaded up
+//! to its end at the time of election, because a previous leader may have acknowledged all of it.
+//!
+//! Each partition has one batch in flight, and records produced meanwhile form the next. A reply waits for all records
+//! produced before it. If an append fails, the shard is discarded and reloaded once its log is open.
+
+use super::load::{Load, ShardRead};
+use crate::broker::continuation::StorageCall;
+use crate::broker::purgatory::{Purgatory, Token};
+use crate::broker::{Cx, HostedPartition, ReplicaManager};
+use crate::config::BrokerSettings;
+use crate::error::ErrorCode;
+use crate::group::Loaded;
+use crate::record::{self, BatchHeader, Builder, Codec, RecordError};
+use crate::types::{LogId, Millis, Offset, Partition};
+use std::collections::{BTreeMap, VecDeque};
+
+/// Maximum number of records queued per partition. A longer queue means that the log is stalled, so requests are
+/// rejected.
+const QUEUED_RECORDS_MAX: usize = 100_000;
+/// Minimum queue length at which replies to expired requests are purged.
+const REPLY_PURGE_THRESHOLD_MIN: usize = 4_096;
+
+/// The state machine of one partition.
+pub trait Shard: Default {
+    /// The internal topic.
+    const TOPIC: &'static str;
+    type Reply: std::fmt::Debug;
+
+    /// The codec of its batches.
+    fn codec(settings: &BrokerSettings) -> Codec;
+    /// The size of one read while loading.
+    fn load_buffer_bytes(settings: &BrokerSettings) -> i32;
+    /// The storage call that brings a read back to this coordinator.
+    fn read_call(read: ShardRead) -> StorageCall;
+    /// Replays whole batches.
+    fn replay(&mut self, batches: &[u8]) -> Result<Loaded, RecordError>;
+    /// Describes what was loaded, for the log; `None` if the shard is empty.
+    fn summary(&self) -> Option<String>;
+    /// The time of its next timer.
+    fn deadline(&self) -> Option<Millis>;
+    /// Gives up the requests that wait inside the shard.
+    fn abandon(&mut self) -> Vec<Token>;
+    /// Completes a request in the purgatory.
+    fn complete(cx: &mut Cx<'_, '_>, token: Token, result: Result<Self::Reply, ErrorCode>);
+}
+
+/// The result of one operation on a shard.
+pub struct Write<S: Shard> {
+    /// Keys and values to append atomically. The shard has already applied them.
+    pub records: Vec<(Vec<u8>, Option<Vec<u8>>)>,
+    /// Replies to send once all records up to this point are committed.
+    pub replies: Vec<(Token, S::Reply)>,
+}
+
+#[derive(Debug, Default)]
+pub struct CoordinatorRuntime<S: Shard> {
+    pub(super) partitions: BTreeMap<Partition, ShardState<S>>,
+    pub(super) by_log: BTreeMap<LogId, Partition>,
+    pub(super) last_load_id: u64,
+    /// A lower bound on the earliest retry of a failed load.
+    pub(super) retry_at: Option<Millis>,
+    /// Partitions whose load has finished since [`CoordinatorRuntime::take_loaded`].
+    pub(super) loaded: Vec<Partition>,
+    /// A lower bound on the earliest timer of any shard.
+    wake_at: Option<Millis>,
+}
+
+#[derive(Debug)]
+pub(super) struct ShardState<S: Shard> {
+    pub log: LogId,
+    pub shard: S,
+    /// `None` once the shard is loaded.
+    pub load: Option<Load>,
+    /// Record counts.
+    produced: u64,
+    committed: u64,
+    /// The end offset of the batch in flight, and the record count that is committed with it.
+    in_flight: Option<(Offset, u64)>,
+    /// Records not yet submitted to the log.
+    queued: VecDeque<QueuedRecord>,
+    /// Pending replies, each with the record count that must be committed first.
+    replies: VecDeque<(u64, Token, S::Reply)>,
+    /// Queue length at which replies to expired requests are purged.
+    reply_purge_threshold: usize,
+}
+
+impl<S: Shard> ShardState<S> {
+    pub fn new(log: LogId, load: Load) -> Self {
+        ShardState {
+            log,
+            shard: S::default(),
+            load: Some(load),
+            produced: 0,
+            committed: 0,
+            in_flight: None,
+            queued: VecDeque::new(),
+            replies: VecDeque::new(),
+            reply_purge_threshold: REPLY_PURGE_THRESHOLD_MIN,
+        }
+    }
+
+    /// The number of records for the next batch. The records of one operation must be written atomically, so an
+    /// operation is split only if it is too large for any batch.
+    fn count_for_batch(&self, max_bytes: usize) -> usize {
+        let (mut bytes, mut whole) = (0, 0);
+        for (index, QueuedRecord { key, value, ends_operation: ends }) in self.queued.iter().enumerate() {
+            bytes += Builder::size_of(Some(key), value.as_deref(), &[]);
+            if bytes > max_bytes && index > 0 {
+                return if whole > 0 { whole } else { index };
+            }
+            whole = if *ends { index + 1 } else { whole };
+        }
+        whole
+    }
+
+    /// Purges replies to expired requests. With too few in-sync replicas nothing is committed, and client retries would
+    /// grow the queue without bound.
+    fn purge_expired_replies(&mut self, purgatory: &Purgatory) {
+        if self.replies.len() >= self.reply_purge_threshold {
+            self.replies.retain(|(_, token, _)| purgatory.holds(*token));
+            self.reply_purge_threshold = REPLY_PURGE_THRESHOLD_MIN.max(2 * self.replies.len());
+        }
+    }
+}
+
+/// An encoded record waiting to be appended.
+#[derive(Debug)]
+struct QueuedRecord {
+    key: Vec<u8>,
+    value: Option<Vec<u8>>,
+    /// This is the last record of its operation.
+    ends_operation: bool,
+}
+
+impl<S: Shard> CoordinatorRuntime<S> {
+    pub fn deadline(&self) -> Option<Millis> {
+        [self.wake_at, self.retry_at].into_iter().flatten().min()
+    }
+
+    /// Every shard, loaded or not.
+    pub fn shards(&self) -> impl Iterator<Item = (Partition, &S)> {
+        self.partitions.iter().map(|(partition, state)| (*partition, &state.shard))
+    }
+
+    pub fn is_loading(&self) -> bool {
+        self.partitions.values().any(|state| state.load.is_some())
+    }
+
+    /// Checks that this broker can take a request for a partition of the topic.
+    ///
+    /// # Errors
+    /// NOT_COORDINATOR, COORDINATOR_LOAD_IN_PROGRESS, or COORDINATOR_NOT_AVAILABLE if the log is stalled.
+    pub fn check(&self, cx: &Cx<'_, '_>, replicas: &ReplicaManager, partition: Partition) -> Result<(), ErrorCode> {
+        let log = cx.image.topic(S::TOPIC).and_then(|topic| replicas.find(topic.id, partition));
+        match log.and_then(|log| replicas.hosted(log)).map(HostedPartition::leader) {
+            Some(Ok(_)) => {}
+            Some(Err(ErrorCode::LeaderNotAvailable)) => return Err(ErrorCode::CoordinatorLoadInProgress),
+            Some(Err(_)) | None => return Err(ErrorCode::NotCoordinator),
+        }
+        match self.partitions.get(&partition).filter(|state| state.load.is_none()) {
+            Some(state) if state.queued.len() >= QUEUED_RECORDS_MAX => Err(ErrorCode::CoordinatorNotAvailable),
+            Some(_) => Ok(()),
+            None => Err(ErrorCode::CoordinatorLoadInProgress),
+        }
+    }
+
+    /// Runs an operation on a loaded shard, then queues its records and replies. The operation is given the size limit
+    /// of one record.
+    pub fn write(
+        &mut self,
+        cx: &mut Cx<'_, '_>,
+        replicas: &mut ReplicaManager,
+        partition: Partition,
+        operation: impl FnOnce(&mut S, usize) -> Write<S>,
+    ) {
+        let Some(state) = self.partitions.get_mut(&partition).filter(|state| state.load.is_none()) else { return };
+        let overhead = Builder::size_of(None, None, &[]) + record::HEADER_BYTES;
+        let Write { records, replies } =
+            operation(&mut state.shard, batch_bytes_max(replicas, state.log).saturating_sub(overhead));
+        let count = records.len();
+        state.produced += count as u64;
+        let queued = |(number, (key, value))| QueuedRecord { key, value, ends_operation: number == count };
+        state.queued.extend((1..).zip(records).map(queued));
+        if state.produced == state.committed {
+            replies.into_iter().for_each(|(token, reply)| S::complete(cx, token, Ok(reply)));
+        } else {
+            let produced = state.produced;
+            state.replies.extend(replies.into_iter().map(|(token, reply)| (produced, token, reply)));
+            state.purge_expired_replies(cx.purgatory);
+        }
+        self.wake_at = [self.wake_at, state.shard.deadline()].into_iter().flatten().min();
+        state.append_next_batch(cx, replicas);
+    }
+
+    /// The high watermark of a log has advanced: continues a load, or releases the replies of a committed batch.
+    pub fn on_committed(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager, log: LogId) {
+        let Some(&partition) = self.by_log.get(&log) else { return };
+        self.continue_load(cx, replicas, partition);
+        let Some(state) = self.partitions.get_mut(&partition) else { return };
+        let Ok(high_watermark) = replicas.leader_at(log, -1).map(|leader| leader.high_watermark()) else { return };
+        let Some((_, committed)) = state.in_flight.take_if(|(end, _)| *end <= high_watermark) else { return };
+        state.committed = committed;
+        while let Some((_, token, reply)) = state.replies.pop_front_if(|(until, ..)| *until <= committed) {
+            S::complete(cx, token, Ok(reply));
+        }
+        state.append_next_batch(cx, replicas);
+    }
+
+    /// Discards the shard of a log that is no longer led here, and fails its waiting requests.
+    pub fn unload(&mut self, cx: &mut Cx<'_, '_>, log: LogId) {
+        let Some(mut state) = self.by_log.remove(&log).and_then(|partition| self.partitions.remove(&partition)) else {
+            return;
+        };
+        for token in state.replies.iter().map(|(_, token, _)| *token).chain(state.shard.abandon()) {
+            S::complete(cx, token, Err(ErrorCode::NotCoordinator));
+        }
+    }
+
+    /// Fails the requests that wait inside the shards, at shutdown. Those that wait for the log are left to finish.
+    pub fn drain(&mut self, cx: &mut Cx<'_, '_>) {
+        for token in self.partitions.values_mut().flat_map(|state| state.shard.abandon()) {
+            S::complete(cx, token, Err(ErrorCode::CoordinatorNotAvailable));
+        }
+    }
+
+    /// If any timer is due: the partitions that have one, and by how much the earliest is overdue. The caller must
+    /// [`write`](Self::write) to each.
+    pub fn take_due(&mut self, now: Millis) -> Option<(Vec<Partition>, Millis)> {
+        let earliest = self.wake_at.take_if(|at| *at <= now)?;
+        let mut due = Vec::new();
+        for (partition, state) in self.partitions.iter().filter(|(_, state)| state.load.is_none()) {
+            match state.shard.deadline() {
+                Some(at) if at <= now => due.push(*partition),
+                later => self.wake_at = [self.wake_at, later].into_iter().flatten().min(),
+            }
+        }
+        Some((due, now.saturating_sub(earliest)))
+    }
+}
+
+impl<S: Shard> ShardState<S> {
+    /// Appends the next batch unless one is in flight.
+    fn append_next_batch(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager) {
+        if self.in_flight.is_some() || self.queued.is_empty() || replicas.leader_at(self.log, -1).is_err() {
+            return;
+        }
+        let mut builder = Builder::new(S::codec(cx.settings), None);
+        let count = self.count_for_batch(batch_bytes_max(replicas, self.log).saturating_sub(builder.size()));
+        for QueuedRecord { key, value, .. } in self.queued.drain(..count) {
+            builder.push(cx.state.clocks().1, Some(&key), value.as_deref(), &[]);
+        }
+        let batch = builder.finish();
+        let header = BatchHeader::peek(&batch).expect("the builder writes a valid header");
+        let appended = replicas.append(cx, self.log, &header, batch.into());
+        let end = appended.expect("a leader accepts every batch without a producer id").end;
+        self.in_flight = Some((end, self.committed + count as u64));
+    }
+}
+
+fn batch_bytes_max(replicas: &ReplicaManager, log: LogId) -> usize {
+    replicas.hosted(log).map_or(0, |hosted| hosted.settings.max_message_bytes.max(0) as usize)
+}

@@ -1,0 +1,160 @@
+//! Routes the components' events, and the requests that handlers make of storage and the controller.
+
+use super::cluster::NodeView;
+use super::context::Event;
+use super::continuation::ControllerCall;
+use super::purgatory::{Callback, Waiting};
+use super::{Broker, cx};
+use crate::event::{DisconnectReason, Effect, Level, PeerChannel, QueryResult, StorageQuery};
+use crate::meta::{Command, Reply};
+use crate::types::{Millis, NodeId, Offset};
+
+impl Broker {
+    /// Routes all pending events, and those that they cause.
+    #[inline]
+    pub(crate) fn route(&mut self, out: &mut Vec<Effect<'_>>) {
+        while let Some(event) = self.events.pop_front() {
+            self.route_one(event, out);
+        }
+    }
+
+    fn route_one(&mut self, event: Event, out: &mut Vec<Effect<'_>>) {
+        match event {
+            Event::Completed(completion) => completion.run(self, out),
+            Event::ControllerCommand(call) => {
+                let (deadline, command, call) = *call;
+                self.ask_controller(deadline, command, Box::new(call), out);
+            }
+            Event::LogsLoaded => {
+                self.metadata.enter_controller_election();
+                let node = NodeView { replicas: &self.replicas, metadata: &self.metadata };
+                self.cluster.lifecycle.begin_registration(cx!(self, out), node);
+                // Apply the entries that were committed while the logs were being opened.
+                self.events.push_back(Event::DriveQuorum);
+            }
+            Event::LeaderReady(log) => self.groups.on_leader_ready(cx!(self, out), &mut self.replicas, log),
+            Event::LeaderAdvanced { log, appended, committed } => {
+                let cx = cx!(self, out);
+                if committed {
+                    self.groups.on_committed(cx, &mut self.replicas, log);
+                }
+                self.fetch.followers.schedule_follower_wakeups(cx, log, appended);
+            }
+            Event::LeaderLost(log) => {
+                self.groups.on_leader_lost(cx!(self, out), log);
+                self.fetch.followers.schedule_follower_wakeups(cx!(self, out), log, Offset::MAX);
+            }
+            Event::LogStartAdvanced { log, is_awaited } => {
+                self.fetch.followers.mark_follower_fetches_due(log);
+                if is_awaited {
+                    self.fetch.followers.complete_follower_fetches(cx!(self, out), log);
+                }
+            }
+            Event::FollowerPositionsLost(log) => {
+                self.fetch.followers.reapply_follower_positions(cx!(self, out), &mut self.replicas, log);
+            }
+            Event::FollowerChanged(log) => self.fetch.fetcher.mark_changed(log),
+            Event::FollowerPersisted { log, leader } => self.fetch.fetcher.mark_persisted(log, leader),
+            Event::DriveQuorum => self.drive_quorum(out),
+            Event::ImageLoaded(image) => self.load_image(*image, out),
+            Event::ControllerResigned => self.cluster.checks.abort(cx!(self, out)),
+            Event::ControllersChanged(controllers) => {
+                self.cluster.peers.publish_controller_addresses(cx!(self, out), &controllers);
+            }
+            Event::BrokerGone(id) => self.report_broker_disconnect(id, DisconnectReason::Broken, out),
+            Event::SpaceNeeded => self.replicas.begin_retention(cx!(self, out)),
+            Event::HeartbeatDue => self.cluster.lifecycle.expedite_heartbeat(self.state.now),
+            Event::ChannelClosed(node, channel) => {
+                self.on_channel_closed(node, channel, DisconnectReason::Unreached, out)
+            }
+            Event::Ready => {
+                // Retention must not start earlier, because its settings may still be changing during replay.
+                self.replicas.begin_retention(cx!(self, out));
+                self.groups.activate_loaded(cx!(self, out), &mut self.replicas);
+            }
+            Event::HandOverQuorum => self.metadata.hand_over_quorum(cx!(self, out)),
+            Event::ShutDown => self.cluster.channel.fail_controller_requests(cx!(self, out)),
+        }
+    }
+
+    pub(crate) fn query_storage(
+        &mut self,
+        question: StorageQuery,
+        operation: Callback<QueryResult>,
+        out: &mut Vec<Effect<'_>>,
+    ) {
+        let token = self.purgatory.put(Waiting::Storage(operation), None);
+        out.push(Effect::Ask { token, question });
+    }
+
+    /// Submits a command to the local controller.
+    pub(crate) fn command(&mut self, command: Command, operation: Callback<Option<Reply>>, out: &mut Vec<Effect<'_>>) {
+        self.metadata.submit(cx!(self, out), command, operation);
+    }
+
+    /// Sends a command to the active controller, local or remote. `operation` gets the reply, or `None` on timeout.
+    pub(crate) fn ask_controller(
+        &mut self,
+        deadline: Millis,
+        command: Command,
+        operation: Callback<Option<Reply>>,
+        out: &mut Vec<Effect<'_>>,
+    ) {
+        if !self.state.settings.cluster.is_cluster() {
+            return self.command(command, operation, out);
+        }
+        self.cluster.channel.send(cx!(self, out), deadline, command, operation);
+        self.run_local_commands(out);
+    }
+
+    /// Executes the queued controller requests here, if this node is the controller.
+    pub(super) fn run_local_commands(&mut self, out: &mut Vec<Effect<'_>>) {
+        while let Some((command, request)) = self.cluster.channel.next_local_command(cx!(self, out)) {
+            self.command(command, Box::new(ControllerCall::Local(Box::new(request))), out);
+        }
+    }
+
+    /// Reports a broker that is unreachable or has disconnected to the local controller, unless it has another
+    /// connection. It is fenced if it does not reconnect soon, or immediately if its port refuses connections.
+    pub(super) fn report_broker_disconnect(&mut self, id: NodeId, reason: DisconnectReason, out: &mut Vec<Effect<'_>>) {
+        let is_connected = reason != DisconnectReason::Refused && self.connections.has_connection_from(id);
+        let is_unfenced = self.state.image.broker(id).is_some_and(|broker| !broker.fenced);
+        if !is_connected && is_unfenced && self.status().is_controller {
+            self.command(Command::BrokerGone(id, reason), Box::new(ControllerCall::Notification), out);
+        }
+    }
+
+    /// Handles an invalid response from a node: resets the channel and backs off.
+    pub(crate) fn on_invalid_response(
+        &mut self,
+        node: NodeId,
+        channel: PeerChannel,
+        why: &str,
+        out: &mut Vec<Effect<'_>>,
+    ) {
+        let message = format!("invalid response from node {node} ({why}); reconnecting");
+        out.push(Effect::Note { level: Level::Warn, message });
+        self.reset_channel(node, channel, out);
+    }
+
+    pub(super) fn reset_channel(&mut self, node: NodeId, channel: PeerChannel, out: &mut Vec<Effect<'_>>) {
+        self.cluster.peers.reset_channel(cx!(self, out), node, channel);
+        self.on_channel_closed(node, channel, DisconnectReason::Unreached, out);
+    }
+
+    /// The requests in flight on a channel get no response.
+    pub(super) fn on_channel_closed(
+        &mut self,
+        node: NodeId,
+        channel: PeerChannel,
+        reason: DisconnectReason,
+        out: &mut Vec<Effect<'_>>,
+    ) {
+        match channel {
+            PeerChannel::Quorum => {}
+            PeerChannel::Observe => self.metadata.on_observer_disconnect(node, reason),
+            PeerChannel::Control => self.cluster.channel.on_control_disconnect(cx!(self, out), node),
+            PeerChannel::Fetch => self.fetch.fetcher.on_fetch_disconnect(self.state.now, node),
+        }
+    }
+}

@@ -1,0 +1,304 @@
+//! The leader side of replication: one fetch session per follower node (KIP-227).
+//!
+//! - A follower sends its position in a partition once. That fetch stays pending until it is completed with records, an
+//!   error or a diverging epoch. The follower then sends its position again.
+//! - A response examines only partitions that have changed, so idle partitions cost nothing.
+//! - A node's requests are served in order, so a later request cannot affect the response to an earlier one.
+
+use crate::broker::continuation::StorageCall;
+use crate::broker::purgatory::{Callback, Token, Waiting, WakeReason};
+use crate::broker::{Cx, ReplicaManager, ReplyTo};
+use crate::event::StorageQuery;
+use crate::flaw::Flaw;
+use crate::replica::Leader;
+use crate::types::{ConnId, Epoch, LogId, Millis, NodeId, Offset, Partition, TopicId};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+/// Maximum number of queued requests per node. A well-behaved follower stays below it.
+const QUEUED_MAX: usize = 8;
+
+/// A follower's position in a partition.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct FetchPosition {
+    pub topic: TopicId,
+    pub partition: Partition,
+    /// The fetch offset: the follower has all records below it.
+    pub offset: Offset,
+    /// The leader epoch of the follower's last record; -1 if it has none.
+    pub last_epoch: Epoch,
+    /// The follower's current leader epoch.
+    pub epoch: Epoch,
+    /// The follower's log start offset.
+    pub start: Offset,
+    /// The high watermark and log start offset that the follower knows: initially from its request, then as last sent
+    /// to it.
+    pub known_offsets: (Offset, Offset),
+    pub max_bytes: u32,
+}
+
+/// A follower's Fetch request.
+#[derive(Debug)]
+pub struct FollowerFetchRequest {
+    pub to: ReplyTo,
+    pub node: NodeId,
+    pub broker_epoch: i64,
+    /// Session id and session epoch. Epoch 0 starts a new session.
+    pub session: (i32, i32),
+    /// Positions for partitions that are new to the session or whose last fetch was completed.
+    pub positions: Vec<FetchPosition>,
+    /// When the response is due at the latest.
+    pub deadline: Millis,
+    /// Respond as soon as this many bytes are available.
+    pub min_bytes: u64,
+    pub max_bytes: u32,
+}
+
+/// A partition fetch that has not been completed yet.
+#[derive(Clone, Copy, Debug)]
+pub struct PendingFetch {
+    pub position: FetchPosition,
+    order: u64,
+}
+
+/// The fetch session of one follower node.
+#[derive(Debug)]
+struct FollowerSession {
+    session: i32,
+    next_epoch: i32,
+    conn: ConnId,
+    broker_epoch: i64,
+    pending: BTreeMap<LogId, PendingFetch>,
+    /// Pending fetches that may have something to return.
+    due: BTreeSet<LogId>,
+    last_order: u64,
+    /// The request that is waiting for data.
+    waiting: Option<Token>,
+    /// A wakeup is scheduled for after this pass's writes.
+    wakeup_scheduled: bool,
+    /// A request is being served, so later ones are queued.
+    busy: bool,
+    queue: VecDeque<FollowerFetchRequest>,
+}
+
+/// The fetch sessions of all follower nodes.
+#[derive(Debug, Default)]
+pub struct FollowerFetchSessions {
+    by_node: BTreeMap<NodeId, FollowerSession>,
+    last_session_id: i32,
+}
+
+impl FollowerFetchSessions {
+    /// Starts a session, replacing the node's previous one.
+    pub fn begin(&mut self, request: &FollowerFetchRequest) -> i32 {
+        self.last_session_id = (self.last_session_id & (i32::MAX >> 1)) + 1;
+        let follower = FollowerSession {
+            session: self.last_session_id,
+            next_epoch: 1,
+            conn: request.to.conn,
+            broker_epoch: request.broker_epoch,
+            pending: BTreeMap::new(),
+            due: BTreeSet::new(),
+            last_order: 0,
+            waiting: None,
+            wakeup_scheduled: false,
+            busy: false,
+            queue: VecDeque::new(),
+        };
+        self.by_node.insert(request.node, follower);
+        self.last_session_id
+    }
+
+    /// Whether this is the session's next request. If so, advances the session epoch.
+    pub fn advance(&mut self, request: &FollowerFetchRequest) -> bool {
+        let follower = self.by_node.get_mut(&request.node);
+        let Some(follower) = follower.filter(|follower| (follower.session, follower.next_epoch) == request.session)
+        else {
+            return false;
+        };
+        follower.next_epoch = super::next_epoch(follower.next_epoch);
+        follower.broker_epoch = request.broker_epoch;
+        true
+    }
+
+    /// The id of a node's session, if it has one.
+    pub fn session(&self, node: NodeId) -> Option<i32> {
+        self.by_node.get(&node).map(|follower| follower.session)
+    }
+
+    /// Records a follower's position.
+    pub fn set_position(&mut self, node: NodeId, log: LogId, position: FetchPosition) {
+        let Some(follower) = self.by_node.get_mut(&node) else { return };
+        follower.last_order += 1;
+        follower.pending.insert(log, PendingFetch { position, order: follower.last_order });
+        follower.due.insert(log);
+    }
+
+    /// Takes the pending fetches that may have something to return, oldest first.
+    pub fn take_due(&mut self, node: NodeId) -> Vec<(LogId, PendingFetch)> {
+        let Some(follower) = self.by_node.get_mut(&node) else { return Vec::new() };
+        follower.waiting = None;
+        let due = std::mem::take(&mut follower.due);
+        let mut due: Vec<(LogId, PendingFetch)> =
+            due.into_iter().filter_map(|log| Some((log, *follower.pending.get(&log)?))).collect();
+        due.sort_by_key(|(_, pending)| pending.order);
+        due
+    }
+
+    /// Marks a pending fetch as still having something to return.
+    pub fn mark_due(&mut self, node: NodeId, log: LogId) {
+        if let Some(follower) = self.by_node.get_mut(&node) {
+            follower.due.insert(log);
+        }
+    }
+
+    /// Records the high watermark and log start offset sent to the follower.
+    pub fn set_known_offsets(&mut self, node: NodeId, log: LogId, offsets: (Offset, Offset)) {
+        if let Some(pending) = self.by_node.get_mut(&node).and_then(|follower| follower.pending.get_mut(&log)) {
+            pending.position.known_offsets = offsets;
+        }
+    }
+
+    /// Completes a pending fetch.
+    pub fn complete(&mut self, node: NodeId, log: LogId) {
+        if let Some(follower) = self.by_node.get_mut(&node) {
+            follower.pending.remove(&log);
+        }
+    }
+
+    /// The pending fetches for a log, as node, broker epoch and position.
+    pub fn positions_for(&self, log: LogId) -> Vec<(NodeId, i64, FetchPosition)> {
+        let pending = |(node, follower): (&NodeId, &FollowerSession)| {
+            Some((*node, follower.broker_epoch, follower.pending.get(&log)?.position))
+        };
+        self.by_node.iter().filter_map(pending).collect()
+    }
+
+    /// Drops the sessions of a closed connection.
+    pub fn disconnected(&mut self, conn: ConnId) {
+        self.by_node.retain(|_, follower| follower.conn != conn);
+    }
+
+    /// Returns the request if it can be served immediately. Otherwise queues it and returns `None`.
+    pub fn admit(&mut self, request: FollowerFetchRequest) -> Option<FollowerFetchRequest> {
+        match self.by_node.get_mut(&request.node).filter(|follower| follower.busy && follower.conn == request.to.conn) {
+            Some(follower) if follower.queue.len() < QUEUED_MAX => {
+                follower.queue.push_back(request);
+                None
+            }
+            _ => Some(request),
+        }
+    }
+}
+
+impl FollowerFetchSessions {
+    /// Ends the wait of a node's delayed request, which is then answered with the available data.
+    pub fn expire_waiting(&mut self, cx: &mut Cx<'_, '_>, node: NodeId) {
+        if let Some(token) = self.by_node.get_mut(&node).and_then(|follower| follower.waiting.take()) {
+            cx.complete_fetch(token, WakeReason::Late);
+        }
+    }
+
+    /// Marks a session as busy while its request waits for storage.
+    pub fn mark_follower_fetch_busy(&mut self, node: NodeId) {
+        if let Some(follower) = self.by_node.get_mut(&node) {
+            follower.busy = true;
+        }
+    }
+
+    /// Returns the next queued request, once the current one is answered or delayed.
+    pub fn next_follower_fetch(&mut self, node: NodeId) -> Option<FollowerFetchRequest> {
+        let follower = self.by_node.get_mut(&node)?;
+        follower.busy = false;
+        follower.queue.pop_front()
+    }
+
+    /// Delays a request until there is new data.
+    pub fn delay_follower_fetch(
+        &mut self,
+        cx: &mut Cx<'_, '_>,
+        node: NodeId,
+        deadline: Millis,
+        operation: Callback<WakeReason>,
+    ) {
+        let token = cx.purgatory.put(Waiting::Fetch { logs: Vec::new(), operation }, Some(deadline));
+        if let Some(follower) = self.by_node.get_mut(&node) {
+            follower.waiting = Some(token);
+        }
+    }
+
+    /// Marks a log's high watermark or start offset as changed, without waking any follower.
+    pub fn mark_follower_fetches_due(&mut self, log: LogId) {
+        for follower in self.by_node.values_mut().filter(|follower| follower.pending.contains_key(&log)) {
+            follower.due.insert(log);
+        }
+    }
+
+    /// The log has grown to `end`: answers followers waiting below that offset, after all writes of this pass.
+    pub fn schedule_follower_wakeups(&mut self, cx: &mut Cx<'_, '_>, log: LogId, end: Offset) {
+        let mut nodes = Vec::new();
+        for (node, follower) in &mut self.by_node {
+            let Some(pending) = follower.pending.get(&log) else { continue };
+            follower.due.insert(log);
+            if pending.position.offset < end
+                && follower.waiting.is_some()
+                && !std::mem::replace(&mut follower.wakeup_scheduled, true)
+            {
+                nodes.push(*node);
+            }
+        }
+        for node in nodes {
+            // Storage answers queries after its pending writes, so an empty query marks the end of this pass.
+            cx.query_storage(StorageQuery::Locate { reads: Vec::new(), max_bytes: 0 }, StorageCall::WakeFollower(node));
+        }
+    }
+
+    pub fn wake_follower_fetch(&mut self, cx: &mut Cx<'_, '_>, node: NodeId) {
+        let Some(follower) = self.by_node.get_mut(&node) else { return };
+        follower.wakeup_scheduled = false;
+        if let Some(token) = follower.waiting.take() {
+            cx.complete_fetch(token, WakeReason::Grown);
+        }
+    }
+
+    /// Answers the waiting followers of a log immediately, even without records.
+    pub fn complete_follower_fetches(&mut self, cx: &mut Cx<'_, '_>, log: LogId) {
+        let followers = self.by_node.values_mut().filter(|follower| follower.pending.contains_key(&log));
+        followers
+            .filter_map(|follower| follower.waiting.take())
+            .for_each(|token| cx.complete_fetch(token, WakeReason::Late));
+    }
+
+    /// Reapplies the pending fetch positions after the leader has lost its follower state. Followers have no reason to
+    /// resend them.
+    pub fn reapply_follower_positions(&self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager, log: LogId) {
+        for (node, broker_epoch, position) in self.positions_for(log) {
+            if replicas.leader_at(log, position.epoch).is_ok_and(|leader| is_prefix_of_leader(leader, &position)) {
+                // Only a previous incarnation of the node is rejected here.
+                let _ = replicas.record_follower_fetch(cx, log, node, broker_epoch, (position.start, position.offset));
+            }
+        }
+    }
+}
+
+/// The epoch and offset at which a follower's log diverges, or may diverge, from the leader's.
+pub fn diverging_epoch(leader: &Leader, position: &FetchPosition) -> Option<(Epoch, Offset)> {
+    if position.last_epoch < 0 {
+        return None;
+    }
+    // The follower's last records are not known to be committed, and the leader has deleted that range with its epochs.
+    // If the records differed, the follower would later treat producer retries as duplicates and acknowledge records
+    // that no replica has.
+    let is_in_doubt = position.offset == leader.start()
+        && position.known_offsets.0 < position.offset
+        && leader.epochs().end_of(position.last_epoch, leader.end()).is_none();
+    leader
+        .diverging(position.last_epoch, position.offset)
+        .or(is_in_doubt.then_some((position.last_epoch, position.offset)))
+}
+
+/// Whether a follower's log is a prefix of the leader's.
+pub fn is_prefix_of_leader(leader: &Leader, position: &FetchPosition) -> bool {
+    (diverging_epoch(leader, position).is_none() || Flaw::EarlierFetchCounted.is_planted())
+        && position.offset >= leader.start()
+        && position.offset <= leader.appended()
+}

@@ -1,0 +1,18 @@
+//! Fetching: consumers' sessions, followers' sessions on a leader, and this node's own fetches from leaders.
+
+mod follower_sessions;
+mod replica_fetcher;
+mod session_cache;
+
+pub use follower_sessions::{
+    FetchPosition, FollowerFetchRequest, FollowerFetchSessions, PendingFetch, diverging_epoch, is_prefix_of_leader,
+};
+pub use replica_fetcher::{FetchPart, ReplicaFetcher, ResponseFreshness, SentFetch};
+pub use session_cache::{Session, SessionKey, SessionPart, Sessions, next_epoch};
+
+#[derive(Debug)]
+pub struct Fetch {
+    pub sessions: Sessions,
+    pub followers: FollowerFetchSessions,
+    pub fetcher: ReplicaFetcher,
+}

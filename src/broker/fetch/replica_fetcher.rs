@@ -1,0 +1,371 @@
+//! The replica fetcher: one fetch session per leader (KIP-227). A follower sends its position in a partition once, and
+//! again after that fetch is completed.
+//!
+//! One fetch to each leader is always in flight, waiting there for data. The next is sent once the data from the last
+//! one is persisted (written, and flushed if the topic requires it). Partitions that become ready earlier go in a
+//! second fetch, which makes the leader answer the first. A partition with an error backs off without delaying the
+//! others.
+
+use super::next_epoch;
+use crate::broker::cluster::PeerAddresses;
+use crate::broker::context::Cx;
+use crate::broker::replica_manager::{Damage, HostedPartition, ReplicaManager, State, bytes_per_second};
+use crate::error::ErrorCode;
+use crate::event::{Level, PeerChannel};
+use crate::replica::Position;
+use crate::types::{LogId, Millis, NodeId, Partition, TopicId};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::ops::Bound;
+
+/// Maximum number of in-flight fetches per leader.
+const FETCHES_MAX: usize = 2;
+/// Maximum time that a partition with unpersisted data delays the next fetch, in milliseconds.
+const PERSIST_WAIT_MS: i64 = 100;
+/// Backoff after a connection failure, in milliseconds.
+const RECONNECT_BACKOFF_MS: i64 = 50;
+/// Interval at which a throttled partition is checked again, in milliseconds.
+const THROTTLE_RECHECK_MS: i64 = 1_000;
+
+/// Fetch state for all leaders.
+#[derive(Debug, Default)]
+pub struct ReplicaFetcher {
+    leaders: BTreeMap<NodeId, LeaderFetchState>,
+    /// Logs that have yet to send their position to their current leader.
+    changed: BTreeSet<LogId>,
+    correlation_id: i32,
+}
+
+/// Fetch state for one leader.
+#[derive(Debug, Default)]
+struct LeaderFetchState {
+    /// Session id and next session epoch. `(0, 0)` starts a new session.
+    session: (i32, i32),
+    /// The broker epoch under which the positions were sent.
+    broker_epoch: i64,
+    /// In-flight requests, oldest first.
+    sent: VecDeque<SentFetch>,
+    /// Sequence number of the latest request.
+    request_seq: u64,
+    /// Positions that were sent and not yet completed.
+    positions: BTreeMap<(TopicId, Partition), FetchPart>,
+    /// Logs that have a position to send.
+    due: BTreeSet<LogId>,
+    /// Logs waiting for an append or flush to complete. They delay the next fetch.
+    unpersisted: BTreeSet<LogId>,
+    /// End of that delay; 0 if there is none.
+    persist_deadline: Millis,
+    /// Number of unpersisted logs that have already used up the delay.
+    slow: usize,
+    /// Partitions in backoff, with its end. A stale entry is harmless: an unchanged position is not sent twice.
+    backoffs: BTreeSet<(Millis, LogId)>,
+    /// End of the backoff for this leader; 0 if there is none.
+    not_before: Millis,
+}
+
+/// An in-flight fetch request.
+#[derive(Debug)]
+pub struct SentFetch {
+    pub correlation_id: i32,
+    /// Session id and session epoch.
+    pub session: (i32, i32),
+    request_seq: u64,
+    at: Millis,
+}
+
+/// Whether a partition's response applies to the latest position sent.
+pub enum ResponseFreshness {
+    /// It does, and this is that position.
+    Current(FetchPart),
+    /// It is stale: a newer position has been sent.
+    Stale,
+}
+
+/// A partition's position as sent to its leader.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct FetchPart {
+    pub log: LogId,
+    pub topic: TopicId,
+    pub partition: Partition,
+    pub position: Position,
+    pub max_bytes: i32,
+    /// This broker's epoch at the time.
+    broker_epoch: i64,
+    /// Sequence number of the request that carried it.
+    request_seq: u64,
+}
+
+impl ReplicaFetcher {
+    /// Marks a log whose leader or position has changed, so that its position is sent.
+    pub fn mark_changed(&mut self, log: LogId) {
+        self.changed.insert(log);
+    }
+
+    /// Marks a follower's data as persisted, so that it can fetch again.
+    pub fn mark_persisted(&mut self, log: LogId, leader: NodeId) {
+        if let Some(state) = self.leaders.get_mut(&leader)
+            && state.unpersisted.remove(&log)
+        {
+            state.due.insert(log);
+        }
+    }
+
+    /// The next time a timeout or backoff expires.
+    pub fn deadline(&self, timeout_ms: i64) -> Option<Millis> {
+        self.leaders.values().filter_map(|state| state.deadline(timeout_ms)).min()
+    }
+
+    /// Leaders whose oldest fetch has timed out.
+    pub fn timed_out(&self, now: Millis, timeout_ms: i64) -> Vec<NodeId> {
+        let late =
+            |state: &LeaderFetchState| state.sent.front().is_some_and(|sent| sent.at.saturating_add(timeout_ms) <= now);
+        self.leaders.iter().filter(|(_, state)| late(state)).map(|(node, _)| *node).collect()
+    }
+}
+
+impl LeaderFetchState {
+    fn deadline(&self, timeout_ms: i64) -> Option<Millis> {
+        let timeout = self.sent.front().map(|sent| sent.at.saturating_add(timeout_ms));
+        let persist = (!self.unpersisted.is_empty() && self.persist_deadline > 0).then_some(self.persist_deadline);
+        let reconnect = (self.not_before > 0).then_some(self.not_before);
+        let backoff = self.backoffs.first().map(|(at, _)| *at);
+        [timeout, persist, reconnect, backoff].into_iter().flatten().min()
+    }
+
+    /// Discards the session. The next fetch starts a new one.
+    fn reset_session(&mut self) {
+        (self.session, self.positions) = ((0, 0), BTreeMap::new());
+    }
+
+    /// Whether another fetch may be sent.
+    fn can_send(&self) -> bool {
+        // A second request needs the session id from the first response.
+        let most = if self.session.0 == 0 { 1 } else { FETCHES_MAX };
+        self.not_before == 0 && self.sent.len() < most
+    }
+}
+
+impl ReplicaFetcher {
+    /// Returns the next fetch that is due, with its partitions, and marks it as in flight.
+    pub fn next_fetch(
+        &mut self,
+        cx: &Cx<'_, '_>,
+        replicas: &ReplicaManager,
+        peers: &PeerAddresses,
+    ) -> Option<(NodeId, &SentFetch, Vec<FetchPart>)> {
+        let mut next = self.leaders.first_key_value().map(|(node, _)| *node);
+        let (node, parts) = loop {
+            let node = next?;
+            if let Some(parts) = self.build_fetch(cx, replicas, peers, node) {
+                break (node, parts);
+            }
+            next = self.leaders.range((Bound::Excluded(node), Bound::Unbounded)).next().map(|(node, _)| *node);
+        };
+        self.correlation_id = self.correlation_id.wrapping_add(1) & i32::MAX;
+        let correlation_id = self.correlation_id;
+        let state = self.leaders.get_mut(&node)?;
+        state.positions.extend(parts.iter().map(|part| ((part.topic, part.partition), *part)));
+        let session = state.session;
+        if session.0 > 0 {
+            state.session.1 = next_epoch(session.1);
+        }
+        state.sent.push_back(SentFetch { correlation_id, session, request_seq: state.request_seq, at: cx.now });
+        Some((node, state.sent.back()?, parts))
+    }
+
+    /// Takes the request that a node's next response answers.
+    pub fn take_sent_fetch(&mut self, now: Millis, node: NodeId) -> Option<SentFetch> {
+        let state = self.leaders.get_mut(&node)?;
+        let sent = state.sent.pop_front()?;
+        if let Some(next) = state.sent.front_mut() {
+            next.at = now;
+        }
+        state.persist_deadline = now.saturating_add(PERSIST_WAIT_MS);
+        Some(sent)
+    }
+
+    /// Records the id of a session that the leader has created.
+    pub fn set_fetch_session_id(&mut self, node: NodeId, sent: &SentFetch, id: i32) {
+        if let Some(state) = self.leaders.get_mut(&node).filter(|_| sent.session.0 == 0) {
+            state.session = (id, 1);
+        }
+    }
+
+    /// Matches a partition in the response to `sent` with its pending position. `None` if the partition was not
+    /// requested.
+    pub fn match_fetch_response(
+        &self,
+        node: NodeId,
+        sent: &SentFetch,
+        key: (TopicId, Partition),
+    ) -> Option<ResponseFreshness> {
+        let sent_part = self.leaders.get(&node)?.positions.get(&key)?;
+        Some(if sent_part.request_seq <= sent.request_seq {
+            ResponseFreshness::Current(*sent_part)
+        } else {
+            ResponseFreshness::Stale
+        })
+    }
+
+    /// Schedules a partition's position to be sent again, because its fetch was completed (`ends`) or the follower
+    /// could not process the response. Unless `ends` is set, further responses for the old position may arrive.
+    pub fn reschedule_fetch(
+        &mut self,
+        now: Millis,
+        replicas: &ReplicaManager,
+        node: NodeId,
+        part: &FetchPart,
+        ends: bool,
+    ) {
+        let (log, key) = (part.log, (part.topic, part.partition));
+        if let Some(state) = self.leaders.get_mut(&node) {
+            match state.positions.get_mut(&key).filter(|_| !ends) {
+                Some(sent_part) => sent_part.position.offset = -1,
+                None => _ = state.positions.remove(&key),
+            }
+        }
+        let Some(State::Following(follower)) = replicas.hosted(log).map(|hosted| &hosted.state) else {
+            // The log is being truncated or is no longer a follower.
+            return self.mark_changed(log);
+        };
+        let (ready, retry_at) = (follower.position(now).is_some(), follower.retry_at());
+        let Some(state) = self.leaders.get_mut(&node) else { return };
+        if retry_at > now {
+            state.backoffs.insert((retry_at, log));
+        } else if ready {
+            state.due.insert(log);
+        } else {
+            state.unpersisted.insert(log);
+        }
+    }
+
+    /// Resets the session and backs off after a connection failure or timeout.
+    pub fn on_fetch_disconnect(&mut self, now: Millis, node: NodeId) {
+        if let Some(state) = self.leaders.get_mut(&node) {
+            state.sent.clear();
+            state.reset_session();
+            state.not_before = now.saturating_add(RECONNECT_BACKOFF_MS);
+        }
+    }
+
+    /// Handles a top-level error in a fetch response.
+    pub fn on_fetch_error(&mut self, cx: &mut Cx<'_, '_>, node: NodeId, code: ErrorCode) {
+        let pause_ms = cx.settings.cluster.replica.fetch_backoff_ms;
+        let Some(state) = self.leaders.get_mut(&node) else { return };
+        state.reset_session();
+        if matches!(code, ErrorCode::FetchSessionIdNotFound | ErrorCode::InvalidFetchSessionEpoch) {
+            return;
+        }
+        state.not_before = cx.now.saturating_add(pause_ms);
+        let message = format!("replica fetch from node {node} failed: {code}");
+        cx.log(Level::Warn, message);
+    }
+
+    /// Schedules changed followers with their leaders. A log that is being opened is marked again when it gets its
+    /// role.
+    pub fn schedule_changed_followers(&mut self, cx: &Cx<'_, '_>, replicas: &ReplicaManager) {
+        for log in std::mem::take(&mut self.changed) {
+            let Some(State::Following(follower)) = replicas.hosted(log).map(|hosted| &hosted.state) else { continue };
+            let leader = follower.leader;
+            if leader >= 0 && leader != cx.node {
+                self.leaders.entry(leader).or_default().due.insert(log);
+            }
+        }
+    }
+
+    /// The partitions for the next fetch from a leader; `None` if no fetch is due.
+    fn build_fetch(
+        &mut self,
+        cx: &Cx<'_, '_>,
+        replicas: &ReplicaManager,
+        peers: &PeerAddresses,
+        node: NodeId,
+    ) -> Option<Vec<FetchPart>> {
+        let (broker_epoch, reachable) = (cx.status.broker_epoch, peers.has_address(node, PeerChannel::Fetch));
+        let replica = &cx.settings.cluster.replica;
+        let state = self.leaders.get_mut(&node)?;
+        // Clear expired deadlines.
+        for at in [&mut state.not_before, &mut state.persist_deadline] {
+            *at = if *at <= cx.now { 0 } else { *at };
+        }
+        while let Some((at, log)) = state.backoffs.first().copied()
+            && at <= cx.now
+        {
+            state.backoffs.pop_first();
+            state.due.insert(log);
+        }
+        if !reachable || !state.can_send() {
+            return None;
+        }
+        // A damaged replica must be reported to the controller first, because fetching would hide the loss.
+        let is_reported = |hosted: &HostedPartition| hosted.damage != Damage::Unreported || !replicas.dirs().have_ids();
+        let follower = |log: &LogId| match replicas.hosted(*log).filter(|hosted| is_reported(hosted)) {
+            Some(hosted @ HostedPartition { state: State::Following(follower), .. }) if follower.leader == node => {
+                Some((follower, hosted))
+            }
+            _ => None,
+        };
+        // Most logs are removed as they are persisted, so avoid scanning the whole set after every step.
+        while let Some(log) = state.unpersisted.first()
+            && follower(log).is_none_or(|(follower, _)| follower.position(cx.now).is_some())
+        {
+            state.due.extend(state.unpersisted.pop_first());
+        }
+        // A slow log delays the others once, not after every response.
+        let waits = state.unpersisted.len();
+        state.slow = if state.persist_deadline == 0 { waits } else { state.slow.min(waits) };
+        if state.sent.is_empty() && waits > state.slow {
+            return None;
+        }
+        let followed = replicas.followed_from(node);
+        if state.session.0 == 0 || state.broker_epoch != broker_epoch {
+            // A new session or broker epoch needs all positions again.
+            state.due.extend(followed.into_iter().flatten());
+            state.broker_epoch = broker_epoch;
+        }
+        state.request_seq += 1;
+        let throttled_until = replicas.follower_throttle_free_at(cx.now);
+        let mut parts = Vec::new();
+        state.due.retain(|log| {
+            let Some((follower, hosted)) = follower(log) else { return false };
+            let Some(position) = follower.position(cx.now) else {
+                // It is rescheduled when its backoff ends or its append or flush completes.
+                match follower.retry_at() {
+                    at if at > cx.now => state.backoffs.insert((at, *log)),
+                    _ => state.unpersisted.insert(*log),
+                };
+                return false;
+            };
+            let mut max_bytes = replica.fetch_max_bytes;
+            if ReplicaManager::is_follower_throttled(cx.image, cx.node, hosted) {
+                if throttled_until > cx.now && !follower.keeps_up() {
+                    // The throttle rate may change meanwhile.
+                    state.backoffs.insert((throttled_until.min(cx.now.saturating_add(THROTTLE_RECHECK_MS)), *log));
+                    return false;
+                }
+                let second = bytes_per_second(replica.follower_throttled_rate);
+                max_bytes = max_bytes.min(i32::try_from(second).unwrap_or(i32::MAX));
+            }
+            let key = (hosted.name.topic_id, hosted.name.partition);
+            let sent_part = state.positions.get(&key);
+            if sent_part
+                .is_none_or(|sent_part| (sent_part.position, sent_part.broker_epoch) != (position, broker_epoch))
+            {
+                let (topic, partition) = key;
+                let count = state.request_seq;
+                parts.push(FetchPart {
+                    log: *log,
+                    topic,
+                    partition,
+                    position,
+                    max_bytes,
+                    broker_epoch,
+                    request_seq: count,
+                });
+            }
+            false
+        });
+        // While a fetch is in flight, send a second one only for new positions.
+        let is_due = !parts.is_empty() || (state.sent.is_empty() && followed.is_some());
+        is_due.then_some(parts)
+    }
+}

@@ -1,0 +1,526 @@
+//! Drives the replicated metadata log (Raft or ZooKeeper): proposes the controller's records, passes on incoming
+//! messages, and applies committed entries to this node.
+
+mod observers;
+mod storage;
+mod voters;
+mod zookeeper;
+
+pub use voters::{SESSION_TIMEOUT_DIVISOR, VoterChange, bootstrap_servers};
+
+use crate::broker::DeferredRequest;
+use crate::broker::context::StartupState;
+use crate::broker::context::{Cx, Event};
+use crate::broker::purgatory::{Callback, Token, Waiting};
+use crate::config::BrokerSettings;
+use crate::error::ErrorCode;
+use crate::event::{DisconnectReason, Effect, Opened, StorageError};
+use crate::meta::Controller;
+use crate::meta::quorum::{
+    BadMessage, Entry, Index, Quorum, QuorumConfig, QuorumStatus, Ready, Restored, SnapshotData, Term, Write,
+};
+use crate::meta::{self, Command, Image, MetaLog, Refusal, Reply, record::BadRecord, record::Record};
+use crate::types::{ConnId, META_LOG};
+use crate::types::{Millis, NodeId, Offset, Uuid};
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+use std::collections::{BTreeSet, VecDeque};
+use std::sync::Arc;
+
+/// Number of leader heartbeats per election timeout. Each one wakes every node.
+const HEARTBEATS_PER_TIMEOUT: i64 = 3;
+
+/// The metadata log and this node's progress in it.
+#[derive(Debug)]
+pub struct MetadataLog {
+    controller: Controller,
+    observers: observers::ObserverTransport,
+    voter_changes: voters::VoterChanges,
+    /// The client request being handled. It is kept because it may have to be forwarded to a new controller.
+    current_request: Option<DeferredRequest>,
+    /// Client requests whose commands the local controller is processing.
+    submitted_requests: BTreeMap<Token, DeferredRequest>,
+    /// The log was closed cleanly before this run.
+    stopped_cleanly: bool,
+    /// The broker is applying an entry, so the image is incomplete.
+    is_applying: bool,
+    generation: u32,
+    fault: Option<StorageError>,
+    seed: u64,
+    /// The operator has accepted the remains of a damaged log.
+    accept_damaged: bool,
+    /// `None` while the local log is not open or is offline.
+    log: Option<MetaLog>,
+    /// The offset of the next batch.
+    end: Offset,
+    /// End offsets and marks of batches that are not flushed yet.
+    writing: VecDeque<(Offset, u64)>,
+    /// Bytes since the last snapshot.
+    bytes: i64,
+    /// No snapshot starts before this time: the last one ran out of space, but small entries may still fit.
+    snapshot_not_before: Millis,
+    /// The last snapshot backoff; reset to 0 by a successful snapshot.
+    snapshot_backoff_ms: Millis,
+    /// The mark and offset of the snapshot being written. The log is then trimmed to that offset.
+    snapshot: Option<(u64, Offset)>,
+    /// Committed entries that have not been applied yet.
+    backlog: VecDeque<CommittedItem>,
+    /// The last entry that was queued or applied.
+    last_queued: Index,
+    /// The last entry applied to the image.
+    applied: Index,
+    /// The term in which the local controller is active.
+    active: Option<Term>,
+    /// Index and term of the controller's batch in flight.
+    in_flight: Option<(Index, Term)>,
+    outbox: Vec<(NodeId, Vec<u8>)>,
+    /// Quorum nodes that refused the last connection attempt.
+    refused: BTreeSet<NodeId>,
+}
+
+/// A committed change that the broker has to apply to its image.
+pub enum Committed {
+    /// `replies` answer the local commands that produced the records.
+    Records {
+        records: Vec<Record>,
+        replies: Vec<(Token, Reply)>,
+    },
+    Snapshot(Box<Image>),
+}
+
+impl MetadataLog {
+    pub fn new(settings: Arc<BrokerSettings>, seed: [u64; 2]) -> Self {
+        MetadataLog {
+            controller: Controller::new(settings.node_id, settings, seed),
+            observers: observers::ObserverTransport::default(),
+            voter_changes: voters::VoterChanges::default(),
+            current_request: None,
+            submitted_requests: BTreeMap::new(),
+            stopped_cleanly: true,
+            is_applying: false,
+            generation: 0,
+            fault: None,
+            seed: seed[0].rotate_left(7) ^ seed[1],
+            accept_damaged: false,
+            log: None,
+            end: 0,
+            writing: VecDeque::new(),
+            bytes: 0,
+            snapshot_not_before: 0,
+            snapshot_backoff_ms: 0,
+            snapshot: None,
+            backlog: VecDeque::new(),
+            last_queued: 0,
+            applied: 0,
+            active: None,
+            in_flight: None,
+            outbox: Vec::new(),
+            refused: BTreeSet::new(),
+        }
+    }
+
+    /// Whether the local controller is active: this node leads the quorum and has applied all earlier entries.
+    pub fn is_controller_active(&self) -> bool {
+        self.active.is_some()
+    }
+
+    /// The known quorum leader, which may not be active as the controller yet. `node` is this node.
+    pub fn controller(&self, node: NodeId) -> Option<NodeId> {
+        let log = self.log.as_ref()?;
+        if log.is_alone() { Some(node) } else { log.leader() }
+    }
+
+    /// The active controller's image, which includes uncommitted changes.
+    pub fn controller_image(&self) -> Option<&Image> {
+        self.active.map(|_| self.controller.state())
+    }
+
+    /// The embedded quorum, if there is one and its log is open.
+    pub fn quorum(&self) -> Option<&Quorum> {
+        match &self.log {
+            Some(MetaLog::Quorum(quorum)) => Some(quorum),
+            _ => None,
+        }
+    }
+
+    pub fn stopped_cleanly(&self) -> bool {
+        self.stopped_cleanly
+    }
+
+    pub fn set_settings(&mut self, settings: Arc<BrokerSettings>) {
+        self.controller.set_settings(settings);
+    }
+
+    pub fn deadline(&self) -> Option<Millis> {
+        let log = self.log.as_ref().and_then(MetaLog::deadline);
+        [log, self.controller.deadline(), self.voter_changes.deadline()].into_iter().flatten().min()
+    }
+
+    /// Starts a leadership check. Returns false if the log is not open.
+    pub fn confirm_leadership(&mut self, id: u64) -> bool {
+        self.log.as_mut().map(|log| log.confirm(id)).is_some()
+    }
+
+    /// Sets the client request whose command is about to be submitted.
+    pub fn set_current_request(&mut self, request: Option<DeferredRequest>) {
+        self.current_request = request;
+    }
+
+    pub fn disconnected(&mut self, conn: ConnId) {
+        self.observers.disconnected(conn);
+        // Submitted commands still complete, but are not retried on a new controller.
+        self.submitted_requests.retain(|_, request| request.conn != conn);
+    }
+}
+
+#[derive(Debug)]
+enum CommittedItem {
+    Snapshot(SnapshotData),
+    Entry(Entry),
+}
+
+impl MetadataLog {
+    /// Number of unclean leader elections by the local controller since startup.
+    pub fn unclean_elections(&self) -> u64 {
+        self.controller.unclean_elections
+    }
+
+    /// The embedded quorum, if there is one and its log is open.
+    fn quorum_mut(&mut self) -> Option<&mut Quorum> {
+        self.log.as_mut().and_then(MetaLog::quorum)
+    }
+
+    /// The state of the quorum's members; `None` while the metadata log is not open.
+    pub fn quorum_status(&self) -> Option<QuorumStatus> {
+        self.log.as_ref().map(MetaLog::status)
+    }
+
+    /// The index of the next metadata entry to apply.
+    pub fn metadata_end(&self) -> Offset {
+        self.applied as Offset + 1
+    }
+
+    /// Handles a Raft message from another node.
+    ///
+    /// # Errors
+    /// The message is not valid for this quorum.
+    pub fn on_quorum_message(&mut self, cx: &mut Cx<'_, '_>, bytes: &[u8]) -> Result<(), BadMessage> {
+        if let Some(quorum) = self.quorum_mut() {
+            let from = quorum.receive(cx.now, bytes)?;
+            self.refused.retain(|id| Some(*id) != from);
+            cx.emit(Event::DriveQuorum);
+        }
+        Ok(())
+    }
+
+    /// Handles a lost or failed connection to another quorum node.
+    pub fn on_quorum_disconnect(&mut self, cx: &mut Cx<'_, '_>, node: NodeId, loss: DisconnectReason) {
+        match loss {
+            DisconnectReason::Refused => self.refused.insert(node),
+            DisconnectReason::Broken | DisconnectReason::Unreached => self.refused.remove(&node),
+        };
+        if let Some(quorum) = self.quorum_mut() {
+            quorum.unreachable(node, loss);
+            cx.emit(Event::DriveQuorum);
+        }
+    }
+
+    /// Transfers quorum leadership to another node before shutdown.
+    pub fn hand_over_quorum(&mut self, cx: &mut Cx<'_, '_>) {
+        if let Some(log) = &mut self.log {
+            log.hand_over();
+            cx.emit(Event::DriveQuorum);
+        }
+    }
+
+    /// Takes the pending messages to other quorum nodes.
+    pub fn take_quorum_messages(&mut self) -> Vec<(NodeId, Vec<u8>)> {
+        std::mem::take(&mut self.outbox)
+    }
+
+    pub fn tick_quorum(&mut self, cx: &mut Cx<'_, '_>) {
+        if self.controller.deadline().is_some_and(|at| at <= cx.now) {
+            self.controller.tick(cx.now);
+            cx.emit(Event::DriveQuorum);
+        }
+        let notes = self.controller.take_notes();
+        cx.out.extend(notes.into_iter().map(|(level, message)| Effect::Note { level, message }));
+        let waits = self.voter_changes.deadline().is_some_and(|at| at <= cx.now);
+        let Some(log) = &mut self.log else { return };
+        if waits || log.deadline().is_some_and(|at| at <= cx.now) {
+            log.tick(cx.now);
+            cx.emit(Event::DriveQuorum);
+        }
+    }
+
+    /// Restores the quorum from the contents of the metadata log.
+    fn open_quorum(&self, cx: &Cx<'_, '_>, directory: Uuid, opened: &Opened) -> Result<(Quorum, Restored), BadRecord> {
+        let cluster = &cx.state.file_settings.cluster;
+        let election_ms = cluster.quorum_fetch_timeout_ms.max(HEARTBEATS_PER_TIMEOUT);
+        let config = QuorumConfig {
+            node: cx.node,
+            cluster: Uuid::from_text(&cx.state.cluster_id).unwrap_or_default(),
+            directory,
+            damaged: opened.damaged,
+            again: cx.status.startup != StartupState::Metadata,
+            accepted: self.accept_damaged,
+            address: cluster.controller_address.clone().filter(|_| cluster.roles.controller),
+            founders: cluster.founders(cx.node),
+            servers: bootstrap_servers(cx.settings).into_keys().collect(),
+            alone: !cluster.is_cluster(),
+            joins: cluster.quorum_auto_join,
+            election_ms,
+            heartbeat_ms: election_ms / HEARTBEATS_PER_TIMEOUT,
+            seed: self.seed,
+        };
+        Quorum::open(config, cx.now, &opened.content)
+    }
+
+    /// Builds the initial image from the entries known to be committed.
+    fn load_image(&mut self, restored: &Restored) -> Result<Box<Image>, BadRecord> {
+        let mut image = Box::default();
+        if let Some(snapshot) = &restored.snapshot {
+            self.last_queued = snapshot.index;
+            replay(&mut image, &snapshot.data)?;
+        }
+        for entry in &restored.entries {
+            self.last_queued = entry.index;
+            replay(&mut image, &entry.data)?;
+        }
+        self.applied = self.last_queued;
+        Ok(image)
+    }
+
+    /// Queues the contents of a reopened log to be applied.
+    fn queue_restored(&mut self, restored: Restored) {
+        self.queue_committed(restored.snapshot, restored.entries);
+    }
+
+    /// Whether the local controller can process a command. A single-voter quorum elects itself on demand.
+    pub fn ensure_controller_active(&mut self, cx: &mut Cx<'_, '_>) -> bool {
+        if self.active.is_none()
+            && let Some(quorum) = self.log.as_mut().and_then(MetaLog::quorum).filter(|quorum| quorum.is_alone())
+        {
+            quorum.campaign();
+            self.update_controller_state(cx);
+        }
+        self.active.is_some()
+    }
+
+    /// Submits a command to the local controller. `operation` gets the reply once its records are committed and any new
+    /// logs are open.
+    pub fn submit(&mut self, cx: &mut Cx<'_, '_>, command: Command, operation: Callback<Option<Reply>>) {
+        let request = self.current_request.take();
+        if !self.ensure_controller_active(cx) {
+            return match request {
+                // Dispatch the request again, so that it reaches the next controller.
+                Some(request) => cx.out.push(request.redispatch()),
+                None => {
+                    let reply = self.inactive_controller_reply(cx);
+                    cx.complete(operation, reply);
+                }
+            };
+        }
+        let token = cx.purgatory.put(Waiting::Controller(operation), None);
+        self.submitted_requests.extend(request.map(|request| (token, request)));
+        self.controller.submit(cx.now, token, command);
+        cx.emit(Event::DriveQuorum);
+    }
+
+    /// Runs one round of the quorum. Returns the latest confirmed leadership check, or `None` if there was no work.
+    pub fn poll(&mut self, cx: &mut Cx<'_, '_>) -> Option<u64> {
+        self.update_controller_state(cx);
+        self.propose_controller_batch(cx);
+        let Ready { journal, messages, asks, answers, snapshot, committed, confirmed } =
+            self.log.as_mut()?.ready(cx.now)?;
+        if let Some(write) = journal {
+            self.write_journal(cx, write);
+        }
+        self.outbox.extend(messages);
+        self.observers.enqueue(asks, answers);
+        self.queue_committed(snapshot, committed);
+        Some(confirmed)
+    }
+
+    /// The work that follows the last round.
+    pub fn finish_polling(&mut self, cx: &mut Cx<'_, '_>) {
+        self.snapshot_if_due(cx);
+        self.poll_voters(cx);
+        self.poll_zookeeper(cx);
+        for (level, message) in self.log.as_mut().map(MetaLog::take_notes).unwrap_or_default() {
+            cx.log(level, message);
+        }
+    }
+
+    fn queue_committed(&mut self, snapshot: Option<SnapshotData>, entries: Vec<Entry>) {
+        if let Some(snapshot) = snapshot.filter(|snapshot| snapshot.index > self.last_queued) {
+            self.last_queued = snapshot.index;
+            self.backlog.push_back(CommittedItem::Snapshot(snapshot));
+        }
+        for entry in entries {
+            if entry.index > self.last_queued {
+                assert_eq!(entry.index, self.last_queued + 1, "committed entries are contiguous");
+                self.last_queued = entry.index;
+                self.backlog.push_back(CommittedItem::Entry(entry));
+            }
+        }
+    }
+
+    /// Keeps the controller active while this node leads and has applied all earlier entries.
+    fn update_controller_state(&mut self, cx: &mut Cx<'_, '_>) {
+        let leads = self.log.as_ref().and_then(MetaLog::active);
+        if self.active == leads {
+            return;
+        }
+        if matches!(cx.status.startup, StartupState::Metadata | StartupState::Logs)
+            && let Some(MetaLog::Quorum(quorum)) = &mut self.log
+        {
+            // The controller cannot be active until the logs are open, which may take a long time.
+            quorum.hand_over_in_time();
+        }
+        let hands_over = matches!(&self.log, Some(MetaLog::Quorum(quorum)) if quorum.is_handing_over());
+        if self.active.is_none() && hands_over {
+            // Its proposals would be rejected.
+            return;
+        }
+        self.deactivate_controller(cx);
+        if self.active.is_none() && self.backlog.is_empty() && !self.is_applying {
+            self.active = leads;
+            if leads.is_some() {
+                self.controller.activate(cx.now, cx.image.clone(), self.metadata_end());
+                if self.accept_damaged {
+                    self.controller.skip_producer_ids(cx.node);
+                }
+                for id in &self.refused {
+                    self.controller.broker_gone(cx.now, *id, DisconnectReason::Refused);
+                }
+            }
+        }
+    }
+
+    /// Discards the controller's uncommitted state and fails or redirects its pending commands. The next leader may
+    /// still commit records that were already proposed.
+    fn deactivate_controller(&mut self, cx: &mut Cx<'_, '_>) {
+        self.active = None;
+        self.in_flight = None;
+        cx.emit(Event::ControllerResigned);
+        for token in self.controller.deactivate() {
+            let Some(Waiting::Controller(operation)) = cx.purgatory.take(token) else { continue };
+            match self.submitted_requests.remove(&token) {
+                // Clients treat NOT_CONTROLLER as final, so forward the request to the next controller.
+                Some(frame) => cx.out.push(frame.redispatch()),
+                None => {
+                    let reply = self.inactive_controller_reply(cx);
+                    cx.complete(operation, reply);
+                }
+            }
+        }
+    }
+
+    /// The reply to a command that cannot be processed here: NOT_CONTROLLER in a cluster, otherwise none.
+    fn inactive_controller_reply(&self, cx: &Cx<'_, '_>) -> Option<Reply> {
+        cx.settings.cluster.is_cluster().then(not_controller)
+    }
+
+    /// Proposes the controller's next batch.
+    fn propose_controller_batch(&mut self, cx: &mut Cx<'_, '_>) {
+        while self.active.is_some()
+            && let Some(records) = self.controller.take_batch()
+        {
+            if records.is_empty() {
+                let end = self.metadata_end();
+                let (_, replies) = self.controller.committed(end).expect("a batch was just taken");
+                self.answer_commands(cx, replies);
+                continue;
+            }
+            let data = meta::record::encode_batch(cx.now, records);
+            let proposed = self.log.as_mut().and_then(|log| log.propose(data).ok());
+            match proposed {
+                Some(at) => self.in_flight = Some(at),
+                None => self.deactivate_controller(cx),
+            }
+        }
+    }
+
+    fn write_journal(&mut self, cx: &mut Cx<'_, '_>, write: Write) {
+        let base_offset = self.end;
+        self.end += write.count;
+        self.writing.push_back((self.end, write.mark));
+        if write.replaces_all {
+            self.bytes = 0;
+            self.snapshot = Some((write.mark, base_offset));
+        } else {
+            self.bytes += write.batch.len() as i64;
+        }
+        let (generation, batch) = (self.generation, Cow::Owned(write.batch));
+        cx.out.push(Effect::Append { log: META_LOG, generation, base_offset, epoch: 0, batch });
+    }
+
+    /// Bounds the size of the log by periodically replacing its entries with a snapshot.
+    fn snapshot_if_due(&mut self, cx: &mut Cx<'_, '_>) {
+        let bytes_max = cx.settings.cluster.metadata_snapshot_bytes;
+        let due = match &self.log {
+            Some(MetaLog::Quorum(quorum)) => self.bytes >= bytes_max || quorum.wants_snapshot(),
+            Some(MetaLog::Ensemble(ensemble)) => ensemble.wants_snapshot(bytes_max),
+            None => false,
+        };
+        if !due || cx.now < self.snapshot_not_before || self.snapshot.is_some() || !self.backlog.is_empty() {
+            return;
+        }
+        let (index, image) = (self.applied, cx.image);
+        let Some(log) = self.log.as_mut().filter(|log| log.applied() >= index) else { return };
+        let written = log.compact(cx.now, index, || match image.records() {
+            records if records.is_empty() => Vec::new(),
+            records => meta::record::encode_batch(cx.now, &records),
+        });
+        if let Some(write) = written {
+            self.write_journal(cx, write);
+        }
+    }
+
+    /// The next change to apply. There is none while startup is counting the logs that it waits for.
+    pub fn next_committed(&mut self, cx: &mut Cx<'_, '_>) -> Option<Committed> {
+        self.is_applying = false;
+        let decoded = match self.backlog.pop_front_if(|_| cx.status.logs_loaded())? {
+            CommittedItem::Entry(entry) if self.in_flight == Some((entry.index, entry.term)) => {
+                self.in_flight = None;
+                let committed = self.controller.committed(entry.index as Offset + 1);
+                let (records, replies) = committed.expect("the batch in flight belongs to the controller");
+                Ok((entry.index, Committed::Records { records, replies }))
+            }
+            CommittedItem::Entry(entry) => meta::record::decode_log(&entry.data)
+                .map(|records| (entry.index, Committed::Records { records, replies: Vec::new() })),
+            CommittedItem::Snapshot(snapshot) => {
+                let mut image = Box::default();
+                replay(&mut image, &snapshot.data).map(|()| (snapshot.index, Committed::Snapshot(image)))
+            }
+        };
+        match decoded {
+            Ok((index, committed)) => {
+                (self.applied, self.is_applying) = (index, true);
+                Some(committed)
+            }
+            Err(e) => {
+                self.metadata_failed(cx, StorageError::new(format!("cannot read committed metadata: {e}")));
+                None
+            }
+        }
+    }
+
+    pub fn answer_commands(&mut self, cx: &mut Cx<'_, '_>, replies: Vec<(Token, Reply)>) {
+        for (token, reply) in replies {
+            self.submitted_requests.remove(&token);
+            cx.complete_command(token, Some(reply));
+        }
+    }
+}
+
+/// The reply to a command whose controller has lost leadership.
+fn not_controller() -> Reply {
+    let message = "This is not the correct controller for this cluster.";
+    Reply::Refused(Refusal::new(ErrorCode::NotController, message))
+}
+
+fn replay(image: &mut Image, data: &[u8]) -> Result<(), BadRecord> {
+    meta::record::decode_log(data).map(|records| records.iter().for_each(|record| image.replay(record)))
+}

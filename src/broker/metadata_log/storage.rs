@@ -1,0 +1,202 @@
+//! Storage of the metadata log: loading it at startup, write completions and failure handling.
+
+use super::MetadataLog;
+use crate::broker::context::StartupState;
+use crate::broker::context::{Cx, Event};
+use crate::event::{Appended, Effect, Level, LogName, Opened, StorageError, Tombstones};
+use crate::log::LogConfig;
+use crate::meta::quorum::{self, Quorum, Restored};
+use crate::meta::record::BadRecord;
+use crate::meta::{METADATA_TOPIC, MetaLog};
+use crate::types::META_LOG;
+use crate::types::{Millis, Offset, Uuid};
+use std::borrow::Cow;
+use std::sync::Arc;
+
+/// Segment size of the metadata log. Records covered by a snapshot are deleted in whole segments.
+const SEGMENT_BYTES: u32 = 8 << 20;
+
+/// The metadata log has no retention and is only trimmed explicitly.
+pub fn meta_log_config() -> LogConfig {
+    LogConfig {
+        retention_ms: -1,
+        retention_bytes: -1,
+        segment_ms: i64::MAX,
+        segment_bytes: SEGMENT_BYTES,
+        delete: false,
+        ..LogConfig::default()
+    }
+}
+
+/// Range of the exponential backoff after a failed snapshot write, in milliseconds. It starts low because observers get
+/// no updates from a leader without a snapshot.
+const SNAPSHOT_BACKOFF_MS: std::ops::RangeInclusive<Millis> = 250..=30_000;
+
+impl MetadataLog {
+    /// Accepts the remains of a damaged metadata log. Call before startup.
+    pub fn accept_damaged_metadata(&mut self) {
+        self.accept_damaged = true;
+    }
+
+    pub fn open_metadata(&mut self, cx: &mut Cx<'_, '_>) {
+        cx.out.push(Effect::Open {
+            log: META_LOG,
+            generation: self.generation,
+            name: LogName { topic: METADATA_TOPIC.to_owned(), topic_id: Uuid::ZERO, partition: 0 },
+            dir: None,
+            config: Arc::new(meta_log_config()),
+            replay: true,
+            must_exist: false,
+        });
+    }
+
+    pub fn opened_metadata(&mut self, cx: &mut Cx<'_, '_>, directory: Uuid, result: Result<Opened, StorageError>) {
+        let unreadable = |e: BadRecord| StorageError::new(e.to_string());
+        if self.fault.is_some() {
+            return;
+        }
+        if cx.settings.cluster.zookeeper.is_some() {
+            return self.opened_zookeeper_marker(cx, result);
+        }
+        let starts = cx.status.startup == StartupState::Metadata;
+        let read = result.and_then(|opened| {
+            let (quorum, restored) = self.open_quorum(cx, directory, &opened).map_err(unreadable)?;
+            let image = starts.then(|| self.load_image(&restored)).transpose().map_err(unreadable)?;
+            Ok((opened, quorum, restored, image))
+        });
+        let (opened, quorum, restored, image) = match read {
+            Ok(read) => read,
+            Err(fault) if starts => {
+                let reason = format!("cannot read the metadata log: {}", fault.message);
+                return cx.out.push(Effect::Fatal { reason });
+            }
+            Err(fault) => return self.metadata_failed(cx, fault),
+        };
+        self.install_quorum(&opened, quorum, &restored);
+        self.stopped_cleanly &= !starts || (!opened.unclean && opened.end > 0);
+        match image {
+            Some(image) => cx.emit(Event::ImageLoaded(image)),
+            None => {
+                self.queue_restored(restored);
+                cx.emit(Event::DriveQuorum);
+            }
+        }
+    }
+
+    /// In ZooKeeper mode the metadata log holds only a marker. Any other content is an error and must not be ignored.
+    fn opened_zookeeper_marker(&mut self, cx: &mut Cx<'_, '_>, result: Result<Opened, StorageError>) {
+        let read = result.map_err(|fault| fault.message).and_then(|opened| {
+            let marked = quorum::has_zookeeper_marker(&opened.content).map_err(|e| e.to_string())?;
+            Ok((opened, marked))
+        });
+        let (opened, marked) = match read {
+            Ok(read) => read,
+            Err(why) => {
+                return cx.out.push(Effect::Fatal { reason: format!("cannot use the metadata log: {why}") });
+            }
+        };
+        // A directory without the marker is new, so any earlier data of this node is lost.
+        self.stopped_cleanly &= !opened.unclean && marked;
+        if !marked {
+            let (generation, base_offset) = (self.generation, opened.end);
+            let batch = Cow::Owned(quorum::zookeeper_marker(cx.now));
+            cx.out.push(Effect::Append { log: META_LOG, generation, base_offset, epoch: 0, batch });
+        }
+        self.log = Some(MetaLog::Ensemble(Box::new(self.open_zookeeper_log(cx))));
+        cx.emit(Event::DriveQuorum);
+    }
+
+    fn install_quorum(&mut self, opened: &Opened, quorum: Quorum, restored: &Restored) {
+        let snapshot = restored.snapshot.as_ref().map_or(0, |snapshot| snapshot.data.len());
+        self.end = opened.end;
+        self.bytes = opened.content.len().saturating_sub(snapshot) as i64;
+        self.log = Some(MetaLog::Quorum(Box::new(quorum)));
+    }
+
+    pub fn appended_metadata(&mut self, cx: &mut Cx<'_, '_>, generation: u32, result: Result<Appended, StorageError>) {
+        if generation != self.generation || self.fault.is_some() {
+            return;
+        }
+        match result {
+            Ok(_) => cx.out.push(Effect::Sync { log: META_LOG, generation }),
+            Err(fault) => self.metadata_append_failed(cx, &fault),
+        }
+    }
+
+    pub fn synced_metadata(&mut self, cx: &mut Cx<'_, '_>, generation: u32, result: Result<Offset, StorageError>) {
+        if generation != self.generation || self.fault.is_some() {
+            return;
+        }
+        let end = match result {
+            Ok(end) => end,
+            // The marker has been read, and the log is never written again.
+            Err(_) if cx.settings.cluster.zookeeper.is_some() => return,
+            Err(fault) => return self.metadata_failed(cx, fault),
+        };
+        while let Some((_, mark)) = self.writing.pop_front_if(|(until, _)| *until <= end) {
+            if let Some(quorum) = self.log.as_mut().and_then(MetaLog::quorum) {
+                quorum.persisted(mark);
+            }
+            if let Some((_, start)) = self.snapshot.take_if(|(snapshot, _)| *snapshot <= mark) {
+                self.snapshot_backoff_ms = 0;
+                cx.out.push(Effect::Trim { log: META_LOG, generation, start });
+            }
+        }
+        cx.emit(Event::DriveQuorum);
+    }
+
+    /// The log start offset has moved to a flushed snapshot: deletes the segments before it.
+    pub fn trimmed_metadata(&mut self, cx: &mut Cx<'_, '_>, generation: u32, result: Result<Offset, StorageError>) {
+        match result {
+            Ok(upto) if generation == self.generation => {
+                cx.out.push(Effect::Retain { log: META_LOG, generation, upto, tombstones: Tombstones::Stay });
+            }
+            // The next snapshot tries again.
+            _ => {}
+        }
+    }
+
+    /// Handles a failed append, for example on a full disk. Its commands fail, and the log is reopened. Entries found
+    /// on reopening are flushed and take effect, even if their requests got an error. Later commands are still
+    /// attempted, because a topic deletion may free the space.
+    fn metadata_append_failed(&mut self, cx: &mut Cx<'_, '_>, fault: &StorageError) {
+        if cx.settings.cluster.zookeeper.is_some() {
+            let reason = format!("cannot write the metadata log: {}", fault.message);
+            return cx.out.push(Effect::Fatal { reason });
+        }
+        if self.snapshot.is_some() {
+            self.snapshot_backoff_ms =
+                (2 * self.snapshot_backoff_ms).clamp(*SNAPSHOT_BACKOFF_MS.start(), *SNAPSHOT_BACKOFF_MS.end());
+            self.snapshot_not_before = cx.now.saturating_add(self.snapshot_backoff_ms);
+        }
+        if cx.status.startup == StartupState::Joining {
+            // Startup may never finish unless retention frees space.
+            cx.emit(Event::SpaceNeeded);
+        }
+        let message = format!("append to the metadata log failed: {}; reopening the log", fault.message);
+        cx.log(Level::Error, message);
+        self.generation += 1;
+        self.open_metadata(cx);
+        self.close_metadata_log(cx);
+    }
+
+    /// Handles the loss of the metadata log. A standalone broker keeps serving its data and rejects all changes. A
+    /// cluster node exits, because it would miss leader changes.
+    pub fn metadata_failed(&mut self, cx: &mut Cx<'_, '_>, fault: StorageError) {
+        if cx.settings.cluster.is_cluster() {
+            let reason = format!("the metadata log is offline: {}", fault.message);
+            return cx.out.push(Effect::Fatal { reason });
+        }
+        let message = format!("the metadata log is offline: {}; topics cannot be changed until restart", fault.message);
+        cx.log(Level::Error, message);
+        self.fault = Some(fault);
+        self.close_metadata_log(cx);
+    }
+
+    fn close_metadata_log(&mut self, cx: &mut Cx<'_, '_>) {
+        self.log = None;
+        self.writing.clear();
+        self.snapshot = None;
+        self.deactivate_controller(cx);
+    }
+}

@@ -1,0 +1,199 @@
+//! Applies committed metadata to the image, and tells each component what has changed.
+
+use super::continuation::DelayedCreate;
+use super::metadata_log::{Committed, SESSION_TIMEOUT_DIVISOR};
+use super::purgatory::Token;
+use super::{Broker, WaitFor, cx};
+use crate::config::BrokerSettings;
+use crate::event::{Effect, Level};
+use crate::meta::record::Record;
+use crate::meta::{Image, Reply, ResourceType};
+use crate::types::{LogId, TopicId};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+impl Broker {
+    /// Runs the metadata log until it has no more work.
+    pub(super) fn drive_quorum(&mut self, out: &mut Vec<Effect<'_>>) {
+        // An event may ask for this while an entry is half applied. The call in progress then does the work.
+        if self.drive_again.replace(true).is_some() {
+            return;
+        }
+        while self.drive_again.replace(false) == Some(true) {
+            self.apply_committed(out);
+            while let Some(confirmed) = self.metadata.poll(cx!(self, out)) {
+                self.route(out);
+                self.apply_committed(out);
+                self.cluster.checks.on_confirmed(cx!(self, out), &mut self.connections, confirmed);
+                self.route(out);
+            }
+            self.metadata.finish_polling(cx!(self, out));
+            self.route(out);
+        }
+        self.drive_again = None;
+    }
+
+    /// Installs the initial image and opens the logs that it lists.
+    pub(super) fn load_image(&mut self, image: Image, out: &mut Vec<Effect<'_>>) {
+        self.state.image = image;
+        self.cluster.lifecycle.begin_opening_logs();
+        if self.state.settings.cluster.zookeeper.is_some() {
+            // The controller's address comes from its broker registration.
+            self.cluster.peers.brokers_changed();
+        }
+        self.apply_broker_settings(out);
+        self.groups.configure_all(cx!(self, out));
+        self.replicas.open_logs(cx!(self, out));
+    }
+
+    fn apply_committed(&mut self, out: &mut Vec<Effect<'_>>) {
+        while let Some(committed) = self.metadata.next_committed(cx!(self, out)) {
+            match committed {
+                Committed::Records { records, replies } => self.apply_records(&records, replies, out),
+                Committed::Snapshot(image) => self.install_snapshot(*image, out),
+            }
+        }
+    }
+
+    fn apply_records(&mut self, records: &[Record], replies: Vec<(Token, Reply)>, out: &mut Vec<Effect<'_>>) {
+        let (mut opening, mut configured) = (Vec::new(), 0);
+        for (index, record) in records.iter().enumerate() {
+            if matches!(record, Record::PartitionChange(_)) && configured < index {
+                // The change was based on the preceding configs, such as `min.insync.replicas`, so apply them first.
+                self.apply_configs(&records[configured..index], out);
+                configured = index;
+            }
+            opening.extend(self.apply_record(record, out));
+        }
+        self.apply_configs(&records[configured..], out);
+        self.answer_when_open(opening, replies, out);
+    }
+
+    /// Returns the log that the record starts to open, if any.
+    fn apply_record(&mut self, record: &Record, out: &mut Vec<Effect<'_>>) -> Option<LogId> {
+        let removed = match record {
+            Record::RemoveTopic(r) => self.state.image.topic_by_id(r.topic_id).map(|topic| topic.name.clone()),
+            _ => None,
+        };
+        self.state.image.replay(record);
+        if matches!(record, Record::Topic(_) | Record::Partition(_) | Record::RemoveTopic(_)) {
+            self.groups.topics_changed();
+        }
+        let mut opening = None;
+        match record {
+            Record::RemoveTopic(r) => {
+                self.replicas.remove_topic_replicas(cx!(self, out), r.topic_id);
+                self.route(out);
+                if let Some(name) = removed {
+                    self.groups.delete_topic_offsets(cx!(self, out), &mut self.replicas, &name, r.topic_id);
+                }
+            }
+            Record::RegisterBroker(_) | Record::UnregisterBroker(_) | Record::BrokerChange(_) => {
+                let has_registered = self.brokers_changed(out);
+                if has_registered {
+                    self.replicas.remove_unassigned_replicas(cx!(self, out));
+                }
+            }
+            Record::Partition(r) => {
+                opening = self.replicas.reconcile_partition(cx!(self, out), r.topic_id, r.partition_id)
+            }
+            Record::PartitionChange(r) => {
+                opening = self.replicas.reconcile_partition(cx!(self, out), r.topic_id, r.partition_id);
+            }
+            _ => {}
+        }
+        self.route(out);
+        opening
+    }
+
+    /// Returns whether this process's own registration has just appeared.
+    fn brokers_changed(&mut self, out: &mut Vec<Effect<'_>>) -> bool {
+        self.cluster.peers.brokers_changed();
+        self.cluster.lifecycle.check_stopping_brokers(cx!(self, out));
+        self.replicas.brokers_changed(cx!(self, out))
+    }
+
+    /// Replaces the image with a newer snapshot.
+    fn install_snapshot(&mut self, image: Image, out: &mut Vec<Effect<'_>>) {
+        let ids = self.state.image.topics().map(|topic| topic.id);
+        for id in ids.filter(|id| image.topic_by_id(*id).is_none()).collect::<Vec<TopicId>>() {
+            self.apply_record(&Record::remove_topic(id), out);
+        }
+        self.state.image = image;
+        self.groups.topics_changed();
+        self.brokers_changed(out);
+        self.replicas.step_down_deposed(cx!(self, out));
+        self.route(out);
+        // Apply configs before the remaining partition changes, which were based on them.
+        self.apply_all_configs(out);
+        self.replicas.reconcile_all(cx!(self, out));
+        self.route(out);
+    }
+
+    /// Delays replies that create partitions until the logs are open, so that they are writable immediately. The wait
+    /// is bounded, because other brokers' heartbeats may be queued behind the reply.
+    fn answer_when_open(&mut self, mut opening: Vec<LogId>, replies: Vec<(Token, Reply)>, out: &mut Vec<Effect<'_>>) {
+        // A topic may be created and deleted in one batch.
+        opening.retain(|log| self.replicas.hosted(*log).is_some());
+        let waits = |reply: &Reply| !opening.is_empty() && matches!(reply, Reply::Topics(_) | Reply::Partitions(_));
+        let (delayed, immediate): (Vec<_>, Vec<_>) = replies.into_iter().partition(|(_, reply)| waits(reply));
+        let cx = cx!(self, out);
+        self.metadata.answer_commands(cx, immediate);
+        if !delayed.is_empty() {
+            let deadline =
+                cx.now.saturating_add(cx.settings.cluster.broker_session_timeout_ms / SESSION_TIMEOUT_DIVISOR);
+            let waits = opening.into_iter().map(|log| (log, WaitFor::Open));
+            self.replicas.delay_until_all(cx, waits, deadline, Box::new(DelayedCreate(delayed)));
+        }
+        self.route(out);
+    }
+
+    fn apply_configs(&mut self, records: &[Record], out: &mut Vec<Effect<'_>>) {
+        let configs = records.iter().filter_map(|record| if let Record::Config(r) = record { Some(r) } else { None });
+        let changed = |kind: ResourceType| -> BTreeSet<&str> {
+            let of_kind = configs.clone().filter(|r| ResourceType::from_code(r.resource_type) == Some(kind));
+            of_kind.map(|r| &*r.resource_name).collect()
+        };
+        if !changed(ResourceType::Broker).is_empty() {
+            return self.apply_all_configs(out);
+        }
+        let cx = cx!(self, out);
+        changed(ResourceType::Group).into_iter().for_each(|group| self.groups.configure(cx, group));
+        changed(ResourceType::Topic).into_iter().for_each(|topic| self.replicas.reconfigure(cx, topic));
+        self.route(out);
+    }
+
+    fn apply_all_configs(&mut self, out: &mut Vec<Effect<'_>>) {
+        self.apply_broker_settings(out);
+        let cx = cx!(self, out);
+        self.groups.configure_all(cx);
+        cx.image.topics().for_each(|topic| self.replicas.reconfigure(cx, &topic.name));
+        self.route(out);
+    }
+
+    /// Applies dynamic broker configs on top of the static ones.
+    fn apply_broker_settings(&mut self, out: &mut Vec<Effect<'_>>) {
+        let state = &mut self.state;
+        let cluster_wide = state.image.overrides(ResourceType::Broker, "");
+        let own = state.image.overrides(ResourceType::Broker, &state.node.to_string());
+        if cluster_wide.is_empty() && own.is_empty() && Arc::ptr_eq(&state.settings, &state.file_settings) {
+            return;
+        }
+        let (settings, refused) = state.file_settings.with_valid_dynamic(cluster_wide, own);
+        if let Some(error) = refused {
+            let message = format!("a dynamic broker setting is ignored: {error}");
+            out.push(Effect::Note { level: Level::Error, message });
+        }
+        let Some(settings) = settings else { return };
+        let rates = |of: &BrokerSettings| {
+            (of.cluster.replica.leader_throttled_rate, of.cluster.replica.follower_throttled_rate)
+        };
+        if rates(&settings) != rates(&state.settings) {
+            self.replicas.reset_throttles();
+        }
+        state.settings = Arc::new(settings);
+        self.metadata.set_settings(state.settings.clone());
+        self.fetch.sessions.set_slots(state.settings.max_incremental_fetch_session_cache_slots.max(0) as usize);
+        out.push(Effect::Settings { settings: state.settings.clone() });
+    }
+}

@@ -1,0 +1,229 @@
+//! The purgatory: operations that wait for partitions, storage, a coordinator or the controller, until a deadline.
+
+use super::{Broker, GroupResult};
+
+use crate::error::ErrorCode;
+use crate::event::{Effect, QueryResult};
+use crate::meta;
+use crate::types::{LogId, Millis};
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::sync::{Arc, Mutex, PoisonError};
+
+/// Upper bound on any request's wait, in milliseconds, because its client may be gone.
+pub const WAIT_MS_MAX: Millis = 300_000;
+/// Number of delayed requests at which further group requests are rejected.
+pub const PARKED_REQUESTS_MAX: usize = 1_000_000;
+
+/// A request waits at least this long for the broker's own disk, in milliseconds.
+const LOCAL_WAIT_MS_MIN: Millis = 5_000;
+
+/// How long a request with `timeout_ms` waits. Kafka writes to its own log before the timeout starts to run, so even a
+/// timeout of zero succeeds where no other replica is needed (`is_local`).
+pub(crate) fn wait_ms(timeout_ms: i32, is_local: bool) -> Millis {
+    i64::from(timeout_ms).clamp(if is_local { LOCAL_WAIT_MS_MIN } else { 0 }, WAIT_MS_MAX)
+}
+
+/// Identifies a delayed request.
+pub type Token = u64;
+
+/// An operation that continues when its result `T` is available: `DelayedProduce`, `DelayedFetch` and so on.
+pub trait Delayed<T>: Send {
+    fn complete(self: Box<Self>, broker: &mut Broker, result: T, out: &mut Vec<Effect<'_>>);
+}
+
+pub type Callback<T> = Box<dyn Delayed<T>>;
+
+/// An operation whose only remaining work is to send a response. It cannot change the broker.
+pub fn respond<T>(send: impl FnOnce(&Broker, T, &mut Vec<Effect<'_>>) + Send + 'static) -> Callback<T> {
+    struct Respond<F>(F);
+    impl<T, F: FnOnce(&Broker, T, &mut Vec<Effect<'_>>) + Send> Delayed<T> for Respond<F> {
+        fn complete(self: Box<Self>, broker: &mut Broker, result: T, out: &mut Vec<Effect<'_>>) {
+            (self.0)(broker, result, out);
+        }
+    }
+    Box::new(Respond(send))
+}
+
+/// Splits an operation into `count` parts, at least one. It continues with all their results, in order.
+pub fn fan_out<T: Send + 'static>(count: usize, operation: Callback<Vec<T>>) -> impl Iterator<Item = Callback<T>> {
+    struct Gather<T> {
+        results: BTreeMap<usize, T>,
+        count: usize,
+        operation: Option<Callback<Vec<T>>>,
+    }
+    struct Part<T>(usize, Arc<Mutex<Gather<T>>>);
+    impl<T: Send> Delayed<T> for Part<T> {
+        fn complete(self: Box<Self>, broker: &mut Broker, result: T, out: &mut Vec<Effect<'_>>) {
+            let mut gather = self.1.lock().unwrap_or_else(PoisonError::into_inner);
+            gather.results.insert(self.0, result);
+            if gather.results.len() == gather.count
+                && let Some(operation) = gather.operation.take()
+            {
+                operation.complete(broker, std::mem::take(&mut gather.results).into_values().collect(), out);
+            }
+        }
+    }
+    let gather = Arc::new(Mutex::new(Gather { results: BTreeMap::new(), count, operation: Some(operation) }));
+    (0..count).map(move |index| Box::new(Part(index, Arc::clone(&gather))) as Callback<T>)
+}
+
+/// An operation together with its result.
+#[derive(Debug)]
+pub struct Completion(Callback<()>);
+
+impl Completion {
+    pub fn new<T: Send + 'static>(operation: Callback<T>, result: T) -> Self {
+        struct Ready<T>(Callback<T>, T);
+        impl<T: Send> Delayed<()> for Ready<T> {
+            fn complete(self: Box<Self>, broker: &mut Broker, (): (), out: &mut Vec<Effect<'_>>) {
+                self.0.complete(broker, self.1, out);
+            }
+        }
+        Completion(Box::new(Ready(operation, result)))
+    }
+
+    pub fn run(self, broker: &mut Broker, out: &mut Vec<Effect<'_>>) {
+        self.0.complete(broker, (), out);
+    }
+}
+
+impl<T> fmt::Debug for dyn Delayed<T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Delayed")
+    }
+}
+
+/// The status of one partition of a delayed request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PartitionStatus {
+    /// Pending. In a callback, this means that the request timed out.
+    Open,
+    /// Completed successfully.
+    Done,
+    Failed(ErrorCode),
+}
+
+/// Why a delayed fetch is woken.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum WakeReason {
+    /// One of its logs has grown.
+    Grown,
+    /// The wait is over: respond with the available data.
+    Late,
+}
+
+/// The condition that a delayed request waits for.
+pub enum Waiting {
+    /// Waits for all partitions. `open` counts those that are not complete.
+    Partitions {
+        parts: Vec<PartitionStatus>,
+        open: usize,
+        operation: Callback<Vec<PartitionStatus>>,
+    },
+    /// Waits for any of the logs to grow.
+    Fetch {
+        logs: Vec<LogId>,
+        operation: Callback<WakeReason>,
+    },
+    Storage(Callback<QueryResult>),
+    Group(Callback<GroupResult>),
+    /// The result is `None` after a timeout, or if the metadata log is offline.
+    Controller(Callback<Option<meta::Reply>>),
+}
+
+/// All delayed requests.
+#[derive(Default)]
+pub struct Purgatory {
+    next: Token,
+    waiting: BTreeMap<Token, (Waiting, Option<Millis>)>,
+    deadlines: BTreeSet<(Millis, Token)>,
+}
+
+impl Purgatory {
+    /// Number of delayed requests.
+    pub fn len(&self) -> usize {
+        self.waiting.len()
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.waiting.is_empty()
+    }
+
+    /// Adds a delayed request.
+    pub fn put(&mut self, waiting: Waiting, deadline: Option<Millis>) -> Token {
+        self.next += 1;
+        self.waiting.insert(self.next, (waiting, deadline));
+        if let Some(deadline) = deadline {
+            self.deadlines.insert((deadline, self.next));
+        }
+        self.next
+    }
+
+    /// Whether a request is still waiting.
+    pub fn holds(&self, token: Token) -> bool {
+        self.waiting.contains_key(&token)
+    }
+
+    /// Removes a request.
+    pub fn take(&mut self, token: Token) -> Option<Waiting> {
+        let (waiting, deadline) = self.waiting.remove(&token)?;
+        if let Some(deadline) = deadline {
+            self.deadlines.remove(&(deadline, token));
+        }
+        Some(waiting)
+    }
+
+    /// Completes one part of a [`Waiting::Partitions`]. Removes and returns the request if that was the last.
+    pub fn complete_part(
+        &mut self,
+        token: Token,
+        index: usize,
+        part: PartitionStatus,
+    ) -> Option<(Callback<Vec<PartitionStatus>>, Vec<PartitionStatus>)> {
+        let (Waiting::Partitions { parts, open, .. }, _) = self.waiting.get_mut(&token)? else { return None };
+        if parts[index] != PartitionStatus::Open {
+            return None;
+        }
+        parts[index] = part;
+        *open -= 1;
+        if *open > 0 {
+            return None;
+        }
+        match self.take(token) {
+            Some(Waiting::Partitions { parts, operation, .. }) => Some((operation, parts)),
+            _ => None,
+        }
+    }
+
+    /// The next deadline.
+    pub fn deadline(&self) -> Option<Millis> {
+        self.deadlines.first().map(|(deadline, _)| *deadline)
+    }
+
+    /// Removes and returns a request whose deadline has passed.
+    pub fn take_due(&mut self, now: Millis) -> Option<(Token, Waiting)> {
+        let &(deadline, token) = self.deadlines.first()?;
+        if deadline > now {
+            return None;
+        }
+        self.take(token).map(|waiting| (token, waiting))
+    }
+
+    /// All delayed requests, oldest first.
+    pub fn all(&self) -> Vec<Token> {
+        self.waiting.keys().copied().collect()
+    }
+
+    /// Delayed fetches, oldest first.
+    pub fn fetches(&self) -> Vec<Token> {
+        let any = self.waiting.iter().filter(|(_, (waiting, _))| matches!(waiting, Waiting::Fetch { .. }));
+        any.map(|(token, _)| *token).collect()
+    }
+}
+
+impl fmt::Debug for Purgatory {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Parked({} waiting)", self.waiting.len())
+    }
+}

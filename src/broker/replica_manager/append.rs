@@ -1,0 +1,235 @@
+//! The one append path of a leader, for producers' batches and coordinators' batches alike.
+
+use super::{ReplicaManager, SequenceRange};
+use crate::broker::context::Cx;
+use crate::config::{CompressionType, TimestampType, TopicSettings};
+use crate::error::ErrorCode;
+use crate::event::Effect;
+use crate::record::batch::{self, BatchHeader};
+use crate::record::inspect::{ValidationError, ValidationResult, ValidationRules};
+use crate::record::{Codec, RecordError};
+use crate::replica::Accepted;
+use crate::types::{LogId, Millis, Offset};
+use std::borrow::Cow;
+
+/// Where an accepted batch is in the log.
+#[derive(Clone, Copy, Debug)]
+pub struct AppendInfo {
+    /// `None` for a duplicate whose original offset is no longer known.
+    pub base_offset: Option<Offset>,
+    /// The offset that must be reached before the batch is acknowledged.
+    pub end: Offset,
+    /// The batch's maximum timestamp. For a producer it is -1 unless the topic uses LogAppendTime.
+    pub timestamp: Millis,
+    pub log_start: Offset,
+}
+
+/// The reason that a batch is rejected.
+pub struct BatchRejection {
+    pub code: ErrorCode,
+    pub message: Option<String>,
+    /// Indexes of the offending records, if the error is not about the whole batch (KIP-467).
+    pub records: Vec<i32>,
+}
+
+impl From<ErrorCode> for BatchRejection {
+    fn from(code: ErrorCode) -> Self {
+        BatchRejection { code, message: None, records: Vec::new() }
+    }
+}
+
+impl BatchRejection {
+    pub fn new(code: ErrorCode, message: impl Into<String>) -> Self {
+        BatchRejection { code, message: Some(message.into()), records: Vec::new() }
+    }
+}
+
+impl From<RecordError> for BatchRejection {
+    fn from(error: RecordError) -> Self {
+        BatchRejection::new(error.code(), error.to_string())
+    }
+}
+
+impl ReplicaManager {
+    /// Assigns offsets to a valid batch and requests the write. A duplicate gets the offsets of the original.
+    pub fn append<'a>(
+        &mut self,
+        cx: &mut Cx<'_, 'a>,
+        log: LogId,
+        header: &BatchHeader,
+        batch: Cow<'a, [u8]>,
+    ) -> Result<AppendInfo, ErrorCode> {
+        let hosted = self.hosted_mut(log).ok_or(ErrorCode::UnknownTopicOrPartition)?;
+        let generation = hosted.generation;
+        let leader = hosted.leader_mut()?;
+        let (base_offset, end, timestamp) = match leader.accept(cx.now, header)? {
+            Accepted::Duplicate { base, end, timestamp } => (Some(base), end, timestamp),
+            Accepted::Past { end } => (None, end, -1),
+            Accepted::Append { base, end, new_epoch } => {
+                if new_epoch {
+                    cx.out.push(Effect::SaveEpochs { log, generation, epochs: leader.epochs().entries().to_vec() });
+                }
+                cx.out.push(Effect::Append { log, generation, base_offset: base, epoch: leader.epoch, batch });
+                (Some(base), end, header.max_timestamp)
+            }
+        };
+        Ok(AppendInfo { base_offset, end, timestamp, log_start: leader.start() })
+    }
+
+    /// Validates a producer's batch and appends it. `validation` is the result for a batch that needed a codec.
+    pub fn append_produced<'a>(
+        &mut self,
+        cx: &mut Cx<'_, 'a>,
+        log: LogId,
+        acks: i16,
+        batch: Option<Cow<'a, [u8]>>,
+        validation: Option<ValidationResult>,
+    ) -> Result<AppendInfo, BatchRejection> {
+        let now = cx.now;
+        let next_producer_id = cx.image.next_producer_id();
+        let (earliest, latest) = cx.state.clocks();
+        let hosted = self.hosted_mut(log).ok_or(ErrorCode::UnknownTopicOrPartition)?;
+        let settings = hosted.settings.clone();
+
+        if let Some(bytes) = &batch {
+            hosted.record_pre_leadership_batch(now, bytes);
+        }
+        let leader = hosted.leader_mut()?;
+        if acks == -1 && leader.is_under_min_isr() {
+            if let Some(bytes) = &batch {
+                leader.record_retriable_rejection(now, bytes);
+            }
+            return Err(ErrorCode::NotEnoughReplicas.into());
+        }
+        let Some(bytes) = batch else {
+            return Err(BatchRejection::new(ErrorCode::InvalidRecord, "no record batch for this partition"));
+        };
+        let header = batch::check_produced(&bytes)?;
+        if header.is_transactional() {
+            return Err(BatchRejection::new(
+                ErrorCode::InvalidTxnState,
+                "transactions are not supported by this version of kq",
+            ));
+        }
+        if bytes.len() > settings.max_message_bytes as usize {
+            // The producer may split the batch and send the parts after batches that are already in flight.
+            if header.count > 1 {
+                hosted.leader_mut()?.record_retriable_rejection(now, &bytes);
+            }
+            return Err(too_large(bytes.len(), &settings));
+        }
+        let rules = validation_rules(&settings, &header, (earliest, latest));
+        if validation.is_none() && rules.need_codec(&header) {
+            hosted.leader_mut()?.record_retriable_rejection(now, &bytes);
+            return Err(BatchRejection::new(
+                ErrorCode::RequestTimedOut,
+                "too many batches are waiting for decompression; retry the request",
+            ));
+        }
+        let validation = validation.unwrap_or_else(|| rules.validate(&bytes, &mut 0));
+        let (bytes, header) = prepare(latest, &settings, bytes, header, validation)?;
+        // Ids that were never allocated skip the check: Kafka accepts any sequence from an unknown producer.
+        if header.producer_id < next_producer_id
+            && let Some(code) = hosted.check_first_batch_order(now, &header)
+        {
+            return Err(code.into());
+        }
+        let mut info = self.append(cx, log, &header, bytes)?;
+        if settings.timestamp_type != TimestampType::LogAppendTime {
+            info.timestamp = -1;
+        }
+        Ok(info)
+    }
+
+    /// Tracks the sequence gap left by a retriable error, and makes the next batch's sequence error retriable too.
+    pub fn track_sequence_gap(
+        &mut self,
+        batch: Option<SequenceRange>,
+        mut rejection: BatchRejection,
+    ) -> BatchRejection {
+        let Some(batch) = batch else { return rejection };
+        if rejection.code == ErrorCode::OutOfOrderSequenceNumber
+            && self.rejected_sequences.take_if_follows_rejected(batch)
+        {
+            // Every client treats this error as "nothing was written, retry".
+            rejection =
+                BatchRejection::new(ErrorCode::NotEnoughReplicas, "the previous batch was rejected; retry both");
+        }
+        if rejection.code.is_retriable() {
+            self.rejected_sequences.record(batch);
+        }
+        rejection
+    }
+}
+
+/// The validation rules for a batch, from its topic's settings.
+pub fn validation_rules(
+    settings: &TopicSettings,
+    header: &BatchHeader,
+    (earliest, latest): (Millis, Millis),
+) -> ValidationRules {
+    let wanted = match settings.compression {
+        CompressionType::Producer => None,
+        CompressionType::Uncompressed => Some((Codec::None, None)),
+        CompressionType::Gzip { level } => Some((Codec::Gzip, Some(level))),
+        CompressionType::Snappy => Some((Codec::Snappy, None)),
+        CompressionType::Lz4 { level } => Some((Codec::Lz4, Some(level))),
+        CompressionType::Zstd { level } => Some((Codec::Zstd, Some(level))),
+    };
+    let is_create_time = settings.timestamp_type == TimestampType::CreateTime;
+    let is_read = settings.validate_compressed_batches || settings.compact || header.codec() == Ok(Codec::None);
+    ValidationRules {
+        keys: settings.compact,
+        codec: wanted.filter(|(codec, _)| header.codec() != Ok(*codec)),
+        // A header that is plainly wrong is corrected even without validation: retention depends on it.
+        max_timestamp: is_create_time && (is_read || header.max_timestamp < header.base_timestamp),
+        max_bytes: settings.max_message_bytes as usize,
+        validate_compressed: settings.validate_compressed_batches,
+        timestamps: match is_create_time {
+            true => (
+                earliest.saturating_sub(settings.message_timestamp_before_max_ms),
+                latest.saturating_add(settings.message_timestamp_after_max_ms),
+            ),
+            false => (Millis::MIN, Millis::MAX),
+        },
+    }
+}
+
+fn too_large(bytes: usize, settings: &TopicSettings) -> BatchRejection {
+    let text = format!("the batch of {bytes} bytes is larger than max.message.bytes = {}", settings.max_message_bytes);
+    BatchRejection::new(ErrorCode::MessageTooLarge, text)
+}
+
+/// Applies the validation result, and stamps `now` on the batch if the topic uses LogAppendTime.
+fn prepare<'a>(
+    now: Millis,
+    settings: &TopicSettings,
+    mut bytes: Cow<'a, [u8]>,
+    mut header: BatchHeader,
+    validation: ValidationResult,
+) -> Result<(Cow<'a, [u8]>, BatchHeader), BatchRejection> {
+    match validation {
+        Ok(None) => {}
+        Ok(Some(other)) => (header, bytes) = (BatchHeader::peek(&other)?, other.into()),
+        // Clients retry CORRUPT_MESSAGE, but the checksum was valid, so a retry would send the same bytes.
+        Err(ValidationError::Unreadable(error)) if error.code() == ErrorCode::CorruptMessage => {
+            return Err(BatchRejection::new(ErrorCode::InvalidRecord, error.to_string()));
+        }
+        Err(ValidationError::Unreadable(error)) => return Err(error.into()),
+        Err(ValidationError::TooLarge(bytes)) => return Err(too_large(bytes, settings)),
+        Err(ValidationError::Keyless(records)) => {
+            let rejection =
+                BatchRejection::new(ErrorCode::InvalidRecord, "a compacted topic cannot accept records without a key");
+            return Err(BatchRejection { records, ..rejection });
+        }
+        Err(ValidationError::Timestamps(records)) => {
+            let message = "One or more records have been rejected due to invalid timestamp";
+            return Err(BatchRejection { records, ..BatchRejection::new(ErrorCode::InvalidTimestamp, message) });
+        }
+    }
+    if settings.timestamp_type == TimestampType::LogAppendTime {
+        batch::stamp_append_time(bytes.to_mut(), now);
+        header.max_timestamp = now;
+    }
+    Ok((bytes, header))
+}

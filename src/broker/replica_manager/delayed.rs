@@ -1,0 +1,158 @@
+//! Delayed requests that wait on a partition: for offsets to be written or committed, for new data, or for the log to
+//! open.
+
+use super::{HostedPartition, ReplicaManager, partition};
+use crate::broker::context::{Cx, Event};
+use crate::broker::purgatory::{Callback, PartitionStatus, Token, Waiting, WakeReason};
+use crate::error::ErrorCode;
+use crate::event::Effect;
+use crate::replica::{Leader, Moved};
+use crate::types::{LogId, Millis, NodeId, Offset};
+
+/// The kind of reader. Replicas see appended records, and consumers only committed ones.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Reader {
+    Consumer,
+    /// The replica on the given node.
+    Replica(NodeId),
+}
+
+/// What a delayed operation waits for in one partition.
+#[derive(Clone, Copy, Debug)]
+pub enum WaitFor {
+    /// The log is open.
+    Open,
+    /// The leader has written everything below this offset.
+    Appended(Offset),
+    /// The high watermark reaches this offset.
+    Committed(Offset),
+    /// The log start offset of every in-sync replica reaches this offset.
+    LogStart(Offset),
+}
+
+impl ReplicaManager {
+    /// Delays an operation until each of `waits` is reached, has failed, or `deadline` passes.
+    pub fn delay_until_all(
+        &mut self,
+        cx: &mut Cx<'_, '_>,
+        waits: impl ExactSizeIterator<Item = (LogId, WaitFor)>,
+        deadline: Millis,
+        operation: Callback<Vec<PartitionStatus>>,
+    ) {
+        let (parts, open) = (vec![PartitionStatus::Open; waits.len()], waits.len());
+        let token = cx.purgatory.put(Waiting::Partitions { parts, open, operation }, Some(deadline));
+        for (index, (log, wait)) in waits.enumerate() {
+            let Some(hosted) = self.hosted_mut(log) else { continue };
+            let reached = |offset: fn(&Leader) -> Offset| hosted.leader().map_or(-1, offset);
+            let (until, reached, queue) = match wait {
+                WaitFor::Open => {
+                    hosted.until_open.push((token, index));
+                    continue;
+                }
+                WaitFor::Appended(until) => (until, reached(Leader::appended), &mut hosted.until_appended),
+                WaitFor::Committed(until) => (until, reached(Leader::high_watermark), &mut hosted.until_committed),
+                WaitFor::LogStart(until) => (until, reached(Leader::lowest_start), &mut hosted.until_trimmed),
+            };
+            if reached >= until {
+                cx.complete_part(token, index, PartitionStatus::Done);
+            } else {
+                queue.push_back((until, token, index));
+            }
+        }
+    }
+
+    /// Delays a fetch until one of `logs` grows.
+    pub fn delay_until_any(
+        &mut self,
+        cx: &mut Cx<'_, '_>,
+        logs: Vec<LogId>,
+        deadline: Millis,
+        operation: Callback<WakeReason>,
+    ) {
+        let token = cx.purgatory.put(Waiting::Fetch { logs: logs.clone(), operation }, Some(deadline));
+        for log in logs {
+            if let Some(hosted) = self.hosted_mut(log) {
+                hosted.fetches.insert(token);
+            }
+        }
+    }
+
+    pub fn unwatch_fetch(&mut self, token: Token, logs: &[LogId]) {
+        for log in logs {
+            if let Some(hosted) = self.hosted_mut(*log) {
+                hosted.fetches.remove(&token);
+            }
+        }
+    }
+
+    /// Reacts to a leader's progress: requests a flush, and completes produce requests and fetches.
+    pub(super) fn on_leader_progress(&mut self, cx: &mut Cx<'_, '_>, log: LogId, moved: Moved) {
+        let Some(hosted) = self.hosted(log) else { return };
+        let Ok(leader) = hosted.leader() else { return };
+        let (appended, high_watermark) = (leader.appended(), leader.high_watermark());
+        if moved.sync {
+            cx.out.push(Effect::Sync { log, generation: hosted.generation });
+        }
+        self.complete_queue(cx, log, |hosted| &mut hosted.until_appended, appended);
+        if moved.high_watermark {
+            self.complete_queue(cx, log, |hosted| &mut hosted.until_committed, high_watermark);
+
+            self.wake_fetches(cx, log);
+        }
+        self.complete_delete_records(cx, log);
+        cx.emit(Event::LeaderAdvanced { log, appended, committed: moved.high_watermark });
+    }
+
+    /// Completes DeleteRecords requests once no in-sync replica has the records.
+    pub(super) fn complete_delete_records(&mut self, cx: &mut Cx<'_, '_>, log: LogId) {
+        let Some(hosted) = self.hosted(log).filter(|hosted| !hosted.until_trimmed.is_empty()) else { return };
+        let Ok(start) = hosted.leader().map(Leader::lowest_start) else { return };
+        self.complete_queue(cx, log, |hosted| &mut hosted.until_trimmed, start);
+    }
+
+    /// Wakes consumer fetches after the high watermark advances, on a leader or a follower.
+    pub(super) fn wake_fetches(&mut self, cx: &mut Cx<'_, '_>, log: LogId) {
+        let Some(hosted) = self.hosted_mut(log) else { return };
+        for token in std::mem::take(&mut hosted.fetches) {
+            if let Some(Waiting::Fetch { logs, operation }) = cx.purgatory.take(token) {
+                self.unwatch_fetch(token, &logs);
+                cx.complete(operation, WakeReason::Grown);
+            }
+        }
+    }
+
+    pub(super) fn complete_queue(
+        &mut self,
+        cx: &mut Cx<'_, '_>,
+        log: LogId,
+        queue: fn(&mut HostedPartition) -> &mut partition::OffsetQueue,
+        reached: Offset,
+    ) {
+        while let Some(hosted) = self.hosted_mut(log) {
+            let Some((_, token, index)) = queue(hosted).pop_front_if(|(until, _, _)| *until <= reached) else { break };
+            cx.complete_part(token, index, PartitionStatus::Done);
+        }
+    }
+
+    pub(super) fn fail_queue(
+        &mut self,
+        cx: &mut Cx<'_, '_>,
+        log: LogId,
+        queue: fn(&mut HostedPartition) -> &mut partition::OffsetQueue,
+        code: ErrorCode,
+    ) {
+        let Some(hosted) = self.hosted_mut(log) else { return };
+        for (_, token, index) in std::mem::take(queue(hosted)) {
+            cx.complete_part(token, index, PartitionStatus::Failed(code));
+        }
+    }
+
+    /// Fails all requests that wait on this log.
+    pub(super) fn fail_waiters(&mut self, cx: &mut Cx<'_, '_>, log: LogId, code: ErrorCode) {
+        cx.emit(Event::LeaderLost(log));
+        self.fail_queue(cx, log, |hosted| &mut hosted.until_appended, code);
+        self.fail_queue(cx, log, |hosted| &mut hosted.until_committed, code);
+        self.fail_queue(cx, log, |hosted| &mut hosted.until_trimmed, code);
+        self.wake_fetches(cx, log);
+    }
+}

@@ -1,0 +1,139 @@
+//! Follower replicas: applies the leader's fetch responses to the local logs.
+
+use super::{ReplicaManager, State};
+use crate::broker::context::Cx;
+use crate::event::{Effect, Level};
+use crate::log::Truncation;
+use crate::replica::{FetchPartitionResponse, Position, ReplicatedBatch, Step};
+use crate::types::{LogId, ProducerId};
+use std::borrow::Cow;
+
+impl ReplicaManager {
+    /// Applies a leader's fetch response for one partition.
+    pub fn apply_fetch_response<'a>(
+        &mut self,
+        cx: &mut Cx<'_, 'a>,
+        log: LogId,
+        position: Position,
+        response: FetchPartitionResponse<'a>,
+    ) {
+        let Some(hosted) = self.hosted.get_mut(log.0 as usize).and_then(Option::as_mut) else { return };
+        if !response.batches.is_empty() && Self::is_follower_throttled(cx.image, cx.node, hosted) {
+            let rate = cx.settings.cluster.replica.follower_throttled_rate;
+            self.replication.follower_throttle.copied(cx.now, rate, response.batches.len() as u64);
+        }
+        let State::Following(follower) = &mut hosted.state else { return };
+        let (epoch, known) = (follower.epoch, follower.high_watermark());
+        match follower.handle_response(cx.now, &position, &response) {
+            Step::Append { batches, new_epoch } => self.append_as_follower(cx, log, batches, new_epoch),
+            Step::Truncate(to) => return self.truncate_follower_log(cx, log, Truncation::From(to)),
+            Step::Restart(start, batches) => {
+                if !batches.is_empty() {
+                    hosted.stash = Some((epoch, batches.to_vec()));
+                }
+                return self.truncate_follower_log(cx, log, Truncation::All(start));
+            }
+            Step::Backoff(ms) => {
+                self.replication.follow_at.insert((cx.now.saturating_add(ms), log));
+            }
+            Step::Nothing => {}
+        }
+        let Some(hosted) = self.hosted_mut(log) else { return };
+        let State::Following(follower) = &mut hosted.state else { return };
+        let trim_due = follower.trim_due();
+        let is_committed = hosted.known_high_watermark() > known;
+        if let Some(start) = trim_due {
+            self.trim(cx, log, start);
+        }
+        if is_committed {
+            self.wake_fetches(cx, log);
+        }
+    }
+
+    /// Appends the batches that were stashed while the log was being fully truncated.
+    pub(super) fn append_stashed_batches(&mut self, cx: &mut Cx<'_, '_>, log: LogId) {
+        let Some(hosted) = self.hosted_mut(log) else { return };
+        let Some((epoch, batches)) = hosted.stash.take() else { return };
+        let State::Following(follower) = &mut hosted.state else { return };
+        if follower.epoch != epoch {
+            return;
+        }
+        if let Step::Append { batches, new_epoch } = follower.resume(cx.now, &batches) {
+            let owned =
+                |batch: ReplicatedBatch<'_>| ReplicatedBatch { bytes: Cow::Owned(batch.bytes.into_owned()), ..batch };
+            let batches = batches.into_iter().map(owned).collect();
+            self.append_as_follower(cx, log, batches, new_epoch);
+        }
+    }
+
+    fn append_as_follower<'a>(
+        &mut self,
+        cx: &mut Cx<'_, 'a>,
+        log: LogId,
+        batches: Vec<ReplicatedBatch<'a>>,
+        new_epoch: bool,
+    ) {
+        let next_producer_id = cx.image.next_producer_id();
+        let Some(hosted) = self.hosted_mut(log) else { return };
+        let State::Following(follower) = &mut hosted.state else { return };
+        if follower.take_missed() {
+            // The skipped range may have held batches of any existing producer.
+            hosted.producers_complete_from = hosted.producers_complete_from.max(next_producer_id);
+        }
+        let generation = hosted.generation;
+        if new_epoch {
+            cx.out.push(Effect::SaveEpochs { log, generation, epochs: follower.epochs().entries().to_vec() });
+        }
+        cx.out.extend(batches.into_iter().map(|ReplicatedBatch { base, epoch, bytes }| Effect::Append {
+            log,
+            generation,
+            base_offset: base,
+            epoch,
+            batch: bytes,
+        }));
+    }
+
+    fn truncate_follower_log(&mut self, cx: &mut Cx<'_, '_>, log: LogId, truncation: Truncation) {
+        self.generations += 1;
+        let (generation, expire_ms) = (self.generations, cx.settings.producer_id_expiration_ms);
+        let Some(hosted) = self.hosted_mut(log) else { return };
+        let State::Following(follower) = &hosted.state else { return };
+        let name = hosted.name.dir_name();
+        let (start, end, leader) = (follower.start(), follower.end(), follower.leader);
+        let high_watermark = follower.high_watermark();
+        let (kept, message) = match truncation {
+            Truncation::From(to) => (
+                to,
+                format!(
+                    "{name}: truncating offsets {to} to {end}, which diverge from the log of the leader, \
+                     node {leader}"
+                ),
+            ),
+            Truncation::All(at) => (
+                start,
+                format!(
+                    "{name}: discarding offsets {start} to {end} and restarting the log at {at} to match the \
+                     leader, node {leader}"
+                ),
+            ),
+        };
+        // Committed records are removed only after an unclean election, or if the leader has deleted them.
+        let level = if kept < high_watermark && end > start { Level::Warn } else { Level::Info };
+        cx.log(level, message);
+        hosted.expire_rejected_producers(cx.now);
+        hosted.expire_producers(cx.now, expire_ms);
+        if matches!(truncation, Truncation::All(_)) || kept < high_watermark {
+            // Producer state becomes incomplete: this replica never saw the batches below the leader's start offset,
+            // and producers do not resend committed batches.
+            hosted.producers_complete_from = ProducerId::MAX;
+        }
+        hosted.generation = generation;
+        hosted.high_watermark = high_watermark;
+        hosted.state = State::Opening;
+        cx.out.push(match truncation {
+            Truncation::From(to) => Effect::Truncate { log, generation, to },
+            Truncation::All(start) => Effect::Restart { log, generation, start },
+        });
+        self.update_role_index(cx, log);
+    }
+}

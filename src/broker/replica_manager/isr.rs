@@ -1,0 +1,183 @@
+//! ISR changes that local leaders propose to the controller, and the handling of its responses (AlterPartition,
+//! KIP-497). Expansion is triggered by a follower's fetch, and shrinking by a periodic check.
+
+use super::{HostedPartition, ReplicaManager};
+use crate::broker::context::{Cx, Event};
+use crate::broker::continuation::ControllerCall;
+use crate::error::ErrorCode;
+use crate::event::Level;
+use crate::meta::{self, BrokerImage, Command, Reply, directory::is_online};
+use crate::replica::{IsrChange, Refused};
+use crate::types::{Epoch, LogId, Millis, NodeId};
+use std::collections::BTreeSet;
+
+/// Delay before retrying a proposal that timed out or failed with a retriable error, in milliseconds.
+const RETRY_MS: i64 = 50;
+
+/// Partitions that may need an ISR change.
+#[derive(Debug, Default)]
+pub(super) struct IsrProposals {
+    /// Logs whose ISR must be checked.
+    pub due: BTreeSet<LogId>,
+    /// One AlterPartition request is in flight at a time. Proposals made meanwhile go in the next.
+    in_flight: bool,
+    retries: BTreeSet<(Millis, LogId)>,
+    /// Time of the next check for lagging followers.
+    scan_at: Option<Millis>,
+}
+
+impl IsrProposals {
+    pub(super) fn deadline(&self) -> Option<Millis> {
+        [self.retries.first().map(|(at, _)| *at), self.scan_at].into_iter().flatten().min()
+    }
+}
+
+impl ReplicaManager {
+    /// Schedules an ISR check, because a follower may have caught up or may have to be removed.
+    pub(super) fn schedule_isr_check(&mut self, log: LogId) {
+        self.proposals.due.insert(log);
+    }
+
+    /// Checks for lagging followers and for proposals that are due for a retry.
+    pub(super) fn poll_isr_checks(&mut self, cx: &mut Cx<'_, '_>) {
+        while let Some((_, log)) = self.proposals.retries.first().copied().filter(|(at, _)| *at <= cx.now) {
+            self.proposals.retries.pop_first();
+            self.proposals.due.insert(log);
+            cx.emit(Event::FollowerPositionsLost(log));
+        }
+        let lag_max_ms = cx.settings.cluster.replica.lag_time_max_ms;
+        if !self.has_followers() {
+            self.proposals.scan_at = None;
+            return;
+        }
+        if self.proposals.scan_at.is_some_and(|at| at > cx.now) {
+            return;
+        }
+        if self.proposals.scan_at.is_some() {
+            let behind = |(log, hosted): (LogId, &HostedPartition)| {
+                let leader = hosted.leader().ok()?;
+                leader.wants_isr_change(cx.now, lag_max_ms).then_some(log)
+            };
+            let due: Vec<LogId> = self.all_hosted().filter_map(behind).collect();
+            self.proposals.due.extend(due);
+        }
+        self.proposals.scan_at = Some(cx.now.saturating_add((lag_max_ms / 2).max(1)));
+    }
+
+    /// The ISR changes to propose. Each stays pending until its result is passed to [`ReplicaManager::on_isr_change_result`],
+    /// so the caller must send it or report a failure.
+    fn isr_changes(&mut self, cx: &mut Cx<'_, '_>) -> Vec<(LogId, IsrChange)> {
+        let (due, mut freed) = (std::mem::take(&mut self.proposals.due), Vec::new());
+        let lag_max_ms = cx.settings.cluster.replica.lag_time_max_ms;
+        let (image, hosted) = (cx.image, &mut self.hosted);
+        let change = |log: LogId| {
+            let hosted = hosted.get_mut(log.0 as usize)?.as_mut()?;
+            let known = image.partition(hosted.name.topic_id, hosted.name.partition)?;
+            // Registered, neither fenced nor shutting down (KIP-841), not restarted since its fetch (KIP-903), and its
+            // log directory is online (KIP-858).
+            let may_join = |node: NodeId, epoch: i64| {
+                let in_service = |b: &BrokerImage| is_online(known.directory(node), &b.log_dirs);
+                image.broker(node).is_some_and(|b| b.is_active() && b.epoch == epoch && in_service(b))
+            };
+            let leader = hosted.leader_mut().ok()?;
+            let change = leader.isr_change(cx.now, lag_max_ms, &may_join);
+            let moved = leader.recount();
+            if moved.high_watermark {
+                freed.push((log, moved));
+            }
+            Some((log, change?))
+        };
+        let changes = due.into_iter().filter_map(change).collect();
+        freed.into_iter().for_each(|(log, moved)| self.on_leader_progress(cx, log, moved));
+        changes
+    }
+
+    /// Applies the result of a proposal: the current leader epoch, partition epoch and ISR, or an error from the
+    /// controller or the channel. Ignored if the proposal is no longer pending.
+    fn on_isr_change_result(
+        &mut self,
+        cx: &mut Cx<'_, '_>,
+        log: LogId,
+        proposed: &IsrChange,
+        result: Result<(Epoch, Epoch, Vec<NodeId>), ErrorCode>,
+    ) {
+        let Some(hosted) = self.hosted.get_mut(log.0 as usize).and_then(Option::as_mut) else { return };
+        let name = hosted.name.dir_name();
+        let known = cx.image.partition(hosted.name.topic_id, hosted.name.partition);
+        let known_epoch = known.map_or(-1, |known| known.partition_epoch);
+        let Ok(leader) = hosted.leader_mut() else { return };
+        let moved = match result {
+            // Wait for the metadata record, which follows the configs that the decision was based on: a changed
+            // `min.insync.replicas` may make other replicas eligible to lead.
+            Ok((_, partition_epoch, _)) if partition_epoch > known_epoch => return,
+            Ok((leader_epoch, partition_epoch, isr)) => {
+                // Followers that caught up meanwhile were waiting for this result.
+                self.proposals.due.insert(log);
+                leader.isr_accepted(leader_epoch, partition_epoch, isr)
+            }
+            Err(code) => {
+                let (refused, moved) = leader.isr_rejected(proposed, code);
+                match refused {
+                    Refused::Late => {}
+                    Refused::Again | Refused::Dropped => {
+                        self.proposals.retries.insert((cx.now.saturating_add(RETRY_MS), log));
+                    }
+                    Refused::Waits => {
+                        let message = format!("{name}: the controller rejected an ISR change: {code}");
+                        cx.log(Level::Debug, message);
+                    }
+                }
+                moved
+            }
+        };
+        self.on_leader_progress(cx, log, moved);
+    }
+
+    /// Runs after every step: sends pending proposals.
+    pub fn send_proposals(&mut self, cx: &mut Cx<'_, '_>) {
+        if self.proposals.in_flight || cx.status.is_shut_down || cx.status.broker_epoch < 0 {
+            return;
+        }
+        let proposed = self.isr_changes(cx);
+        if proposed.is_empty() {
+            return;
+        }
+        let (node, own_epoch) = (cx.node, cx.status.broker_epoch);
+        let part = |(log, change): &(LogId, IsrChange)| {
+            let name = &self.hosted(*log)?.name;
+            // A leader does not know its own broker epoch.
+            let member = |(id, epoch): &(_, _)| (*id, if *id == node { own_epoch } else { *epoch });
+            Some(meta::IsrChange {
+                topic: name.topic_id,
+                partition: name.partition,
+                leader_epoch: change.leader_epoch,
+                partition_epoch: change.partition_epoch,
+                isr: change.isr.iter().map(member).collect(),
+                recovering: false,
+            })
+        };
+        let parts = proposed.iter().filter_map(part).collect();
+        let command = Command::AlterPartition { broker: node, epoch: own_epoch, parts };
+        self.proposals.in_flight = true;
+        cx.ask_controller(command, ControllerCall::IsrProposals(proposed));
+    }
+
+    pub fn on_alter_partition_response(
+        &mut self,
+        cx: &mut Cx<'_, '_>,
+        proposed: Vec<(LogId, IsrChange)>,
+        reply: Option<Reply>,
+    ) {
+        self.proposals.in_flight = false;
+        let results = match reply {
+            Some(Reply::Altered(results)) if results.len() == proposed.len() => results,
+            Some(Reply::Refused(refusal)) => vec![Err(refusal.code); proposed.len()],
+            // The outcome is unknown.
+            _ => vec![Err(ErrorCode::RequestTimedOut); proposed.len()],
+        };
+        for ((log, change), result) in proposed.into_iter().zip(results) {
+            let result = result.map(|state| (state.leader_epoch, state.partition_epoch, state.isr));
+            self.on_isr_change_result(cx, log, &change, result);
+        }
+    }
+}

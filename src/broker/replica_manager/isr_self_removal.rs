@@ -1,0 +1,120 @@
+//! A replica that cannot be written, usually because its disk is full, removes itself from the ISR if enough replicas
+//! remain. Another replica takes over as leader, and producers do not wait for `replica.lag.time.max.ms`. It rejoins by
+//! catching up like any follower.
+//!
+//! The removal is an AlterPartition request with the current ISR minus the sender. Leaving is always safe, so nothing
+//! waits for the result: if the request is lost or rejected, the next failed write sends another.
+
+use super::metadata_delta::effective_min_isr;
+use super::{ReplicaManager, State};
+use crate::broker::context::Cx;
+use crate::broker::continuation::ControllerCall;
+use crate::error::ErrorCode;
+use crate::event::Level;
+use crate::meta::{Command, IsrChange, NO_LEADER, Reply};
+use crate::types::{LogId, Millis};
+use std::collections::BTreeMap;
+
+/// Minimum interval between resignations of a leader that has written nothing in between, in milliseconds. If all disks
+/// are full, leadership would otherwise rotate endlessly, and its records would use up the space needed to delete a
+/// topic.
+const RESIGN_INTERVAL_MS: Millis = 60_000;
+/// Maximum time that a leader waits for followers to replicate its `acks=1` records before resigning, in milliseconds.
+const CATCH_UP_WAIT_MS: Millis = 1_000;
+/// Minimum ISR size after a leader resigns. A single remaining replica may already have failed undetected, leaving no
+/// leader.
+const REMAINING_ISR_MIN: usize = 2;
+
+/// Pending and recent ISR self-removals.
+#[derive(Debug, Default)]
+pub(super) struct Resignations {
+    /// Logs that should leave the ISR, with the time of the first failure.
+    due: BTreeMap<LogId, Millis>,
+    in_flight: bool,
+    /// When each log last gave up leadership.
+    resigned_at: BTreeMap<LogId, Millis>,
+}
+
+impl Resignations {
+    /// Records a failed open or append.
+    pub(super) fn failed(&mut self, now: Millis, log: LogId) {
+        self.due.entry(log).or_insert(now);
+    }
+
+    /// Clears a log's state after a successful append or its deletion.
+    pub(super) fn forget(&mut self, log: LogId) {
+        self.due.remove(&log);
+        self.resigned_at.remove(&log);
+    }
+}
+
+impl ReplicaManager {
+    /// Runs after every step: sends the removals that are due.
+    pub fn send_resignations(&mut self, cx: &mut Cx<'_, '_>) {
+        if self.resignations.due.is_empty() || self.resignations.in_flight || !cx.status.is_ready() {
+            return;
+        }
+        let is_due = |(log, since): &(LogId, Millis)| {
+            cx.now.saturating_sub(*since) >= CATCH_UP_WAIT_MS || self.followers_caught_up(*log)
+        };
+        let due: Vec<_> = self.resignations.due.iter().map(|(log, since)| (*log, *since)).filter(is_due).collect();
+        for (log, _) in &due {
+            self.resignations.due.remove(log);
+        }
+        let (logs, parts): (Vec<LogId>, Vec<_>) =
+            due.into_iter().filter_map(|(log, _)| Some((log, self.resignation(cx, log)?))).unzip();
+        if logs.is_empty() {
+            return;
+        }
+        self.resignations.in_flight = true;
+        let command = Command::AlterPartition { broker: cx.node, epoch: cx.status.broker_epoch, parts };
+        cx.ask_controller(command, ControllerCall::Resignations(logs));
+    }
+
+    pub fn on_resignation_response(&mut self, cx: &mut Cx<'_, '_>, logs: Vec<LogId>, reply: Option<Reply>) {
+        self.resignations.in_flight = false;
+        let Some(Reply::Altered(results)) = reply else { return };
+        for (log, result) in logs.into_iter().zip(results) {
+            let Some(name) = self.hosted(log).map(|hosted| hosted.name.dir_name()) else { continue };
+            match result {
+                Ok(_) => {}
+                Err(ErrorCode::NewLeaderElected) => drop(self.resignations.resigned_at.insert(log, cx.now)),
+                Err(_) => continue,
+            }
+            let message =
+                format!("cannot write {name} on this broker; the replica has left the ISR until it catches up");
+            cx.log(Level::Warn, message);
+        }
+    }
+
+    /// Whether followers have fetched everything in the local log.
+    fn followers_caught_up(&self, log: LogId) -> bool {
+        self.hosted(log).is_none_or(|hosted| match &hosted.state {
+            State::Online(leader) => leader.high_watermark() >= leader.appended(),
+            State::Opening => false,
+            State::Following(_) | State::Offline(_) => true,
+        })
+    }
+
+    /// The ISR without this node, if leaving benefits the partition.
+    fn resignation(&self, cx: &Cx<'_, '_>, log: LogId) -> Option<IsrChange> {
+        let hosted = self.hosted(log)?;
+        let known = cx.image.partition(hosted.name.topic_id, hosted.name.partition)?;
+        let is_recent = |at: &Millis| cx.now.saturating_sub(*at) < RESIGN_INTERVAL_MS;
+        let keeps_leading = known.leader == cx.node && self.resignations.resigned_at.get(&log).is_some_and(is_recent);
+        let remaining_min = effective_min_isr(&hosted.settings, Some(known)).max(if known.leader == cx.node {
+            REMAINING_ISR_MIN
+        } else {
+            1
+        });
+        let is_spare = known.isr.contains(&cx.node) && known.isr.len() > remaining_min;
+        (is_spare && !keeps_leading && known.leader != NO_LEADER).then(|| IsrChange {
+            topic: hosted.name.topic_id,
+            partition: hosted.name.partition,
+            leader_epoch: known.leader_epoch,
+            partition_epoch: known.partition_epoch,
+            isr: known.isr.iter().filter(|id| **id != cx.node).map(|id| (*id, -1)).collect(),
+            recovering: false,
+        })
+    }
+}

@@ -1,0 +1,268 @@
+//! This node's log directories (KIP-112, KIP-858): which are online, and which directory holds each replica.
+//!
+//! The broker reports replica assignments to the controller, and failed directories with the next heartbeat. The
+//! controller then elects new leaders for the affected partitions only. A replica whose directory is missing at startup
+//! stays offline and is not recreated elsewhere, because the directory may come back.
+
+use super::damage::Damage;
+use super::{ReplicaManager, State};
+use crate::broker::context::{Cx, Event};
+use crate::broker::continuation::ControllerCall;
+use crate::config::BrokerSettings;
+use crate::error::ErrorCode;
+use crate::event::{Effect, StorageError};
+use crate::meta::{Command, DirectoryAssignment, Reply, directory};
+use crate::types::{LogId, Millis, Uuid};
+use std::collections::BTreeSet;
+use std::ops::Bound::{Excluded, Unbounded};
+
+/// Maximum number of replicas per AssignReplicasToDirs request.
+const ASSIGNMENTS_PER_REQUEST_MAX: usize = 5_000;
+/// Delay before a rejected assignment is retried, in milliseconds.
+const RETRY_MS: i64 = 500;
+
+#[derive(Debug, Default)]
+pub struct LogDirs {
+    /// Directory ids, by storage index.
+    ids: Vec<Uuid>,
+    /// The real path of each entry of `log.dirs`.
+    real_paths: Vec<String>,
+    /// The operator allows logs in missing directories to be recreated empty.
+    accept_lost: bool,
+    /// Some configured directories were unusable at startup.
+    incomplete: bool,
+    /// Directories that have failed since startup.
+    offline: BTreeSet<usize>,
+    /// Logs whose directory assignment the controller may not know.
+    unreported: BTreeSet<LogId>,
+    /// The id of the last log reported.
+    last_reported: u32,
+    /// An AssignReplicasToDirs request is in flight.
+    request_in_flight: bool,
+    /// End of the retry backoff.
+    not_before: Millis,
+}
+
+/// Where to open a replica's log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum LogLocation {
+    /// In the directory with this index.
+    In(usize),
+    /// Wherever it exists. Storage chooses the directory for a new log.
+    Anywhere,
+    /// Its directory is offline.
+    Offline,
+}
+
+impl LogDirs {
+    /// Whether the directories have ids, without which nothing is reported to the controller.
+    pub fn have_ids(&self) -> bool {
+        !self.ids.is_empty()
+    }
+
+    /// The ids of the online directories.
+    pub fn online(&self) -> Vec<Uuid> {
+        let online = self.ids.iter().enumerate().filter(|(index, _)| !self.offline.contains(index));
+        online.map(|(_, id)| *id).collect()
+    }
+
+    /// The id of the directory that holds the metadata log.
+    pub fn metadata_dir_id(&self) -> Uuid {
+        self.ids.first().copied().unwrap_or_default()
+    }
+
+    /// The ids of the directories that have failed since startup.
+    pub fn failed(&self) -> Vec<Uuid> {
+        self.offline.iter().filter_map(|index| self.ids.get(*index)).copied().collect()
+    }
+
+    /// Locates the log of a replica that the metadata assigns to `directory`.
+    pub(super) fn locate(&self, directory: Uuid) -> LogLocation {
+        match self.ids.iter().position(|id| *id == directory) {
+            Some(index) if self.offline.contains(&index) => LogLocation::Offline,
+            Some(index) => LogLocation::In(index),
+            // If all configured directories are usable, an unknown id means that the directory was replaced.
+            None if self.incomplete && directory::is_known(directory) => LogLocation::Offline,
+            None => LogLocation::Anywhere,
+        }
+    }
+
+    /// Whether `directory` is missing and may still hold logs, for example on an unmounted disk.
+    pub fn is_missing(&self, directory: Uuid) -> bool {
+        !self.accept_lost && !self.ids.is_empty() && directory::is_known(directory) && !self.ids.contains(&directory)
+    }
+
+    /// Whether a configured directory is unusable, or one that the previous run had is missing.
+    pub fn is_any_missing(&self, previous: &[Uuid]) -> bool {
+        (self.incomplete && !self.accept_lost) || previous.iter().any(|id| self.is_missing(*id))
+    }
+
+    pub fn deadline(&self) -> Option<Millis> {
+        (!self.unreported.is_empty() && !self.request_in_flight && self.not_before > 0).then_some(self.not_before)
+    }
+}
+
+impl ReplicaManager {
+    /// Sets the log directory ids, by index, before startup. A broker that restarts with the same ids is assumed to
+    /// have its data.
+    pub fn set_log_dirs(&mut self, ids: Vec<Uuid>) {
+        self.dirs.ids = ids;
+    }
+
+    pub(crate) fn set_real_paths(&mut self, paths: Vec<String>) {
+        self.dirs.real_paths = paths;
+    }
+
+    /// Whether the log directory with this real path is cordoned.
+    pub fn is_cordoned(&self, settings: &BrokerSettings, path: &str) -> bool {
+        let mut dirs = settings.log_dirs.iter().zip(&self.dirs.real_paths);
+        dirs.any(|(entry, real)| real == path && settings.is_cordoned(entry))
+    }
+
+    /// Records that some configured log directories are unusable.
+    pub fn mark_log_dirs_incomplete(&mut self) {
+        self.dirs.incomplete = true;
+    }
+
+    /// Treats missing directories as permanently lost, along with data that only they held.
+    pub fn accept_lost_logs(&mut self) {
+        self.dirs.accept_lost = true;
+    }
+
+    /// Takes a log directory and all its partitions offline.
+    pub fn dir_failed(&mut self, cx: &mut Cx<'_, '_>, dir: usize) {
+        if !self.dirs.offline.insert(dir) {
+            return;
+        }
+        let logs: Vec<LogId> = self.all_hosted().filter(|(_, h)| h.dir == Some(dir)).map(|(log, _)| log).collect();
+        for log in logs {
+            self.take_offline(cx, log, offline_dir_error());
+        }
+        cx.emit(Event::HeartbeatDue);
+    }
+
+    /// Starts moving a log to another directory (KIP-113). Naming its current directory cancels a move in progress.
+    ///
+    /// # Errors
+    /// KAFKA_STORAGE_ERROR if the source or destination directory is offline.
+    pub fn start_log_move(&mut self, cx: &mut Cx<'_, '_>, log: LogId, dir: usize) -> Result<(), ErrorCode> {
+        let hosted = self.hosted(log).ok_or(ErrorCode::ReplicaNotAvailable)?;
+        if self.dirs.offline.contains(&dir) || matches!(hosted.state, State::Offline(_)) {
+            return Err(ErrorCode::KafkaStorageError);
+        }
+        cx.out.push(Effect::Carry { log, generation: hosted.generation, dir });
+        Ok(())
+    }
+
+    /// The future log has nearly caught up: pauses the partition until it is reopened in the new directory.
+    pub fn on_future_log_caught_up(&mut self, cx: &mut Cx<'_, '_>, log: LogId, generation: u32, dir: usize) {
+        let Some(hosted) = self.hosted(log) else { return };
+        if hosted.generation != generation || matches!(hosted.state, State::Opening | State::Offline(_)) {
+            // The log was truncated or reopened meanwhile, so the copy is stale.
+            let generation = hosted.generation;
+            return cx.out.push(Effect::Carry { log, generation, dir });
+        }
+        let Some(generation) = self.prepare_reopen(log) else { return };
+        cx.out.push(Effect::Settle { log, generation });
+        self.update_role_index(cx, log);
+        self.fail_waiters(cx, log, ErrorCode::NotLeaderOrFollower);
+    }
+
+    /// Queues a check of the log's directory assignment, after an attempt to open it.
+    pub(super) fn queue_dir_assignment(&mut self, log: LogId) {
+        if !self.dirs.ids.is_empty() {
+            self.dirs.unreported.insert(log);
+        }
+    }
+
+    /// Reports directory assignments that differ from the metadata to the controller.
+    pub fn send_dir_assignments(&mut self, cx: &mut Cx<'_, '_>) {
+        if self.dirs.unreported.is_empty() || self.dirs.request_in_flight || cx.now < self.dirs.not_before {
+            return;
+        }
+        // The backoff is over. If nothing can be sent yet, the event that changes that triggers another step.
+        self.dirs.not_before = 0;
+        if cx.status.broker_epoch < 0 || !cx.state.is_registered() || cx.status.is_shut_down {
+            return;
+        }
+        let dirs = &self.dirs;
+        let changed = |log: &LogId| Some((*log, self.changed_dir_assignment(cx, *log)?));
+        // Resume after the last log reported, so that rejected assignments do not starve the others.
+        let last = LogId(dirs.last_reported);
+        let next = dirs.unreported.range((Excluded(last), Unbounded)).chain(dirs.unreported.range(..=last));
+        let next = next.filter_map(changed).take(ASSIGNMENTS_PER_REQUEST_MAX);
+        let (logs, replicas): (Vec<LogId>, Vec<DirectoryAssignment>) = next.unzip();
+        if replicas.is_empty() {
+            self.dirs.unreported.clear();
+            return;
+        }
+        (self.dirs.request_in_flight, self.dirs.not_before) = (true, 0);
+        self.dirs.last_reported = logs.last().map_or(0, |log| log.0);
+        let reported: Vec<Uuid> = replicas.iter().map(|assignment| assignment.directory).collect();
+        let command = Command::AssignDirectories { broker: cx.node, epoch: cx.status.broker_epoch, replicas };
+        cx.ask_controller(command, ControllerCall::DirAssignments { logs, dirs: reported });
+    }
+
+    /// `reported` has the directory that was reported for each of `logs`.
+    pub fn on_dir_assignment_response(
+        &mut self,
+        cx: &mut Cx<'_, '_>,
+        logs: &[LogId],
+        reported: &[Uuid],
+        reply: Option<Reply>,
+    ) {
+        self.dirs.request_in_flight = false;
+        match reply {
+            // A rejection means that the partition has changed, which queues its log again. Retry only logs that
+            // have no leader yet, are damaged, or have moved since.
+            Some(Reply::Assigned(results)) => {
+                for (at, log) in logs.iter().enumerate() {
+                    let is_refused = results.get(at) == Some(&Err(ErrorCode::LeaderNotAvailable));
+                    if is_refused {
+                        self.on_damaged_replica_rejected(cx, *log);
+                    }
+                    let has_moved = self
+                        .changed_dir_assignment(cx, *log)
+                        .is_some_and(|assignment| assignment.directory != reported[at]);
+                    if is_refused || self.hosted(*log).is_some_and(|hosted| hosted.damage != Damage::None) {
+                        self.dirs.not_before = cx.now.saturating_add(RETRY_MS);
+                    } else if !has_moved {
+                        self.dirs.unreported.remove(log);
+                    }
+                }
+            }
+            _ => self.dirs.not_before = cx.now.saturating_add(RETRY_MS),
+        }
+    }
+
+    /// A log's actual directory assignment, if it differs from the metadata.
+    fn changed_dir_assignment(&self, cx: &Cx<'_, '_>, log: LogId) -> Option<DirectoryAssignment> {
+        let hosted = self.hosted(log)?;
+        let known = cx.image.partition(hosted.name.topic_id, hosted.name.partition)?;
+        let directory = match (hosted.dir, &hosted.state) {
+            _ if hosted.damage == Damage::Unreported && self.has_other_eligible_replica(cx, known) => directory::LOST,
+            (Some(dir), _) => *self.dirs.ids.get(dir)?,
+            // The log failed to open and has no recorded directory. A recorded one is left unchanged, since it may come
+            // back.
+            (None, State::Offline(fault)) if !fault.passes && !directory::is_known(known.directory(cx.node)) => {
+                match self.dirs.failed()[..] {
+                    [] => return None,
+                    // The replica then returns with that directory. If marked as lost, the last ISR member could never
+                    // lead again.
+                    [only] => only,
+                    _ => directory::LOST,
+                }
+            }
+            (None, _) => return None,
+        };
+        let assignment =
+            DirectoryAssignment { topic: hosted.name.topic_id, partition: hosted.name.partition, directory };
+        (known.replicas.contains(&cx.node) && known.directory(cx.node) != directory).then_some(assignment)
+    }
+}
+
+/// The error for a replica in an offline log directory.
+pub(super) fn offline_dir_error() -> StorageError {
+    let message = "its log directory is offline".to_owned();
+    StorageError::new(message)
+}

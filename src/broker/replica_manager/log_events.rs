@@ -1,0 +1,365 @@
+//! Handles storage completions for partitions: open, append, flush, trim and their failures.
+
+use super::damage::{Damage, is_damaged};
+use super::{HostedPartition, ReplicaManager, State, partition};
+use crate::broker::PartitionStatus;
+use crate::broker::context::{Cx, Event};
+use crate::error::ErrorCode;
+use crate::event::{Appended, Effect, Level, Opened, StorageError, Tombstones};
+use crate::replica::{Durability, FOLLOW_BACKOFF_MS, Moved};
+use crate::types::{LogId, Millis, Offset, ProducerId};
+use std::sync::Arc;
+
+/// Maximum delay between the broker becoming ready and the first retention pass, in milliseconds (as in Kafka).
+const RETENTION_DELAY_MS: i64 = 30_000;
+/// Delay before retrying a log that failed to open for lack of space, in milliseconds.
+const REOPEN_MS: Millis = 3_000;
+/// Number of logs checked for retention in one step.
+const RETENTION_LOGS_PER_STEP: usize = 100;
+/// Pause between those steps, in milliseconds.
+const RETENTION_PAUSE_MS: Millis = 10;
+
+impl ReplicaManager {
+    /// Handles the completion of [`Effect::Open`], [`Effect::Truncate`] or [`Effect::Restart`].
+    pub fn opened(&mut self, cx: &mut Cx<'_, '_>, log: LogId, generation: u32, result: Result<Opened, StorageError>) {
+        let issued = cx.image.next_producer_id();
+        let Some(hosted) = self.hosted.get_mut(log.0 as usize).and_then(Option::as_mut) else { return };
+        // A stale completion: the log is being reopened.
+        if hosted.generation != generation {
+            return;
+        }
+        let part = match result {
+            Ok(mut opened) => {
+                opened.producers.expect_first(&std::mem::take(&mut hosted.rejected_producers));
+                hosted.dir = Some(opened.dir);
+                if hosted.producers_complete_from == ProducerId::MAX {
+                    hosted.producers_complete_from = issued;
+                }
+                if is_damaged(&opened, hosted.durability()) {
+                    hosted.damage = Damage::Unreported;
+                }
+                hosted.may_have_lost_tail |=
+                    !is_damaged(&opened, hosted.durability()) && is_damaged(&opened, Durability::Disk);
+                if opened.unclean && opened.end > 0 {
+                    self.stopped_cleanly = false;
+                }
+                if std::mem::take(&mut hosted.reconfigured) {
+                    let config = partition::log_config(&hosted.settings, cx.settings.producer_id_expiration_ms);
+                    cx.out.push(Effect::Configure { log, config: Arc::new(config) });
+                }
+                self.take_role(cx, log, opened);
+                self.update_damage_state(cx, log);
+                cx.emit(Event::FollowerPositionsLost(log));
+                PartitionStatus::Done
+            }
+            Err(fault) => {
+                let message = format!("{} is offline: {}", hosted.name.dir_name(), fault.message);
+                cx.log(Level::Error, message);
+                if fault.passes {
+                    self.reopen_at.get_or_insert(cx.now.saturating_add(REOPEN_MS));
+                    self.resignations.failed(cx.now, log);
+                }
+                hosted.state = State::Offline(fault);
+                PartitionStatus::Failed(ErrorCode::KafkaStorageError)
+            }
+        };
+        let Some(hosted) = self.hosted_mut(log) else { return };
+        let waiting = std::mem::take(&mut hosted.until_open);
+        self.queue_dir_assignment(log);
+        cx.emit(Event::LeaderReady(log));
+        for (token, index) in waiting {
+            cx.complete_part(token, index, part);
+        }
+        self.append_stashed_batches(cx, log);
+        self.count_startup_log(cx);
+    }
+
+    /// Handles the completion of [`Effect::Append`].
+    pub fn appended(
+        &mut self,
+        cx: &mut Cx<'_, '_>,
+        log: LogId,
+        generation: u32,
+        result: Result<Appended, StorageError>,
+    ) {
+        let Some(hosted) = self.hosted.get_mut(log.0 as usize).and_then(Option::as_mut) else { return };
+        if hosted.generation != generation {
+            return;
+        }
+        // Already offline or being reopened. Opening it again would lose the saved state.
+        if matches!(hosted.state, State::Opening | State::Offline(_)) {
+            return;
+        }
+        let done = match result {
+            Ok(done) => done,
+            Err(fault) => return self.append_failed(cx, log, fault),
+        };
+        self.resignations.forget(log);
+        let (offset, producers) = match &hosted.state {
+            State::Online(leader) => (leader.end(), leader.producers()),
+            State::Following(follower) => (follower.end(), follower.producers()),
+            State::Opening | State::Offline(_) => return,
+        };
+        if done.rolled {
+            cx.out.push(Effect::SaveProducers { log, generation, offset, bytes: producers.encode() });
+            match &mut hosted.state {
+                State::Online(leader) => leader.rolled(),
+                State::Following(follower) => follower.rolled(),
+                State::Opening | State::Offline(_) => {}
+            }
+        }
+        let moved = match &mut hosted.state {
+            State::Online(leader) => leader.appended_to(cx.now, done.end),
+            State::Following(follower) => follower.appended_to(cx.now, done.end),
+            State::Opening | State::Offline(_) => return,
+        };
+        self.on_log_progress(cx, log, moved);
+    }
+
+    /// Reacts to a log's appended or flushed offset advancing.
+    fn on_log_progress(&mut self, cx: &mut Cx<'_, '_>, log: LogId, moved: Moved) {
+        let Some(hosted) = self.hosted(log) else { return };
+        let flush_at = hosted.flush_deadline();
+        let (leads, safe_for) = match &hosted.state {
+            State::Online(_) => (true, None),
+            State::Following(follower) => (false, follower.position(cx.now).map(|_| follower.leader)),
+            State::Opening | State::Offline(_) => return,
+        };
+        let generation = hosted.generation;
+        self.flush_watch.extend(flush_at.map(|at| (at, log)));
+        if leads {
+            return self.on_leader_progress(cx, log, moved);
+        }
+        if let Some(leader) = safe_for {
+            cx.emit(Event::FollowerPersisted { log, leader });
+        }
+        if moved.sync {
+            cx.out.push(Effect::Sync { log, generation });
+        }
+        if moved.high_watermark {
+            self.wake_fetches(cx, log);
+        }
+    }
+
+    /// Handles the completion of [`Effect::Sync`].
+    pub fn synced(&mut self, cx: &mut Cx<'_, '_>, log: LogId, generation: u32, result: Result<Offset, StorageError>) {
+        let Some(hosted) = self.hosted.get_mut(log.0 as usize).and_then(Option::as_mut) else { return };
+        if hosted.generation != generation {
+            return;
+        }
+        let moved = match (result, &mut hosted.state) {
+            (Ok(end), State::Online(leader)) => leader.synced_to(cx.now, end),
+            (Ok(end), State::Following(follower)) => follower.synced_to(cx.now, end),
+            (Ok(_), State::Opening | State::Offline(_)) => return,
+            // A failed fsync is never retried: unflushed data may be lost even if the next one succeeds.
+            (Err(fault), _) => return self.take_offline(cx, log, fault),
+        };
+        self.on_log_progress(cx, log, moved);
+    }
+
+    /// Handles a change of the log start offset.
+    pub fn trimmed(&mut self, cx: &mut Cx<'_, '_>, log: LogId, generation: u32, result: Result<Offset, StorageError>) {
+        let Some(hosted) = self.hosted.get_mut(log.0 as usize).and_then(Option::as_mut) else { return };
+        if hosted.generation != generation {
+            return;
+        }
+        let moved = result.as_ref().ok().copied();
+        match (result, &mut hosted.state) {
+            (Ok(start), State::Online(leader)) => {
+                leader.trimmed_to(start);
+                self.complete_delete_records(cx, log);
+                let is_awaited = self.hosted(log).is_some_and(|hosted| !hosted.until_trimmed.is_empty());
+                cx.emit(Event::LogStartAdvanced { log, is_awaited });
+            }
+            (Ok(start), State::Following(follower)) => {
+                let before = follower.start();
+                follower.trimmed_to(start);
+                if follower.start() > before {
+                    // The leader may be waiting for the new start offset.
+                    cx.emit(Event::FollowerChanged(log));
+                }
+            }
+            (Err(_), State::Following(follower)) => follower.trim_failed(),
+            (Err(fault), State::Online(_)) => {
+                let code = fault.code;
+                self.fail_queue(cx, log, |hosted| &mut hosted.until_trimmed, code);
+            }
+            _ => {}
+        }
+        if let Some(start) = moved {
+            self.save_producers_below(cx, log, start);
+        }
+    }
+
+    /// Advances the log start offset to `start`.
+    pub fn trim(&mut self, cx: &mut Cx<'_, '_>, log: LogId, start: Offset) {
+        let Some(generation) = self.hosted(log).map(|hosted| hosted.generation) else { return };
+        // Save producer state first: a deleted batch may be retried after a power failure.
+        self.save_producers_below(cx, log, start);
+        cx.out.push(Effect::Trim { log, generation, start });
+    }
+
+    /// Writes a producer snapshot if the records from `start` on are not enough to rebuild the producer state.
+    fn save_producers_below(&self, cx: &mut Cx<'_, '_>, log: LogId, start: Offset) {
+        let Some(hosted) = self.hosted(log) else { return };
+        if let Some((_, end, producers)) = hosted.quiescent_state()
+            && producers.have_sent_below(start)
+        {
+            let generation = hosted.generation;
+            cx.out.push(Effect::SaveProducers { log, generation, offset: end, bytes: producers.encode() });
+        }
+    }
+
+    /// Requests the time-based flushes that are due.
+    pub(super) fn flush_due(&mut self, cx: &mut Cx<'_, '_>) {
+        while let Some(&(at, log)) = self.flush_watch.first() {
+            if at > cx.now {
+                break;
+            }
+            self.flush_watch.pop_first();
+            let Some(hosted) = self.hosted.get_mut(log.0 as usize).and_then(Option::as_mut) else { continue };
+            let (due, later) = match &mut hosted.state {
+                State::Online(leader) => (leader.flush_due(cx.now), leader.flush_deadline()),
+                State::Following(follower) => (follower.flush_due(cx.now), follower.flush_deadline()),
+                State::Opening | State::Offline(_) => continue,
+            };
+            if due {
+                cx.out.push(Effect::Sync { log, generation: hosted.generation });
+            } else if let Some(later) = later {
+                self.flush_watch.insert((later, log));
+            }
+        }
+    }
+
+    /// At shutdown, checkpoints the high watermarks and writes a producer snapshot at the end of every non-empty log,
+    /// so that the next start need not scan batches. Logs with an append in progress are skipped.
+    pub fn save_producers(&mut self, cx: &mut Cx<'_, '_>) {
+        for (log, hosted) in self.all_hosted() {
+            if let Some((start, end, producers)) = hosted.quiescent_state()
+                && end > start
+            {
+                let (generation, bytes) = (hosted.generation, producers.encode());
+                cx.out.push(Effect::SaveProducers { log, generation, offset: end, bytes });
+            }
+        }
+        self.save_high_watermarks(cx);
+    }
+
+    /// Handles a failed append, for example on a full disk. Offsets assigned after it are void, so the log is reopened
+    /// to restore its actual state.
+    fn append_failed(&mut self, cx: &mut Cx<'_, '_>, log: LogId, fault: StorageError) {
+        let until = cx.now.saturating_add(FOLLOW_BACKOFF_MS);
+        if let Some(hosted) = self.hosted_mut(log).filter(|hosted| matches!(hosted.state, State::Following(_))) {
+            hosted.backoff_until = until;
+        }
+        self.resignations.failed(cx.now, log);
+        let Some(generation) = self.prepare_reopen(log) else { return };
+        let Some(hosted) = self.hosted(log) else { return };
+        let message = format!("append to {} failed: {}; reopening the log", hosted.name.dir_name(), fault.message);
+        cx.log(Level::Error, message);
+        self.request_open(cx, log, generation);
+        self.update_role_index(cx, log);
+        self.fail_waiters(cx, log, fault.code);
+    }
+
+    fn request_open(&self, cx: &mut Cx<'_, '_>, log: LogId, generation: u32) {
+        let Some(hosted) = self.hosted(log) else { return };
+        let config = partition::log_config(&hosted.settings, cx.settings.producer_id_expiration_ms);
+        let (name, dir) = (hosted.name.clone(), hosted.dir);
+        cx.out.push(Effect::Open {
+            log,
+            generation,
+            name,
+            dir,
+            config: Arc::new(config),
+            replay: false,
+            must_exist: hosted.must_exist,
+        });
+    }
+
+    /// Retries the logs that failed to open for lack of space.
+    pub(super) fn retry_failed_opens(&mut self, cx: &mut Cx<'_, '_>) {
+        self.reopen_at = None;
+        if !cx.status.logs_loaded() {
+            // Startup is counting the logs that it waits for.
+            self.reopen_at = Some(cx.now.saturating_add(REOPEN_MS));
+            return;
+        }
+        let waits = |hosted: &HostedPartition| matches!(&hosted.state, State::Offline(fault) if fault.passes);
+        let logs: Vec<LogId> = self.all_hosted().filter(|(_, hosted)| waits(hosted)).map(|(log, _)| log).collect();
+        logs.into_iter().for_each(|log| self.reopen_offline_log(cx, log));
+    }
+
+    /// Retries opening an offline log.
+    pub(super) fn reopen_offline_log(&mut self, cx: &mut Cx<'_, '_>, log: LogId) {
+        self.generations += 1;
+        let generation = self.generations;
+        if let Some(hosted) = self.hosted_mut(log) {
+            (hosted.generation, hosted.state) = (generation, State::Opening);
+        }
+        self.request_open(cx, log, generation);
+    }
+
+    /// Prepares a log for reopening and returns its new generation. Producer state is saved for batches still in
+    /// flight.
+    pub(super) fn prepare_reopen(&mut self, log: LogId) -> Option<u32> {
+        self.generations += 1;
+        let generation = self.generations;
+        let hosted = self.hosted_mut(log)?;
+        hosted.generation = generation;
+        hosted.rejected_producers = hosted.leader().map(|leader| leader.producers().clone()).unwrap_or_default();
+        hosted.high_watermark = hosted.known_high_watermark();
+        if let State::Online(leader) = &hosted.state {
+            // This incarnation was the leader, so it may resume in the same leader epoch.
+            hosted.lead_after = -1;
+            hosted.proposed = leader.proposed().cloned();
+        }
+        hosted.state = State::Opening;
+        Some(generation)
+    }
+
+    pub(super) fn take_offline(&mut self, cx: &mut Cx<'_, '_>, log: LogId, fault: StorageError) {
+        let Some(hosted) = self.hosted_mut(log) else { return };
+        if matches!(hosted.state, State::Offline(_)) {
+            return;
+        }
+        let message = format!("{} is offline: {}", hosted.name.dir_name(), fault.message);
+        cx.log(Level::Error, message);
+        hosted.high_watermark = hosted.known_high_watermark();
+        hosted.state = State::Offline(fault);
+        self.update_role_index(cx, log);
+        self.fail_waiters(cx, log, ErrorCode::KafkaStorageError);
+    }
+
+    /// Schedules the first retention pass.
+    pub fn begin_retention(&mut self, cx: &Cx<'_, '_>) {
+        let delay = cx.settings.log_retention_check_interval_ms.clamp(1, RETENTION_DELAY_MS);
+        self.retention_at.get_or_insert(cx.now.saturating_add(delay));
+    }
+
+    /// Applies retention to a limited number of logs per step, because their indexes may have to be read from disk.
+    pub(super) fn apply_retention(&mut self, cx: &mut Cx<'_, '_>) {
+        let expire_ms = cx.settings.producer_id_expiration_ms;
+        let from = std::mem::take(&mut self.retention_cursor);
+        let mut left = RETENTION_LOGS_PER_STEP;
+        for (i, hosted) in self.hosted.iter_mut().enumerate().skip(from) {
+            let Some(hosted) = hosted else { continue };
+            if matches!(hosted.state, State::Opening | State::Offline(_)) {
+                continue;
+            }
+            if left == 0 {
+                self.retention_cursor = i;
+                self.retention_at = Some(cx.now.saturating_add(RETENTION_PAUSE_MS));
+                return;
+            }
+            left -= 1;
+            hosted.expire_producers(cx.now, expire_ms);
+            let upto = hosted.known_high_watermark();
+            let known = cx.image.partition(hosted.name.topic_id, hosted.name.partition);
+            let all_in_sync = known.is_some_and(|known| known.replicas.iter().all(|id| known.isr.contains(id)));
+            let tombstones = if all_in_sync { Tombstones::Expire } else { Tombstones::Stay };
+            cx.out.push(Effect::Retain { log: LogId(i as u32), generation: hosted.generation, upto, tombstones });
+        }
+        self.retention_at = Some(cx.now.saturating_add(cx.settings.log_retention_check_interval_ms.max(1)));
+    }
+}

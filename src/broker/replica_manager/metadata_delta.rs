@@ -1,0 +1,345 @@
+//! Applies metadata changes to the local replicas: opens and deletes logs, assigns roles, and updates topic settings.
+
+use super::damage::Damage;
+use super::log_dirs::{LogLocation, offline_dir_error};
+use super::{HostedPartition, ReplicaManager, State, partition};
+use crate::broker::PartitionStatus;
+use crate::broker::context::{Cx, Event};
+use crate::config::TopicSettings;
+use crate::error::ErrorCode;
+use crate::event::{Effect, LogName, Opened};
+use crate::flaw::Flaw;
+use crate::meta::{Image, PartitionImage};
+use crate::replica::{Assignment, Durability, Follower, Leader, Moved};
+use crate::types::{LogId, NodeId, Partition, TopicId};
+use std::sync::Arc;
+
+/// The effective `min.insync.replicas` of a partition.
+pub(super) fn effective_min_isr(settings: &TopicSettings, partition: Option<&PartitionImage>) -> usize {
+    let min_isr = usize::try_from(settings.min_insync_replicas).unwrap_or(1);
+    partition.map_or(min_isr, |known| known.effective_min_isr(min_isr))
+}
+
+/// Whether this node leads a partition.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum ShouldLead {
+    Yes,
+    /// The image names this node, but it must wait for a new leader epoch: a previous incarnation may have led in this
+    /// one and lost data, or the replica is damaged.
+    AfterEpochBump,
+    /// Another node is the leader, or there is none.
+    No,
+}
+
+impl ReplicaManager {
+    /// Reconciles a partition with the image: adds the local replica, changes its role, or removes it.
+    pub fn reconcile_partition(&mut self, cx: &mut Cx<'_, '_>, id: TopicId, partition: Partition) -> Option<LogId> {
+        let here = cx.image.partition(id, partition)?.replicas.contains(&cx.node);
+        match (self.find(id, partition), here) {
+            (Some(log), true) => {
+                let has_others = cx.image.partition(id, partition).is_some_and(|known| known.replication_factor() > 1);
+                if let Some(hosted) = self.hosted_mut(log).filter(|hosted| hosted.must_exist && has_others) {
+                    // Other replicas exist, so the log may be recreated empty.
+                    hosted.must_exist = false;
+                    if matches!(hosted.state, State::Offline(_)) {
+                        self.reopen_offline_log(cx, log);
+                    }
+                }
+                self.change_role(cx, log);
+                // The recorded directory may predate a later move.
+                self.queue_dir_assignment(log);
+            }
+            // Records replayed before this process registered may be outdated: a later one may assign the replica back.
+            (Some(log), false) if self.replication.registered => {
+                self.remove_replica(cx, log, ErrorCode::NotLeaderOrFollower)
+            }
+            (Some(_), false) => {}
+            (None, true) => return self.add_replica(cx, id, partition),
+            (None, false) => {}
+        }
+        None
+    }
+
+    /// Adds a local replica if the image assigns one to this node. Returns the log it starts to open.
+    pub(super) fn add_replica(&mut self, cx: &mut Cx<'_, '_>, id: TopicId, partition: Partition) -> Option<LogId> {
+        let topic = cx.image.topic_by_id(id)?;
+        let index = usize::try_from(partition).ok()?;
+        let known = topic.partitions.get(index).filter(|known| known.replicas.contains(&cx.node))?;
+        // Only leader epochs after this process's registration belong to this incarnation.
+        let lead_after = if self.replication.registered { -1 } else { known.leader_epoch };
+        let name = LogName { topic: topic.name.clone(), topic_id: id, partition };
+        let settings = cx.state.topic_settings(&topic.name);
+        self.generations += 1;
+        let generation = self.generations;
+        let log = LogId(self.hosted.len() as u32);
+        let home = self.dirs.locate(known.directory(cx.node));
+        // A crash can leave the recorded directory out of date, so at startup any missing directory may hold the log.
+        let last_dirs = cx.image.broker(cx.node).map_or(&[][..], |broker| &broker.log_dirs);
+        let may_be_missing = self.dirs.is_missing(known.directory(cx.node))
+            || (!cx.status.logs_loaded() && self.dirs.is_any_missing(last_dirs));
+        // No other replica has the data.
+        let must_exist = known.replication_factor() == 1 && may_be_missing;
+        let config = Arc::new(partition::log_config(&settings, cx.settings.producer_id_expiration_ms));
+        let mut hosted = HostedPartition::new(name.clone(), generation, settings, lead_after);
+        hosted.must_exist = must_exist;
+        self.pre_leadership_batches.move_to_partition(cx.now, &name, &mut hosted.rejected_producers);
+        self.hosted.push(Some(Box::new(hosted)));
+        let logs = self.by_topic.entry(id).or_default();
+        logs.resize(logs.len().max(index + 1), None);
+        logs[index] = Some(log);
+        let dir = match home {
+            LogLocation::In(dir) => Some(dir),
+            LogLocation::Anywhere => None,
+            LogLocation::Offline => {
+                self.take_offline(cx, log, offline_dir_error());
+                return None;
+            }
+        };
+        if let Some(left) = &mut self.startup_opens {
+            *left += 1;
+        }
+        cx.out.push(Effect::Open { log, generation, name, dir, config, replay: false, must_exist });
+        Some(log)
+    }
+
+    /// Removes replicas that are not assigned to this node, once the image has reached this process's registration.
+    pub fn remove_unassigned_replicas(&mut self, cx: &mut Cx<'_, '_>) {
+        let is_ours = |hosted: &HostedPartition| {
+            let known = cx.image.partition(hosted.name.topic_id, hosted.name.partition);
+            known.is_some_and(|known| known.replicas.contains(&cx.node))
+        };
+        let others: Vec<LogId> = self.all_hosted().filter(|(_, h)| !is_ours(h)).map(|(log, _)| log).collect();
+        others.into_iter().for_each(|log| self.remove_replica(cx, log, ErrorCode::NotLeaderOrFollower));
+    }
+
+    /// Removes a local replica and deletes its files, after reassignment or topic deletion.
+    fn remove_replica(&mut self, cx: &mut Cx<'_, '_>, log: LogId, code: ErrorCode) {
+        let Some(hosted) = self.hosted_mut(log) else { return };
+        let (id, index) = (hosted.name.topic_id, hosted.name.partition as usize);
+        let was_opening = matches!(hosted.state, State::Opening);
+        // Woken fetches run again and must not find the log.
+        if let Some(place) = self.by_topic.get_mut(&id).and_then(|logs| logs.get_mut(index)) {
+            *place = None;
+        }
+        self.fail_waiters(cx, log, code);
+        let opening = self.hosted_mut(log).map(|hosted| std::mem::take(&mut hosted.until_open)).unwrap_or_default();
+        self.hosted[log.0 as usize] = None;
+        self.resignations.forget(log);
+        self.update_role_index(cx, log);
+        for (token, index) in opening {
+            cx.complete_part(token, index, PartitionStatus::Failed(code));
+        }
+        cx.out.push(Effect::Delete { log });
+        if was_opening {
+            self.count_startup_log(cx);
+        }
+    }
+
+    pub fn remove_topic_replicas(&mut self, cx: &mut Cx<'_, '_>, id: TopicId) {
+        for log in self.by_topic.remove(&id).unwrap_or_default().into_iter().flatten() {
+            self.remove_replica(cx, log, ErrorCode::UnknownTopicOrPartition);
+        }
+    }
+
+    /// Opens the logs listed in the metadata at startup.
+    pub fn open_logs(&mut self, cx: &mut Cx<'_, '_>) {
+        // The count starts at one, so that it cannot reach zero before all logs are requested.
+        self.startup_opens = Some(1);
+        for (id, partition) in all_partitions(cx.image) {
+            self.add_replica(cx, id, partition);
+        }
+        self.count_startup_log(cx);
+    }
+
+    /// Counts one log that startup waits for as opened or failed.
+    pub(super) fn count_startup_log(&mut self, cx: &mut Cx<'_, '_>) {
+        let Some(left) = &mut self.startup_opens else { return };
+        *left -= 1;
+        if *left == 0 {
+            self.startup_opens = None;
+            cx.emit(Event::LogsLoaded);
+        }
+    }
+
+    /// After a metadata snapshot is installed: makes deposed leaders step down. This comes before the new configs,
+    /// which might let them commit records that only they have.
+    pub fn step_down_deposed(&mut self, cx: &mut Cx<'_, '_>) {
+        let leads = |hosted: &HostedPartition| {
+            let known = cx.image.partition(hosted.name.topic_id, hosted.name.partition);
+            known.is_some_and(|known| known.leader == cx.node)
+        };
+        let deposed = self.all_hosted().filter(|(_, hosted)| hosted.leader().is_ok() && !leads(hosted));
+        let deposed: Vec<_> = deposed.map(|(_, hosted)| (hosted.name.topic_id, hosted.name.partition)).collect();
+        for (id, partition) in deposed {
+            self.reconcile_partition(cx, id, partition);
+        }
+    }
+
+    pub fn reconcile_all(&mut self, cx: &mut Cx<'_, '_>) {
+        for (id, partition) in all_partitions(cx.image) {
+            self.reconcile_partition(cx, id, partition);
+        }
+    }
+
+    /// The partition's assignment and leader according to the image, and whether this node should lead.
+    fn role_of(&self, cx: &Cx<'_, '_>, hosted: &HostedPartition) -> (Assignment, NodeId, ShouldLead) {
+        let node = cx.node;
+        let known = cx.image.partition(hosted.name.topic_id, hosted.name.partition);
+        let min_isr = effective_min_isr(&hosted.settings, known);
+        let Some(known) = known else {
+            // The topic is being deleted.
+            return (Assignment { node, min_isr, ..Assignment::default() }, -1, ShouldLead::No);
+        };
+        let assignment = Assignment {
+            node,
+            leader_epoch: known.leader_epoch,
+            partition_epoch: known.partition_epoch,
+            replicas: known.replicas.clone(),
+            isr: known.isr.clone(),
+            min_isr,
+            proposed: hosted.proposed.clone(),
+        };
+        // A sole replica cannot diverge from any other.
+        let is_whole = hosted.damage == Damage::None || !self.has_other_eligible_replica(cx, known);
+        let in_its_epoch = known.leader_epoch > hosted.lead_after || Flaw::OldEpochResumed.is_planted();
+        let may_lead = known.replicas.len() == 1 || (in_its_epoch && is_whole);
+        let leads = match (known.leader == node, may_lead) {
+            (true, true) => ShouldLead::Yes,
+            (true, false) => ShouldLead::AfterEpochBump,
+            (false, _) => ShouldLead::No,
+        };
+        (assignment, known.leader, leads)
+    }
+
+    /// Makes a newly opened log a leader or follower according to the current image.
+    pub(super) fn take_role(&mut self, cx: &mut Cx<'_, '_>, log: LogId, mut opened: Opened) {
+        opened.producers.mark_all_active(cx.now);
+        let Some(hosted) = self.hosted(log) else { return };
+        let (generation, durability) = (hosted.generation, hosted.durability());
+        let known = if hosted.high_watermark >= 0 { hosted.high_watermark } else { opened.high_watermark };
+        let (assignment, leader, leads) = self.role_of(cx, hosted);
+        let epoch = assignment.leader_epoch;
+        let state = match leads {
+            ShouldLead::Yes => {
+                // With a single replica, everything in the log after recovery is committed.
+                let high_watermark = if assignment.replicas.len() == 1 { opened.end } else { known };
+                let leader = Leader::new(cx.now, log, generation, &assignment, opened, high_watermark, durability);
+                State::Online(Box::new(leader))
+            }
+            ShouldLead::No | ShouldLead::AfterEpochBump => {
+                let rests_until = hosted.backoff_until;
+                let mut follower = Follower::new(log, generation, epoch, leader, opened, known, durability);
+                if rests_until > cx.now {
+                    follower.pause_until(rests_until);
+                    self.replication.follow_at.insert((rests_until, log));
+                }
+                State::Following(Box::new(follower))
+            }
+        };
+        if let Some(hosted) = self.hosted_mut(log) {
+            hosted.state = state;
+            hosted.proposed = None;
+        }
+        self.update_role_index(cx, log);
+        self.schedule_isr_check(log);
+    }
+
+    /// Updates a log's role after its partition changes in the image.
+    fn change_role(&mut self, cx: &mut Cx<'_, '_>, log: LogId) {
+        let Some(hosted) = self.hosted(log) else { return };
+        let (assignment, leader, leads) = self.role_of(cx, hosted);
+        let (epoch, registered) = (assignment.leader_epoch, self.replication.registered);
+        let Some(hosted) = self.hosted_mut(log) else { return };
+        let leads = if registered || matches!(hosted.state, State::Online(_)) || Flaw::OldEpochResumed.is_planted() {
+            leads
+        } else {
+            // The epoch may belong to a previous incarnation of this node.
+            hosted.lead_after = hosted.lead_after.max(epoch);
+            if assignment.replicas.len() > 1 && leads == ShouldLead::Yes { ShouldLead::AfterEpochBump } else { leads }
+        };
+        let stays = matches!(&hosted.state, State::Online(known) if known.epoch == epoch) && leads != ShouldLead::No;
+        match std::mem::replace(&mut hosted.state, State::Opening) {
+            State::Online(mut known) if leads == ShouldLead::Yes || stays => {
+                let moved = known.assigned(cx.now, &assignment);
+                hosted.state = State::Online(known);
+                self.update_role_index(cx, log);
+                // Pending ISR proposals are void, and a follower waiting to join will not send its position again.
+                self.schedule_isr_check(log);
+                self.on_leader_progress(cx, log, moved);
+            }
+            State::Online(known) => {
+                hosted.state = State::Following(Box::new(Follower::step_down(*known, epoch, leader)));
+                self.update_role_index(cx, log);
+                self.fail_waiters(cx, log, ErrorCode::NotLeaderOrFollower);
+            }
+            State::Following(known) if leads == ShouldLead::Yes && epoch > known.epoch => {
+                hosted.expire_rejected_producers(cx.now);
+                let mut leader = Leader::take_over(cx.now, *known, &assignment);
+                leader.expect_first(&std::mem::take(&mut hosted.rejected_producers));
+                hosted.state = State::Online(Box::new(leader));
+                self.update_role_index(cx, log);
+                self.wake_fetches(cx, log);
+                cx.emit(Event::LeaderReady(log));
+            }
+            State::Following(mut known) => {
+                known.follow(epoch, leader);
+                hosted.state = State::Following(known);
+                self.update_role_index(cx, log);
+            }
+            // The role is assigned once the log is open.
+            state @ (State::Opening | State::Offline(_)) => hosted.state = state,
+        }
+        self.update_damage_state(cx, log);
+    }
+
+    pub fn reconfigure(&mut self, cx: &mut Cx<'_, '_>, topic: &str) {
+        let Some(id) = cx.image.topic(topic).map(|topic| topic.id) else { return };
+        let settings = cx.state.topic_settings(topic);
+        let config = Arc::new(partition::log_config(&settings, cx.settings.producer_id_expiration_ms));
+        let registered = self.replication.registered;
+        for (index, log) in self.by_topic.get(&id).cloned().unwrap_or_default().into_iter().enumerate() {
+            let min_isr = effective_min_isr(&settings, cx.image.partition(id, index as Partition));
+            let Some((log, hosted)) = log.and_then(|log| Some((log, self.hosted_mut(log)?))) else { continue };
+            if hosted.settings == settings {
+                continue;
+            }
+            hosted.settings = settings.clone();
+            let durability = hosted.durability();
+            // Under the new settings the controller considers the replica complete, although it crashed under weaker
+            // ones.
+            let lacks = hosted.may_have_lost_tail && !registered && durability == Durability::Disk;
+            if lacks && !matches!(hosted.state, State::Online(_)) {
+                hosted.damage = Damage::Unreported;
+                self.update_damage_state(cx, log);
+            }
+            let Some(hosted) = self.hosted_mut(log) else { continue };
+            cx.out.push(Effect::Configure { log, config: config.clone() });
+            let generation = hosted.generation;
+            match &mut hosted.state {
+                State::Online(leader) => {
+                    let high_watermark = leader.set_min_isr(min_isr).high_watermark;
+                    let moved = leader.set_durability(durability);
+                    let high_watermark = high_watermark || moved.high_watermark;
+                    self.on_leader_progress(cx, log, Moved { high_watermark, ..moved });
+                }
+                State::Following(follower) => {
+                    let moved = follower.set_durability(durability);
+                    if moved.sync {
+                        cx.out.push(Effect::Sync { log, generation });
+                    }
+                    if moved.high_watermark {
+                        self.wake_fetches(cx, log);
+                    }
+                }
+                // The new config is sent to storage once the log is open.
+                State::Opening | State::Offline(_) => hosted.reconfigured = true,
+            }
+            let flush_at = self.hosted(log).and_then(HostedPartition::flush_deadline);
+            self.flush_watch.extend(flush_at.map(|at| (at, log)));
+        }
+    }
+}
+
+fn all_partitions(image: &Image) -> impl Iterator<Item = (TopicId, Partition)> {
+    image.topics().flat_map(|topic| (0..topic.partitions.len()).map(|index| (topic.id, index as Partition)))
+}

@@ -1,0 +1,147 @@
+//! [`ReplicaManager`]: this node's replicas, their leader or follower state, and the operations that wait on them.
+
+mod append;
+mod damage;
+mod delayed;
+mod follower;
+mod isr;
+mod isr_self_removal;
+mod log_dirs;
+mod log_events;
+mod metadata_delta;
+mod partition;
+mod pre_leadership;
+mod rejected_sequences;
+mod replication;
+
+pub use append::{AppendInfo, BatchRejection, validation_rules};
+pub use damage::Damage;
+pub use delayed::{Reader, WaitFor};
+pub use partition::{HostedPartition, State};
+pub use pre_leadership::TopicRef;
+pub use rejected_sequences::{RejectedSequences, SequenceRange};
+pub use replication::bytes_per_second;
+
+use super::context::Cx;
+use crate::error::ErrorCode;
+use crate::replica::{Leader, ReplicaView};
+use crate::types::{Epoch, LogId, Millis, NodeId, Partition, TopicId};
+use std::collections::{BTreeMap, BTreeSet};
+
+#[derive(Debug, Default)]
+pub struct ReplicaManager {
+    /// Indexed by [`LogId`]. The first entry is reserved for the metadata log.
+    hosted: Vec<Option<Box<HostedPartition>>>,
+    /// Logs by topic and partition; `None` if this node has no replica.
+    by_topic: BTreeMap<TopicId, Vec<Option<LogId>>>,
+    /// The last generation given to a log.
+    generations: u32,
+    /// The number of logs that startup still waits for.
+    startup_opens: Option<usize>,
+    /// All logs found at startup had been closed cleanly.
+    stopped_cleanly: bool,
+    dirs: log_dirs::LogDirs,
+    replication: replication::Replication,
+    proposals: isr::IsrProposals,
+    resignations: isr_self_removal::Resignations,
+    pre_leadership_batches: pre_leadership::PreLeadershipBatches,
+    rejected_sequences: RejectedSequences,
+    flush_watch: BTreeSet<(Millis, LogId)>,
+    retention_at: Option<Millis>,
+    /// Index of the log at which the retention pass resumes.
+    retention_cursor: usize,
+    /// When to retry logs that failed to open for lack of space.
+    reopen_at: Option<Millis>,
+}
+
+impl ReplicaManager {
+    pub fn new() -> Self {
+        ReplicaManager { hosted: vec![None], stopped_cleanly: true, ..ReplicaManager::default() }
+    }
+
+    pub fn deadline(&self) -> Option<Millis> {
+        let flush = self.flush_watch.first().map(|(at, _)| *at);
+        let timers = [self.replication.deadline(), self.proposals.deadline(), self.dirs.deadline()];
+        [flush, self.retention_at, self.reopen_at].into_iter().chain(timers).flatten().min()
+    }
+
+    /// Runs due timers.
+    pub fn tick(&mut self, cx: &mut Cx<'_, '_>) {
+        self.flush_due(cx);
+        if self.retention_at.is_some_and(|at| at <= cx.now) {
+            self.apply_retention(cx);
+        }
+        if self.reopen_at.is_some_and(|at| at <= cx.now) {
+            self.retry_failed_opens(cx);
+        }
+        self.tick_replication(cx);
+        self.poll_isr_checks(cx);
+    }
+
+    pub fn dirs(&self) -> &log_dirs::LogDirs {
+        &self.dirs
+    }
+
+    pub fn stopped_cleanly(&self) -> bool {
+        self.stopped_cleanly
+    }
+
+    /// Whether any log is being opened, truncated or moved.
+    pub fn is_opening_logs(&self) -> bool {
+        self.all_hosted().any(|(_, hosted)| matches!(hosted.state, State::Opening))
+    }
+
+    /// The log of a partition, if this node has a replica.
+    pub fn find(&self, topic: TopicId, partition: Partition) -> Option<LogId> {
+        *self.by_topic.get(&topic)?.get(usize::try_from(partition).ok()?)?
+    }
+
+    pub fn hosted(&self, log: LogId) -> Option<&HostedPartition> {
+        self.hosted.get(log.0 as usize)?.as_deref()
+    }
+
+    fn hosted_mut(&mut self, log: LogId) -> Option<&mut HostedPartition> {
+        self.hosted.get_mut(log.0 as usize)?.as_deref_mut()
+    }
+
+    /// All partitions hosted here.
+    pub fn all_hosted(&self) -> impl Iterator<Item = (LogId, &HostedPartition)> {
+        self.hosted.iter().enumerate().filter_map(|(i, hosted)| Some((LogId(i as u32), hosted.as_deref()?)))
+    }
+
+    /// The local leader of a partition, validated against the client's leader epoch (KIP-320). -1 skips the validation.
+    ///
+    /// # Errors
+    /// The error code for the client.
+    pub fn leader_at(&self, log: LogId, current_epoch: Epoch) -> Result<&Leader, ErrorCode> {
+        let leader = self.hosted(log).ok_or(ErrorCode::UnknownTopicOrPartition)?.leader()?;
+        match current_epoch {
+            -1 => Ok(leader),
+            epoch if epoch < leader.epoch => Err(ErrorCode::FencedLeaderEpoch),
+            epoch if epoch > leader.epoch => Err(ErrorCode::UnknownLeaderEpoch),
+            _ => Ok(leader),
+        }
+    }
+
+    /// The local replica for consumers that may fetch from followers (KIP-392), validated against the client's leader
+    /// epoch. A follower without a known leader serves no reads.
+    ///
+    /// # Errors
+    /// The error code for the client.
+    pub fn replica_at(&self, node: NodeId, log: LogId, current_epoch: Epoch) -> Result<ReplicaView<'_>, ErrorCode> {
+        match &self.hosted(log).ok_or(ErrorCode::UnknownTopicOrPartition)?.state {
+            State::Following(follower) if follower.leader >= 0 && follower.leader != node => match current_epoch {
+                -1 => Ok(ReplicaView::Follower(follower)),
+                epoch if epoch < follower.epoch => Err(ErrorCode::FencedLeaderEpoch),
+                epoch if epoch > follower.epoch => Err(ErrorCode::UnknownLeaderEpoch),
+                _ => Ok(ReplicaView::Follower(follower)),
+            },
+            _ => self.leader_at(log, current_epoch).map(ReplicaView::Leader),
+        }
+    }
+
+    /// Whether this node leads the partition and its ISR has no other member.
+    pub fn is_only_in_sync_replica(&self, log: LogId) -> bool {
+        self.leader_at(log, -1).is_ok_and(|leader| leader.isr().len() == 1)
+    }
+}

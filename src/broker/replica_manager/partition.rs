@@ -1,0 +1,265 @@
+//! A hosted partition: the state of its log, its leader or follower, and the requests waiting on it.
+
+use super::damage::Damage;
+use crate::broker::purgatory::Token;
+use crate::config::TopicSettings;
+use crate::error::ErrorCode;
+use crate::event::{LogName, StorageError};
+use crate::log::LogConfig;
+use crate::record::BatchHeader;
+use crate::record::producer::Producers;
+use crate::replica::{Durability, Follower, IsrChange, Leader};
+use crate::types::{Epoch, Millis, Offset, ProducerId};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
+
+/// Maximum number of producers remembered whose first batch was rejected.
+const REJECTED_PRODUCERS_MAX: usize = 10_000;
+/// Time within which all batches that were in flight with a rejected one have arrived, in milliseconds.
+pub(super) const IN_FLIGHT_WINDOW_MS: Millis = 30_000;
+
+/// The state of a hosted partition.
+#[derive(Debug)]
+pub enum State {
+    /// Its log is being opened.
+    Opening,
+    /// This node is the leader.
+    Online(Box<Leader>),
+    /// Another node is the leader, there is no leader, or this node may not lead yet.
+    Following(Box<Follower>),
+    /// Its log directory is offline, or its log could not be opened.
+    Offline(StorageError),
+}
+
+/// Requests waiting for an offset: the offset, the request's token, and the index of the partition in the request.
+pub type OffsetQueue = VecDeque<(Offset, Token, usize)>;
+
+/// A local replica of a partition.
+#[derive(Debug)]
+pub struct HostedPartition {
+    pub name: LogName,
+    /// Storage completions with a different generation are stale.
+    pub generation: u32,
+    /// Index of the log directory, once known.
+    pub dir: Option<usize>,
+    /// The effective topic settings.
+    pub settings: Arc<TopicSettings>,
+    /// The settings changed while the log was not open.
+    pub reconfigured: bool,
+    pub state: State,
+    /// Produce requests with acks=1, waiting for the append to the page cache.
+    pub until_appended: OffsetQueue,
+    /// Produce requests with acks=all, waiting for the high watermark.
+    pub until_committed: OffsetQueue,
+    /// DeleteRecords requests, waiting for the log start offset.
+    pub until_trimmed: OffsetQueue,
+    /// Idempotent producers that lost a batch to a failed append or because this node was not the leader yet. Kept
+    /// until it leads.
+    pub rejected_producers: Producers,
+    /// Producers held back because their first batch may still be in flight: the lowest rejected sequence, and the time
+    /// until which higher ones are rejected.
+    delayed_producers: BTreeMap<ProducerId, (i32, Millis)>,
+    /// Requests waiting for the log to open.
+    pub until_open: Vec<(Token, usize)>,
+    /// Consumer fetches waiting for new data.
+    pub fetches: BTreeSet<Token>,
+    /// The high watermark before the log was reopened; -1 before the first open.
+    pub high_watermark: Offset,
+    /// If there are other replicas, this node leads only in leader epochs above this one. A previous incarnation may
+    /// have led in the others.
+    pub lead_after: Epoch,
+    /// This node does not lead while it lacks records that other replicas have.
+    pub damage: Damage,
+    /// The log must not be recreated if it is missing, because it was the only replica when it was first opened.
+    pub must_exist: bool,
+    /// After a crash the log ended below its last known high watermark. By the settings known at that time this was no damage:
+    /// acknowledged records did not have to be on disk.
+    pub may_have_lost_tail: bool,
+    /// The pending ISR proposal, kept while the log is reopened.
+    pub proposed: Option<IsrChange>,
+    /// After a failed append, a follower does not fetch before this time, since a full disk is unlikely to clear at
+    /// once.
+    pub backoff_until: Millis,
+    /// Fetched batches to append after a full truncation, and the leader epoch they arrived in.
+    pub stash: Option<(Epoch, Vec<u8>)>,
+    /// Producer state is complete for ids from this one up: such a producer has written nothing if it is unknown here.
+    /// Ids are allocated in order, and no higher one had been allocated when the log was opened.
+    pub producers_complete_from: ProducerId,
+}
+
+impl HostedPartition {
+    /// A partition whose log is yet to be opened.
+    pub fn new(name: LogName, generation: u32, settings: Arc<TopicSettings>, lead_after: Epoch) -> Self {
+        HostedPartition {
+            name,
+            generation,
+            dir: None,
+            settings,
+            reconfigured: false,
+            state: State::Opening,
+            until_appended: VecDeque::new(),
+            until_committed: VecDeque::new(),
+            until_trimmed: VecDeque::new(),
+            rejected_producers: Producers::new(),
+            delayed_producers: BTreeMap::new(),
+            until_open: Vec::new(),
+            fetches: BTreeSet::new(),
+            high_watermark: -1,
+            lead_after,
+            damage: Damage::None,
+            must_exist: false,
+            may_have_lost_tail: false,
+            proposed: None,
+            backoff_until: Millis::MIN,
+            stash: None,
+            producers_complete_from: ProducerId::MAX,
+        }
+    }
+
+    /// The error for a batch that may have overtaken its producer's first batch, which is probably still in flight to
+    /// the previous leader. The producer then retries in order.
+    pub fn check_first_batch_order(&mut self, now: Millis, batch: &BatchHeader) -> Option<ErrorCode> {
+        let leader = self.leader().ok()?;
+        if batch.base_sequence <= 0 || leader.producers().get(batch.producer_id).is_some() {
+            self.delayed_producers.remove(&batch.producer_id);
+            return None;
+        }
+        if batch.producer_id >= self.producers_complete_from {
+            return Some(ErrorCode::OutOfOrderSequenceNumber);
+        }
+        // The producer's state may instead have expired here. Such a producer would treat a sequence error as data
+        // loss, so it is only delayed briefly. After the delay, the lowest rejected sequence is accepted first.
+        let is_recent = leader.took_over_within(now, IN_FLIGHT_WINDOW_MS);
+        let held = self.delayed_producers.get(&batch.producer_id).copied();
+        let held = held.filter(|(_, until)| is_recent || *until > now);
+        if !is_recent && held.is_none_or(|(first, _)| batch.base_sequence <= first) {
+            self.delayed_producers.remove(&batch.producer_id);
+            return None;
+        }
+        let first = held.map_or(batch.base_sequence, |(first, _)| first.min(batch.base_sequence));
+        let until = held.filter(|_| !is_recent).map_or(now.saturating_add(IN_FLIGHT_WINDOW_MS), |(_, until)| until);
+        if self.delayed_producers.len() >= REJECTED_PRODUCERS_MAX {
+            self.delayed_producers.retain(|_, (_, until)| *until > now);
+        }
+        if self.delayed_producers.len() < REJECTED_PRODUCERS_MAX
+            || self.delayed_producers.contains_key(&batch.producer_id)
+        {
+            self.delayed_producers.insert(batch.producer_id, (first, until));
+        }
+        Some(ErrorCode::NotEnoughReplicas)
+    }
+
+    /// Expires producers that have been idle for `expire_ms`.
+    pub fn expire_producers(&mut self, now: Millis, expire_ms: i64) {
+        let last = match &mut self.state {
+            State::Online(leader) => leader.expire_producers(now, expire_ms),
+            State::Following(follower) => follower.expire_producers(now, expire_ms),
+            State::Opening | State::Offline(_) => None,
+        };
+        self.producers_complete_from = self.producers_complete_from.max(last.map_or(0, |last| last.saturating_add(1)));
+    }
+
+    /// The leader state.
+    ///
+    /// # Errors
+    /// LEADER_NOT_AVAILABLE while the log is being opened, NOT_LEADER_OR_FOLLOWER for a follower, KAFKA_STORAGE_ERROR
+    /// if it is offline.
+    pub fn leader(&self) -> Result<&Leader, ErrorCode> {
+        match &self.state {
+            State::Online(leader) => Ok(leader),
+            State::Opening => Err(ErrorCode::LeaderNotAvailable),
+            State::Following(_) => Err(ErrorCode::NotLeaderOrFollower),
+            State::Offline(_) => Err(ErrorCode::KafkaStorageError),
+        }
+    }
+
+    /// The leader state, mutably.
+    ///
+    /// # Errors
+    /// As [`HostedPartition::leader`].
+    pub fn leader_mut(&mut self) -> Result<&mut Leader, ErrorCode> {
+        match &mut self.state {
+            State::Online(leader) => Ok(leader),
+            State::Opening => Err(ErrorCode::LeaderNotAvailable),
+            State::Following(_) => Err(ErrorCode::NotLeaderOrFollower),
+            State::Offline(_) => Err(ErrorCode::KafkaStorageError),
+        }
+    }
+
+    /// The last known high watermark.
+    pub fn known_high_watermark(&self) -> Offset {
+        match &self.state {
+            State::Online(leader) => leader.high_watermark(),
+            State::Following(follower) => follower.high_watermark(),
+            State::Opening | State::Offline(_) => self.high_watermark,
+        }
+    }
+
+    /// When the next time-based flush is due.
+    pub fn flush_deadline(&self) -> Option<Millis> {
+        let at = match &self.state {
+            State::Online(leader) => leader.flush_deadline(),
+            State::Following(follower) => follower.flush_deadline(),
+            State::Opening | State::Offline(_) => None,
+        };
+        at.filter(|at| *at < Millis::MAX)
+    }
+
+    /// The log's start and end offsets and its producer state at the end; `None` while an append is in progress.
+    pub fn quiescent_state(&self) -> Option<(Offset, Offset, &Producers)> {
+        let (start, appended, end, producers) = match &self.state {
+            State::Online(leader) => (leader.start(), leader.appended(), leader.end(), leader.producers()),
+            State::Following(f) => (f.start(), f.appended(), f.end(), f.producers()),
+            State::Opening | State::Offline(_) => return None,
+        };
+        (end == appended).then_some((start, end, producers))
+    }
+
+    /// Records a producer's first batch that is rejected because this node is not the leader yet, so that later
+    /// in-flight batches are not accepted ahead of it after the election.
+    pub fn record_pre_leadership_batch(&mut self, now: Millis, batch: &[u8]) {
+        let Ok(header) = BatchHeader::peek(batch) else { return };
+        if header.base_sequence != 0 || !matches!(self.state, State::Opening | State::Following(_)) {
+            return;
+        }
+        if self.rejected_producers.len() >= REJECTED_PRODUCERS_MAX {
+            self.expire_rejected_producers(now);
+        }
+        if self.rejected_producers.len() < REJECTED_PRODUCERS_MAX {
+            self.rejected_producers.apply(&header, 0, now);
+        }
+    }
+
+    /// Expires rejected batches whose successors can no longer be in flight.
+    pub fn expire_rejected_producers(&mut self, now: Millis) {
+        self.rejected_producers.expire(now, IN_FLIGHT_WINDOW_MS);
+    }
+
+    /// The durability that the topic's flush settings guarantee.
+    pub fn durability(&self) -> Durability {
+        Durability::of(self.settings.flush_messages, self.settings.flush_ms)
+    }
+}
+
+/// The subset of a topic's settings that the log uses.
+pub fn log_config(settings: &TopicSettings, producer_id_expiration_ms: i64) -> LogConfig {
+    LogConfig {
+        segment_bytes: settings.segment_bytes,
+        segment_ms: settings.segment_ms,
+        segment_jitter_ms: settings.segment_jitter_ms,
+        segment_index_bytes: settings.segment_index_bytes,
+        index_interval_bytes: settings.index_interval_bytes,
+        retention_ms: settings.retention_ms,
+        retention_bytes: settings.retention_bytes,
+        delete: settings.delete,
+        compact: settings.compact,
+        min_compaction_lag_ms: settings.min_compaction_lag_ms,
+        max_compaction_lag_ms: settings.max_compaction_lag_ms,
+        delete_retention_ms: settings.delete_retention_ms,
+        min_cleanable_dirty_ratio: settings.min_cleanable_dirty_ratio,
+        file_delete_delay_ms: settings.file_delete_delay_ms,
+        preallocate: settings.preallocate,
+        producer_id_expiration_ms,
+        max_message_bytes: settings.max_message_bytes.max(0) as u32,
+    }
+}

@@ -1,0 +1,101 @@
+//! The broker is made of components with private state, and `Broker` only routes between them.
+
+use crate::none;
+use crate::tree::{File, code, rust};
+
+/// The only files with an `impl Broker`.
+const ROUTING: [&str; 4] =
+    ["src/broker/events.rs", "src/broker/inputs.rs", "src/broker/mod.rs", "src/broker/publish.rs"];
+
+/// Files that define how a delayed operation continues, which it does with the whole broker.
+const CONTINUATIONS: [&str; 2] = ["src/broker/continuation.rs", "src/broker/purgatory.rs"];
+
+const COMPONENTS: [&str; 13] = [
+    "BrokerLifecycle",
+    "Connection",
+    "Connections",
+    "ControllerChannel",
+    "CoordinatorRuntime",
+    "FollowerFetchSessions",
+    "GroupCoordinator",
+    "LeadershipChecks",
+    "MetadataLog",
+    "PeerAddresses",
+    "Purgatory",
+    "ReplicaFetcher",
+    "ReplicaManager",
+];
+
+/// The core's files, without comments, strings and unit tests.
+fn core_sources() -> Vec<File> {
+    let files = rust().into_iter().filter(|file| file.path.starts_with("src/") && !file.path.contains("/tests"));
+    let product = |text: &str| code(text.split("#[cfg(test)]\nmod tests").next().unwrap_or_default());
+    files.map(|file| File { text: product(&file.text), path: file.path }).collect()
+}
+
+#[test]
+fn broker_only_routes() {
+    let wrong: Vec<String> = core_sources()
+        .into_iter()
+        .filter(|file| file.text.contains("impl Broker {") && !ROUTING.contains(&file.path.as_str()))
+        .map(|file| format!("{}: has an `impl Broker`", file.path))
+        .collect();
+    none(&wrong, "add the method to the component that owns the state");
+}
+
+#[test]
+fn components_do_not_see_the_broker() {
+    let is_exempt = |path: &str| ROUTING.contains(&path) || CONTINUATIONS.contains(&path);
+    let wrong: Vec<String> = core_sources()
+        .into_iter()
+        .filter(|file| file.path.starts_with("src/broker/") && !is_exempt(&file.path))
+        .filter(|file| {
+            file.text
+                .replace("&mut ", "&")
+                .split("&Broker")
+                .skip(1)
+                .any(|rest| !rest.starts_with(char::is_alphanumeric))
+        })
+        .map(|file| format!("{}: takes a reference to the Broker", file.path))
+        .collect();
+    none(&wrong, "take a Cx, and emit an Event for other components to act on");
+}
+
+#[test]
+fn components_keep_their_state_private() {
+    let files = core_sources();
+    let mut wrong = Vec::new();
+    for name in COMPONENTS {
+        let starts = [format!("struct {name} {{"), format!("struct {name}<")];
+        let find = |file: &File| starts.iter().find_map(|start| file.text.find(start));
+        let mut definitions = files.iter().filter(|file| file.path.starts_with("src/broker/"));
+        let (file, at) = definitions.find_map(|file| Some((file, find(file)?))).unwrap_or_else(|| panic!("no {name}"));
+        // In a component's directory, `pub(super)` reaches the component's other files. Elsewhere it reaches further.
+        let has_own_directory = name == "CoordinatorRuntime";
+        for field in file.text[at..].lines().skip(1).take_while(|line| *line != "}").map(str::trim) {
+            if field.split([' ', '(']).next() == Some("pub") && !(has_own_directory && field.starts_with("pub(super)")) {
+                wrong.push(format!("{}: {name} shares `{field}`", file.path));
+            }
+        }
+    }
+    none(&wrong, "make the field private, and give the component a method");
+}
+
+#[test]
+fn there_is_one_append_path() {
+    const WRITERS: [&str; 4] = [
+        "src/broker/replica_manager/append.rs",
+        // Copies what a leader has appended.
+        "src/broker/replica_manager/follower.rs",
+        // The metadata log is replicated by Raft.
+        "src/broker/metadata_log/",
+        // Executes the effect.
+        "src/storage/",
+    ];
+    let wrong: Vec<String> = core_sources()
+        .into_iter()
+        .filter(|file| file.text.contains("Effect::Append") && !WRITERS.iter().any(|path| file.path.starts_with(path)))
+        .map(|file| format!("{}: appends to a log by itself", file.path))
+        .collect();
+    none(&wrong, "append through the ReplicaManager");
+}
