@@ -1,5 +1,5 @@
-//! The administrator: creates topics, deletes and makes them anew, deletes records; where members live, lets topics grow,
-//! and deletes groups and offsets. What it was told stays true.
+//! Simulated admin client. It creates, deletes and recreates topics and deletes records. In group simulations it also
+//! adds partitions and deletes groups and offsets. Acknowledged changes must persist.
 
 use crate::client::{Client, Cx, read};
 use crate::oracle::{Cleanup, Place, Promise};
@@ -31,42 +31,42 @@ enum Asked {
     Delete(TopicId),
     DeleteRecords(Place),
     Grow(usize, i32),
-    /// A group; or the offsets of a topic in it.
+    /// Deletes a group, or the group's offsets for one topic.
     Forget(String, Option<String>),
 }
 
-/// See the module.
 #[derive(Default)]
 pub struct Admin {
     asked: Option<Asked>,
-    /// A deletion whose outcome is not known.
+    /// A topic deletion with an unknown outcome.
     deleting: Option<(usize, TopicId)>,
-    /// Nothing can be told of records that were deleted: copies follow later.
+    /// Disables DeleteRecords, whose effect cannot be checked while followers apply it late.
     keeps_records: bool,
-    /// Records are deleted of the first topic only: a node that is behind may take another's name for that of an earlier one.
+    /// Deletes records only from the first topic. The others are recreated, so a lagging node may resolve their names
+    /// to an earlier topic.
     only_first: bool,
-    /// A topic that exists, under an identity yet to be asked for.
+    /// An existing topic whose id must still be looked up.
     lookup: Option<usize>,
-    /// Groups whose members read the topics: those grow, and no records are deleted.
+    /// Groups that consume the topics. If there are any, topics gain partitions and no records are deleted.
     groups: Vec<String>,
-    /// A group, or the offsets of a topic in it: whether they are still there is not known.
+    /// A deletion of a group, or of its offsets for one topic, with an unknown outcome.
     forgetting: Option<(String, Option<String>)>,
-    /// A topic whose number of partitions is not known for sure.
+    /// A topic whose partition count is uncertain.
     growing: Option<usize>,
-    /// Where whom it asked last has just deleted records.
+    /// The partition in which the last DeleteRecords succeeded.
     deleted: Option<Place>,
 }
 
-/// No topic of members has more partitions than this.
+/// Maximum partition count of a topic in group simulations.
 const GROWN_PARTITIONS_MAX: i32 = 7;
 
 impl Admin {
-    /// For a world of members, in these groups.
+    /// Creates an admin client for a simulation with these groups.
     pub fn of_groups(groups: Vec<String>) -> Admin {
         Admin { groups, ..Admin::default() }
     }
 
-    /// What befalls the topics and groups of members.
+    /// Applies a random change to a topic or a group.
     fn disturb(&mut self, cx: &mut Cx<'_>, index: usize) {
         let group = self.groups[cx.chance.below(self.groups.len() as i64) as usize].clone();
         match cx.chance.below(20) {
@@ -86,7 +86,7 @@ impl Admin {
     }
 
     fn forget(&mut self, cx: &mut Cx<'_>, group: String, topic: Option<String>) {
-        cx.oracle.tell(|| format!("{} the administrator deletes {:?} of {group}", cx.now, topic));
+        cx.oracle.tell(|| format!("{} the admin client deletes {:?} of {group}", cx.now, topic));
         let known = cx.oracle.group(&group);
         known.doubt(topic.as_deref());
         match &topic {
@@ -107,7 +107,7 @@ impl Admin {
         self.asked = Some(Asked::Forget(group, topic));
     }
 
-    /// The outcome of [`Admin::forget`] is known: its code, or one of its codes that says that something is gone.
+    /// Records the outcome of a group or offset deletion. `code` is success if anything was deleted.
     fn forgotten(&mut self, cx: &mut Cx<'_>, group: &str, topic: Option<&str>, code: ErrorCode) {
         self.forgetting = None;
         let known = cx.oracle.group(group);
@@ -123,7 +123,7 @@ impl Admin {
             | ErrorCode::GroupSubscribedToTopic
             | ErrorCode::UnknownTopicOrPartition
             | ErrorCode::CoordinatorLoadInProgress => known.kept(topic),
-            // It may be done.
+            // The deletion may have been applied.
             ErrorCode::NotCoordinator | ErrorCode::CoordinatorNotAvailable | ErrorCode::RequestTimedOut => {
                 known.forgotten(topic);
                 if topic.is_none() {
@@ -134,12 +134,12 @@ impl Admin {
         }
     }
 
-    /// For a world of several nodes.
+    /// Creates an admin client for a cluster simulation.
     pub fn of_cluster() -> Admin {
         Admin { keeps_records: true, ..Admin::default() }
     }
 
-    /// For one where records are deleted.
+    /// Creates an admin client for a cluster simulation that deletes records.
     pub fn who_deletes_records() -> Admin {
         Admin { only_first: true, ..Admin::default() }
     }
@@ -187,7 +187,7 @@ impl Admin {
     fn delete(&mut self, cx: &mut Cx<'_>, index: usize, id: TopicId) {
         let topic = DeleteTopicState { name: None, topic_id: id };
         cx.send(DELETE_VERSION, &DeleteTopicsRequest { topics: vec![topic], ..Default::default() });
-        // From here on nobody counts on it.
+        // The oracle stops checking the topic from here on.
         self.deleting = Some((index, id));
         cx.topics[index].id = None;
         cx.oracle.deleted(id);
@@ -216,7 +216,7 @@ impl Admin {
 }
 
 impl Admin {
-    /// Where records were deleted since the last call.
+    /// Returns the partition in which records were deleted since the last call.
     pub fn take_deleted(&mut self) -> Option<Place> {
         self.deleted.take()
     }
@@ -231,7 +231,7 @@ impl Client for Admin {
             return self.delete(cx, index, id);
         }
         if let Some((group, topic)) = self.forgetting.take() {
-            // Nobody will ever say whether it was done.
+            // The response was lost, so the outcome stays unknown.
             self.forgotten(cx, &group, topic.as_deref(), ErrorCode::RequestTimedOut);
         }
         if let Some(index) = self.lookup.take().or(self.growing) {
@@ -249,7 +249,7 @@ impl Client for Admin {
             cx.wake_in = Some((5 + cx.chance.below(40)) * cx.pace);
             return self.disturb(cx, index);
         }
-        // The first topic stays.
+        // The first topic is never deleted.
         match (cx.chance.below(4), cx.topics[index].id) {
             (0, Some(id)) if index > 0 => self.delete(cx, index, id),
             (1 | 2, _) if !self.keeps_records && (index == 0 || !self.only_first) => self.delete_records(cx, index),
@@ -260,7 +260,7 @@ impl Client for Admin {
     fn reply(&mut self, cx: &mut Cx<'_>, bytes: &[u8]) {
         let pace = if self.groups.is_empty() { 1 } else { cx.pace };
         cx.wake_in = Some((1 + cx.chance.below(20)) * pace);
-        match self.asked.take().expect("a reply to nothing") {
+        match self.asked.take().expect("a pending request") {
             Asked::Create(index) => {
                 let response: CreateTopicsResponse<'_> = read(bytes, CREATE_VERSION);
                 match ErrorCode::from_code(response.topics[0].error_code) {
@@ -276,7 +276,7 @@ impl Client for Admin {
             Asked::Lookup(index) => {
                 let response: MetadataResponse<'_> = read(bytes, METADATA_VERSION);
                 let found = &response.topics[0];
-                // A node that is behind may know the topic that was deleted before.
+                // A lagging node may still report the deleted topic.
                 if found.error_code == 0 && cx.oracle.is_deleted(found.topic_id) {
                     self.lookup = Some(index);
                 } else if found.error_code == 0 {
@@ -334,7 +334,7 @@ impl Client for Admin {
     }
 
     fn disconnected(&mut self) {
-        // What was to be forgotten stays in doubt until it acts again.
+        // A pending group or offset deletion stays in doubt until the next `act`.
         if let Some(Asked::Lookup(index)) = self.asked.take() {
             self.lookup = Some(index);
         }
@@ -345,6 +345,6 @@ impl Client for Admin {
     }
 
     fn name(&self) -> String {
-        "the administrator".to_owned()
+        "the admin client".to_owned()
     }
 }

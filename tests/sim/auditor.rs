@@ -1,4 +1,4 @@
-//! The auditor: asks what the coordinator knows of every group, so that two answers can be compared.
+//! Client that reads the coordinator's state of every group, so that two snapshots can be compared.
 
 use crate::client::{Client, Cx, read};
 use crate::member::{Protocol, told};
@@ -13,7 +13,7 @@ const DESCRIBE_VERSION: i16 = 6;
 const LIST_VERSION: i16 = 5;
 const FETCH_VERSION: i16 = 8;
 const CONSUMER_DESCRIBE_VERSION: i16 = 1;
-/// Between two tries, in milliseconds.
+/// Retry backoff, in milliseconds.
 const AGAIN_MS: i64 = 3;
 
 enum Asked {
@@ -23,46 +23,44 @@ enum Asked {
     Offsets(String),
 }
 
-/// See the module.
 #[derive(Default)]
 pub struct Auditor {
-    /// Groups to be asked for.
+    /// Groups to query.
     groups: Vec<(String, Protocol)>,
-    /// Questions that are to be asked, and those that are.
+    /// Requests not sent yet. `asked` holds those in flight.
     next: Vec<Asked>,
     asked: VecDeque<Asked>,
-    /// What was answered, by question.
+    /// Responses, keyed by request.
     found: BTreeMap<String, String>,
-    /// How many groups, members and offsets that is.
+    /// Totals over the responses.
     counted: Counted,
 }
 
-/// How much there is, by what clients are told.
+/// Totals of the coordinator's state, as reported to clients.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counted {
-    /// Groups.
     pub groups: usize,
     /// Members of all groups.
     pub members: usize,
-    /// Committed offsets.
     pub offsets: usize,
 }
 
 impl Auditor {
-    /// One who asks for these groups.
+    /// Creates an auditor for these groups.
     pub fn of(groups: Vec<(String, Protocol)>) -> Auditor {
         Auditor { groups, ..Auditor::default() }
     }
 
-    /// Begins to ask.
+    /// Starts a new audit.
     pub fn begin(&mut self) {
         self.next = vec![Asked::List];
         for (group, protocol) in &self.groups {
-            // Whoever may be of either protocol is asked for as both.
+            // A group that may use either protocol is described with both APIs.
             if *protocol == Protocol::Consumer {
                 self.next.push(Asked::DescribeConsumer(group.clone()));
             }
-            // One that only commits is in the log by its offsets alone: once they are gone, compaction takes it away.
+            // A commit-only group exists in the log only through its offsets. Once they are gone, compaction removes
+            // it.
             if *protocol != Protocol::None {
                 self.next.push(Asked::Describe(group.clone()));
             }
@@ -73,12 +71,11 @@ impl Auditor {
         self.counted = Counted::default();
     }
 
-    /// How much there is.
     pub fn counted(&self) -> Counted {
         self.counted
     }
 
-    /// All answers, once they are here.
+    /// Returns the responses once all have arrived.
     pub fn found(&self) -> Option<&BTreeMap<String, String>> {
         (self.next.is_empty() && self.asked.is_empty() && !self.found.is_empty()).then_some(&self.found)
     }
@@ -113,7 +110,7 @@ impl Client for Auditor {
     }
 
     fn reply(&mut self, cx: &mut Cx<'_>, bytes: &[u8]) {
-        let asked = self.asked.pop_front().expect("a reply to nothing");
+        let asked = self.asked.pop_front().expect("a pending request");
         let (code, question, answer) = match &asked {
             Asked::List => {
                 let response: ListGroupsResponse<'_> = read(bytes, LIST_VERSION);
@@ -124,7 +121,7 @@ impl Client for Auditor {
             Asked::Describe(group) => {
                 let response: DescribeGroupsResponse<'_> = read(bytes, DESCRIBE_VERSION);
                 let code = response.groups[0].error_code;
-                // A group that nobody has ever asked for is not there, before and after.
+                // A group that was never used is absent from both snapshots.
                 let absent = ErrorCode::from_code(code) == ErrorCode::GroupIdNotFound;
                 self.counted.members += response.groups[0].members.len();
                 let question = format!("{group}, a classic group");
@@ -166,7 +163,7 @@ impl Client for Auditor {
                 self.next.push(asked);
                 cx.wake_in = Some(AGAIN_MS);
             }
-            code => cx.oracle.violated(format!("the auditor asked for {question} and was told {code}")),
+            code => cx.oracle.violated(format!("the auditor's request for {question} failed with {code}")),
         }
     }
 

@@ -1,16 +1,15 @@
-//! `Chance`: everything random in a run comes from here, so that a seed is the whole story.
+//! The only source of randomness in a run, so that the seed determines the whole run.
 
 /// A splitmix64 generator.
 #[derive(Clone)]
 pub struct Chance(u64);
 
 impl Chance {
-    /// Chance from a seed.
     pub fn new(seed: u64) -> Chance {
         Chance(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) ^ 0x6b71)
     }
 
-    /// 64 bits.
+    /// Returns 64 random bits.
     pub fn bits(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut z = self.0;
@@ -19,12 +18,12 @@ impl Chance {
         z ^ z >> 31
     }
 
-    /// A number from 0 to below `n`.
+    /// Returns a number in `0..n`.
     pub fn below(&mut self, n: i64) -> i64 {
         (self.bits() % n.max(1) as u64) as i64
     }
 
-    /// True once in `n` times.
+    /// Returns true with probability `1/n`.
     pub fn one_in(&mut self, n: i64) -> bool {
         self.below(n) == 0
     }

@@ -1,4 +1,4 @@
-//! What all simulated clients share: frames out, replies in, and what they know of topics.
+//! Code shared by all simulated clients: request encoding, response decoding and topic state.
 
 use crate::chance::Chance;
 use crate::oracle::{Cleanup, Oracle, Place, Promise};
@@ -6,50 +6,44 @@ use kq::types::{Millis, TopicId};
 use kq::wire::header::{RequestHeader, decode_response};
 use kq::wire::{Message, Reader, Writer};
 
-/// One topic of the run, by its current name's identity.
+/// The topic that currently has a given name.
 #[derive(Clone, Debug)]
 pub struct Topic {
-    /// Its name.
     pub name: String,
-    /// Its identity, once it exists.
+    /// The topic id, once the topic exists.
     pub id: Option<TopicId>,
-    /// How many partitions it has.
     pub partitions: i32,
-    /// How many replicas each of them has.
+    /// Replication factor.
     pub replicas: i16,
-    /// What its acks promise.
+    /// Durability of acknowledged records.
     pub promise: Promise,
-    /// What happens to old records.
     pub cleanup: Cleanup,
 }
 
-/// What a client works with while it is called.
+/// Context passed to a client on each call.
 pub struct Cx<'a> {
-    /// The time.
     pub now: Millis,
-    /// Chance.
     pub chance: &'a mut Chance,
-    /// What is promised and seen.
+    /// Tracks acknowledged and consumed records.
     pub oracle: &'a mut Oracle,
-    /// The run's topics.
     pub topics: &'a mut Vec<Topic>,
-    /// False when producers and the administrator should finish what they have begun, and begin nothing.
+    /// False when producers and the admin client should finish pending work and start nothing new.
     pub busy: bool,
-    /// Members do not commit.
+    /// Group members do not commit.
     pub rests: bool,
-    /// How many times slower than in most worlds members live.
+    /// Slowdown factor for the timing of group members.
     pub pace: Millis,
     /// Frames to send.
     pub frames: Vec<Vec<u8>>,
-    /// When the client wants to be called again, in milliseconds from now.
+    /// Delay until the client's next call, in milliseconds.
     pub wake_in: Option<Millis>,
-    /// The client breaks its connection, and makes the next one after so long, in milliseconds.
+    /// The client closes its connection and reconnects after this many milliseconds.
     pub hang_up: Option<Millis>,
-    /// The client was told that it asks the wrong node: it looks for the right one before it goes on.
+    /// The client reached the wrong node and must find the right one before it continues.
     pub elsewhere: bool,
-    /// When the client asked last, another node led what this one believed to lead, and had written there.
+    /// The last request went to a stale leader: another node was already leading and had written to the partition.
     pub deposed: bool,
-    /// Whom the client asks has begun its copy behind the partition's first records: it does not know whose they were.
+    /// The broker's replica started after the partition's first records, so it lacks their producer state.
     pub began_late: bool,
 }
 
@@ -64,32 +58,32 @@ impl Cx<'_> {
         self.frames.push(writer.into_bytes());
     }
 
-    /// A partition, if its topic exists.
+    /// Returns the id of a partition, if its topic exists.
     pub fn place(&self, topic: usize, partition: i32) -> Option<Place> {
         self.topics[topic].id.map(|id| (id, partition))
     }
 }
 
-/// A client.
+/// A simulated client.
 pub trait Client {
-    /// Connected, or called back: do something.
+    /// Called after connecting and on each requested wake-up.
     fn act(&mut self, cx: &mut Cx<'_>);
-    /// The reply to the oldest request that has none.
+    /// Handles the response to the oldest pending request.
     fn reply(&mut self, cx: &mut Cx<'_>, bytes: &[u8]);
-    /// The connection broke: no reply will come.
+    /// The connection closed, so pending requests get no response.
     fn disconnected(&mut self);
-    /// Whether it waits for nothing.
+    /// Whether the client has no unfinished work.
     fn is_idle(&self) -> bool;
-    /// Who it is, for messages.
+    /// Name for use in messages.
     fn name(&self) -> String;
 }
 
-/// Reads a reply.
+/// Decodes a response.
 pub fn read<'m, M: Message<'m>>(bytes: &'m [u8], version: i16) -> M {
     let mut reader = Reader::new(bytes);
-    decode_response(&mut reader, M::KEY, version >= M::FLEXIBLE_FROM).expect("a reply's header");
+    decode_response(&mut reader, M::KEY, version >= M::FLEXIBLE_FROM).expect("a response header");
     match M::read(&bytes[reader.position()..], version) {
         Ok(message) => message,
-        Err(error) => panic!("a reply to key {} v{version} does not read: {error}", M::KEY),
+        Err(error) => panic!("cannot decode the response to key {} v{version}: {error}", M::KEY),
     }
 }

@@ -1,4 +1,4 @@
-//! A consumer: reads a partition from its start, again and again, and checks that what it is told never changes.
+//! Simulated consumer. It repeatedly reads a partition from the start and checks that the records never change.
 
 use crate::client::{Client, Cx, read};
 use crate::oracle::Place;
@@ -16,45 +16,42 @@ const EARLIEST: i64 = -2;
 const LATEST: i64 = -1;
 
 enum Asked {
-    /// Where the log begins; records below were deleted before.
+    /// The log start offset. Records below the given offset were already deleted.
     Start(Offset),
-    /// The end, which is not below what somebody was told before.
+    /// The latest offset. It must not be below the given one, which a client has already seen.
     End(Offset),
     Records(Offset),
 }
 
-/// See the module.
 pub struct Consumer {
     topic: usize,
     partition: i32,
     place: Option<Place>,
     offset: Option<Offset>,
     asked: Option<Asked>,
-    /// What was asked last does not matter any more.
+    /// The response to the pending request must be ignored.
     stale: bool,
     high_watermark: Offset,
-    /// For the last reading: all of it, and where it began.
+    /// State of the final read.
     audit: Option<Audit>,
-    /// Leaders change, and the next one may know of a lower high watermark for a while, but where it is asked for the end
+    /// Leaders change, so the high watermark may briefly go back in Fetch responses, but never in ListOffsets
     /// (KIP-207).
     roams: bool,
-    /// It was told that this offset is out of range.
+    /// The offset that was last rejected as out of range.
     sent_back: Option<Offset>,
 }
 
-/// A reading of everything.
+/// The final read of a whole partition.
 #[derive(Default)]
 pub struct Audit {
-    /// The log's start.
     pub start: Offset,
-    /// What was read.
+    /// Values read, by offset.
     pub content: BTreeMap<Offset, String>,
-    /// The high watermark, once all below it was read.
+    /// The high watermark, once all records below it were read.
     pub end: Option<Offset>,
 }
 
 impl Consumer {
-    /// A consumer of a partition.
     pub fn new(topic: usize, partition: i32) -> Consumer {
         Consumer {
             topic,
@@ -75,29 +72,29 @@ impl Consumer {
         Consumer { roams: true, ..Consumer::new(topic, partition) }
     }
 
-    /// Begin to read everything, for the last time.
+    /// Starts the final read.
     pub fn audit(&mut self) {
         self.offset = None;
         self.stale = self.asked.is_some();
         self.audit = Some(Audit::default());
     }
 
-    /// What the last reading found, if it is over.
+    /// Returns the result of the final read, once it is complete.
     pub fn audited(&self) -> Option<(Place, &Audit)> {
         self.place.zip(self.audit.as_ref()).filter(|(_, audit)| audit.end.is_some())
     }
 
-    /// How many records the last reading has found until now.
+    /// Number of records found by the final read so far.
     pub fn read_so_far(&self) -> usize {
         self.audit.as_ref().map_or(0, |audit| audit.content.len())
     }
 
-    /// Which partition.
+    /// Topic index and partition.
     pub fn of(&self) -> (usize, i32) {
         (self.topic, self.partition)
     }
 
-    /// The power went: a topic without a promise for that may have forgotten.
+    /// Resets the high watermark after a power loss, which may truncate a topic that acknowledges from the page cache.
     pub fn power_cut(&mut self) {
         self.high_watermark = 0;
     }
@@ -109,19 +106,19 @@ impl Consumer {
         cx.send(LIST_VERSION, &ListOffsetsRequest { replica_id: -1, topics: vec![topic], ..Default::default() });
     }
 
-    /// A node says where the log begins; records below `deleted` were deleted before it was asked.
+    /// Checks a reported log start offset. Records below `deleted` were deleted before the request.
     fn begins(&mut self, cx: &mut Cx<'_>, start: Offset, deleted: Offset) {
         let sent_back = self.sent_back.take();
-        // Asked by name: only the first topic is never made anew.
+        // ListOffsets uses topic names, and only the first topic is never recreated.
         if !self.roams || self.topic != 0 {
             return;
         }
         if start < deleted && !cx.deposed {
-            cx.oracle.violated(format!("{}: it begins at {start}, deleted up to {deleted}", self.name()));
+            cx.oracle.violated(format!("{}: the log starts at {start}, but was deleted up to {deleted}", self.name()));
         }
-        // Who was replaced is not excused: a consumer that believes it reads everything again.
+        // A stale leader is not exempt: this error makes a consumer reset its offset and read everything again.
         if let Some(from) = sent_back.filter(|from| *from >= start) {
-            cx.oracle.violated(format!("{}: {from} was out of range, and it begins at {start}", self.name()));
+            cx.oracle.violated(format!("{}: {from} was out of range, but the log starts at {start}", self.name()));
         }
     }
 
@@ -155,9 +152,9 @@ impl Consumer {
         let mut next = from;
         for batch in batches(records) {
             let (header, batch) = batch.expect("whole batches");
-            check(batch).expect("good batches");
-            for record in &decode(batch, 1 << 20).expect("batches that unpack") {
-                let record = record.expect("records that read");
+            check(batch).expect("valid batches");
+            for record in &decode(batch, 1 << 20).expect("decodable batches") {
+                let record = record.expect("decodable records");
                 if record.offset < from {
                     continue;
                 }
@@ -176,10 +173,10 @@ impl Consumer {
         }
         self.offset = Some(next);
         if let Some(audit) = &mut self.audit {
-            // Retention goes on.
+            // Retention keeps running during the read.
             audit.start = audit.start.max(part.log_start_offset);
         }
-        // Who has just begun to lead may not know yet how much is committed.
+        // A new leader may not know the full high watermark yet.
         if let Some(audit) = &mut self.audit
             && next >= part.high_watermark.max(cx.oracle.highest_told(place))
         {
@@ -201,7 +198,8 @@ impl Client for Consumer {
             cx.wake_in = Some(10);
             return;
         };
-        // Asked by name: only of a topic that is never made anew, which a node that is behind may not know.
+        // ListOffsets uses topic names, so use only the topic that is never recreated. A lagging node may miss a
+        // recreation.
         if self.roams && self.topic == 0 && self.audit.is_none() && cx.chance.one_in(6) {
             let known = cx.oracle.places.get(&place).map_or(0, |known| known.high_watermark);
             self.list(cx, place, LATEST);
@@ -235,8 +233,8 @@ impl Client for Consumer {
     }
 
     fn reply(&mut self, cx: &mut Cx<'_>, bytes: &[u8]) {
-        let place = self.place.expect("a place was asked for");
-        let asked = self.asked.take().expect("a reply to nothing");
+        let place = self.place.expect("a partition was requested");
+        let asked = self.asked.take().expect("a pending request");
         cx.wake_in = Some(cx.chance.below(10));
         if std::mem::take(&mut self.stale) {
             return;
@@ -258,9 +256,9 @@ impl Client for Consumer {
                 let response: ListOffsetsResponse<'_> = read(bytes, LIST_VERSION);
                 let part = &response.topics[0].partitions[0];
                 if part.error_code == 0 {
-                    // Who does not know that another one leads tells what it knows, as in Apache Kafka.
+                    // A stale leader answers from its own state, as in Apache Kafka.
                     if part.offset < known && !cx.deposed {
-                        let what = format!("{}: it ends at {}, a client was told {known}", self.name(), part.offset);
+                        let what = format!("{}: the log ends at {}, but a client saw {known}", self.name(), part.offset);
                         cx.oracle.violated(what);
                     }
                     cx.oracle.told_high_watermark(place, part.offset);

@@ -1,15 +1,14 @@
-//! Rules of replication, each broken on purpose: the simulator has to notice that within a few worlds, and finds nothing in
-//! the same ones where the rule is kept. `KQ_FLAW_SEEDS` counts in how many of so many worlds each shows, and `KQ_FLAW`
-//! beside a seed tells how, as in `KQ_FLAW=LateAnswerTaken KQ_LATE_ANSWER_SEED=0`.
+//! Mutation tests: each breaks one replication rule on purpose. The simulator must detect that within a limited number
+//! of seeds, and the same seed must pass without the flaw. `KQ_FLAW_SEEDS=N` counts how many of N seeds detect each
+//! flaw. `KQ_FLAW` with a seed prints the trace, as in `KQ_FLAW=LateAnswerTaken KQ_LATE_ANSWER_SEED=0`.
 
 use crate::world::Telling;
 use crate::{CLUSTER, DATA, EARLIER_FETCH, Kind, LATE_ANSWER, attempt, number};
 use kq::flaw::{Flaw, Planted};
 
-/// Worlds within which each flaw shows.
+/// Number of seeds within which each flaw must be detected.
 const SEEDS_MAX: u64 = 1_000;
 
-/// All of them.
 const FLAWS: [Flaw; 10] = [
     Flaw::OldEpochResumed,
     Flaw::EarlierFetchCounted,
@@ -23,11 +22,11 @@ const FLAWS: [Flaw; 10] = [
     Flaw::FutureLogNotSynced,
 ];
 
-/// The flaw that `KQ_FLAW` names, for the story of a seed.
+/// Enables the flaw named by `KQ_FLAW`, for tracing one seed.
 pub fn asked_for() -> Option<Planted> {
     let name = std::env::var("KQ_FLAW").ok()?;
     let flaw = FLAWS.into_iter().find(|flaw| format!("{flaw:?}") == name);
-    Some(flaw.unwrap_or_else(|| panic!("KQ_FLAW is one of {FLAWS:?}")).plant())
+    Some(flaw.unwrap_or_else(|| panic!("KQ_FLAW must be one of {FLAWS:?}")).plant())
 }
 
 fn is_noticed(flaw: Flaw, kind: Kind) {
@@ -47,7 +46,7 @@ fn is_noticed(flaw: Flaw, kind: Kind) {
         }
     }
     println!("{flaw:?}: {noticed} seeds");
-    assert!(noticed > 0, "{flaw:?} is not noticed by any seed");
+    assert!(noticed > 0, "no seed detects {flaw:?}");
 }
 
 #[test]

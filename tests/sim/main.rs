@@ -1,12 +1,14 @@
-//! The simulator: the production core, a virtual clock, disks that forget, clients that keep count.
+//! Deterministic simulator: runs the production core with a virtual clock, disks that lose unsynced writes, and clients
+//! that check every response.
 //!
-//! Four kinds of worlds: one of producers and consumers, one of groups and their members, one of the metadata quorum alone,
-//! and clusters of several nodes, every third of them around a ZooKeeper ensemble. A failing seed is the whole bug report: `KQ_SEED=17 cargo test --profile ci --test sim`,
-//! or `KQ_GROUP_SEED=17`, `KQ_QUORUM_SEED=17`, `KQ_CLUSTER_SEED=17`. `KQ_SIM_SEEDS` sets how many seeds are
-//! tried, `KQ_CLUSTER_SEEDS` how many clusters, if others, `KQ_FIRST_SEED` the first of them; with `KQ_SIM_GO_ON` all that fail are
-//! told.
+//! There are four simulations: producers and consumers, groups, the metadata quorum alone, and multi-node clusters, a
+//! third of which use ZooKeeper. A seed reproduces a failure: `KQ_SEED=17 cargo test --profile ci --test sim`, or
+//! `KQ_GROUP_SEED=17`, `KQ_QUORUM_SEED=17`, `KQ_CLUSTER_SEED=17`.
+//!
+//! `KQ_SIM_SEEDS` sets the number of seeds, `KQ_CLUSTER_SEEDS` overrides it for clusters, and `KQ_FIRST_SEED` sets the
+//! first seed. `KQ_SIM_GO_ON` reports all failing seeds instead of stopping at the first.
 
-#![allow(clippy::disallowed_methods, reason = "which seeds to live through is told by the environment")]
+#![allow(clippy::disallowed_methods, reason = "environment variables select the seeds")]
 
 mod admin;
 mod auditor;
@@ -23,14 +25,14 @@ mod quorum;
 mod storage;
 mod world;
 
-/// A world is made of many small things: with the system's allocator it takes a quarter longer.
+/// A run makes many small allocations and takes 25% longer with the system allocator.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use world::{Summary, Telling, run, run_groups};
 
-/// Seeds of each kind of world, shared among its tests.
+/// Number of seeds per simulation, split among its tests.
 const SEEDS: u64 = 1_000;
 
 fn number(name: &str) -> Option<u64> {
@@ -45,10 +47,10 @@ fn seeds((name, _): Kind) -> u64 {
     }
 }
 
-/// A world to live in: the variable that names a seed of it, and its life.
+/// A simulation: the environment variable that selects one seed, and the entry point.
 type Kind = (&'static str, fn(u64, Telling) -> Result<Summary, String>);
 
-/// Producers, consumers, an administrator.
+/// Producers, consumers and an admin client.
 const DATA: Kind = ("KQ_SEED", run);
 /// Members of groups.
 const GROUPS: Kind = ("KQ_GROUP_SEED", run_groups);
@@ -56,14 +58,13 @@ const GROUPS: Kind = ("KQ_GROUP_SEED", run_groups);
 const QUORUM: Kind = ("KQ_QUORUM_SEED", quorum::run);
 /// Nodes of a cluster, and clients that follow its leaders.
 const CLUSTER: Kind = ("KQ_CLUSTER_SEED", cluster::run);
-/// What chance brings together too seldom.
+/// Scripted scenarios that random runs hit too rarely.
 const EARLIER_FETCH: Kind = ("KQ_EARLIER_FETCH_SEED", cluster::story::earlier_fetch);
 const LATE_ANSWER: Kind = ("KQ_LATE_ANSWER_SEED", cluster::story::late_answer);
 const MEETING_CHANGES: Kind = ("KQ_MEETING_CHANGES_SEED", cluster::story::meeting_changes);
-/// All of them.
 const KINDS: [Kind; 7] = [DATA, GROUPS, QUORUM, CLUSTER, EARLIER_FETCH, LATE_ANSWER, MEETING_CHANGES];
 
-/// Lives through a seed; panics with the command that does it again.
+/// Runs one seed. On failure, panics with the command that reproduces it.
 fn live(kind: Kind, seed: u64, telling: Telling) -> Summary {
     attempt(kind, seed, telling).unwrap_or_else(|failure| panic!("{failure}"))
 }
@@ -80,7 +81,8 @@ fn attempt((name, run): Kind, seed: u64, telling: Telling) -> Result<Summary, St
     Err(format!("{failure}\n  again: {name}={seed} cargo test --profile ci --test sim"))
 }
 
-/// One quarter of all seeds, so that the test harness can use several cores; nothing when one seed is asked for.
+/// Runs a quarter of the seeds, so that the test harness can use several cores. Returns `None` if a single seed is
+/// selected.
 fn quarter(kind: Kind, first: u64) -> Option<Summary> {
     if KINDS.iter().any(|(name, _)| std::env::var(name).is_ok()) {
         return None;
@@ -112,29 +114,29 @@ fn quarter(kind: Kind, first: u64) -> Option<Summary> {
 fn data_quarter(first: u64) {
     let Some(all) = quarter(DATA, first) else { return };
     println!("{} crashes, {} records acknowledged, {} read", all.crashes, all.acks, all.reads);
-    assert!(all.acks > 0 && all.reads > 0, "nothing happens in this world");
+    assert!(all.acks > 0 && all.reads > 0, "the simulation made no progress");
 }
 
 fn group_quarter(first: u64) {
     let Some(all) = quarter(GROUPS, first) else { return };
     println!("{} crashes, {} assignments, {} offsets committed", all.crashes, all.shares, all.commits);
-    assert!(all.shares > 0 && all.commits > 0, "nothing happens in this world");
+    assert!(all.shares > 0 && all.commits > 0, "the simulation made no progress");
 }
 
 fn cluster_quarter(first: u64) {
     let Some(all) = quarter(CLUSTER, first) else { return };
     println!(
-        "{} crashes, {} records acknowledged, {} read, {} offsets committed; back to work within {} ms",
+        "{} crashes, {} records acknowledged, {} read, {} offsets committed; recovered within {} ms",
         all.crashes, all.acks, all.reads, all.commits, all.slowest_ms
     );
-    assert!(all.acks > 0 && all.reads > 0 && all.commits > 0, "nothing happens in this world");
+    assert!(all.acks > 0 && all.reads > 0 && all.commits > 0, "the simulation made no progress");
 }
 
 fn quorum_seeds(quarters: [u64; 2]) {
     for first in quarters {
         let Some(all) = quarter(QUORUM, first) else { return };
         println!("{} crashes, {} entries committed", all.crashes, all.acks);
-        assert!(all.acks > 0 && all.crashes > 0, "nothing happens in this world");
+        assert!(all.acks > 0 && all.crashes > 0, "the simulation made no progress");
     }
 }
 
@@ -208,10 +210,12 @@ fn quorum_last_half() {
     quorum_seeds([2, 3]);
 }
 
-/// Beyond the suite's seeds. 35619: the quorum's leader had no room for its first snapshot, and told brokers nothing for 30 s.
-/// 62192: a directory failed while the only replica in sync was being made there, which then never led again.
-/// 77346: a replaced leader kept records that nobody else had, as they ended where the log began by then; leading again, it
-/// acknowledged their retry as a duplicate.
+/// Regression seeds outside the default range:
+///
+/// - 35619: the quorum leader has no disk space for its first snapshot, and must keep sending metadata to brokers.
+/// - 62192: a directory fails while the only in-sync replica is being created in it. The replica must lead again.
+/// - 77346: a former leader has unreplicated records that end at the new log start offset. When it leads again, it must
+///   not acknowledge their retry as a duplicate.
 #[test]
 fn seeds_that_failed_once() {
     for seed in [35_619, 62_192, 77_346] {

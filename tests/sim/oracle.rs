@@ -1,4 +1,4 @@
-//! The oracle: what was promised to clients, and what they saw. It knows nothing of the broker's insides.
+//! The oracle tracks what was acknowledged to clients and what they read. It has no access to broker internals.
 
 pub mod groups;
 pub mod offsets;
@@ -6,60 +6,60 @@ pub mod offsets;
 use kq::types::{Offset, TopicId};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Which partition of which topic, the topic by its identity.
+/// Topic id and partition index.
 pub type Place = (TopicId, i32);
 
-/// How long what a topic acknowledged has to last.
+/// Durability of a topic's acknowledged records.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Promise {
-    /// Through power cuts.
+    /// Survives power loss.
     Disk,
-    /// Through kill -9.
+    /// Survives kill -9.
     PageCache,
 }
 
-/// What happens to old records.
+/// The topic's `cleanup.policy`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Cleanup {
-    /// Segments at the start may go.
+    /// The oldest segments may be deleted.
     Delete,
-    /// A record may go once a later one has its key.
+    /// A record may be removed once a later one has the same key.
     Compact,
 }
 
-/// What is known of one partition.
+/// Expected state of one partition.
 #[derive(Default)]
 pub struct Known {
     /// Acknowledged on disk: offset and value.
     acked: BTreeMap<Offset, String>,
-    /// Acknowledged from the page cache: gone with the next power cut.
+    /// Acknowledged from the page cache. A power loss may drop these.
     acked_cached: BTreeMap<Offset, String>,
     /// Acknowledged as a duplicate, without an offset.
     acked_somewhere: BTreeSet<String>,
-    /// What consumers saw.
+    /// Records that consumers read.
     seen: BTreeMap<Offset, String>,
     /// Every value ever sent here.
     sent: BTreeSet<String>,
-    /// Those of which nobody knows when they arrive: their connection is gone, and nobody sends them again.
+    /// Values that may arrive out of order: their connection closed, and they are not retried.
     late: BTreeSet<String>,
-    /// The highest high watermark that a client was told.
+    /// The largest high watermark reported to a client.
     pub high_watermark: Offset,
-    /// The highest start that a client was told is durable.
+    /// The largest log start offset acknowledged by DeleteRecords.
     pub trimmed_to: Offset,
 }
 
-/// All that is known.
+/// Expected state of all partitions and groups.
 #[derive(Default)]
 pub struct Oracle {
     /// Partitions of topics that exist.
     pub places: BTreeMap<Place, Known>,
     promises: BTreeMap<TopicId, (Promise, Cleanup)>,
     gone: BTreeSet<TopicId>,
-    /// Leaders change: what one of them acknowledged alone promises nothing.
+    /// Leaders change, so only acks=all guarantees durability.
     replicated: bool,
-    /// The first thing that went wrong.
+    /// The first violation.
     pub violation: Option<String>,
-    /// Print the story.
+    /// Whether to print the trace.
     pub tells: bool,
     /// Records acknowledged, for the run's summary.
     pub acks: u64,
@@ -67,46 +67,46 @@ pub struct Oracle {
     pub reads: u64,
     /// Groups, by name.
     pub groups: BTreeMap<String, groups::Group>,
-    /// Assignments that members were told, for the run's summary.
+    /// Assignments received by members, for the run's summary.
     pub shares: u64,
     /// Offsets committed, for the run's summary.
     pub commits: u64,
 }
 
 impl Oracle {
-    /// For a world whose topics have several replicas.
+    /// Creates an oracle for replicated topics.
     pub fn of_replicas() -> Oracle {
         Oracle { replicated: true, ..Oracle::default() }
     }
 
-    /// A line of the story.
+    /// Prints a trace line, if tracing is enabled.
     pub fn tell(&self, line: impl FnOnce() -> String) {
         if self.tells {
             eprintln!("{}", line());
         }
     }
 
-    /// Something is wrong.
+    /// Records a violation. Only the first is kept.
     pub fn violated(&mut self, what: String) {
         self.violation.get_or_insert(what);
     }
 
-    /// What is known of a group.
+    /// Returns the expected state of a group.
     pub fn group(&mut self, name: &str) -> &mut groups::Group {
         if !self.groups.contains_key(name) {
             self.groups.insert(name.to_owned(), groups::Group::default());
         }
-        self.groups.get_mut(name).expect("just made")
+        self.groups.get_mut(name).expect("inserted above")
     }
 
-    /// Something may be wrong.
+    /// Records a violation if `result` is an error.
     pub fn judge(&mut self, who: &str, result: Result<(), String>) {
         if let Err(what) = result {
             self.violated(format!("{who}: {what}"));
         }
     }
 
-    /// A topic exists.
+    /// Records a topic creation.
     pub fn created(&mut self, id: TopicId, partitions: i32, promise: Promise, cleanup: Cleanup) {
         self.promises.insert(id, (promise, cleanup));
         for partition in 0..partitions {
@@ -114,32 +114,32 @@ impl Oracle {
         }
     }
 
-    /// A topic is gone.
+    /// Records a topic deletion.
     pub fn deleted(&mut self, id: TopicId) {
         self.places.retain(|(topic, _), _| *topic != id);
         self.gone.insert(id);
     }
 
-    /// Whether a topic is gone, or may be.
+    /// Whether a topic was, or may have been, deleted.
     pub fn is_deleted(&self, id: TopicId) -> bool {
         self.gone.contains(&id)
     }
 
-    /// A value is on its way.
+    /// Records that a value was sent.
     pub fn sending(&mut self, place: Place, value: &str) {
         if let Some(known) = self.places.get_mut(&place) {
             known.sent.insert(value.to_owned());
         }
     }
 
-    /// The connection with these values broke: they may arrive after what is sent on the next one.
+    /// Records values whose connection closed. They may arrive after values sent on the next connection.
     pub fn may_be_late(&mut self, place: Place, values: Vec<String>) {
         if let Some(known) = self.places.get_mut(&place) {
             known.late.extend(values);
         }
     }
 
-    /// A batch was acknowledged.
+    /// Records an acknowledged batch.
     pub fn acked(&mut self, place: Place, base_offset: Offset, values: &[String], acks: i16) {
         let promise = self.promises.get(&place.0).map(|(promise, _)| *promise);
         let Some(known) = self.places.get_mut(&place) else { return };
@@ -158,14 +158,14 @@ impl Oracle {
         }
     }
 
-    /// A batch was acknowledged as one that came before.
+    /// Records a batch that was acknowledged as a duplicate.
     pub fn acked_before(&mut self, place: Place, values: &[String]) {
         if let Some(known) = self.places.get_mut(&place) {
             known.acked_somewhere.extend(values.iter().cloned());
         }
     }
 
-    /// A consumer got a record.
+    /// Checks a record that a consumer read.
     pub fn saw(&mut self, place: Place, offset: Offset, value: &str) {
         let Some(known) = self.places.get_mut(&place) else { return };
         self.reads += 1;
@@ -179,38 +179,38 @@ impl Oracle {
         known.seen.insert(offset, value.to_owned());
     }
 
-    /// A consumer that wanted what comes at `from` got a later record first.
+    /// Checks that a consumer that jumped from `from` to `to` skipped no known record.
     pub fn passed_over(&mut self, place: Place, from: Offset, to: Offset) {
         let compacted = self.promises.get(&place.0).is_some_and(|(_, cleanup)| *cleanup == Cleanup::Compact);
         let Some(known) = self.places.get(&place).filter(|_| from < to && !compacted) else { return };
         let skipped = known.acked.range(from..to).chain(known.seen.range(from..to)).next();
         if let Some((offset, value)) = skipped {
-            self.violation.get_or_insert(format!("a consumer of {place:?} was not given {value} at {offset}"));
+            self.violation.get_or_insert(format!("a consumer of {place:?} skipped {value} at {offset}"));
         }
     }
 
-    /// The highest high watermark that any client was told: who waits for in-sync replicas is told with the answer.
+    /// The largest high watermark known to any client. An acks=all response implies one too.
     pub fn highest_told(&self, place: Place) -> Offset {
         let Some(known) = self.places.get(&place) else { return 0 };
         let acked = known.acked.last_key_value().map_or(0, |(offset, _)| offset + 1);
         known.high_watermark.max(acked)
     }
 
-    /// A client was told a high watermark.
+    /// Records a high watermark reported to a client.
     pub fn told_high_watermark(&mut self, place: Place, high_watermark: Offset) {
         if let Some(known) = self.places.get_mut(&place) {
             known.high_watermark = known.high_watermark.max(high_watermark);
         }
     }
 
-    /// DeleteRecords was answered.
+    /// Records a successful DeleteRecords.
     pub fn trimmed(&mut self, place: Place, start: Offset) {
         if let Some(known) = self.places.get_mut(&place) {
             known.trimmed_to = known.trimmed_to.max(start);
         }
     }
 
-    /// The power went: what was only promised by the page cache is void.
+    /// Drops the guarantees that depended on the page cache.
     pub fn power_cut(&mut self) {
         for ((topic, _), known) in &mut self.places {
             known.acked_cached.clear();
@@ -222,7 +222,7 @@ impl Oracle {
         }
     }
 
-    /// Compares a partition's whole content, from `start` to `end`, with everything that is known.
+    /// Checks a partition's full content, from `start` to `end`, against the expected state.
     pub fn check(&mut self, place: Place, start: Offset, end: Offset, content: &BTreeMap<Offset, String>) {
         let Some(known) = self.places.get(&place) else { return };
         let compacted = self.promises.get(&place.0).is_some_and(|(_, cleanup)| *cleanup == Cleanup::Compact);
@@ -235,13 +235,13 @@ impl Oracle {
                 let now = content.get(offset);
                 if now != Some(value) && !(now.is_none() && superseded(*offset, value)) {
                     wrong.push(format!(
-                        "{what}: {value} was at {offset} of {place:?}, there is {now:?} ({start}..{end})"
+                        "{what}: {value} was at {offset} of {place:?}, found {now:?} ({start}..{end})"
                     ));
                 }
             }
         }
         if end < known.high_watermark {
-            wrong.push(format!("{place:?} ends at {end}, a client was told {}", known.high_watermark));
+            wrong.push(format!("{place:?} ends at {end}, but a client saw {}", known.high_watermark));
         }
         if start < known.trimmed_to {
             wrong.push(format!("{place:?} starts at {start}, deleted up to {}", known.trimmed_to));
@@ -253,7 +253,7 @@ impl Oracle {
                 wrong.push(format!("{value} at {offset} of {place:?} was never sent"));
             }
             if !values.insert(value) {
-                wrong.push(format!("{value} is twice in {place:?}, again at {offset}"));
+                wrong.push(format!("{value} is duplicated in {place:?} at {offset}"));
             }
             // Values are `producer:number:key`, and numbers only grow.
             let mut parts = value.split(':');
@@ -263,7 +263,7 @@ impl Oracle {
                 continue;
             }
             if latest.insert(producer, number).is_some_and(|before| before > number) {
-                wrong.push(format!("{value} at {offset} of {place:?} comes after a later one of its producer"));
+                wrong.push(format!("{value} at {offset} of {place:?} follows a later value of the same producer"));
             }
         }
         if start == 0 && !compacted {

@@ -1,5 +1,5 @@
-//! A producer: idempotent with several batches in flight and retries in order, or plain, one batch at a time and no
-//! second try.
+//! Simulated producer: either idempotent, with several batches in flight and ordered retries, or plain, with one batch
+//! at a time and no retries.
 
 use crate::client::{Client, Cx, read};
 use crate::oracle::Place;
@@ -19,11 +19,10 @@ struct Batch {
     place: Place,
     values: Vec<String>,
     bytes: Vec<u8>,
-    /// It was sent before.
+    /// The batch is a retry.
     again: bool,
 }
 
-/// See the module.
 pub struct Producer {
     id: usize,
     topic: usize,
@@ -32,20 +31,20 @@ pub struct Producer {
     idempotent: bool,
     producer: Option<(i64, i16)>,
     asked_for_id: bool,
-    /// The topic's identity that sequences belong to.
+    /// The partition that the sequence numbers belong to.
     place: Option<Place>,
     next_sequence: i32,
     next_value: u64,
-    /// To be sent, again or for the first time.
+    /// Batches to send or retry.
     queue: VecDeque<Batch>,
     in_flight: VecDeque<Batch>,
-    /// What failed while others are still in flight.
+    /// Batches that failed while others are still in flight.
     failed: VecDeque<Batch>,
-    /// What was on a connection that broke, and is not sent again.
+    /// Batches that were in flight at a disconnect and are not retried.
     given_up: Vec<Batch>,
-    /// This topic's identity is gone for good.
+    /// A partition whose topic was deleted.
     dead: Option<Place>,
-    /// Batches that were acknowledged.
+    /// Number of acknowledged batches.
     pub acked: u64,
 }
 
@@ -55,7 +54,7 @@ impl Producer {
         Producer { idempotent: true, ..Producer::plain(id, topic, partition, -1) }
     }
 
-    /// One that does not retry.
+    /// A producer that does not retry.
     pub fn plain(id: usize, topic: usize, partition: i32, acks: i16) -> Producer {
         Producer {
             id,
@@ -77,32 +76,32 @@ impl Producer {
         }
     }
 
-    /// acks=0.
+    /// Whether it uses acks=0.
     pub fn wants_no_reply(&self) -> bool {
         self.acks == 0
     }
 
-    /// The power went, and the topic makes no promise for that: sequences begin anew.
+    /// Resets the sequence numbers after a power loss, for a topic that acknowledges from the page cache.
     pub fn power_cut(&mut self) {
         self.forget();
     }
 
-    /// Which topic.
+    /// Topic index.
     pub fn topic(&self) -> usize {
         self.topic
     }
 
-    /// Which partition of which topic.
+    /// Topic index and partition.
     pub fn of(&self) -> (usize, i32) {
         (self.topic, self.partition)
     }
 
-    /// The id that an idempotent one has, once it has one.
+    /// The producer id of an idempotent producer, once assigned.
     pub fn producer_id(&self) -> Option<i64> {
         self.producer.filter(|_| self.idempotent).map(|(id, _)| id)
     }
 
-    /// Whether it waits for all in-sync replicas.
+    /// Whether it uses acks=all.
     pub fn wants_all(&self) -> bool {
         self.acks == -1
     }
@@ -141,7 +140,7 @@ impl Producer {
         }
     }
 
-    /// What failed is sent again, before anything new and in its old order, once nothing is in flight any more.
+    /// Once nothing is in flight, requeues failed batches in their original order, ahead of new ones.
     fn gather(&mut self) {
         if self.in_flight.is_empty() {
             while let Some(batch) = self.failed.pop_back() {
@@ -158,7 +157,7 @@ impl Producer {
     }
 
     fn produced(&mut self, cx: &mut Cx<'_>, bytes: &[u8]) {
-        let batch = self.in_flight.pop_front().expect("a reply to nothing");
+        let batch = self.in_flight.pop_front().expect("a pending request");
         let response: ProduceResponse<'_> = read(bytes, PRODUCE_VERSION);
         let part = &response.responses[0].partition_responses[0];
         cx.oracle.tell(|| {
@@ -172,27 +171,28 @@ impl Producer {
             ErrorCode::DuplicateSequenceNumber => cx.oracle.acked_before(batch.place, &batch.values),
             ErrorCode::UnknownTopicId | ErrorCode::UnknownTopicOrPartition => {
                 if cx.oracle.places.contains_key(&batch.place) && cx.topics[self.topic].id == Some(batch.place.0) {
-                    // It is being deleted, or somebody lost it: the administrator will tell.
+                    // The topic is being deleted, or was lost. The admin client finds out which.
                     self.failed.extend(self.idempotent.then_some(batch));
                 } else {
                     self.dead = Some(batch.place);
                 }
             }
-            // As Kafka's clients do: with a new id, and without what was refused.
+            // Like Kafka's clients, drop the rejected batches and get a new producer id.
             ErrorCode::OutOfOrderSequenceNumber if cx.began_late && batch.again && self.in_flight.is_empty() => {
                 self.forget();
             }
-            // Not behind a batch that failed either: librdkafka would raise its epoch, and send that one as a new one.
+            // This is a violation after a failed batch too: librdkafka would bump its epoch and resend that batch as
+            // new.
             code @ (ErrorCode::OutOfOrderSequenceNumber | ErrorCode::InvalidProducerEpoch)
                 if self.dead.is_none() && !cx.deposed && (self.failed.is_empty() || !cx.began_late) =>
             {
-                cx.oracle.violated(format!("{}: {} refused with {code}", self.name(), batch.values[0]));
+                cx.oracle.violated(format!("{}: {} rejected with {code}", self.name(), batch.values[0]));
             }
             code if code.is_retriable() || code == ErrorCode::OutOfOrderSequenceNumber => {
                 cx.elsewhere |= cx.deposed;
                 self.failed.extend(self.idempotent.then_some(batch));
             }
-            code => cx.oracle.violated(format!("{}: {} refused with {code}", self.name(), batch.values[0])),
+            code => cx.oracle.violated(format!("{}: {} rejected with {code}", self.name(), batch.values[0])),
         }
     }
 }
@@ -223,7 +223,7 @@ impl Client for Producer {
         let mut burst = 1 + cx.chance.below(3);
         while self.failed.is_empty() && self.in_flight.len() < in_flight_max && burst > 0 {
             burst -= 1;
-            // What is sent again is sent alone, as Kafka's clients do it: the broker knows the last five batches only.
+            // Like Kafka's clients, send retries one at a time. The broker remembers only the last five batches.
             if self.in_flight.front().or(self.queue.front()).is_some_and(|batch| batch.again) {
                 if !self.in_flight.is_empty() {
                     break;

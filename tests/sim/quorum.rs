@@ -1,10 +1,10 @@
-//! Quorums of three and five nodes whose messages are lost, doubled, late and out of order, whose links are cut one way or
-//! both, and which crash with the loss of what was not synced; one of them may lose its disk. Two more nodes only listen;
-//! one of them becomes a voter at times, and voters leave.
+//! Simulation of metadata quorums with three or five voters. Messages are lost, duplicated, delayed and reordered,
+//! links are cut in one or both directions, nodes crash and lose unsynced writes, and one node may lose its disk. Two
+//! more nodes are observers. One of them sometimes becomes a voter, and voters are removed.
 //!
-//! What must hold: no two nodes ever apply different entries under one index, whatever they forgot and were told again; a
-//! term has one leader; what a proposer was told to be committed stays; who is certain to lead knows all that was committed
-//! when it began to wonder; and once all is well again, all nodes agree.
+//! Invariants: no two nodes apply different entries at one index, even after losing state; each term has one leader;
+//! committed entries stay committed; a leader that passes a leadership check knows everything committed before the
+//! check began; and all nodes converge once the faults end.
 
 use crate::chance::Chance;
 use crate::world::{Summary, Telling};
@@ -15,21 +15,21 @@ use std::collections::{BTreeMap, BTreeSet};
 
 const ELECTION_MS: i64 = 50;
 const HEARTBEAT_MS: i64 = 10;
-/// How long faults happen.
+/// Duration of fault injection.
 const FAULTS_MS: i64 = 3_000;
-/// How long everything may take to be well again.
+/// Time limit for recovery.
 const QUIET_MS: i64 = 3_000;
-/// Nodes that a cluster does not begin with: a controller, and a broker.
+/// Number of initial observers: one controller and one broker.
 const LISTENERS: NodeId = 2;
-/// With fewer voters, none leaves and no disk is lost: the others could not decide anything.
+/// Minimum number of voters, needed to keep a majority when a voter is removed or loses its disk.
 const VOTERS_MIN: usize = 3;
 
-/// A disk that keeps what was synced.
+/// A disk on which only synced writes are durable.
 #[derive(Default)]
 struct Disk {
     id: Uuid,
     synced: Vec<Vec<u8>>,
-    /// Written, in order: mark, batch, whether it replaces all before it.
+    /// Unsynced writes in order: mark, batch, and whether it replaces all earlier ones.
     written: Vec<(u64, Vec<u8>, bool)>,
 }
 
@@ -48,7 +48,7 @@ impl Disk {
     }
 }
 
-/// What the entries make: a chain over all of them.
+/// State machine: a hash chain over all applied entries.
 #[derive(Clone, Copy, Default)]
 struct State {
     index: Index,
@@ -59,7 +59,7 @@ struct Node {
     quorum: Option<Quorum>,
     disk: Disk,
     state: State,
-    /// What was proposed here and waits: place and term.
+    /// Index and term of this node's pending proposals.
     waiting: Vec<(Index, Term)>,
 }
 
@@ -67,7 +67,7 @@ struct World {
     chance: Chance,
     now: Millis,
     nodes: Vec<Node>,
-    /// With so many nodes the cluster begins.
+    /// Number of initial voters.
     founders: NodeId,
     disks: u64,
     /// The last node that lost its disk, until it votes again.
@@ -77,17 +77,17 @@ struct World {
     /// Links that are cut, from and to.
     cut: BTreeSet<(NodeId, NodeId)>,
     faulty: bool,
-    /// The chain at each index, as the first node to get there had it.
+    /// The hash at each index, as computed by the first node to reach it.
     chains: BTreeMap<Index, u64>,
     leaders: BTreeMap<Term, NodeId>,
-    /// What was committed anywhere when a node asked whether it still leads, by node and question.
+    /// The highest committed index at the start of each leadership check, by node and check id.
     questions: BTreeMap<(NodeId, u64), Index>,
     proposals: u64,
     summary: Summary,
     telling: Telling,
 }
 
-/// Lives through a seed.
+/// Runs the quorum simulation for one seed.
 pub fn run(seed: u64, telling: Telling) -> Result<Summary, String> {
     let mut chance = Chance::new(seed);
     let count = if chance.one_in(3) { 5 } else { 3 };
@@ -160,7 +160,7 @@ impl World {
         self.drive(id)
     }
 
-    /// Something goes wrong, perhaps.
+    /// Randomly injects a fault.
     fn mishap(&mut self) -> Result<(), String> {
         let count = self.nodes.len() as i64;
         let id = self.chance.below(count) as NodeId;
@@ -177,12 +177,12 @@ impl World {
                 if self.chance.one_in(2) {
                     self.cut.insert((other, id));
                 }
-                self.tell(|| format!("node {other} does not hear node {id}"));
+                self.tell(|| format!("link from node {id} to node {other} is cut"));
             }
             14 => {
                 let all: Vec<NodeId> = (0..count as NodeId).filter(|other| *other != id).collect();
                 self.cut.extend(all.iter().flat_map(|other| [(id, *other), (*other, id)]));
-                self.tell(|| format!("node {id} is alone"));
+                self.tell(|| format!("node {id} is isolated"));
             }
             15..=18 => self.cut.clear(),
             19 => self.now += self.chance.below(200),
@@ -214,15 +214,15 @@ impl World {
         Disk { id, ..Disk::default() }
     }
 
-    /// Who leads, and may decide.
+    /// The active leader with the highest term.
     fn active(&self) -> Option<(NodeId, QuorumStatus)> {
         let quorums = (0..).zip(&self.nodes).filter_map(|(id, node)| Some((id, node.quorum.as_ref()?)));
         let active = quorums.filter(|(_, quorum)| quorum.active().is_some());
         active.map(|(id, quorum)| (id, quorum.status())).max_by_key(|(_, status)| status.term)
     }
 
-    /// Whether all voters are there as the leader knows them, each once, and every one has entries and knows who votes:
-    /// until then a change of the voters is a failure that the quorum still bears, and one more may be too much.
+    /// Whether every voter that the leader knows is running, is listed once, has applied entries and has the same voter
+    /// set. Until then, a voter change counts as one failure, and the quorum may not tolerate another.
     fn is_whole(&self) -> bool {
         let Some((leader, status)) = self.active() else { return false };
         if self.nodes[leader as usize].quorum.as_ref().is_none_or(Quorum::is_changing) {
@@ -242,7 +242,7 @@ impl World {
         there && nodes.len() == status.voters.len() && nodes.len() >= VOTERS_MIN && self.cut.is_empty()
     }
 
-    /// A disk is replaced: never two at a time, because then nobody knows what was decided.
+    /// Replaces a disk. Losing two at once could lose committed entries, so that never happens.
     fn lose_disk(&mut self, id: NodeId) -> Result<(), String> {
         if self.wiped.is_some() && !self.is_whole() {
             return Ok(());
@@ -258,12 +258,13 @@ impl World {
         Ok(())
     }
 
-    /// A voter comes or goes, also where others are away or have just lost their disk: who leads must know better then.
+    /// Adds or removes a voter, even while others are down or have just lost their disk. The leader must reject unsafe
+    /// changes.
     fn change_voters(&mut self, id: NodeId) -> Result<(), String> {
         let Some((leader, status)) = self.active() else { return Ok(()) };
         let disk = self.nodes[id as usize].disk.id;
         let Some(quorum) = &mut self.nodes[leader as usize].quorum else { return Ok(()) };
-        // A node whose disk was replaced has two places for a while.
+        // A node whose disk was replaced is listed twice for a while.
         let nodes: BTreeSet<NodeId> = status.voters.iter().map(|voter| voter.node).collect();
         let votes = nodes.contains(&id);
         let observer =
@@ -273,11 +274,11 @@ impl World {
             None if votes && nodes.len() > VOTERS_MIN => quorum.remove_voter(id, Uuid::ZERO),
             None => return Ok(()),
         };
-        self.tell(|| format!("node {leader} is to change the vote of node {id}: {result:?}"));
+        self.tell(|| format!("node {leader} is asked to add or remove voter {id}: {result:?}"));
         self.drive(leader)
     }
 
-    /// The power goes: of what was written since the last sync, a beginning may be there.
+    /// Simulates a power loss. A prefix of the unsynced writes may survive.
     fn crash(&mut self, id: NodeId) {
         let node = &mut self.nodes[id as usize];
         if node.quorum.take().is_none() {
@@ -332,7 +333,7 @@ impl World {
             if let Some(quorum) = self.nodes.get_mut(to as usize).and_then(|node| node.quorum.as_mut()) {
                 quorum
                     .receive(self.now, &bytes)
-                    .map_err(|e| format!("node {to} refuses what node {from} says: {e}"))?;
+                    .map_err(|e| format!("node {to} rejects a message from node {from}: {e}"))?;
                 self.drive(to)?;
             }
         }
@@ -362,7 +363,7 @@ impl World {
         Ok(())
     }
 
-    /// Does what a node wants done.
+    /// Carries out a node's pending writes, messages and commits.
     fn drive(&mut self, id: NodeId) -> Result<(), String> {
         loop {
             let node = &mut self.nodes[id as usize];
@@ -388,12 +389,12 @@ impl World {
             self.apply(id, snapshot, committed)?;
             let known = self.questions.get(&(id, confirmed)).copied().unwrap_or(0);
             if self.nodes[id as usize].state.index < known {
-                return Err(format!("node {id} is certain to lead, and does not know of {known}"));
+                return Err(format!("node {id} confirmed its leadership without having applied index {known}"));
             }
         }
     }
 
-    /// A node that leads, or believes so, asks whether that is so.
+    /// Starts a leadership check on a node that believes it is the leader.
     fn doubt(&mut self, id: NodeId) -> Result<(), String> {
         let Some(quorum) = &mut self.nodes[id as usize].quorum else { return Ok(()) };
         if quorum.active().is_some() {
@@ -419,8 +420,8 @@ impl World {
 
     fn apply(&mut self, id: NodeId, snapshot: Option<SnapshotData>, entries: Vec<Entry>) -> Result<(), String> {
         if let Some(SnapshotData { index, data }) = snapshot {
-            let chain = data.try_into().map(u64::from_be_bytes).map_err(|_| format!("node {id}: another snapshot"))?;
-            self.tell(|| format!("node {id} is given a snapshot at {index}"));
+            let chain = data.try_into().map(u64::from_be_bytes).map_err(|_| format!("node {id}: malformed snapshot"))?;
+            self.tell(|| format!("node {id} receives a snapshot at {index}"));
             if index < self.nodes[id as usize].state.index {
                 return Err(format!("node {id} goes back to {index}"));
             }
@@ -445,12 +446,11 @@ impl World {
         self.nodes[id as usize].state = state;
         match *self.chains.entry(state.index).or_insert(state.chain) == state.chain {
             true => Ok(()),
-            false => Err(format!("node {id} has another history at {}", state.index)),
+            false => Err(format!("node {id} diverges at index {}", state.index)),
         }
     }
 
-    /// Without faults, all come to agree on everything that was committed, and on something new; and so does a node whose
-    /// disk was replaced.
+    /// Checks that, without faults, all nodes converge and commit new entries, including after a disk replacement.
     fn recover(&mut self) -> Result<Summary, String> {
         self.agree_on_more()?;
         self.settle()?;
@@ -464,13 +464,13 @@ impl World {
         Ok(self.summary)
     }
 
-    /// Every voter gets its place again.
+    /// Waits until the voter set is healthy.
     fn settle(&mut self) -> Result<(), String> {
         let until = self.now + QUIET_MS;
         while !self.is_whole() {
             self.step()?;
             if self.now >= until {
-                return Err(format!("not every voter has its place again: {:?}", self.active()));
+                return Err(format!("the voter set did not recover: {:?}", self.active()));
             }
         }
         Ok(())

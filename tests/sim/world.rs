@@ -1,5 +1,5 @@
-//! The world: one node, its storage, its clients, a virtual clock, and what goes wrong. Everything that happens comes
-//! from a queue of events, everything random from the seed.
+//! Single-node simulation: one node, its storage, clients, a virtual clock and injected faults. All activity comes from
+//! one event queue and all randomness from the seed.
 
 mod groups;
 mod lives;
@@ -26,9 +26,9 @@ use kq::wire::Chunk;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// No run takes more events than this: beyond, something turns in circles.
+/// Maximum number of events in a run. Exceeding it indicates a livelock.
 const EVENTS_MAX: u64 = 200_000;
-/// How long clients may take to finish once nothing goes wrong any more, in milliseconds.
+/// Time limit for clients to finish after the faults end, in milliseconds.
 const PATIENCE_MS: Millis = 20_000;
 /// How often recovery points are written, in milliseconds.
 const CHECKPOINT_MS: Millis = 60;
@@ -60,7 +60,7 @@ struct Conn {
     id: u64,
     next_slot: u64,
     next_reply: u64,
-    /// Replies that wait for earlier ones; `None` for requests that have no reply.
+    /// Responses that wait for earlier ones. `None` for requests without a response.
     ready: BTreeMap<u64, Option<Vec<u8>>>,
     /// Which slots are produce requests with acks=all.
     acks_all: BTreeMap<u64, ()>,
@@ -79,26 +79,24 @@ enum Event {
     Gone(u64),
 }
 
-/// What a run amounted to.
+/// Statistics of a run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Summary {
-    /// Everything that clients were told, in order, mixed into a number.
+    /// Hash of all responses to clients, in order.
     pub fingerprint: u64,
     /// Records acknowledged.
     pub acks: u64,
     /// Records read.
     pub reads: u64,
-    /// Crashes.
     pub crashes: u64,
-    /// Assignments that members were told.
+    /// Assignments received by members.
     pub shares: u64,
     /// Offsets committed.
     pub commits: u64,
-    /// The longest that a cluster took to work again once everything had healed, in milliseconds.
+    /// The longest recovery time of a cluster after all faults healed, in milliseconds.
     pub slowest_ms: u64,
 }
 
-/// See the module.
 pub struct World {
     chance: Chance,
     shape: Chance,
@@ -114,7 +112,7 @@ pub struct World {
     next_conn: u64,
     busy: bool,
     stopped: bool,
-    /// The node was told that a directory is out of service.
+    /// A log directory failure was reported to the node.
     hurt: bool,
     /// Topics cannot be changed until the next start.
     metadata_hurt: bool,
@@ -125,22 +123,21 @@ pub struct World {
     summary: Summary,
     /// The broker's settings.
     settings: String,
-    /// Members do nothing.
+    /// Group members are paused.
     silent: bool,
-    /// Members do not commit.
+    /// Group members do not commit.
     rests: bool,
-    /// How many times slower than in most worlds members live.
+    /// Slowdown factor for the timing of group members.
     pace: Millis,
-    /// How long a life may last, in milliseconds.
+    /// Maximum uptime of the node between restarts, in milliseconds.
     life_ms: Millis,
 }
 
 /// How much a run prints.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Telling {
-    /// Nothing.
     Nothing,
-    /// Everything that happens.
+    /// A trace of every event.
     Story,
 }
 
@@ -233,7 +230,8 @@ impl World {
         self.at(at, Event::Wake { client, conn: self.next_conn });
     }
 
-    /// The node closes a connection: only acks=0 has no other way to learn of a failure.
+    /// Handles a connection closed by the node. That is allowed only for acks=0, which has no other way to report an
+    /// error.
     fn closed(&mut self, id: u64, reason: &str) {
         let found = self.clients.iter_mut().position(|(_, conn)| conn.as_ref().is_some_and(|conn| conn.id == id));
         let Some(client) = found else { return };
@@ -263,12 +261,12 @@ impl World {
         self.events.insert((time.max(self.now), self.event_count), event);
     }
 
-    /// Everything that happens at the next moment; false when that is after `until`, or the disk stands still.
+    /// Processes all events of the next instant. Returns false if that instant is after `until` or a disk is frozen.
     fn pass(&mut self, until: Millis) -> bool {
         if self.is_frozen() {
             return false;
         }
-        assert!(self.event_count < EVENTS_MAX, "turning in circles");
+        assert!(self.event_count < EVENTS_MAX, "livelock: too many events");
         let next = self.events.first_key_value().map(|((at, _), _)| *at);
         let deadline = self.node.deadline().map(|at| at.max(self.now));
         let Some(at) = next.into_iter().chain(deadline).min().filter(|at| *at <= until) else { return false };
@@ -290,7 +288,7 @@ impl World {
         !self.is_frozen()
     }
 
-    /// The pass's appends are written.
+    /// Ends the pass and writes its appends.
     fn flush_appends(&mut self) {
         if let Some(store) = &mut self.store {
             store.end_pass(self.now);
@@ -336,7 +334,7 @@ impl World {
         let mut effects = Vec::new();
         self.node.step(self.now, input, &mut effects);
         self.perform(effects);
-        // Small passes and large ones.
+        // Vary the number of steps per pass.
         if self.chance.one_in(3) {
             self.flush_appends();
         } else {
@@ -401,7 +399,7 @@ impl World {
         }
     }
 
-    /// A reply leaves when all earlier ones of its connection have left.
+    /// Queues a response. Responses on a connection are sent in request order.
     fn replied(&mut self, id: u64, slot: u64, chunks: Vec<Chunk>) {
         let bytes = chunks.iter().map(|chunk| match (chunk, &mut self.store) {
             (Chunk::Bytes(bytes), _) => bytes.clone(),
@@ -415,10 +413,10 @@ impl World {
         let hurt = self.hurt && self.disks.len() == 1;
         let Some(conn) = &mut self.clients[client].1 else { return };
         if hurt && conn.acks_all.remove(&slot).is_some() && !is_refusal(&bytes) {
-            self.oracle.violated("acks=all was answered after a failed sync".to_owned());
+            self.oracle.violated("an acks=all request succeeded after a failed sync".to_owned());
         }
         let before = conn.ready.insert(slot, Some(bytes).filter(|bytes| !bytes.is_empty()));
-        assert!(before.is_none() && slot >= conn.next_reply, "two replies to one request");
+        assert!(before.is_none() && slot >= conn.next_reply, "two responses to one request");
         let mut leaving = Vec::new();
         while let Some(reply) = conn.ready.remove(&conn.next_reply) {
             conn.next_reply += 1;
@@ -481,7 +479,7 @@ impl World {
     }
 }
 
-/// An effect on one line.
+/// Formats an effect on one line.
 pub fn brief(effect: &Effect<'_>) -> String {
     let mut text = match effect {
         Effect::Append { log, base_offset, .. } => format!("Append {log:?} at {base_offset}"),
@@ -493,8 +491,8 @@ pub fn brief(effect: &Effect<'_>) -> String {
     text
 }
 
-/// Whether a frame is a produce request with acks=all: header (flexible, client id of three letters), no transactional
-/// id, acks.
+/// Whether a frame is a Produce request with acks=all. Assumes a flexible header, a three-letter client id and no
+/// transactional id.
 fn is_produce_to_all(frame: &[u8]) -> bool {
     frame[..2] == [0, 0] && frame[15..17] == [0xff, 0xff]
 }

@@ -1,6 +1,7 @@
-//! Stories told to one node: requests and storage's completions go in line by line, what the node does comes out.
+//! Scripted tests of one node. Each script line is a request or a storage completion, and the node's effects form the
+//! transcript.
 //!
-//! Storage is played by the story's teller, so that every completion comes exactly when the story says.
+//! The script runner stands in for storage, so every completion arrives exactly where the script puts it.
 
 mod teller;
 mod trio;
@@ -172,7 +173,7 @@ fn a_failed_append_voids_what_was_given_out_after_it() {
     );
 }
 
-/// What was found in a log that is deleted before the answer comes must not be read.
+/// A range located in a log that is deleted before the result arrives must not be read.
 #[test]
 fn a_topic_goes_while_a_fetch_looks_for_its_bytes() {
     check(
@@ -314,7 +315,8 @@ fn a_deleted_topic_fails_who_waits_for_it() {
 
 #[test]
 fn a_session_tells_only_what_changed() {
-    // KIP-227: the second fetch names no partition and hears of none; a wrong epoch or an unknown session is refused.
+    // KIP-227: the second fetch lists no partitions and gets none back. A wrong epoch or an unknown session is
+    // rejected.
     check(
         "create t; fetch t from=0 epoch=0; fetch - epoch=1; fetch - epoch=1; fetch - epoch=2 wait=9; produce t acks=all; \
          appended t; synced t; located t bytes=100; fetch t from=1 epoch=3; fetch t from=1 epoch=-1",

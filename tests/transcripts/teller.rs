@@ -1,4 +1,4 @@
-//! The teller: turns a story's lines into inputs, and effects into lines.
+//! Script runner: turns script lines into inputs, and effects into transcript lines.
 
 use kq::api::{create_topics::*, delete_records::*, delete_topics::*, fetch::*, produce::*};
 use kq::broker::Endpoint;
@@ -17,7 +17,7 @@ use std::sync::Arc;
 
 const CONN: ConnId = ConnId(1);
 
-/// What a log is to the teller.
+/// The runner's state of one log.
 #[derive(Clone, Default)]
 struct Told {
     name: String,
@@ -25,7 +25,7 @@ struct Told {
     end: Offset,
 }
 
-/// One story in the telling.
+/// Runs one script against a node.
 pub struct Teller {
     node: Node,
     now: Millis,
@@ -38,7 +38,7 @@ pub struct Teller {
     timeout_ms: i32,
     /// The metadata log's batches.
     metadata: Vec<u8>,
-    /// What happens to the next append to the metadata log.
+    /// Makes the next append to the metadata log fail.
     metadata_is_full: bool,
     out: String,
 }
@@ -76,7 +76,7 @@ impl Default for Teller {
 }
 
 impl Teller {
-    /// Tells a story; returns what happened, line by line.
+    /// Runs a script and returns its transcript.
     pub fn tell(mut self, story: &str) -> String {
         for line in story.split(';').map(str::trim) {
             writeln!(self.out, "> {line}").unwrap();
@@ -177,7 +177,8 @@ impl Teller {
         self.request(8, &request);
     }
 
-    /// Epoch -1 is a fetch without a session, 0 opens one, more goes on with it; `-` for a topic names none.
+    /// Epoch -1 fetches without a session, 0 opens one, and higher epochs continue it. The topic `-` lists no
+    /// partitions.
     fn fetch(&mut self, topic: &str, from: Offset, wait: i32, epoch: i32) {
         let partition = FetchPartition { fetch_offset: from, partition_max_bytes: 1000, ..Default::default() };
         let topic = FetchTopic { topic: topic.into(), partitions: vec![partition], ..Default::default() };
@@ -189,8 +190,8 @@ impl Teller {
     }
 
     fn locate(&mut self, bytes: u32) {
-        let (token, question) = self.question.take().expect("nothing was asked");
-        let StorageQuery::Locate { reads, .. } = question else { panic!("asked {question:?}") };
+        let (token, question) = self.question.take().expect("a pending storage query");
+        let StorageQuery::Locate { reads, .. } = question else { panic!("unexpected query {question:?}") };
         let found = reads.iter().map(|read| {
             Ok(Some(FileRange { log: read.log, segment: 0, position: read.offset as u64, len: bytes, more: false }))
         });
@@ -218,11 +219,12 @@ impl Teller {
                     result: Ok(Opened { end, synced: end, ..Default::default() }),
                 });
             }
-            _ => panic!("{verb} is no line of a story"),
+            _ => panic!("unknown script command {verb}"),
         }
     }
 
-    /// Writes down what the node wants; plays the disk for the metadata log and for logs opened for the first time.
+    /// Records the node's effects. Completes storage operations automatically for the metadata log and for the first
+    /// open of a log.
     fn perform(&mut self, effects: Vec<Effect<'_>>) {
         for effect in effects {
             match effect {

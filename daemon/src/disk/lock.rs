@@ -10,10 +10,10 @@ use rustix::io::Errno;
 use std::io::Read;
 use std::path::Path;
 
-/// How kqd's `meta.properties` begins. Kafka's has a date comment after the first line, or is of version 0.
+/// Prefix of kqd's `meta.properties`. Kafka's file has a date comment after the first line, or has version 0.
 const OWN_META_PREFIX: &str = "#\nversion=1\ncluster.id=";
 
-/// Why a directory is not opened.
+/// Reason why a log directory could not be opened.
 pub(super) enum OpenError {
     /// The directory cannot be used now; the node may run without it.
     Unusable(String),

@@ -1,4 +1,4 @@
-//! A committer: a group of one without a membership, that commits larger and larger offsets, and asks what is committed.
+//! Client that commits increasing offsets for its own group, without joining it, and reads them back.
 
 use crate::client::{Client, Cx, read};
 use kq::api::offset_commit::{
@@ -20,27 +20,25 @@ enum Asked {
     Committed,
 }
 
-/// See the module.
 pub struct Committer {
     id: i64,
     asked: Option<Asked>,
     /// The largest offset that was acknowledged, or read.
     floor: Option<Offset>,
-    /// The largest that was ever sent.
+    /// The largest offset that was sent.
     sent: Offset,
-    /// Commits on connections that are gone: one may still be carried out, after those that followed on another.
+    /// Commits sent on closed connections. They may still be applied after commits sent on a later connection.
     late: Vec<Offset>,
-    /// Commits that were acknowledged.
+    /// Number of acknowledged commits.
     pub acked: u64,
 }
 
 impl Committer {
-    /// Of a group of its own.
+    /// Creates a client with its own group.
     pub fn new(id: i64) -> Committer {
         Committer { id, asked: None, floor: None, sent: 0, late: Vec::new(), acked: 0 }
     }
 
-    /// Its group.
     pub fn group(&self) -> String {
         format!("committer-{}", self.id)
     }
@@ -69,7 +67,7 @@ impl Committer {
         match code {
             ErrorCode::NotCoordinator => cx.elsewhere = true,
             code if verdict(code) == Verdict::Fail => {
-                cx.oracle.violated(format!("{} was refused with {code}", self.name()));
+                cx.oracle.violated(format!("{} was rejected with {code}", self.name()));
             }
             _ => cx.elsewhere |= cx.chance.one_in(3),
         }
@@ -90,7 +88,7 @@ impl Client for Committer {
 
     fn reply(&mut self, cx: &mut Cx<'_>, bytes: &[u8]) {
         cx.wake_in = Some(1 + cx.chance.below(30));
-        match self.asked.take().expect("a reply to nothing") {
+        match self.asked.take().expect("a pending request") {
             Asked::Commit(offset) => {
                 let response: OffsetCommitResponse<'_> = read(bytes, COMMIT_VERSION);
                 match ErrorCode::from_code(response.topics[0].partitions[0].error_code) {

@@ -1,5 +1,5 @@
-//! The elector: changes who votes in the quorum, and who leads it, while everything else goes on. It never leaves fewer than
-//! three voters.
+//! Client that adds and removes quorum voters and transfers quorum leadership during a run. It keeps at least three
+//! voters.
 
 use crate::client::{Client, Cx, read};
 use kq::api::add_raft_voter::{AddRaftVoterRequest, Listener};
@@ -13,18 +13,17 @@ use kq::types::{Millis, NodeId};
 use std::collections::BTreeSet;
 
 const DESCRIBE_VERSION: i16 = 2;
-/// With fewer voters, none leaves.
+/// Voters are removed only while there are more than this.
 const VOTERS_MIN: usize = 3;
-/// How long a change may take, in milliseconds.
+/// Timeout of a voter change, in milliseconds.
 const TIMEOUT_MS: i32 = 100;
-/// From one look at the quorum to the next, in milliseconds, at most.
+/// Maximum pause between two DescribeQuorum requests, in milliseconds.
 const PAUSE_MS_MAX: Millis = 400;
 
-/// See the module.
 #[derive(Default)]
 pub struct Elector {
     asked: Asked,
-    /// Requests for a change that were answered.
+    /// Number of change requests that got a response.
     pub changes: u64,
 }
 
@@ -69,19 +68,19 @@ impl Client for Elector {
     }
 
     fn name(&self) -> String {
-        "the elector".to_owned()
+        "the quorum admin client".to_owned()
     }
 }
 
 impl Elector {
-    /// Asks for a change; false when there is none to ask for.
+    /// Requests a change. Returns false if none is possible.
     fn change(&mut self, cx: &mut Cx<'_>, told: &DescribeQuorumResponse<'_>, quorum: &PartitionResult<'_>) -> bool {
         let voters = &quorum.current_voters;
         let observer = quorum.observers.iter().find_map(|observer| {
             let node = told.nodes.iter().find(|node| node.node_id == observer.replica_id)?;
             Some((observer, node.listeners.first()?))
         });
-        // One whose disk was replaced or damaged votes twice for a moment.
+        // A node whose disk was replaced or damaged is briefly listed as two voters.
         let nodes: BTreeSet<NodeId> = voters.iter().map(|voter| voter.replica_id).collect();
         let any = cx.chance.below(voters.len().max(1) as i64) as usize;
         match (observer, voters.get(any)) {

@@ -1,5 +1,5 @@
-//! The ZooKeeper ensemble of a cluster that has one: each node's line to it, with the order that ZooKeeper promises, with
-//! delay, breaks, sessions that end while a node sleeps or is cut off, and an ensemble that is away for a while.
+//! Simulated ZooKeeper ensemble and each node's connection to it. It keeps ZooKeeper's ordering guarantees and injects
+//! delays, disconnects, outages, and session expiry while a node is paused or partitioned.
 
 use super::{Cluster, Event};
 use crate::ensemble::Tree;
@@ -7,39 +7,37 @@ use kq::event::{Input, ZkEvent, ZkRequest};
 use kq::types::Millis;
 use std::collections::BTreeMap;
 
-/// A line that broke is made again no sooner than this, in milliseconds, and up to as much again.
+/// Minimum reconnect delay, in milliseconds. The maximum is twice this.
 const AGAIN_MS: Millis = 15;
-/// How long the ensemble is away at most, in milliseconds.
+/// Maximum length of an ensemble outage, in milliseconds.
 const AWAY_MS_MAX: Millis = 400;
 
-/// See the module.
 pub struct Keeper {
     tree: Tree,
     timeout_ms: Millis,
     lines: Vec<Line>,
-    /// When each session was heard last.
+    /// Time of the last activity of each session.
     heard: BTreeMap<i64, Millis>,
-    /// It serves nobody before.
+    /// End of the current outage.
     pub away_until: Millis,
 }
 
-/// A node's line.
+/// A node's connection to ZooKeeper.
 #[derive(Clone, Default)]
 struct Line {
-    /// The life of the node that it belongs to.
+    /// The node incarnation that owns the connection.
     life: u64,
     session: Option<i64>,
     up: bool,
-    /// Grows with every break: what is on its way on an older one comes to nobody.
+    /// Incremented on each disconnect. Responses in flight on an older connection are dropped.
     number: u64,
-    /// When the last question and the last answer arrive: they keep their order.
+    /// Arrival times of the last request and the last response, used to keep each direction in order.
     last_at: [Millis; 2],
-    /// Asked while the line was down: sent first when it is made again.
+    /// Requests made while disconnected. They are sent first after reconnecting.
     queued: Vec<ZkRequest>,
 }
 
 impl Keeper {
-    /// An ensemble that nobody has used yet.
     pub fn new(nodes: usize, timeout_ms: Millis) -> Keeper {
         Keeper {
             tree: Tree::default(),
@@ -52,12 +50,12 @@ impl Keeper {
 }
 
 impl Cluster {
-    /// The ensemble's room.
+    /// The ensemble's network location.
     fn keeper_room(&self) -> usize {
         self.hosts.len() + super::CLIENT_ROOMS
     }
 
-    /// The ensemble's room, if there is one and it is cut off, too.
+    /// Randomly returns the ensemble's location, if there is an ensemble, to include it in a network partition.
     pub(super) fn keeper_room_perhaps(&mut self) -> Option<usize> {
         (self.keeper.is_some() && self.chance.one_in(2)).then(|| self.keeper_room())
     }
@@ -68,13 +66,13 @@ impl Cluster {
         away || self.roads.is_blocked((h, room)) || self.roads.is_blocked((room, h))
     }
 
-    /// A node asks.
+    /// Sends a node's request to ZooKeeper.
     pub(super) fn ask_keeper(&mut self, h: usize, ask: ZkRequest) {
         let life = self.hosts[h].life;
         let delay = self.chance.below(4);
         let queue = self.chance.one_in(2);
         let Some(keeper) = &mut self.keeper else {
-            return self.oracle.violated(format!("n{} asks an ensemble that is not there", h + 1));
+            return self.oracle.violated(format!("n{} sent a ZooKeeper request, but the cluster has no ZooKeeper", h + 1));
         };
         let line = &mut keeper.lines[h];
         if ask == ZkRequest::Begin {
@@ -93,7 +91,7 @@ impl Cluster {
         self.at(at, Event::Ask { host: h, number, ask });
     }
 
-    /// A question reaches the ensemble.
+    /// Handles a request that reaches the ensemble.
     pub(super) fn asked_keeper(&mut self, h: usize, number: u64, ask: ZkRequest) {
         if self.keeper_blocked(h) {
             return self.line_breaks(h, number);
@@ -102,7 +100,7 @@ impl Cluster {
         let Some(keeper) = &mut self.keeper else { return };
         let line = &keeper.lines[h];
         let Some(session) = line.session.filter(|session| keeper.tree.lives(*session)) else { return };
-        // What left before the line broke is done all the same, but not after another server has taken the session.
+        // A request sent before the disconnect is still applied, unless the session has moved to another server.
         if line.number != number {
             if !line.up {
                 keeper.tree.ask(session, &ask);
@@ -139,7 +137,7 @@ impl Cluster {
         self.at(at, Event::Heard { host: h, life, number, heard });
     }
 
-    /// Something reaches a node.
+    /// Delivers a ZooKeeper event to a node.
     pub(super) fn hear_keeper(&mut self, h: usize, life: u64, number: u64, heard: ZkEvent) {
         let current = self.keeper.as_ref().is_some_and(|keeper| keeper.lines[h].number == number);
         if self.hosts[h].life != life || !current {
@@ -148,11 +146,11 @@ impl Cluster {
         if self.keeper_blocked(h) {
             return self.line_breaks(h, number);
         }
-        self.oracle.tell(|| format!("{} n{} hears {heard:?}", self.now, h + 1));
+        self.oracle.tell(|| format!("{} n{} receives {heard:?}", self.now, h + 1));
         self.step(h, Input::Ensemble(heard));
     }
 
-    /// A node's client notices that its server does not answer.
+    /// The node's client detects that its server is not responding.
     fn line_breaks(&mut self, h: usize, number: u64) {
         let again = AGAIN_MS + self.chance.below(AGAIN_MS);
         let Some(keeper) = &mut self.keeper else { return };
@@ -164,12 +162,12 @@ impl Cluster {
         let (life, number) = (line.life, line.number);
         self.at(self.now + again, Event::Line { host: h, life, number });
         if self.hosts[h].life == life {
-            self.oracle.tell(|| format!("{} n{} has lost ZooKeeper", self.now, h + 1));
+            self.oracle.tell(|| format!("{} n{} is disconnected from ZooKeeper", self.now, h + 1));
             self.step(h, Input::Ensemble(ZkEvent::Silence));
         }
     }
 
-    /// A node's line is to be made, or to be kept up.
+    /// Establishes a node's connection or keeps it alive.
     pub(super) fn line(&mut self, h: usize, life: u64, number: u64) {
         let current = self.keeper.as_ref().is_some_and(|keeper| keeper.lines[h].number == number);
         if self.hosts[h].life != life || !current || self.hosts[h].process.is_none() {
@@ -189,20 +187,20 @@ impl Cluster {
         let session = keeper.lines[h].session;
         let lives = session.is_some_and(|session| keeper.tree.lives(session));
         if up && lives {
-            // A sign of life.
+            // Session heartbeat.
             keeper.heard.extend(session.map(|session| (session, now)));
             let next = now + (keeper.timeout_ms / 4).max(1);
             return self.at(next, Event::Line { host: h, life, number });
         }
         if up {
-            // The session ended while the node slept.
+            // The session expired while the node was paused.
             return self.line_breaks(h, number);
         }
         if session.is_some() && !lives {
             keeper.lines[h].session = None;
             keeper.lines[h].queued.clear();
             self.at(now + again, Event::Line { host: h, life, number });
-            self.oracle.tell(|| format!("{now} n{}'s session is over", h + 1));
+            self.oracle.tell(|| format!("{now} n{}'s session expired", h + 1));
             return self.step(h, Input::Ensemble(ZkEvent::Expired));
         }
         let id = session.unwrap_or_else(|| keeper.tree.open());
@@ -221,14 +219,14 @@ impl Cluster {
         self.at(now + timeout_ms / 4, Event::Line { host: h, life, number });
     }
 
-    /// A session that was silent for too long is over.
+    /// Expires a session that has been inactive for its timeout.
     pub(super) fn expire_if_silent(&mut self, session: i64) {
         let now = self.now;
         let Some(keeper) = &mut self.keeper else { return };
         if !keeper.tree.lives(session) {
             return;
         }
-        // While the ensemble has no leader of its own, no session ends.
+        // Sessions do not expire while the ensemble has no leader.
         let heard = keeper.heard.get(&session).copied().unwrap_or(0).max(keeper.away_until);
         let due = heard + keeper.timeout_ms;
         if due > now {
@@ -238,7 +236,7 @@ impl Cluster {
         self.tell_watchers();
     }
 
-    /// A node is gone: a clean stop ends its session, after anything else only silence does.
+    /// Disconnects a stopped node. A clean shutdown closes its session; otherwise the session has to time out.
     pub(super) fn leave_keeper(&mut self, h: usize, clean: bool) {
         let Some(keeper) = &mut self.keeper else { return };
         let line = &mut keeper.lines[h];
@@ -250,7 +248,7 @@ impl Cluster {
         }
     }
 
-    /// No server of the ensemble answers for a while; some lines only have to find another one.
+    /// Makes the ensemble unavailable for a while, or briefly so that some clients only switch servers.
     pub(super) fn trouble_keeper(&mut self, ms: Millis) {
         if self.keeper.is_none() {
             return;
@@ -260,7 +258,7 @@ impl Cluster {
         keeper.away_until = if brief { now + 1 } else { now + ms.min(AWAY_MS_MAX) };
         let numbers: Vec<u64> = keeper.lines.iter().map(|line| line.number).collect();
         let until = keeper.away_until;
-        self.oracle.tell(|| format!("{now} ZooKeeper is away until {until}"));
+        self.oracle.tell(|| format!("{now} ZooKeeper is unavailable until {until}"));
         for (h, number) in numbers.into_iter().enumerate() {
             if self.chance.one_in(2) {
                 self.line_breaks(h, number);

@@ -1,4 +1,4 @@
-//! One machine: disks, a clock that shows something else than the world's, and mostly a process that runs a node.
+//! A simulated machine: disks, a skewed clock and, while it is up, a process that runs a node.
 
 use super::net::{Parcel, Way};
 use super::witness::First;
@@ -17,91 +17,86 @@ use kq::types::{ConnId, LogId, Millis, NodeId, Offset, Uuid};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Where clients and followers come in.
+/// Port for clients and followers.
 pub const DATA_PORT: u16 = 9092;
-/// Where the quorum and the controller are reached.
+/// Port for quorum and controller traffic.
 pub const CONTROLLER_PORT: u16 = 9093;
 /// How often recovery points are written, in milliseconds.
 const CHECKPOINT_MS: Millis = 60;
 /// The longest pause between two moves of a replica to another log directory.
 const MOVE_PAUSE_MS: Millis = 150;
-/// The request that changes in-sync sets.
+/// API key of AlterPartition, which changes the ISR.
 const ALTER_PARTITION: i16 = 56;
-/// A node that was asked to stop and has not done so after this is killed, in milliseconds.
+/// Time after which a node that has not finished its shutdown is killed, in milliseconds.
 const STOP_MS_MAX: Millis = 3_000;
 
-/// How a life ends.
+/// How a process stops.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Ending {
     /// kill -9.
     Kill,
-    /// What was not synced is lost, kept, or torn.
+    /// Unsynced writes are lost, kept or torn.
     PowerCut,
-    /// The process stops by itself.
+    /// Clean shutdown.
     Clean,
 }
 
-/// What a machine is for.
+/// The node's `process.roles`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Role {
     /// Broker and controller.
     Both,
-    /// Clients come here, and no controller's messages.
+    /// Broker only.
     Broker,
-    /// It only votes.
+    /// Controller only.
     Controller,
 }
 
-/// See the module.
 pub struct Host {
-    /// What it is for.
     pub role: Role,
-    /// Directories: the first has the metadata.
+    /// Log directories. The first holds the metadata log.
     pub disks: Vec<MemoryDisk>,
-    /// Their ids (KIP-858): another disk has another one.
+    /// Directory ids (KIP-858). A replacement disk gets a new id.
     pub disk_ids: Vec<Uuid>,
-    /// What runs.
     pub process: Option<Process>,
-    /// What its clock shows more than the world's, in milliseconds.
+    /// Offset of the host's clock from simulation time, in milliseconds.
     pub skew_ms: Millis,
-    /// Stopped by SIGSTOP until then.
+    /// The process is paused (SIGSTOP) until this time.
     pub paused_until: Millis,
-    /// After its next stop, it comes back without directories from this one on.
+    /// At the next stop, the disks from this index on are replaced with empty ones.
     pub loses_disks: Option<usize>,
-    /// After its next stop, some of what was on its disks is not what it was.
+    /// At the next stop, some data on the disks is corrupted.
     pub is_damaged: bool,
-    /// It starts next without its second disk.
+    /// The next start happens without the second disk mounted.
     pub loses_mount: bool,
-    /// A disk was full, or made to fail, in this life: the process may give up.
+    /// A disk was full or failed in this incarnation, so a fatal error is allowed.
     pub has_bad_disk: bool,
-    /// Grows with every end.
+    /// Incarnation number, incremented on each stop.
     pub life: u64,
-    /// What its node starts with.
+    /// The node's startup settings.
     settings: Option<Arc<BrokerSettings>>,
 }
 
 /// A running kqd.
 pub struct Process {
-    /// The node.
     pub node: Node,
-    /// Its logs.
     pub store: Storage,
-    /// Asked to stop.
+    /// Shutdown was requested.
     pub stopping: bool,
-    /// Connections that it has made.
+    /// Outgoing peer connections.
     pub lanes: BTreeMap<(NodeId, PeerChannel), u64>,
-    /// Where other nodes are.
+    /// Peer addresses.
     pub addresses: BTreeMap<(NodeId, PeerChannel), (String, u16)>,
-    /// When a lane broke.
+    /// Time of the last disconnect of each peer channel.
     pub lost_at: BTreeMap<(NodeId, PeerChannel), Millis>,
-    /// Logs that were open in a directory when the node was told that it failed.
+    /// Logs that were open in a directory when its failure was reported to the node.
     failed: Vec<LogId>,
-    /// When its node wants to be called, by its own clock; `None` since it was called.
+    /// Cached deadline of the node, on its own clock. Reset to `None` by each step.
     deadline: Option<Option<Millis>>,
 }
 
 impl Host {
-    /// A machine that was never started.
+    /// Creates a host that has not been started.
     pub fn new(role: Role, chance: &mut Chance) -> Host {
         let count = 1 + chance.below(2);
         Host {
@@ -120,19 +115,19 @@ impl Host {
         }
     }
 
-    /// Whether its node is in sync with all that it has, and votes if it is to.
+    /// Whether all of the node's replicas are in sync and, if it should be a voter, it is one.
     pub fn is_settled(&self) -> bool {
         self.process.as_ref().is_some_and(|process| process.node.after_restart().reasons.is_empty())
     }
 
-    /// When its node wants to be called, by the world's clock.
+    /// The node's next deadline, in simulation time.
     pub fn deadline(&mut self, now: Millis) -> Option<Millis> {
         let process = self.process.as_mut()?;
         let deadline = (*process.deadline.get_or_insert_with(|| process.node.deadline()))?;
         Some(deadline.saturating_sub(self.skew_ms).max(now).max(self.paused_until))
     }
 
-    /// Which listener a connection to `port` comes through; `None` where it is refused.
+    /// Returns the index of the listener on `port`, or `None` if connections are refused.
     pub fn listener(&self, port: u16) -> Option<usize> {
         let process = self.process.as_ref()?;
         let serves = process.node.is_ready() && !process.stopping;
@@ -152,7 +147,7 @@ fn new_id(chance: &mut Chance) -> Uuid {
     Uuid(id)
 }
 
-/// The settings of node `id` around an ensemble.
+/// Settings of node `id` in ZooKeeper mode.
 fn settings_with_ensemble(id: usize, tuning: &str) -> BrokerSettings {
     let text = format!(
         "node.id={id}\nlisteners=PLAINTEXT://node{id}:{DATA_PORT}\nzookeeper.connect=zookeeper:2181/kq\n{tuning}"
@@ -161,7 +156,7 @@ fn settings_with_ensemble(id: usize, tuning: &str) -> BrokerSettings {
     BrokerSettings::load(&entries).expect("settings").0
 }
 
-/// The settings of node `id` of this role, where `voters` vote.
+/// Settings of node `id` in a quorum of `voters`.
 fn settings(id: usize, role: Role, voters: &[usize], tuning: &str) -> BrokerSettings {
     let voters: Vec<String> = voters.iter().map(|n| format!("{n}@node{n}:{CONTROLLER_PORT}")).collect();
     let (data, control) =
@@ -182,7 +177,7 @@ fn settings(id: usize, role: Role, voters: &[usize], tuning: &str) -> BrokerSett
 }
 
 impl Cluster {
-    /// Starts a process, where none runs.
+    /// Starts a process unless one is running.
     pub(super) fn start(&mut self, h: usize) {
         if self.hosts[h].process.is_some() {
             return;
@@ -219,7 +214,7 @@ impl Cluster {
         }
         let mut shape = self.shape.clone();
         let mut store =
-            Storage::open(&self.hosts[h].disks[..mounted], &known, CHECKPOINT_MS, &mut shape).expect("disks that work");
+            Storage::open(&self.hosts[h].disks[..mounted], &known, CHECKPOINT_MS, &mut shape).expect("working disks");
         store.written = Some(Vec::new());
         let host = &mut self.hosts[h];
         host.process = Some(Process {
@@ -245,13 +240,13 @@ impl Cluster {
         }
     }
 
-    /// With whom the quorum begins: controllers where there are some, else everybody.
+    /// The initial voters: all nodes with the controller role.
     fn first_voters(&self) -> Vec<usize> {
         let votes = |role: Role| role != Role::Broker;
         (1..).zip(&self.hosts).filter(|(_, host)| votes(host.role)).map(|(id, _)| id).collect()
     }
 
-    /// Ends a life, and begins the next one after `down_ms`.
+    /// Stops the process and restarts it after `down_ms`.
     pub(super) fn end(&mut self, h: usize, ending: Ending, down_ms: Millis) {
         if self.temper.page_cache && h > 0 {
             return self.pause(h, down_ms);
@@ -259,7 +254,7 @@ impl Cluster {
         let ending = if self.temper.page_cache && ending == Ending::Kill { Ending::PowerCut } else { ending };
         let Some(process) = self.hosts[h].process.take() else { return };
         self.summary.crashes += 1;
-        self.oracle.tell(|| format!("{} n{} ends: {ending:?}, for {down_ms} ms", self.now, h + 1));
+        self.oracle.tell(|| format!("{} n{} stops: {ending:?}, for {down_ms} ms", self.now, h + 1));
         let had_bad_disk = std::mem::take(&mut self.hosts[h].has_bad_disk);
         if ending == Ending::Clean {
             let closed = process.store.close(self.now + self.hosts[h].skew_ms, process.node.logs_loaded());
@@ -273,7 +268,7 @@ impl Cluster {
                 Ending::Kill | Ending::Clean => disk.kill(),
             };
         }
-        // While it was asked to stop, a topic may have been made that only it has.
+        // During the shutdown, a topic may have been created that only this node has.
         let is_everywhere = self.hosts.iter().enumerate().all(|(other, host)| other == h || host.is_settled());
         if let Some(first) = self.hosts[h].loses_disks.take().filter(|_| is_everywhere) {
             for disk in first..self.hosts[h].disks.len() {
@@ -281,14 +276,14 @@ impl Cluster {
                 self.hosts[h].disk_ids[disk] = new_id(&mut self.chance);
             }
             self.lost_disk_at = self.now;
-            self.oracle.tell(|| format!("{} n{} has lost its disks from {first} on", self.now, h + 1));
+            self.oracle.tell(|| format!("{} n{} lost its disks from index {first} on", self.now, h + 1));
         }
         if std::mem::take(&mut self.hosts[h].is_damaged) {
             for disk in &self.hosts[h].disks {
                 damage(disk, &mut self.chance);
             }
             self.lost_disk_at = self.now;
-            self.oracle.tell(|| format!("{} n{} has damaged logs", self.now, h + 1));
+            self.oracle.tell(|| format!("{} n{} has corrupt logs", self.now, h + 1));
         }
         self.hosts[h].life += 1;
         self.hosts[h].paused_until = 0;
@@ -297,7 +292,7 @@ impl Cluster {
         self.at(self.now + down_ms, Event::Start { host: h });
     }
 
-    /// SIGTERM: finish, hand over, stop.
+    /// Requests a controlled shutdown, like SIGTERM.
     pub(super) fn ask_to_stop(&mut self, h: usize) {
         let life = self.hosts[h].life;
         if self.hosts[h].paused_until > self.now || (self.temper.page_cache && h > 0) {
@@ -305,7 +300,7 @@ impl Cluster {
         }
         let Some(process) = self.hosts[h].process.as_mut().filter(|process| !process.stopping) else { return };
         process.stopping = true;
-        self.oracle.tell(|| format!("{} n{} is asked to stop", self.now, h + 1));
+        self.oracle.tell(|| format!("{} n{} receives SIGTERM", self.now, h + 1));
         self.at(self.now + STOP_MS_MAX, Event::StopLate { host: h, life });
         self.step(h, Input::Stop);
     }
@@ -316,7 +311,7 @@ impl Cluster {
         }
     }
 
-    /// Steps a node, if one runs.
+    /// Steps a node, if it is running.
     pub(super) fn step(&mut self, h: usize, input: Input<'_>) {
         let host = &mut self.hosts[h];
         let Some(process) = &mut host.process else { return };
@@ -324,7 +319,7 @@ impl Cluster {
         process.node.step(self.now + host.skew_ms, input, &mut effects);
         process.deadline = None;
         self.perform(h, effects);
-        // Small passes and large ones.
+        // Vary the number of steps per pass.
         if self.chance.one_in(3) {
             self.flush(h);
         } else {
@@ -374,7 +369,7 @@ impl Cluster {
                 Some(Effect::Ensemble(ask)) => self.ask_keeper(h, ask),
                 Some(Effect::Stopped) => stopped = true,
                 Some(Effect::Fatal { .. }) if self.hosts[h].has_bad_disk => return self.end(h, Ending::Kill, 20),
-                Some(Effect::Fatal { reason }) => self.oracle.violated(format!("n{} gives up: {reason}", h + 1)),
+                Some(Effect::Fatal { reason }) => self.oracle.violated(format!("n{} hit a fatal error: {reason}", h + 1)),
                 _ => {}
             }
         }
@@ -388,7 +383,7 @@ impl Cluster {
         }
     }
 
-    /// The pass's appends are written.
+    /// Ends the pass and writes its appends.
     pub(super) fn flush(&mut self, h: usize) {
         let now = self.now + self.hosts[h].skew_ms;
         let Some(process) = &mut self.hosts[h].process else { return };
@@ -463,7 +458,7 @@ impl Cluster {
         self.at(next, Event::MoveReplica { host: h, life });
     }
 
-    /// Sends a frame on a lane, over a new connection where there is none.
+    /// Sends a frame on a peer channel, connecting first if needed.
     fn send(&mut self, h: usize, node: NodeId, lane: PeerChannel, frame: Vec<u8>) {
         let Some(process) = &mut self.hosts[h].process else { return };
         let conn = match process.lanes.get(&(node, lane)) {
@@ -471,7 +466,7 @@ impl Cluster {
             None => {
                 let address = process.addresses.get(&(node, lane)).cloned();
                 let Some(conn) = self.connect_lane(h, node, lane, address) else {
-                    return self.oracle.violated(format!("n{} sends to node {node}, and does not know where", h + 1));
+                    return self.oracle.violated(format!("n{} sends to node {node} without knowing its address", h + 1));
                 };
                 conn
             }
@@ -479,7 +474,7 @@ impl Cluster {
         self.post(conn, Way::There, Parcel::Frame(frame));
     }
 
-    /// A frame came for a node.
+    /// Delivers a request frame to a node.
     pub(super) fn frame_for(&mut self, conn: u64, bytes: &[u8]) {
         let Some(known) = self.conns.get_mut(&conn) else { return };
         let (host, slot, peer) = (known.far, known.next_slot, known.peer.clone());
@@ -491,7 +486,7 @@ impl Cluster {
     }
 }
 
-/// Whether records are taken into a log, or read from it.
+/// Whether the effect appends to or reads from the log.
 fn serves(effect: &Effect<'_>, served: LogId) -> bool {
     match effect {
         Effect::Append { log, .. } => *log == served,
@@ -500,10 +495,10 @@ fn serves(effect: &Effect<'_>, served: LogId) -> bool {
     }
 }
 
-/// In every partition's log, something that its recovery point calls safe is not what it was.
+/// Corrupts one batch below the recovery point in every partition's log.
 fn damage(disk: &MemoryDisk, chance: &mut Chance) {
     let files = disk.image();
-    for ((topic, partition), point) in read_offsets(disk, RECOVERY_POINTS).expect("disks that work") {
+    for ((topic, partition), point) in read_offsets(disk, RECOVERY_POINTS).expect("working disks") {
         let folder = format!("{topic}-{partition}/");
         let base = |path: &str| path.strip_prefix(&folder)?.strip_suffix(".log")?.parse::<Offset>().ok();
         let mut segments = files.iter().rev().filter(|(path, _)| base(path).is_some_and(|base| base < point));

@@ -1,6 +1,6 @@
-//! A cluster: three or five nodes, each with storage, a clock and a fate of its own; a network between them that delays,
-//! breaks and cuts; clients that look for leaders; and what goes wrong. Everything that happens comes from a queue of
-//! events, everything random from the seed.
+//! Cluster simulation: three or five brokers, each with its own storage, clock and faults, a network that delays,
+//! disconnects and partitions, and clients that follow leaders. All activity comes from one event queue and all
+//! randomness from the seed.
 
 mod committer;
 mod elector;
@@ -40,20 +40,20 @@ use temper::Temper;
 use trouble::{Blow, Cut};
 use witness::Witness;
 
-/// No run takes more events than this: beyond, something turns in circles.
+/// Maximum number of events in a run. Exceeding it indicates a livelock.
 const EVENTS_MAX: u64 = 1_000_000;
-/// No node has to be called more often at one moment.
+/// Maximum number of ticks at one instant.
 const TICKS_MAX: u64 = 100;
-/// Places from which clients come, so that some of them can be cut off together with a node.
+/// Number of network locations for clients, so that some can be partitioned together with a node.
 const CLIENT_ROOMS: usize = 2;
 
-/// One cluster in so many has its metadata in a ZooKeeper ensemble.
+/// One in this many clusters keeps its metadata in ZooKeeper.
 const ENSEMBLE_ONE_IN: u64 = 3;
-/// One of the others in so many has controllers beside its brokers.
+/// One in this many of the other clusters has dedicated controllers.
 const APART_ONE_IN: i64 = 3;
 const CONTROLLERS: usize = 3;
 
-/// When a run begins: no clock of a node shows less than nothing.
+/// Start time of a run, large enough that no skewed clock is negative.
 const BEGINNING: Millis = 1_000_000_000;
 
 enum Event {
@@ -78,59 +78,58 @@ enum Event {
     Expiry { session: i64 },
 }
 
-/// See the module.
 pub struct Cluster {
     chance: Chance,
     shape: Chance,
     now: Millis,
-    /// Boxed: what comes in between moves those behind it.
+    /// Boxed, because an insertion moves the later entries.
     events: BTreeMap<(Millis, u64), Box<Event>>,
     event_count: u64,
-    /// When a node was called last because it wanted to be, and how often at that moment.
+    /// Time of the last tick. `ticks` counts the ticks at that instant.
     ticked_at: Millis,
     ticks: u64,
     hosts: Vec<Host>,
-    /// Of these, the first so many are brokers.
+    /// Number of brokers. They come first in `hosts`.
     brokers: usize,
     conns: BTreeMap<u64, Conn>,
     next_conn: u64,
     roads: Roads,
-    /// The ZooKeeper ensemble that holds the metadata, if one does.
+    /// The ZooKeeper ensemble, in ZooKeeper mode.
     keeper: Option<Keeper>,
     cuts: BTreeMap<u64, Cut>,
     temper: Temper,
-    /// One omen in so many comes true; 0 is none.
+    /// A fault is injected at one in this many critical points. 0 disables this.
     omens: i64,
     next_omen_at: Millis,
-    /// When a disk was lost last.
+    /// Time of the last disk loss.
     lost_disk_at: Millis,
     seats: Vec<Seat>,
     topics: Vec<Topic>,
     oracle: Oracle,
     witness: Witness,
-    /// Producers, committers and the administrator begin something new.
+    /// Producers, committers and the admin client may start new work.
     busy: bool,
-    /// Nothing goes wrong any more, and no topic is deleted.
+    /// No more faults are injected and no topics are deleted.
     calm: bool,
-    /// Settings that all nodes have.
+    /// Settings shared by all nodes.
     tuning: String,
     summary: Summary,
 }
 
-/// Lives through one seed.
+/// Runs the cluster simulation for one seed.
 ///
 /// # Errors
-/// What was violated.
+/// The first violated invariant.
 pub fn run(seed: u64, telling: Telling) -> Result<Summary, String> {
     live_through(Cluster::new(seed), telling, Cluster::live)
 }
 
-/// Lets things happen to a cluster, and then everything heal.
+/// Runs `life` on the cluster, then heals all faults and runs the final checks.
 fn live_through(mut cluster: Cluster, telling: Telling, life: impl FnOnce(&mut Cluster)) -> Result<Summary, String> {
     cluster.oracle.tells = telling == Telling::Story;
     life(&mut cluster);
     cluster.finish();
-    cluster.oracle.tell(|| format!("{} the end, after {} events", cluster.now, cluster.event_count));
+    cluster.oracle.tell(|| format!("{} finished after {} events", cluster.now, cluster.event_count));
     match cluster.oracle.violation.take() {
         Some(what) => Err(what),
         None => Ok(Summary {
@@ -142,7 +141,7 @@ fn live_through(mut cluster: Cluster, telling: Telling, life: impl FnOnce(&mut C
     }
 }
 
-/// Timeouts so short that much happens in a short life.
+/// Short timeouts, so that a short run covers many state changes.
 fn tuning(chance: &mut Chance) -> String {
     let mut text = String::new();
     let mut set = |name: &str, value: i64| text.push_str(&format!("{name}={value}\n"));
@@ -167,7 +166,7 @@ fn tuning(chance: &mut Chance) -> String {
     text
 }
 
-/// A topic with copies on three nodes.
+/// A topic with replication factor 3.
 fn topic(index: usize, partitions: i32, cleanup: Cleanup) -> Topic {
     Topic { name: format!("topic-{index}"), id: None, partitions, replicas: 3, promise: Promise::Disk, cleanup }
 }
@@ -218,7 +217,7 @@ impl Cluster {
         cluster
     }
 
-    /// Nodes of these roles, brokers first, around a quorum of their own, where nothing goes wrong by itself.
+    /// Creates a fault-free quorum-mode cluster with these roles. Brokers must come first.
     fn with(mut chance: Chance, roles: &[Role], topics: Vec<Topic>, people: Vec<Someone>) -> Cluster {
         let shape = Chance::new(chance.bits());
         let hosts: Vec<Host> = roles.iter().map(|role| Host::new(*role, &mut chance)).collect();
@@ -257,13 +256,13 @@ impl Cluster {
         }
     }
 
-    /// How many partitions offsets have.
+    /// Partition count of the offsets topic.
     fn offsets_partitions(&self) -> i32 {
         let told = self.tuning.lines().find_map(|line| line.strip_prefix("offsets.topic.num.partitions="));
-        told.and_then(|count| count.parse().ok()).expect("it is told")
+        told.and_then(|count| count.parse().ok()).expect("offsets.topic.num.partitions is set")
     }
 
-    /// Nodes start, and clients look for them.
+    /// Schedules the start of all nodes and clients.
     fn begin(&mut self) {
         for host in 0..self.hosts.len() {
             let at = self.now + self.chance.below(30);
@@ -275,7 +274,7 @@ impl Cluster {
         }
     }
 
-    /// From the first start until nothing goes wrong any more.
+    /// Runs from the first start to the end of fault injection.
     fn live(&mut self) {
         self.begin();
         let first = self.now + self.chance.below(300);
@@ -289,13 +288,13 @@ impl Cluster {
         self.events.insert((time.max(self.now), self.event_count), Box::new(event));
     }
 
-    /// Lets time pass until `until`, or until something is violated.
+    /// Advances time to `until`, or to the first violation.
     fn advance(&mut self, until: Millis) {
         while self.oracle.violation.is_none() && self.pass(until) {}
         self.now = self.now.max(until);
     }
 
-    /// Lets time pass until `done`, for `limit_ms` at most; whether it came to that.
+    /// Advances time until `done` holds, for at most `limit_ms`. Returns whether it held.
     fn advance_until(&mut self, limit_ms: Millis, done: impl Fn(&mut Cluster) -> bool) -> bool {
         let limit = self.now + limit_ms;
         while self.oracle.violation.is_none() && self.now < limit {
@@ -307,9 +306,9 @@ impl Cluster {
         false
     }
 
-    /// Everything that happens at the next moment; false when that is after `until`.
+    /// Processes all events of the next instant. Returns false if that instant is after `until`.
     fn pass(&mut self, until: Millis) -> bool {
-        assert!(self.event_count < EVENTS_MAX, "turning in circles");
+        assert!(self.event_count < EVENTS_MAX, "livelock: too many events");
         let next = self.events.first_key_value().map(|((at, _), _)| *at);
         let now = self.now;
         let ticks = self.hosts.iter_mut().enumerate().filter_map(|(h, host)| Some((host.deadline(now)?, h)));
@@ -322,7 +321,7 @@ impl Cluster {
             self.ticks = if at == self.ticked_at { self.ticks + 1 } else { 0 };
             self.ticked_at = at;
             if self.ticks > TICKS_MAX {
-                self.oracle.violated(format!("n{} wants to be called again and again", host + 1));
+                self.oracle.violated(format!("n{} keeps requesting ticks at the same instant", host + 1));
                 return false;
             }
             self.step(host, Input::Tick);
@@ -344,7 +343,7 @@ impl Cluster {
         true
     }
 
-    /// Until when the node that an event belongs to does nothing.
+    /// Returns the time until which the event's node is paused.
     fn sleeps_until(&self, event: &Event) -> Option<Millis> {
         let host = match event {
             Event::Arrive { conn, way, .. } | Event::Release { conn, way } => self.conns.get(conn)?.host_at(*way)?,

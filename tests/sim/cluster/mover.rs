@@ -1,5 +1,5 @@
-//! The mover: an operator who gives partitions other replicas, or the same in another order, calls that off again, and has
-//! leaders elected. Nothing that is acknowledged may suffer from it.
+//! Client that reassigns partitions, reorders replicas, cancels reassignments and triggers leader elections. None of
+//! this may lose acknowledged records.
 
 use crate::client::{Client, Cx, read};
 use kq::api::alter_partition_reassignments::{
@@ -12,7 +12,7 @@ use kq::types::{Millis, NodeId};
 
 const REASSIGN_VERSION: i16 = 1;
 const ELECT_VERSION: i16 = 2;
-/// Replicas of every partition.
+/// Replication factor of every partition.
 const REPLICAS: usize = 3;
 
 enum Asked {
@@ -20,35 +20,34 @@ enum Asked {
     Elect,
 }
 
-/// See the module.
 pub struct Mover {
     nodes: usize,
-    /// It rests for so long at most between two moves, in milliseconds; without that, it does what it is told to.
+    /// Maximum pause between two reassignments, in milliseconds. With `None`, the client only acts on commands.
     rest_ms_max: Option<Millis>,
-    /// Replicas that the first partition is to have, the first of them leading.
+    /// Requested replicas of the first partition, with the leader first.
     command: Option<Vec<NodeId>>,
-    /// It was moved last, and its preferred leader is to be elected.
+    /// The last reassigned partition, which awaits a preferred leader election.
     moved: Option<(String, i32)>,
     asked: Option<Asked>,
 }
 
 impl Mover {
-    /// One who moves partitions about so many nodes, as it likes.
+    /// Creates a client that randomly reassigns partitions among `nodes` brokers.
     pub fn new(nodes: usize, rest_ms_max: Millis) -> Mover {
         Mover { nodes, rest_ms_max: Some(rest_ms_max), command: None, moved: None, asked: None }
     }
 
-    /// One who does nothing by itself.
+    /// Creates a client that only acts on commands.
     pub fn at_command() -> Mover {
         Mover { nodes: REPLICAS, rest_ms_max: None, command: None, moved: None, asked: None }
     }
 
-    /// The first partition is to have these replicas, and the first of them is to lead.
+    /// Assigns the first partition to these replicas and elects the first as leader.
     pub fn command(&mut self, replicas: Vec<NodeId>) {
         (self.command, self.moved) = (Some(replicas), None);
     }
 
-    /// Whether that is so.
+    /// Whether the last command has completed.
     pub fn has_obeyed(&self) -> bool {
         self.command.is_none()
     }
@@ -62,7 +61,7 @@ impl Mover {
         }
     }
 
-    /// Other replicas, or `None` for those that were there before the last move.
+    /// Chooses new replicas, or `None` to cancel the reassignment.
     fn replicas(&self, cx: &mut Cx<'_>) -> Option<Vec<NodeId>> {
         if self.command.is_some() || cx.chance.one_in(6) {
             return self.command.clone();
@@ -71,16 +70,16 @@ impl Mover {
         Some((0..REPLICAS).map(|_| nodes.remove(cx.chance.below(nodes.len() as i64) as usize)).collect())
     }
 
-    /// When it does something next.
+    /// Schedules the next action.
     fn rest(&self, cx: &mut Cx<'_>) {
         cx.wake_in = Some(self.rest_ms_max.map_or(1, |max| 1 + cx.chance.below(max)));
     }
 
-    /// Whether everything was done as it was asked for.
+    /// Returns whether all codes indicate success.
     fn heard(&self, cx: &mut Cx<'_>, codes: impl Iterator<Item = i16>) -> bool {
         let codes: Vec<ErrorCode> = codes.map(ErrorCode::from_code).collect();
         if codes.contains(&ErrorCode::UnknownServerError) {
-            cx.oracle.violated(format!("{} was refused with {}", self.name(), ErrorCode::UnknownServerError));
+            cx.oracle.violated(format!("{} was rejected with {}", self.name(), ErrorCode::UnknownServerError));
         }
         codes.iter().all(|code| matches!(code, ErrorCode::None | ErrorCode::ElectionNotNeeded))
     }
@@ -111,7 +110,7 @@ impl Client for Mover {
 
     fn reply(&mut self, cx: &mut Cx<'_>, bytes: &[u8]) {
         self.rest(cx);
-        match self.asked.take().expect("a reply to nothing") {
+        match self.asked.take().expect("a pending request") {
             Asked::Move => {
                 let response: AlterPartitionReassignmentsResponse<'_> = read(bytes, REASSIGN_VERSION);
                 let parts = response.responses.iter().flat_map(|topic| &topic.partitions);
@@ -136,6 +135,6 @@ impl Client for Mover {
     }
 
     fn name(&self) -> String {
-        "the mover".to_owned()
+        "the reassignment client".to_owned()
     }
 }

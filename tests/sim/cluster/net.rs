@@ -1,5 +1,5 @@
-//! The network: connections of clients and between nodes, each with two pipes that keep their order. A road that is
-//! blocked holds bytes back; they arrive once it is free, or the connection breaks first, as TCP does it.
+//! Simulated network. Each client or peer connection has two ordered pipes. As in TCP, a blocked link holds bytes back
+//! until it is unblocked or the connection times out.
 
 use super::host::{CONTROLLER_PORT, DATA_PORT, Ending};
 use super::seat::Someone;
@@ -9,69 +9,67 @@ use kq::types::{ConnId, Millis, NodeId};
 use kq::wire::Chunk;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-/// A connection whose bytes are not acknowledged breaks after this, in milliseconds, and up to as much again.
+/// Minimum time after which a connection with unacknowledged bytes breaks, in milliseconds. The maximum is twice this.
 const STUCK_MS: Millis = 60;
-/// How late one end may learn that the other is gone, when nothing tells it, in milliseconds.
+/// Maximum time for one end to detect that the other vanished without closing, in milliseconds.
 const SILENCE_MS_MAX: Millis = 600;
-/// A node makes a connection anew no sooner than this after it broke, in milliseconds.
+/// Reconnect backoff of a node, in milliseconds.
 const AGAIN_MS: Millis = 10;
 
-/// Who made a connection.
+/// The initiator of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Near {
     /// A client.
     Seat(usize),
-    /// A node, to another one.
+    /// A node, on a peer channel.
     Lane(usize, NodeId, PeerChannel),
 }
 
-/// Which pipe of a connection.
+/// Direction within a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Way {
-    /// To the node that was connected to.
+    /// To the accepting node.
     There,
-    /// To who made the connection.
+    /// To the initiator.
     Back,
 }
 
-/// What goes through a pipe.
+/// A unit of transmission.
 pub enum Parcel {
-    /// The connection is to be made.
+    /// Opens the connection.
     Syn,
-    /// A frame.
     Frame(Vec<u8>),
-    /// The connection is over.
+    /// Closes the connection.
     Fin,
-    /// There was never one: nobody listens.
+    /// Connection refused.
     Refusal,
 }
 
-/// A connection.
 pub struct Conn {
     near: Near,
-    /// The node that was connected to.
+    /// The accepting node.
     pub far: usize,
     port: u16,
-    /// As that node sees who made it.
+    /// The initiator, as the accepting node sees it.
     pub peer: Peer,
     near_open: bool,
     far_open: bool,
-    /// The place of the next frame that arrives.
+    /// Sequence number of the next request.
     pub next_slot: u64,
     next_reply: u64,
-    /// Replies that wait for earlier ones; `None` for requests that have no reply.
+    /// Responses that wait for earlier ones. `None` for requests without a response.
     ready: BTreeMap<u64, Option<Vec<u8>>>,
-    /// When the last parcel of each pipe arrives.
+    /// Arrival time of the last packet in each direction.
     last_at: [Millis; 2],
     held: [VecDeque<Parcel>; 2],
-    /// Since when something is not acknowledged.
+    /// Time since which bytes have been unacknowledged.
     stuck_since: Option<Millis>,
-    /// The pipe to the end that has not heard yet that the connection broke: what is still in it is lost.
+    /// The direction toward the end that has not detected the disconnect yet. Packets in flight in it are lost.
     over: Option<Way>,
 }
 
 impl Conn {
-    /// The machine at the end of a pipe, if it is one.
+    /// The receiving host in this direction, or `None` for a client.
     pub fn host_at(&self, way: Way) -> Option<usize> {
         match (way, self.near) {
             (Way::There, _) => Some(self.far),
@@ -81,54 +79,51 @@ impl Conn {
     }
 }
 
-/// Which roads are free, from room to room: nodes first, then rooms of clients, then the ensemble.
+/// State of the directed links between network locations: nodes first, then client locations, then ZooKeeper.
 pub struct Roads {
-    /// How many cuts block each.
+    /// Number of network partitions that block each link.
     blocked: Vec<Vec<u32>>,
-    /// What each takes longer, in milliseconds.
+    /// Extra latency of each link, in milliseconds.
     slow_ms: Vec<Vec<Millis>>,
-    /// From whom to whom answers to followers' fetches are still on their way.
+    /// (leader, follower) pairs whose fetch responses are held back.
     late: BTreeSet<(usize, usize)>,
 }
 
 impl Roads {
-    /// Free roads.
     pub fn new(rooms: usize) -> Roads {
         Roads { blocked: vec![vec![0; rooms]; rooms], slow_ms: vec![vec![0; rooms]; rooms], late: BTreeSet::new() }
     }
 
-    /// Blocks some.
     pub fn block(&mut self, roads: &[(usize, usize)]) {
         for (from, to) in roads {
             self.blocked[*from][*to] += 1;
         }
     }
 
-    /// Frees what was blocked.
+    /// Unblocks links.
     pub fn free(&mut self, roads: &[(usize, usize)]) {
         for (from, to) in roads {
             self.blocked[*from][*to] -= 1;
         }
     }
 
-    /// Makes a road slow, or fast again.
+    /// Sets the extra latency of a link.
     pub fn delay(&mut self, from: usize, to: usize, ms: Millis) {
         self.slow_ms[from][to] = ms;
     }
 
-    /// All roads are as fast as they were.
+    /// Removes all extra latency.
     pub fn hurry(&mut self) {
         self.slow_ms.iter_mut().flatten().for_each(|ms| *ms = 0);
     }
 
-    /// Whether nothing comes through.
     pub fn is_blocked(&self, (from, to): (usize, usize)) -> bool {
         self.blocked[from][to] > 0
     }
 }
 
 impl Cluster {
-    /// Makes a connection, not before a moment; what is sent on it follows.
+    /// Opens a connection no earlier than `not_before`. Frames sent on it follow in order.
     pub(super) fn connect(&mut self, near: Near, far: usize, port: u16, not_before: Millis) -> u64 {
         self.next_conn += 1;
         let id = self.next_conn;
@@ -156,7 +151,7 @@ impl Cluster {
         id
     }
 
-    /// A node's connection to another one, at an address of [`Host`](super::host::Host)'s making.
+    /// Opens a peer connection to the address of a simulated host.
     pub(super) fn connect_lane(
         &mut self,
         h: usize,
@@ -166,7 +161,7 @@ impl Cluster {
     ) -> Option<u64> {
         let (host, port) = address?;
         let far: usize = host.strip_prefix("node")?.parse().ok()?;
-        assert!(port == DATA_PORT || port == CONTROLLER_PORT, "an address that no node has");
+        assert!(port == DATA_PORT || port == CONTROLLER_PORT, "no node listens on this port");
         let process = self.hosts[h].process.as_ref()?;
         let lost_at = process.lost_at.get(&(node, lane)).copied().unwrap_or(0);
         let id = self.connect(Near::Lane(h, node, lane), far - 1, port, lost_at + AGAIN_MS);
@@ -187,7 +182,7 @@ impl Cluster {
         }
     }
 
-    /// Puts something into a pipe.
+    /// Sends a packet.
     pub(super) fn post(&mut self, id: u64, way: Way, parcel: Parcel) {
         let Some(conn) = self.conns.get(&id) else { return };
         let (from, to) = self.road(conn, way);
@@ -203,17 +198,17 @@ impl Cluster {
         self.at(at, Event::Arrive { conn: id, way, parcel });
     }
 
-    /// Something has come to the end of its pipe, if the road is free.
+    /// Delivers a packet, or holds it back if the link is blocked.
     pub(super) fn arrive(&mut self, id: u64, way: Way, parcel: Parcel) {
         let Some(conn) = self.conns.get(&id) else { return };
-        // Earlier bytes are missing: no later ones are handed to anyone.
+        // Earlier bytes were lost, so later ones must not be delivered.
         if conn.over == Some(way) && !matches!(parcel, Parcel::Fin) {
             return;
         }
         let (forth, back) = (self.road(conn, way), self.road(conn, opposite(way)));
         let (forth, back) = (self.roads.is_blocked(forth), self.roads.is_blocked(back));
         let late = way == Way::Back && matches!(parcel, Parcel::Frame(_)) && self.is_late(conn);
-        // Making a connection takes both ways.
+        // The handshake needs both directions.
         let waits = forth || (back && matches!(parcel, Parcel::Syn));
         if forth || back {
             self.note_stuck(id);
@@ -230,15 +225,15 @@ impl Cluster {
         matches!(conn.near, Near::Lane(to, _, PeerChannel::Fetch) if self.roads.late.contains(&(conn.far, to)))
     }
 
-    /// What a node answers to another one's fetches arrives later, and nothing else does.
+    /// Holds back one node's fetch responses to another. Other traffic is unaffected.
     pub(super) fn delay_answers(&mut self, from: usize, to: usize) {
-        self.oracle.tell(|| format!("{} n{} is not heard by its follower n{}", self.now, from + 1, to + 1));
+        self.oracle.tell(|| format!("{} holding fetch responses from n{} to n{}", self.now, from + 1, to + 1));
         self.roads.late.insert((from, to));
     }
 
-    /// What was answered to a node's fetches arrives now.
+    /// Releases the held fetch responses.
     pub(super) fn hurry_answers(&mut self, from: usize, to: usize) {
-        self.oracle.tell(|| format!("{} n{} is heard by its follower n{}", self.now, from + 1, to + 1));
+        self.oracle.tell(|| format!("{} releasing fetch responses from n{} to n{}", self.now, from + 1, to + 1));
         let ids: Vec<u64> = self.conns.iter().filter(|(_, conn)| self.is_late(conn)).map(|(id, _)| *id).collect();
         self.roads.late.remove(&(from, to));
         for conn in ids {
@@ -254,7 +249,7 @@ impl Cluster {
         self.at(at, Event::Stuck { conn: id, since: now });
     }
 
-    /// Nothing was acknowledged for too long: each end gives up, one of them later.
+    /// Times out a connection with unacknowledged bytes. One end detects this later than the other.
     pub(super) fn stuck(&mut self, id: u64, since: Millis) {
         let Some(conn) = self.conns.get_mut(&id).filter(|conn| conn.stuck_since == Some(since)) else { return };
         conn.held = [VecDeque::new(), VecDeque::new()];
@@ -270,7 +265,7 @@ impl Cluster {
         }
     }
 
-    /// Roads were freed: what was held back goes on.
+    /// Resumes held packets after links were unblocked.
     pub(super) fn resume_pipes(&mut self) {
         let mut free = Vec::new();
         for (id, conn) in &self.conns {
@@ -295,7 +290,7 @@ impl Cluster {
         }
     }
 
-    /// What was held back in a pipe arrives, if its road is still free.
+    /// Delivers held packets, if the link is still unblocked.
     pub(super) fn release(&mut self, id: u64, way: Way) {
         let Some(conn) = self.conns.get_mut(&id) else { return };
         for parcel in std::mem::take(&mut conn.held[way as usize]) {
@@ -314,7 +309,7 @@ impl Cluster {
                 _ => self.post(id, Way::Back, Parcel::Refusal),
             },
             (Way::There, Parcel::Frame(bytes)) if conn.far_open => self.frame_for(id, &bytes),
-            // Nobody there knows of this connection: it is reset.
+            // The receiver does not know this connection and resets it.
             (Way::There, Parcel::Frame(_)) if conn.near_open => self.post(id, Way::Back, Parcel::Fin),
             (Way::There, Parcel::Fin) if conn.far_open => {
                 let far = conn.far;
@@ -350,7 +345,7 @@ impl Cluster {
 
     fn lane_lost(&mut self, h: usize, node: NodeId, (lane, loss): (PeerChannel, DisconnectReason)) {
         let now = self.now;
-        self.oracle.tell(|| format!("{now} n{} has lost {lane:?} to {node}: {loss:?}", h + 1));
+        self.oracle.tell(|| format!("{now} n{} lost {lane:?} to {node}: {loss:?}", h + 1));
         if let Some(process) = &mut self.hosts[h].process {
             process.lanes.remove(&(node, lane));
             process.lost_at.insert((node, lane), now);
@@ -358,7 +353,7 @@ impl Cluster {
         self.step(h, Input::PeerLost { node, lane, loss });
     }
 
-    /// Who made a connection gives it up: what was sent may still arrive.
+    /// Closes a connection from the initiator's side. Frames in flight may still arrive.
     pub(super) fn hang_up(&mut self, id: u64) {
         if let Some(conn) = self.conns.get_mut(&id) {
             conn.near_open = false;
@@ -366,7 +361,7 @@ impl Cluster {
         }
     }
 
-    /// As [`Cluster::hang_up`], but nothing more arrives.
+    /// Closes a connection from the initiator's side and drops frames in flight.
     pub(super) fn hang_up_at_once(&mut self, id: u64) {
         let Some(conn) = self.conns.remove(&id) else { return };
         if conn.far_open {
@@ -378,7 +373,7 @@ impl Cluster {
     pub(super) fn close(&mut self, h: usize, id: u64, reason: &str) {
         let Some(conn) = self.conns.get_mut(&id) else { return };
         conn.far_open = false;
-        // Only what is passed on to a controller that does not answer has no other way to fail.
+        // Only a forwarded request that the controller does not answer may fail by a disconnect.
         if let Near::Seat(seat) = conn.near
             && !matches!(self.seats[seat].someone, Someone::Admin(_) | Someone::Elector(_) | Someone::Mover(_))
         {
@@ -390,14 +385,14 @@ impl Cluster {
         self.at(self.now, Event::Gone { host: h, life, conn: id });
     }
 
-    /// A node hears of a connection that it closed itself.
+    /// Notifies a node that a connection it closed is gone.
     pub(super) fn gone(&mut self, h: usize, life: u64, id: u64) {
         if self.hosts[h].life == life {
             self.step(h, Input::Disconnected { conn: ConnId(id) });
         }
     }
 
-    /// All connections of a machine that is gone: the system closes them, or nobody is left who could.
+    /// Drops all connections of a stopped host. After a power loss, the other ends detect this late.
     pub(super) fn hang_up_all(&mut self, h: usize, ending: Ending) {
         let ids: Vec<u64> = self.conns.keys().copied().collect();
         for id in ids {
@@ -415,14 +410,14 @@ impl Cluster {
                     self.post(id, way, Parcel::Fin);
                 }
             }
-            // One that was still being made is refused on arrival.
+            // A connection that was still being opened is refused on arrival.
             if near && !far_open {
                 self.conns.remove(&id);
             }
         }
     }
 
-    /// A reply leaves when all earlier ones of its connection have left.
+    /// Queues a response. Responses on a connection are sent in request order.
     pub(super) fn replied(&mut self, h: usize, id: u64, slot: u64, chunks: Vec<Chunk>) {
         let Some(process) = &mut self.hosts[h].process else { return };
         let mut bytes = Vec::new();
@@ -435,7 +430,7 @@ impl Cluster {
         }
         let Some(conn) = self.conns.get_mut(&id).filter(|conn| conn.far_open) else { return };
         let before = conn.ready.insert(slot, Some(bytes).filter(|bytes| !bytes.is_empty()));
-        assert!(before.is_none() && slot >= conn.next_reply, "two replies to one request");
+        assert!(before.is_none() && slot >= conn.next_reply, "two responses to one request");
         let mut leaving = Vec::new();
         while let Some(reply) = conn.ready.remove(&conn.next_reply) {
             conn.next_reply += 1;

@@ -1,4 +1,4 @@
-//! The observer: asks one node after the other what it knows of all topics, so that what they say can be compared.
+//! Client that fetches the metadata of all topics from random brokers, so that their views can be compared.
 
 use crate::client::{Client, Cx, read};
 use kq::api::metadata::{MetadataRequest, MetadataResponse};
@@ -6,19 +6,15 @@ use kq::types::{Epoch, Millis, NodeId, TopicId};
 
 const METADATA_VERSION: i16 = 12;
 
-/// One partition, as a node described it.
+/// A partition, as one broker reported it.
 pub struct Said {
-    /// Its topic's name.
     pub topic: String,
-    /// Its topic's identity.
     pub id: TopicId,
-    /// Its index.
     pub partition: i32,
     /// Its leader, -1 for none.
     pub leader: NodeId,
-    /// The leader's epoch.
     pub epoch: Epoch,
-    /// All replicas, and those in sync.
+    /// All replicas, in sync or not.
     pub replicas: Vec<NodeId>,
     pub isr: Vec<NodeId>,
 }
@@ -30,17 +26,16 @@ impl Said {
     }
 }
 
-/// Everything that a node said.
+/// One broker's Metadata response.
 pub struct News {
-    /// When it was asked.
+    /// Time of the request.
     pub asked_at: Millis,
-    /// Brokers that it knows.
+    /// Number of brokers listed.
     pub brokers: usize,
-    /// By topic and partition.
+    /// Partitions, ordered by topic and index.
     pub said: Vec<Said>,
 }
 
-/// See the module.
 #[derive(Default)]
 pub struct Observer {
     asked_at: Option<Millis>,
@@ -48,13 +43,13 @@ pub struct Observer {
 }
 
 impl Observer {
-    /// What was said since the last call.
+    /// Returns the response received since the last call.
     pub fn take_news(&mut self) -> Option<News> {
         self.news.take()
     }
 }
 
-/// Takes an answer apart.
+/// Converts a Metadata response.
 pub fn news(response: &MetadataResponse<'_>, asked_at: Millis) -> News {
     let mut said = Vec::new();
     for topic in response.topics.iter().filter(|topic| topic.error_code == 0) {

@@ -1,5 +1,5 @@
-//! Clients of a cluster: each has one connection at a time, looks for the node that leads its partition or coordinates
-//! its group, and looks again when it is told that it is elsewhere, or is not answered.
+//! Client connections in a cluster. Each client has one connection at a time, to its partition's leader or its group's
+//! coordinator. It looks that node up again after a wrong-node error or a timeout.
 
 use super::committer::Committer;
 use super::elector::Elector;
@@ -21,10 +21,10 @@ use kq::types::{Millis, NodeId};
 
 const METADATA_VERSION: i16 = 12;
 const COORDINATOR_VERSION: i16 = 4;
-/// A client that is not answered for so long, and up to as much again, breaks its connection, in milliseconds.
+/// Minimum request timeout, after which the client disconnects, in milliseconds. The maximum is twice this.
 const IMPATIENT_MS: Millis = 250;
 
-/// Who sits there.
+/// A client of any kind.
 pub enum Someone {
     /// Writes to one partition.
     Producer(Producer),
@@ -34,18 +34,17 @@ pub enum Someone {
     Admin(Admin),
     /// Commits offsets.
     Committer(Committer),
-    /// Moves partitions.
+    /// Reassigns partitions.
     Mover(Mover),
-    /// Asks for metadata.
+    /// Fetches metadata.
     Observer(Observer),
-    /// Changes who votes.
+    /// Changes quorum voters.
     Elector(Elector),
-    /// Changes settings.
+    /// Changes topic configs.
     Tuner(Tuner),
 }
 
 impl Someone {
-    /// What all of them can do.
     pub fn client(&mut self) -> &mut dyn Client {
         match self {
             Someone::Producer(client) => client,
@@ -60,38 +59,37 @@ impl Someone {
     }
 }
 
-/// Whom a client needs.
+/// The node that a client must connect to.
 enum Needs {
     Anyone,
     LeaderOf(usize, i32),
     CoordinatorOf(String),
 }
 
-/// How far it has come.
+/// Progress of the node lookup.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Stage {
-    /// It asks whoever answers where to go.
+    /// Looking up the target through any broker.
     Asking,
-    /// It is where it wants to be.
+    /// Connected to the target.
     There,
 }
 
-/// See the module.
+/// A client and its connection state.
 pub struct Seat {
-    /// Who.
     pub someone: Someone,
-    /// Where in the network.
+    /// Network location.
     pub room: usize,
     stage: Stage,
     conn: Option<u64>,
     asked: u64,
     answered: u64,
-    /// Whether whom it asked last was a leader or a coordinator that is deposed, and has not heard of it.
+    /// Whether the last request went to a stale leader or coordinator.
     asked_deposed: bool,
 }
 
 impl Seat {
-    /// Somebody who has no connection yet.
+    /// Creates a disconnected client.
     pub fn new(someone: Someone, room: usize) -> Seat {
         Seat { someone, room, stage: Stage::Asking, conn: None, asked: 0, answered: 0, asked_deposed: false }
     }
@@ -109,7 +107,7 @@ impl Seat {
 }
 
 impl Cluster {
-    /// Connects to any node.
+    /// Connects to a random broker.
     pub(super) fn seek(&mut self, seat: usize) {
         if self.seats[seat].conn.is_some() {
             return;
@@ -131,18 +129,18 @@ impl Cluster {
         self.at(at, Event::Wake { seat, conn });
     }
 
-    /// Gives its connection up.
+    /// Closes the client's connection.
     pub(super) fn leave(&mut self, seat: usize) {
         let Some(conn) = self.seats[seat].conn.take() else { return };
         self.seats[seat].someone.client().disconnected();
         match self.seats[seat].someone {
-            // Commits have no numbers that would tell an old one that comes late.
+            // Commits have no sequence numbers, so the broker cannot detect a delayed one.
             Someone::Committer(_) => self.hang_up_at_once(conn),
             _ => self.hang_up(conn),
         }
     }
 
-    /// Its connection is gone.
+    /// Handles the loss of a client's connection.
     pub(super) fn cut_off(&mut self, seat: usize, conn: u64) {
         if self.seats[seat].conn != Some(conn) {
             return;
@@ -174,7 +172,7 @@ impl Cluster {
         }
     }
 
-    /// A reply for a client.
+    /// Delivers a response to a client.
     pub(super) fn answered(&mut self, seat: usize, conn: u64, bytes: &[u8]) {
         if self.seats[seat].conn != Some(conn) {
             return;
@@ -222,7 +220,7 @@ impl Cluster {
         }
     }
 
-    /// Whether a node led the partition that a client is about, and does not lead it any more.
+    /// Whether the node is a stale leader of the client's partition.
     fn is_deposed(&self, seat: usize, host: usize) -> bool {
         self.place_of(seat).is_some_and(|place| self.witness.is_deposed(host, place))
     }
@@ -241,14 +239,15 @@ impl Cluster {
     }
 
     fn call(&mut self, seat: usize, conn: u64, act: impl FnOnce(&mut dyn Client, &mut Cx<'_>)) {
-        // A producer has several questions open: what holds now counts, too.
+        // A producer has several requests in flight, so the current state counts too.
         let asks_many = matches!(self.seats[seat].someone, Someone::Producer(_));
         let far = self.conns.get(&conn).map(|conn| conn.far).filter(|_| asks_many);
         let deposed = self.seats[seat].asked_deposed || far.is_some_and(|host| self.is_deposed(seat, host));
         let place = self.place_of(seat);
         let began_late = far.zip(place).is_some_and(|(host, place)| self.witness.began_late(host, place));
         let someone = &mut self.seats[seat].someone;
-        // Nobody waits for who only wants the leader; what it writes keeps followers busy.
+        // Producers without acks=all stop too: the final checks do not wait for them, and their writes keep followers
+        // busy.
         let rests = self.calm
             && match someone {
                 Someone::Admin(_) | Someone::Elector(_) | Someone::Mover(_) | Someone::Tuner(_) => true,
@@ -320,7 +319,7 @@ fn ask(needs: &Needs, cx: &mut Cx<'_>) {
     }
 }
 
-/// Who leads a partition of the topic that is meant, as a node sees it.
+/// The partition's leader according to a Metadata response, if the topic id matches.
 fn leader(response: &MetadataResponse<'_>, topic: &Topic, partition: i32) -> Option<NodeId> {
     let found = response.topics.first().filter(|found| found.error_code == 0 && Some(found.topic_id) == topic.id)?;
     let found = found.partitions.iter().find(|found| found.partition_index == partition)?;

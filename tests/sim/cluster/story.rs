@@ -1,6 +1,6 @@
-//! Stories: what chance brings together once in ten thousand worlds, or never, told on purpose. Nothing else goes wrong in
-//! them. A leader changes twice, an answer is late, a node dies: whoever believes what was true in an earlier leader epoch
-//! loses records here.
+//! Scripted scenarios that random runs hit once in ten thousand seeds or never. No other faults are injected. They
+//! combine two leader changes, a delayed response and a crash, so a node that trusts state from an earlier leader epoch
+//! loses records.
 
 use super::host::{Ending, Role};
 use super::mover::Mover;
@@ -17,28 +17,28 @@ use crate::producer::Producer;
 use crate::world::{Summary, Telling};
 use kq::types::{Millis, NodeId};
 
-/// Nodes, all of which have a copy.
+/// Number of nodes. Each has a replica.
 const NODES: usize = 3;
-/// How long any step of a story may take, in milliseconds.
+/// Timeout of each scenario step, in milliseconds.
 const STEP_MS_MAX: Millis = 3_000;
-/// Nobody leaves the in-sync set because an answer is late.
+/// The long lag time keeps a delayed response from shrinking the ISR.
 const TUNING: &str = "replica.lag.time.max.ms=10000\nbroker.heartbeat.interval.ms=10\nbroker.session.timeout.ms=60\n";
 
-/// Topics that the tuner is to be done with.
+/// Number of create, alter and delete rounds that the config client must complete.
 const ROUNDS: u64 = 5;
 
-/// Who does what, by host.
+/// Host index of each role in a scenario.
 struct Roles {
-    /// Leads first.
+    /// The initial leader.
     first: usize,
-    /// Is behind, and leads for a moment.
+    /// The lagging replica, which leads briefly.
     lags: usize,
-    /// Is the last to lead.
+    /// The final leader.
     last: usize,
 }
 
-/// A follower has come far in an earlier leader epoch. What the next leader had of that was less, and was written over
-/// since: the follower, who knows nothing of that, must not come into the in-sync set by what it has.
+/// A follower fetched far in an earlier leader epoch. The next leader had less of that log and has since overwritten
+/// it. The follower is unaware of this and must not rejoin the ISR based on its log end offset.
 pub fn earlier_fetch(seed: u64, telling: Telling) -> Result<Summary, String> {
     live_through(cast(seed), telling, |cluster| {
         let Some(Roles { first, lags, last }) = cluster.open() else { return };
@@ -49,15 +49,15 @@ pub fn earlier_fetch(seed: u64, telling: Telling) -> Result<Summary, String> {
         cluster.hurry_answers(first, lags);
         cluster.advance(cluster.now + 20);
         cluster.elect([first, last, lags]);
-        // The first leader, again, comes further than it had come before, but nothing of that is committed yet.
+        // The first leader is back and writes past its earlier log end, but none of that is committed yet.
         cluster.delay_answers(first, lags);
         cluster.write_for(600);
-        // The follower is back: it says how far it is, and does not hear what is wrong with that.
+        // The follower returns and reports its offset, but does not receive the divergence response.
         cluster.delay_answers(first, last);
         cluster.delay_answers(lags, last);
         cluster.heal(cut);
         cluster.wait_for(NODES);
-        // It takes a while to notice that its connection is broken.
+        // The follower takes a while to detect its broken connection.
         cluster.advance(cluster.now + 700);
         cluster.hurry_answers(first, lags);
         cluster.advance(cluster.now + 60);
@@ -69,8 +69,8 @@ pub fn earlier_fetch(seed: u64, telling: Telling) -> Result<Summary, String> {
     })
 }
 
-/// A leader that has less tells a follower where to cut its log, and leads no more when the answer arrives: what was cut
-/// then would be committed by now.
+/// A leader with a shorter log tells a follower to truncate, and loses leadership before the response arrives.
+/// Truncating at that point would remove committed records.
 pub fn late_answer(seed: u64, telling: Telling) -> Result<Summary, String> {
     live_through(cast(seed), telling, |cluster| {
         let Some(Roles { first, lags, last }) = cluster.open() else { return };
@@ -83,7 +83,7 @@ pub fn late_answer(seed: u64, telling: Telling) -> Result<Summary, String> {
         cluster.advance(cluster.now + 30);
         cluster.elect([first, last, lags]);
         cluster.write_for(60);
-        // The answer comes, and then the leader hears nothing of it any more.
+        // The stale response arrives, and the follower then loses contact with the leader.
         cluster.delay_answers(first, last);
         cluster.hurry_answers(lags, last);
         cluster.advance(cluster.now + 10);
@@ -95,7 +95,7 @@ pub fn late_answer(seed: u64, telling: Telling) -> Result<Summary, String> {
     })
 }
 
-/// Settings change while the change before is on no disk yet, and of a topic that is being deleted.
+/// Changes a config while the previous change is not durable yet, and while its topic is being deleted.
 pub fn meeting_changes(seed: u64, telling: Telling) -> Result<Summary, String> {
     let mut cluster = cast(seed);
     cluster.seats.push(Seat::new(Someone::Tuner(Tuner::default()), NODES));
@@ -106,13 +106,12 @@ pub fn meeting_changes(seed: u64, telling: Telling) -> Result<Summary, String> {
         cluster.busy = true;
         let is_done = |seat: &Seat| matches!(&seat.someone, Someone::Tuner(tuner) if tuner.rounds >= ROUNDS);
         if !cluster.advance_until(STEP_MS_MAX, |cluster| cluster.seats.iter().any(is_done)) {
-            cluster.oracle.violated("the tuner does not get on".to_owned());
+            cluster.oracle.violated("the config client makes no progress".to_owned());
         }
     })
 }
 
-/// Three nodes, a partition, who writes to it with and without caring for all replicas, who reads it, and who has leaders
-/// elected.
+/// Creates three nodes and one partition, with acks=1 and acks=all producers, a consumer and a reassignment client.
 fn cast(seed: u64) -> Cluster {
     let mut people = vec![
         Someone::Admin(Admin::of_cluster()),
@@ -129,7 +128,7 @@ fn cast(seed: u64) -> Cluster {
 }
 
 impl Cluster {
-    /// All nodes are there and in sync; who is who. Nobody writes.
+    /// Waits until all nodes are in sync, stops the producers and assigns the roles.
     fn open(&mut self) -> Option<Roles> {
         self.begin();
         let whole = |cluster: &mut Cluster| {
@@ -137,7 +136,7 @@ impl Cluster {
             sight.is_some() && cluster.leader().is_some()
         };
         if !self.advance_until(STEP_MS_MAX, whole) {
-            let what = format!("the story does not begin: {}", self.witness.broken());
+            let what = format!("the cluster is not ready for the scenario: {}", self.witness.broken());
             self.oracle.violated(what);
             return None;
         }
@@ -152,7 +151,7 @@ impl Cluster {
         usize::try_from(leader - 1).ok()
     }
 
-    /// Cuts a node off from all others, until they know.
+    /// Partitions a node from the others and waits until they have fenced it.
     fn leave_alone(&mut self, host: usize) -> u64 {
         let others: Vec<usize> = (0..NODES).filter(|other| *other != host).collect();
         let cut = self.cut(both_ways(&[host], &others), STEP_MS_MAX);
@@ -160,11 +159,11 @@ impl Cluster {
         cut
     }
 
-    /// Waits until so many nodes are known to work.
+    /// Waits until the metadata lists this many brokers.
     fn wait_for(&mut self, nodes: usize) {
         let known = |cluster: &mut Cluster| cluster.witness.last().is_some_and(|sight| sight.brokers == nodes);
         if !self.advance_until(STEP_MS_MAX, known) {
-            self.oracle.violated(format!("there are not {nodes} nodes at work"));
+            self.oracle.violated(format!("the metadata does not list {nodes} brokers"));
         }
     }
 
@@ -175,12 +174,12 @@ impl Cluster {
         self.busy = false;
     }
 
-    /// The partition's replicas are preferred in this order, and the first one leads.
+    /// Reorders the partition's replicas and elects the first as leader.
     fn elect(&mut self, order: [usize; NODES]) {
         let order = order.map(|host| host as NodeId + 1);
         let is_mover = |seat: &Seat| matches!(seat.someone, Someone::Mover(_));
-        let mover = self.seats.iter().position(is_mover).expect("somebody has leaders elected");
-        // Whoever it asked before may sleep.
+        let mover = self.seats.iter().position(is_mover).expect("a reassignment client");
+        // The node it was connected to may be paused.
         self.leave(mover);
         self.sit_down(mover, order[0] as usize - 1, Stage::There);
         let Someone::Mover(known) = &mut self.seats[mover].someone else { return };
@@ -190,7 +189,7 @@ impl Cluster {
             _ => false,
         };
         if !self.advance_until(STEP_MS_MAX, obeyed) {
-            self.oracle.violated(format!("{order:?} are not preferred in this order"));
+            self.oracle.violated(format!("the replica order did not change to {order:?}"));
         }
     }
 }

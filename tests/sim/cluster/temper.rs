@@ -1,25 +1,25 @@
-//! How restless a world is: how long its faults last and how quickly they follow one another, and whether somebody moves
-//! partitions about during all of it. Its number says it.
+//! Fault profile of a run, derived from its seed: duration and frequency of faults, and which optional faults and
+//! reassignments are enabled.
 
 use kq::types::Millis;
 
-/// See the module. All times are the longest ones, in milliseconds.
+/// All durations are maximums, in milliseconds.
 #[derive(Clone, Copy, Debug)]
 pub struct Temper {
     /// How long a fault lasts.
     pub fault_ms: Millis,
-    /// How long nothing happens after one.
+    /// Pause between two faults.
     pub pause_ms: Millis,
-    /// How long nobody moves a partition after the last one was moved, where somebody does.
+    /// Pause between two reassignments, if they are enabled.
     pub moves_ms: Option<Millis>,
     /// Records of the first topic are deleted.
     pub deletes_records: bool,
-    /// Brokers' files ask for different `min.insync.replicas`, and for others after each restart.
+    /// Brokers have different static `min.insync.replicas` values, which change on each restart.
     pub files_differ: bool,
-    /// Disks fill up, and fail.
+    /// Disks fill up and fail.
     pub bad_disks: bool,
-    /// Acknowledged means in the page cache, as in Kafka. With two in sync that bears one broker which loses its power: the first
-    /// does, again and again, and the others only sleep.
+    /// Records are acknowledged from the page cache, as in Kafka. With an ISR of two, that tolerates power loss on one
+    /// broker, so only the first broker loses power and the others are only paused.
     pub page_cache: bool,
     /// Replicas move between log directories.
     pub moves_between_dirs: bool,
@@ -37,11 +37,11 @@ const CALM: Temper = Temper {
 };
 
 impl Temper {
-    /// That of a world.
+    /// Returns the profile for a seed.
     pub fn of(seed: u64) -> Temper {
-        // Four worlds in a row are alike: each quarter of a run has some of all.
+        // Four consecutive seeds share a profile, so each quarter of the seeds covers every profile.
         let temper = match seed / 4 % 8 {
-            // Faults longer than sessions, elections and lags.
+            // Faults outlast the session, election and replica lag timeouts.
             0..=3 => Temper { fault_ms: 500, pause_ms: 250, ..CALM },
             4 => Temper { fault_ms: 500, pause_ms: 250, moves_ms: Some(200), ..CALM },
             5 => Temper { fault_ms: 300, pause_ms: 120, moves_ms: Some(30), ..CALM },

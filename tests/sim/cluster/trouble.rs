@@ -1,5 +1,5 @@
-//! What goes wrong: nodes die in several ways, sleep, or get another clock; roads are cut, one way or both; connections
-//! break; disks fill up, or fail. Then there is a rest, or more of it.
+//! Fault injection: crashes, pauses, clock jumps, one-way and two-way network partitions, connection resets, and full
+//! or failing disks, with occasional quiet periods.
 
 use super::host::{Ending, Host};
 use super::net::{Parcel, Way};
@@ -7,30 +7,30 @@ use super::{CLIENT_ROOMS, Cluster, Event};
 use kq::log::DiskErrorKind;
 use kq::types::Millis;
 
-/// A rest, in milliseconds, at most.
+/// Maximum quiet period, in milliseconds.
 const REST_MS_MAX: Millis = 500;
 
-/// Faults that leave every node alive and heard.
+/// Number of fault kinds that leave every node running and reachable.
 const MILD_FAULTS: i64 = 4;
-/// So soon after an omen it comes true, in milliseconds.
+/// Maximum delay from a critical point to its fault, in milliseconds.
 const OMEN_MS_MAX: Millis = 16;
-/// What was seen so long ago, in milliseconds, is still believed.
+/// Maximum age of metadata that is treated as current, in milliseconds.
 const FRESH_MS: Millis = 100;
 
-/// What befalls one node at a bad moment.
+/// A fault injected into one node at a critical point.
 #[derive(Clone, Copy)]
 pub enum Blow {
-    /// It dies.
+    /// The node crashes.
     Ends(Ending),
-    /// It is stopped, and goes on after so many milliseconds.
+    /// The node is paused for this many milliseconds.
     Sleeps(Millis),
 }
 
-/// Roads that are blocked together.
+/// A network partition: links that are blocked together.
 pub type Cut = Vec<(usize, usize)>;
 
 impl Cluster {
-    /// One more fault.
+    /// Injects one fault and schedules the next.
     pub(super) fn trouble(&mut self) {
         if self.calm {
             return;
@@ -38,7 +38,7 @@ impl Cluster {
         let h = self.chance.below(self.hosts.len() as i64) as usize;
         let down_ms = 1 + self.chance.below(self.temper.fault_ms);
         let faults = if self.temper.bad_disks { 27 } else { 18 };
-        // While there is no other copy of something, nobody else dies.
+        // No other node may crash while lost data is being re-replicated.
         match self.chance.below(if self.is_fragile() { MILD_FAULTS } else { faults }) {
             0 => self.reset(h),
             1 => self.slow_down(h),
@@ -70,7 +70,7 @@ impl Cluster {
         self.at(self.now + wait_ms, Event::Trouble);
     }
 
-    /// A disk is full for a while; or one of its next syncs or writes fails, and somebody starts the node again later.
+    /// Fills a disk for a while, or fails one of its next syncs or writes and restarts the node later.
     fn spoil_a_disk(&mut self, h: usize, ms: Millis) {
         let host = &mut self.hosts[h];
         if host.process.is_none() || std::mem::replace(&mut host.has_bad_disk, true) {
@@ -91,14 +91,14 @@ impl Cluster {
         self.at(self.now + ms, end);
     }
 
-    /// A full disk has room again.
+    /// Frees space on a full disk.
     pub(super) fn make_room(&mut self, h: usize, life: u64) {
         if self.hosts[h].life == life {
             self.hosts[h].disks.iter().for_each(|disk| disk.set_capacity(None));
         }
     }
 
-    /// Several nodes lose their power within a moment.
+    /// Cuts the power of several nodes at once.
     fn power_cut_of_many(&mut self, down_ms: Millis) {
         let all = self.chance.one_in(2);
         for h in 0..self.hosts.len() {
@@ -109,10 +109,10 @@ impl Cluster {
         }
     }
 
-    /// A node comes back without one of its directories, or without all of them, its vote and the metadata included; only
-    /// where everything that is promised lies on other nodes.
+    /// Restarts a node without one of its directories, or without all of them, including its vote and metadata. Only
+    /// applies when all acknowledged data is also on other nodes.
     fn lose_a_disk(&mut self, h: usize, down_ms: Millis) {
-        // A single copy may be all that was promised.
+        // In some profiles, acknowledged data may have only one durable copy.
         if self.temper.files_differ || self.temper.page_cache || !self.is_whole() || !self.cuts.is_empty() {
             return;
         }
@@ -128,7 +128,7 @@ impl Cluster {
         }
     }
 
-    /// All nodes lose their power, and one of them comes back with damaged logs.
+    /// Cuts the power of all nodes and corrupts the logs of one.
     fn damage_a_node(&mut self, damaged: usize, down_ms: Millis) {
         if self.temper.files_differ || self.temper.page_cache || !self.is_whole() || !self.cuts.is_empty() {
             return;
@@ -140,7 +140,7 @@ impl Cluster {
         }
     }
 
-    /// Whether all replicas were in sync a moment ago, and all nodes run.
+    /// Whether all replicas were recently in sync and all nodes are running.
     fn is_whole(&self) -> bool {
         let runs =
             |host: &Host| host.process.as_ref().is_some_and(|process| process.node.is_ready() && !process.stopping);
@@ -150,7 +150,8 @@ impl Cluster {
             && self.hosts.iter().all(|host| runs(host) && host.is_settled() && host.paused_until <= self.now)
     }
 
-    /// Whether a node has lost a disk, or is about to, and has not been seen in sync since: the others must live.
+    /// Whether a node has lost a disk, or is about to, and has not been seen in sync since. The other nodes must then
+    /// stay up.
     pub(super) fn is_fragile(&self) -> bool {
         let whole_at = self.witness.last().filter(|sight| sight.in_sync).map_or(0, |sight| sight.asked_at);
         let is_back = whole_at > self.lost_disk_at && self.hosts.iter().all(Host::is_settled);
@@ -159,14 +160,14 @@ impl Cluster {
 
     /// SIGSTOP, and SIGCONT later.
     pub(super) fn pause(&mut self, h: usize, ms: Millis) {
-        // One at a time: what waits for its end must keep its order.
+        // Pauses must not overlap, so that deferred events keep their order.
         if self.hosts[h].paused_until <= self.now {
             self.oracle.tell(|| format!("{} n{} is paused for {ms} ms", self.now, h + 1));
             self.hosts[h].paused_until = self.now + ms;
         }
     }
 
-    /// A node is cut off from all others, and perhaps from clients of one room, or all of them.
+    /// Partitions a node from all other nodes, and possibly from some or all clients.
     fn isolate(&mut self, h: usize, ms: Millis) {
         let nodes = self.hosts.len();
         let rooms = match self.chance.below(3) {
@@ -179,7 +180,7 @@ impl Cluster {
         self.cut(both_ways(&[h], &others), ms);
     }
 
-    /// A node is not heard, or does not hear.
+    /// Blocks a node's outgoing or incoming traffic.
     fn half_deaf(&mut self, h: usize, ms: Millis) {
         let nodes = self.hosts.len();
         let rooms = self.chance.below(1 + CLIENT_ROOMS as i64) as usize;
@@ -191,7 +192,7 @@ impl Cluster {
         self.cut(roads, ms);
     }
 
-    /// Two nodes do not see each other; all others see both.
+    /// Partitions two nodes from each other. All other nodes reach both.
     fn bridge(&mut self, ms: Millis) {
         let nodes = self.hosts.len() as i64;
         let a = self.chance.below(nodes) as usize;
@@ -199,7 +200,7 @@ impl Cluster {
         self.cut(both_ways(&[a], &[b]), ms);
     }
 
-    /// The cluster falls apart, clients on either side.
+    /// Splits the cluster in two, with clients on either side.
     fn split(&mut self, ms: Millis) {
         let rooms = self.hosts.len() + CLIENT_ROOMS;
         let rooms = rooms + usize::from(self.keeper.is_some());
@@ -208,7 +209,7 @@ impl Cluster {
         self.cut(both_ways(&side(true), &side(false)), ms);
     }
 
-    /// All connections of a node with another one, or with clients, break.
+    /// Resets a random half of a node's incoming connections.
     fn reset(&mut self, h: usize) {
         let ids: Vec<u64> = self.conns.iter().filter(|(_, conn)| conn.far == h).map(|(id, _)| *id).collect();
         for id in ids {
@@ -219,7 +220,7 @@ impl Cluster {
         }
     }
 
-    /// What a node sends, or is sent, takes longer.
+    /// Adds latency to some of a node's links.
     fn slow_down(&mut self, h: usize) {
         let ms = self.chance.below(120);
         for other in 0..self.hosts.len() {
@@ -232,15 +233,15 @@ impl Cluster {
         }
     }
 
-    /// A clock never turns back while a process runs; it may after that.
+    /// Moves a host's clock: forward while its process runs, backward otherwise.
     fn clock_jump(&mut self, h: usize) {
         let ms = if self.chance.one_in(2) { self.chance.below(400) } else { self.chance.below(7_200_000) };
         let host = &mut self.hosts[h];
         host.skew_ms += if host.process.is_some() { ms } else { -ms };
-        self.oracle.tell(|| format!("{} n{} has another clock: {ms} ms", self.now, h + 1));
+        self.oracle.tell(|| format!("{} n{} clock jumps by {ms} ms", self.now, h + 1));
     }
 
-    /// Node after node dies, each before the one before has caught up.
+    /// Crashes nodes in sequence, each before the previous one has caught up.
     fn chase(&mut self) {
         let first = self.chance.below(self.hosts.len() as i64) as usize;
         let gap_ms = 1 + self.chance.below(60);
@@ -251,8 +252,8 @@ impl Cluster {
         }
     }
 
-    /// A node is about to do something that its death would leave half done: it leads anew, or asks for another in-sync
-    /// set.
+    /// Possibly injects a fault at a critical point, where a crash would leave work half done: the first write of a
+    /// leader epoch, or an AlterPartition request.
     pub(super) fn omen(&mut self, h: usize) {
         if self.calm || self.omens == 0 || self.now < self.next_omen_at || !self.chance.one_in(self.omens) {
             return;
@@ -266,7 +267,7 @@ impl Cluster {
                 self.at(at, Event::Strike { host: h, blow: Blow::Sleeps(ms) });
             }
             1 | 2 if !self.is_fragile() => {
-                // Another node does not hear the last that it says.
+                // One other node misses its last messages.
                 let other = (h + 1 + self.chance.below(self.hosts.len() as i64 - 1) as usize) % self.hosts.len();
                 let ms = 10 + self.chance.below(60);
                 self.cut(both_ways(&[h], &[other]), ms);
@@ -276,7 +277,7 @@ impl Cluster {
         }
     }
 
-    /// A node dies, and comes back soon; or it sleeps.
+    /// Crashes a node for a short time, or pauses it.
     pub(super) fn strike(&mut self, h: usize, blow: Blow) {
         if self.calm || self.is_fragile() {
             return;
@@ -288,9 +289,9 @@ impl Cluster {
         }
     }
 
-    /// Blocks roads for a while.
+    /// Blocks links for a while.
     pub(super) fn cut(&mut self, roads: Cut, ms: Millis) -> u64 {
-        self.oracle.tell(|| format!("{} cut for {ms} ms: {roads:?}", self.now));
+        self.oracle.tell(|| format!("{} network partition for {ms} ms: {roads:?}", self.now));
         self.roads.block(&roads);
         let cut = self.event_count;
         self.cuts.insert(cut, roads);
@@ -298,7 +299,7 @@ impl Cluster {
         cut
     }
 
-    /// A cut is over.
+    /// Ends a network partition.
     pub(super) fn heal(&mut self, cut: u64) {
         if let Some(roads) = self.cuts.remove(&cut) {
             self.oracle.tell(|| format!("{} healed: {roads:?}", self.now));
@@ -307,7 +308,7 @@ impl Cluster {
         }
     }
 
-    /// All roads are free and fast.
+    /// Ends all network partitions and removes extra latency.
     pub(super) fn heal_all(&mut self) {
         let cuts: Vec<u64> = self.cuts.keys().copied().collect();
         for cut in cuts {
@@ -317,7 +318,7 @@ impl Cluster {
     }
 }
 
-/// The roads between some rooms and others.
+/// The links in both directions between two sets of locations.
 pub fn both_ways(some: &[usize], others: &[usize]) -> Cut {
     some.iter().flat_map(|a| others.iter().flat_map(move |b| [(*a, *b), (*b, *a)])).collect()
 }

@@ -1,5 +1,5 @@
-//! The tuner: changes a setting and changes it back in one breath; deletes the topic, and sets something of it in the next.
-//! Each change is decided after the one before, though that is on no disk yet.
+//! Client that pipelines config changes: it changes a config and reverts it, then deletes the topic and alters it. Each
+//! change must be decided against the previous one, even though that is not durable yet.
 
 use crate::client::{Client, Cx, read};
 use kq::api::create_topics::{CreatableTopic, CreateTopicsRequest, CreateTopicsResponse};
@@ -15,33 +15,32 @@ const CREATE_VERSION: i16 = 7;
 const DELETE_VERSION: i16 = 6;
 const ALTER_VERSION: i16 = 1;
 const DESCRIBE_VERSION: i16 = 4;
-/// Kafka's number of topics among resources.
+/// Kafka's resource type for topics.
 const TOPIC: i8 = 2;
 const NAME: &str = "tuned";
 const SETTING: &str = "delete.retention.ms";
-/// So long a node may not know what is decided, in milliseconds.
+/// Maximum time that a node's metadata may lag, in milliseconds.
 const BEHIND_MS_MAX: Millis = 1_000;
 
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 enum Step {
     #[default]
     Create,
-    /// To 1, as it is after the first time; to 2, and back.
+    /// Sets the config to 1, 2 and 1 again.
     Change,
-    /// Since then.
+    /// Polls the config, starting at this time.
     Look(Millis),
     Delete,
 }
 
-/// See the module.
 #[derive(Default)]
 pub struct Tuner {
     step: Step,
-    /// Replies that are to come.
+    /// Number of pending responses.
     open: usize,
-    /// What the others said.
+    /// Error codes received in this step.
     codes: Vec<ErrorCode>,
-    /// Topics that it is done with.
+    /// Number of completed rounds.
     pub rounds: u64,
 }
 
@@ -105,7 +104,7 @@ impl Client for Tuner {
                 if told == Some("1") {
                     self.step = Step::Delete;
                 } else if cx.now > since + BEHIND_MS_MAX {
-                    cx.oracle.violated(format!("{SETTING} was set to 1 last, and is {told:?}"));
+                    cx.oracle.violated(format!("{SETTING} was last set to 1, but is {told:?}"));
                 }
                 cx.wake_in = Some(5);
                 return;
@@ -119,7 +118,7 @@ impl Client for Tuner {
             (Step::Create, [ErrorCode::None | ErrorCode::TopicAlreadyExists]) => self.step = Step::Change,
             (Step::Change, codes) if codes.iter().all(|code| code.is_none()) => self.step = Step::Look(cx.now),
             (Step::Delete, [ErrorCode::None, ErrorCode::None]) => {
-                cx.oracle.violated(format!("{SETTING} was set of a topic that was deleted before"));
+                cx.oracle.violated(format!("{SETTING} was set on a deleted topic"));
             }
             (Step::Delete, [ErrorCode::None | ErrorCode::UnknownTopicOrPartition, _]) => {
                 (self.step, self.rounds) = (Step::Create, self.rounds + 1);
@@ -141,6 +140,6 @@ impl Client for Tuner {
     }
 
     fn name(&self) -> String {
-        "the tuner".to_owned()
+        "the config client".to_owned()
     }
 }

@@ -1,5 +1,5 @@
-//! The end of a run: everything heals, everybody can work again within a bounded time, replicas are the same, and all
-//! that was promised is read.
+//! Final checks of a run. After all faults heal, clients must make progress within a time limit, replicas must
+//! converge, and all acknowledged records must be readable.
 
 use super::host::Ending;
 use super::seat::Someone;
@@ -10,14 +10,14 @@ use kq::group::OFFSETS_TOPIC;
 use kq::types::Millis;
 use std::collections::BTreeMap;
 
-/// After everything has healed, everybody works again within this, in milliseconds.
+/// Time limit for all clients to make progress after the faults heal, in milliseconds.
 const RECOVERY_MS_MAX: Millis = 5_000;
-/// So much longer a producer may need of whom no record is left, in milliseconds: it may be taken for one whose first batch is
-/// still on its way.
+/// Extra time for a producer with no records left in the log, in milliseconds. The leader may assume that its first
+/// batch is still in flight.
 const FORGOTTEN_MS: Millis = 30_000;
-/// So many leaders may each take that time of such a producer.
+/// Number of successive leaders that may each impose that wait.
 const LEADERS_MAX: Millis = 4;
-/// How long clients may take to finish, replicas to be the same, and a reader to get on, in milliseconds.
+/// Time limit for clients to finish, replicas to converge and consumers to make progress, in milliseconds.
 const PATIENCE_MS: Millis = 5_000;
 
 impl Cluster {
@@ -42,7 +42,7 @@ impl Cluster {
         if !self.advance_until(PATIENCE_MS, Cluster::is_idle) {
             let waiting = self.seats.iter_mut().map(|seat| seat.someone.client()).find(|client| !client.is_idle());
             let name = waiting.map(|client| client.name()).unwrap_or_default();
-            self.oracle.violated(format!("{name} waits for ever"));
+            self.oracle.violated(format!("{name} never finishes"));
         }
         self.come_together();
         self.read_everything();
@@ -52,7 +52,7 @@ impl Cluster {
         self.seats.iter_mut().all(|seat| seat.someone.client().is_idle())
     }
 
-    /// All nodes end at about the same time, and start again.
+    /// Restarts all nodes at about the same time.
     fn everybody_again(&mut self) {
         for h in 0..self.hosts.len() {
             let down_ms = 1 + self.chance.below(60);
@@ -66,11 +66,11 @@ impl Cluster {
             cluster.hosts.iter().all(|host| host.process.as_ref().is_some_and(|process| !process.stopping))
         };
         if !self.advance_until(PATIENCE_MS, all_serve) {
-            self.oracle.violated("a node that was asked to stop does not".to_owned());
+            self.oracle.violated("a node did not complete its shutdown".to_owned());
         }
     }
 
-    /// Everybody who waits for in-sync replicas gets something acknowledged.
+    /// Waits until every acks=all producer and every committer gets a new acknowledgement.
     fn recover(&mut self) {
         let begun = self.now;
         let before: Vec<Option<u64>> = self.seats.iter().map(|seat| acked(&seat.someone)).collect();
@@ -83,7 +83,7 @@ impl Cluster {
         let done = |cluster: &mut Cluster| behind(cluster).is_empty() && topics(cluster).is_none();
         let mut patience = RECOVERY_MS_MAX;
         let mut is_done = self.advance_until(patience, done);
-        // Each new leader waits anew, and brokers that are fenced all the time change it often.
+        // Each new leader restarts the wait, and repeated fencing changes the leader often.
         while !is_done
             && patience < FORGOTTEN_MS * LEADERS_MAX
             && topics(self).is_none()
@@ -98,27 +98,27 @@ impl Cluster {
         }
         if let Some(topic) = topics(self) {
             let name = &self.topics[topic].name;
-            self.oracle.violated(format!("{patience} ms after everything healed {name} is not there"));
+            self.oracle.violated(format!("{patience} ms after all faults healed, {name} does not exist"));
         }
         if let Some(seat) = behind(self).first() {
             let name = self.seats[*seat].someone.client().name();
-            self.oracle.violated(format!("{patience} ms after everything healed {name} gets nothing done"));
+            self.oracle.violated(format!("{patience} ms after all faults healed, {name} makes no progress"));
         }
     }
 
-    /// Whether it is an idempotent producer of whom no replica has a record any more.
+    /// Whether the client is an idempotent producer with no records left on any replica.
     fn is_forgotten(&mut self, seat: usize) -> bool {
         let Someone::Producer(producer) = &self.seats[seat].someone else { return false };
         let (Some(id), (topic, partition)) = (producer.producer_id(), producer.of()) else { return false };
         let topic_id = self.topics[topic].id;
         self.hosts.iter_mut().filter_map(|host| host.process.as_mut()).all(|process| {
-            let mut contents = process.store.contents().expect("disks that work").into_iter();
+            let mut contents = process.store.contents().expect("working disks").into_iter();
             let log = contents.find(|log| Some(log.name.topic_id) == topic_id && log.name.partition == partition);
             log.is_none_or(|log| from(&log, log.start).all(|(header, _)| header.producer_id != id))
         })
     }
 
-    /// All replicas are in sync, and then the same.
+    /// Waits until all replicas are in sync and then identical.
     fn come_together(&mut self) {
         let begun = self.now;
         let nodes = self.brokers;
@@ -127,7 +127,7 @@ impl Cluster {
             sight.is_some_and(|sight| sight.in_sync && sight.brokers == nodes)
         };
         if !self.advance_until(PATIENCE_MS, whole) {
-            let what = format!("{PATIENCE_MS} ms after everything healed {}", self.witness.broken());
+            let what = format!("{PATIENCE_MS} ms after all faults healed, {}", self.witness.broken());
             return self.oracle.violated(what);
         }
         if !self.advance_until(PATIENCE_MS, |cluster| cluster.compare().is_ok())
@@ -140,8 +140,8 @@ impl Cluster {
     fn compare(&mut self) -> Result<(), String> {
         let mut logs: BTreeMap<String, Vec<(usize, Content)>> = BTreeMap::new();
         for (h, host) in self.hosts.iter_mut().enumerate() {
-            let Some(process) = &mut host.process else { return Err(format!("n{} does not run", h + 1)) };
-            for content in process.store.contents().expect("disks that work") {
+            let Some(process) = &mut host.process else { return Err(format!("n{} is not running", h + 1)) };
+            for content in process.store.contents().expect("working disks") {
                 let known = self.topics.iter().any(|topic| topic.id == Some(content.name.topic_id));
                 if known || content.name.topic == OFFSETS_TOPIC {
                     logs.entry(content.name.dir_name()).or_default().push((h, content));
@@ -153,7 +153,7 @@ impl Cluster {
                 let name = format!("{}-{partition}", topic.name);
                 let copies = logs.get(&name).map_or(0, Vec::len);
                 if copies != topic.replicas as usize {
-                    return Err(format!("{name} has {copies} copies"));
+                    return Err(format!("{name} has {copies} replicas"));
                 }
             }
         }
@@ -170,7 +170,7 @@ impl Cluster {
         for seat in 0..self.seats.len() {
             if let Someone::Consumer(consumer) = &mut self.seats[seat].someone {
                 consumer.audit();
-                // Where it sits now it may be called no more: it looks for its leader again.
+                // The consumer may have no wake-up pending, so make it reconnect.
                 self.leave(seat);
                 self.at(self.now, Event::Seek { seat });
             }
@@ -181,7 +181,7 @@ impl Cluster {
                 _ => true,
             })
         };
-        // As long as somebody gets on: logs may be long.
+        // Logs may be long, so keep waiting while any consumer makes progress.
         let mut read = 0;
         while !self.advance_until(PATIENCE_MS, audited) && self.oracle.violation.is_none() {
             let consumers = self.seats.iter().filter_map(|seat| match &seat.someone {
@@ -207,7 +207,7 @@ impl Cluster {
     }
 }
 
-/// How often somebody who waits for in-sync replicas was acknowledged.
+/// Number of acknowledgements, for clients that wait for the ISR.
 fn acked(someone: &Someone) -> Option<u64> {
     match someone {
         Someone::Producer(producer) => producer.wants_all().then_some(producer.acked),

@@ -1,5 +1,5 @@
-//! The witness: what no client sees, and what must be true of all nodes together. One leader an epoch; one batch for an
-//! epoch and an offset, wherever it lies; replicas that are the same once everything is calm.
+//! Cluster-wide invariants that clients cannot observe: one leader per epoch, one batch per epoch and offset on all
+//! replicas, and identical replicas after the faults heal.
 
 use super::observer::{News, Said, news};
 use crate::oracle::Place;
@@ -11,51 +11,47 @@ use kq::record::{BatchHeader, batches, decode};
 use kq::types::{Epoch, Millis, NodeId, Offset, TopicId};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Bytes of a batch that the leader sets: base offset, length, epoch.
+/// Length of the batch prefix that the leader sets: base offset, length and epoch.
 const STAMPED_BYTES: usize = 16;
 
-/// See the module.
 pub struct Witness {
-    /// Topics of which each node keeps what it likes.
+    /// Compacted topics, which each node cleans independently.
     compacted: Vec<String>,
     leaders: BTreeMap<(Place, Epoch), NodeId>,
     written: BTreeMap<(Place, Epoch, Offset), (u64, usize)>,
     epochs: BTreeMap<Place, Epoch>,
-    /// The last epoch of each partition, by node that has written it.
+    /// The last epoch that each node has written, per partition.
     led: BTreeMap<Place, BTreeMap<usize, Epoch>>,
-    /// Who has deleted records as a leader, where nobody has led since, as far as is known.
+    /// The node that last deleted records as leader, if no later leader is known.
     deleters: BTreeMap<Place, usize>,
-    /// Who has begun a copy behind what retention had taken.
+    /// Replicas that started after records that retention had removed.
     late: BTreeSet<(Place, usize)>,
-    /// The identity of the topic of offsets.
+    /// Id of the offsets topic.
     offsets: Option<TopicId>,
     last: Option<Sight>,
-    /// A partition of it that is not whole.
+    /// Description of a leaderless or under-replicated partition in the last observation.
     broken: String,
 }
 
 /// Whether a batch is the first of its leader epoch.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum First {
-    /// It is.
     InEpoch,
-    /// It is not.
     No,
 }
 
-/// What the observer saw last.
+/// Summary of the observer's last Metadata response.
 #[derive(Clone, Copy)]
 pub struct Sight {
-    /// When it asked.
+    /// Time of the request.
     pub asked_at: Millis,
-    /// Brokers.
     pub brokers: usize,
     /// Whether all replicas of all partitions are in sync.
     pub in_sync: bool,
 }
 
 impl Witness {
-    /// One who has seen nothing; `compacted` topics are not compared batch by batch.
+    /// Creates a checker. `compacted` topics are not compared batch by batch.
     pub fn new(mut compacted: Vec<String>) -> Witness {
         compacted.extend([METADATA_TOPIC.to_owned(), OFFSETS_TOPIC.to_owned()]);
         Witness {
@@ -72,19 +68,19 @@ impl Witness {
         }
     }
 
-    /// Somebody was told who leads.
+    /// Checks the leaders in a client's Metadata response.
     pub fn heard(&mut self, response: &MetadataResponse<'_>) -> Result<(), String> {
         news(response, 0).said.iter().try_for_each(|said| self.leads(said))
     }
 
-    /// The observer was told about everything.
+    /// Records and checks the observer's Metadata response.
     pub fn noted(&mut self, news: &News) -> Result<(), String> {
         let broken = news.said.iter().find(|said| !said.is_whole());
         self.broken = broken.map_or_else(String::new, |said| {
             let Said { topic, partition, leader, epoch, replicas, isr, .. } = said;
             format!("{topic}-{partition} of {replicas:?}, led by {leader} in epoch {epoch}, has only {isr:?} in sync")
         });
-        // Whoever was cut off, and has not heard of a new leader, speaks of what was.
+        // A partitioned node that missed a leader change reports stale metadata.
         let is_old = |said: &Said| {
             let place = (said.id, said.partition);
             self.leaders.range((place, said.epoch + 1)..=(place, Epoch::MAX)).next().is_some()
@@ -94,12 +90,11 @@ impl Witness {
         news.said.iter().try_for_each(|said| self.leads(said))
     }
 
-    /// What the observer saw last.
     pub fn last(&self) -> Option<Sight> {
         self.last
     }
 
-    /// A partition that was not whole then, in words.
+    /// Describes a leaderless or under-replicated partition in the last observation.
     pub fn broken(&self) -> &str {
         &self.broken
     }
@@ -121,58 +116,58 @@ impl Witness {
         }
     }
 
-    /// Whether each node keeps what it likes of a topic.
+    /// Whether each node compacts the topic independently.
     pub fn is_compacted(&self, topic: &str) -> bool {
         self.compacted.iter().any(|name| name == topic)
     }
 
-    /// Whether somebody has written to this partition in an epoch that this node knows nothing of. Until it hears of that,
-    /// it tells what it knows: such requests carry no epoch that would tell it, in Apache Kafka neither.
+    /// Whether the partition has moved to an epoch that this node does not know. Until the node learns of it, it
+    /// answers from stale state, as Apache Kafka does for requests without a leader epoch.
     pub fn is_deposed(&self, host: usize, place: Place) -> bool {
         self.leader(place).is_some_and(|leader| usize::try_from(leader) != Ok(host + 1))
             || self.led.get(&place).is_some_and(|epochs| epochs.get(&host) < epochs.values().max())
             || self.deleters.get(&place).is_some_and(|deleter| *deleter != host)
     }
 
-    /// A node has deleted records of a partition: it leads, though nobody was told yet and nothing was written.
+    /// Records that a node deleted records. That proves it is the leader, even if no metadata or write shows it yet.
     pub fn deleted(&mut self, host: usize, place: Place) {
         self.deleters.insert(place, host);
     }
 
-    /// A node begins its copy of a partition where its leader's begins, and that is not at 0.
+    /// Records that a replica starts at the leader's log start offset, which is above 0.
     pub fn begins_late(&mut self, host: usize, place: Place) {
         self.late.insert((place, host));
     }
 
-    /// Whether it has done so. It does not know the batches before, in Apache Kafka neither: one that was written there, and is
-    /// sent again because the answer was lost, is out of order for it.
+    /// Whether the replica started above offset 0. As in Apache Kafka, it then lacks the earlier batches and treats a
+    /// retry of one as out of order.
     pub fn began_late(&self, host: usize, place: Place) -> bool {
         self.late.contains(&(place, host))
     }
 
-    /// Who led a partition last, as far as clients were told.
+    /// The latest leader reported to clients.
     pub fn leader(&self, place: Place) -> Option<NodeId> {
         self.leaders.range((place, Epoch::MIN)..=(place, Epoch::MAX)).next_back().map(|(_, leader)| *leader)
     }
 
-    /// A partition of offsets.
+    /// Returns the id of a partition of the offsets topic.
     pub fn of_offsets(&self, partition: i32) -> Option<Place> {
         self.offsets.map(|topic| (topic, partition))
     }
 
-    /// A batch went into a log of a node.
+    /// Checks a batch that a node appended.
     pub fn wrote(&mut self, host: usize, batch: &Written) -> Result<First, String> {
         let place = (batch.name.topic_id, batch.name.partition);
         if batch.name.topic == OFFSETS_TOPIC {
             self.offsets = Some(batch.name.topic_id);
         }
         let last = self.led.entry(place).or_default().entry(host).or_default();
-        // Another one may be a leader that wakes, and writes for the first time in an epoch that is over.
+        // A different writer may be a resumed stale leader that makes its first write in an old epoch.
         if batch.epoch > *last && self.deleters.get(&place) == Some(&host) {
             self.deleters.remove(&place);
         }
         *last = batch.epoch.max(*last);
-        // A batch without records stands for what retention took before it could be copied.
+        // An empty batch stands in for records that retention removed before they were replicated.
         let is_empty = BatchHeader::peek(&batch.bytes).is_ok_and(|header| header.count == 0);
         if is_empty || self.is_compacted(&batch.name.topic) {
             return Ok(First::No);
@@ -197,7 +192,7 @@ impl Witness {
     }
 }
 
-/// Whether two nodes have the same in a log, as far as both reach back; what differs.
+/// Compares two replicas from the later of their start offsets. The error describes the difference.
 pub fn compare(one: (usize, &Content), other: (usize, &Content)) -> Result<(), String> {
     let ((host, a), (host_b, b)) = (one, other);
     let name = a.name.dir_name();
@@ -223,7 +218,7 @@ pub fn compare(one: (usize, &Content), other: (usize, &Content)) -> Result<(), S
     }
 }
 
-/// The same for logs that each node compacts by itself: they end alike, and have the same last value of each key.
+/// Compares two compacted replicas, which must have the same end offset and the same last value for each key.
 pub fn compare_keys((host, a): (usize, &Content), (host_b, b): (usize, &Content)) -> Result<(), String> {
     let latest = |content: &Content| {
         let mut values = BTreeMap::new();
@@ -240,7 +235,7 @@ pub fn compare_keys((host, a): (usize, &Content), (host_b, b): (usize, &Content)
     if latest(a) == latest(b) {
         return Ok(());
     }
-    Err(format!("{} has other last values on n{} than on n{}", a.name.dir_name(), host + 1, host_b + 1))
+    Err(format!("{} has different last values on n{} and n{}", a.name.dir_name(), host + 1, host_b + 1))
 }
 
 /// The batches of a log that begin at `start` or later.

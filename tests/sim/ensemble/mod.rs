@@ -1,4 +1,4 @@
-//! A ZooKeeper ensemble, as the unit tests of the machine that speaks to it have it, too.
+//! In-memory ZooKeeper model, shared with the unit tests of the ZooKeeper metadata backend.
 
 use kq::event::{ZkCreateMode, ZkError, ZkEvent, ZkOp, ZkRequest, ZkResponse};
 

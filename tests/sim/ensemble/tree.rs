@@ -1,10 +1,9 @@
-//! A ZooKeeper ensemble as one machine: a tree of nodes with versions, sessions with what belongs to them, watches. Every
-//! question is answered at once and in one order; delay, loss and expiry are the world's affair.
+//! A ZooKeeper ensemble as one state machine: versioned znodes, sessions with ephemeral nodes, and watches. Requests
+//! are answered immediately and in one order. The caller simulates delay, loss and expiry.
 
 use super::{ZkCreateMode, ZkError, ZkEvent, ZkOp, ZkRequest, ZkResponse};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// See the module.
 #[derive(Default)]
 pub struct Tree {
     /// All nodes, by path.
@@ -15,29 +14,28 @@ pub struct Tree {
     fired: Vec<(i64, String)>,
 }
 
-/// A node.
+/// A znode.
 #[derive(Clone)]
 pub struct Node {
-    /// What it holds.
     pub data: Vec<u8>,
     version: i32,
     owner: i64,
 }
 
 impl Tree {
-    /// A new session.
+    /// Opens a session.
     pub fn open(&mut self) -> i64 {
         self.last_session += 1;
         self.sessions.insert(self.last_session);
         self.last_session
     }
 
-    /// Whether a session lives.
+    /// Whether a session is open.
     pub fn lives(&self, session: i64) -> bool {
         self.sessions.contains(&session)
     }
 
-    /// A session is over.
+    /// Expires a session and removes its watches and ephemeral nodes.
     pub fn expire(&mut self, session: i64) {
         self.sessions.remove(&session);
         self.watches.values_mut().for_each(|sessions| {
@@ -51,9 +49,9 @@ impl Tree {
         }
     }
 
-    /// Answers a question of a session that lives.
+    /// Handles a request of an open session.
     pub fn ask(&mut self, session: i64, ask: &ZkRequest) -> Option<ZkEvent> {
-        assert!(self.lives(session), "a session that is over is not asked");
+        assert!(self.lives(session), "request on an expired session");
         let (id, result) = match ask {
             ZkRequest::Begin => return None,
             ZkRequest::Read { id, path } => (*id, Ok(self.found(path))),
@@ -72,7 +70,7 @@ impl Tree {
         Some(ZkEvent::Answer { id, result })
     }
 
-    /// Whose watches have fired, on what, since the last call.
+    /// Returns the session and path of each watch that fired since the last call.
     pub fn take_fired(&mut self) -> Vec<(i64, String)> {
         std::mem::take(&mut self.fired)
     }

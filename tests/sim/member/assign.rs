@@ -1,20 +1,19 @@
-//! How a leader assigns: in the eager style anew each time, in the cooperative style so that nothing moves before its
-//! owner has given it up (KIP-429).
+//! The group leader's assignor. Eager assigns from scratch. Cooperative moves a partition only after its owner has
+//! revoked it (KIP-429).
 
 use super::Style;
 use crate::oracle::groups::Part;
 use kq::wire::consumer_protocol::ConsumerProtocolSubscription;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A member, as its leader is told.
+/// A member, as listed in the leader's JoinGroup response.
 pub struct Known {
-    /// Its id.
     pub member_id: String,
-    /// Its subscription, in bytes.
+    /// The encoded subscription.
     pub metadata: Vec<u8>,
 }
 
-/// Partitions by member id, for topics with so many partitions.
+/// Returns the partitions of each member id. `counts` has the partition count of each topic.
 pub fn assign(style: Style, roster: &[Known], counts: &BTreeMap<String, i32>) -> BTreeMap<String, BTreeSet<Part>> {
     let read = |known: &'_ Known| {
         let (_, subscription) = ConsumerProtocolSubscription::from_bytes(&known.metadata).expect("a subscription");
@@ -33,7 +32,7 @@ pub fn assign(style: Style, roster: &[Known], counts: &BTreeMap<String, i32>) ->
         }
         let mut free: BTreeSet<i32> = (0..count).collect();
         if style == Style::Cooperative {
-            // Who claims it with the highest generation owns it (KIP-792); with equal ones, nobody does.
+            // The claim with the highest generation wins (KIP-792). On a tie, the partition has no owner.
             let quota = (count as usize).div_ceil(readers.len());
             let mut owners: BTreeMap<i32, (i32, Option<&String>)> = BTreeMap::new();
             for (id, _, owned, generation) in &members {
@@ -51,7 +50,7 @@ pub fn assign(style: Style, roster: &[Known], counts: &BTreeMap<String, i32>) ->
                 free.remove(&partition);
                 let keeps = readers.iter().any(|(id, ..)| id == owner) && partition < count;
                 let share = shares.get_mut(owner).expect("a member");
-                // What is too much is given to nobody yet: its owner gives it up first.
+                // Partitions above the quota stay unassigned until their owner has revoked them.
                 if keeps && share.iter().filter(|(of, _)| of == topic).count() < quota {
                     share.insert((topic.clone(), partition));
                 }
@@ -63,7 +62,7 @@ pub fn assign(style: Style, roster: &[Known], counts: &BTreeMap<String, i32>) ->
                 Style::Cooperative => readers
                     .iter()
                     .min_by_key(|(id, ..)| shares[id].iter().filter(|(of, _)| of == topic).count())
-                    .expect("a reader"),
+                    .expect("a subscriber"),
             };
             shares.get_mut(id).expect("a member").insert((topic.clone(), partition));
         }

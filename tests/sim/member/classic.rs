@@ -1,4 +1,4 @@
-//! The classic protocol, as clients speak it.
+//! Client side of the classic group protocol.
 
 use super::assign::{Known, assign};
 use super::{Asked, Ids, Member, Protocol, Stage, Style};
@@ -15,14 +15,14 @@ use kq::wire::consumer_protocol::{
 };
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Of a UUID as text.
+/// Length of a UUID as text.
 const UUID_LENGTH: usize = 36;
 
 impl Member {
     pub(super) fn go_on_classic(&mut self, cx: &mut Cx<'_>, style: Style) {
         match self.stage {
             Stage::Out => {
-                // Some commit before they give up what they own.
+                // Some clients commit before they revoke their partitions.
                 if self.epoch >= 0 && cx.chance.one_in(2) {
                     self.commit(cx);
                 }
@@ -45,7 +45,7 @@ impl Member {
         }
     }
 
-    /// The topics that the group reads, as its leader knows it.
+    /// The group's subscribed topics, as known to its leader.
     pub(super) fn roster_topics(&self) -> BTreeSet<String> {
         let mut topics = self.subscription.clone();
         for known in &self.roster {
@@ -104,7 +104,7 @@ impl Member {
         }
         let name = self.who();
         if !self.member_id.is_empty() && self.member_id != response.member_id {
-            cx.oracle.violated(format!("{name}: has got another id, {}", response.member_id));
+            cx.oracle.violated(format!("{name}: received a different member id, {}", response.member_id));
         }
         self.member_id = response.member_id.into_owned();
         self.epoch = response.generation_id;
@@ -125,16 +125,15 @@ impl Member {
         self.sync(cx, BTreeMap::new());
     }
 
-    /// The leader knows how many partitions there are, or looks whether that has changed.
+    /// Handles a Metadata response on the leader: assigns partitions, or rejoins if the partition counts changed.
     pub(super) fn take_metadata(&mut self, cx: &mut Cx<'_>, bytes: &[u8]) {
         let counts = Self::counted(bytes);
         let Protocol::Classic(style) = self.protocol else { return };
         match self.stage {
             Stage::Leading => {
                 let shares = assign(style, &self.roster, &counts);
-                // What others are to give up first, they may never tell: a static member that dies before it hears of it
-                // comes back without a rebalance. The leader sees to it that there is a next round, as if the topics
-                // had changed.
+                // A member may never report a revocation: a static member that dies before it learns of one returns
+                // without a rebalance. The leader therefore forces another round, as if the topics had changed.
                 let given: usize = shares.values().map(BTreeSet::len).sum();
                 let all: i32 = counts.values().sum();
                 self.counts = None;
@@ -166,13 +165,13 @@ impl Member {
             assignments: assignments.collect(),
         };
         cx.send(self.versions.sync, &request);
-        // Until the answer is here it is out: whoever loses it joins again.
+        // The member counts as out until the response arrives, so it rejoins if the response is lost.
         self.stage = Stage::Out;
         let age = cx.oracle.group(&self.group).age();
         self.asked.push_back(Asked::Sync { sent_at: cx.now, age, ids: self.ids.clone() });
     }
 
-    /// The answer to a sync that was sent when there were these topics, and the group had that age.
+    /// Handles a SyncGroup response. `ids` and `age` are the topic ids and the group's age when the request was sent.
     pub(super) fn synced(&mut self, cx: &mut Cx<'_>, sent_at: Millis, age: u64, ids: &Ids, bytes: &[u8]) {
         let response: SyncGroupResponse<'_> = read(bytes, self.versions.sync);
         match ErrorCode::from_code(response.error_code) {
@@ -184,14 +183,14 @@ impl Member {
         }
         let name = self.who();
         let Ok((_, assignment)) = ConsumerProtocolAssignment::from_bytes(&response.assignment) else {
-            return cx.oracle.violated(format!("{name}: an assignment that does not read"));
+            return cx.oracle.violated(format!("{name}: cannot decode the assignment"));
         };
         let of = assignment.assigned_partitions.iter();
         let parts = of.flat_map(|of| of.partitions.iter().map(|p| (of.topic.to_string(), *p)));
         let parts: BTreeSet<Part> = parts.collect();
         let is_sure = |name: &str| ids.contains_key(name) && ids.get(name) == self.ids.get(name);
         if self.is_mixed && parts.iter().any(|(name, _)| !is_sure(name)) {
-            // It cannot know which of two topics of this name is meant: it asks again with its next beat.
+            // The name may refer to the old or the recreated topic. Retry at the next heartbeat.
             self.waits = true;
             return;
         }
@@ -200,13 +199,13 @@ impl Member {
         let owner = self.owner();
         let known = cx.oracle.group(&self.group);
         let result = if self.is_mixed {
-            // What it is to give up is its own until it says so.
+            // The member owns revoked partitions until it reports the revocation.
             let held = parts.iter().chain(self.owned.keys()).cloned().collect();
             known.holds(cx.now, &owner, &held, sent_at + Millis::from(self.session_timeout_ms))
         } else if age == known.age() && !known.may_be_gone() && self.pace == 1 {
             known.told(self.epoch, &owner, &parts)
         } else {
-            // The group may be another one of its name: it was deleted, or, where life is slow, forgotten.
+            // The group may have been recreated after deletion or, in slow runs, expiry.
             Ok(())
         };
         cx.oracle.judge(&name, result);
@@ -218,7 +217,7 @@ impl Member {
         }
         self.owned.retain(|part, _| parts.contains(part));
         if !said.is_subset(&parts) {
-            // Cooperative: what was taken away may be given to others when it has said that it gave it up.
+            // Cooperative: rejoin to report the revocation, so that the partitions can be reassigned.
             self.stage = Stage::Out;
         }
         for part in parts {
@@ -280,8 +279,8 @@ impl Member {
     }
 }
 
-/// Who has an id of a classic group: the coordinator puts a static member's own name in front, and old leaders are not told
-/// it in any other way.
+/// Derives the owner from a classic member id. The coordinator prefixes it with the instance id of a static member,
+/// which old JoinGroup versions report in no other way.
 fn owner_of(member_id: &str) -> Owner {
     match member_id.split_at_checked(member_id.len().wrapping_sub(UUID_LENGTH)) {
         Some((name, _)) if name != "sim-" => name.trim_end_matches('-').to_owned(),

@@ -1,5 +1,5 @@
-//! Commits that come too late: a member sends one with the generation or the epoch that it has left, for a partition that
-//! it has given back since. Nobody may let it in.
+//! Stale commits: a member commits with an old generation or epoch, for a partition that it has since revoked. The
+//! coordinator must reject them.
 
 use super::offsets::text_of;
 use super::{Asked, Member, Protocol};
@@ -12,21 +12,21 @@ use kq::error::ErrorCode;
 use kq::types::Offset;
 use std::collections::BTreeSet;
 
-/// Versions that name topics: of one that is gone since, the id is not known any more.
+/// Last OffsetCommit version with topic names. The id of a deleted topic is no longer known.
 const NAMED_VERSION_MAX: i16 = 9;
 
-/// What a member had before.
+/// A partition that the member owned in an earlier epoch.
 #[derive(Clone, Debug)]
 pub struct Earlier {
     epoch: i32,
     part: Part,
     at: Offset,
-    /// The coordinator has taken in that it does not have it any more.
+    /// The coordinator has acknowledged the revocation.
     is_over: bool,
 }
 
 impl Member {
-    /// It has one of what it owns for the last time, all but `kept`.
+    /// Remembers one owned partition that is not in `kept` and is about to be revoked.
     pub(super) fn remember(&mut self, kept: &BTreeSet<Part>) {
         let lost =
             self.owned.iter().find_map(|(part, at)| Some((part.clone(), (*at)?)).filter(|_| !kept.contains(part)));
@@ -35,17 +35,17 @@ impl Member {
         }
     }
 
-    /// The coordinator has answered to what the member said that it owns.
+    /// Notes that the coordinator has acknowledged the owned partitions in `said`.
     pub(super) fn gave_back(&mut self, said: &BTreeSet<Part>) {
         if let Some(earlier) = &mut self.earlier {
             earlier.is_over |= !said.contains(&earlier.part);
         }
     }
 
-    /// Now and then a commit has been under way for too long.
+    /// Sends a stale commit, if one is possible.
     pub(super) fn commit_late(&mut self, cx: &mut Cx<'_>) {
-        // In a classic group nothing of an earlier generation counts. In a consumer group a member may commit what it has
-        // had without a break.
+        // A classic group rejects any commit from an earlier generation. A consumer group accepts one for a partition
+        // that the member has owned continuously.
         let is_classic = !self.is_mixed && self.protocol != Protocol::Consumer;
         let is_late =
             |of: &Earlier| of.epoch < self.epoch && (is_classic || of.is_over && !self.owned.contains_key(&of.part));
@@ -80,7 +80,7 @@ impl Member {
             response.topics.iter().flat_map(|topic| &topic.partitions).map(|p| ErrorCode::from_code(p.error_code));
         if codes.into_iter().any(|code| code == ErrorCode::None) {
             let now = self.epoch;
-            cx.oracle.violated(format!("{}: in {now} a late commit was let in, of {earlier:?}", self.who()));
+            cx.oracle.violated(format!("{}: a stale commit was accepted in epoch {now}: {earlier:?}", self.who()));
         }
     }
 }

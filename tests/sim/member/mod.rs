@@ -1,5 +1,5 @@
-//! A member of a group: one process that joins, reads as far as it is allowed to, commits, pauses, dies and comes back.
-//! Its protocol is one of three: classic, consumer (KIP-848), or none at all for one who only commits.
+//! Simulated group member: a process that joins, consumes its assignment, commits, pauses, crashes and restarts. It
+//! uses the classic protocol, the consumer protocol (KIP-848), or only commits offsets.
 
 mod assign;
 mod classic;
@@ -22,32 +22,32 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 const COORDINATOR_VERSION: i16 = 4;
 const METADATA_VERSION: i16 = 12;
-/// A member acts once in so many milliseconds, or a little more; in slow worlds, so many times their pace.
+/// Minimum interval between a member's actions, in milliseconds. Slow runs multiply it by their pace.
 const BEAT_MS: Millis = 25;
-/// Once in so many times that a member acts, something happens to it.
+/// One in this many actions injects a fault.
 const MISHAP_ONE_IN: i64 = 60;
 
-/// How a classic member takes a new assignment.
+/// Rebalance protocol of a classic member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Style {
-    /// Gives up everything before each rebalance.
+    /// Revokes all partitions before each rebalance.
     Eager,
-    /// Keeps what it is not told to give up.
+    /// Revokes only the partitions that move.
     Cooperative,
 }
 
-/// What a member speaks.
+/// Group protocol of a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Protocol {
     /// JoinGroup, SyncGroup, Heartbeat.
     Classic(Style),
     /// ConsumerGroupHeartbeat.
     Consumer,
-    /// It only commits.
+    /// Only commits offsets.
     None,
 }
 
-/// Which versions of the protocol's keys a member speaks.
+/// API versions that a member uses.
 #[derive(Clone, Copy, Debug)]
 struct Versions {
     join: i16,
@@ -62,14 +62,14 @@ const OLD: Versions = Versions { join: 3, sync: 1, heartbeat: 1, leave: 1, commi
 const MIDDLE: Versions = Versions { join: 5, sync: 3, heartbeat: 3, leave: 3, commit: 8, fetch: 8 };
 const NEW: Versions = Versions { join: 9, sync: 5, heartbeat: 4, leave: 5, commit: 10, fetch: 10 };
 
-/// Where a member stands.
+/// Membership state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stage {
-    /// It is to join.
+    /// Must join.
     Out,
-    /// The others' subscriptions are here; it wants to know how many partitions there are.
+    /// Is the leader, has the subscriptions and waits for the partition counts.
     Leading,
-    /// It is in.
+    /// Has joined.
     In,
 }
 
@@ -93,41 +93,38 @@ enum Asked {
         age: u64,
         bar: Option<Bar>,
     },
-    /// A commit of before.
+    /// A stale commit.
     Late {
         version: i16,
         earlier: Earlier,
     },
-    /// With what each partition must be at, at least.
+    /// An OffsetFetch, with the minimum expected offset of each partition.
     Offsets {
         version: i16,
         asked: Vec<(Part, Floor)>,
     },
 }
 
-/// Topics by name, each under the id that it has.
+/// Topic ids by name.
 type Ids = BTreeMap<String, TopicId>;
 
-/// See the module.
 pub struct Member {
     id: usize,
-    /// Its group.
     pub group: String,
-    /// What it speaks.
     pub protocol: Protocol,
-    /// Members of both protocols are in the group.
+    /// The group has members of both protocols.
     is_mixed: bool,
     instance: Option<String>,
     versions: Versions,
     session_timeout_ms: i32,
     rebalance_timeout_ms: i32,
-    /// Topics that it reads.
+    /// Subscribed topics.
     pub subscription: BTreeSet<String>,
-    /// How it says so, unless by their names.
+    /// The subscription pattern, unless the member subscribes by name.
     pattern: Option<Pattern>,
-    /// How many times slower it lives.
+    /// Slowdown factor.
     pace: Millis,
-    /// The topics as it saw them last.
+    /// The topic ids that the member saw last.
     ids: Ids,
     member_id: String,
     epoch: i32,
@@ -136,34 +133,34 @@ pub struct Member {
     leads: bool,
     roster: Vec<Known>,
     protocol_name: String,
-    /// How many partitions the topics had when it assigned.
+    /// Partition counts at the time of its last assignment as leader.
     counts: Option<BTreeMap<String, i32>>,
-    /// The same of an assignment that may not have arrived.
+    /// Partition counts of an assignment that is not acknowledged yet.
     assigning: Option<BTreeMap<String, i32>>,
-    /// What it owns, and how far it has come; none where it has not asked yet.
+    /// Owned partitions and their positions. `None` until the committed offset is fetched.
     owned: BTreeMap<Part, Option<Offset>>,
-    /// What it said that it owns when it joined.
+    /// The partitions that it reported as owned in its last JoinGroup.
     told_to_own: BTreeSet<Part>,
-    /// What it had in an earlier generation.
+    /// A partition owned in an earlier generation.
     earlier: Option<Earlier>,
     modern: modern::Modern,
     asked: VecDeque<Asked>,
-    /// Replies that it has not looked at while it paused.
+    /// Responses that arrived while it was paused.
     inbox: VecDeque<Vec<u8>>,
     silent_until: Millis,
     wake_at: Millis,
-    /// It is no more: another process has its name, or it has retired.
+    /// The member has stopped for good: another process took its instance id, or it retired.
     is_fenced: bool,
-    /// It leaves for good.
+    /// The member is leaving for good.
     retires: bool,
-    /// The group has no room for it.
+    /// The group is full, or the instance id is in use.
     is_turned_away: bool,
-    /// It asks again with its next beat, not at once.
+    /// Retry at the next heartbeat instead of immediately.
     waits: bool,
 }
 
 impl Member {
-    /// A member of a group, with a shape that chance decides.
+    /// Creates a member. The random `bits` select its API versions and timeouts.
     pub fn new(id: usize, group: &str, protocol: Protocol, bits: u64) -> Member {
         let versions = match (protocol, bits & 3) {
             (Protocol::Consumer, _) | (_, 0 | 1) => NEW,
@@ -207,13 +204,13 @@ impl Member {
         }
     }
 
-    /// With a name of its own (KIP-345); only new versions lead well after a restart (KIP-814).
+    /// Makes the member static (KIP-345). It uses new versions, which a restarted leader needs (KIP-814).
     pub fn with_instance(mut self, instance: String) -> Member {
         (self.instance, self.versions) = (Some(instance), NEW);
         self
     }
 
-    /// In a world that is so many times slower.
+    /// Slows the member down by a factor of `pace`.
     pub fn slow(mut self, pace: Millis) -> Member {
         self.pace = pace;
         self.session_timeout_ms *= pace as i32;
@@ -221,43 +218,43 @@ impl Member {
         self
     }
 
-    /// Reads the topics that match.
+    /// Subscribes by pattern.
     pub fn matches(mut self, pattern: Pattern, topics: impl Iterator<Item = String>) -> Member {
         self.subscription = topics.filter(|name| pattern.matches(name)).collect();
         self.pattern = Some(pattern);
         self
     }
 
-    /// In a group of both protocols.
+    /// Marks the group as having members of both protocols.
     pub fn mixed(self) -> Member {
         Member { is_mixed: true, ..self }
     }
 
-    /// Reads these topics.
+    /// Subscribes to these topics.
     pub fn reads(mut self, topics: impl IntoIterator<Item = String>) -> Member {
         self.subscription = topics.into_iter().collect();
         self
     }
 
-    /// What it owns once it has settled: in a group, knowing where to begin. `None` before.
+    /// Returns the epoch and owned partitions, once the member has joined and knows all its positions.
     pub fn settled(&self) -> Option<(i32, Vec<&Part>)> {
         let knows = self.owned.values().all(Option::is_some);
         let owes = self.protocol == Protocol::Consumer && self.modern.owes();
         (self.stage == Stage::In && knows && !owes).then(|| (self.epoch, self.owned.keys().collect()))
     }
 
-    /// Whether it will never be a member again, or the group has no room for it.
+    /// Whether the member is fenced, retired or rejected by the group.
     pub fn is_out_for_good(&self) -> bool {
         self.is_fenced || self.is_turned_away || self.retires
     }
 
-    /// Leaves its group for good, if that has members of both protocols and it speaks the new one; whether it does.
+    /// Retires the member if it uses the consumer protocol in a mixed group. Returns whether it retires.
     pub fn retire(&mut self) -> bool {
         self.retires = self.is_mixed && self.protocol == Protocol::Consumer;
         self.retires
     }
 
-    /// A topic is to come: who reads by pattern may read it.
+    /// Adds a future topic to the expected subscription, if it matches the pattern.
     pub fn expect(&mut self, topic: &str) {
         if self.pattern.is_some_and(|pattern| pattern.matches(topic)) {
             self.subscription.insert(topic.to_owned());
@@ -269,7 +266,7 @@ impl Member {
         self.is_mixed
     }
 
-    /// Who it is, for messages.
+    /// Name for use in messages.
     pub fn who(&self) -> String {
         let instance = self.instance.as_deref().unwrap_or("-");
         format!("member {} of {} ({:?}, {instance}, {})", self.id, self.group, self.protocol, self.member_id)
@@ -279,7 +276,7 @@ impl Member {
         self.instance.clone().unwrap_or_else(|| self.member_id.clone())
     }
 
-    /// What it owned is not its own any more.
+    /// Drops all owned partitions.
     fn lose_all(&mut self, cx: &mut Cx<'_>) {
         self.owned.clear();
         self.earlier = None;
@@ -287,7 +284,7 @@ impl Member {
         cx.oracle.group(&self.group).gone(&owner);
     }
 
-    /// The process ends; its next one knows nothing but its own name.
+    /// Crashes the process. Only the instance id survives.
     fn die(&mut self, cx: &mut Cx<'_>) {
         self.lose_all(cx);
         self.begin_anew();
@@ -313,7 +310,7 @@ impl Member {
         match cx.chance.below(6) {
             0 => self.silent_until = cx.now + for_ms,
             1 | 2 => {
-                cx.oracle.tell(|| format!("{} {} dies for {for_ms} ms", cx.now, self.who()));
+                cx.oracle.tell(|| format!("{} {} crashes for {for_ms} ms", cx.now, self.who()));
                 self.die(cx);
                 self.silent_until = cx.now + for_ms;
                 cx.hang_up = Some(for_ms);
@@ -335,7 +332,7 @@ impl Member {
         }
     }
 
-    /// One topic more or less.
+    /// Adds or removes one topic, or picks a new pattern.
     fn change_subscription(&mut self, cx: &mut Cx<'_>) {
         let index = cx.chance.below(cx.topics.len() as i64) as usize;
         let name = cx.topics[index].name.clone();
@@ -354,7 +351,7 @@ impl Member {
         }
     }
 
-    /// A topic that has gone, even if there is another one of its name, is not the one that it has read.
+    /// Drops the state of deleted topics, even if they were recreated under the same name.
     fn see_topics(&mut self, cx: &Cx<'_>) {
         let now: Ids = cx.topics.iter().filter_map(|topic| Some((topic.name.clone(), topic.id?))).collect();
         if now == self.ids {
@@ -362,7 +359,7 @@ impl Member {
         }
         let is_gone = |name: &String| self.ids.get(name).is_some_and(|id| now.get(name) != Some(id));
         if self.is_mixed || self.protocol == Protocol::Consumer {
-            // The coordinator knows topics by their ids.
+            // The coordinator tracks topics by id.
             let before = self.owned.len();
             self.owned.retain(|(name, _), _| !is_gone(name));
             self.told_to_own.retain(|(name, _)| !is_gone(name));
@@ -404,14 +401,14 @@ impl Member {
         self.asked.push_back(Asked::Metadata);
     }
 
-    /// How many partitions each topic has; topics that are not there have none.
+    /// Partition count of each existing topic.
     fn counted(bytes: &[u8]) -> BTreeMap<String, i32> {
         let response: MetadataResponse<'_> = read(bytes, METADATA_VERSION);
         let topics = response.topics.into_iter().filter(|topic| topic.error_code == 0);
         topics.map(|topic| (topic.name.unwrap_or_default().into_owned(), topic.partitions.len() as i32)).collect()
     }
 
-    /// Looks at its replies, in the order in which they came.
+    /// Handles the queued responses in order.
     fn take_all(&mut self, cx: &mut Cx<'_>) {
         while let Some(bytes) = self.inbox.pop_front() {
             self.take(cx, &bytes);
@@ -438,7 +435,7 @@ impl Member {
         }
     }
 
-    /// What to do about a code that is no success.
+    /// Handles an error code.
     fn refused(&mut self, cx: &mut Cx<'_>, what: &str, code: ErrorCode) {
         cx.oracle.tell(|| format!("{} {}: {what} gets {code}", cx.now, self.who()));
         match code {
@@ -447,7 +444,7 @@ impl Member {
                 (self.stage, self.epoch) = (Stage::Out, -1);
                 self.member_id.clear();
             }
-            // The group was deleted after it was expelled.
+            // The group was deleted after the member was removed.
             ErrorCode::GroupIdNotFound if what == "OffsetCommit" => {
                 self.lose_all(cx);
                 (self.stage, self.epoch) = (Stage::Out, -1);
@@ -513,14 +510,14 @@ impl Client for Member {
         if self.is_fenced {
             return;
         }
-        // What came while it was silent comes first, even if it has not woken since.
+        // Responses queued during a pause come first, even if the member has not woken up since.
         self.inbox.push_back(bytes.to_vec());
         if cx.now < self.silent_until {
             return;
         }
         self.see_topics(cx);
         self.take_all(cx);
-        // What is next in the same breath is done at once; a beat comes with the next waking.
+        // Send follow-up requests immediately. Heartbeats wait for the next wake-up.
         if self.asked.is_empty() && !self.is_fenced && cx.now >= self.silent_until && !self.rests() {
             self.go_on(cx);
         }
@@ -547,7 +544,7 @@ impl Client for Member {
 }
 
 impl Member {
-    /// Whether nothing is urgent.
+    /// Whether the next request can wait for the next wake-up.
     fn rests(&self) -> bool {
         self.waits || self.knows_coordinator && self.stage == Stage::In && self.owned.values().all(Option::is_some)
     }

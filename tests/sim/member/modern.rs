@@ -1,4 +1,4 @@
-//! The consumer protocol (KIP-848): one request, and a member that says what it owns.
+//! Client side of the consumer group protocol (KIP-848).
 
 use super::classic::by_topic;
 use super::{Asked, Member, Stage};
@@ -12,27 +12,27 @@ use kq::error::ErrorCode;
 use kq::types::Millis;
 use std::collections::BTreeSet;
 
-/// `group.consumer.session.timeout.ms` of a run; in slow worlds, so many times their pace.
+/// `group.consumer.session.timeout.ms` of a run. Slow runs multiply it by their pace.
 pub const CONSUMER_SESSION_TIMEOUT_MS: Millis = 250;
 
-/// A pattern of topics.
+/// A subscription pattern.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Pattern {
-    /// All that this world's members read.
+    /// All topics.
     All,
-    /// The first and the third.
+    /// The first and the third topic.
     Even,
-    /// The second.
+    /// The second topic.
     Second,
 }
 
 impl Pattern {
-    /// One of them.
+    /// Returns a random pattern.
     pub fn any(chance: &mut Chance) -> Pattern {
         [Pattern::All, Pattern::Even, Pattern::Second][chance.below(3) as usize]
     }
 
-    /// As the coordinator is told it.
+    /// The regular expression sent to the coordinator.
     fn text(self) -> &'static str {
         match self {
             Pattern::All => "topic-.*",
@@ -41,7 +41,6 @@ impl Pattern {
         }
     }
 
-    /// Whether it names a topic.
     pub fn matches(self, name: &str) -> bool {
         match self {
             Pattern::All => name.starts_with("topic-"),
@@ -51,45 +50,45 @@ impl Pattern {
     }
 }
 
-/// What only a member of this protocol keeps.
+/// Member state specific to the consumer protocol.
 #[derive(Default)]
 pub struct Modern {
-    /// The coordinator does not know yet what it owns now.
+    /// The owned partitions have not been reported yet.
     unsaid: bool,
-    /// The next heartbeat says everything.
+    /// The next heartbeat includes all fields.
     whole: bool,
-    /// Since when the coordinator may have told it something that it has not heard.
+    /// Send time of the oldest heartbeat whose response was not received.
     unheard_since: Option<Millis>,
-    /// It is to give something up by then.
+    /// Deadline of the pending revocation.
     revoke_by: Option<Millis>,
 }
 
-/// A heartbeat under way.
+/// A heartbeat in flight.
 pub struct Sent {
     at: Millis,
-    /// It said what the member owns.
+    /// It reported the owned partitions.
     owned: bool,
-    /// The member leaves with it.
+    /// It is a leave request.
     leaves: bool,
 }
 
 impl Modern {
-    /// The next heartbeat says everything.
+    /// Makes the next heartbeat include all fields.
     pub fn tell_all(&mut self) {
         self.whole = true;
     }
 
-    /// The next heartbeat says what the member owns.
+    /// Makes the next heartbeat report the owned partitions.
     pub fn say(&mut self) {
         self.unsaid = true;
     }
 
-    /// A reply may be lost.
+    /// A response may have been lost, so the next heartbeat includes all fields.
     pub fn disconnected(&mut self) {
         self.whole = true;
     }
 
-    /// Whether it has something to say.
+    /// Whether there is unreported state.
     pub fn owes(&self) -> bool {
         self.unsaid || self.whole
     }
@@ -177,7 +176,7 @@ impl Member {
                 (self.stage, self.epoch) = (Stage::Out, 0);
                 return;
             }
-            // Another process lives under this name.
+            // Another process uses this instance id.
             ErrorCode::UnreleasedInstanceId => {
                 self.begin_anew();
                 self.is_turned_away = true;
@@ -192,7 +191,7 @@ impl Member {
         if sent.owned {
             self.modern.revoke_by = None;
         }
-        // With 0 nobody goes on: it means joining.
+        // Epoch 0 means joining, so a response must have at least 1.
         let least = if self.stage == Stage::In { self.epoch } else { 1 };
         if response.member_epoch < least {
             let (before, now) = (self.epoch, response.member_epoch);
@@ -208,7 +207,7 @@ impl Member {
             for of in &assignment.topic_partitions {
                 match cx.topics.iter().find(|topic| topic.id == Some(of.topic_id)) {
                     Some(topic) => parts.extend(of.partitions.iter().map(|p| (topic.name.clone(), *p))),
-                    // Its name is not known yet: ask again.
+                    // The topic name is not known yet. Request the assignment again.
                     None => self.modern.whole = true,
                 }
             }
@@ -217,7 +216,7 @@ impl Member {
             if held.iter().any(|part| !parts.contains(part)) {
                 self.modern.revoke_by.get_or_insert(unheard_since + Millis::from(self.rebalance_timeout_ms));
             }
-            // Whatever it is told it says back, even if it knew before: a topic may be gone.
+            // Acknowledge every assignment, even an unchanged one, because a topic may have been deleted.
             self.modern.unsaid = true;
             self.remember(&parts);
             self.owned.retain(|part, _| parts.contains(part));
@@ -226,7 +225,7 @@ impl Member {
             }
             held.extend(parts);
         }
-        // What it is to give up is its own until it says so.
+        // The member owns revoked partitions until it reports the revocation.
         let until = sent.at + CONSUMER_SESSION_TIMEOUT_MS * self.pace;
         let until = self.modern.revoke_by.map_or(until, |by| by.min(until));
         let owner = self.owner();

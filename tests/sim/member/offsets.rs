@@ -1,4 +1,4 @@
-//! Offsets: what a member asks for before it reads, and what it commits.
+//! A member's OffsetFetch and OffsetCommit requests.
 
 use super::classic::by_topic;
 use super::{Asked, Member, Protocol, Stage};
@@ -15,13 +15,13 @@ use kq::error::ErrorCode;
 use kq::types::{Offset, TopicId};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The text that goes with an offset.
+/// The metadata string committed with an offset.
 pub fn text_of(offset: Offset) -> String {
     format!("so far: {offset}")
 }
 
 impl Member {
-    /// One who only commits: it takes what it wants, and nobody else commits for its group.
+    /// Runs a commit-only member. It assigns partitions to itself and is the only client of its group.
     pub(super) fn go_on_alone(&mut self, cx: &mut Cx<'_>) {
         if self.owned.is_empty() {
             let topics = cx.topics.iter().filter(|topic| topic.id.is_some() && self.subscription.contains(&topic.name));
@@ -77,7 +77,7 @@ impl Member {
         let name = self.who();
         match code {
             ErrorCode::None => {}
-            // It has been told of its epoch, or is about to.
+            // The member has received its new epoch, or is about to.
             ErrorCode::StaleMemberEpoch | ErrorCode::UnknownMemberId if self.protocol == Protocol::Consumer => {
                 self.waits = self.pace > 1;
                 return;
@@ -86,12 +86,12 @@ impl Member {
         }
         for (part, floor) in asked {
             if !cx.oracle.group(&self.group).is_current(&part, floor) {
-                // Its topic may be gone, or its offset: it asks again.
+                // The topic or the offset may have been deleted. Fetch again.
                 self.waits = self.pace > 1;
                 continue;
             }
             let Some(at) = told.get(&part) else {
-                return cx.oracle.violated(format!("{name}: nothing is said about {part:?}"));
+                return cx.oracle.violated(format!("{name}: the response omits {part:?}"));
             };
             match at {
                 Ok(at) => {
@@ -158,7 +158,8 @@ impl Member {
         self.asked.push_back(Asked::Commit { version, offsets, age, bar });
     }
 
-    /// The answer to a commit that was sent when the group had that age, and that was not to be let in, perhaps.
+    /// Handles an OffsetCommit response. `age` is the group's age at send time, and `bar` a reason why the commit must
+    /// fail.
     pub(super) fn committed(
         &mut self,
         cx: &mut Cx<'_>,
@@ -184,7 +185,7 @@ impl Member {
                     cx.oracle.judge(&name, result);
                 }
                 ErrorCode::StaleMemberEpoch | ErrorCode::UnknownMemberId if self.protocol == Protocol::Consumer => {}
-                // It is gone; one of its name may have fewer partitions.
+                // The topic was deleted, and may have been recreated with fewer partitions.
                 ErrorCode::UnknownTopicId | ErrorCode::UnknownTopicOrPartition
                     if cx.oracle.group(&self.group).was_in_doubt(&part.0) =>
                 {
@@ -198,16 +199,16 @@ impl Member {
     }
 }
 
-/// An offset, none where there is none; or what is wrong with it.
+/// A committed offset, `None` if there is none, or a description of an invalid entry.
 type Told = Result<Option<Offset>, String>;
 
-/// What an answer to OffsetFetch says of the first group: its code, and its partitions.
+/// Decodes the error code and the partitions of the first group in an OffsetFetch response.
 pub fn told(cx: &Cx<'_>, version: i16, bytes: &[u8]) -> (ErrorCode, BTreeMap<Part, Told>) {
     let response: OffsetFetchResponse<'_> = read(bytes, version);
     let one = |offset: Offset, text: Option<&str>, code: i16| match (code, offset) {
         (0, -1) => Ok(None),
         (0, offset) if text == Some(&text_of(offset)) => Ok(Some(offset)),
-        (0, offset) => Err(format!("{offset} comes with the text {text:?}")),
+        (0, offset) => Err(format!("offset {offset} has the wrong metadata {text:?}")),
         (code, _) => Err(format!("code {code}")),
     };
     let mut told = BTreeMap::new();

@@ -1,46 +1,44 @@
-//! What is known of each group: who was given what in which generation, and which offsets were committed.
+//! Expected state of each group: assignments by generation, and committed offsets.
 
 use super::offsets::Offsets;
 use kq::types::Millis;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Deref, DerefMut};
 
-/// A partition, by its topic's name.
+/// Topic name and partition index.
 pub type Part = (String, i32);
 
-/// Who owns: a static member's own name, else a member's id.
+/// The instance id of a static member, otherwise the member id.
 pub type Owner = String;
 
-/// What a leader has given to each.
+/// A leader's assignment, by owner.
 pub type Shares = BTreeMap<Owner, BTreeSet<Part>>;
 
-/// What a member of the consumer protocol holds, as it knows it.
+/// The partitions that a consumer protocol member believes it owns.
 #[derive(Default)]
 struct Holding {
     parts: BTreeSet<Part>,
-    /// Until then the coordinator must take it for alive.
+    /// The coordinator must consider the member alive until this time.
     valid_until: Millis,
 }
 
-/// Why a commit may not be let in: it was sent when this was so already.
+/// Reason why a commit must be rejected, determined when it was sent.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Bar {
-    /// A member was told its part in this generation, and the commit comes from an earlier one.
+    /// A member has received its assignment for this generation, and the commit is from an earlier one.
     Generation(i32),
-    /// The partition is another's.
+    /// Another member owns the partition.
     Owner(Part, Owner),
 }
 
-/// One group.
 #[derive(Default)]
 pub struct Group {
-    /// What leaders have sent for each generation. There are several where a crash made a generation begin twice.
+    /// Assignments sent by leaders, per generation. There are several if a crash made a generation start twice.
     sent: BTreeMap<i32, Vec<Shares>>,
-    /// Who was told to own what, by generation.
+    /// The owner of each partition, per generation, as received by members.
     told: BTreeMap<i32, BTreeMap<Part, Owner>>,
-    /// Under the consumer protocol: what each member holds.
+    /// Owned partitions of each consumer protocol member.
     held: BTreeMap<Owner, Holding>,
-    /// What was committed.
     offsets: Offsets,
 }
 
@@ -58,21 +56,21 @@ impl DerefMut for Group {
 }
 
 impl Group {
-    /// A leader sends its assignment.
+    /// Records the assignment that a leader sends.
     pub fn assigning(&mut self, generation: i32, shares: Shares) {
         self.sent.entry(generation).or_default().push(shares);
     }
 
-    /// A member was told its part in a generation of the classic protocol.
+    /// Checks the assignment that a classic member received.
     ///
     /// # Errors
-    /// Somebody else was told the same in this generation, or its leader never said so.
+    /// Another member received one of the partitions in this generation, or the leader never sent this assignment.
     pub fn told(&mut self, generation: i32, owner: &str, parts: &BTreeSet<Part>) -> Result<(), String> {
         let none = BTreeSet::new();
         let sent = self.sent.get(&generation);
         let is_sent = |shares: &Shares| shares.get(owner).unwrap_or(&none) == parts;
         if !sent.is_some_and(|sent| sent.iter().any(is_sent)) {
-            return Err(format!("{owner} was told {parts:?} in generation {generation}; its leader sent {sent:?}"));
+            return Err(format!("{owner} received {parts:?} in generation {generation}, but its leader sent {sent:?}"));
         }
         let told = self.told.entry(generation).or_default();
         for part in parts {
@@ -84,11 +82,11 @@ impl Group {
         Ok(())
     }
 
-    /// A member of the consumer protocol was told that it owns `parts`; the coordinator must take it for alive until
+    /// Checks that a consumer protocol member may own `parts`. The coordinator must consider it alive until
     /// `valid_until`.
     ///
     /// # Errors
-    /// Somebody else, who must be taken for alive as well, has not given one of them back.
+    /// Another live member has not revoked one of the partitions.
     pub fn holds(
         &mut self,
         now: Millis,
@@ -103,32 +101,32 @@ impl Group {
         let others = self.held.iter().filter(|(other, held)| *other != owner && held.valid_until > now);
         for (other, held) in others {
             if let Some(part) = held.parts.intersection(parts).next() {
-                return Err(format!("{part:?} belongs to {owner}, and {other} has not given it back"));
+                return Err(format!("{part:?} is assigned to {owner}, but {other} has not revoked it"));
             }
         }
         Ok(())
     }
 
-    /// A member says that it owns nothing but `parts`.
+    /// Records that a member reports owning only `parts`.
     pub fn gives_back(&mut self, owner: &str, parts: &BTreeSet<Part>) {
         if let Some(held) = self.held.get_mut(owner) {
             held.parts.retain(|part| parts.contains(part));
         }
     }
 
-    /// The coordinator has heard from a member: it must take it for alive until then, unless that is earlier known.
+    /// Records a successful heartbeat: the coordinator must consider the member alive until `valid_until`.
     pub fn heard(&mut self, owner: &str, valid_until: Millis) {
         if let Some(held) = self.held.get_mut(owner) {
             held.valid_until = valid_until;
         }
     }
 
-    /// A member is gone, or was told that it is none.
+    /// Records that a member left or was removed.
     pub fn gone(&mut self, owner: &str) {
         self.held.remove(owner);
     }
 
-    /// A topic goes: whoever holds a partition of it holds nothing, and another topic of its name may come.
+    /// Records a topic deletion. Its partitions lose their owners, and the name may be reused.
     pub fn topic_goes(&mut self, topic: &str) {
         for held in self.held.values_mut() {
             held.parts.retain(|(name, _)| name != topic);
@@ -136,12 +134,12 @@ impl Group {
         self.offsets.topic_goes(topic);
     }
 
-    /// The group may have been deleted: the next one of its name counts its generations anew.
+    /// Records that the group may have been deleted. A recreated group restarts its generations.
     pub fn begins_anew(&mut self) {
         self.told.clear();
     }
 
-    /// Why a commit of `owner` that is sent now may not be let in.
+    /// Returns the reason, if any, why a commit that `owner` sends now must be rejected.
     pub fn bars(&self, now: Millis, owner: &str, generation: Option<i32>, parts: &[Part]) -> Option<Bar> {
         let last = self.told.last_key_value().map(|(last, _)| *last);
         if let (Some(last), Some(generation)) = (last, generation)
@@ -156,19 +154,19 @@ impl Group {
         self.held.iter().find_map(is_others)
     }
 
-    /// A commit was let in, although that was so when it was sent.
+    /// Checks a commit that was accepted although `bar` applied when it was sent.
     ///
     /// # Errors
-    /// It is still so.
+    /// `bar` still applies.
     pub fn let_in(&self, now: Millis, bar: &Bar) -> Result<(), String> {
         match bar {
             Bar::Generation(last) if self.told.contains_key(last) => {
-                Err(format!("a commit of an earlier generation than {last} was let in"))
+                Err(format!("a commit from a generation before {last} was accepted"))
             }
             Bar::Owner(part, other)
                 if self.held.get(other).is_some_and(|held| held.parts.contains(part) && held.valid_until > now) =>
             {
-                Err(format!("a commit of {part:?} was let in, which {other} owns"))
+                Err(format!("a commit for {part:?} was accepted, but {other} owns it"))
             }
             _ => Ok(()),
         }

@@ -1,25 +1,25 @@
-//! Which offsets of a group were committed, and when one may be gone: its topic or its group was deleted, an
-//! administrator took it away, or nobody used it for too long.
+//! Tracks a group's committed offsets and when they may disappear: through deletion of the topic, the group or the
+//! offset, or through expiry.
 
 use super::groups::Part;
 use kq::types::{Millis, Offset};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// `offsets.retention.minutes` of a run, in milliseconds: one.
+/// `offsets.retention.minutes` of a run, in milliseconds.
 pub const RETENTION_MS: Millis = 60_000;
 
 /// The offsets of one partition.
 #[derive(Default)]
 struct Committed {
-    /// The highest that was acknowledged or read.
+    /// The highest offset that was acknowledged or read.
     floor: Option<Offset>,
-    /// Every offset that was ever sent, and when that was first.
+    /// Every offset that was sent, with the time it was first sent.
     sent: BTreeMap<Offset, Millis>,
 }
 
-/// What may be gone, and nobody knows yet whether it is.
+/// A deletion with an unknown outcome.
 struct Doubt {
-    /// Offsets of this topic, or all.
+    /// The affected topic, or `None` for all.
     topic: Option<String>,
     floors: BTreeMap<Part, Offset>,
 }
@@ -30,14 +30,13 @@ impl Doubt {
     }
 }
 
-/// What somebody who asks now may rely on.
+/// Lower bound for the result of an OffsetFetch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Floor {
     at_least: Option<Offset>,
     age: u64,
 }
 
-/// See the module.
 #[derive(Default)]
 pub struct Offsets {
     known: BTreeMap<Part, Committed>,
@@ -45,22 +44,23 @@ pub struct Offsets {
     age: u64,
     /// Topics that were deleted at least once.
     deleted: BTreeSet<String>,
-    /// Topics whose offsets do not expire, since members read them.
+    /// Topics whose offsets do not expire, because members subscribe to them.
     pub in_use: BTreeSet<String>,
 }
 
 impl Offsets {
-    /// Grows whenever offsets, or the group, may be gone: what was asked or sent before proves nothing afterwards.
+    /// Incremented whenever offsets or the group may have been deleted. Responses to earlier requests then prove
+    /// nothing.
     pub fn age(&self) -> u64 {
         self.age
     }
 
-    /// An offset is on its way.
+    /// Records that a commit was sent.
     pub fn committing(&mut self, now: Millis, part: &Part, offset: Offset) {
         self.known.entry(part.clone()).or_default().sent.entry(offset).or_insert(now);
     }
 
-    /// Whether what was asked of a partition at `floor` still proves something.
+    /// Whether `floor` is still valid for the partition.
     pub fn is_current(&self, part: &Part, floor: Floor) -> bool {
         floor.age == self.age && !self.is_in_doubt(part)
     }
@@ -70,13 +70,13 @@ impl Offsets {
         self.deleted.contains(topic)
     }
 
-    /// A topic is to be deleted.
+    /// Records that a topic deletion was requested.
     pub fn topic_goes(&mut self, topic: &str) {
         self.deleted.insert(topic.to_owned());
         self.doubt(Some(topic));
     }
 
-    /// An offset was acknowledged that was sent at `age`.
+    /// Records the acknowledgement of a commit that was sent at `age`.
     pub fn committed(&mut self, part: &Part, offset: Offset, age: u64) {
         if age == self.age && !self.is_in_doubt(part) {
             let known = self.known.entry(part.clone()).or_default();
@@ -84,26 +84,26 @@ impl Offsets {
         }
     }
 
-    /// What a reader who asks now must be told at least.
+    /// The minimum offset that an OffsetFetch sent now must return.
     pub fn floor(&self, part: &Part) -> Floor {
         let known = self.known.get(part).filter(|_| !self.is_in_doubt(part));
         Floor { at_least: known.and_then(|known| known.floor), age: self.age }
     }
 
-    /// Everything that was acknowledged or read.
+    /// The lower bounds of all known partitions.
     pub fn floors(&self) -> BTreeMap<Part, Floor> {
         self.known.keys().map(|part| (part.clone(), self.floor(part))).collect()
     }
 
-    /// A reader who asked when `floor` was the least is told `offset` now; none where nothing is committed.
+    /// Checks a fetched offset against the `floor` taken when the request was sent. `None` means no committed offset.
     ///
     /// # Errors
-    /// That is less, or nobody ever sent it.
+    /// The offset is below the floor, or was never sent.
     pub fn read(&mut self, now: Millis, part: &Part, floor: Floor, offset: Option<Offset>) -> Result<(), String> {
         let is_current = self.is_current(part, floor);
         let known = self.known.entry(part.clone()).or_default();
         if let Some(offset) = offset.filter(|offset| !known.sent.contains_key(offset)) {
-            return Err(format!("nobody has committed {offset} of {part:?}"));
+            return Err(format!("offset {offset} of {part:?} was never committed"));
         }
         if !is_current {
             return Ok(());
@@ -113,7 +113,7 @@ impl Offsets {
             if offset.is_some() || self.in_use.contains(&part.0) || now < sent_at + RETENTION_MS {
                 return Err(format!("{part:?} was committed at {:?}, now it is at {offset:?}", floor.at_least));
             }
-            // It has expired; what was committed meanwhile counts.
+            // The offset expired. Commits made in the meantime still count.
             if known.floor == floor.at_least {
                 known.floor = None;
             }
@@ -122,7 +122,7 @@ impl Offsets {
         Ok(())
     }
 
-    /// Offsets of a topic, or all, may be gone from here on.
+    /// Records that the offsets of a topic, or all offsets, may be deleted from now on.
     pub fn doubt(&mut self, topic: Option<&str>) {
         self.age += 1;
         let mut doubt = Doubt { topic: topic.map(str::to_owned), floors: BTreeMap::new() };
@@ -132,13 +132,13 @@ impl Offsets {
         self.doubts.push(doubt);
     }
 
-    /// They are gone.
+    /// Records that the deletion was, or may have been, applied.
     pub fn forgotten(&mut self, topic: Option<&str>) {
         self.age += 1;
         self.doubts.retain(|doubt| doubt.topic.as_deref() != topic);
     }
 
-    /// They are not.
+    /// Records that the deletion was rejected.
     pub fn kept(&mut self, topic: Option<&str>) {
         self.age += 1;
         let Some(at) = self.doubts.iter().position(|doubt| doubt.topic.as_deref() == topic) else { return };
@@ -150,7 +150,7 @@ impl Offsets {
         }
     }
 
-    /// Whether the group as a whole may be gone.
+    /// Whether the whole group may have been deleted.
     pub fn may_be_gone(&self) -> bool {
         self.doubts.iter().any(|doubt| doubt.topic.is_none())
     }

@@ -1,10 +1,10 @@
-//! A world of members: twenty of them, in groups of each protocol, topics that grow and go, groups that are deleted. In
-//! the end everything is calm, and every partition has its one owner; what the coordinator knows is the same after one
-//! more start, and it keeps no more than that.
+//! Group simulation: twenty members in groups of each protocol, while topics gain partitions and topics and groups are
+//! deleted. At the end, all groups must be stable with one owner per partition, the coordinator's state must survive a
+//! restart, and it must hold nothing beyond that state.
 //!
-//! Some worlds are slow: there life is long enough for offsets to expire, and for patterns of topics to be looked at again:
-//! a topic comes when everything is calm. In others all members of one protocol go at last, and the node dies before the
-//! rest has shared out anew.
+//! Slow runs last long enough for offsets to expire and for patterns to be refreshed, and add a topic once the groups
+//! are stable. In some runs all members of one protocol leave at the end, and the node crashes before the others have
+//! rebalanced.
 
 use super::lives::Ending;
 use super::{PATIENCE_MS, SETTINGS, Someone, World};
@@ -21,22 +21,22 @@ use kq::log::memory::MemoryDisk;
 use kq::types::Millis;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Members in a world.
+/// Number of members in a run.
 const MEMBERS: usize = 20;
-/// A group is calm after this, at the latest, once nothing happens to its members any more: sessions of the dead have
-/// ended, and rebalances that they held up.
+/// Time limit for a group to stabilize after the faults end. It covers the sessions of dead members and the rebalances
+/// they delay.
 const CALM_WITHIN_MS: Millis = 6_000;
-/// Until everything that was sent has been answered.
+/// Time for all requests in flight to be answered.
 const ECHO_MS: Millis = 20;
-/// The dead are forgotten after this: sessions and rebalance timeouts are shorter.
+/// Time after which dead members are removed. It exceeds all session and rebalance timeouts.
 const OBLIVION_MS: Millis = 460;
-/// How many times slower members live in slow worlds.
+/// Slowdown factor of slow runs.
 const SLOW: Millis = 100;
-/// A topic that matches a pattern is noticed after this, at the latest: the pause between two looks, and a beat.
+/// Time limit for detecting a new topic that matches a pattern: the refresh interval plus a heartbeat.
 const NOTICED_WITHIN_MS: Millis = 20_000;
 /// `offsets.retention.check.interval.ms`
 const EXPIRY_INTERVAL_MS: Millis = 7_000;
-/// Group names, what their members speak, and whether some speak the other protocol.
+/// Name and protocol of each group, and whether it also has members of the other protocol.
 const GROUPS: [(&str, Protocol, bool); 5] = [
     ("eager", Protocol::Classic(Style::Eager), false),
     ("cooperative", Protocol::Classic(Style::Cooperative), false),
@@ -70,7 +70,7 @@ fn settings(chance: &mut Chance, pace: Millis) -> String {
 }
 
 impl World {
-    /// The world of a seed.
+    /// Creates the group simulation for a seed.
     pub(super) fn of_groups(seed: u64) -> World {
         let mut chance = Chance::new(seed);
         let shape = Chance::new(chance.bits());
@@ -85,7 +85,7 @@ impl World {
         let mut clients = vec![(Someone::Admin(Admin::of_groups(names.clone())), None)];
         let all = |topics: &[Topic]| topics.iter().map(|topic| topic.name.clone()).collect::<Vec<_>>();
         for id in 0..MEMBERS {
-            // One is alone, the others anywhere else.
+            // The first member is the commit-only one. The others join random groups.
             let (name, protocol, mixed) = match id {
                 0 => GROUPS[2],
                 _ => loop {
@@ -101,7 +101,7 @@ impl World {
             };
             let mut member = Member::new(id, name, protocol, chance.bits());
             if protocol != Protocol::None && chance.one_in(4) {
-                // Now and then two processes believe that they are the same.
+                // Sometimes two processes share an instance id.
                 let of = if chance.one_in(4) { id / 2 * 2 } else { id };
                 member = member.with_instance(format!("{name}-i{of}"));
             }
@@ -126,11 +126,11 @@ impl World {
         world
     }
 
-    /// Everything becomes calm, and stays so over one more start.
+    /// Checks that all groups stabilize and stay unchanged across a restart.
     pub(super) fn finish_groups(&mut self) {
         self.busy = false;
         if !self.start() {
-            return self.oracle.violated("the node does not start on disks that work".to_owned());
+            return self.oracle.violated("the node does not start on healthy disks".to_owned());
         }
         self.settle();
         self.calm_down();
@@ -149,7 +149,7 @@ impl World {
         self.silent = true;
         let mut before = None;
         if self.advance(self.now + ECHO_MS) {
-            // What expires while it is asked for may be in one answer and not in the next.
+            // Offsets that expire during an audit make it inconsistent, so repeat it until nothing changes.
             let mut kept = None;
             while self.oracle.violation.is_none() && kept != Some(self.node.coordinator_stats()) {
                 kept = Some(self.node.coordinator_stats());
@@ -158,7 +158,7 @@ impl World {
         }
         let parked = self.node.parked();
         if parked > 0 && self.oracle.violation.is_none() {
-            self.oracle.violated(format!("{parked} requests wait, and nobody waits for them"));
+            self.oracle.violated(format!("{parked} requests are still waiting, but no client waits for them"));
         }
         if self.oracle.violation.is_none() {
             self.check_kept();
@@ -166,17 +166,17 @@ impl World {
         let ending = [Ending::Clean, Ending::Kill, Ending::PowerCut][self.chance.below(3) as usize];
         let kept = self.node.coordinator_stats();
         self.end(ending);
-        // What expired while it stopped is not there after the start.
+        // Offsets that expired during shutdown are absent after the restart.
         let is_same = self.node.coordinator_stats() == kept;
         if !self.start() {
-            return self.oracle.violated("the node does not start again".to_owned());
+            return self.oracle.violated("the node does not restart".to_owned());
         }
         let after = self.audit();
         if is_same && before != after && self.oracle.violation.is_none() {
             let (before, after) = (before.unwrap_or_default(), after.unwrap_or_default());
             let differs = before.iter().find(|(question, answer)| after.get(*question) != Some(answer));
             let differs = differs.map(|(question, answer)| (question, answer, after.get(question)));
-            return self.oracle.violated(format!("the coordinator knew, and after a start it knows: {differs:?}"));
+            return self.oracle.violated(format!("the coordinator's state changed across a restart: {differs:?}"));
         }
         (self.silent, self.rests) = (false, false);
         for client in 0..self.clients.len() {
@@ -191,7 +191,7 @@ impl World {
         }
     }
 
-    /// There is one more topic, and nothing else happens: who reads by pattern has it soon.
+    /// Creates one more topic. Pattern subscribers must pick it up without any other trigger.
     fn topic_comes(&mut self) {
         let name = format!("topic-{}", self.topics.len());
         for (someone, _) in &mut self.clients {
@@ -204,8 +204,8 @@ impl World {
         self.calm_down();
     }
 
-    /// The members of the new protocol leave a group of both, and the node dies, perhaps before the others, who have a
-    /// classic group now, have shared out what those had.
+    /// Removes the consumer protocol members from the mixed group and crashes the node, possibly before the downgraded
+    /// group has reassigned their partitions.
     fn one_protocol_goes(&mut self) {
         let mut goes = false;
         for (someone, _) in &mut self.clients {
@@ -220,12 +220,13 @@ impl World {
         let ending = if self.chance.one_in(2) { Ending::Kill } else { Ending::PowerCut };
         self.end(ending);
         if !self.start() {
-            return self.oracle.violated("the node does not start once more".to_owned());
+            return self.oracle.violated("the node does not restart after the group downgrade".to_owned());
         }
         self.calm_down();
     }
 
-    /// Members live on and commit nothing, for so long that what they read would expire if they did not read it.
+    /// Keeps members alive without commits for longer than the retention time. Only their subscriptions keep the
+    /// offsets.
     fn rest(&mut self) -> bool {
         self.rests = true;
         for (someone, _) in &self.clients {
@@ -237,33 +238,33 @@ impl World {
         self.advance(self.now + RETENTION_MS + 3 * EXPIRY_INTERVAL_MS)
     }
 
-    /// Nobody says anything any more, for so long that nothing is left.
+    /// Pauses all members until all groups and offsets have expired.
     fn fall_silent(&mut self) {
         self.silent = true;
         let forgotten = 2 * OBLIVION_MS * self.pace + RETENTION_MS + 6 * EXPIRY_INTERVAL_MS;
         if self.advance(self.now + forgotten) {
             let kept = self.node.coordinator_stats();
             if kept != CoordinatorStats::default() {
-                self.oracle.violated(format!("nobody is left, and this is: {kept:?}"));
+                self.oracle.violated(format!("all members are gone, but the coordinator still holds {kept:?}"));
             }
         }
     }
 
-    /// The coordinator keeps what it tells of, and nothing else.
+    /// Checks that the coordinator holds exactly the state that it reports.
     fn check_kept(&mut self) {
         let kept = self.node.coordinator_stats();
         let Some((Someone::Auditor(auditor), _)) = self.clients.last() else { return };
         let counted = auditor.counted();
         let told =
             CoordinatorStats { groups: counted.groups, members: counted.members, offsets: counted.offsets, alarms: 0 };
-        // A member's deadlines, and those that were set before them; a group's own.
+        // Allow for each member's current and superseded timers, and for each group's own.
         let alarms_max = 4 * kept.members + 2 * kept.groups;
         if (CoordinatorStats { alarms: 0, ..kept }) != told || kept.alarms > alarms_max {
-            self.oracle.violated(format!("the coordinator tells of {told:?}, and keeps {kept:?}"));
+            self.oracle.violated(format!("the coordinator reports {told:?}, but holds {kept:?}"));
         }
     }
 
-    /// Waits until every group is calm.
+    /// Waits until every group is stable.
     fn calm_down(&mut self) {
         let within = if self.pace > 1 { CALM_WITHIN_MS * self.pace + NOTICED_WITHIN_MS } else { CALM_WITHIN_MS };
         let limit = self.now + within;
@@ -271,7 +272,7 @@ impl World {
         while let Some(why) = &restless {
             if self.now >= limit {
                 let why = why.clone();
-                return self.oracle.violated(format!("not calm after {within} ms: {why}"));
+                return self.oracle.violated(format!("groups are not stable after {within} ms: {why}"));
             }
             if !self.advance(self.now + 20 * self.pace) {
                 return;
@@ -280,8 +281,8 @@ impl World {
         }
     }
 
-    /// Why a group is not calm, if one is not: every partition that somebody wants has exactly one owner, and all who
-    /// are in a classic group are in the same generation.
+    /// Returns why a group is not stable, if any. Stable means that every subscribed partition has exactly one owner
+    /// and all members of a classic group have the same generation.
     fn restless(&self) -> Option<String> {
         let mut owners: BTreeMap<(&str, &Part), &Member> = BTreeMap::new();
         let mut wanted: BTreeSet<(&str, &str)> = BTreeSet::new();
@@ -291,12 +292,12 @@ impl World {
             if member.protocol == Protocol::None || member.is_out_for_good() {
                 continue;
             }
-            let Some((epoch, owned)) = member.settled() else { return Some(format!("{} is not in", member.who())) };
+            let Some((epoch, owned)) = member.settled() else { return Some(format!("{} has not finished joining", member.who())) };
             wanted.extend(member.subscription.iter().map(|topic| (member.group.as_str(), topic.as_str())));
             if !member.is_mixed() && matches!(member.protocol, Protocol::Classic(_)) {
                 let known = *generations.entry(&member.group).or_insert(epoch);
                 if known != epoch {
-                    return Some(format!("{} is in {epoch}, another one in {known}", member.who()));
+                    return Some(format!("{} is in generation {epoch}, but another member is in {known}", member.who()));
                 }
             }
             for part in owned {
@@ -317,7 +318,7 @@ impl World {
         None
     }
 
-    /// What the coordinator says of all groups.
+    /// Reads the coordinator's state of all groups.
     fn audit(&mut self) -> Option<BTreeMap<String, String>> {
         let limit = self.now + PATIENCE_MS;
         let auditor = self.clients.len() - 1;
@@ -335,7 +336,7 @@ impl World {
                 break;
             }
         }
-        self.oracle.violated("the auditor is not answered".to_owned());
+        self.oracle.violated("the auditor received no response".to_owned());
         None
     }
 }
@@ -351,7 +352,7 @@ fn topic(index: usize, partitions: i64) -> Topic {
     }
 }
 
-/// One group of who is alone, and two to four others: the fewer, the larger.
+/// Picks the commit-only group and two to four others. Fewer groups means larger ones.
 fn crowd(chance: &mut Chance) -> Vec<(&'static str, Protocol, bool)> {
     let mut groups = GROUPS.to_vec();
     for _ in 0..chance.below(3) {

@@ -1,5 +1,5 @@
-//! The lives of the node: each begins with a start and ends with a crash or a clean stop; the last one is for reading
-//! everything that is left.
+//! Restart cycle of the single-node simulation. Each incarnation ends with a crash or a clean shutdown, and the last
+//! one reads back all remaining data.
 
 use super::{CHECKPOINT_MS, Event, PATIENCE_MS, Someone, Summary, Telling, World, new_node, parse_settings};
 use crate::oracle::Promise;
@@ -9,7 +9,7 @@ use kq::log::DiskErrorKind;
 use kq::log::memory::MemoryDisk;
 use kq::types::{Millis, Uuid};
 
-/// How a life ends.
+/// How the node stops.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Ending {
     Kill,
@@ -17,18 +17,18 @@ pub(super) enum Ending {
     Clean,
 }
 
-/// Lives through one seed.
+/// Runs the producer and consumer simulation for one seed.
 ///
 /// # Errors
-/// What was violated.
+/// The first violated invariant.
 pub fn run(seed: u64, telling: Telling) -> Result<Summary, String> {
     World::new(seed).lives(telling, World::finish)
 }
 
-/// Lives through one seed of members and their groups.
+/// Runs the group simulation for one seed.
 ///
 /// # Errors
-/// What was violated.
+/// The first violated invariant.
 pub fn run_groups(seed: u64, telling: Telling) -> Result<Summary, String> {
     World::of_groups(seed).lives(telling, World::finish_groups)
 }
@@ -66,7 +66,7 @@ impl World {
         }
     }
 
-    /// One life of the node, from its start to its end.
+    /// Runs one incarnation of the node.
     fn live(&mut self, last: bool) {
         self.busy = true;
         let disk = self.disks[self.chance.below(self.disks.len() as i64) as usize].clone();
@@ -91,7 +91,7 @@ impl World {
             _ => Ending::PowerCut,
         };
         if self.start() && self.advance(until) && last {
-            // Let everybody finish, then see what is left after one more crash.
+            // Let all clients finish, then check what survives one more crash.
             self.settle();
         }
         if self.is_frozen() && ending == Ending::Clean {
@@ -102,11 +102,11 @@ impl World {
         }
     }
 
-    /// The last life: nobody writes, everything is read.
+    /// Runs the last incarnation, which reads everything and writes nothing.
     fn finish(&mut self) {
         self.busy = false;
         if !self.start() {
-            return self.oracle.violated("the node does not start on disks that work".to_owned());
+            return self.oracle.violated("the node does not start on healthy disks".to_owned());
         }
         self.settle();
         for (someone, _) in &mut self.clients {
@@ -137,7 +137,7 @@ impl World {
         }
     }
 
-    /// Starts the node and waits until it serves; false when it crashed before.
+    /// Starts the node and waits until it is ready. Returns false if it crashed first.
     pub(super) fn start(&mut self) -> bool {
         let mut shape = self.shape.clone();
         let settings = parse_settings(&self.settings);
@@ -181,7 +181,7 @@ impl World {
                 if self.is_hurt_or_frozen() {
                     return false;
                 }
-                self.oracle.violated("the node does not get ready".to_owned());
+                self.oracle.violated("the node does not become ready".to_owned());
                 return false;
             }
         }
@@ -191,7 +191,7 @@ impl World {
         true
     }
 
-    /// Lets time pass; false when the disk stood still before `until`.
+    /// Advances time. Returns false if a disk froze or a violation occurred before `until`.
     pub(super) fn advance(&mut self, until: Millis) -> bool {
         while self.pass(until) {
             if self.oracle.violation.is_some() {
@@ -205,7 +205,7 @@ impl World {
         works
     }
 
-    /// Waits until producers and administrator have finished.
+    /// Waits until the producers and the admin client have finished.
     pub(super) fn settle(&mut self) {
         self.busy = false;
         let limit = self.now + PATIENCE_MS;
@@ -222,20 +222,20 @@ impl World {
                 self.clients.iter_mut().find_map(|(someone, _)| (!someone.client().is_idle()).then_some(someone));
             if let Some(someone) = waiting {
                 let name = someone.client().name();
-                self.oracle.violated(format!("{name} waits for ever"));
+                self.oracle.violated(format!("{name} never finishes"));
             }
         }
     }
 
-    /// The node dies.
+    /// Stops or crashes the node.
     pub(super) fn end(&mut self, ending: Ending) {
         let mut hurt = self.store.as_ref().is_some_and(Storage::has_offline_dir);
         if ending == Ending::Clean {
             hurt |= self.stop();
         }
         self.summary.crashes += 1;
-        self.oracle.tell(|| format!("{} the node ends: {ending:?}, disks frozen: {}", self.now, self.is_frozen()));
-        // After a failed sync the page cache promises nothing any more.
+        self.oracle.tell(|| format!("{} the node stops: {ending:?}, disks frozen: {}", self.now, self.is_frozen()));
+        // After a failed sync, data in the page cache may be lost.
         let lossy = ending == Ending::PowerCut || hurt;
         self.events.clear();
         self.store = None;
@@ -263,7 +263,8 @@ impl World {
         self.now += self.chance.below(1000);
     }
 
-    /// A clean stop: what is asked for is answered, then the logs are closed. True when the disk did not take part.
+    /// Shuts down cleanly: answers pending requests, then closes the logs. Returns true if a disk failure prevented
+    /// that.
     fn stop(&mut self) -> bool {
         self.step(Input::Stop);
         let limit = self.now + PATIENCE_MS;
@@ -274,13 +275,13 @@ impl World {
         if !self.stopped {
             self.oracle.violated("the node does not stop".to_owned());
         }
-        // A disk that fails now leaves no mark of a clean stop behind.
+        // A disk that fails now gets no clean shutdown marker.
         let closed = self.store.take().map(|store| store.close(self.now, self.node.logs_loaded()));
         self.oracle.tell(|| format!("{} closed: {closed:?}", self.now));
         !matches!(closed, Some(Ok(())))
     }
 
-    /// Whether something is out of service that only a start brings back.
+    /// Whether something is offline until the next restart.
     pub(super) fn is_excused(&self) -> bool {
         self.metadata_hurt || self.log_closed || self.unmounted
     }

@@ -1,4 +1,4 @@
-//! Elections that no failure of a leader brings about by itself: forced ones, and the way back to preferred leaders.
+//! Elections that are not caused by a leader failure: unclean elections and preferred leader elections.
 
 use super::*;
 use kq::api::elect_leaders::*;

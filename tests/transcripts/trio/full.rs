@@ -1,8 +1,8 @@
-//! Full disks in a cluster: whoever has no room gets out of the others' way, and comes back by itself.
+//! Full disks in a cluster: a broker without space gives up leadership, leaves the ISR, and rejoins automatically.
 
 use super::*;
 
-/// A cluster whose topic `t` has three replicas and one record; and its leader.
+/// Returns a cluster whose topic `t` has three replicas and one record, and the topic's leader.
 fn written() -> (World, NodeId) {
     let mut world = cluster();
     assert_eq!(world.create(1, "t", 1, 3), ErrorCode::None);

@@ -1,5 +1,5 @@
-//! Three nodes become a cluster, and stay one: the whole way from the first start to the death of a leader, without
-//! chance. The simulator has the rest.
+//! Deterministic tests of a three-node cluster, from the first start to leader failover. The simulator covers random
+//! faults.
 
 mod disk;
 mod elections;
@@ -21,7 +21,7 @@ use world::World;
 
 const IDS: [NodeId; 3] = [1, 2, 3];
 
-/// Three nodes that serve.
+/// Starts three nodes and waits until they are ready.
 fn cluster() -> World {
     let mut world = World::new(&IDS);
     let up = world.run(10_000, |world| IDS.iter().all(|id| world.is_ready(*id)));
@@ -45,7 +45,7 @@ impl World {
         ErrorCode::from_code(code)
     }
 
-    /// Leader, leader epoch and in-sync replicas of a topic's first partition, as a node tells them.
+    /// Leader, leader epoch and ISR of a topic's first partition, as one node reports them.
     fn partition(&mut self, at: NodeId, topic: &str) -> (NodeId, Epoch, Vec<NodeId>) {
         let conn = self.connect(at);
         let topics = vec![MetadataRequestTopic { name: Some(topic.to_owned().into()), ..Default::default() }];
@@ -57,7 +57,7 @@ impl World {
         })
     }
 
-    /// Waits until a node tells of a leader and so many in-sync replicas.
+    /// Waits until a node reports a leader and an ISR of size `isr`.
     fn led(&mut self, at: NodeId, topic: &str, isr: usize) -> (NodeId, Epoch) {
         for _ in 0..600 {
             let (leader, epoch, members) = self.partition(at, topic);
@@ -73,7 +73,7 @@ impl World {
         self.produce_as((-1, -1), at, topic, value)
     }
 
-    /// As a producer with an id, or -1, and its next sequence number.
+    /// Produces with a producer id (or -1) and a sequence number.
     fn produce_as(
         &mut self,
         (id, sequence): (ProducerId, i32),
@@ -138,10 +138,10 @@ impl World {
             }
             self.run(100, |_| false);
         }
-        panic!("nobody coordinates {group}: {:#?}", self.notes);
+        panic!("{group} has no coordinator: {:#?}", self.notes);
     }
 
-    /// Commits an offset, where the coordinator is by now.
+    /// Commits an offset at the current coordinator, with retries.
     fn commit(&mut self, at: NodeId, group: &str, topic: &str, offset: Offset) {
         for _ in 0..300 {
             let coordinator = self.coordinator(at, group);
@@ -157,7 +157,7 @@ impl World {
         self.commit_to(coordinator, group, topic, &[(0, offset)])
     }
 
-    /// Commits an offset for each of so many partitions.
+    /// Commits an offset for each of the first `partitions` partitions.
     fn commit_all_at(&mut self, coordinator: NodeId, group: &str, topic: &str, partitions: i32) -> ErrorCode {
         let offsets: Vec<(Partition, Offset)> = (0..partitions).map(|partition| (partition, 7)).collect();
         self.commit_to(coordinator, group, topic, &offsets)
@@ -229,27 +229,27 @@ impl World {
 fn one_node_is_a_cluster_of_its_own() {
     let mut world = World::new(&[1]);
     assert!(world.run(1_000, |world| world.is_ready(1)), "{:#?}", world.notes);
-    assert_eq!(world.now, 1_000, "it starts without waiting for a time");
+    assert_eq!(world.now, 1_000, "startup must not wait for a timer");
     assert_eq!(world.create(1, "t", 1, 1), ErrorCode::None);
     assert_eq!(world.produce(1, "t", "a"), Ok(0));
     world.commit(1, "g", "t", 1);
     assert_eq!(
         world.produce(1, "__consumer_offsets", "x"),
         Err(ErrorCode::InvalidTopicException),
-        "it is not for clients"
+        "clients cannot produce to an internal topic"
     );
     world.run(60_000, |_| false);
-    assert_eq!(world.partition(1, "t"), (1, 0, vec![1]), "it is not fenced for its silence");
+    assert_eq!(world.partition(1, "t"), (1, 0, vec![1]), "an idle node is not fenced");
     world.stop(1);
     world.start(1);
     assert!(world.run(1_000, |world| world.is_ready(1)));
-    assert_eq!(world.partition(1, "t"), (1, 0, vec![1]), "a clean stop keeps the leader epoch");
+    assert_eq!(world.partition(1, "t"), (1, 0, vec![1]), "a clean shutdown keeps the leader epoch");
     assert_eq!(world.consume(1, "t"), ["a"]);
     assert_eq!(world.committed(1, "g", "t"), 1);
     world.kill(1);
     world.start(1);
     assert!(world.run(1_000, |world| world.is_ready(1)));
-    assert_eq!(world.partition(1, "t"), (1, 1, vec![1]), "any other one does not");
+    assert_eq!(world.partition(1, "t"), (1, 1, vec![1]), "an unclean shutdown bumps the leader epoch");
     assert_eq!(world.produce(1, "t", "b"), Ok(1));
     assert_eq!(world.consume(1, "t"), ["a", "b"]);
 }
@@ -259,8 +259,8 @@ fn three_nodes_elect_and_register_and_serve() {
     let mut world = cluster();
     let controller = world.controller(1);
     assert!(IDS.contains(&controller));
-    let other = IDS.into_iter().find(|id| *id != controller).expect("another one");
-    assert_eq!(world.create(other, "t", 3, 3), ErrorCode::None, "any broker takes it");
+    let other = IDS.into_iter().find(|id| *id != controller).expect("another node");
+    assert_eq!(world.create(other, "t", 3, 3), ErrorCode::None, "any broker accepts CreateTopics");
     assert_eq!(world.create(controller, "t", 3, 3), ErrorCode::TopicAlreadyExists);
     for id in IDS {
         world.led(id, "t", 3);
@@ -285,7 +285,7 @@ fn what_is_acknowledged_survives_the_leader() {
     assert!(world.now - died_at < 15_000, "it took {} ms", world.now - died_at);
     assert_eq!(world.produce(next, "t", "d"), Ok(3));
     assert_eq!(world.consume(next, "t"), ["a", "b", "c", "d"]);
-    // It comes back, catches up, and is in sync again.
+    // The old leader restarts, catches up and rejoins the ISR.
     world.start(leader);
     assert!(world.run(20_000, |world| world.is_ready(leader)), "{:#?}", world.notes);
     world.led(left[0], "t", 3);
@@ -301,14 +301,14 @@ fn commits_of_which_nothing_comes_do_not_pile_up() {
     world.commit(1, "g", "t", 1);
     let coordinator = world.coordinator(1, "g");
     world.led(1, "__consumer_offsets", 3);
-    // Too few replicas are left, and too few voters to say that it shall do without them.
+    // Too few replicas are left to commit, and too few voters to shrink the ISR.
     IDS.into_iter().filter(|id| *id != coordinator).for_each(|id| world.kill(id));
     let at_once = (0..100).find(|_| {
         let began_at = world.now;
         assert_eq!(world.commit_all_at(coordinator, "g", "t", PARTITIONS), ErrorCode::CoordinatorNotAvailable);
         world.now == began_at
     });
-    assert!(at_once.is_some_and(|commits| commits > 1), "refused at once: {at_once:?}");
+    assert!(at_once.is_some_and(|commits| commits > 1), "first immediate rejection: {at_once:?}");
 }
 
 #[test]
@@ -319,9 +319,9 @@ fn the_death_of_the_controller_is_noticed_as_soon() {
     world.led(1, "t", 3);
     world.kill(controller);
     let died_at = world.now;
-    let left = IDS.into_iter().find(|id| *id != controller).expect("another one");
+    let left = IDS.into_iter().find(|id| *id != controller).expect("another node");
     world.led(left, "t", 2);
-    // An election takes up to two times controller.quorum.fetch.timeout.ms; a silent broker would have 9 s more.
+    // An election takes up to twice controller.quorum.fetch.timeout.ms. Waiting for the broker session would add 9 s.
     assert!(world.now - died_at < 5_000, "it took {} ms", world.now - died_at);
 }
 
@@ -354,7 +354,7 @@ fn rule_30_a_group_moves_with_its_coordinator() {
     world.led(1, "__consumer_offsets", 3);
     world.commit(1, "g", "t", 6);
     world.kill(coordinator);
-    let left = IDS.into_iter().find(|id| *id != coordinator).expect("another one");
+    let left = IDS.into_iter().find(|id| *id != coordinator).expect("another node");
     world.run(12_000, |_| false);
     assert_ne!(world.coordinator(left, "g"), coordinator);
     assert_eq!(world.committed(left, "g", "t"), 6);
@@ -373,7 +373,7 @@ fn rule_31_a_commit_is_told_when_others_have_it() {
     let others: Vec<NodeId> = IDS.into_iter().filter(|id| *id != coordinator).collect();
     others.iter().for_each(|id| world.kill(*id));
     let refused = world.commit_at(coordinator, "g", "t", 6);
-    assert_ne!(refused, ErrorCode::None, "nobody else has it on disk");
+    assert_ne!(refused, ErrorCode::None, "no follower has the commit on disk");
     others.iter().for_each(|id| world.start(*id));
     assert!(world.run(30_000, |world| IDS.iter().all(|id| world.is_ready(*id))), "{:#?}", world.notes);
     let told = world.committed(others[0], "g", "t");
@@ -392,7 +392,7 @@ fn the_whole_cluster_comes_back() {
     IDS.into_iter().for_each(|id| world.start(id));
     assert!(world.run(30_000, |world| IDS.iter().all(|id| world.is_ready(*id))), "{:#?}", world.notes);
     let (leader, later) = world.led(1, "t", 3);
-    assert!(later > epoch, "never again in the old epoch");
+    assert!(later > epoch, "the old leader epoch must not be reused");
     assert_eq!(world.produce(leader, "t", "b"), Ok(1));
     assert_eq!(world.consume(leader, "t"), ["a", "b"]);
     for id in IDS {
@@ -402,8 +402,8 @@ fn the_whole_cluster_comes_back() {
 
 #[test]
 fn a_stop_does_not_wait_for_replicas_that_are_gone() {
-    // A host whose packets are lost: its leader has records that no follower takes, and no controller hears that it
-    // stops. It waited for the produce requests' own deadlines, thirty seconds and more.
+    // Models a host whose packets are dropped: no follower fetches its records, and no controller sees its shutdown.
+    // The shutdown must not wait for the produce timeouts, which can be 30 s or more.
     let mut world = cluster();
     assert_eq!(world.create(1, "t", 1, 3), ErrorCode::None);
     let (leader, _) = world.led(1, "t", 3);
@@ -422,7 +422,7 @@ fn a_stop_does_not_wait_for_replicas_that_are_gone() {
     let code = world.reply(conn, ProduceRequest::KEY, true, |body| {
         ProduceResponse::read(body, 9).expect("a response").responses[0].partition_responses[0].error_code
     });
-    assert_eq!(ErrorCode::from_code(code), ErrorCode::RequestTimedOut, "the client asks again elsewhere");
+    assert_eq!(ErrorCode::from_code(code), ErrorCode::RequestTimedOut, "the client must get a retriable error");
 }
 
 #[test]

@@ -1,12 +1,12 @@
-//! Idempotent producers with several batches on their way while leaders change: none overtakes another, and none is told of a gap
-//! that it is about to fill.
+//! Idempotent producers with several batches in flight during leader changes. Batches must not be reordered, and a
+//! sequence gap that is about to be filled must not be reported.
 
 use super::*;
 
 #[test]
 fn a_first_batch_that_came_too_early_is_not_overtaken() {
-    // A producer with several batches on their way to who is about to lead: the first is refused, and the next ones must
-    // not be taken for its first. Found by KQ_CLUSTER_SEED=3164.
+    // A producer sends several batches to the future leader. The first is rejected, and a later one must not be
+    // accepted as the producer's first batch.
     let mut world = cluster();
     assert_eq!(world.create(1, "t", 1, 3), ErrorCode::None);
     let (leader, _) = world.led(1, "t", 3);
@@ -24,7 +24,7 @@ fn a_first_batch_that_came_too_early_is_not_overtaken() {
 
 #[test]
 fn nor_is_one_that_came_before_the_topic() {
-    // Its leader hears of a topic a moment after others do. Found by KQ_CLUSTER_SEED=2229.
+    // The leader learns of a new topic slightly later than other nodes.
     let mut world = World::new(&[1]);
     assert!(world.run(1_000, |world| world.is_ready(1)), "{:#?}", world.notes);
     let id = world.producer_id(1);
@@ -37,8 +37,8 @@ fn nor_is_one_that_came_before_the_topic() {
 
 #[test]
 fn nor_is_one_that_went_to_the_leader_before() {
-    // Its client has heard of another leader meanwhile, and sent the next one there. Found by Apache Kafka's Java client,
-    // which gave up records after two minutes (tests/hosts, seed 3042).
+    // The client has meanwhile learned of a new leader and sent the next batch there. If that batch is accepted, Apache
+    // Kafka's Java client drops the first one after two minutes.
     let mut world = cluster();
     assert_eq!(world.create(1, "t", 1, 3), ErrorCode::None);
     let (leader, _) = world.led(1, "t", 3);
@@ -47,11 +47,11 @@ fn nor_is_one_that_went_to_the_leader_before() {
     assert_eq!(world.produce_as((id, 1), leader, "t", "b"), Err(ErrorCode::OutOfOrderSequenceNumber));
     assert_eq!(world.produce_as((id, 0), leader, "t", "a"), Ok(0));
     assert_eq!(world.produce_as((id, 1), leader, "t", "b"), Ok(1));
-    // Whom the cluster has not given a number may begin with any.
+    // A producer id that this cluster did not allocate may start at any sequence number.
     assert_eq!(world.produce_as((1 << 40, 7), leader, "t", "c"), Ok(2));
-    // The next leader knows as much.
+    // The next leader applies the same rule.
     world.kill(leader);
-    let left = IDS.into_iter().find(|id| *id != leader).expect("another one");
+    let left = IDS.into_iter().find(|id| *id != leader).expect("another node");
     let (next, _) = world.led(left, "t", 2);
     let late = world.producer_id(next);
     world.run(1_000, |_| false);
@@ -61,16 +61,15 @@ fn nor_is_one_that_went_to_the_leader_before() {
 
 #[test]
 fn a_leader_that_may_have_forgotten_a_producer_waits_for_its_first_batch() {
-    // The number is older than the log, and so might be batches that are gone from it. Found by Apache Kafka's Java client
-    // (tests/hosts, seed 2902).
+    // The producer id is older than the log, so its earlier batches may have been removed from it.
     let mut world = cluster();
     let (id, silent) = (world.producer_id(1), world.producer_id(1));
     assert_eq!(world.create(1, "t", 1, 3), ErrorCode::None);
     let (leader, _) = world.led(1, "t", 3);
-    // Who goes on with a topic that was made anew begins where it was.
-    assert_eq!(world.produce_as((silent, 5), leader, "t", "a"), Ok(0), "nobody led before");
+    // A producer that continues on a recreated topic keeps its sequence number.
+    assert_eq!(world.produce_as((silent, 5), leader, "t", "a"), Ok(0), "there was no earlier leader");
     world.kill(leader);
-    let left = IDS.into_iter().find(|id| *id != leader).expect("another one");
+    let left = IDS.into_iter().find(|id| *id != leader).expect("another node");
     let (next, _) = world.led(left, "t", 2);
     assert_eq!(world.produce_as((id, 1), next, "t", "c"), Err(ErrorCode::NotEnoughReplicas));
     assert_eq!(world.produce_as((id, 0), next, "t", "b"), Ok(1));
@@ -83,8 +82,7 @@ fn a_leader_that_may_have_forgotten_a_producer_waits_for_its_first_batch() {
 
 #[test]
 fn a_batch_behind_a_refused_one_is_to_come_again() {
-    // "b" is in the log, and its answer was lost. Told of a gap, librdkafka would send it again in a new epoch. Found by
-    // librdkafka (tests/hosts, seed 7013).
+    // "b" is in the log, but its response was lost. On a sequence gap error, librdkafka would resend it in a new epoch.
     let mut world = cluster();
     assert_eq!(world.create(1, "t", 1, 3), ErrorCode::None);
     let (leader, _) = world.led(1, "t", 3);

@@ -1,4 +1,4 @@
-//! Rules of replication as clients meet them, by their codes; `src/replica/tests` has the machines.
+//! Replication rules as clients see them, through error codes. `src/replica/tests` tests the state machines.
 
 use super::*;
 use kq::api::delete_records::*;
@@ -7,7 +7,7 @@ use kq::api::offset_for_leader_epoch::*;
 use kq::event::Tombstones;
 
 impl World {
-    /// The latest offset, asked in a leader epoch; -1 believes nothing.
+    /// The latest offset, requested with a current leader epoch. -1 skips the epoch check.
     fn latest(&mut self, at: NodeId, topic: &str, epoch: Epoch) -> Result<Offset, ErrorCode> {
         self.offset(at, topic, epoch, -1)
     }
@@ -27,7 +27,7 @@ impl World {
         })
     }
 
-    /// What Fetch and OffsetForLeaderEpoch say to who believes in a leader epoch.
+    /// Error codes of Fetch and OffsetForLeaderEpoch for a given current leader epoch.
     fn codes(&mut self, at: NodeId, topic: &str, epoch: Epoch) -> [ErrorCode; 2] {
         let conn = self.connect(at);
         let partition =
@@ -47,7 +47,7 @@ impl World {
         [fetched, ended].map(ErrorCode::from_code)
     }
 
-    /// What a consumer is told that asks for this offset, and believes nothing of leader epochs.
+    /// Error code of a Fetch at this offset without a leader epoch.
     fn asked_for(&mut self, at: NodeId, topic: &str, fetch_offset: Offset) -> ErrorCode {
         let conn = self.connect(at);
         let partition = FetchPartition { fetch_offset, partition_max_bytes: 1 << 20, ..Default::default() };
@@ -65,7 +65,7 @@ impl World {
         assert_eq!(self.create(1, "t", 1, 2), ErrorCode::None);
         let (leader, _) = self.led(1, "t", 2);
         let (_, _, members) = self.partition(1, "t");
-        (leader, members.into_iter().find(|id| *id != leader).expect("another one"))
+        (leader, members.into_iter().find(|id| *id != leader).expect("another node"))
     }
 
     pub(super) fn back(&mut self, id: NodeId) {
@@ -91,7 +91,7 @@ fn rule_2_what_too_few_have_is_refused_and_not_shown() {
     let mut world = cluster();
     let (leader, follower) = world.pair();
     assert_eq!(world.produce(leader, "t", "a"), Ok(0));
-    // This one is on its way when the follower dies.
+    // This batch is in flight when the follower dies.
     world.kill(follower);
     let conn = world.connect(leader);
     let mut builder = Builder::new(Codec::None, None);
@@ -113,7 +113,7 @@ fn rule_5_a_leader_answers_only_who_is_in_its_epoch() {
     assert_eq!(world.create(1, "t", 1, 3), ErrorCode::None);
     let (first, _) = world.led(1, "t", 3);
     world.kill(first);
-    let left = IDS.into_iter().find(|id| *id != first).expect("another one");
+    let left = IDS.into_iter().find(|id| *id != first).expect("another node");
     let (leader, epoch) = world.led(left, "t", 2);
     assert_eq!(world.produce(leader, "t", "a"), Ok(0));
     assert_eq!((world.latest(leader, "t", epoch), world.codes(leader, "t", epoch)), (Ok(1), [ErrorCode::None; 2]));
@@ -125,7 +125,7 @@ fn rule_5_a_leader_answers_only_who_is_in_its_epoch() {
 
 #[test]
 fn rule_9_the_latest_offset_does_not_go_back() {
-    // Both replicas die before the high watermark is written down; one returns, leads, and cannot know it.
+    // Both replicas crash before the high watermark is checkpointed, so the next leader starts without it.
     let mut world = cluster();
     let (leader, follower) = world.pair();
     (0..3).for_each(|n| assert_eq!(world.produce(leader, "t", "a"), Ok(n)));
@@ -139,12 +139,12 @@ fn rule_9_the_latest_offset_does_not_go_back() {
 
 #[test]
 fn who_may_have_been_replaced_sends_no_consumer_back_to_the_beginning() {
-    // It had read on from the next leader, and asks the one before again. Found by tests/hosts, seed 5060.
+    // The consumer has read further on a newer leader and then fetches from the old one again.
     let mut world = cluster();
     assert_eq!(world.create(1, "t", 1, 3), ErrorCode::None);
     let (leader, _) = world.led(1, "t", 3);
     assert_eq!(world.produce(leader, "t", "a"), Ok(0));
-    assert_eq!(world.asked_for(leader, "t", 5), ErrorCode::OffsetOutOfRange, "nobody else can have it");
+    assert_eq!(world.asked_for(leader, "t", 5), ErrorCode::OffsetOutOfRange, "no other replica can have this offset");
     IDS.into_iter().filter(|id| *id != leader).for_each(|id| world.kill(id));
     world.run(20_000, |_| false);
     assert_eq!(world.asked_for(leader, "t", 5), ErrorCode::OffsetNotAvailable);
@@ -165,7 +165,7 @@ fn records_are_deleted_when_nobody_who_may_lead_next_has_them() {
         (ErrorCode::from_code(part.error_code), part.low_watermark)
     });
     assert_eq!(told, (ErrorCode::None, 2));
-    // It dies at once; the next one must not show them again.
+    // The leader crashes immediately. The next leader must not serve the deleted records.
     world.kill(leader);
     let (next, _) = world.led(follower, "t", 1);
     assert_eq!(next, follower);
@@ -184,7 +184,8 @@ fn batches_of_transactions_are_refused() {
     assert_eq!(world.ask(conn, 9, &order(builder), outcome), ErrorCode::InvalidTxnState);
 }
 
-/// A replica that was away for longer than `delete.retention.ms` never saw the tombstones, and kept the deleted values.
+/// Otherwise a replica that is offline for longer than `delete.retention.ms` would miss the tombstones and keep the
+/// deleted values.
 #[test]
 fn rule_23_tombstones_stay_while_a_replica_is_behind() {
     let mut world = cluster();

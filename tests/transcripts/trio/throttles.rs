@@ -1,4 +1,4 @@
-//! A replica that is on its way is held to a rate, by who sends it or by who copies it (KIP-73, KIP-455).
+//! Leader and follower replication throttles during a reassignment (KIP-73, KIP-455).
 
 use super::*;
 use kq::api::{alter_partition_reassignments::*, describe_configs::*, incremental_alter_configs::*};
@@ -13,7 +13,7 @@ impl World {
         self.set_all(at, resource, key, &[value]);
     }
 
-    /// Asks for one value after the other, and waits for the answers only then.
+    /// Sends one request per value, and only then waits for the responses.
     fn set_all(&mut self, at: NodeId, (kind, name): (i8, &str), key: &str, values: &[&str]) {
         let mut asked = Vec::new();
         for value in values {
@@ -33,7 +33,7 @@ impl World {
         }
     }
 
-    /// What a topic's setting is.
+    /// Returns the value of a topic config.
     fn setting(&mut self, at: NodeId, topic: &str, key: &str) -> String {
         let conn = self.connect(at);
         let resource = DescribeConfigsResource {
@@ -48,7 +48,7 @@ impl World {
         })
     }
 
-    /// How long it takes until a topic with one replica has another one, in milliseconds.
+    /// Returns the time it takes to add a second replica to a topic, in milliseconds.
     fn copies_within(&mut self, throttle: &str) -> Millis {
         let controller = self.controller(1);
         assert_eq!(self.create(1, "t", 1, 1), ErrorCode::None);
@@ -59,7 +59,7 @@ impl World {
             self.set(controller, (BROKER, ""), &format!("{throttle}.replication.throttled.rate"), "100000");
             self.set(controller, (TOPIC, "t"), &format!("{throttle}.replication.throttled.replicas"), "*");
         }
-        let other = IDS.into_iter().find(|id| *id != leader).expect("another one");
+        let other = IDS.into_iter().find(|id| *id != leader).expect("another node");
         let part = ReassignablePartition { partition_index: 0, replicas: Some(vec![leader, other]) };
         let request = AlterPartitionReassignmentsRequest {
             timeout_ms: 10_000,
@@ -84,8 +84,8 @@ fn a_replica_on_its_way_is_held_to_a_rate() {
     assert!(free < 1_000, "without a throttle it took {free} ms");
     for throttle in ["leader", "follower"] {
         let took = cluster().copies_within(throttle);
-        // 400 KB at 100 KB/s, of which the last second need not be waited for.
-        assert!((2_500..8_000).contains(&took), "held by the {throttle}, it took {took} ms");
+        // 400 KB at 100 KB/s, less the last second, which needs no wait.
+        assert!((2_500..8_000).contains(&took), "with the {throttle} throttle it took {took} ms");
     }
 }
 
@@ -95,7 +95,7 @@ fn settings_that_change_at_the_same_time_change_one_after_the_other() {
     let controller = world.controller(1);
     assert_eq!(world.create(1, "t", 1, 1), ErrorCode::None);
     world.set(controller, (TOPIC, "t"), "retention.ms", "5000000");
-    // The second one is what it was before the first.
+    // The second change restores the value from before the first.
     world.set_all(controller, (TOPIC, "t"), "retention.ms", &["1000", "5000000"]);
     assert_eq!(world.setting(controller, "t", "retention.ms"), "5000000");
 }

@@ -1,4 +1,4 @@
-//! Three nodes in memory: lanes and disks that lose nothing and take no time. Only what the nodes wait for takes time.
+//! In-memory cluster with lossless, instant connections and disks. Time advances only to the nodes' deadlines.
 
 use super::disk::Disk;
 use kq::broker::Endpoint;
@@ -15,7 +15,7 @@ use std::sync::Arc;
 const PLAINTEXT: usize = 0;
 const CONTROLLER: usize = 1;
 
-/// What is on its way.
+/// A message in flight.
 enum News {
     Frame { to: NodeId, conn: ConnId, slot: u64, listener: usize, bytes: Vec<u8> },
     Gone { to: NodeId, conn: ConnId },
@@ -27,12 +27,12 @@ enum News {
 #[derive(Default)]
 struct Line {
     next_slot: u64,
-    /// Replies by slot, which leave in this order.
+    /// Responses by slot, sent in slot order.
     ready: BTreeMap<u64, Vec<u8>>,
     answered: u64,
 }
 
-/// Who is at the other end of a connection.
+/// The initiator of a connection.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Caller {
     Client,
@@ -80,7 +80,7 @@ impl World {
         );
         let entries = parse_properties(&text).expect("properties");
         let (settings, _) = BrokerSettings::load(&entries).expect("settings");
-        let place = self.places.get_mut(&id).expect("a node of this world");
+        let place = self.places.get_mut(&id).expect("a known node");
         place.lives += 1;
         place.stopped = false;
         place.disk.open(&settings);
@@ -97,9 +97,9 @@ impl World {
         self.perform(id, effects);
     }
 
-    /// The process is gone at once, with what was not on disk.
+    /// Crashes a node and drops its unsynced writes.
     pub fn kill(&mut self, id: NodeId) {
-        let place = self.places.get_mut(&id).expect("a node of this world");
+        let place = self.places.get_mut(&id).expect("a known node");
         place.node = None;
         place.disk.crash();
         self.cut_off(id);
@@ -134,14 +134,14 @@ impl World {
     pub fn stop(&mut self, id: NodeId) {
         self.step(id, Input::Stop);
         assert!(self.run(10_000, |world| world.places[&id].stopped), "{id} does not stop: {:#?}", self.notes);
-        let place = self.places.get_mut(&id).expect("a node of this world");
+        let place = self.places.get_mut(&id).expect("a known node");
         place.node = None;
         place.disk.close();
         self.cut_off(id);
     }
 
     pub fn disk(&mut self, id: NodeId) -> &mut Disk {
-        &mut self.places.get_mut(&id).expect("a node of this world").disk
+        &mut self.places.get_mut(&id).expect("a known node").disk
     }
 
     pub fn is_ready(&self, id: NodeId) -> bool {
@@ -195,14 +195,14 @@ impl World {
     pub fn reply<T>(&mut self, conn: ConnId, key: i16, flexible: bool, read: impl FnOnce(&[u8]) -> T) -> T {
         let came = self.run(60_000, |world| world.replies.iter().any(|(to, _)| *to == conn));
         assert!(came, "no reply to request {key}: {:#?}", self.notes);
-        let at = self.replies.iter().position(|(to, _)| *to == conn).expect("it is there");
-        let (_, bytes) = self.replies.remove(at).expect("it is there");
+        let at = self.replies.iter().position(|(to, _)| *to == conn).expect("a response");
+        let (_, bytes) = self.replies.remove(at).expect("a response");
         let mut reader = Reader::new(&bytes);
         assert_eq!(decode_response(&mut reader, key, flexible), Ok(7));
         read(&bytes[reader.position()..])
     }
 
-    /// Lets things happen until `done`, for so many milliseconds at most.
+    /// Runs until `done` holds, for at most `ms` milliseconds. Returns whether it held.
     pub fn run(&mut self, ms: Millis, done: impl Fn(&World) -> bool) -> bool {
         let until = self.now + ms;
         loop {
@@ -210,7 +210,7 @@ impl World {
             while let Some(news) = self.news.pop_front() {
                 self.deliver(news);
                 steps += 1;
-                assert!(steps < 200_000, "it never ends: {:#?}", self.notes);
+                assert!(steps < 200_000, "livelock: {:#?}", self.notes);
             }
             if done(self) {
                 return true;
@@ -251,7 +251,7 @@ impl World {
 
     fn perform(&mut self, id: NodeId, effects: Vec<Effect<'_>>) {
         for effect in effects {
-            let place = self.places.get_mut(&id).expect("a node of this world");
+            let place = self.places.get_mut(&id).expect("a known node");
             let Some(effect) = place.disk.perform(self.now, effect) else { continue };
             match effect {
                 Effect::Reply { conn, slot, chunks, .. } => {
@@ -277,14 +277,14 @@ impl World {
                 _ => {}
             }
         }
-        // Completions come at once, one after the other.
+        // Storage completions are delivered immediately, in order.
         while let Some(done) = self.places.get_mut(&id).and_then(|place| place.disk.next_completion()) {
             self.step(id, done);
         }
     }
 
     fn send_to_node(&mut self, from: NodeId, node: NodeId, lane: PeerChannel, bytes: Vec<u8>) {
-        assert!(self.places[&from].peers.contains_key(&(node, lane)), "{from} was told nothing of {node} {lane:?}");
+        assert!(self.places[&from].peers.contains_key(&(node, lane)), "{from} has no address for {node} {lane:?}");
         if self.places[&node].node.is_none() {
             return self.news.push_back(News::Lost { to: from, node, lane, loss: DisconnectReason::Refused });
         }
