@@ -1,8 +1,12 @@
 //! Renders rows as a table, TSV or schema, and JSON values as YAML.
 
 use super::Section;
+use comfy_table::{Table, presets};
 use serde_json::Value;
 use std::fmt::Write;
+
+/// Spaces between table columns.
+const COLUMN_GAP: u16 = 2;
 
 /// Formats a value for a table cell.
 fn cell(value: &Value, absent: &str) -> String {
@@ -20,35 +24,23 @@ fn cell(value: &Value, absent: &str) -> String {
     }
 }
 
-/// Renders aligned columns. Headings are upper case without spaces, so that awk can count fields.
+/// Aligns columns by display width. Headings are upper case without spaces, so that awk can count fields.
 pub fn table(section: &Section, wide: bool, color: bool) -> String {
     let shown: Vec<usize> = (0..section.columns.len()).filter(|&i| wide || !section.columns[i].2).collect();
     let heads: Vec<String> = shown.iter().map(|&i| section.columns[i].0.to_uppercase().replace('_', "-")).collect();
-    let rows: Vec<Vec<String>> =
-        section.rows.iter().map(|row| shown.iter().map(|&i| one_line(&cell(&row[i], "-"))).collect()).collect();
-    let width = |i: usize| {
-        let cells = rows.iter().map(|row: &Vec<String>| row[i].chars().count());
-        cells.chain([heads[i].len()]).max().unwrap_or(0)
-    };
-    let widths: Vec<usize> = (0..shown.len()).map(width).collect();
+    let mut table = Table::new();
+    table.load_preset(presets::NOTHING).set_header(heads);
+    for row in &section.rows {
+        table.add_row(shown.iter().map(|&i| one_line(&cell(&row[i], "-"))).collect::<Vec<String>>());
+    }
+    for column in table.column_iter_mut() {
+        column.set_padding((0, COLUMN_GAP));
+    }
     let mut text = String::new();
-    let mut line = |cells: &[String], code: &str| {
-        let last = cells.len().saturating_sub(1);
-        let mut joined = String::new();
-        for (i, cell) in cells.iter().enumerate() {
-            let pad = if i == last { 0 } else { widths[i] + 2 - cell.chars().count() };
-            let _ = write!(joined, "{cell}{}", " ".repeat(pad));
-        }
-        if code.is_empty() {
-            text.push_str(&joined);
-        } else {
-            let _ = write!(text, "\x1b[{code}m{joined}\x1b[0m");
-        }
-        text.push('\n');
-    };
-    line(&heads, if color { "1" } else { "" });
-    for row in &rows {
-        line(row, "");
+    for (index, line) in table.lines().enumerate() {
+        // The heading is styled after layout, because escape codes in a cell would count towards its width.
+        let (bold, reset) = if color && index == 0 { ("\x1b[1m", "\x1b[0m") } else { ("", "") };
+        let _ = writeln!(text, "{bold}{}{reset}", line.trim_end_matches(' '));
     }
     text
 }
@@ -197,6 +189,15 @@ mod tests {
             long name   22     1,22
         "#]]
         .assert_eq(&table(&rows(), true, false));
+    }
+
+    #[test]
+    fn wide_characters_align_by_display_width() {
+        let columns: &[Column<(&str, i64)>] =
+            &[Column::new("group", "the name", |row| json!(row.0)), Column::new("lag", "records", |row| json!(row.1))];
+        let groups = section("x", columns, &[("订单处理", 1), ("orders", 22)]);
+        assert_eq!(table(&groups, false, false), "GROUP     LAG\n订单处理  1\norders    22\n");
+        assert_eq!(table(&groups, false, true), "\x1b[1mGROUP     LAG\x1b[0m\n订单处理  1\norders    22\n");
     }
 
     #[test]

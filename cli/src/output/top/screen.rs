@@ -155,7 +155,7 @@ fn table(frame: &mut Frame<'_>, area: Rect, rows: &Section, above: usize) {
         .map(|row| rows.columns.iter().zip(row).map(|(column, value)| text(column.0, value)).collect())
         .collect();
     let widths = names.iter().enumerate().map(|(at, name)| {
-        let widest = cells.iter().map(|row| row[at].chars().count()).max().unwrap_or(0).max(name.len());
+        let widest = cells.iter().map(|row| Span::raw(row[at].as_str()).width()).max().unwrap_or(0).max(name.len());
         Constraint::Length(u16::try_from(widest).unwrap_or(u16::MAX))
     });
     let widths: Vec<Constraint> = widths.collect();
