@@ -1,20 +1,19 @@
-//! A fixed-size latency histogram. With 64 buckets per power of two, it covers 1 ns to 584 years with an error of at
-//! most 1.6 percent.
+//! A fixed-size latency histogram. It covers 1 ns to 584 years with an error of less than 1 percent.
 
 use serde_json::{Map, Value, json};
 use std::fmt::Write;
 use std::time::Duration;
 
-const STEPS: usize = 64;
-/// [`STEPS`] buckets for each power of two from [`STEPS`] up, plus one bucket for each smaller value.
-const BUCKETS: usize = STEPS * (64 - STEPS.trailing_zeros() as usize + 1);
+const SIGNIFICANT_DIGITS: u8 = 2;
+/// The first bar holds all latencies below 2 to this power, in nanoseconds.
+const FIRST_BAR_BITS: u32 = 6;
 const BAR_CHARS: u64 = 40;
 
 /// Counts of latencies, in nanoseconds.
 #[derive(Clone)]
 pub struct Histogram {
-    buckets: Vec<u64>,
-    count: u64,
+    buckets: hdrhistogram::Histogram<u64>,
+    /// The sum, minimum and maximum are exact. The buckets would round them.
     sum_ns: u128,
     min_ns: u64,
     max_ns: u64,
@@ -22,26 +21,10 @@ pub struct Histogram {
 
 impl Default for Histogram {
     fn default() -> Self {
-        Histogram { buckets: vec![0; BUCKETS], count: 0, sum_ns: 0, min_ns: u64::MAX, max_ns: 0 }
+        let buckets =
+            hdrhistogram::Histogram::<u64>::new_with_max(u64::MAX, SIGNIFICANT_DIGITS).expect("the bounds are valid");
+        Histogram { buckets, sum_ns: 0, min_ns: u64::MAX, max_ns: 0 }
     }
-}
-
-fn bucket_of(ns: u64) -> usize {
-    if ns < STEPS as u64 {
-        return ns as usize;
-    }
-    let doubling = (63 - ns.leading_zeros()) as usize - STEPS.trailing_zeros() as usize;
-    let step = (ns >> doubling) as usize - STEPS;
-    (doubling + 1) * STEPS + step
-}
-
-/// The largest latency that falls into `bucket`.
-fn end_of(bucket: usize) -> u64 {
-    if bucket < STEPS {
-        return bucket as u64;
-    }
-    let (doubling, step) = (bucket / STEPS - 1, bucket % STEPS);
-    ((((STEPS + step + 1) as u128) << doubling) - 1) as u64
 }
 
 fn ms(ns: u64) -> f64 {
@@ -52,8 +35,8 @@ impl Histogram {
     /// Records `latency` with a weight of `times`.
     pub fn add(&mut self, latency: Duration, times: u64) {
         let ns = u64::try_from(latency.as_nanos()).unwrap_or(u64::MAX);
-        self.buckets[bucket_of(ns)] += times;
-        self.count += times;
+        // hdrhistogram cannot merge a histogram that holds `u64::MAX`.
+        self.buckets.saturating_record_n(ns.min(u64::MAX - 1), times);
         self.sum_ns += u128::from(ns) * u128::from(times);
         self.min_ns = self.min_ns.min(ns);
         self.max_ns = self.max_ns.max(ns);
@@ -61,8 +44,7 @@ impl Histogram {
 
     /// Adds the samples of another histogram.
     pub fn merge(&mut self, other: &Histogram) {
-        self.buckets.iter_mut().zip(&other.buckets).for_each(|(mine, theirs)| *mine += theirs);
-        self.count += other.count;
+        self.buckets.add(&other.buckets).expect("all histograms have the same bounds");
         self.sum_ns += other.sum_ns;
         self.min_ns = self.min_ns.min(other.min_ns);
         self.max_ns = self.max_ns.max(other.max_ns);
@@ -70,15 +52,15 @@ impl Histogram {
 
     /// The number of samples.
     pub fn count(&self) -> u64 {
-        self.count
+        self.buckets.len()
     }
 
     pub fn mean_ms(&self) -> f64 {
-        if self.count == 0 { 0.0 } else { self.sum_ns as f64 / self.count as f64 / 1e6 }
+        if self.count() == 0 { 0.0 } else { self.sum_ns as f64 / self.count() as f64 / 1e6 }
     }
 
     pub fn min_ms(&self) -> f64 {
-        if self.count == 0 { 0.0 } else { ms(self.min_ns) }
+        if self.count() == 0 { 0.0 } else { ms(self.min_ns) }
     }
 
     pub fn max_ms(&self) -> f64 {
@@ -87,15 +69,7 @@ impl Histogram {
 
     /// The latency at quantile `part` (0 to 1), in milliseconds.
     pub fn quantile_ms(&self, part: f64) -> f64 {
-        let rank = ((self.count as f64 * part).ceil() as u64).max(1);
-        let mut seen = 0;
-        for (bucket, &count) in self.buckets.iter().enumerate() {
-            seen += count;
-            if seen >= rank {
-                return ms(end_of(bucket).min(self.max_ns));
-            }
-        }
-        0.0
+        ms(self.buckets.value_at_quantile(part).min(self.max_ns))
     }
 
     /// Mean, minimum, maximum and percentiles, as fields of a JSON object.
@@ -121,17 +95,21 @@ impl Histogram {
     /// bar.
     pub fn bars(&self) -> String {
         let mut text = String::new();
-        let counts: Vec<u64> = self.buckets.chunks(STEPS).map(|chunk| chunk.iter().sum::<u64>()).collect();
+        let end_ns = |bar: usize| u64::MAX >> (u64::BITS - FIRST_BAR_BITS - bar as u32);
+        let start_ns = |bar: usize| if bar == 0 { 0 } else { end_ns(bar - 1) + 1 };
+        let counts: Vec<u64> = (0..=(u64::BITS - FIRST_BAR_BITS) as usize)
+            .map(|bar| self.buckets.count_between(start_ns(bar), end_ns(bar)))
+            .collect();
         let seen = |at: Option<usize>| at.unwrap_or(0);
         let first = seen(counts.iter().position(|&count| count > 0));
         let last = seen(counts.iter().rposition(|&count| count > 0));
         let most = counts.iter().copied().max().unwrap_or(0).max(1);
         let mut so_far = 0;
-        for (doubling, &count) in counts.iter().enumerate().take(last + 1).skip(first).filter(|_| self.count > 0) {
+        for (doubling, &count) in counts.iter().enumerate().take(last + 1).skip(first).filter(|_| self.count() > 0) {
             so_far += count;
-            let to = ms(end_of((doubling + 1) * STEPS - 1));
+            let to = ms(end_ns(doubling));
             let bar = "#".repeat((u128::from(count) * u128::from(BAR_CHARS)).div_ceil(u128::from(most)) as usize);
-            let part = 100.0 * so_far as f64 / self.count as f64;
+            let part = 100.0 * so_far as f64 / self.count() as f64;
             let _ = writeln!(text, "  < {to:>10.3} ms {count:>10} {part:>7.3} % {bar}");
         }
         text
@@ -143,14 +121,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn buckets_hold_what_they_say() {
+    fn every_latency_is_kept_within_one_percent() {
         for ns in [0, 1, 63, 64, 65, 127, 128, 129, 1_000, 65_535, 65_536, 123_456_789, u64::MAX / 3, u64::MAX] {
-            let bucket = bucket_of(ns);
-            assert!(ns <= end_of(bucket), "{ns}");
-            assert!(bucket == 0 || end_of(bucket - 1) < ns, "{ns}");
-            assert!(end_of(bucket) - ns <= ns / STEPS as u64 + 1, "{ns}");
+            let (mut histogram, mut slowest) = (Histogram::default(), Histogram::default());
+            histogram.add(Duration::from_nanos(ns), 3);
+            slowest.add(Duration::MAX, 1);
+            histogram.merge(&slowest);
+            let median = histogram.quantile_ms(0.5);
+            assert!((ms(ns)..=ms(ns) * 1.01).contains(&median), "{ns}: {median}");
+            assert_eq!((histogram.count(), histogram.min_ms(), histogram.max_ms()), (4, ms(ns), ms(u64::MAX)));
         }
-        assert_eq!((bucket_of(u64::MAX), end_of(BUCKETS - 1)), (BUCKETS - 1, u64::MAX));
     }
 
     #[test]
