@@ -3,15 +3,17 @@
 use super::entry::Entry;
 use super::op::Op;
 use crate::fleet::agent::Link;
+use similar::{Algorithm, DiffOp, DiffTag, capture_diff_slices_deadline, group_diff_ops};
 use std::fmt::Write;
 use std::fs;
 use std::io;
 use std::path::Path;
+use std::time::{Duration, Instant};
 
 /// Number of context lines.
 const CONTEXT_LINES: usize = 3;
-/// Above this number of line pairs, the differing region is shown as one replacement.
-const PAIRS_MAX: usize = 4_000_000;
+/// After this time, the regions that are not yet aligned are shown as whole replacements.
+const DIFF_TIME_MAX: Duration = Duration::from_millis(500);
 
 /// Fetches the host's copy of a file and returns the diff.
 pub fn show(link: &mut Link, number: u32, from: &Path, entry: &Entry) -> io::Result<Option<String>> {
@@ -28,91 +30,48 @@ pub fn show(link: &mut Link, number: u32, from: &Path, entry: &Entry) -> io::Res
     })
 }
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum DiffLine<'a> {
-    Both(&'a str),
-    Old(&'a str),
-    New(&'a str),
-}
-
 /// The unified diff, or `None` if the texts are equal.
 pub fn unified(path: &str, old: &str, new: &str) -> Option<String> {
-    let lines =
-        compared(&old.split_inclusive('\n').collect::<Vec<_>>(), &new.split_inclusive('\n').collect::<Vec<_>>());
-    let differs: Vec<usize> = (0..lines.len()).filter(|at| !matches!(lines[*at], DiffLine::Both(_))).collect();
+    if old == new {
+        return None;
+    }
+    // The text API of `similar` would also end lines at a lone CR, and omit a length of 1 from hunk headers.
+    let old: Vec<&str> = old.split_inclusive('\n').collect();
+    let new: Vec<&str> = new.split_inclusive('\n').collect();
+    let deadline = Instant::now() + DIFF_TIME_MAX;
+    let ops = capture_diff_slices_deadline(Algorithm::Myers, old.as_slice(), new.as_slice(), Some(deadline));
     let mut out = format!("--- {path}\n+++ {path}\n");
-    let mut rest = differs.as_slice();
-    while let Some(first) = rest.first() {
-        let together = rest.windows(2).take_while(|pair| pair[1] - pair[0] <= 2 * CONTEXT_LINES).count() + 1;
-        let (from, to) =
-            (first.saturating_sub(CONTEXT_LINES), (rest[together - 1] + CONTEXT_LINES + 1).min(lines.len()));
-        rest = &rest[together..];
-        let count = |lines: &[DiffLine]| {
-            let (old, new) = (
-                |line: &&DiffLine| !matches!(line, DiffLine::New(_)),
-                |line: &&DiffLine| !matches!(line, DiffLine::Old(_)),
-            );
-            (lines.iter().filter(old).count(), lines.iter().filter(new).count())
-        };
-        let (starts, lengths) = (count(&lines[..from]), count(&lines[from..to]));
-        let start = |start: usize, length: usize| start + usize::from(length > 0);
-        let _ = writeln!(
-            out,
-            "@@ -{},{} +{},{} @@",
-            start(starts.0, lengths.0),
-            lengths.0,
-            start(starts.1, lengths.1),
-            lengths.1
-        );
-        for line in &lines[from..to] {
-            let (sign, text) = match line {
-                DiffLine::Both(text) => (' ', text),
-                DiffLine::Old(text) => ('-', text),
-                DiffLine::New(text) => ('+', text),
-            };
-            let end = if text.ends_with('\n') { "" } else { "\n\\ No newline at end of file\n" };
-            let _ = write!(out, "{sign}{text}{end}");
+    for hunk in group_diff_ops(ops, CONTEXT_LINES) {
+        write_header(&mut out, &hunk);
+        for op in &hunk {
+            if op.tag() == DiffTag::Equal {
+                write_lines(&mut out, ' ', &old[op.old_range()]);
+            } else {
+                write_lines(&mut out, '-', old.get(op.old_range()).unwrap_or_default());
+                write_lines(&mut out, '+', new.get(op.new_range()).unwrap_or_default());
+            }
         }
     }
-    (!differs.is_empty()).then_some(out)
+    Some(out)
 }
 
-/// Aligns the lines by their longest common subsequence.
-fn compared<'a>(old: &[&'a str], new: &[&'a str]) -> Vec<DiffLine<'a>> {
-    let head = old.iter().zip(new).take_while(|(a, b)| a == b).count();
-    let tail = old[head..].iter().rev().zip(new[head..].iter().rev()).take_while(|(a, b)| a == b).count();
-    let (was, is) = (&old[head..old.len() - tail], &new[head..new.len() - tail]);
-    let mut lines: Vec<DiffLine> = old[..head].iter().map(|line| DiffLine::Both(line)).collect();
-    let (mut i, mut j) = (0, 0);
-    if was.len().saturating_mul(is.len()) <= PAIRS_MAX {
-        // The length of the longest common subsequence of each pair of suffixes.
-        let width = is.len() + 1;
-        let mut common = vec![0u32; (was.len() + 1) * width];
-        for a in (0..was.len()).rev() {
-            for b in (0..is.len()).rev() {
-                common[a * width + b] = match was[a] == is[b] {
-                    true => common[(a + 1) * width + b + 1] + 1,
-                    false => common[(a + 1) * width + b].max(common[a * width + b + 1]),
-                };
-            }
-        }
-        while i < was.len() && j < is.len() {
-            if was[i] == is[j] {
-                lines.push(DiffLine::Both(was[i]));
-                (i, j) = (i + 1, j + 1);
-            } else if common[(i + 1) * width + j] >= common[i * width + j + 1] {
-                lines.push(DiffLine::Old(was[i]));
-                i += 1;
-            } else {
-                lines.push(DiffLine::New(is[j]));
-                j += 1;
-            }
-        }
+fn write_header(out: &mut String, hunk: &[DiffOp]) {
+    // Only a hunk at the start of the file has no leading context.
+    let (old_start, new_start) = match hunk.first() {
+        Some(&DiffOp::Equal { old_index, new_index, .. }) => (old_index, new_index),
+        _ => (0, 0),
+    };
+    let range = |start: usize, length: usize| format!("{},{length}", start + usize::from(length > 0));
+    let old = range(old_start, hunk.iter().map(|op| op.old_range().len()).sum());
+    let new = range(new_start, hunk.iter().map(|op| op.new_range().len()).sum());
+    let _ = writeln!(out, "@@ -{old} +{new} @@");
+}
+
+fn write_lines(out: &mut String, sign: char, lines: &[&str]) {
+    for line in lines {
+        let end = if line.ends_with('\n') { "" } else { "\n\\ No newline at end of file\n" };
+        let _ = write!(out, "{sign}{line}{end}");
     }
-    lines.extend(was[i..].iter().map(|line| DiffLine::Old(line)));
-    lines.extend(is[j..].iter().map(|line| DiffLine::New(line)));
-    lines.extend(old[old.len() - tail..].iter().map(|line| DiffLine::Both(line)));
-    lines
 }
 
 #[cfg(test)]
@@ -144,5 +103,13 @@ mod tests {
         .assert_eq(&unified("/f", old, new).unwrap());
         assert_eq!(unified("/f", old, old), None);
         assert!(unified("/f", "", "new\n").unwrap().contains("@@ -0,0 +1,1 @@\n+new\n"));
+    }
+
+    #[test]
+    fn large_unrelated_files_are_one_replacement() {
+        let lines = |prefix: &str| (0..100_000).map(|n| format!("{prefix}{n}\n")).collect::<String>();
+        let diff = unified("/f", &lines("a"), &lines("b")).unwrap();
+        assert!(diff.starts_with("--- /f\n+++ /f\n@@ -1,100000 +1,100000 @@\n-a0\n"));
+        assert_eq!(diff.lines().count(), 200_003);
     }
 }
