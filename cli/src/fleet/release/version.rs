@@ -1,6 +1,7 @@
 //! Release versions and their ordering, a lenient form of Semantic Versioning.
 
 use crate::output::failure::Failure;
+use semver::Prerelease;
 use serde::{Deserialize, Serialize};
 use std::cmp::Ordering;
 use std::fmt;
@@ -24,11 +25,14 @@ impl Version {
         &self.0
     }
 
-    /// The numeric components and the pre-release identifiers after `-`. Build metadata after `+` is ignored.
-    fn parts(&self) -> (Vec<&str>, Option<Vec<&str>>) {
+    /// The numeric components, then the pre-release after `-`. Build metadata after `+` is ignored.
+    ///
+    /// `semver::Version` would reject accepted versions such as `1.0`. A component that is not a number sorts last, and
+    /// a malformed pre-release sorts first.
+    fn precedence(&self) -> (Vec<u64>, Option<Prerelease>) {
         let text = self.0.split('+').next().unwrap_or_default();
-        let (numbers, before) = text.split_once('-').map_or((text, None), |(numbers, pre)| (numbers, Some(pre)));
-        (numbers.split('.').collect(), before.map(|pre| pre.split('.').collect()))
+        let (numbers, pre) = text.split_once('-').unwrap_or((text, ""));
+        (numbers.split('.').map(|number| number.parse().unwrap_or(u64::MAX)).collect(), Prerelease::new(pre).ok())
     }
 }
 
@@ -68,14 +72,7 @@ impl fmt::Display for Version {
 
 impl Ord for Version {
     fn cmp(&self, other: &Version) -> Ordering {
-        let ((numbers, pre), (other_numbers, other_pre)) = (self.parts(), other.parts());
-        let before = match (&pre, &other_pre) {
-            // A pre-release sorts before the release itself.
-            (None, Some(_)) => Ordering::Greater,
-            (Some(_), None) => Ordering::Less,
-            (pre, other_pre) => compare(pre.as_deref().unwrap_or_default(), other_pre.as_deref().unwrap_or_default()),
-        };
-        compare(&numbers, &other_numbers).then(before).then_with(|| self.0.cmp(&other.0))
+        self.precedence().cmp(&other.precedence()).then_with(|| self.0.cmp(&other.0))
     }
 }
 
@@ -83,17 +80,6 @@ impl PartialOrd for Version {
     fn partial_cmp(&self, other: &Version) -> Option<Ordering> {
         Some(self.cmp(other))
     }
-}
-
-fn compare(these: &[&str], those: &[&str]) -> Ordering {
-    let one = |(a, b): (&&str, &&str)| match (a.parse::<u64>(), b.parse::<u64>()) {
-        (Ok(a), Ok(b)) => a.cmp(&b),
-        (Ok(_), Err(_)) => Ordering::Less,
-        (Err(_), Ok(_)) => Ordering::Greater,
-        (Err(_), Err(_)) => a.cmp(b),
-    };
-    let first = these.iter().zip(those).map(one).find(|order| order.is_ne());
-    first.unwrap_or_else(|| these.len().cmp(&those.len()))
 }
 
 #[cfg(test)]
@@ -106,6 +92,18 @@ mod tests {
         let mut sorted: Vec<Version> = order.iter().rev().map(|text| text.parse().unwrap()).collect();
         sorted.sort();
         assert_eq!(sorted.iter().map(Version::as_str).collect::<Vec<_>>(), order);
+    }
+
+    #[test]
+    fn semantic_versions_have_their_standard_order() {
+        let texts =
+            ["1.0.0-1", "1.0.0-alpha", "1.0.0-alpha.1", "1.0.0-alpha.beta", "1.0.0-rc.1+b-2", "1.0.0", "1.0.1+7"];
+        for a in texts {
+            for b in texts {
+                let standard = semver::Version::parse(a).unwrap().cmp(&semver::Version::parse(b).unwrap());
+                assert_eq!(a.parse::<Version>().unwrap().cmp(&b.parse::<Version>().unwrap()), standard, "{a} {b}");
+            }
+        }
     }
 
     #[test]
