@@ -1,6 +1,6 @@
 //! Suggests the closest known name for a mistyped one.
 
-/// Maximum edit distance for a suggestion.
+/// Maximum edit distance for a suggestion. Swapping adjacent characters counts as one edit.
 const EDITS_MAX: usize = 4;
 /// Longer input is not treated as a typo.
 const NAME_BYTES_MAX: usize = 128;
@@ -12,26 +12,8 @@ pub fn nearest(name: &str, known: impl Iterator<Item = &'static str>) -> Option<
     }
     let plain = |text: &str| text.to_ascii_lowercase().replace(['_', '-'], ".");
     let wanted = plain(name);
-    let near = known.map(|candidate| (edits(wanted.as_bytes(), candidate.as_bytes()), candidate)).min()?;
+    let near = known.map(|candidate| (strsim::osa_distance(&wanted, candidate), candidate)).min()?;
     (near.0 <= EDITS_MAX.min(1 + wanted.len() / 4)).then_some(near.1)
-}
-
-/// Levenshtein distance over bytes, counting a transposition of adjacent bytes as one edit.
-fn edits(a: &[u8], b: &[u8]) -> usize {
-    let mut before: Vec<usize> = Vec::new();
-    let mut last: Vec<usize> = (0..=b.len()).collect();
-    for (i, &x) in a.iter().enumerate() {
-        let mut row = vec![i + 1];
-        for (j, &y) in b.iter().enumerate() {
-            let mut cost = (last[j] + usize::from(x != y)).min(last[j + 1] + 1).min(row[j] + 1);
-            if i > 0 && j > 0 && x == b[j - 1] && a[i - 1] == y {
-                cost = cost.min(before[j - 1] + 1);
-            }
-            row.push(cost);
-        }
-        before = std::mem::replace(&mut last, row);
-    }
-    last.last().copied().unwrap_or(0)
 }
 
 #[cfg(test)]
