@@ -4,15 +4,20 @@ use super::{Deployment, state};
 use crate::fleet::agent::daemons;
 use crate::output::failure::Failure;
 use kq::config::BrokerSettings;
-use std::io::{Read, Write};
+use reqwest::blocking::Client;
+use reqwest::redirect::Policy;
+use std::io::Read;
 use std::net::{TcpStream, ToSocketAddrs};
 use std::path::PathBuf;
+use std::sync::OnceLock;
 use std::time::Duration;
 
 /// Failure code for an unreadable or invalid kqd configuration.
 pub const BAD_CONFIG: &str = "CONFIG";
 /// Connect and read timeout. A healthy kqd responds immediately.
 pub const TIMEOUT: Duration = Duration::from_secs(5);
+/// A longer response body is truncated.
+const BODY_BYTES_MAX: u64 = 1 << 20;
 
 /// Loads the settings from the deployed configuration file.
 pub fn settings(place: &Deployment) -> Result<BrokerSettings, Failure> {
@@ -27,15 +32,36 @@ pub fn settings(place: &Deployment) -> Result<BrokerSettings, Failure> {
     report.settings.ok_or_else(|| wrong(&report.errors[0]))
 }
 
-/// Returns the status and body of a GET request, or `None` if there is no response.
+/// Returns the status and body of a GET request, or `None` if there is no response. It blocks, so it must not be called
+/// inside a Tokio runtime.
 pub fn get(address: &(String, u16), page: &str) -> Option<(u16, String)> {
-    let mut stream = connect(&address.0, address.1)?;
-    stream.set_read_timeout(Some(TIMEOUT)).ok()?;
-    write!(stream, "GET {page} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n").ok()?;
-    let mut said = String::new();
-    stream.take(1 << 20).read_to_string(&mut said).ok()?;
-    let (head, body) = said.split_once("\r\n\r\n")?;
-    Some((head.split(' ').nth(1)?.parse().ok()?, body.to_owned()))
+    let (host, port) = address;
+    let host = if host.contains(':') { format!("[{host}]") } else { host.clone() };
+    let response = client()?.get(format!("http://{host}:{port}{page}")).send().ok()?;
+    let status = response.status().as_u16();
+    let mut body = String::new();
+    response.take(BODY_BYTES_MAX).read_to_string(&mut body).ok()?;
+    Some((status, body))
+}
+
+/// The client is shared because each one starts a thread, and readiness is polled many times per second.
+fn client() -> Option<&'static Client> {
+    static CLIENT: OnceLock<Client> = OnceLock::new();
+    if let Some(client) = CLIENT.get() {
+        return Some(client);
+    }
+    // reqwest needs a provider even for plain HTTP. This fails harmlessly if one is already installed.
+    let _ = rustls::crypto::ring::default_provider().install_default();
+    let builder = Client::builder()
+        .no_proxy()
+        .redirect(Policy::none())
+        // The host may have no CA certificates, and loading them would then fail.
+        .tls_certs_only([])
+        .pool_max_idle_per_host(0)
+        .connect_timeout(TIMEOUT)
+        .timeout(TIMEOUT);
+    let client = builder.build().ok()?;
+    Some(CLIENT.get_or_init(|| client))
 }
 
 /// The HTTP address of the running kqd, if any. The configuration may have changed since kqd started.
@@ -61,4 +87,32 @@ pub fn connect(host: &str, port: u16) -> Option<TcpStream> {
 /// The address at which a listener is reachable from its own host.
 pub fn local(host: &str) -> &str {
     if host.is_empty() || host == "0.0.0.0" || host == "::" { "127.0.0.1" } else { host }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::get;
+    use std::io::{BufRead, BufReader, Write};
+    use std::net::TcpListener;
+
+    /// Requests a page from a server that sends `response` and closes the connection.
+    fn get_from(response: &'static str) -> Option<(u16, String)> {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let address = ("127.0.0.1".to_owned(), listener.local_addr().unwrap().port());
+        std::thread::spawn(move || {
+            let (mut stream, _) = listener.accept().unwrap();
+            BufReader::new(&stream).lines().map_while(Result::ok).take_while(|line| !line.is_empty()).for_each(drop);
+            stream.write_all(response.as_bytes()).unwrap();
+        });
+        get(&address, "/readyz")
+    }
+
+    #[test]
+    fn any_status_is_returned_with_its_body() {
+        let unavailable = "HTTP/1.1 503 Service Unavailable\r\nContent-Length: 8\r\n\r\nstarting";
+        assert_eq!(get_from(unavailable), Some((503, "starting".to_owned())));
+        let redirect = "HTTP/1.1 302 Found\r\nLocation: /healthz\r\nContent-Length: 0\r\n\r\n";
+        assert_eq!(get_from(redirect), Some((302, String::new())));
+        assert_eq!(get_from(""), None);
+    }
 }
