@@ -1,7 +1,6 @@
 //! A blocking connection to one broker.
 
 use super::{DISCONNECTED, Settings, UNREACHABLE};
-use crate::output::Verbosity;
 use crate::output::failure::Failure;
 use kq::api::Api;
 use kq::client::{Connection, Handshake, Response, frame_length};
@@ -20,7 +19,6 @@ pub struct Link {
     out: Vec<u8>,
     connection: Connection,
     request_timeout: Duration,
-    loudness: Verbosity,
 }
 
 impl Link {
@@ -28,13 +26,7 @@ impl Link {
     ///
     /// # Errors
     /// Includes the address and the reason for the failure.
-    pub fn open(
-        host: &str,
-        port: u16,
-        settings: &Settings,
-        loudness: Verbosity,
-        deadline: Instant,
-    ) -> Result<Link, Failure> {
+    pub fn open(host: &str, port: u16, settings: &Settings, deadline: Instant) -> Result<Link, Failure> {
         let address = if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") };
         let stream = connect(host, port, &address, settings.connect_timeout, deadline)?;
         let _ = stream.set_nodelay(true);
@@ -44,7 +36,6 @@ impl Link {
             out: Vec::new(),
             connection: Connection::new(settings.client_id(), software),
             request_timeout: settings.request_timeout,
-            loudness,
             address,
         };
         let mut hello = link.connection.negotiate();
@@ -78,9 +69,7 @@ impl Link {
     pub fn send_up_to<A: Api>(&mut self, request: &A::Request<'_>, version_max: i16) -> Result<(), Failure> {
         let frame = self.connection.request_up_to::<A>(request, version_max);
         let frame = frame.map_err(|error| self.protocol_failure(&error))?;
-        if self.loudness >= Verbosity::Trace {
-            eprintln!("{} <- {} ({} bytes)", self.address, A::NAME, frame.len());
-        }
+        tracing::trace!("{} <- {} ({} bytes)", self.address, A::NAME, frame.len());
         if self.out.is_empty() && frame.len() >= OUT_BYTES_MAX {
             return self.write(&frame);
         }
@@ -127,9 +116,7 @@ impl Link {
         self.flush()?;
         let frame = self.frame(deadline, A::NAME)?;
         let answer = self.connection.answer::<A>(frame).map_err(|error| self.protocol_failure(&error))?;
-        if self.loudness >= Verbosity::Trace {
-            eprintln!("{} -> {answer:?}", self.address);
-        }
+        tracing::trace!("{} -> {answer:?}", self.address);
         Ok(answer)
     }
 

@@ -23,7 +23,6 @@ mod topics;
 pub use link::Link;
 pub use settings::{BOOTSTRAP_DEFAULT, Settings, check_name, known_settings, parse_seeds};
 
-use crate::output::Verbosity;
 use crate::output::failure::{Failure, Kind};
 use crate::time::now_ms;
 use kq::api::metadata::{Metadata, MetadataRequest, MetadataRequestTopic};
@@ -69,7 +68,6 @@ const NO_CONTROLLER_HINT: &str =
 /// A blocking Kafka client for the duration of one command.
 pub struct Kafka {
     settings: Settings,
-    loudness: Verbosity,
     deadline: Instant,
     seed: Option<Link>,
     links: BTreeMap<NodeId, Link>,
@@ -79,9 +77,9 @@ pub struct Kafka {
 
 impl Kafka {
     /// Creates a client without connecting.
-    pub fn new(settings: Settings, loudness: Verbosity) -> Kafka {
+    pub fn new(settings: Settings) -> Kafka {
         let deadline = Instant::now() + settings.timeout;
-        Kafka { settings, loudness, deadline, seed: None, links: BTreeMap::new(), cluster: Cluster::default() }
+        Kafka { settings, deadline, seed: None, links: BTreeMap::new(), cluster: Cluster::default() }
     }
 
     pub fn settings(&self) -> &Settings {
@@ -209,7 +207,7 @@ impl Kafka {
     /// See [`Kafka::open`].
     pub fn open_with(&self, id: NodeId, settings: &Settings) -> Result<Link, Failure> {
         let broker = self.cluster.brokers.get(&id).ok_or_else(|| unknown_broker(id))?;
-        Link::open(&broker.host, broker.port, settings, self.loudness, self.deadline).map_err(|mut failure| {
+        Link::open(&broker.host, broker.port, settings, self.deadline).map_err(|mut failure| {
             failure.message = format!("broker {id}: {}", failure.message);
             failure.hint.get_or_insert_with(|| {
                 "this is the address that the broker advertises (advertised.listeners); run `kq doctor` to check \
@@ -389,7 +387,7 @@ impl Kafka {
             let (now, behind) = (Instant::now(), (doors.len() - at - 1) as u32);
             let share = self.deadline.saturating_duration_since(now) / (behind + 1);
             let until = if behind == 0 { self.deadline } else { now + share.min(self.settings.connect_timeout) };
-            match Link::open(host, *port, &self.settings, self.loudness, until) {
+            match Link::open(host, *port, &self.settings, until) {
                 Ok(link) => return Ok(link),
                 Err(failure) => failures.push(failure),
             }

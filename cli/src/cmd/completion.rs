@@ -96,7 +96,7 @@ fn pages(command: &Command, name: &str, files: &mut Vec<(PathBuf, Vec<u8>)>) -> 
     Ok(())
 }
 
-pub fn generate(ui: &mut Ui, command: &Command, args: &GenerateArgs) -> Result<(), Failure> {
+pub fn generate(command: &Command, args: &GenerateArgs) -> Result<(), Failure> {
     let failed = |path: &Path| {
         let what = format!("cannot write {}", path.display());
         move |error: std::io::Error| Failure::new("GENERATE", what).because(error)
@@ -107,7 +107,7 @@ pub fn generate(ui: &mut Ui, command: &Command, args: &GenerateArgs) -> Result<(
             std::fs::create_dir_all(dir).map_err(failed(dir))?;
         }
         std::fs::write(&path, content).map_err(failed(&path))?;
-        ui.detail(format!("wrote {}", path.display()));
+        tracing::debug!("wrote {}", path.display());
     }
     Ok(())
 }

@@ -219,7 +219,11 @@ fn node<'a>(topology: &'a Topology, target: &Target) -> &'a Node {
 fn print_changes(ui: &mut Ui, args: &Args, rows: &[Row]) -> Result<(), Failure> {
     for Row { host, outcome, .. } in rows {
         for path in &outcome.paths {
-            if args.dry_run { ui.note(format!("{host}  {path}")) } else { ui.detail(format!("{host}  {path}")) }
+            if args.dry_run {
+                ui.note(format!("{host}  {path}"));
+            } else {
+                tracing::debug!("{host}  {path}");
+            }
         }
         for diff in &outcome.diffs {
             ui.note_lines(format!("{host}\n{}", diff.trim_end()));

@@ -98,7 +98,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let origin = kafka.settings().all.get("bootstrap.servers").map(|o| (o.value.clone(), o.from.clone()));
     let (servers, from) = origin.unwrap_or_else(|| (BOOTSTRAP_DEFAULT.into(), "default".into()));
     report.pass("bootstrap servers", format!("{servers} ({from})"));
-    if seeds(&mut report, &kafka, ui) {
+    if seeds(&mut report, &kafka) {
         cluster(&mut report, &mut kafka, args.topic.as_deref());
     }
     ui.rows(COLUMNS, &report.rows)?;
@@ -113,7 +113,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
 }
 
 /// Checks DNS, port and protocol of each bootstrap server. Returns true if at least one is usable.
-fn seeds(report: &mut Report, kafka: &Kafka, ui: &Ui) -> bool {
+fn seeds(report: &mut Report, kafka: &Kafka) -> bool {
     let mut usable = false;
     for (host, port) in kafka.settings().seeds.clone() {
         match (host.as_str(), port).to_socket_addrs() {
@@ -132,7 +132,7 @@ fn seeds(report: &mut Report, kafka: &Kafka, ui: &Ui) -> bool {
         }
         let began = Instant::now();
         let check = format!("connect {host}:{port}");
-        match Link::open(&host, port, kafka.settings(), ui.verbosity(), kafka.deadline()) {
+        match Link::open(&host, port, kafka.settings(), kafka.deadline()) {
             Ok(link) => {
                 report.pass(check, format!("{:.1?}, Kafka protocol", began.elapsed()));
                 let versions = link.connection().versions().cloned().unwrap_or_default();

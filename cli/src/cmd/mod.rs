@@ -240,7 +240,7 @@ impl Cli {
                 perform("completion", UiSettings::default(), |ui| completion::run(ui, Cli::command(), &args))
             }
             Command::Generate(args) => {
-                perform("generate", UiSettings::default(), |ui| completion::generate(ui, &Cli::command(), &args))
+                perform("generate", UiSettings::default(), |_| completion::generate(&Cli::command(), &args))
             }
             Command::Version(args) => perform("version", args.settings(), version::run),
         }
@@ -262,13 +262,14 @@ impl Ctx {
     pub fn kafka(&self, ui: &Ui, connect: &ConnectArgs, timeout: Option<Duration>) -> Result<Kafka, Failure> {
         let settings = Settings::resolve(connect, timeout, &Profiles::load()?)?;
         settings.warnings.iter().for_each(|warning| ui.warn(warning));
-        Ok(Kafka::new(settings, ui.verbosity()))
+        Ok(Kafka::new(settings))
     }
 }
 
 /// Runs one command with a new UI and returns the exit code. `name` is the dotted command name.
 pub fn perform(name: &'static str, settings: UiSettings, run: impl FnOnce(&mut Ui) -> Result<(), Failure>) -> u8 {
     let mut ui = Ui::new(name, settings);
+    crate::output::logging::install(ui.verbosity(), ui.colored(&std::io::stderr()));
     let result = run(&mut ui);
     ui.finish(result)
 }

@@ -7,6 +7,7 @@
 mod column;
 pub mod dump;
 pub mod failure;
+pub mod logging;
 mod paint;
 mod progress;
 mod text;
@@ -243,13 +244,6 @@ impl Ui {
     pub fn warn(&self, text: impl AsRef<str>) {
         if self.settings.verbosity >= Verbosity::Normal {
             eprintln!("{} {}", self.painted("33", "warning:"), printable(text.as_ref()));
-        }
-    }
-
-    /// Prints a progress detail to stderr, with `-v`.
-    pub fn detail(&self, text: impl AsRef<str>) {
-        if self.settings.verbosity >= Verbosity::Verbose {
-            eprintln!("{}", self.painted("2", &printable(text.as_ref())));
         }
     }
 

@@ -1,7 +1,20 @@
 //! Progress bars on stderr, shown only on a terminal.
 
-use indicatif::{ProgressBar, ProgressDrawTarget, ProgressState, ProgressStyle};
+use indicatif::{ProgressBar, ProgressDrawTarget, ProgressState, ProgressStyle, WeakProgressBar};
 use std::fmt::Write;
+use std::sync::{Mutex, PoisonError};
+
+/// The bars that may be on the screen, oldest first.
+static BARS: Mutex<Vec<WeakProgressBar>> = Mutex::new(Vec::new());
+
+/// Hides the current bar, if any, while `print` writes to stderr.
+pub fn suspend(print: impl FnOnce()) {
+    let bar = BARS.lock().unwrap_or_else(PoisonError::into_inner).iter().rev().find_map(WeakProgressBar::upgrade);
+    match bar {
+        Some(bar) => bar.suspend(print),
+        None => print(),
+    }
+}
 
 /// A progress display that is cleared on drop.
 pub struct Progress {
@@ -28,6 +41,9 @@ impl Progress {
             bar.set_style(style.with_key("rate", rate).progress_chars("=> "));
         }
         bar.set_message(what.to_string());
+        let mut bars = BARS.lock().unwrap_or_else(PoisonError::into_inner);
+        bars.retain(|other| other.upgrade().is_some());
+        bars.push(bar.downgrade());
         Progress { bar: Some(bar) }
     }
 

@@ -182,7 +182,7 @@ impl Fetcher {
                 Ok(answer) => answers.push(answer),
                 Err(failure) => {
                     self.links.remove(&leader);
-                    self.recover(kafka, ui, failure)?;
+                    self.recover(kafka, failure)?;
                 }
             }
         }
@@ -312,7 +312,7 @@ impl Fetcher {
         }
         for (leader, failure) in broken {
             self.links.remove(&leader);
-            self.recover(kafka, ui, failure)?;
+            self.recover(kafka, failure)?;
         }
         match leaderless {
             // Keep reading the other partitions in the meantime.
@@ -343,7 +343,7 @@ impl Fetcher {
         match verdict(code) {
             Verdict::Done => Ok(()),
             Verdict::Fail => Err(failure),
-            Verdict::Again | Verdict::Elsewhere => self.recover(kafka, ui, failure),
+            Verdict::Again | Verdict::Elsewhere => self.recover(kafka, failure),
         }
     }
 
@@ -363,9 +363,9 @@ impl Fetcher {
     }
 
     /// Backs off and refreshes metadata before a retry. Returns `failure` once the retries time out.
-    fn recover(&mut self, kafka: &mut Kafka, ui: &Ui, failure: Failure) -> Result<(), Failure> {
+    fn recover(&mut self, kafka: &mut Kafka, failure: Failure) -> Result<(), Failure> {
         if self.retry.is_none() {
-            ui.detail(format!("{}; retrying", failure.message));
+            tracing::debug!("{}; retrying", failure.message);
         }
         let mut retry = self.retry.take().unwrap_or_else(|| kafka.retry());
         let topics: Vec<String> =

@@ -116,7 +116,7 @@ impl GroupConsumer {
             self.refreshed_at = Instant::now();
             let now = wanted(kafka)?;
             if now != self.topics {
-                ui.detail("the subscribed topics or their partitions have changed");
+                tracing::debug!("the subscribed topics or their partitions have changed");
                 self.topics = now;
                 self.rejoin(kafka)?;
             }
@@ -127,11 +127,11 @@ impl GroupConsumer {
             if (due && self.commit(kafka)? == MemberStatus::Rejoin)
                 || self.member.heartbeat(kafka)? == MemberStatus::Rejoin
             {
-                ui.detail("the group is rebalancing");
+                tracing::debug!("the group is rebalancing");
                 self.rejoin(kafka)?;
             }
         }
-        let Some(fetcher) = &mut self.fetcher else { return self.join(kafka, ui) };
+        let Some(fetcher) = &mut self.fetcher else { return self.join(kafka) };
         if !fetcher.is_empty() {
             return fetcher.poll(kafka, ui, show);
         }
@@ -140,9 +140,9 @@ impl GroupConsumer {
         Ok(if self.range.to.is_some() { Next::Done } else { Next::More })
     }
 
-    fn join(&mut self, kafka: &mut Kafka, ui: &Ui) -> Result<Next, Failure> {
+    fn join(&mut self, kafka: &mut Kafka) -> Result<Next, Failure> {
         let topics: BTreeSet<String> = self.topics.keys().cloned().collect();
-        let Some(partitions) = self.member.join(kafka, ui, &topics)? else { return Ok(Next::Done) };
+        let Some(partitions) = self.member.join(kafka, &topics)? else { return Ok(Next::Done) };
         kafka.set_deadline(Instant::now() + kafka.settings().timeout);
         let names: BTreeSet<&str> = partitions.iter().map(|place| place.0.as_str()).collect();
         kafka.refresh(&names.into_iter().collect::<Vec<_>>())?;
@@ -210,7 +210,7 @@ impl GroupConsumer {
     ///
     /// # Errors
     /// Fails if the final commit is rejected.
-    pub fn close(&mut self, kafka: &mut Kafka, ui: &Ui, written: bool) -> Result<(), Failure> {
+    pub fn close(&mut self, kafka: &mut Kafka, written: bool) -> Result<(), Failure> {
         self.member.prepare_close(kafka);
         let mut committed = Ok(());
         while written && self.settings.commit.is_some() {
@@ -227,7 +227,7 @@ impl GroupConsumer {
             }
             std::thread::sleep(IDLE_SLEEP);
         }
-        self.member.leave(kafka, ui);
+        self.member.leave(kafka);
         let interrupted = self.interrupted.load(Ordering::Relaxed);
         committed.map_err(|failure| {
             if interrupted { failure.hint("the most recently printed records will be read again") } else { failure }

@@ -78,7 +78,7 @@ impl StandaloneConsumer {
             if let Ok(places) = places(kafka)
                 && let Err(failure) = self.add_partitions(kafka, &places)
             {
-                ui.detail(format!("{}; retrying", failure.message));
+                tracing::debug!("{}; retrying", failure.message);
                 self.refreshed_at = self
                     .refreshed_at
                     .checked_sub(age.saturating_sub(LEADERLESS_REFRESH_INTERVAL))

@@ -450,7 +450,7 @@ impl Sender {
             self.sequence_gap |= !gap;
             self.to_retry.push((at, batch));
         } else if verdict(code) != Verdict::Fail && in_time {
-            ui.detail(format!("{}; retrying", failure.message));
+            tracing::debug!("{}; retrying", failure.message);
             self.to_retry.push((at, batch));
         } else {
             self.sequence_gap |= self.producer.is_some();
@@ -477,7 +477,7 @@ impl Sender {
         let (late, again): (Vec<_>, Vec<_>) = again.into_iter().partition(|(_, batch)| expired(batch));
         self.to_retry = again;
         if late.is_empty() {
-            ui.detail(format!("{}; retrying", failure.message));
+            tracing::debug!("{}; retrying", failure.message);
             return;
         }
         self.sequence_gap |= self.producer.is_some();

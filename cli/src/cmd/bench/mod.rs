@@ -9,6 +9,7 @@ mod produce;
 
 use super::{Ctx, perform};
 use crate::output::failure::{Failure, Kind};
+use crate::output::{Settings, Verbosity};
 use clap::Subcommand;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -33,10 +34,19 @@ impl Verb {
             Verb::Produce(args) => perform("bench.produce", args.common.settings(), |ui| produce::run(ui, ctx, &args)),
             Verb::Consume(args) => perform("bench.consume", args.common.settings(), |ui| consume::run(ui, ctx, &args)),
             Verb::E2e(args) => perform("bench.e2e", args.common.settings(), |ui| e2e::run(ui, ctx, &args)),
-            Verb::Compare(args) => perform("bench.compare", args.output.settings(), |ui| compare::run(ui, &args)),
-            Verb::Curves(args) => perform("bench.curves", args.output.settings(), |ui| curves::run(ui, &args)),
+            Verb::Compare(args) => {
+                perform("bench.compare", untraced(args.output.settings()), |ui| compare::run(ui, &args))
+            }
+            Verb::Curves(args) => {
+                perform("bench.curves", untraced(args.output.settings()), |ui| curves::run(ui, &args))
+            }
         }
     }
+}
+
+/// Turns `-vv` into `-v`, because printing every request would distort the measurements.
+fn untraced(settings: Settings) -> Settings {
+    Settings { verbosity: settings.verbosity.min(Verbosity::Verbose), ..settings }
 }
 
 fn interrupted(stop: &AtomicBool) -> Result<(), Failure> {

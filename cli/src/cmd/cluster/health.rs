@@ -81,7 +81,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
             Ok(health) => health,
             // Brokers may be starting, or an election may be in progress.
             Err(failure) if args.exit_when_healthy && failure.kind != Kind::Usage => {
-                ui.detail(format!("health check failed: {failure}"));
+                tracing::debug!("health check failed: {failure}");
                 sleep_until_next_check(args, deadline, &stop, std::slice::from_ref(&failure.message))?;
                 continue;
             }

@@ -111,7 +111,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &ConsumerArgs) -> Result<(), Failure> {
             }
         }
         if let Reader::Group(grouped) = &mut reader {
-            let closed = grouped.close(&mut kafka, ui, written);
+            let closed = grouped.close(&mut kafka, written);
             result = result.and_then(|next| closed.map(|()| next));
         }
     }

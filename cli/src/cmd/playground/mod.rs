@@ -147,7 +147,7 @@ fn serve(
     stop: &AtomicBool,
 ) -> Result<(), Failure> {
     let addresses = crew.addresses();
-    make_topic(ui, &addresses, &args.topic)?;
+    make_topic(&addresses, &args.topic)?;
     let post = match StateDir::open() {
         Ok(Some(post)) => Some(post),
         Ok(None) => {
@@ -177,9 +177,9 @@ fn data(args: &Args) -> Result<PlaygroundDir, Failure> {
     Ok(data)
 }
 
-fn make_topic(ui: &Ui, address: &str, topic: &str) -> Result<(), Failure> {
+fn make_topic(address: &str, topic: &str) -> Result<(), Failure> {
     let connect = crate::args::ConnectArgs { bootstrap_server: Some(address.to_string()), ..Default::default() };
-    let mut kafka = Kafka::new(Settings::resolve(&connect, None, &Profiles::default())?, ui.verbosity());
+    let mut kafka = Kafka::new(Settings::resolve(&connect, None, &Profiles::default())?);
     kafka.ensure_topic(topic, 3, None)
 }
 

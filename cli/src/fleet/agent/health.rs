@@ -7,7 +7,6 @@ use crate::client::health;
 use crate::client::health::fetch_health_and_brokers;
 use crate::client::profile::Profiles;
 use crate::client::{Kafka, Settings};
-use crate::output::Verbosity;
 use crate::output::failure::{Failure, Kind};
 use serde::{Deserialize, Serialize};
 use std::thread::sleep;
@@ -51,7 +50,7 @@ impl AgentRequest for Health {
     fn handle(self, _: &mut Link) -> Result<HealthReport, Failure> {
         let args = ConnectArgs { bootstrap_server: Some(self.bootstrap.clone()), ..ConnectArgs::default() };
         let settings = Settings::resolve(&args, Some(CHECK_TIMEOUT), &Profiles::default())?;
-        let mut kafka = Kafka::new(settings, Verbosity::Quiet);
+        let mut kafka = Kafka::new(settings);
         let deadline = Instant::now() + self.within;
         loop {
             let look = if self.within.is_zero() { CHECK_TIMEOUT } else { self.within.max(Duration::from_secs(1)) };

@@ -94,7 +94,7 @@ fn perform(
         }
         failure
     })?;
-    ui.detail(format!("connected in {:?}", connecting.elapsed()));
+    tracing::debug!("connected in {:?}", connecting.elapsed());
     for planned in &plan.steps {
         let title = planned.step.title();
         story.step(&title, planned.on.len());

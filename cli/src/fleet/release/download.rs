@@ -88,7 +88,7 @@ pub fn file(url: &str, path: &Path, ui: &Ui, is_complete: impl Fn() -> bool) -> 
                 _ => failure.hint(format!("run the command again to resume after the {now} bytes already downloaded")),
             });
         }
-        ui.detail(format!("{}; resuming at byte {now}", failure.message));
+        tracing::debug!("{}; resuming at byte {now}", failure.message);
         back_off(fruitless);
     }
 }

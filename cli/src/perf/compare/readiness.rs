@@ -6,7 +6,6 @@ use crate::args::ConnectArgs;
 use crate::client::profile::Profiles;
 use crate::client::{Kafka, PRODUCE_VERSION_MAX, Settings, To};
 use crate::cmd::bench::compare::Bench;
-use crate::output::Verbosity;
 use crate::output::failure::Failure;
 use crate::time::now_ms;
 use kq::api::delete_topics::{DeleteTopicState, DeleteTopics, DeleteTopicsRequest};
@@ -43,7 +42,7 @@ pub struct ReadinessCheck<'a> {
 pub fn client(address: impl ToString) -> Result<Kafka, Failure> {
     let connect = ConnectArgs { bootstrap_server: Some(address.to_string()), ..Default::default() };
     let settings = Settings::resolve(&connect, Some(STEP_TIMEOUT), &Profiles::default())?;
-    Ok(Kafka::new(settings, Verbosity::Quiet))
+    Ok(Kafka::new(settings))
 }
 
 /// Creates a topic if it does not exist, and waits until it is usable.

@@ -9,7 +9,6 @@ mod offsets;
 use crate::client::groups::explain;
 use crate::client::offsets::TopicPartition;
 use crate::client::{Kafka, Link, Settings};
-use crate::output::Ui;
 use crate::output::failure::Failure;
 use kq::api::Api;
 use kq::api::heartbeat::{Heartbeat, HeartbeatRequest};
@@ -93,19 +92,18 @@ impl Member {
     pub fn join(
         &mut self,
         kafka: &mut Kafka,
-        ui: &Ui,
         topics: &BTreeSet<String>,
     ) -> Result<Option<Vec<TopicPartition>>, Failure> {
         let mut deadline = Instant::now() + kafka.settings().timeout;
         loop {
             kafka.set_deadline(deadline);
-            match self.attempt(kafka, ui, topics) {
+            match self.attempt(kafka, topics) {
                 Ok(Attempt::Joined(partitions)) => return Ok(Some(partitions)),
                 Ok(Attempt::Interrupted) => return Ok(None),
                 // Another rebalance or a new member ID counts as progress, so the deadline is extended.
                 Ok(Attempt::Retry) => deadline = Instant::now() + kafka.settings().timeout,
                 Ok(Attempt::CoordinatorLost(failure)) => {
-                    ui.detail(format!("{}; rediscovering the coordinator", failure.message));
+                    tracing::debug!("{}; rediscovering the coordinator", failure.message);
                     self.link = None;
                     if Instant::now() >= deadline {
                         return Err(failure);
@@ -120,7 +118,7 @@ impl Member {
         }
     }
 
-    fn attempt(&mut self, kafka: &mut Kafka, ui: &Ui, topics: &BTreeSet<String>) -> Result<Attempt, Failure> {
+    fn attempt(&mut self, kafka: &mut Kafka, topics: &BTreeSet<String>) -> Result<Attempt, Failure> {
         let subscription = ConsumerProtocolSubscription {
             topics: topics.iter().map(|topic| topic.as_str().into()).collect(),
             ..Default::default()
@@ -187,14 +185,14 @@ impl Member {
         partitions.sort();
         self.last_heartbeat = Instant::now();
         let shown: Vec<String> = partitions.iter().map(|place| format!("{}-{}", place.0, place.1)).collect();
-        ui.detail(format!(
+        tracing::debug!(
             "group {}, generation {}: {} was assigned {} partition(s): {}",
             self.group,
             self.generation,
             self.id,
             partitions.len(),
             shown.join(" ")
-        ));
+        );
         Ok(Attempt::Joined(partitions))
     }
 
@@ -269,7 +267,7 @@ impl Member {
 
     /// Sends LeaveGroup so that the group rebalances without waiting for the session timeout. Static members do not
     /// leave, because they are expected to return.
-    pub fn leave(&mut self, kafka: &mut Kafka, ui: &Ui) {
+    pub fn leave(&mut self, kafka: &mut Kafka) {
         if self.instance.is_some() || self.id.is_empty() {
             return;
         }
@@ -285,7 +283,7 @@ impl Member {
         match self.call_coordinator::<LeaveGroup>(kafka, &request, i16::MAX) {
             Ok(CoordinatorReply::Response(_) | CoordinatorReply::Interrupted) => {}
             Ok(CoordinatorReply::Failed(failure)) | Err(failure) => {
-                ui.detail(format!("cannot leave the group: {}", failure.message))
+                tracing::debug!("cannot leave the group: {}", failure.message);
             }
         }
     }
