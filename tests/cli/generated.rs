@@ -24,6 +24,9 @@ fn completions_and_man_pages_are_fresh() {
     let (mut have, mut want) = (BTreeMap::new(), BTreeMap::new());
     files(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../completions"), Path::new(""), &mut have);
     files(&fresh, Path::new(""), &mut want);
+    for name in ["kqd.bash", "_kqd", "kqd.fish", "_kqd.ps1", "man/kqd.1"] {
+        assert!(want.get(Path::new(name)).is_some_and(|text| text.contains("override")), "{name}");
+    }
     assert_eq!(have.keys().collect::<Vec<_>>(), want.keys().collect::<Vec<_>>(), "{FIX}");
     for (name, text) in &want {
         assert!(have[name] == *text, "completions/{} is stale; {FIX}", name.display());

@@ -69,19 +69,23 @@ pub fn run(ui: &mut Ui, mut command: Command, args: &Args) -> Result<(), Failure
     ui.bytes(&script)
 }
 
-/// Returns the relative path and content of every generated file.
-pub fn files(command: &Command) -> std::io::Result<Vec<(PathBuf, Vec<u8>)>> {
+/// Returns the relative path and content of every generated file, for kq's command tree and for kqd.
+pub fn files(tree: &Command) -> std::io::Result<Vec<(PathBuf, Vec<u8>)>> {
     let mut files = Vec::new();
-    for (shell, name) in
-        [(Shell::Bash, "kq.bash"), (Shell::Zsh, "_kq"), (Shell::Fish, "kq.fish"), (Shell::PowerShell, "_kq.ps1")]
-    {
-        let mut script = Vec::new();
-        clap_complete::generate(shell, &mut command.clone(), "kq", &mut script);
-        files.push((PathBuf::from(name), script));
+    for (program, mut command) in [("kq", tree.clone()), ("kqd", kqd::command())] {
+        for (shell, name) in [
+            (Shell::Bash, format!("{program}.bash")),
+            (Shell::Zsh, format!("_{program}")),
+            (Shell::Fish, format!("{program}.fish")),
+            (Shell::PowerShell, format!("_{program}.ps1")),
+        ] {
+            let mut script = Vec::new();
+            clap_complete::generate(shell, &mut command.clone(), program, &mut script);
+            files.push((PathBuf::from(name), script));
+        }
+        command.build();
+        pages(&command, program, &mut files)?;
     }
-    let mut built = command.clone();
-    built.build();
-    pages(&built, "kq", &mut files)?;
     Ok(files)
 }
 
