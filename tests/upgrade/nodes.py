@@ -1,0 +1,214 @@
+"""kqd and ZooKeeper processes on loopback. Each start of a node names its binaries, so versions can be mixed."""
+
+import os
+import random
+import signal
+import socket
+import subprocess
+import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+from pathlib import Path
+from typing import Self, TypeVar
+
+CURRENT = Path(os.environ.get("KQ_BIN", Path(__file__).parents[2] / "target/ci")).resolve()
+LAYOUTS = ("single", "raft", "zookeeper")
+TIMEOUT_S = 60
+ZOOKEEPER_JAR = "/usr/share/java/zookeeper.jar"
+# A fixture's metadata holds the addresses of its voters and brokers, and kqd connects to them at startup. Fixtures
+# therefore always run on the same ports, of a loopback address that no other test uses. Do not change these.
+FIXTURE_HOST = "127.75.81.1"
+FIXTURE_LOCK_PORT = 11900
+FIXTURE_PORTS = range(11901, 11907)
+
+T = TypeVar("T")
+
+
+def eventually(goal: str, attempt: Callable[[], T]) -> T:
+    """Repeats `attempt` until it returns a true value. Failed assertions and socket errors count as false."""
+    deadline = time.monotonic() + TIMEOUT_S
+    while True:
+        cause = None
+        try:
+            if result := attempt():
+                return result
+        except (AssertionError, OSError) as error:
+            cause = error
+        if time.monotonic() > deadline:
+            raise AssertionError(f"not within {TIMEOUT_S} s: {goal}") from cause
+        time.sleep(0.05)
+
+
+def is_free(host: str, port: int) -> bool:
+    with socket.socket() as probe:
+        probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        try:
+            probe.bind((host, port))
+        except OSError:
+            return False
+        return True
+
+
+def free_ports(count: int) -> list[int]:
+    """Ports of 127.0.0.1 below the ephemeral range, so that no outgoing connection takes one during a restart."""
+    return [port for port in random.sample(range(12000, 32768), 20 * count) if is_free("127.0.0.1", port)][:count]
+
+
+class Process:
+    """A server that runs in `directory` and appends its output to `<name>.out` there."""
+
+    def __init__(self, directory: Path, name: str) -> None:
+        self.directory, self.name = directory, name
+        self.output = directory / f"{name}.out"
+        self.child: subprocess.Popen[bytes] | None = None
+
+    def spawn(self, command: list[str]) -> None:
+        assert self.child is None, f"{self.name} is already running"
+        with self.output.open("ab") as out:
+            self.child = subprocess.Popen(command, cwd=self.directory, stdin=subprocess.DEVNULL, stdout=out, stderr=out)
+
+    def check_alive(self) -> None:
+        if self.child and self.child.poll() is not None:
+            raise RuntimeError(f"{self.name} exited with status {self.child.returncode}")
+
+    def stop(self, number: int = signal.SIGTERM) -> int | None:
+        """Returns the exit status, or None if the process was not started."""
+        if self.child is None:
+            return None
+        self.child.send_signal(number)
+        status = self.child.wait(TIMEOUT_S)
+        self.child = None
+        return status
+
+    def kill(self) -> None:
+        self.stop(signal.SIGKILL)
+
+    def lines(self) -> list[str]:
+        return self.output.read_text(errors="replace").splitlines() if self.output.exists() else []
+
+
+class ZooKeeper(Process):
+    def __init__(self, directory: Path) -> None:
+        super().__init__(directory, "zookeeper")
+        (self.port,) = free_ports(1)
+
+    def start(self) -> None:
+        # The transaction log is preallocated in steps of 64 KiB, not 64 MiB, to keep the fixture small.
+        (self.directory / "zoo.cfg").write_text(
+            f"tickTime=250\ndataDir=data/zookeeper\nclientPort={self.port}\nclientPortAddress=127.0.0.1\n"
+            "admin.enableServer=false\npreAllocSize=64\n"
+        )
+        jvm = ["java", "-Xmx128m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp", ZOOKEEPER_JAR]
+        self.spawn([*jvm, "org.apache.zookeeper.server.quorum.QuorumPeerMain", "zoo.cfg"])
+        eventually("ZooKeeper responds", self.responds)
+
+    def responds(self) -> bool:
+        self.check_alive()
+        with socket.create_connection(("127.0.0.1", self.port), 0.3) as connection:
+            connection.sendall(b"srvr")
+            return b"Mode:" in connection.makefile("rb").read()
+
+
+class Node(Process):
+    def __init__(self, directory: Path, node_id: int, host: str, port: int, settings: dict[str, str]) -> None:
+        super().__init__(directory, f"node-{node_id}")
+        self.id, self.host, self.port, self.settings = node_id, host, port, settings
+        self.starts = 0
+
+    def start(self, binaries: Path) -> None:
+        config = self.directory / f"{self.name}.properties"
+        config.write_text("".join(f"{key}={value}\n" for key, value in self.settings.items()))
+        self.spawn([str(binaries / "kqd"), "--ready", "--exit-with-parent", "--config", config.name])
+        self.starts += 1
+
+    def is_ready(self) -> bool:
+        return sum(line.startswith("READY ") for line in self.lines()) == self.starts
+
+
+class Cluster:
+    """One of LAYOUTS, with all persistent state below `directory`/data. `ports` has two entries for each node."""
+
+    def __init__(self, layout: str, directory: Path, host: str, ports: list[int], settings: dict[str, str]) -> None:
+        ids = [1] if layout == "single" else [1, 2, 3]
+        self.data = directory / "data"
+        self.zookeeper = ZooKeeper(directory) if layout == "zookeeper" else None
+        self.nodes: dict[int, Node] = {}
+        for node_id in ids:
+            client, internal = ports[node_id - 1], ports[node_id + 2]
+            own = {
+                "node.id": str(node_id),
+                "log.dirs": f"data/node-{node_id}a,data/node-{node_id}b",
+                "listeners": f"PLAINTEXT://{host}:{client}",
+                "http.listener": "",
+                "auto.create.topics.enable": "false",
+                "min.insync.replicas": str(min(2, len(ids))),
+                "offsets.topic.replication.factor": str(len(ids)),
+                "offsets.topic.num.partitions": "3",
+                "group.initial.rebalance.delay.ms": "0",
+            }
+            if layout == "raft":
+                own["listeners"] += f",CONTROLLER://{host}:{internal}"
+                own["controller.listener.names"] = "CONTROLLER"
+                own["controller.quorum.voters"] = ",".join(f"{n}@{host}:{ports[n + 2]}" for n in ids)
+            if self.zookeeper:
+                own["listeners"] += f",INTERNAL://{host}:{internal}"
+                own["listener.security.protocol.map"] = "PLAINTEXT:PLAINTEXT,INTERNAL:PLAINTEXT"
+                own["inter.broker.listener.name"] = "INTERNAL"
+                own["zookeeper.connect"] = f"127.0.0.1:{self.zookeeper.port}/kq"
+                own["zookeeper.session.timeout.ms"] = "3000"
+                own["zookeeper.connection.timeout.ms"] = "20000"
+            self.nodes[node_id] = Node(directory, node_id, host, client, own | settings)
+
+    @property
+    def bootstrap(self) -> str:
+        return ",".join(f"{node.host}:{node.port}" for node in self.running())
+
+    def running(self) -> list[Node]:
+        return [node for node in self.nodes.values() if node.child]
+
+    def start(self, binaries: Path) -> None:
+        """Starts every process that is not running, and waits until all nodes accept clients."""
+        if self.zookeeper and not self.zookeeper.child:
+            self.zookeeper.start()
+        for node in self.nodes.values():
+            if not node.child:
+                node.start(binaries)
+        eventually("all nodes are ready", self.is_ready)
+
+    def is_ready(self) -> bool:
+        for node in self.running():
+            node.check_alive()
+        return all(node.is_ready() for node in self.running())
+
+    def stop(self) -> None:
+        """Shuts the nodes down cleanly. ZooKeeper keeps running."""
+        for node in self.running():
+            assert node.stop() == 0, f"{node.name} did not shut down cleanly"
+
+    def errors(self) -> list[str]:
+        lines = (f"{node.name}: {line}" for node in self.nodes.values() for line in node.lines())
+        return [line for line in lines if " ERROR " in line or "panicked" in line]
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, failure: type[BaseException] | None, *_: object) -> None:
+        for process in [*self.nodes.values(), *filter(None, [self.zookeeper])]:
+            with suppress(subprocess.TimeoutExpired):
+                process.kill()
+            if failure:
+                print(f"---- last output of {process.name}", *process.lines()[-25:], sep="\n")
+
+
+@contextmanager
+def fixture_cluster(layout: str, directory: Path, settings: dict[str, str]) -> Iterator[Cluster]:
+    """A cluster on the fixtures' addresses. Concurrent runs take turns; nothing starts while a port is in use."""
+    with socket.socket() as lock:
+        eventually(
+            f"another run of these tests releases {FIXTURE_HOST}:{FIXTURE_LOCK_PORT}",
+            lambda: lock.bind((FIXTURE_HOST, FIXTURE_LOCK_PORT)) is None,
+        )
+        if taken := [port for port in FIXTURE_PORTS if not is_free(FIXTURE_HOST, port)]:
+            raise RuntimeError(f"the fixtures need the ports {taken} of {FIXTURE_HOST}, which are in use (hint: ss -ltnp)")
+        with Cluster(layout, directory, FIXTURE_HOST, list(FIXTURE_PORTS), settings) as cluster:
+            yield cluster
