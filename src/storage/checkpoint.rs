@@ -40,7 +40,8 @@ impl<D: Disk> LogManager<D> {
     fn queue_due_checkpoints(&mut self, dir: usize) {
         let due = std::mem::take(&mut self.dirs[dir].due);
         // A later topic of the same name must not inherit any checkpoint entry of a deleted one.
-        let has_deletions = !due.deleted.is_empty();
+        let opens = std::mem::take(&mut self.dirs[dir].opens_after_checkpoint);
+        let has_deletions = !due.deleted.is_empty() || !opens.is_empty();
         let mut tasks = Vec::new();
         if due.log_starts || has_deletions || !due.advanced_starts.is_empty() {
             tasks.push(Task::LogStarts { starts: self.log_starts(dir), advanced: due.advanced_starts });
@@ -56,11 +57,12 @@ impl<D: Disk> LogManager<D> {
         for (topic, partition) in due.deleted.iter().filter_map(|name| parse_dir_name(name)) {
             state.high_watermarks.remove(&(topic.to_owned(), partition));
         }
-        if state.high_watermarks.len() < before {
+        if state.high_watermarks.len() < before || !opens.is_empty() {
             tasks.push(Task::Checkpoint(HIGH_WATERMARKS, state.high_watermarks.clone()));
         }
         state.tasks.append(&mut tasks);
         state.tasks.extend(due.deleted.into_iter().map(Task::Release));
+        state.tasks.extend(opens.into_iter().map(Task::Open));
     }
 
     pub(super) fn flushed(&mut self, now: Millis, result: FlushResult<D>) {
@@ -132,6 +134,13 @@ impl<D: Disk> LogManager<D> {
         }
         for (log, outcome) in result.truncated {
             self.truncated(log, outcome);
+        }
+        for mut job in result.opens {
+            if checkpoint_error.is_none() {
+                self.dirs[dir].stale.remove(&checkpoint_key(&job.request.name));
+            }
+            job.checkpoint_error.clone_from(&checkpoint_error);
+            self.spawn(Worker::Recovery(dir), Work::Open(Box::new(job)));
         }
         for job in result.promotions {
             self.spawn(Worker::Recovery(dir), Work::Promote(Box::new(job.after_checkpoint(checkpoint_error.clone()))));

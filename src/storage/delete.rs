@@ -76,6 +76,10 @@ impl<D: Disk> LogManager<D> {
         entry.leaving.into_iter().for_each(|source| self.left_dir(source, &entry.name));
         let (dir, name) = (&mut self.dirs[entry.dir], entry.name.dir_name());
         dir.log_count = dir.log_count.saturating_sub(1);
+        if entry.log.is_none() {
+            // There may be no directory to rename, and then nothing rewrites the checkpoints.
+            dir.stale.insert(key);
+        }
         match entry.log {
             Some(open) => {
                 self.deleting.insert(name.clone(), Vec::new());

@@ -3,6 +3,7 @@
 use super::delete::Removal;
 use super::flush::{Flusher, LogOffset, Task};
 use super::ignore_missing;
+use super::recover::OpenJob;
 use crate::event::StorageError;
 use crate::log::checkpoint::{
     CACHE_TRUSTED, CLEANED, HIGH_WATERMARKS, LOG_STARTS, MetaProperties, Offsets, RECOVERY_POINTS, read_offsets,
@@ -35,6 +36,10 @@ pub struct LogDir<D: Disk> {
     /// Partition directories found at startup that the node has not opened yet.
     pub(super) unopened: BTreeSet<String>,
     pub(super) log_count: usize,
+    /// Partitions whose entries in the checkpoint files describe an earlier topic of the same name. The files are
+    /// rewritten before such a log is created, or a crash would let it inherit the entries.
+    pub(super) stale: BTreeSet<(String, Partition)>,
+    pub(super) opens_after_checkpoint: Vec<Box<OpenJob<D>>>,
     /// Deleted logs found at startup.
     pub(super) leftovers: Vec<Removal<D>>,
     /// Tasks for the next flush job.
@@ -86,14 +91,13 @@ impl<D: Disk> LogDir<D> {
         let (deleted, names): (Vec<String>, Vec<String>) =
             disk.list("")?.into_iter().partition(|name| is_deleted_dir(name));
         // A crash may have interrupted a deletion before the checkpoint was rewritten.
-        let before = recovery_points.len();
+        let mut stale = BTreeSet::new();
         for (topic, partition) in deleted.iter().filter_map(|name| parse_dir_name(name.rsplit_once('.')?.0)) {
             if !names.contains(&format!("{topic}-{partition}")) {
-                recovery_points.remove(&(topic.to_owned(), partition));
+                stale.extend(recovery_points.remove_entry(&(topic.to_owned(), partition)).map(|(key, _)| key));
             }
         }
-        let is_current =
-            recovery_points.len() == before || write_offsets(&disk, RECOVERY_POINTS, &recovery_points).is_ok();
+        let is_current = stale.is_empty() || write_offsets(&disk, RECOVERY_POINTS, &recovery_points).is_ok();
         let remove = if is_current { Removal::whole } else { Removal::files_only };
         let unopened: BTreeSet<String> = names.into_iter().filter(|name| parse_dir_name(name).is_some()).collect();
         Ok(LogDir {
@@ -106,6 +110,8 @@ impl<D: Disk> LogDir<D> {
             high_watermarks: read_offsets(&disk, HIGH_WATERMARKS)?,
             log_count: unopened.len(),
             unopened,
+            stale,
+            opens_after_checkpoint: Vec::new(),
             leftovers: deleted.into_iter().map(|name| remove(disk.clone(), name)).collect(),
             tasks: Vec::new(),
             due: DueCheckpoints::default(),
@@ -158,9 +164,23 @@ impl<D: Disk> LogDir<D> {
 
     /// Drops a log's checkpoint entries, so that a later log of the same name does not inherit them.
     pub(super) fn forget(&mut self, key: &(String, Partition)) {
-        self.recovery_points.remove(key);
-        self.log_starts.remove(key);
-        self.cleaner_offsets.remove(key);
+        let maps = [&mut self.recovery_points, &mut self.log_starts, &mut self.cleaner_offsets];
+        if maps.map(|offsets| offsets.remove(key)).iter().any(Option::is_some) {
+            self.stale.insert(key.clone());
+        }
+    }
+
+    /// Whether a checkpoint has an entry for a partition that was never flushed here.
+    pub(super) fn has_orphan_entry(&self, key: &(String, Partition)) -> bool {
+        let has = |offsets: &Offsets| offsets.get(key).is_some_and(|offset| *offset > 0);
+        !has(&self.recovery_points)
+            && [&self.log_starts, &self.cleaner_offsets, &self.high_watermarks].into_iter().any(has)
+    }
+
+    pub(super) fn mark_stale(&mut self, key: (String, Partition)) {
+        self.forget(&key);
+        self.high_watermarks.remove(&key);
+        self.stale.insert(key);
     }
 
     /// After a failed write, the page cache may hold data that never reached the disk and treat it as clean. Removing

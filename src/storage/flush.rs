@@ -6,6 +6,7 @@
 use super::dir::{InUseMark, sync_each_log};
 use super::ignore_missing;
 use super::moves::PromoteJob;
+use super::recover::OpenJob;
 use super::truncate::TruncatedLog;
 use crate::log::checkpoint::{LOG_STARTS, Offsets, write_offsets};
 use crate::log::{DirtyFiles, Disk, DiskError, DiskErrorKind, DiskFile, DiskResult, Log, StagedEpochs};
@@ -43,6 +44,8 @@ pub(super) enum Task<D: Disk> {
     Truncate(Box<TruncatedLog<D>>),
     /// Hand a promotion back once the checkpoints of this round are written.
     Promote(Box<PromoteJob<D>>),
+    /// The same for a log that is about to be created.
+    Open(Box<OpenJob<D>>),
 }
 
 /// The state that a directory's flusher keeps between rounds.
@@ -78,6 +81,7 @@ pub(super) struct FlushResult<D: Disk> {
     pub renamed: Vec<(String, String)>,
     pub truncated: Vec<(Box<TruncatedLog<D>>, DiskResult<()>)>,
     pub promotions: Vec<PromoteJob<D>>,
+    pub opens: Vec<OpenJob<D>>,
     /// Nothing in this round counts, and the directory goes offline.
     pub failure: Option<DiskError>,
     /// Only the checkpoints were not written, so `advanced_starts` and `released` do not count.
@@ -102,6 +106,7 @@ impl<D: Disk> FlushJob<D> {
             renamed: Vec::new(),
             truncated: Vec::new(),
             promotions: Vec::new(),
+            opens: Vec::new(),
             failure: flusher.failure.clone(),
             checkpoint_failure: None,
         };
@@ -130,6 +135,7 @@ impl<D: Disk> FlushJob<D> {
                 Task::Delete(name, log) => deletions.push((name, log)),
                 Task::Truncate(log) => truncations.push(log),
                 Task::Promote(job) => result.promotions.push(*job),
+                Task::Open(job) => result.opens.push(*job),
             }
         }
         if result.failure.is_none() {

@@ -4,6 +4,7 @@ use super::cleaner::CompactJob;
 use super::delete::{DiscardJob, Removal};
 use super::flush::{FlushJob, FlushResult};
 use super::moves::{CopyJob, FutureLog, PromoteJob};
+use super::open::OpenRequest;
 use super::query::{self, ReadJob};
 use super::recover::{OpenJob, OpenResult};
 use super::strays::StrayScan;
@@ -63,11 +64,27 @@ pub struct JobResult<D: Disk>(pub(super) Outcome<D>);
 
 pub(super) enum Outcome<D: Disk> {
     Opened(Box<OpenResult<D>>),
+    /// The directory with the log's name belongs to another topic, and the log has not been created.
+    Foreign {
+        dir: usize,
+        request: OpenRequest,
+    },
     Flushed(FlushResult<D>),
     Copied(Box<FutureLog<D>>),
-    Compacted { log: LogId, generation: u32, result: DiskResult<Compacted> },
-    Discarded { dir: usize, name: String, renamed: DiskResult<Option<String>> },
-    Answer { token: u64, answer: QueryResult },
+    Compacted {
+        log: LogId,
+        generation: u32,
+        result: DiskResult<Compacted>,
+    },
+    Discarded {
+        dir: usize,
+        name: String,
+        renamed: DiskResult<Option<String>>,
+    },
+    Answer {
+        token: u64,
+        answer: QueryResult,
+    },
     Warnings(Vec<String>),
 }
 
@@ -93,7 +110,7 @@ impl<D: Disk> Job<D> {
     pub fn run(self) -> JobResult<D> {
         JobResult(match self.work {
             Work::Flush(job) => Outcome::Flushed(job.run()),
-            Work::Open(job) => Outcome::Opened(Box::new(job.run())),
+            Work::Open(job) => job.run(),
             Work::Reload(log) => Outcome::Opened(Box::new(log.reload())),
             Work::Copy(job) => Outcome::Copied(Box::new(job.run())),
             Work::Promote(job) => Outcome::Opened(Box::new(job.run())),

@@ -230,7 +230,10 @@ impl<D: Disk> LogManager<D> {
     fn change_log<'a>(&mut self, now: Millis, effect: Effect<'a>) -> Option<Effect<'a>> {
         match effect {
             Effect::Open { log, generation, name, dir, config, replay, must_exist } => {
-                self.open(now, OpenRequest { log, generation, name, dir, config, replay, must_exist });
+                self.open(
+                    now,
+                    OpenRequest { log, generation, name, dir, config, replay, must_exist, searched: Vec::new() },
+                );
             }
             Effect::Carry { log, generation, dir } => self.start_move(log, generation, dir),
             Effect::Settle { log, generation } => self.promote_future_log(now, log, generation),
@@ -266,6 +269,7 @@ impl<D: Disk> LogManager<D> {
     pub fn complete(&mut self, now: Millis, result: JobResult<D>) {
         match result.0 {
             Outcome::Opened(result) => self.opened(*result),
+            Outcome::Foreign { dir, request } => self.found_foreign(now, dir, request),
             Outcome::Flushed(result) => self.flushed(now, result),
             Outcome::Copied(future) => self.copied(*future),
             Outcome::Compacted { log, generation, result } => self.compacted(log, generation, result),

@@ -15,6 +15,7 @@ use std::sync::Arc;
 const AWAITING_SYNC_MAX: usize = 1024;
 
 /// The fields of [`Effect::Open`](crate::event::Effect::Open).
+#[derive(Clone)]
 pub(super) struct OpenRequest {
     pub log: LogId,
     pub generation: u32,
@@ -23,6 +24,8 @@ pub(super) struct OpenRequest {
     pub config: Arc<LogConfig>,
     pub replay: bool,
     pub must_exist: bool,
+    /// Log directories in which the name turned out to belong to another topic.
+    pub searched: Vec<usize>,
 }
 
 impl<D: Disk> LogManager<D> {
@@ -36,8 +39,14 @@ impl<D: Disk> LogManager<D> {
             self.entries.resize_with(index + 1, || None);
         }
         let previous = self.entries[index].take();
+        let is_new = previous.is_none() && self.candidates(&request).next().is_none();
         let dir = previous.as_ref().map(|entry| entry.dir).or_else(|| self.choose_dir(&request));
         if let Some(dir) = dir {
+            let key = checkpoint_key(&request.name);
+            if is_new && self.dirs[dir].has_orphan_entry(&key) {
+                self.dirs[dir].mark_stale(key.clone());
+            }
+            let has_candidates = previous.is_none() && self.candidates(&request).next().is_some();
             let deferred_move = previous.as_ref().and_then(|entry| entry.deferred_move);
             let (mode, start, recovery_point) = self.open_mode(dir, &request.name, previous);
             // An offline directory gets the entry too: a checkpoint that is still written there must keep the start.
@@ -57,8 +66,20 @@ impl<D: Disk> LogManager<D> {
             }));
             if online {
                 let (disk, metadata_is_current) = (self.dirs[dir].disk.clone(), self.metadata_is_current);
-                let job = OpenJob { disk, dir, request, mode, now, metadata_is_current };
-                return self.spawn(Worker::Recovery(dir), Work::Open(Box::new(job)));
+                let job = Box::new(OpenJob {
+                    disk,
+                    dir,
+                    request,
+                    mode,
+                    now,
+                    metadata_is_current,
+                    has_candidates,
+                    checkpoint_error: None,
+                });
+                if self.dirs[dir].stale.contains(&key) && job.is_empty_by_checkpoints() {
+                    return self.dirs[dir].opens_after_checkpoint.push(job);
+                }
+                return self.spawn(Worker::Recovery(dir), Work::Open(job));
             }
         }
         let message = match request.must_exist {
@@ -104,15 +125,19 @@ impl<D: Disk> LogManager<D> {
     fn choose_dir(&mut self, request: &OpenRequest) -> Option<usize> {
         let assigned = request.dir.filter(|dir| *dir < self.dirs.len());
         let name = request.name.dir_name();
-        if let Some(dir) =
-            assigned.into_iter().chain(0..self.dirs.len()).find(|dir| self.dirs[*dir].unopened.contains(&name))
-        {
+        let is_assigned = |dir: &usize| Some(*dir) == assigned;
+        if let Some(dir) = self.candidates(request).min_by_key(|dir| !is_assigned(dir)) {
             self.dirs[dir].unopened.remove(&name);
             return Some(dir);
         }
         if !self.metadata_is_current && self.dirs.len() > 1 {
             let aside = aside_dir_name(&request.name);
-            if let Some(dir) = self.dirs.iter().position(|dir| dir.online && dir.disk.is_dir(&aside)) {
+            if let Some(dir) = self
+                .dirs
+                .iter()
+                .position(|dir| dir.online && dir.disk.is_dir(&aside))
+                .filter(|dir| !request.searched.contains(dir))
+            {
                 return Some(dir);
             }
         }
@@ -124,6 +149,34 @@ impl<D: Disk> LogManager<D> {
             assigned.or_else(|| online.min_by_key(|dir| (self.dirs[*dir].cordoned, self.dirs[*dir].log_count)))?;
         self.dirs[dir].log_count += 1;
         Some(dir)
+    }
+
+    /// The log directories that have an unopened partition directory with the log's name.
+    fn candidates(&self, request: &OpenRequest) -> impl Iterator<Item = usize> {
+        let name = request.name.dir_name();
+        (0..self.dirs.len())
+            .filter(move |dir| self.dirs[*dir].unopened.contains(&name) && !request.searched.contains(dir))
+    }
+
+    /// Looks for the log in the next candidate, or else creates it here once the checkpoints have dropped the name.
+    pub(super) fn found_foreign(&mut self, now: Millis, dir: usize, mut request: OpenRequest) {
+        let name = request.name.dir_name();
+        let is_current = self.entry(request.log).is_some_and(|entry| entry.generation == request.generation);
+        if self.deleting.contains_key(&name) {
+            return self.release_name(now, &name);
+        } else if !is_current {
+            return;
+        }
+        let index = request.log.0 as usize;
+        if request.must_exist || self.candidates(&request).next().is_some() {
+            self.entries[index] = None;
+            self.dirs[dir].unopened.insert(name);
+            request.searched.push(dir);
+        } else if let Some(entry) = &mut self.entries[index] {
+            (entry.start, entry.recovery_point) = (None, None);
+            self.dirs[dir].mark_stale(checkpoint_key(&request.name));
+        }
+        self.open(now, request);
     }
 
     /// A job has opened, truncated or promoted a log.

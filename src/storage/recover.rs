@@ -1,11 +1,12 @@
 //! The job that opens a log: it creates it, recovers it, or reopens it after a failed append.
 
+use super::job::Outcome;
 use super::open::OpenRequest;
 use super::strays::{log_name, stray_warning};
 use crate::event::{LogName, Opened};
 use crate::log::{
-    Disk, DiskFile, DiskResult, Log, Opening, Recovered, exists, quarantine, restore_aside, set_aside, stray_dir_name,
-    topic_id_of,
+    Disk, DiskError, DiskFile, DiskResult, Log, Opening, Recovered, exists, is_aside_dir, quarantine, restore_aside, set_aside,
+    stray_dir_name, topic_id_of,
 };
 use crate::types::{LogId, Millis, Offset, TopicId};
 use std::sync::Arc;
@@ -25,6 +26,10 @@ pub(super) struct OpenJob<D: Disk> {
     pub mode: OpenMode<D>,
     pub now: Millis,
     pub metadata_is_current: bool,
+    /// Another log directory has a partition directory of this name.
+    pub has_candidates: bool,
+    /// Stale entries could not be removed from the checkpoints, so the log must not be created.
+    pub checkpoint_error: Option<DiskError>,
 }
 
 /// The result of any job that ends with an open log.
@@ -54,16 +59,29 @@ pub(super) fn describe(dir: usize, found: Recovered) -> Opened {
 }
 
 impl<D: Disk> OpenJob<D> {
-    pub fn run(self) -> OpenResult<D> {
-        let (log, generation, name, dir) =
-            (self.request.log, self.request.generation, self.request.name.clone(), self.dir);
+    pub fn run(self) -> Outcome<D> {
+        let (request, dir) = (self.request.clone(), self.dir);
         let (mut restored, mut warnings) = (false, Vec::new());
-        let result = self.open(&mut restored, &mut warnings);
-        OpenResult { restored, warnings, ..OpenResult::new(log, generation, name, dir, result) }
+        let Some(result) = self.open(&mut restored, &mut warnings).transpose() else {
+            return Outcome::Foreign { dir, request };
+        };
+        let done = OpenResult::new(request.log, request.generation, request.name, dir, result);
+        Outcome::Opened(Box::new(OpenResult { restored, warnings, ..done }))
     }
 
-    fn open(self, restored: &mut bool, warnings: &mut Vec<String>) -> DiskResult<(Log<D>, Opened)> {
-        let OpenJob { disk, dir, request, mode, now, metadata_is_current } = self;
+    /// Whether the checkpoints say nothing about the log.
+    pub fn is_empty_by_checkpoints(&self) -> bool {
+        let OpenMode::Recover { opening, high_watermark } = &self.mode else { return false };
+        opening.recovery_point.max(opening.log_start).max(*high_watermark) == 0
+    }
+
+    /// `None`: see [`Outcome::Foreign`].
+    fn open(self, restored: &mut bool, warnings: &mut Vec<String>) -> DiskResult<Option<(Log<D>, Opened)>> {
+        let has_entries = !self.is_empty_by_checkpoints();
+        let OpenJob { disk, dir, request, mode, now, metadata_is_current, has_candidates, checkpoint_error } = self;
+        if let Some(error) = checkpoint_error {
+            return Err(error);
+        }
         let (name, dir_name) = (&request.name, request.name.dir_name());
         let mut known_epochs = None;
         let (mut opening, mut high_watermark) = match mode {
@@ -75,7 +93,7 @@ impl<D: Disk> OpenJob<D> {
                     && let Some(found) = log.resume_after_failed_append(start)?
                 {
                     log.configure(Arc::clone(&request.config));
-                    return Ok((*log, Opened { damaged: found.end < expected_end, ..describe(dir, found) }));
+                    return Ok(Some((*log, Opened { damaged: found.end < expected_end, ..describe(dir, found) })));
                 }
                 known_epochs = Some(log.epochs().clone());
                 // The node knows a newer high watermark than the checkpoint.
@@ -92,23 +110,32 @@ impl<D: Disk> OpenJob<D> {
         };
         if is_present && is_foreign {
             match id.filter(|_| !metadata_is_current) {
+                _ if has_candidates || request.must_exist => return Ok(None),
                 Some(id) => set_aside(&disk, name, id, (opening, high_watermark))?,
+                None if has_entries => return Ok(None),
                 None => {
                     let stray = stray_dir_name(&log_name(&dir_name, id.unwrap_or(TopicId::ZERO)));
                     warnings.extend(quarantine(&disk, &dir_name, &stray)?.map(|kept| stray_warning(&dir_name, &kept)));
                 }
             }
+            if has_entries {
+                return Ok(None);
+            }
             is_present = false;
         }
         if !is_present {
             let Some(checkpointed) = restore_aside(&disk, name)? else {
-                if is_lost {
+                let is_aside = |other: &String| is_aside_dir(other) && other.rsplit_once('.').is_some_and(|(name, _)| name == dir_name);
+                if is_lost && !request.must_exist && disk.list("")?.iter().any(is_aside) {
+                    // The checkpoints describe a log that was set aside just before a crash.
+                    return Ok(None);
+                } else if is_lost {
                     let point = opening.recovery_point;
                     warnings
                         .push(format!("{dir_name}: the directory is missing, but was flushed up to offset {point}"));
                 }
                 let log = Log::create(disk, name, Arc::clone(&request.config), now)?;
-                return Ok((log, Opened { dir, damaged: is_lost, ..Opened::default() }));
+                return Ok(Some((log, Opened { dir, damaged: is_lost, ..Opened::default() })));
             };
             (*restored, id) = (true, Some(name.topic_id));
             (opening, high_watermark) = checkpointed;
@@ -128,7 +155,7 @@ impl<D: Disk> OpenJob<D> {
         }
         warnings.append(&mut found.notes);
         let content = if request.replay { log.read_all()? } else { Vec::new() };
-        Ok((log, Opened { high_watermark, unclean, damaged: found.damaged, content, ..describe(dir, found) }))
+        Ok(Some((log, Opened { high_watermark, unclean, damaged: found.damaged, content, ..describe(dir, found) })))
     }
 }
 

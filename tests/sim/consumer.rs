@@ -258,7 +258,8 @@ impl Client for Consumer {
                 if part.error_code == 0 {
                     // A stale leader answers from its own state, as in Apache Kafka.
                     if part.offset < known && !cx.deposed {
-                        let what = format!("{}: the log ends at {}, but a client saw {known}", self.name(), part.offset);
+                        let what =
+                            format!("{}: the log ends at {}, but a client saw {known}", self.name(), part.offset);
                         cx.oracle.violated(what);
                     }
                     cx.oracle.told_high_watermark(place, part.offset);

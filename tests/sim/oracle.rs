@@ -234,9 +234,7 @@ impl Oracle {
             for (offset, value) in map.range(start..) {
                 let now = content.get(offset);
                 if now != Some(value) && !(now.is_none() && superseded(*offset, value)) {
-                    wrong.push(format!(
-                        "{what}: {value} was at {offset} of {place:?}, found {now:?} ({start}..{end})"
-                    ));
+                    wrong.push(format!("{what}: {value} was at {offset} of {place:?}, found {now:?} ({start}..{end})"));
                 }
             }
         }

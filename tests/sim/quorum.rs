@@ -420,7 +420,8 @@ impl World {
 
     fn apply(&mut self, id: NodeId, snapshot: Option<SnapshotData>, entries: Vec<Entry>) -> Result<(), String> {
         if let Some(SnapshotData { index, data }) = snapshot {
-            let chain = data.try_into().map(u64::from_be_bytes).map_err(|_| format!("node {id}: malformed snapshot"))?;
+            let chain =
+                data.try_into().map(u64::from_be_bytes).map_err(|_| format!("node {id}: malformed snapshot"))?;
             self.tell(|| format!("node {id} receives a snapshot at {index}"));
             if index < self.nodes[id as usize].state.index {
                 return Err(format!("node {id} goes back to {index}"));

@@ -73,7 +73,8 @@ fn components_keep_their_state_private() {
         // In a component's directory, `pub(super)` reaches the component's other files. Elsewhere it reaches further.
         let has_own_directory = name == "CoordinatorRuntime";
         for field in file.text[at..].lines().skip(1).take_while(|line| *line != "}").map(str::trim) {
-            if field.split([' ', '(']).next() == Some("pub") && !(has_own_directory && field.starts_with("pub(super)")) {
+            if field.split([' ', '(']).next() == Some("pub") && !(has_own_directory && field.starts_with("pub(super)"))
+            {
                 wrong.push(format!("{}: {name} shares `{field}`", file.path));
             }
         }

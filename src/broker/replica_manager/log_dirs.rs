@@ -94,7 +94,8 @@ impl LogDirs {
 
     /// Whether a configured directory is unusable, or one that the previous run had is missing.
     pub fn is_any_missing(&self, previous: &[Uuid]) -> bool {
-        (self.incomplete && !self.accept_lost) || previous.iter().any(|id| self.is_missing(*id))
+        let is_any_unusable = self.incomplete || !self.offline.is_empty();
+        (is_any_unusable && !self.accept_lost) || previous.iter().any(|id| self.is_missing(*id))
     }
 
     pub fn deadline(&self) -> Option<Millis> {

@@ -72,7 +72,9 @@ impl Cluster {
         let delay = self.chance.below(4);
         let queue = self.chance.one_in(2);
         let Some(keeper) = &mut self.keeper else {
-            return self.oracle.violated(format!("n{} sent a ZooKeeper request, but the cluster has no ZooKeeper", h + 1));
+            return self
+                .oracle
+                .violated(format!("n{} sent a ZooKeeper request, but the cluster has no ZooKeeper", h + 1));
         };
         let line = &mut keeper.lines[h];
         if ask == ZkRequest::Begin {

@@ -369,7 +369,9 @@ impl Cluster {
                 Some(Effect::Ensemble(ask)) => self.ask_keeper(h, ask),
                 Some(Effect::Stopped) => stopped = true,
                 Some(Effect::Fatal { .. }) if self.hosts[h].has_bad_disk => return self.end(h, Ending::Kill, 20),
-                Some(Effect::Fatal { reason }) => self.oracle.violated(format!("n{} hit a fatal error: {reason}", h + 1)),
+                Some(Effect::Fatal { reason }) => {
+                    self.oracle.violated(format!("n{} hit a fatal error: {reason}", h + 1))
+                }
                 _ => {}
             }
         }
@@ -466,7 +468,9 @@ impl Cluster {
             None => {
                 let address = process.addresses.get(&(node, lane)).cloned();
                 let Some(conn) = self.connect_lane(h, node, lane, address) else {
-                    return self.oracle.violated(format!("n{} sends to node {node} without knowing its address", h + 1));
+                    return self
+                        .oracle
+                        .violated(format!("n{} sends to node {node} without knowing its address", h + 1));
                 };
                 conn
             }

@@ -292,12 +292,17 @@ impl World {
             if member.protocol == Protocol::None || member.is_out_for_good() {
                 continue;
             }
-            let Some((epoch, owned)) = member.settled() else { return Some(format!("{} has not finished joining", member.who())) };
+            let Some((epoch, owned)) = member.settled() else {
+                return Some(format!("{} has not finished joining", member.who()));
+            };
             wanted.extend(member.subscription.iter().map(|topic| (member.group.as_str(), topic.as_str())));
             if !member.is_mixed() && matches!(member.protocol, Protocol::Classic(_)) {
                 let known = *generations.entry(&member.group).or_insert(epoch);
                 if known != epoch {
-                    return Some(format!("{} is in generation {epoch}, but another member is in {known}", member.who()));
+                    return Some(format!(
+                        "{} is in generation {epoch}, but another member is in {known}",
+                        member.who()
+                    ));
                 }
             }
             for part in owned {

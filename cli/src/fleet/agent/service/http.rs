@@ -51,6 +51,7 @@ fn client() -> Option<&'static Client> {
         return Some(client);
     }
     // reqwest needs a provider even for plain HTTP. This fails harmlessly if one is already installed.
+    #[allow(deprecated, reason = "the provider that needs no extra compiler; these requests use no TLS")]
     let _ = rustls::crypto::ring::default_provider().install_default();
     let builder = Client::builder()
         .no_proxy()
