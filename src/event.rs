@@ -489,3 +489,26 @@ pub struct DirUse {
     /// Future logs: logs that are being moved to this directory.
     pub coming: Vec<LogId>,
 }
+
+#[deprecated(note = "renamed to `ZkCreateMode`")]
+pub use self::ZkCreateMode as Life;
+#[deprecated(note = "renamed to `ZkError`")]
+pub use self::ZkError as EnsembleFault;
+#[deprecated(note = "renamed to `ZkEvent`")]
+pub use self::ZkEvent as Heard;
+#[deprecated(note = "renamed to `ZkOp`")]
+pub use self::ZkOp as Change;
+#[deprecated(note = "renamed to `ZkRequest`")]
+pub use self::ZkRequest as Ask;
+#[deprecated(note = "renamed to `ZkResponse`")]
+pub use self::ZkResponse as Found;
+#[deprecated(note = "renamed to `StorageError`")]
+pub type StorageFault = StorageError;
+#[deprecated(note = "renamed to `DisconnectReason`")]
+pub use self::DisconnectReason as Loss;
+#[deprecated(note = "renamed to `PeerChannel`")]
+pub use self::PeerChannel as Lane;
+#[deprecated(note = "renamed to `QueryResult`")]
+pub use self::QueryResult as Answer;
+#[deprecated(note = "renamed to `StorageQuery`")]
+pub use self::StorageQuery as Question;

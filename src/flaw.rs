@@ -1,7 +1,7 @@
-//! Replication bugs that tests can inject to verify that the simulator detects them. Only tests enable the `flaws`
+//! Bugs that tests can inject to verify that the simulator detects them. Only tests enable the `flaws`
 //! feature. Without it, [`Flaw::is_planted`] is a constant `false` and the code is compiled out.
 
-/// An injectable violation of a replication rule.
+/// An injectable violation of a replication or storage rule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Flaw {
     /// A restarted node keeps leading in a leader epoch in which its previous incarnation may have led. Disables both

@@ -7,8 +7,8 @@
 //! ```text
 //!  6  node  client                           entry points
 //!  5  api                                    wire <-> domain; the only layer that sees API versions
-//!  4  broker                                 wiring
-//!  3  replica  group  txn  meta  security  storage    state machines; siblings never import each other
+//!  4  broker  parked                         wiring
+//!  3  replica  group  meta  storage          state machines; siblings never import each other
 //!  2  log  event                             storage over Disk; the Input and Effect enums
 //!  1  wire  record  config                   formats
 //!  0  types  error  flaw
@@ -27,6 +27,8 @@ pub mod group;
 pub mod log;
 pub mod meta;
 pub mod node;
+#[deprecated(note = "the constants and types are in `kq::broker`")]
+pub mod parked;
 pub mod record;
 pub mod replica;
 pub mod storage;

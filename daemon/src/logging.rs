@@ -242,6 +242,9 @@ fn stamp(out: &mut String, ms: i64) {
     let _ = write!(out, "{:.3}", jiff::Timestamp::from_millisecond(ms).unwrap_or_default());
 }
 
+#[deprecated(note = "renamed to `Logger`")]
+pub type Notes = Logger;
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -182,7 +182,7 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: FetchRequest
             return cx.to.send(&response, out);
         }
     };
-    parts.sort_by_key(|(_, part)| part.order);
+    parts.sort_by_key(|(_, part)| part.turn);
     let fetch = DelayedFetch {
         to: cx.to,
         listener: cx.peer.listener,
@@ -215,7 +215,7 @@ fn start(broker: &mut Broker, cx: &Context<'_>, request: &FetchRequest<'_>) -> R
         let wanted: usize = request.topics.iter().map(|topic| topic.partitions.len()).sum();
         let opens = request.session_epoch == 0 && cx.to.version >= 7 && wanted <= SESSION_PARTS_MAX;
         let session = if opens { SessionMode::Open } else { SessionMode::None };
-        let parts = named.enumerate().map(|(order, (key, part))| (key, SessionPart { order: order as u64, ..part }));
+        let parts = named.enumerate().map(|(order, (key, part))| (key, SessionPart { turn: order as u64, ..part }));
         let mut parts: Vec<_> = parts.collect();
         // Deduplicate, or a repeated partition would be checked once per occurrence on every append.
         parts.sort_by(|(a, _), (b, _)| a.cmp(b));
@@ -234,11 +234,11 @@ fn start(broker: &mut Broker, cx: &Context<'_>, request: &FetchRequest<'_>) -> R
     session.epoch = next_epoch(session.epoch);
     for (key, wanted) in named {
         let order = session.next_order();
-        let known = session.parts.entry(key).or_insert(SessionPart { order, ..wanted });
+        let known = session.parts.entry(key).or_insert(SessionPart { turn: order, ..wanted });
         *known = SessionPart {
-            sent_high_watermark: known.sent_high_watermark,
-            sent_start: known.sent_start,
-            order: known.order,
+            told_high_watermark: known.told_high_watermark,
+            told_start: known.told_start,
+            turn: known.turn,
             ..wanted
         };
     }
@@ -265,9 +265,9 @@ fn part(wanted: &FetchPartition) -> SessionPart {
         max_bytes: wanted.partition_max_bytes,
         current_epoch: wanted.current_leader_epoch,
         last_fetched_epoch: wanted.last_fetched_epoch,
-        sent_high_watermark: -1,
-        sent_start: -1,
-        order: 0,
+        told_high_watermark: -1,
+        told_start: -1,
+        turn: 0,
     }
 }
 
@@ -544,16 +544,16 @@ fn answer(broker: &mut Broker, fetch: DelayedFetch, plans: Vec<PartitionPlan>, o
                     || data.error_code != 0
                     || data.diverging_epoch.epoch >= 0
                     || data.preferred_read_replica >= 0
-                    || known.sent_high_watermark != data.high_watermark
-                    || known.sent_start != data.log_start_offset;
+                    || known.told_high_watermark != data.high_watermark
+                    || known.told_start != data.log_start_offset;
                 if data.error_code == 0 {
-                    known.sent_high_watermark = data.high_watermark;
-                    known.sent_start = data.log_start_offset;
+                    known.told_high_watermark = data.high_watermark;
+                    known.told_start = data.log_start_offset;
                 } else {
-                    known.sent_high_watermark = -1; // resent once the error clears
+                    known.told_high_watermark = -1; // resent once the error clears
                 }
                 if has_bytes {
-                    known.order = order;
+                    known.turn = order;
                 }
             }
         }
@@ -596,3 +596,6 @@ fn add(response: &mut FetchResponse<'static>, key: SessionKey, data: PartitionDa
         }),
     }
 }
+
+#[deprecated(note = "renamed to `completes_fetch`")]
+pub use self::completes_fetch as ends_ask;

@@ -301,6 +301,9 @@ pub fn find(key: i16) -> Option<&'static Row> {
     TABLE.binary_search_by_key(&key, |row| row.key).ok().map(|at| &TABLE[at]).or_else(own)
 }
 
+#[deprecated(note = "renamed to `ServedBy`")]
+pub use self::ServedBy as At;
+
 #[cfg(test)]
 mod tests {
     use super::*;

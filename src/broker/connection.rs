@@ -1,4 +1,4 @@
-//! The state of each connection: who is at the other end, and the order of its requests.
+//! The state of each connection: the client's identity, and the order of its requests.
 //!
 //! The requests of a connection take effect in the order they were sent. Most take effect in the step that receives
 //! them. One that cannot blocks its [`OrderingClass`]: later requests of that class are deferred and dispatched again

@@ -1,4 +1,4 @@
-//! What every component may borrow from the broker, and the events that it reports back.
+//! The context that every component is called with, and the events that it reports back.
 
 use super::continuation::{ControllerCall, StorageCall};
 use super::purgatory::{Callback, Completion, PartitionStatus, Purgatory, Token, Waiting, WakeReason};

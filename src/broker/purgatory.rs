@@ -224,6 +224,6 @@ impl Purgatory {
 
 impl fmt::Debug for Purgatory {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Parked({} waiting)", self.waiting.len())
+        write!(f, "Purgatory({} waiting)", self.waiting.len())
     }
 }

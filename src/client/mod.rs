@@ -95,3 +95,6 @@ pub fn frame_length(bytes: [u8; 4]) -> Result<usize, ClientError> {
 
 #[cfg(test)]
 mod tests;
+
+#[deprecated(note = "renamed to `Response`")]
+pub use self::Response as Answer;

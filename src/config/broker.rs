@@ -429,3 +429,14 @@ impl Reader<'_> {
 
 #[cfg(test)]
 mod tests;
+
+impl BrokerSettings {
+    #[deprecated(note = "renamed to `with_valid_dynamic`")]
+    pub fn with_dynamic_that_holds(
+        &self,
+        cluster: &BTreeMap<String, String>,
+        broker: &BTreeMap<String, String>,
+    ) -> (Option<BrokerSettings>, Option<ConfigError>) {
+        self.with_valid_dynamic(cluster, broker)
+    }
+}

@@ -185,3 +185,10 @@ pub fn partition_of(group: &str, partitions: i32) -> Partition {
 
 #[cfg(test)]
 mod tests;
+
+#[deprecated(note = "renamed to `GroupOverrides`")]
+pub type OwnSettings = GroupOverrides;
+#[deprecated(note = "renamed to `NO_OVERRIDES`")]
+pub const NO_OWN: &GroupOverrides = NO_OVERRIDES;
+#[deprecated(note = "renamed to `CoordinatorStats`")]
+pub type Kept = CoordinatorStats;

@@ -200,3 +200,13 @@ pub fn tombstone(group: &str, topic: &str, partition: Partition) -> Record<'stat
     let key = OffsetCommitKey { group: group.to_owned().into(), topic: topic.to_owned().into(), partition };
     Record::Offset(key, None)
 }
+
+#[deprecated(note = "renamed to `tombstone`")]
+pub use self::tombstone as gone;
+
+impl Stored {
+    #[deprecated(note = "renamed to `to_committed`")]
+    pub fn told(&self) -> Committed {
+        self.to_committed()
+    }
+}

@@ -311,3 +311,15 @@ fn classic_group_tombstone(group: &str) -> Record<'static> {
 fn not_found(id: &GroupId) -> Refusal {
     Refusal::new(ErrorCode::GroupIdNotFound, format!("Group {id} not found."))
 }
+
+impl Shard {
+    #[deprecated(note = "renamed to `extend_sessions_after_pause`")]
+    pub fn slept(&mut self, cx: &Cx<'_>) -> Outcome {
+        self.extend_sessions_after_pause(cx)
+    }
+
+    #[deprecated(note = "renamed to `stats`")]
+    pub fn kept(&self) -> CoordinatorStats {
+        self.stats()
+    }
+}

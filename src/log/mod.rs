@@ -1,5 +1,4 @@
-//! A partition log in Kafka's on-disk format. Apache Kafka can take over a log directory from kq, and vice versa. All
-//! numbers are big-endian.
+//! A partition log in Kafka's on-disk format. All numbers are big-endian.
 //!
 //! # Log directory
 //!
@@ -109,3 +108,10 @@ pub use partition::{AppendBatch, DirtyFiles, Log};
 pub use recover::{Opening, Recovered, exists};
 pub use transfer::Transfer;
 pub use truncate::Truncation;
+
+#[deprecated(note = "renamed to `Truncation`")]
+pub use self::Truncation as Cut;
+#[deprecated(note = "renamed to `restore_aside`")]
+pub use self::restore_aside as take_back;
+#[deprecated(note = "renamed to `set_aside`")]
+pub use self::set_aside as give_way;

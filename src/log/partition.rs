@@ -550,3 +550,10 @@ pub(super) fn create_segment<D: Disk>(disk: &D, dir: &str, base: Offset, config:
     }
     Ok(file)
 }
+
+impl<D: Disk> Log<D> {
+    #[deprecated(note = "renamed to `write_topic_id`")]
+    pub fn claim(&mut self) -> DiskResult<()> {
+        self.write_topic_id()
+    }
+}

@@ -136,3 +136,20 @@ impl<D: Disk> Log<D> {
         Ok(())
     }
 }
+
+impl<D: Disk> Log<D> {
+    #[deprecated(note = "renamed to `apply_truncation`")]
+    pub fn cut(&mut self, cut: Truncation, now: Millis) -> DiskResult<()> {
+        self.apply_truncation(cut, now)
+    }
+
+    #[deprecated(note = "renamed to `reload_state`")]
+    pub fn stand(&mut self) -> DiskResult<Recovered> {
+        self.reload_state()
+    }
+
+    #[deprecated(note = "renamed to `resume_after_failed_append`")]
+    pub fn go_on(&mut self, durable: Offset) -> DiskResult<Option<Recovered>> {
+        self.resume_after_failed_append(durable)
+    }
+}

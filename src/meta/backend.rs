@@ -153,3 +153,10 @@ impl MetaLog {
         }
     }
 }
+
+impl MetaLog {
+    #[deprecated(note = "renamed to `take_zk_requests`")]
+    pub fn take_asks(&mut self) -> Vec<ZkRequest> {
+        self.take_zk_requests()
+    }
+}

@@ -31,3 +31,14 @@ pub const NO_LEADER: i32 = -1;
 
 #[cfg(test)]
 mod tests;
+
+#[deprecated(note = "renamed to `zookeeper`")]
+pub use self::zookeeper as ensemble;
+#[deprecated(note = "renamed to `PartitionSelection`")]
+pub type Chosen = PartitionSelection;
+#[deprecated(note = "renamed to `OngoingReassignment`")]
+pub type Ongoing = OngoingReassignment;
+#[deprecated(note = "renamed to `DirectoryAssignment`")]
+pub type Placing = DirectoryAssignment;
+#[deprecated(note = "renamed to `static_config_features`")]
+pub use self::static_config_features as told_by_file;

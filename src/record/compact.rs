@@ -109,6 +109,9 @@ fn finish(mut builder: Builder, old: &BatchHeader) -> Vec<u8> {
     builder.finish()
 }
 
+#[deprecated(note = "renamed to `FilterResult`")]
+pub use self::FilterResult as Kept;
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -122,6 +122,22 @@ impl LogValidator {
     }
 }
 
+#[deprecated(note = "renamed to `ValidationRules`")]
+pub type Demands = ValidationRules;
+#[deprecated(note = "renamed to `ValidationError`")]
+pub use self::ValidationError as Unfit;
+#[deprecated(note = "renamed to `ValidationResult`")]
+pub type Finding = ValidationResult;
+#[deprecated(note = "renamed to `LogValidator`")]
+pub use self::LogValidator as Inspection;
+
+impl ValidationRules {
+    #[deprecated(note = "renamed to `validate`")]
+    pub fn meet(&self, batch: &[u8], room: &mut usize) -> ValidationResult {
+        self.validate(batch, room)
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -429,6 +429,23 @@ impl Producers {
     }
 }
 
+#[deprecated(note = "renamed to `SequenceCheck`")]
+pub use self::SequenceCheck as Verdict;
+#[deprecated(note = "renamed to `BatchMetadata`")]
+pub type Sent = BatchMetadata;
+
+impl Producers {
+    #[deprecated(note = "renamed to `mark_all_active`")]
+    pub fn heard_at(&mut self, at: Millis) {
+        self.mark_all_active(at)
+    }
+
+    #[deprecated(note = "renamed to `count_without_batches`")]
+    pub fn awaited(&self) -> usize {
+        self.count_without_batches()
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

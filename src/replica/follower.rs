@@ -414,3 +414,15 @@ impl Follower {
         }
     }
 }
+
+impl Follower {
+    #[deprecated(note = "renamed to `pause_until`")]
+    pub fn rest(&mut self, until: Millis) {
+        self.pause_until(until)
+    }
+
+    #[deprecated(note = "renamed to `handle_response`")]
+    pub fn heard<'a>(&mut self, now: Millis, asked: &Position, heard: &FetchPartitionResponse<'a>) -> Step<'a> {
+        self.handle_response(now, asked, heard)
+    }
+}

@@ -422,3 +422,30 @@ impl Leader {
         Moved { high_watermark, sync: false }
     }
 }
+
+impl Leader {
+    #[deprecated(note = "renamed to `in_sync_range`")]
+    pub fn in_sync_part(&self, node: NodeId) -> Option<(Offset, Offset)> {
+        self.in_sync_range(node)
+    }
+
+    #[deprecated(note = "renamed to `record_retriable_rejection`")]
+    pub fn refused_for_now(&mut self, now: Millis, batch: &[u8]) {
+        self.record_retriable_rejection(now, batch)
+    }
+
+    #[deprecated(note = "renamed to `set_follower_start`")]
+    pub fn begins_at(&mut self, node: NodeId, start: Offset) {
+        self.set_follower_start(node, start)
+    }
+
+    #[deprecated(note = "renamed to `isr_accepted`")]
+    pub fn isr_taken(&mut self, leader_epoch: Epoch, partition_epoch: Epoch, isr: Vec<NodeId>) -> Moved {
+        self.isr_accepted(leader_epoch, partition_epoch, isr)
+    }
+
+    #[deprecated(note = "renamed to `isr_rejected`")]
+    pub fn isr_refused(&mut self, asked: &IsrChange, code: ErrorCode) -> (Refused, Moved) {
+        self.isr_rejected(asked, code)
+    }
+}

@@ -18,3 +18,10 @@ pub use isr::{Assignment, IsrChange, Refused};
 pub use leader::{Accepted, Durability, Leader, Moved};
 pub use throttle::Throttle;
 pub use view::ReplicaView;
+
+#[deprecated(note = "renamed to `ReplicatedBatch`")]
+pub type Copied<'a> = ReplicatedBatch<'a>;
+#[deprecated(note = "renamed to `FetchPartitionResponse`")]
+pub type Heard<'a> = FetchPartitionResponse<'a>;
+#[deprecated(note = "renamed to `ReplicaView`")]
+pub use self::ReplicaView as Copy;

@@ -5,8 +5,8 @@ use super::open::OpenRequest;
 use super::strays::{log_name, stray_warning};
 use crate::event::{LogName, Opened};
 use crate::log::{
-    Disk, DiskError, DiskFile, DiskResult, Log, Opening, Recovered, exists, is_aside_dir, quarantine, restore_aside, set_aside,
-    stray_dir_name, topic_id_of,
+    Disk, DiskError, DiskFile, DiskResult, Log, Opening, Recovered, exists, is_aside_dir, quarantine, restore_aside,
+    set_aside, stray_dir_name, topic_id_of,
 };
 use crate::types::{LogId, Millis, Offset, TopicId};
 use std::sync::Arc;
@@ -125,7 +125,9 @@ impl<D: Disk> OpenJob<D> {
         }
         if !is_present {
             let Some(checkpointed) = restore_aside(&disk, name)? else {
-                let is_aside = |other: &String| is_aside_dir(other) && other.rsplit_once('.').is_some_and(|(name, _)| name == dir_name);
+                let is_aside = |other: &String| {
+                    is_aside_dir(other) && other.rsplit_once('.').is_some_and(|(name, _)| name == dir_name)
+                };
                 if is_lost && !request.must_exist && disk.list("")?.iter().any(is_aside) {
                     // The checkpoints describe a log that was set aside just before a crash.
                     return Ok(None);

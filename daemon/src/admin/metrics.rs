@@ -147,6 +147,11 @@ fn escape(text: &str) -> String {
     text.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n")
 }
 
+#[deprecated(note = "renamed to `LogMetrics`")]
+pub type LogFigures = LogMetrics;
+#[deprecated(note = "renamed to `MetricsSnapshot`")]
+pub type Moment = MetricsSnapshot;
+
 #[cfg(test)]
 mod tests {
     use super::*;

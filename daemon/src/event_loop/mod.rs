@@ -2,7 +2,7 @@
 //! clock.
 //!
 //! Each pass reads the ready sockets and stages the complete frames. The staged frames are passed to the core together,
-//! and their appends are coalesced into one write per log ([`crate::shell`]). Then every connection with ready
+//! and their appends are coalesced into one write per log. Then every connection with ready
 //! responses is written to once. The stage is processed early when it reaches its size limit, and after a connection
 //! with a large frame, so that large buffers are reused.
 

@@ -1,4 +1,4 @@
-//! Event loop handling of connections to other nodes ([`crate::peers`]): epoll events, responses and disconnects.
+//! Event loop handling of connections to other nodes ([`crate::net::peers`]): epoll events, responses and disconnects.
 
 use super::{EventLoop, PEER};
 use crate::executor::EffectExecutor;

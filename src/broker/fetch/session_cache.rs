@@ -27,11 +27,11 @@ pub struct SessionPart {
     /// The epoch of the consumer's last fetched record; -1 if unknown.
     pub last_fetched_epoch: Epoch,
     /// The high watermark last sent; -1 before the first response.
-    pub sent_high_watermark: Offset,
+    pub told_high_watermark: Offset,
     /// The log start offset last sent; -1 before the first response.
-    pub sent_start: Offset,
+    pub told_start: Offset,
     /// Position in the read order. Partitions that returned data move to the back.
-    pub order: u64,
+    pub turn: u64,
 }
 
 #[derive(Clone, Debug)]
@@ -141,6 +141,13 @@ impl Sessions {
                 return id;
             }
         }
+    }
+}
+
+impl Session {
+    #[deprecated(note = "renamed to `next_order`")]
+    pub fn next_turn(&mut self) -> u64 {
+        self.next_order()
     }
 }
 

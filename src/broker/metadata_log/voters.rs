@@ -74,7 +74,7 @@ impl VoterChanges {
 }
 
 impl MetadataLog {
-    /// Changes the voter set or its leader. `then` gets [`Reply::Done`], an error, or `None` on timeout.
+    /// Changes the voter set or its leader. `operation` gets [`Reply::Done`], an error, or `None` on timeout.
     pub fn change_voters(
         &mut self,
         cx: &mut Cx<'_, '_>,

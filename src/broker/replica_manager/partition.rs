@@ -72,8 +72,8 @@ pub struct HostedPartition {
     pub damage: Damage,
     /// The log must not be recreated if it is missing, because it was the only replica when it was first opened.
     pub must_exist: bool,
-    /// After a crash the log ended below its last known high watermark. By the settings known at that time this was no damage:
-    /// acknowledged records did not have to be on disk.
+    /// After a crash the log ended below its last known high watermark. This did not count as damage, because
+    /// the settings known at the time did not require acknowledged records to be on disk.
     pub may_have_lost_tail: bool,
     /// The pending ISR proposal, kept while the log is reopened.
     pub proposed: Option<IsrChange>,
@@ -261,5 +261,27 @@ pub fn log_config(settings: &TopicSettings, producer_id_expiration_ms: i64) -> L
         preallocate: settings.preallocate,
         producer_id_expiration_ms,
         max_message_bytes: settings.max_message_bytes.max(0) as u32,
+    }
+}
+
+impl HostedPartition {
+    #[deprecated(note = "renamed to `check_first_batch_order`")]
+    pub fn comes_too_early(&mut self, now: Millis, batch: &BatchHeader) -> Option<ErrorCode> {
+        self.check_first_batch_order(now, batch)
+    }
+
+    #[deprecated(note = "renamed to `quiescent_state`")]
+    pub fn settled(&self) -> Option<(Offset, Offset, &Producers)> {
+        self.quiescent_state()
+    }
+
+    #[deprecated(note = "renamed to `record_pre_leadership_batch`")]
+    pub fn refused_before_leading(&mut self, now: Millis, batch: &[u8]) {
+        self.record_pre_leadership_batch(now, batch)
+    }
+
+    #[deprecated(note = "renamed to `expire_rejected_producers`")]
+    pub fn forget_overtaken(&mut self, now: Millis) {
+        self.expire_rejected_producers(now)
     }
 }

@@ -72,6 +72,18 @@ impl RejectedSequences {
     }
 }
 
+impl RejectedSequences {
+    #[deprecated(note = "renamed to `record`")]
+    pub fn open(&mut self, refused: SequenceRange) {
+        self.record(refused)
+    }
+
+    #[deprecated(note = "renamed to `take_if_follows_rejected`")]
+    pub fn excuse(&mut self, batch: SequenceRange) -> bool {
+        self.take_if_follows_rejected(batch)
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -122,6 +122,9 @@ pub fn is_sensitive(name: &str) -> bool {
     }
 }
 
+#[deprecated(note = "renamed to `KnownName`")]
+pub use self::KnownName as Known;
+
 #[cfg(test)]
 mod tests {
     use super::{CATEGORIES, all, family, find, group, is_sensitive, topic};

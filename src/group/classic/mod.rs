@@ -511,6 +511,18 @@ fn subscription_topics(metadata: &[u8]) -> Option<Vec<String>> {
     Some(topics)
 }
 
+impl ClassicGroup {
+    #[deprecated(note = "renamed to `with_state_timestamp`")]
+    pub fn began(self, now: Millis) -> ClassicGroup {
+        self.with_state_timestamp(now)
+    }
+
+    #[deprecated(note = "renamed to `extend_sessions`")]
+    pub fn give_time(&mut self, cx: &Cx<'_>, out: &mut Outcome) {
+        self.extend_sessions(cx, out)
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -220,3 +220,10 @@ impl Quorum {
         own.is_none_or(|own| own.directory == self.config.directory && own.address == self.config.address)
     }
 }
+
+impl Quorum {
+    #[deprecated(note = "renamed to `on_request_connection_lost`")]
+    pub fn turned_away(&mut self, node: NodeId, loss: DisconnectReason) {
+        self.on_request_connection_lost(node, loss)
+    }
+}

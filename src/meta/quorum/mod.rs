@@ -556,3 +556,12 @@ fn entry(e: &raft::eraftpb::Entry) -> Entry {
 
 #[cfg(test)]
 mod tests;
+
+#[deprecated(note = "renamed to `VoterChangeError`")]
+pub use self::VoterChangeError as NotChanged;
+#[deprecated(note = "renamed to `has_zookeeper_marker`")]
+pub use self::has_zookeeper_marker as is_elsewhere;
+#[deprecated(note = "renamed to `zookeeper_marker`")]
+pub use self::zookeeper_marker as elsewhere;
+#[deprecated(note = "renamed to `NodeProgress`")]
+pub type Standing = NodeProgress;

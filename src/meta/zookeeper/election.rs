@@ -157,3 +157,10 @@ impl ZkMetadataLog {
         }
     }
 }
+
+impl ZkMetadataLog {
+    #[deprecated(note = "renamed to `become_candidate`")]
+    pub fn stand(&mut self) {
+        self.become_candidate()
+    }
+}

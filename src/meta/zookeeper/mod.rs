@@ -474,3 +474,20 @@ impl std::fmt::Debug for ZkMetadataLog {
         write!(f, "ZkMetadataLog({session:?}, controller {controller:?}, {claim:?}, known {known}, delivered {handed})")
     }
 }
+
+#[deprecated(note = "renamed to `ZkMetadataLogConfig`")]
+pub type EnsembleConfig = ZkMetadataLogConfig;
+#[deprecated(note = "renamed to `ZkMetadataLog`")]
+pub type Ensemble = ZkMetadataLog;
+
+impl ZkMetadataLog {
+    #[deprecated(note = "renamed to `handle_event`")]
+    pub fn hear(&mut self, now: Millis, heard: ZkEvent) {
+        self.handle_event(now, heard)
+    }
+
+    #[deprecated(note = "renamed to `take_requests`")]
+    pub fn take_asks(&mut self) -> Vec<ZkRequest> {
+        self.take_requests()
+    }
+}

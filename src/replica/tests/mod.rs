@@ -1,4 +1,4 @@
-//! Replication tests, one for each rule in `replication-rules.md`.
+//! Replication tests, one for each rule in `docs/replication.md`.
 
 mod follower;
 mod leader;
