@@ -1,4 +1,4 @@
-//! Mutation tests: each breaks one replication rule on purpose. The simulator must detect that within a limited number
+//! Mutation tests: each breaks one safety rule on purpose. The simulator must detect that within a limited number
 //! of seeds, and the same seed must pass without the flaw. `KQ_FLAW_SEEDS=N` counts how many of N seeds detect each
 //! flaw. `KQ_FLAW` with a seed prints the trace, as in `KQ_FLAW=LateAnswerTaken KQ_LATE_ANSWER_SEED=0`.
 

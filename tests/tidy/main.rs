@@ -4,6 +4,7 @@
 
 mod components;
 mod core;
+mod docs;
 mod files;
 mod layers;
 mod text;

@@ -241,7 +241,7 @@ impl Member {
         match ErrorCode::from_code(response.error_code) {
             ErrorCode::None => {
                 let (owner, until) = (self.owner(), sent_at + Millis::from(self.session_timeout_ms));
-                cx.oracle.group(&self.group).heard(&owner, until);
+                cx.oracle.group(&self.group).heard(cx.now, &owner, until);
             }
             code => self.refused(cx, "Heartbeat", code),
         }

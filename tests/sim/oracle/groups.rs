@@ -115,8 +115,10 @@ impl Group {
     }
 
     /// Records a successful heartbeat: the coordinator must consider the member alive until `valid_until`.
-    pub fn heard(&mut self, owner: &str, valid_until: Millis) {
-        if let Some(held) = self.held.get_mut(owner) {
+    ///
+    /// An expired session is not revived: as in Kafka, a loading coordinator reports success to any classic member.
+    pub fn heard(&mut self, now: Millis, owner: &str, valid_until: Millis) {
+        if let Some(held) = self.held.get_mut(owner).filter(|held| held.valid_until > now) {
             held.valid_until = valid_until;
         }
     }
