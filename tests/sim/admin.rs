@@ -2,7 +2,7 @@
 //! adds partitions and deletes groups and offsets. Acknowledged changes must persist.
 
 use crate::client::{Client, Cx, read};
-use crate::oracle::{Cleanup, Place, Promise};
+use crate::oracle::{Cleanup, Durability, PartitionId};
 use kq::api::create_partitions::{CreatePartitionsRequest, CreatePartitionsResponse, CreatePartitionsTopic};
 use kq::api::create_topics::{CreatableTopic, CreatableTopicConfig, CreateTopicsRequest, CreateTopicsResponse};
 use kq::api::delete_groups::{DeleteGroupsRequest, DeleteGroupsResponse};
@@ -25,19 +25,19 @@ const CREATE_PARTITIONS_VERSION: i16 = 3;
 const DELETE_GROUPS_VERSION: i16 = 2;
 const OFFSET_DELETE_VERSION: i16 = 0;
 
-enum Asked {
+enum AdminRequest {
     Create(usize),
     Lookup(usize),
     Delete(TopicId),
-    DeleteRecords(Place),
+    DeleteRecords(PartitionId),
     Grow(usize, i32),
     /// Deletes a group, or the group's offsets for one topic.
-    Forget(String, Option<String>),
+    DeleteGroupOrOffsets(String, Option<String>),
 }
 
 #[derive(Default)]
 pub struct Admin {
-    asked: Option<Asked>,
+    asked: Option<AdminRequest>,
     /// A topic deletion with an unknown outcome.
     deleting: Option<(usize, TopicId)>,
     /// Disables DeleteRecords, whose effect cannot be checked while followers apply it late.
@@ -50,11 +50,11 @@ pub struct Admin {
     /// Groups that consume the topics. If there are any, topics gain partitions and no records are deleted.
     groups: Vec<String>,
     /// A deletion of a group, or of its offsets for one topic, with an unknown outcome.
-    forgetting: Option<(String, Option<String>)>,
+    deleting_offsets: Option<(String, Option<String>)>,
     /// A topic whose partition count is uncertain.
     growing: Option<usize>,
     /// The partition in which the last DeleteRecords succeeded.
-    deleted: Option<Place>,
+    deleted: Option<PartitionId>,
 }
 
 /// Maximum partition count of a topic in group simulations.
@@ -67,28 +67,28 @@ impl Admin {
     }
 
     /// Applies a random change to a topic or a group.
-    fn disturb(&mut self, cx: &mut Cx<'_>, index: usize) {
-        let group = self.groups[cx.chance.below(self.groups.len() as i64) as usize].clone();
-        match cx.chance.below(20) {
+    fn change_topic_or_group(&mut self, cx: &mut Cx<'_>, index: usize) {
+        let group = self.groups[cx.rng.below(self.groups.len() as i64) as usize].clone();
+        match cx.rng.below(20) {
             0..=3 if cx.topics[index].partitions < GROWN_PARTITIONS_MAX => self.grow(cx, index),
-            4 if cx.chance.one_in(2) => {
+            4 if cx.rng.one_in(2) => {
                 if let Some(id) = cx.topics[index].id {
                     self.delete(cx, index, id);
                 }
             }
-            5 | 6 => self.forget(cx, group, None),
+            5 | 6 => self.delete_group_or_offsets(cx, group, None),
             7 => {
                 let topic = cx.topics[index].name.clone();
-                self.forget(cx, group, Some(topic));
+                self.delete_group_or_offsets(cx, group, Some(topic));
             }
             _ => {}
         }
     }
 
-    fn forget(&mut self, cx: &mut Cx<'_>, group: String, topic: Option<String>) {
-        cx.oracle.tell(|| format!("{} the admin client deletes {:?} of {group}", cx.now, topic));
+    fn delete_group_or_offsets(&mut self, cx: &mut Cx<'_>, group: String, topic: Option<String>) {
+        cx.oracle.trace(|| format!("{} the admin client deletes {:?} of {group}", cx.now, topic));
         let known = cx.oracle.group(&group);
-        known.doubt(topic.as_deref());
+        known.begin_deletion(topic.as_deref());
         match &topic {
             None => {
                 let groups_names = vec![group.clone().into()];
@@ -103,31 +103,31 @@ impl Admin {
                 cx.send(OFFSET_DELETE_VERSION, &OffsetDeleteRequest { group_id, topics });
             }
         }
-        self.forgetting = Some((group.clone(), topic.clone()));
-        self.asked = Some(Asked::Forget(group, topic));
+        self.deleting_offsets = Some((group.clone(), topic.clone()));
+        self.asked = Some(AdminRequest::DeleteGroupOrOffsets(group, topic));
     }
 
     /// Records the outcome of a group or offset deletion. `code` is success if anything was deleted.
-    fn forgotten(&mut self, cx: &mut Cx<'_>, group: &str, topic: Option<&str>, code: ErrorCode) {
-        self.forgetting = None;
+    fn on_group_deletion(&mut self, cx: &mut Cx<'_>, group: &str, topic: Option<&str>, code: ErrorCode) {
+        self.deleting_offsets = None;
         let known = cx.oracle.group(group);
         match code {
             ErrorCode::None => {
-                known.forgotten(topic);
+                known.deletion_applied(topic);
                 if topic.is_none() {
-                    known.begins_anew();
+                    known.reset_generations();
                 }
             }
             ErrorCode::NonEmptyGroup
             | ErrorCode::GroupIdNotFound
             | ErrorCode::GroupSubscribedToTopic
             | ErrorCode::UnknownTopicOrPartition
-            | ErrorCode::CoordinatorLoadInProgress => known.kept(topic),
+            | ErrorCode::CoordinatorLoadInProgress => known.deletion_rejected(topic),
             // The deletion may have been applied.
             ErrorCode::NotCoordinator | ErrorCode::CoordinatorNotAvailable | ErrorCode::RequestTimedOut => {
-                known.forgotten(topic);
+                known.deletion_applied(topic);
                 if topic.is_none() {
-                    known.begins_anew();
+                    known.reset_generations();
                 }
             }
             code => cx.oracle.violated(format!("deleting {group} ({topic:?}) failed with {code}")),
@@ -140,7 +140,7 @@ impl Admin {
     }
 
     /// Creates an admin client for a cluster simulation that deletes records.
-    pub fn who_deletes_records() -> Admin {
+    pub fn with_record_deletion() -> Admin {
         Admin { only_first: true, ..Admin::default() }
     }
 
@@ -150,13 +150,13 @@ impl Admin {
         let topic = CreatePartitionsTopic { name: topic.name.clone().into(), count, assignments: None };
         cx.send(CREATE_PARTITIONS_VERSION, &CreatePartitionsRequest { topics: vec![topic], ..Default::default() });
         self.growing = Some(index);
-        self.asked = Some(Asked::Grow(index, count));
+        self.asked = Some(AdminRequest::Grow(index, count));
     }
 
     fn create(&mut self, cx: &mut Cx<'_>, index: usize) {
         let topic = cx.topics[index].clone();
         let mut configs = Vec::new();
-        if topic.promise == Promise::PageCache {
+        if topic.durability == Durability::PageCache {
             configs.extend([("flush.messages", "7"), ("flush.ms", "30")]);
         }
         if topic.cleanup == Cleanup::Compact {
@@ -174,14 +174,14 @@ impl Admin {
             ..Default::default()
         };
         cx.send(CREATE_VERSION, &CreateTopicsRequest { topics: vec![creatable], ..Default::default() });
-        self.asked = Some(Asked::Create(index));
+        self.asked = Some(AdminRequest::Create(index));
     }
 
     fn lookup(&mut self, cx: &mut Cx<'_>, index: usize) {
         let name = cx.topics[index].name.clone();
         let topic = MetadataRequestTopic { name: Some(name.as_str().into()), ..Default::default() };
         cx.send(METADATA_VERSION, &MetadataRequest { topics: Some(vec![topic]), ..Default::default() });
-        self.asked = Some(Asked::Lookup(index));
+        self.asked = Some(AdminRequest::Lookup(index));
     }
 
     fn delete(&mut self, cx: &mut Cx<'_>, index: usize, id: TopicId) {
@@ -194,30 +194,30 @@ impl Admin {
         let name = cx.topics[index].name.clone();
         for group in &self.groups {
             let known = cx.oracle.group(group);
-            known.forgotten(Some(&name));
-            known.topic_goes(&name);
+            known.deletion_applied(Some(&name));
+            known.deleting_topic(&name);
         }
-        self.asked = Some(Asked::Delete(id));
+        self.asked = Some(AdminRequest::Delete(id));
     }
 
     fn delete_records(&mut self, cx: &mut Cx<'_>, index: usize) {
-        let partition = cx.chance.below(i64::from(cx.topics[index].partitions)) as i32;
-        let Some(place) = cx.place(index, partition) else { return };
-        let Some(known) = cx.oracle.places.get(&place) else { return };
+        let partition = cx.rng.below(i64::from(cx.topics[index].partitions)) as i32;
+        let Some(place) = cx.partition_id(index, partition) else { return };
+        let Some(known) = cx.oracle.partitions.get(&place) else { return };
         let high_watermark = known.high_watermark;
-        let offset = cx.chance.below(high_watermark + 1);
+        let offset = cx.rng.below(high_watermark + 1);
         let name = cx.topics[index].name.clone();
         let partitions = vec![DeleteRecordsPartition { partition_index: partition, offset }];
         let topic = DeleteRecordsTopic { name: name.as_str().into(), partitions };
         let request = DeleteRecordsRequest { topics: vec![topic], timeout_ms: 60_000 };
         cx.send(RECORDS_VERSION, &request);
-        self.asked = Some(Asked::DeleteRecords(place));
+        self.asked = Some(AdminRequest::DeleteRecords(place));
     }
 }
 
 impl Admin {
     /// Returns the partition in which records were deleted since the last call.
-    pub fn take_deleted(&mut self) -> Option<Place> {
+    pub fn take_deleted(&mut self) -> Option<PartitionId> {
         self.deleted.take()
     }
 }
@@ -230,9 +230,9 @@ impl Client for Admin {
         if let Some((index, id)) = self.deleting {
             return self.delete(cx, index, id);
         }
-        if let Some((group, topic)) = self.forgetting.take() {
+        if let Some((group, topic)) = self.deleting_offsets.take() {
             // The response was lost, so the outcome stays unknown.
-            self.forgotten(cx, &group, topic.as_deref(), ErrorCode::RequestTimedOut);
+            self.on_group_deletion(cx, &group, topic.as_deref(), ErrorCode::RequestTimedOut);
         }
         if let Some(index) = self.lookup.take().or(self.growing) {
             return self.lookup(cx, index);
@@ -240,17 +240,17 @@ impl Client for Admin {
         if let Some(index) = cx.topics.iter().position(|topic| topic.id.is_none()) {
             return self.create(cx, index);
         }
-        cx.wake_in = Some(5 + cx.chance.below(40));
+        cx.wake_in = Some(5 + cx.rng.below(40));
         if !cx.busy {
             return;
         }
-        let index = cx.chance.below(cx.topics.len() as i64) as usize;
+        let index = cx.rng.below(cx.topics.len() as i64) as usize;
         if !self.groups.is_empty() {
-            cx.wake_in = Some((5 + cx.chance.below(40)) * cx.pace);
-            return self.disturb(cx, index);
+            cx.wake_in = Some((5 + cx.rng.below(40)) * cx.pace);
+            return self.change_topic_or_group(cx, index);
         }
         // The first topic is never deleted.
-        match (cx.chance.below(4), cx.topics[index].id) {
+        match (cx.rng.below(4), cx.topics[index].id) {
             (0, Some(id)) if index > 0 => self.delete(cx, index, id),
             (1 | 2, _) if !self.keeps_records && (index == 0 || !self.only_first) => self.delete_records(cx, index),
             _ => {}
@@ -259,21 +259,21 @@ impl Client for Admin {
 
     fn reply(&mut self, cx: &mut Cx<'_>, bytes: &[u8]) {
         let pace = if self.groups.is_empty() { 1 } else { cx.pace };
-        cx.wake_in = Some((1 + cx.chance.below(20)) * pace);
+        cx.wake_in = Some((1 + cx.rng.below(20)) * pace);
         match self.asked.take().expect("a pending request") {
-            Asked::Create(index) => {
+            AdminRequest::Create(index) => {
                 let response: CreateTopicsResponse<'_> = read(bytes, CREATE_VERSION);
                 match ErrorCode::from_code(response.topics[0].error_code) {
                     ErrorCode::None => {
                         let (id, topic) = (response.topics[0].topic_id, &mut cx.topics[index]);
                         topic.id = Some(id);
-                        cx.oracle.created(id, topic.partitions, topic.promise, topic.cleanup);
+                        cx.oracle.created(id, topic.partitions, topic.durability, topic.cleanup);
                     }
                     ErrorCode::TopicAlreadyExists => self.lookup = Some(index),
                     _ => {}
                 }
             }
-            Asked::Lookup(index) => {
+            AdminRequest::Lookup(index) => {
                 let response: MetadataResponse<'_> = read(bytes, METADATA_VERSION);
                 let found = &response.topics[0];
                 // A lagging node may still report the deleted topic.
@@ -284,45 +284,45 @@ impl Client for Admin {
                     topic.id = Some(found.topic_id);
                     topic.partitions = found.partitions.len() as i32;
                     self.growing = None;
-                    cx.oracle.created(found.topic_id, topic.partitions, topic.promise, topic.cleanup);
+                    cx.oracle.created(found.topic_id, topic.partitions, topic.durability, topic.cleanup);
                 }
             }
-            Asked::Grow(index, count) => {
+            AdminRequest::Grow(index, count) => {
                 let response: CreatePartitionsResponse<'_> = read(bytes, CREATE_PARTITIONS_VERSION);
                 if response.results[0].error_code == 0 {
                     cx.topics[index].partitions = count;
                     self.growing = None;
                 }
             }
-            Asked::Delete(id) => {
+            AdminRequest::Delete(id) => {
                 let response: DeleteTopicsResponse<'_> = read(bytes, DELETE_VERSION);
                 match ErrorCode::from_code(response.responses[0].error_code) {
                     ErrorCode::None | ErrorCode::UnknownTopicId | ErrorCode::UnknownTopicOrPartition => {
                         let gone = self.deleting.take();
                         if let (Some((index, _)), false) = (gone, self.groups.is_empty()) {
                             let name = cx.topics[index].name.clone();
-                            self.groups.iter().for_each(|group| cx.oracle.group(group).forgotten(Some(&name)));
-                            cx.topics[index].partitions = 1 + cx.chance.below(4) as i32;
+                            self.groups.iter().for_each(|group| cx.oracle.group(group).deletion_applied(Some(&name)));
+                            cx.topics[index].partitions = 1 + cx.rng.below(4) as i32;
                         }
                     }
                     code if code.is_retriable() => {}
                     code => cx.oracle.violated(format!("deleting {id} failed with {code}")),
                 }
             }
-            Asked::Forget(group, None) => {
+            AdminRequest::DeleteGroupOrOffsets(group, None) => {
                 let response: DeleteGroupsResponse<'_> = read(bytes, DELETE_GROUPS_VERSION);
                 let code = ErrorCode::from_code(response.results[0].error_code);
-                self.forgotten(cx, &group, None, code);
+                self.on_group_deletion(cx, &group, None, code);
             }
-            Asked::Forget(group, Some(topic)) => {
+            AdminRequest::DeleteGroupOrOffsets(group, Some(topic)) => {
                 let response: OffsetDeleteResponse<'_> = read(bytes, OFFSET_DELETE_VERSION);
                 let codes: Vec<i16> =
                     response.topics.iter().flat_map(|topic| &topic.partitions).map(|p| p.error_code).collect();
                 let done = codes.contains(&0) && response.error_code == 0;
                 let code = if done { 0 } else { codes.first().copied().unwrap_or(response.error_code) };
-                self.forgotten(cx, &group, Some(&topic), ErrorCode::from_code(code));
+                self.on_group_deletion(cx, &group, Some(&topic), ErrorCode::from_code(code));
             }
-            Asked::DeleteRecords(place) => {
+            AdminRequest::DeleteRecords(place) => {
                 let response: DeleteRecordsResponse<'_> = read(bytes, RECORDS_VERSION);
                 let part = &response.topics[0].partitions[0];
                 if part.error_code == 0 {
@@ -335,7 +335,7 @@ impl Client for Admin {
 
     fn disconnected(&mut self) {
         // A pending group or offset deletion stays in doubt until the next `act`.
-        if let Some(Asked::Lookup(index)) = self.asked.take() {
+        if let Some(AdminRequest::Lookup(index)) = self.asked.take() {
             self.lookup = Some(index);
         }
     }

@@ -1,7 +1,7 @@
 //! Client that reads the coordinator's state of every group, so that two snapshots can be compared.
 
 use crate::client::{Client, Cx, read};
-use crate::member::{Protocol, told};
+use crate::member::{Protocol, decode_offsets};
 use kq::api::consumer_group_describe::{ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse};
 use kq::api::describe_groups::{DescribeGroupsRequest, DescribeGroupsResponse};
 use kq::api::list_groups::{ListGroupsRequest, ListGroupsResponse};
@@ -14,9 +14,9 @@ const LIST_VERSION: i16 = 5;
 const FETCH_VERSION: i16 = 8;
 const CONSUMER_DESCRIBE_VERSION: i16 = 1;
 /// Retry backoff, in milliseconds.
-const AGAIN_MS: i64 = 3;
+const RETRY_BACKOFF_MS: i64 = 3;
 
-enum Asked {
+enum AuditRequest {
     List,
     Describe(String),
     DescribeConsumer(String),
@@ -28,17 +28,17 @@ pub struct Auditor {
     /// Groups to query.
     groups: Vec<(String, Protocol)>,
     /// Requests not sent yet. `asked` holds those in flight.
-    next: Vec<Asked>,
-    asked: VecDeque<Asked>,
+    next: Vec<AuditRequest>,
+    asked: VecDeque<AuditRequest>,
     /// Responses, keyed by request.
     found: BTreeMap<String, String>,
     /// Totals over the responses.
-    counted: Counted,
+    counted: AuditTotals,
 }
 
 /// Totals of the coordinator's state, as reported to clients.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Counted {
+pub struct AuditTotals {
     pub groups: usize,
     /// Members of all groups.
     pub members: usize,
@@ -53,25 +53,25 @@ impl Auditor {
 
     /// Starts a new audit.
     pub fn begin(&mut self) {
-        self.next = vec![Asked::List];
+        self.next = vec![AuditRequest::List];
         for (group, protocol) in &self.groups {
             // A group that may use either protocol is described with both APIs.
             if *protocol == Protocol::Consumer {
-                self.next.push(Asked::DescribeConsumer(group.clone()));
+                self.next.push(AuditRequest::DescribeConsumer(group.clone()));
             }
             // A commit-only group exists in the log only through its offsets. Once they are gone, compaction removes
             // it.
             if *protocol != Protocol::None {
-                self.next.push(Asked::Describe(group.clone()));
+                self.next.push(AuditRequest::Describe(group.clone()));
             }
-            self.next.push(Asked::Offsets(group.clone()));
+            self.next.push(AuditRequest::Offsets(group.clone()));
         }
         self.asked.clear();
         self.found.clear();
-        self.counted = Counted::default();
+        self.counted = AuditTotals::default();
     }
 
-    pub fn counted(&self) -> Counted {
+    pub fn counted(&self) -> AuditTotals {
         self.counted
     }
 
@@ -83,17 +83,17 @@ impl Auditor {
     fn ask(&mut self, cx: &mut Cx<'_>) {
         for asked in std::mem::take(&mut self.next) {
             match &asked {
-                Asked::List => cx.send(LIST_VERSION, &ListGroupsRequest::default()),
-                Asked::DescribeConsumer(group) => {
+                AuditRequest::List => cx.send(LIST_VERSION, &ListGroupsRequest::default()),
+                AuditRequest::DescribeConsumer(group) => {
                     let group_ids = vec![group.clone().into()];
                     let request = ConsumerGroupDescribeRequest { group_ids, ..Default::default() };
                     cx.send(CONSUMER_DESCRIBE_VERSION, &request);
                 }
-                Asked::Describe(group) => {
+                AuditRequest::Describe(group) => {
                     let groups = vec![group.clone().into()];
                     cx.send(DESCRIBE_VERSION, &DescribeGroupsRequest { groups, ..Default::default() });
                 }
-                Asked::Offsets(group) => {
+                AuditRequest::Offsets(group) => {
                     let group_id = group.clone().into();
                     let one = OffsetFetchRequestGroup { group_id, topics: None, ..Default::default() };
                     cx.send(FETCH_VERSION, &OffsetFetchRequest { groups: vec![one], ..Default::default() });
@@ -112,13 +112,13 @@ impl Client for Auditor {
     fn reply(&mut self, cx: &mut Cx<'_>, bytes: &[u8]) {
         let asked = self.asked.pop_front().expect("a pending request");
         let (code, question, answer) = match &asked {
-            Asked::List => {
+            AuditRequest::List => {
                 let response: ListGroupsResponse<'_> = read(bytes, LIST_VERSION);
                 self.counted.groups = response.groups.len();
                 let lasting: Vec<_> = response.groups.iter().filter(|group| !group.protocol_type.is_empty()).collect();
                 (response.error_code, "all groups".to_owned(), format!("{lasting:?}"))
             }
-            Asked::Describe(group) => {
+            AuditRequest::Describe(group) => {
                 let response: DescribeGroupsResponse<'_> = read(bytes, DESCRIBE_VERSION);
                 let code = response.groups[0].error_code;
                 // A group that was never used is absent from both snapshots.
@@ -127,15 +127,15 @@ impl Client for Auditor {
                 let question = format!("{group}, a classic group");
                 (if absent { 0 } else { code }, question, format!("{:?}", response.groups[0]))
             }
-            Asked::DescribeConsumer(group) => {
+            AuditRequest::DescribeConsumer(group) => {
                 let response: ConsumerGroupDescribeResponse<'_> = read(bytes, CONSUMER_DESCRIBE_VERSION);
                 let code = response.groups[0].error_code;
                 let absent = ErrorCode::from_code(code) == ErrorCode::GroupIdNotFound;
                 self.counted.members += response.groups[0].members.len();
                 (if absent { 0 } else { code }, group.clone(), format!("{:?}", response.groups[0]))
             }
-            Asked::Offsets(group) => {
-                let (code, told) = told(cx, FETCH_VERSION, bytes);
+            AuditRequest::Offsets(group) => {
+                let (code, told) = decode_offsets(cx, FETCH_VERSION, bytes);
                 if code.is_none() {
                     self.counted.offsets += told.len();
                     let known = cx.oracle.group(group);
@@ -148,7 +148,7 @@ impl Client for Auditor {
                         });
                     }
                     for result in results {
-                        cx.oracle.judge(group, result);
+                        cx.oracle.check_result(group, result);
                     }
                 }
                 (code.code(), format!("offsets of {group}"), format!("{told:?}"))
@@ -161,7 +161,7 @@ impl Client for Auditor {
         match ErrorCode::from_code(code) {
             ErrorCode::CoordinatorLoadInProgress | ErrorCode::NotCoordinator => {
                 self.next.push(asked);
-                cx.wake_in = Some(AGAIN_MS);
+                cx.wake_in = Some(RETRY_BACKOFF_MS);
             }
             code => cx.oracle.violated(format!("the auditor's request for {question} failed with {code}")),
         }

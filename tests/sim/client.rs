@@ -1,7 +1,7 @@
 //! Code shared by all simulated clients: request encoding, response decoding and topic state.
 
-use crate::chance::Chance;
-use crate::oracle::{Cleanup, Oracle, Place, Promise};
+use crate::oracle::{Cleanup, Durability, Oracle, PartitionId};
+use crate::rng::Rng;
 use kq::types::{Millis, TopicId};
 use kq::wire::header::{RequestHeader, decode_response};
 use kq::wire::{Message, Reader, Writer};
@@ -16,21 +16,21 @@ pub struct Topic {
     /// Replication factor.
     pub replicas: i16,
     /// Durability of acknowledged records.
-    pub promise: Promise,
+    pub durability: Durability,
     pub cleanup: Cleanup,
 }
 
 /// Context passed to a client on each call.
 pub struct Cx<'a> {
     pub now: Millis,
-    pub chance: &'a mut Chance,
+    pub rng: &'a mut Rng,
     /// Tracks acknowledged and consumed records.
     pub oracle: &'a mut Oracle,
     pub topics: &'a mut Vec<Topic>,
     /// False when producers and the admin client should finish pending work and start nothing new.
     pub busy: bool,
     /// Group members do not commit.
-    pub rests: bool,
+    pub commits_paused: bool,
     /// Slowdown factor for the timing of group members.
     pub pace: Millis,
     /// Frames to send.
@@ -40,9 +40,9 @@ pub struct Cx<'a> {
     /// The client closes its connection and reconnects after this many milliseconds.
     pub hang_up: Option<Millis>,
     /// The client reached the wrong node and must find the right one before it continues.
-    pub elsewhere: bool,
+    pub wrong_node: bool,
     /// The last request went to a stale leader: another node was already leading and had written to the partition.
-    pub deposed: bool,
+    pub stale_leader: bool,
     /// The broker's replica started after the partition's first records, so it lacks their producer state.
     pub began_late: bool,
 }
@@ -59,7 +59,7 @@ impl Cx<'_> {
     }
 
     /// Returns the id of a partition, if its topic exists.
-    pub fn place(&self, topic: usize, partition: i32) -> Option<Place> {
+    pub fn partition_id(&self, topic: usize, partition: i32) -> Option<PartitionId> {
         self.topics[topic].id.map(|id| (id, partition))
     }
 }

@@ -1,7 +1,7 @@
 //! Simulated consumer. It repeatedly reads a partition from the start and checks that the records never change.
 
 use crate::client::{Client, Cx, read};
-use crate::oracle::Place;
+use crate::oracle::PartitionId;
 use kq::api::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic};
 use kq::api::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsResponse, ListOffsetsTopic};
 use kq::error::ErrorCode;
@@ -15,7 +15,7 @@ const LIST_VERSION: i16 = 7;
 const EARLIEST: i64 = -2;
 const LATEST: i64 = -1;
 
-enum Asked {
+enum ConsumerRequest {
     /// The log start offset. Records below the given offset were already deleted.
     Start(Offset),
     /// The latest offset. It must not be below the given one, which a client has already seen.
@@ -26,9 +26,9 @@ enum Asked {
 pub struct Consumer {
     topic: usize,
     partition: i32,
-    place: Option<Place>,
+    partition_id: Option<PartitionId>,
     offset: Option<Offset>,
-    asked: Option<Asked>,
+    asked: Option<ConsumerRequest>,
     /// The response to the pending request must be ignored.
     stale: bool,
     high_watermark: Offset,
@@ -36,9 +36,9 @@ pub struct Consumer {
     audit: Option<Audit>,
     /// Leaders change, so the high watermark may briefly go back in Fetch responses, but never in ListOffsets
     /// (KIP-207).
-    roams: bool,
+    leaders_change: bool,
     /// The offset that was last rejected as out of range.
-    sent_back: Option<Offset>,
+    out_of_range: Option<Offset>,
 }
 
 /// The final read of a whole partition.
@@ -56,20 +56,20 @@ impl Consumer {
         Consumer {
             topic,
             partition,
-            place: None,
+            partition_id: None,
             offset: None,
             asked: None,
             stale: false,
             high_watermark: 0,
             audit: None,
-            roams: false,
-            sent_back: None,
+            leaders_change: false,
+            out_of_range: None,
         }
     }
 
     /// A consumer of a partition whose leaders change.
-    pub fn roaming(topic: usize, partition: i32) -> Consumer {
-        Consumer { roams: true, ..Consumer::new(topic, partition) }
+    pub fn for_cluster(topic: usize, partition: i32) -> Consumer {
+        Consumer { leaders_change: true, ..Consumer::new(topic, partition) }
     }
 
     /// Starts the final read.
@@ -80,8 +80,8 @@ impl Consumer {
     }
 
     /// Returns the result of the final read, once it is complete.
-    pub fn audited(&self) -> Option<(Place, &Audit)> {
-        self.place.zip(self.audit.as_ref()).filter(|(_, audit)| audit.end.is_some())
+    pub fn audited(&self) -> Option<(PartitionId, &Audit)> {
+        self.partition_id.zip(self.audit.as_ref()).filter(|(_, audit)| audit.end.is_some())
     }
 
     /// Number of records found by the final read so far.
@@ -99,7 +99,7 @@ impl Consumer {
         self.high_watermark = 0;
     }
 
-    fn list(&self, cx: &mut Cx<'_>, place: Place, timestamp: i64) {
+    fn list(&self, cx: &mut Cx<'_>, place: PartitionId, timestamp: i64) {
         let partition = ListOffsetsPartition { partition_index: place.1, timestamp, ..Default::default() };
         let name = cx.topics[self.topic].name.clone();
         let topic = ListOffsetsTopic { name: name.as_str().into(), partitions: vec![partition] };
@@ -107,13 +107,13 @@ impl Consumer {
     }
 
     /// Checks a reported log start offset. Records below `deleted` were deleted before the request.
-    fn begins(&mut self, cx: &mut Cx<'_>, start: Offset, deleted: Offset) {
-        let sent_back = self.sent_back.take();
+    fn check_log_start(&mut self, cx: &mut Cx<'_>, start: Offset, deleted: Offset) {
+        let sent_back = self.out_of_range.take();
         // ListOffsets uses topic names, and only the first topic is never recreated.
-        if !self.roams || self.topic != 0 {
+        if !self.leaders_change || self.topic != 0 {
             return;
         }
-        if start < deleted && !cx.deposed {
+        if start < deleted && !cx.stale_leader {
             cx.oracle.violated(format!("{}: the log starts at {start}, but was deleted up to {deleted}", self.name()));
         }
         // A stale leader is not exempt: this error makes a consumer reset its offset and read everything again.
@@ -122,7 +122,7 @@ impl Consumer {
         }
     }
 
-    fn fetched(&mut self, cx: &mut Cx<'_>, place: Place, from: Offset, bytes: &[u8]) {
+    fn fetched(&mut self, cx: &mut Cx<'_>, place: PartitionId, from: Offset, bytes: &[u8]) {
         let response: FetchResponse<'_> = read(bytes, FETCH_VERSION);
         if response.error_code != 0 {
             return cx.oracle.violated(format!("{}: fetch failed with {}", self.name(), response.error_code));
@@ -131,11 +131,11 @@ impl Consumer {
         match ErrorCode::from_code(part.error_code) {
             ErrorCode::None => {}
             ErrorCode::OffsetOutOfRange => {
-                (self.offset, self.sent_back) = (None, Some(from));
+                (self.offset, self.out_of_range) = (None, Some(from));
                 return;
             }
             _ => {
-                cx.elsewhere = true;
+                cx.wrong_node = true;
                 return;
             }
         }
@@ -144,7 +144,7 @@ impl Consumer {
             cx.oracle.violated(format!("{}: the high watermark went from {before} to {now}", self.name()));
         }
         self.high_watermark = part.high_watermark;
-        cx.oracle.told_high_watermark(place, part.high_watermark);
+        cx.oracle.saw_high_watermark(place, part.high_watermark);
         let records = match &part.records {
             Some(Records::Bytes(bytes)) => bytes.as_ref(),
             _ => &[],
@@ -161,7 +161,7 @@ impl Consumer {
                 if record.offset >= part.high_watermark || record.offset < next {
                     cx.oracle.violated(format!("{}: got offset {} after {next}", self.name(), record.offset));
                 }
-                cx.oracle.passed_over(place, next, record.offset);
+                cx.oracle.check_skipped(place, next, record.offset);
                 next = record.offset + 1;
                 let value = String::from_utf8_lossy(record.value.unwrap_or_default()).into_owned();
                 cx.oracle.saw(place, record.offset, &value);
@@ -178,7 +178,7 @@ impl Consumer {
         }
         // A new leader may not know the full high watermark yet.
         if let Some(audit) = &mut self.audit
-            && next >= part.high_watermark.max(cx.oracle.highest_told(place))
+            && next >= part.high_watermark.max(cx.oracle.max_high_watermark(place))
         {
             audit.end = Some(part.high_watermark);
         }
@@ -190,9 +190,9 @@ impl Client for Consumer {
         if self.asked.is_some() || self.audit.as_ref().is_some_and(|audit| audit.end.is_some()) {
             return;
         }
-        let place = cx.place(self.topic, self.partition);
-        if place != self.place {
-            (self.place, self.offset, self.high_watermark) = (place, None, 0);
+        let place = cx.partition_id(self.topic, self.partition);
+        if place != self.partition_id {
+            (self.partition_id, self.offset, self.high_watermark) = (place, None, 0);
         }
         let Some(place) = place else {
             cx.wake_in = Some(10);
@@ -200,82 +200,82 @@ impl Client for Consumer {
         };
         // ListOffsets uses topic names, so use only the topic that is never recreated. A lagging node may miss a
         // recreation.
-        if self.roams && self.topic == 0 && self.audit.is_none() && cx.chance.one_in(6) {
-            let known = cx.oracle.places.get(&place).map_or(0, |known| known.high_watermark);
+        if self.leaders_change && self.topic == 0 && self.audit.is_none() && cx.rng.one_in(6) {
+            let known = cx.oracle.partitions.get(&place).map_or(0, |known| known.high_watermark);
             self.list(cx, place, LATEST);
-            self.asked = Some(Asked::End(known));
+            self.asked = Some(ConsumerRequest::End(known));
             return;
         }
         match self.offset {
             None => {
-                let deleted = cx.oracle.places.get(&place).map_or(0, |known| known.trimmed_to);
+                let deleted = cx.oracle.partitions.get(&place).map_or(0, |known| known.trimmed_to);
                 self.list(cx, place, EARLIEST);
-                self.asked = Some(Asked::Start(deleted));
+                self.asked = Some(ConsumerRequest::Start(deleted));
             }
             Some(offset) => {
                 let partition = FetchPartition {
                     partition: place.1,
                     fetch_offset: offset,
-                    partition_max_bytes: 1 + cx.chance.below(3000) as i32,
+                    partition_max_bytes: 1 + cx.rng.below(3000) as i32,
                     ..Default::default()
                 };
                 let topic = FetchTopic { topic_id: place.0, partitions: vec![partition], ..Default::default() };
                 let request = FetchRequest {
-                    max_wait_ms: if self.audit.is_some() { 0 } else { cx.chance.below(30) as i32 },
+                    max_wait_ms: if self.audit.is_some() { 0 } else { cx.rng.below(30) as i32 },
                     min_bytes: 1,
                     topics: vec![topic],
                     ..Default::default()
                 };
                 cx.send(FETCH_VERSION, &request);
-                self.asked = Some(Asked::Records(offset));
+                self.asked = Some(ConsumerRequest::Records(offset));
             }
         }
     }
 
     fn reply(&mut self, cx: &mut Cx<'_>, bytes: &[u8]) {
-        let place = self.place.expect("a partition was requested");
+        let place = self.partition_id.expect("a partition was requested");
         let asked = self.asked.take().expect("a pending request");
-        cx.wake_in = Some(cx.chance.below(10));
+        cx.wake_in = Some(cx.rng.below(10));
         if std::mem::take(&mut self.stale) {
             return;
         }
         match asked {
-            Asked::Start(deleted) => {
+            ConsumerRequest::Start(deleted) => {
                 let response: ListOffsetsResponse<'_> = read(bytes, LIST_VERSION);
                 let part = &response.topics[0].partitions[0];
                 if part.error_code == 0 {
-                    self.begins(cx, part.offset, deleted);
+                    self.check_log_start(cx, part.offset, deleted);
                     self.offset = Some(part.offset);
                     if let Some(audit) = &mut self.audit {
                         *audit = Audit { start: part.offset, ..Audit::default() };
                     }
                 }
-                cx.elsewhere |= part.error_code != 0;
+                cx.wrong_node |= part.error_code != 0;
             }
-            Asked::End(known) => {
+            ConsumerRequest::End(known) => {
                 let response: ListOffsetsResponse<'_> = read(bytes, LIST_VERSION);
                 let part = &response.topics[0].partitions[0];
                 if part.error_code == 0 {
                     // A stale leader answers from its own state, as in Apache Kafka.
-                    if part.offset < known && !cx.deposed {
+                    if part.offset < known && !cx.stale_leader {
                         let what =
                             format!("{}: the log ends at {}, but a client saw {known}", self.name(), part.offset);
                         cx.oracle.violated(what);
                     }
-                    cx.oracle.told_high_watermark(place, part.offset);
+                    cx.oracle.saw_high_watermark(place, part.offset);
                 }
-                cx.elsewhere |= part.error_code != 0 && part.error_code != ErrorCode::OffsetNotAvailable.code();
+                cx.wrong_node |= part.error_code != 0 && part.error_code != ErrorCode::OffsetNotAvailable.code();
             }
-            Asked::Records(from) => self.fetched(cx, place, from, bytes),
+            ConsumerRequest::Records(from) => self.fetched(cx, place, from, bytes),
         }
-        if self.audit.is_none() && cx.chance.one_in(30) {
+        if self.audit.is_none() && cx.rng.one_in(30) {
             self.offset = None;
         }
     }
 
     fn disconnected(&mut self) {
-        (self.asked, self.stale, self.sent_back) = (None, false, None);
-        if self.roams {
+        (self.asked, self.stale, self.out_of_range) = (None, false, None);
+        if self.leaders_change {
             self.high_watermark = 0;
         }
     }

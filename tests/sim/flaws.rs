@@ -2,7 +2,7 @@
 //! of seeds, and the same seed must pass without the flaw. `KQ_FLAW_SEEDS=N` counts how many of N seeds detect each
 //! flaw. `KQ_FLAW` with a seed prints the trace, as in `KQ_FLAW=LateAnswerTaken KQ_LATE_ANSWER_SEED=0`.
 
-use crate::world::Telling;
+use crate::world::Verbosity;
 use crate::{CLUSTER, DATA, EARLIER_FETCH, Kind, LATE_ANSWER, attempt, number};
 use kq::flaw::{Flaw, Planted};
 
@@ -23,22 +23,22 @@ const FLAWS: [Flaw; 10] = [
 ];
 
 /// Enables the flaw named by `KQ_FLAW`, for tracing one seed.
-pub fn asked_for() -> Option<Planted> {
+pub fn from_env() -> Option<Planted> {
     let name = std::env::var("KQ_FLAW").ok()?;
     let flaw = FLAWS.into_iter().find(|flaw| format!("{flaw:?}") == name);
     Some(flaw.unwrap_or_else(|| panic!("KQ_FLAW must be one of {FLAWS:?}")).plant())
 }
 
-fn is_noticed(flaw: Flaw, kind: Kind) {
+fn assert_detected(flaw: Flaw, kind: Kind) {
     let mut noticed = 0;
     let wanted = number("KQ_FLAW_SEEDS");
     let first = number("KQ_FIRST_SEED").unwrap_or(0);
     for seed in first..first + wanted.unwrap_or(SEEDS_MAX) {
         let planted = flaw.plant();
-        let Err(what) = attempt(kind, seed, Telling::Nothing) else { continue };
+        let Err(what) = attempt(kind, seed, Verbosity::Quiet) else { continue };
         drop(planted);
         println!("{flaw:?}: {what}");
-        let kept = attempt(kind, seed, Telling::Nothing);
+        let kept = attempt(kind, seed, Verbosity::Quiet);
         assert!(kept.is_ok(), "seed {seed} fails without the flaw, too: {kept:?}");
         noticed += 1;
         if wanted.is_none() {
@@ -51,50 +51,50 @@ fn is_noticed(flaw: Flaw, kind: Kind) {
 
 #[test]
 fn flaw_old_epoch_resumed() {
-    is_noticed(Flaw::OldEpochResumed, CLUSTER);
+    assert_detected(Flaw::OldEpochResumed, CLUSTER);
 }
 
 #[test]
 fn flaw_earlier_fetch_counted() {
-    is_noticed(Flaw::EarlierFetchCounted, EARLIER_FETCH);
+    assert_detected(Flaw::EarlierFetchCounted, EARLIER_FETCH);
 }
 
 #[test]
 fn flaw_joining_not_counted() {
-    is_noticed(Flaw::JoiningNotCounted, CLUSTER);
+    assert_detected(Flaw::JoiningNotCounted, CLUSTER);
 }
 
 #[test]
 fn flaw_late_answer_taken() {
-    is_noticed(Flaw::LateAnswerTaken, LATE_ANSWER);
+    assert_detected(Flaw::LateAnswerTaken, LATE_ANSWER);
 }
 
 #[test]
 fn flaw_cut_at_high_watermark() {
-    is_noticed(Flaw::CutAtHighWatermark, CLUSTER);
+    assert_detected(Flaw::CutAtHighWatermark, CLUSTER);
 }
 
 #[test]
 fn flaw_too_few_commit() {
-    is_noticed(Flaw::TooFewCommit, CLUSTER);
+    assert_detected(Flaw::TooFewCommit, CLUSTER);
 }
 
 #[test]
 fn flaw_damage_untold() {
-    is_noticed(Flaw::DamageUntold, CLUSTER);
+    assert_detected(Flaw::DamageUntold, CLUSTER);
 }
 
 #[test]
 fn flaw_unclean_stop_trusted() {
-    is_noticed(Flaw::UncleanStopTrusted, CLUSTER);
+    assert_detected(Flaw::UncleanStopTrusted, CLUSTER);
 }
 
 #[test]
 fn flaw_checkpoint_before_sync() {
-    is_noticed(Flaw::CheckpointBeforeSync, DATA);
+    assert_detected(Flaw::CheckpointBeforeSync, DATA);
 }
 
 #[test]
 fn flaw_future_log_not_synced() {
-    is_noticed(Flaw::FutureLogNotSynced, DATA);
+    assert_detected(Flaw::FutureLogNotSynced, DATA);
 }

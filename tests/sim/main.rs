@@ -12,7 +12,6 @@
 
 mod admin;
 mod auditor;
-mod chance;
 mod client;
 mod cluster;
 mod consumer;
@@ -22,6 +21,7 @@ mod member;
 mod oracle;
 mod producer;
 mod quorum;
+mod rng;
 mod storage;
 mod world;
 
@@ -30,7 +30,7 @@ mod world;
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use world::{Summary, Telling, run, run_groups};
+use world::{Summary, Verbosity, run, run_groups};
 
 /// Number of seeds per simulation, split among its tests.
 const SEEDS: u64 = 1_000;
@@ -48,7 +48,7 @@ fn seeds((name, _): Kind) -> u64 {
 }
 
 /// A simulation: the environment variable that selects one seed, and the entry point.
-type Kind = (&'static str, fn(u64, Telling) -> Result<Summary, String>);
+type Kind = (&'static str, fn(u64, Verbosity) -> Result<Summary, String>);
 
 /// Producers, consumers and an admin client.
 const DATA: Kind = ("KQ_SEED", run);
@@ -59,17 +59,17 @@ const QUORUM: Kind = ("KQ_QUORUM_SEED", quorum::run);
 /// Nodes of a cluster, and clients that follow its leaders.
 const CLUSTER: Kind = ("KQ_CLUSTER_SEED", cluster::run);
 /// Scripted scenarios that random runs hit too rarely.
-const EARLIER_FETCH: Kind = ("KQ_EARLIER_FETCH_SEED", cluster::story::earlier_fetch);
-const LATE_ANSWER: Kind = ("KQ_LATE_ANSWER_SEED", cluster::story::late_answer);
-const MEETING_CHANGES: Kind = ("KQ_MEETING_CHANGES_SEED", cluster::story::meeting_changes);
+const EARLIER_FETCH: Kind = ("KQ_EARLIER_FETCH_SEED", cluster::scenarios::earlier_fetch);
+const LATE_ANSWER: Kind = ("KQ_LATE_ANSWER_SEED", cluster::scenarios::late_answer);
+const MEETING_CHANGES: Kind = ("KQ_MEETING_CHANGES_SEED", cluster::scenarios::meeting_changes);
 const KINDS: [Kind; 7] = [DATA, GROUPS, QUORUM, CLUSTER, EARLIER_FETCH, LATE_ANSWER, MEETING_CHANGES];
 
 /// Runs one seed. On failure, panics with the command that reproduces it.
-fn live(kind: Kind, seed: u64, telling: Telling) -> Summary {
+fn run_seed(kind: Kind, seed: u64, telling: Verbosity) -> Summary {
     attempt(kind, seed, telling).unwrap_or_else(|failure| panic!("{failure}"))
 }
 
-fn attempt((name, run): Kind, seed: u64, telling: Telling) -> Result<Summary, String> {
+fn attempt((name, run): Kind, seed: u64, telling: Verbosity) -> Result<Summary, String> {
     let failure = match catch_unwind(AssertUnwindSafe(|| run(seed, telling))) {
         Ok(Ok(summary)) => return Ok(summary),
         Ok(Err(what)) => what,
@@ -91,7 +91,7 @@ fn quarter(kind: Kind, first: u64) -> Option<Summary> {
     let mut failures = 0;
     let from = number("KQ_FIRST_SEED").unwrap_or(0);
     for seed in (from + first..from + seeds(kind)).step_by(4) {
-        let summary = match attempt(kind, seed, Telling::Nothing) {
+        let summary = match attempt(kind, seed, Verbosity::Quiet) {
             Ok(summary) => summary,
             Err(failure) if std::env::var("KQ_SIM_GO_ON").is_ok() => {
                 println!("{failure}");
@@ -103,7 +103,7 @@ fn quarter(kind: Kind, first: u64) -> Option<Summary> {
         all.acks += summary.acks;
         all.reads += summary.reads;
         all.crashes += summary.crashes;
-        all.shares += summary.shares;
+        all.assignments += summary.assignments;
         all.commits += summary.commits;
         all.slowest_ms = all.slowest_ms.max(summary.slowest_ms);
     }
@@ -119,8 +119,8 @@ fn data_quarter(first: u64) {
 
 fn group_quarter(first: u64) {
     let Some(all) = quarter(GROUPS, first) else { return };
-    println!("{} crashes, {} assignments, {} offsets committed", all.crashes, all.shares, all.commits);
-    assert!(all.shares > 0 && all.commits > 0, "the simulation made no progress");
+    println!("{} crashes, {} assignments, {} offsets committed", all.crashes, all.assignments, all.commits);
+    assert!(all.assignments > 0 && all.commits > 0, "the simulation made no progress");
 }
 
 fn cluster_quarter(first: u64) {
@@ -219,16 +219,16 @@ fn quorum_last_half() {
 #[test]
 fn seeds_that_failed_once() {
     for seed in [35_619, 62_192, 77_346] {
-        live(CLUSTER, seed, Telling::Nothing);
+        run_seed(CLUSTER, seed, Verbosity::Quiet);
     }
 }
 
 #[test]
 fn one_seed() {
-    let _planted = flaws::asked_for();
+    let _planted = flaws::from_env();
     for kind in KINDS {
         if let Some(seed) = number(kind.0) {
-            println!("{:?}", live(kind, seed, Telling::Story));
+            println!("{:?}", run_seed(kind, seed, Verbosity::Trace));
         }
     }
 }
@@ -237,7 +237,7 @@ fn one_seed() {
 fn the_same_seed_is_the_same_story() {
     for kind in KINDS {
         for seed in 0..20 {
-            assert_eq!(live(kind, seed, Telling::Nothing), live(kind, seed, Telling::Nothing), "seed {seed}");
+            assert_eq!(run_seed(kind, seed, Verbosity::Quiet), run_seed(kind, seed, Verbosity::Quiet), "seed {seed}");
         }
     }
 }

@@ -7,11 +7,11 @@ use kq::types::{Offset, TopicId};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Topic id and partition index.
-pub type Place = (TopicId, i32);
+pub type PartitionId = (TopicId, i32);
 
 /// Durability of a topic's acknowledged records.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Promise {
+pub enum Durability {
     /// Survives power loss.
     Disk,
     /// Survives kill -9.
@@ -29,7 +29,7 @@ pub enum Cleanup {
 
 /// Expected state of one partition.
 #[derive(Default)]
-pub struct Known {
+pub struct ExpectedPartition {
     /// Acknowledged on disk: offset and value.
     acked: BTreeMap<Offset, String>,
     /// Acknowledged from the page cache. A power loss may drop these.
@@ -52,15 +52,15 @@ pub struct Known {
 #[derive(Default)]
 pub struct Oracle {
     /// Partitions of topics that exist.
-    pub places: BTreeMap<Place, Known>,
-    promises: BTreeMap<TopicId, (Promise, Cleanup)>,
+    pub partitions: BTreeMap<PartitionId, ExpectedPartition>,
+    topics: BTreeMap<TopicId, (Durability, Cleanup)>,
     gone: BTreeSet<TopicId>,
     /// Leaders change, so only acks=all guarantees durability.
     replicated: bool,
     /// The first violation.
     pub violation: Option<String>,
     /// Whether to print the trace.
-    pub tells: bool,
+    pub tracing: bool,
     /// Records acknowledged, for the run's summary.
     pub acks: u64,
     /// Records seen by consumers, for the run's summary.
@@ -68,7 +68,7 @@ pub struct Oracle {
     /// Groups, by name.
     pub groups: BTreeMap<String, groups::Group>,
     /// Assignments received by members, for the run's summary.
-    pub shares: u64,
+    pub assignments: u64,
     /// Offsets committed, for the run's summary.
     pub commits: u64,
 }
@@ -80,8 +80,8 @@ impl Oracle {
     }
 
     /// Prints a trace line, if tracing is enabled.
-    pub fn tell(&self, line: impl FnOnce() -> String) {
-        if self.tells {
+    pub fn trace(&self, line: impl FnOnce() -> String) {
+        if self.tracing {
             eprintln!("{}", line());
         }
     }
@@ -100,23 +100,23 @@ impl Oracle {
     }
 
     /// Records a violation if `result` is an error.
-    pub fn judge(&mut self, who: &str, result: Result<(), String>) {
+    pub fn check_result(&mut self, who: &str, result: Result<(), String>) {
         if let Err(what) = result {
             self.violated(format!("{who}: {what}"));
         }
     }
 
     /// Records a topic creation.
-    pub fn created(&mut self, id: TopicId, partitions: i32, promise: Promise, cleanup: Cleanup) {
-        self.promises.insert(id, (promise, cleanup));
+    pub fn created(&mut self, id: TopicId, partitions: i32, promise: Durability, cleanup: Cleanup) {
+        self.topics.insert(id, (promise, cleanup));
         for partition in 0..partitions {
-            self.places.entry((id, partition)).or_default();
+            self.partitions.entry((id, partition)).or_default();
         }
     }
 
     /// Records a topic deletion.
     pub fn deleted(&mut self, id: TopicId) {
-        self.places.retain(|(topic, _), _| *topic != id);
+        self.partitions.retain(|(topic, _), _| *topic != id);
         self.gone.insert(id);
     }
 
@@ -126,29 +126,29 @@ impl Oracle {
     }
 
     /// Records that a value was sent.
-    pub fn sending(&mut self, place: Place, value: &str) {
-        if let Some(known) = self.places.get_mut(&place) {
+    pub fn sending(&mut self, place: PartitionId, value: &str) {
+        if let Some(known) = self.partitions.get_mut(&place) {
             known.sent.insert(value.to_owned());
         }
     }
 
     /// Records values whose connection closed. They may arrive after values sent on the next connection.
-    pub fn may_be_late(&mut self, place: Place, values: Vec<String>) {
-        if let Some(known) = self.places.get_mut(&place) {
+    pub fn may_be_late(&mut self, place: PartitionId, values: Vec<String>) {
+        if let Some(known) = self.partitions.get_mut(&place) {
             known.late.extend(values);
         }
     }
 
     /// Records an acknowledged batch.
-    pub fn acked(&mut self, place: Place, base_offset: Offset, values: &[String], acks: i16) {
-        let promise = self.promises.get(&place.0).map(|(promise, _)| *promise);
-        let Some(known) = self.places.get_mut(&place) else { return };
+    pub fn acked(&mut self, place: PartitionId, base_offset: Offset, values: &[String], acks: i16) {
+        let promise = self.topics.get(&place.0).map(|(promise, _)| *promise);
+        let Some(known) = self.partitions.get_mut(&place) else { return };
         self.acks += values.len() as u64;
         if self.replicated && acks != -1 {
             return;
         }
         for (offset, value) in (base_offset..).zip(values) {
-            let on_disk = acks == -1 && promise == Some(Promise::Disk);
+            let on_disk = acks == -1 && promise == Some(Durability::Disk);
             let map = if on_disk { &mut known.acked } else { &mut known.acked_cached };
             let other = map.insert(offset, value.clone()).filter(|other| other != value);
             let seen = known.seen.get(&offset).filter(|seen| *seen != value);
@@ -159,15 +159,15 @@ impl Oracle {
     }
 
     /// Records a batch that was acknowledged as a duplicate.
-    pub fn acked_before(&mut self, place: Place, values: &[String]) {
-        if let Some(known) = self.places.get_mut(&place) {
+    pub fn acked_before(&mut self, place: PartitionId, values: &[String]) {
+        if let Some(known) = self.partitions.get_mut(&place) {
             known.acked_somewhere.extend(values.iter().cloned());
         }
     }
 
     /// Checks a record that a consumer read.
-    pub fn saw(&mut self, place: Place, offset: Offset, value: &str) {
-        let Some(known) = self.places.get_mut(&place) else { return };
+    pub fn saw(&mut self, place: PartitionId, offset: Offset, value: &str) {
+        let Some(known) = self.partitions.get_mut(&place) else { return };
         self.reads += 1;
         if !known.sent.contains(value) {
             self.violation.get_or_insert(format!("{value} at {offset} of {place:?} was never sent there"));
@@ -180,9 +180,9 @@ impl Oracle {
     }
 
     /// Checks that a consumer that jumped from `from` to `to` skipped no known record.
-    pub fn passed_over(&mut self, place: Place, from: Offset, to: Offset) {
-        let compacted = self.promises.get(&place.0).is_some_and(|(_, cleanup)| *cleanup == Cleanup::Compact);
-        let Some(known) = self.places.get(&place).filter(|_| from < to && !compacted) else { return };
+    pub fn check_skipped(&mut self, place: PartitionId, from: Offset, to: Offset) {
+        let compacted = self.topics.get(&place.0).is_some_and(|(_, cleanup)| *cleanup == Cleanup::Compact);
+        let Some(known) = self.partitions.get(&place).filter(|_| from < to && !compacted) else { return };
         let skipped = known.acked.range(from..to).chain(known.seen.range(from..to)).next();
         if let Some((offset, value)) = skipped {
             self.violation.get_or_insert(format!("a consumer of {place:?} skipped {value} at {offset}"));
@@ -190,31 +190,31 @@ impl Oracle {
     }
 
     /// The largest high watermark known to any client. An acks=all response implies one too.
-    pub fn highest_told(&self, place: Place) -> Offset {
-        let Some(known) = self.places.get(&place) else { return 0 };
+    pub fn max_high_watermark(&self, place: PartitionId) -> Offset {
+        let Some(known) = self.partitions.get(&place) else { return 0 };
         let acked = known.acked.last_key_value().map_or(0, |(offset, _)| offset + 1);
         known.high_watermark.max(acked)
     }
 
     /// Records a high watermark reported to a client.
-    pub fn told_high_watermark(&mut self, place: Place, high_watermark: Offset) {
-        if let Some(known) = self.places.get_mut(&place) {
+    pub fn saw_high_watermark(&mut self, place: PartitionId, high_watermark: Offset) {
+        if let Some(known) = self.partitions.get_mut(&place) {
             known.high_watermark = known.high_watermark.max(high_watermark);
         }
     }
 
     /// Records a successful DeleteRecords.
-    pub fn trimmed(&mut self, place: Place, start: Offset) {
-        if let Some(known) = self.places.get_mut(&place) {
+    pub fn trimmed(&mut self, place: PartitionId, start: Offset) {
+        if let Some(known) = self.partitions.get_mut(&place) {
             known.trimmed_to = known.trimmed_to.max(start);
         }
     }
 
     /// Drops the guarantees that depended on the page cache.
     pub fn power_cut(&mut self) {
-        for ((topic, _), known) in &mut self.places {
+        for ((topic, _), known) in &mut self.partitions {
             known.acked_cached.clear();
-            if self.promises.get(topic).is_some_and(|(promise, _)| *promise == Promise::PageCache) {
+            if self.topics.get(topic).is_some_and(|(promise, _)| *promise == Durability::PageCache) {
                 known.seen.clear();
                 known.acked_somewhere.clear();
                 known.high_watermark = 0;
@@ -223,9 +223,9 @@ impl Oracle {
     }
 
     /// Checks a partition's full content, from `start` to `end`, against the expected state.
-    pub fn check(&mut self, place: Place, start: Offset, end: Offset, content: &BTreeMap<Offset, String>) {
-        let Some(known) = self.places.get(&place) else { return };
-        let compacted = self.promises.get(&place.0).is_some_and(|(_, cleanup)| *cleanup == Cleanup::Compact);
+    pub fn check(&mut self, place: PartitionId, start: Offset, end: Offset, content: &BTreeMap<Offset, String>) {
+        let Some(known) = self.partitions.get(&place) else { return };
+        let compacted = self.topics.get(&place.0).is_some_and(|(_, cleanup)| *cleanup == Cleanup::Compact);
         let superseded = |offset: Offset, value: &str| {
             compacted && content.range(offset + 1..).any(|(_, later)| key_of(later) == key_of(value))
         };

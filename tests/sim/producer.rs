@@ -2,7 +2,7 @@
 //! at a time and no retries.
 
 use crate::client::{Client, Cx, read};
-use crate::oracle::Place;
+use crate::oracle::PartitionId;
 use kq::api::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
 use kq::api::produce::{PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData};
 use kq::client::{Verdict, verdict};
@@ -16,11 +16,11 @@ const PRODUCE_VERSION: i16 = 13;
 const INIT_VERSION: i16 = 5;
 
 struct Batch {
-    place: Place,
+    partition_id: PartitionId,
     values: Vec<String>,
     bytes: Vec<u8>,
     /// The batch is a retry.
-    again: bool,
+    is_retry: bool,
 }
 
 pub struct Producer {
@@ -32,7 +32,7 @@ pub struct Producer {
     producer: Option<(i64, i16)>,
     asked_for_id: bool,
     /// The partition that the sequence numbers belong to.
-    place: Option<Place>,
+    partition_id: Option<PartitionId>,
     next_sequence: i32,
     next_value: u64,
     /// Batches to send or retry.
@@ -43,7 +43,7 @@ pub struct Producer {
     /// Batches that were in flight at a disconnect and are not retried.
     given_up: Vec<Batch>,
     /// A partition whose topic was deleted.
-    dead: Option<Place>,
+    dead: Option<PartitionId>,
     /// Number of acknowledged batches.
     pub acked: u64,
 }
@@ -64,7 +64,7 @@ impl Producer {
             idempotent: false,
             producer: None,
             asked_for_id: false,
-            place: None,
+            partition_id: None,
             next_sequence: 0,
             next_value: 0,
             queue: VecDeque::new(),
@@ -106,12 +106,12 @@ impl Producer {
         self.acks == -1
     }
 
-    fn fresh(&mut self, cx: &mut Cx<'_>, place: Place) -> Batch {
-        let codec = if cx.chance.one_in(4) { Codec::Lz4 } else { Codec::None };
+    fn fresh(&mut self, cx: &mut Cx<'_>, place: PartitionId) -> Batch {
+        let codec = if cx.rng.one_in(4) { Codec::Lz4 } else { Codec::None };
         let mut builder = Builder::new(codec, None);
         let mut values = Vec::new();
-        for _ in 0..=cx.chance.below(3) {
-            let key = vec![b'.'; cx.chance.below(120) as usize];
+        for _ in 0..=cx.rng.below(3) {
+            let key = vec![b'.'; cx.rng.below(120) as usize];
             let value = format!("{}:{}:{}", self.id, self.next_value, key.len());
             self.next_value += 1;
             cx.oracle.sending(place, &value);
@@ -122,14 +122,14 @@ impl Producer {
             builder.set_producer(id, epoch, self.next_sequence);
             self.next_sequence += values.len() as i32;
         }
-        Batch { place, values, bytes: builder.finish(), again: false }
+        Batch { partition_id: place, values, bytes: builder.finish(), is_retry: false }
     }
 
     fn send(&mut self, cx: &mut Cx<'_>, batch: Batch) {
         let records = Some(Records::Bytes(batch.bytes.as_slice().into()));
         let topic = TopicProduceData {
-            topic_id: batch.place.0,
-            partition_data: vec![PartitionProduceData { index: batch.place.1, records }],
+            topic_id: batch.partition_id.0,
+            partition_data: vec![PartitionProduceData { index: batch.partition_id.1, records }],
             ..Default::default()
         };
         let request =
@@ -141,10 +141,10 @@ impl Producer {
     }
 
     /// Once nothing is in flight, requeues failed batches in their original order, ahead of new ones.
-    fn gather(&mut self) {
+    fn requeue_failed(&mut self) {
         if self.in_flight.is_empty() {
             while let Some(batch) = self.failed.pop_back() {
-                self.queue.push_front(Batch { again: true, ..batch });
+                self.queue.push_front(Batch { is_retry: true, ..batch });
             }
         }
     }
@@ -160,36 +160,38 @@ impl Producer {
         let batch = self.in_flight.pop_front().expect("a pending request");
         let response: ProduceResponse<'_> = read(bytes, PRODUCE_VERSION);
         let part = &response.responses[0].partition_responses[0];
-        cx.oracle.tell(|| {
+        cx.oracle.trace(|| {
             format!("{} {}: {} {:?} at {}", cx.now, self.name(), part.error_code, batch.values, part.base_offset)
         });
         let code = ErrorCode::from_code(part.error_code);
-        cx.elsewhere |= verdict(code) == Verdict::Elsewhere;
+        cx.wrong_node |= verdict(code) == Verdict::Elsewhere;
         self.acked += u64::from(code.is_none());
         match code {
-            ErrorCode::None => cx.oracle.acked(batch.place, part.base_offset, &batch.values, self.acks),
-            ErrorCode::DuplicateSequenceNumber => cx.oracle.acked_before(batch.place, &batch.values),
+            ErrorCode::None => cx.oracle.acked(batch.partition_id, part.base_offset, &batch.values, self.acks),
+            ErrorCode::DuplicateSequenceNumber => cx.oracle.acked_before(batch.partition_id, &batch.values),
             ErrorCode::UnknownTopicId | ErrorCode::UnknownTopicOrPartition => {
-                if cx.oracle.places.contains_key(&batch.place) && cx.topics[self.topic].id == Some(batch.place.0) {
+                if cx.oracle.partitions.contains_key(&batch.partition_id)
+                    && cx.topics[self.topic].id == Some(batch.partition_id.0)
+                {
                     // The topic is being deleted, or was lost. The admin client finds out which.
                     self.failed.extend(self.idempotent.then_some(batch));
                 } else {
-                    self.dead = Some(batch.place);
+                    self.dead = Some(batch.partition_id);
                 }
             }
             // Like Kafka's clients, drop the rejected batches and get a new producer id.
-            ErrorCode::OutOfOrderSequenceNumber if cx.began_late && batch.again && self.in_flight.is_empty() => {
+            ErrorCode::OutOfOrderSequenceNumber if cx.began_late && batch.is_retry && self.in_flight.is_empty() => {
                 self.forget();
             }
             // This is a violation after a failed batch too: librdkafka would bump its epoch and resend that batch as
             // new.
             code @ (ErrorCode::OutOfOrderSequenceNumber | ErrorCode::InvalidProducerEpoch)
-                if self.dead.is_none() && !cx.deposed && (self.failed.is_empty() || !cx.began_late) =>
+                if self.dead.is_none() && !cx.stale_leader && (self.failed.is_empty() || !cx.began_late) =>
             {
                 cx.oracle.violated(format!("{}: {} rejected with {code}", self.name(), batch.values[0]));
             }
             code if code.is_retriable() || code == ErrorCode::OutOfOrderSequenceNumber => {
-                cx.elsewhere |= cx.deposed;
+                cx.wrong_node |= cx.stale_leader;
                 self.failed.extend(self.idempotent.then_some(batch));
             }
             code => cx.oracle.violated(format!("{}: {} rejected with {code}", self.name(), batch.values[0])),
@@ -199,16 +201,16 @@ impl Producer {
 
 impl Client for Producer {
     fn act(&mut self, cx: &mut Cx<'_>) {
-        self.gather();
+        self.requeue_failed();
         for batch in self.given_up.drain(..) {
-            cx.oracle.may_be_late(batch.place, batch.values);
+            cx.oracle.may_be_late(batch.partition_id, batch.values);
         }
-        let place = cx.place(self.topic, self.partition);
-        if place != self.place && self.in_flight.is_empty() && !self.asked_for_id {
+        let place = cx.partition_id(self.topic, self.partition);
+        if place != self.partition_id && self.in_flight.is_empty() && !self.asked_for_id {
             self.forget();
-            self.place = place;
+            self.partition_id = place;
         }
-        let Some(place) = self.place.filter(|place| Some(*place) != self.dead) else {
+        let Some(place) = self.partition_id.filter(|place| Some(*place) != self.dead) else {
             cx.wake_in = Some(10);
             return;
         };
@@ -220,11 +222,11 @@ impl Client for Producer {
             return;
         }
         let in_flight_max = if self.idempotent { IN_FLIGHT_MAX } else { 1 };
-        let mut burst = 1 + cx.chance.below(3);
+        let mut burst = 1 + cx.rng.below(3);
         while self.failed.is_empty() && self.in_flight.len() < in_flight_max && burst > 0 {
             burst -= 1;
             // Like Kafka's clients, send retries one at a time. The broker remembers only the last five batches.
-            if self.in_flight.front().or(self.queue.front()).is_some_and(|batch| batch.again) {
+            if self.in_flight.front().or(self.queue.front()).is_some_and(|batch| batch.is_retry) {
                 if !self.in_flight.is_empty() {
                     break;
                 }
@@ -232,12 +234,12 @@ impl Client for Producer {
             }
             let batch = match self.queue.pop_front() {
                 Some(batch) => batch,
-                None if cx.busy && Some(place) == cx.place(self.topic, self.partition) => self.fresh(cx, place),
+                None if cx.busy && Some(place) == cx.partition_id(self.topic, self.partition) => self.fresh(cx, place),
                 None => break,
             };
             self.send(cx, batch);
         }
-        cx.wake_in = Some(1 + cx.chance.below(8));
+        cx.wake_in = Some(1 + cx.rng.below(8));
     }
 
     fn reply(&mut self, cx: &mut Cx<'_>, bytes: &[u8]) {
@@ -251,7 +253,7 @@ impl Client for Producer {
             return;
         }
         self.produced(cx, bytes);
-        self.gather();
+        self.requeue_failed();
     }
 
     fn disconnected(&mut self) {
@@ -260,7 +262,7 @@ impl Client for Producer {
             true => self.failed.append(&mut self.in_flight),
             false => self.given_up.extend(self.in_flight.drain(..)),
         }
-        self.gather();
+        self.requeue_failed();
     }
 
     fn is_idle(&self) -> bool {

@@ -6,8 +6,8 @@
 //! committed entries stay committed; a leader that passes a leadership check knows everything committed before the
 //! check began; and all nodes converge once the faults end.
 
-use crate::chance::Chance;
-use crate::world::{Summary, Telling};
+use crate::rng::Rng;
+use crate::world::{Summary, Verbosity};
 use kq::event::DisconnectReason;
 use kq::meta::quorum::{Entry, Index, Peer, Quorum, QuorumConfig, QuorumStatus, Ready, SnapshotData, Term, node_of};
 use kq::types::{Millis, NodeId, Uuid};
@@ -20,7 +20,7 @@ const FAULTS_MS: i64 = 3_000;
 /// Time limit for recovery.
 const QUIET_MS: i64 = 3_000;
 /// Number of initial observers: one controller and one broker.
-const LISTENERS: NodeId = 2;
+const OBSERVERS: NodeId = 2;
 /// Minimum number of voters, needed to keep a majority when a voter is removed or loses its disk.
 const VOTERS_MIN: usize = 3;
 
@@ -64,11 +64,11 @@ struct Node {
 }
 
 struct World {
-    chance: Chance,
+    rng: Rng,
     now: Millis,
     nodes: Vec<Node>,
     /// Number of initial voters.
-    founders: NodeId,
+    initial_voters: NodeId,
     disks: u64,
     /// The last node that lost its disk, until it votes again.
     wiped: Option<NodeId>,
@@ -81,21 +81,21 @@ struct World {
     chains: BTreeMap<Index, u64>,
     leaders: BTreeMap<Term, NodeId>,
     /// The highest committed index at the start of each leadership check, by node and check id.
-    questions: BTreeMap<(NodeId, u64), Index>,
+    leadership_checks: BTreeMap<(NodeId, u64), Index>,
     proposals: u64,
     summary: Summary,
-    telling: Telling,
+    verbosity: Verbosity,
 }
 
 /// Runs the quorum simulation for one seed.
-pub fn run(seed: u64, telling: Telling) -> Result<Summary, String> {
-    let mut chance = Chance::new(seed);
+pub fn run(seed: u64, telling: Verbosity) -> Result<Summary, String> {
+    let mut chance = Rng::new(seed);
     let count = if chance.one_in(3) { 5 } else { 3 };
     let mut world = World {
-        chance,
+        rng: chance,
         now: 1_000,
         nodes: Vec::new(),
-        founders: count,
+        initial_voters: count,
         disks: 0,
         wiped: None,
         wire: Vec::new(),
@@ -103,12 +103,12 @@ pub fn run(seed: u64, telling: Telling) -> Result<Summary, String> {
         faulty: true,
         chains: BTreeMap::new(),
         leaders: BTreeMap::new(),
-        questions: BTreeMap::new(),
+        leadership_checks: BTreeMap::new(),
         proposals: 0,
         summary: Summary::default(),
-        telling,
+        verbosity: telling,
     };
-    let all = count + LISTENERS;
+    let all = count + OBSERVERS;
     for _ in 0..all {
         let disk = world.new_disk();
         world.nodes.push(Node { quorum: None, disk, state: State::default(), waiting: Vec::new() });
@@ -117,7 +117,7 @@ pub fn run(seed: u64, telling: Telling) -> Result<Summary, String> {
         world.start(id)?;
     }
     while world.now < 1_000 + FAULTS_MS {
-        world.mishap()?;
+        world.inject_fault()?;
         world.step()?;
     }
     world.faulty = false;
@@ -131,8 +131,8 @@ pub fn run(seed: u64, telling: Telling) -> Result<Summary, String> {
 }
 
 impl World {
-    fn tell(&self, what: impl FnOnce() -> String) {
-        if self.telling == Telling::Story {
+    fn trace(&self, what: impl FnOnce() -> String) {
+        if self.verbosity == Verbosity::Trace {
             println!("{:>6} {}", self.now, what());
         }
     }
@@ -143,11 +143,11 @@ impl World {
             node: id,
             directory: self.nodes[id as usize].disk.id,
             // The last one is a broker.
-            address: (id < self.founders + LISTENERS - 1).then(|| (format!("n{id}"), 9093)),
-            founders: (0..self.founders).collect(),
+            address: (id < self.initial_voters + OBSERVERS - 1).then(|| (format!("n{id}"), 9093)),
+            founders: (0..self.initial_voters).collect(),
             election_ms: ELECTION_MS,
             heartbeat_ms: HEARTBEAT_MS,
-            seed: self.chance.bits(),
+            seed: self.rng.bits(),
             ..QuorumConfig::default()
         };
         let node = &mut self.nodes[id as usize];
@@ -155,16 +155,16 @@ impl World {
         let (quorum, restored) = Quorum::open(config, self.now, &journal).map_err(|e| format!("node {id}: {e}"))?;
         node.quorum = Some(quorum);
         node.state = State::default();
-        self.tell(|| format!("node {id} starts with {} entries", restored.entries.len()));
+        self.trace(|| format!("node {id} starts with {} entries", restored.entries.len()));
         self.apply(id, restored.snapshot, restored.entries)?;
         self.drive(id)
     }
 
     /// Randomly injects a fault.
-    fn mishap(&mut self) -> Result<(), String> {
+    fn inject_fault(&mut self) -> Result<(), String> {
         let count = self.nodes.len() as i64;
-        let id = self.chance.below(count) as NodeId;
-        match self.chance.below(400) {
+        let id = self.rng.below(count) as NodeId;
+        match self.rng.below(400) {
             0..=1 => self.crash(id),
             23..=29 if self.nodes[id as usize].quorum.is_some() => {
                 self.crash(id);
@@ -172,24 +172,24 @@ impl World {
             }
             2..=11 if self.nodes[id as usize].quorum.is_none() => self.start(id)?,
             12..=13 => {
-                let other = self.chance.below(count) as NodeId;
+                let other = self.rng.below(count) as NodeId;
                 self.cut.insert((id, other));
-                if self.chance.one_in(2) {
+                if self.rng.one_in(2) {
                     self.cut.insert((other, id));
                 }
-                self.tell(|| format!("link from node {id} to node {other} is cut"));
+                self.trace(|| format!("link from node {id} to node {other} is cut"));
             }
             14 => {
                 let all: Vec<NodeId> = (0..count as NodeId).filter(|other| *other != id).collect();
                 self.cut.extend(all.iter().flat_map(|other| [(id, *other), (*other, id)]));
-                self.tell(|| format!("node {id} is isolated"));
+                self.trace(|| format!("node {id} is isolated"));
             }
             15..=18 => self.cut.clear(),
-            19 => self.now += self.chance.below(200),
+            19 => self.now += self.rng.below(200),
             20..=21 => {
-                let other = self.chance.below(count) as NodeId;
+                let other = self.rng.below(count) as NodeId;
                 if let Some(quorum) = &mut self.nodes[id as usize].quorum {
-                    let loss = if self.chance.one_in(2) { DisconnectReason::Refused } else { DisconnectReason::Broken };
+                    let loss = if self.rng.one_in(2) { DisconnectReason::Refused } else { DisconnectReason::Broken };
                     quorum.unreachable(other, loss);
                     self.drive(id)?;
                 }
@@ -223,7 +223,7 @@ impl World {
 
     /// Whether every voter that the leader knows is running, is listed once, has applied entries and has the same voter
     /// set. Until then, a voter change counts as one failure, and the quorum may not tolerate another.
-    fn is_whole(&self) -> bool {
+    fn is_healthy(&self) -> bool {
         let Some((leader, status)) = self.active() else { return false };
         if self.nodes[leader as usize].quorum.as_ref().is_none_or(Quorum::is_changing) {
             return false;
@@ -244,15 +244,15 @@ impl World {
 
     /// Replaces a disk. Losing two at once could lose committed entries, so that never happens.
     fn lose_disk(&mut self, id: NodeId) -> Result<(), String> {
-        if self.wiped.is_some() && !self.is_whole() {
+        if self.wiped.is_some() && !self.is_healthy() {
             return Ok(());
         }
         self.wiped = None;
-        if self.is_whole() {
+        if self.is_healthy() {
             self.crash(id);
             self.nodes[id as usize].disk = self.new_disk();
             self.wiped = Some(id);
-            self.tell(|| format!("node {id} has a new disk"));
+            self.trace(|| format!("node {id} has a new disk"));
             self.start(id)?;
         }
         Ok(())
@@ -274,7 +274,7 @@ impl World {
             None if votes && nodes.len() > VOTERS_MIN => quorum.remove_voter(id, Uuid::ZERO),
             None => return Ok(()),
         };
-        self.tell(|| format!("node {leader} is asked to add or remove voter {id}: {result:?}"));
+        self.trace(|| format!("node {leader} is asked to add or remove voter {id}: {result:?}"));
         self.drive(leader)
     }
 
@@ -284,16 +284,16 @@ impl World {
         if node.quorum.take().is_none() {
             return;
         }
-        let kept = self.chance.below(node.disk.written.len() as i64 + 1) as usize;
+        let kept = self.rng.below(node.disk.written.len() as i64 + 1) as usize;
         node.disk.sync(kept);
         node.disk.written.clear();
         node.waiting.clear();
         self.summary.crashes += 1;
-        self.tell(|| format!("node {id} crashes and keeps {kept} unsynced writes"));
+        self.trace(|| format!("node {id} crashes and keeps {kept} unsynced writes"));
     }
 
     fn step(&mut self) -> Result<(), String> {
-        self.now += 1 + self.chance.below(3);
+        self.now += 1 + self.rng.below(3);
         for id in 0..self.nodes.len() as NodeId {
             let Some(quorum) = &mut self.nodes[id as usize].quorum else { continue };
             if quorum.deadline().is_some_and(|at| at <= self.now) {
@@ -301,21 +301,21 @@ impl World {
                 self.drive(id)?;
             }
             let written = self.nodes[id as usize].disk.written.len();
-            if written > 0 && self.chance.one_in(3) {
-                let synced = 1 + self.chance.below(written as i64) as usize;
+            if written > 0 && self.rng.one_in(3) {
+                let synced = 1 + self.rng.below(written as i64) as usize;
                 let node = &mut self.nodes[id as usize];
                 if let (Some(mark), Some(quorum)) = (node.disk.sync(synced), &mut node.quorum) {
                     quorum.persisted(mark);
                 }
                 self.drive(id)?;
             }
-            if self.chance.one_in(10) {
+            if self.rng.one_in(10) {
                 self.propose(id)?;
             }
-            if self.chance.one_in(40) {
-                self.doubt(id)?;
+            if self.rng.one_in(40) {
+                self.check_leadership(id)?;
             }
-            if self.chance.one_in(200) {
+            if self.rng.one_in(200) {
                 self.compact(id)?;
             }
         }
@@ -357,7 +357,7 @@ impl World {
         let Some(quorum) = node.quorum.as_mut().filter(|quorum| quorum.applied() == index) else { return Ok(()) };
         if let Some(write) = quorum.compact(self.now, index, || chain.to_be_bytes().to_vec()) {
             node.disk.written.push((write.mark, write.batch, write.replaces_all));
-            self.tell(|| format!("node {id} makes a snapshot at {index}"));
+            self.trace(|| format!("node {id} makes a snapshot at {index}"));
             return self.drive(id);
         }
         Ok(())
@@ -387,7 +387,7 @@ impl World {
                 self.send(id, to, bytes);
             }
             self.apply(id, snapshot, committed)?;
-            let known = self.questions.get(&(id, confirmed)).copied().unwrap_or(0);
+            let known = self.leadership_checks.get(&(id, confirmed)).copied().unwrap_or(0);
             if self.nodes[id as usize].state.index < known {
                 return Err(format!("node {id} confirmed its leadership without having applied index {known}"));
             }
@@ -395,13 +395,13 @@ impl World {
     }
 
     /// Starts a leadership check on a node that believes it is the leader.
-    fn doubt(&mut self, id: NodeId) -> Result<(), String> {
+    fn check_leadership(&mut self, id: NodeId) -> Result<(), String> {
         let Some(quorum) = &mut self.nodes[id as usize].quorum else { return Ok(()) };
         if quorum.active().is_some() {
-            let number = self.questions.len() as u64 + 1;
+            let number = self.leadership_checks.len() as u64 + 1;
             let known = self.chains.keys().last().copied().unwrap_or(0);
             quorum.confirm(number);
-            self.questions.insert((id, number), known);
+            self.leadership_checks.insert((id, number), known);
         }
         self.drive(id)
     }
@@ -409,11 +409,11 @@ impl World {
     fn send(&mut self, from: NodeId, to: NodeId, bytes: Vec<u8>) {
         let mut copies = 1;
         if self.faulty {
-            copies = if self.chance.one_in(10) { self.chance.below(3) } else { 1 };
+            copies = if self.rng.one_in(10) { self.rng.below(3) } else { 1 };
         }
         for _ in 0..copies {
-            let late = if self.faulty && self.chance.one_in(10) { 100 } else { 4 };
-            let at = self.now + 1 + self.chance.below(late);
+            let late = if self.faulty && self.rng.one_in(10) { 100 } else { 4 };
+            let at = self.now + 1 + self.rng.below(late);
             self.wire.push((at, from, to, bytes.clone()));
         }
     }
@@ -422,7 +422,7 @@ impl World {
         if let Some(SnapshotData { index, data }) = snapshot {
             let chain =
                 data.try_into().map(u64::from_be_bytes).map_err(|_| format!("node {id}: malformed snapshot"))?;
-            self.tell(|| format!("node {id} receives a snapshot at {index}"));
+            self.trace(|| format!("node {id} receives a snapshot at {index}"));
             if index < self.nodes[id as usize].state.index {
                 return Err(format!("node {id} goes back to {index}"));
             }
@@ -455,7 +455,7 @@ impl World {
     fn recover(&mut self) -> Result<Summary, String> {
         self.agree_on_more()?;
         self.settle()?;
-        let id = self.chance.below(self.nodes.len() as i64) as NodeId;
+        let id = self.rng.below(self.nodes.len() as i64) as NodeId;
         self.crash(id);
         self.nodes[id as usize].disk = self.new_disk();
         self.start(id)?;
@@ -468,7 +468,7 @@ impl World {
     /// Waits until the voter set is healthy.
     fn settle(&mut self) -> Result<(), String> {
         let until = self.now + QUIET_MS;
-        while !self.is_whole() {
+        while !self.is_healthy() {
             self.step()?;
             if self.now >= until {
                 return Err(format!("the voter set did not recover: {:?}", self.active()));

@@ -1,8 +1,8 @@
 //! Drives the production [`LogManager`] on in-memory disks. Each job runs after a seeded delay, and its result arrives
 //! after another, so a crash can fall between any two jobs or between a job and its completion.
 
-use crate::chance::Chance;
-use crate::oracle::Place;
+use crate::oracle::PartitionId;
+use crate::rng::Rng;
 use kq::api::alter_replica_log_dirs::{AlterReplicaLogDir, AlterReplicaLogDirTopic, AlterReplicaLogDirsRequest};
 use kq::config::BrokerSettings;
 use kq::event::{Effect, Input, LogName, QueryResult, StorageError, StorageQuery};
@@ -70,7 +70,7 @@ impl Storage {
         disks: &[MemoryDisk],
         settings: &BrokerSettings,
         checkpoint_ms: Millis,
-        shape: &mut Chance,
+        shape: &mut Rng,
     ) -> DiskResult<Storage> {
         let dirs = disks.iter().enumerate().map(|(dir, disk)| LogDir::load(path_of(dir), disk.clone(), None));
         let mut manager = LogManager::new(dirs.collect::<DiskResult<_>>()?, Vec::new(), Vec::new(), settings);
@@ -158,7 +158,7 @@ impl Storage {
     }
 
     /// Returns the new events with their times. `now` is the world's time; the node's clock is `skew_ms` ahead.
-    pub fn schedule(&mut self, now: Millis, skew_ms: Millis, chance: &mut Chance) -> Vec<(Millis, StorageEvent)> {
+    pub fn schedule(&mut self, now: Millis, skew_ms: Millis, chance: &mut Rng) -> Vec<(Millis, StorageEvent)> {
         let mut events = Vec::new();
         for job in self.manager.output().jobs.drain(..) {
             let worker = job.worker();
@@ -182,7 +182,7 @@ impl Storage {
         events
     }
 
-    pub fn handle(&mut self, now: Millis, event: StorageEvent, chance: &mut Chance) {
+    pub fn handle(&mut self, now: Millis, event: StorageEvent, chance: &mut Rng) {
         match event {
             StorageEvent::Run(worker) => {
                 let queue = self.queues.get_mut(&worker).expect("a queue");
@@ -233,7 +233,7 @@ impl Storage {
     }
 
     /// An AlterReplicaLogDirs request that moves a random replica to a random directory.
-    pub fn move_request(&self, chance: &mut Chance) -> Option<Vec<u8>> {
+    pub fn move_request(&self, chance: &mut Rng) -> Option<Vec<u8>> {
         let logs = self.manager.logs().filter(|(id, ..)| *id != META_LOG);
         let names: Vec<&LogName> = logs.map(|(_, _, log)| log.name()).collect();
         let dirs = self.manager.dir_states().count();
@@ -256,7 +256,7 @@ impl Storage {
         self.manager.dir_states().any(|(_, online)| !online)
     }
 
-    pub fn place(&self, log: LogId) -> Option<Place> {
+    pub fn place(&self, log: LogId) -> Option<PartitionId> {
         self.names.get(&log).map(|name| (name.topic_id, name.partition))
     }
 

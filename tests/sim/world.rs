@@ -2,18 +2,18 @@
 //! one event queue and all randomness from the seed.
 
 mod groups;
-mod lives;
+mod restarts;
 
-pub use lives::{run, run_groups};
+pub use restarts::{run, run_groups};
 
 use crate::admin::Admin;
 use crate::auditor::Auditor;
-use crate::chance::Chance;
 use crate::client::{Client, Cx, Topic};
 use crate::consumer::Consumer;
 use crate::member::Member;
-use crate::oracle::{Cleanup, Oracle, Promise};
+use crate::oracle::{Cleanup, Durability, Oracle};
 use crate::producer::Producer;
+use crate::rng::Rng;
 use crate::storage::{Storage, StorageEvent};
 use kq::api::produce::ProduceResponse;
 use kq::broker::Endpoint;
@@ -29,13 +29,13 @@ use std::sync::Arc;
 /// Maximum number of events in a run. Exceeding it indicates a livelock.
 const EVENTS_MAX: u64 = 200_000;
 /// Time limit for clients to finish after the faults end, in milliseconds.
-const PATIENCE_MS: Millis = 20_000;
+const SETTLE_MS_MAX: Millis = 20_000;
 /// How often recovery points are written, in milliseconds.
 const CHECKPOINT_MS: Millis = 60;
 /// The longest pause between two moves of a replica to another log directory.
 const MOVE_PAUSE_MS: Millis = 80;
 
-enum Someone {
+enum AnyClient {
     Producer(Producer),
     Consumer(Consumer),
     Admin(Admin),
@@ -43,14 +43,14 @@ enum Someone {
     Auditor(Auditor),
 }
 
-impl Someone {
+impl AnyClient {
     fn client(&mut self) -> &mut dyn Client {
         match self {
-            Someone::Producer(client) => client,
-            Someone::Consumer(client) => client,
-            Someone::Admin(client) => client,
-            Someone::Member(client) => &mut **client,
-            Someone::Auditor(client) => client,
+            AnyClient::Producer(client) => client,
+            AnyClient::Consumer(client) => client,
+            AnyClient::Admin(client) => client,
+            AnyClient::Member(client) => &mut **client,
+            AnyClient::Auditor(client) => client,
         }
     }
 }
@@ -90,7 +90,7 @@ pub struct Summary {
     pub reads: u64,
     pub crashes: u64,
     /// Assignments received by members.
-    pub shares: u64,
+    pub assignments: u64,
     /// Offsets committed.
     pub commits: u64,
     /// The longest recovery time of a cluster after all faults healed, in milliseconds.
@@ -98,24 +98,24 @@ pub struct Summary {
 }
 
 pub struct World {
-    chance: Chance,
-    shape: Chance,
+    rng: Rng,
+    shape: Rng,
     now: Millis,
     node: Node,
     store: Option<Storage>,
     disks: Vec<MemoryDisk>,
     events: BTreeMap<(Millis, u64), Event>,
     event_count: u64,
-    clients: Vec<(Someone, Option<Conn>)>,
+    clients: Vec<(AnyClient, Option<Conn>)>,
     topics: Vec<Topic>,
     oracle: Oracle,
     next_conn: u64,
     busy: bool,
     stopped: bool,
     /// A log directory failure was reported to the node.
-    hurt: bool,
+    dir_failed: bool,
     /// Topics cannot be changed until the next start.
-    metadata_hurt: bool,
+    metadata_offline: bool,
     /// A log could not be opened.
     log_closed: bool,
     /// The second disk is not mounted in this run of the node.
@@ -126,7 +126,7 @@ pub struct World {
     /// Group members are paused.
     silent: bool,
     /// Group members do not commit.
-    rests: bool,
+    commits_paused: bool,
     /// Slowdown factor for the timing of group members.
     pace: Millis,
     /// Maximum uptime of the node between restarts, in milliseconds.
@@ -135,10 +135,10 @@ pub struct World {
 
 /// How much a run prints.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Telling {
-    Nothing,
+pub enum Verbosity {
+    Quiet,
     /// A trace of every event.
-    Story,
+    Trace,
 }
 
 const SETTINGS: &str = "node.id=1\nauto.create.topics.enable=false\nlog.retention.check.interval.ms=50\n\
@@ -148,7 +148,7 @@ fn parse_settings(text: &str) -> Arc<BrokerSettings> {
     Arc::new(BrokerSettings::load(&parse_properties(text).expect("properties")).expect("settings").0)
 }
 
-fn new_node(settings: Arc<BrokerSettings>, chance: &mut Chance) -> Node {
+fn new_node(settings: Arc<BrokerSettings>, chance: &mut Rng) -> Node {
     Node::new(NodeConfig {
         settings,
         cluster_id: Uuid([7; 16]),
@@ -159,16 +159,23 @@ fn new_node(settings: Arc<BrokerSettings>, chance: &mut Chance) -> Node {
 
 impl World {
     fn new(seed: u64) -> World {
-        let mut chance = Chance::new(seed);
-        let shape = Chance::new(chance.bits());
+        let mut chance = Rng::new(seed);
+        let shape = Rng::new(chance.bits());
         let disks: Vec<MemoryDisk> = (0..=chance.below(2)).map(|_| MemoryDisk::new()).collect();
         let mut topics = Vec::new();
-        let mut clients = vec![(Someone::Admin(Admin::default()), None)];
+        let mut clients = vec![(AnyClient::Admin(Admin::default()), None)];
         for index in 0..=chance.below(2) as usize {
-            let promise = if chance.one_in(4) { Promise::PageCache } else { Promise::Disk };
+            let promise = if chance.one_in(4) { Durability::PageCache } else { Durability::Disk };
             let cleanup = if chance.one_in(4) { Cleanup::Compact } else { Cleanup::Delete };
             let partitions = 1 + chance.below(2) as i32;
-            topics.push(Topic { name: format!("topic-{index}"), id: None, partitions, replicas: 1, promise, cleanup });
+            topics.push(Topic {
+                name: format!("topic-{index}"),
+                id: None,
+                partitions,
+                replicas: 1,
+                durability: promise,
+                cleanup,
+            });
             for partition in 0..partitions {
                 for _ in 0..=chance.below(2) {
                     let id = clients.len();
@@ -178,25 +185,25 @@ impl World {
                         2 => Producer::plain(id, index, partition, -1),
                         _ => Producer::idempotent(id, index, partition),
                     };
-                    clients.push((Someone::Producer(producer), None));
+                    clients.push((AnyClient::Producer(producer), None));
                 }
-                clients.push((Someone::Consumer(Consumer::new(index, partition)), None));
+                clients.push((AnyClient::Consumer(Consumer::new(index, partition)), None));
             }
         }
         World::of(chance, shape, disks, topics, clients, SETTINGS.to_owned())
     }
 
     fn of(
-        mut chance: Chance,
-        shape: Chance,
+        mut chance: Rng,
+        shape: Rng,
         disks: Vec<MemoryDisk>,
         topics: Vec<Topic>,
-        clients: Vec<(Someone, Option<Conn>)>,
+        clients: Vec<(AnyClient, Option<Conn>)>,
         settings: String,
     ) -> World {
         let node = new_node(parse_settings(&settings), &mut chance);
         World {
-            chance,
+            rng: chance,
             shape,
             now: 1_000_000,
             node,
@@ -210,14 +217,14 @@ impl World {
             next_conn: 0,
             busy: true,
             stopped: false,
-            hurt: false,
-            metadata_hurt: false,
+            dir_failed: false,
+            metadata_offline: false,
             log_closed: false,
             unmounted: false,
             summary: Summary::default(),
             settings,
             silent: false,
-            rests: false,
+            commits_paused: false,
             pace: 1,
             life_ms: 250,
         }
@@ -226,7 +233,7 @@ impl World {
     fn connect(&mut self, client: usize) {
         self.next_conn += 1;
         self.clients[client].1 = Some(Conn { id: self.next_conn, ..Conn::default() });
-        let at = self.now + self.chance.below(5);
+        let at = self.now + self.rng.below(5);
         self.at(at, Event::Wake { client, conn: self.next_conn });
     }
 
@@ -236,7 +243,7 @@ impl World {
         let found = self.clients.iter_mut().position(|(_, conn)| conn.as_ref().is_some_and(|conn| conn.id == id));
         let Some(client) = found else { return };
         let (someone, conn) = &mut self.clients[client];
-        if !matches!(someone, Someone::Producer(producer) if producer.wants_no_reply()) {
+        if !matches!(someone, AnyClient::Producer(producer) if producer.wants_no_reply()) {
             let name = someone.client().name();
             self.oracle.violated(format!("the connection of {name} was closed: {reason}"));
             return;
@@ -244,7 +251,7 @@ impl World {
         *conn = None;
         someone.client().disconnected();
         self.at(self.now, Event::Gone(id));
-        let again = self.now + 1 + self.chance.below(20);
+        let again = self.now + 1 + self.rng.below(20);
         self.at(again, Event::Connect(client));
     }
 
@@ -252,7 +259,7 @@ impl World {
         self.disks.iter().any(MemoryDisk::is_frozen)
     }
 
-    fn is_hurt_or_frozen(&self) -> bool {
+    fn is_offline_or_frozen(&self) -> bool {
         self.is_frozen() || self.store.as_ref().is_none_or(Storage::has_offline_dir)
     }
 
@@ -279,7 +286,7 @@ impl World {
             && entry.key().0 <= at
         {
             let event = entry.remove();
-            self.happen(event);
+            self.handle_event(event);
             if self.is_frozen() {
                 return false;
             }
@@ -296,7 +303,7 @@ impl World {
         self.after_step();
     }
 
-    fn happen(&mut self, event: Event) {
+    fn handle_event(&mut self, event: Event) {
         match event {
             Event::Frame { client, conn, slot, bytes } => {
                 if self.clients[client].1.as_ref().is_some_and(|c| c.id == conn) {
@@ -309,18 +316,18 @@ impl World {
             Event::Storage(event) => {
                 self.flush_appends();
                 if let Some(store) = &mut self.store {
-                    store.handle(self.now, event, &mut self.chance);
+                    store.handle(self.now, event, &mut self.rng);
                 }
                 self.after_step();
             }
             Event::MoveReplica if self.busy => {
-                if let Some(bytes) = self.store.as_ref().and_then(|store| store.move_request(&mut self.chance)) {
+                if let Some(bytes) = self.store.as_ref().and_then(|store| store.move_request(&mut self.rng)) {
                     self.next_conn += 1;
                     let peer = Peer { listener: 0, host: "127.0.0.1".to_owned() };
                     self.step(Input::Frame { conn: ConnId(self.next_conn), slot: 0, peer: &peer, bytes: &bytes });
                     self.at(self.now + 1, Event::Gone(self.next_conn));
                 }
-                let next = self.now + 1 + self.chance.below(MOVE_PAUSE_MS * self.pace);
+                let next = self.now + 1 + self.rng.below(MOVE_PAUSE_MS * self.pace);
                 self.at(next, Event::MoveReplica);
             }
             Event::MoveReplica => {}
@@ -335,7 +342,7 @@ impl World {
         self.node.step(self.now, input, &mut effects);
         self.perform(effects);
         // Vary the number of steps per pass.
-        if self.chance.one_in(3) {
+        if self.rng.one_in(3) {
             self.flush_appends();
         } else {
             self.after_step();
@@ -346,14 +353,14 @@ impl World {
         let mut again = Vec::new();
         for effect in effects {
             let Some(store) = &mut self.store else { return };
-            self.oracle.tell(|| format!("{}   {}", self.now, brief(&effect)));
+            self.oracle.trace(|| format!("{}   {}", self.now, brief(&effect)));
             match store.submit(self.now, effect) {
                 None => {}
                 Some(Effect::Reply { conn, slot, chunks, .. }) => self.replied(conn.0, slot, chunks),
                 Some(Effect::Stopped) => self.stopped = true,
-                Some(Effect::Fatal { .. }) => self.metadata_hurt = true,
+                Some(Effect::Fatal { .. }) => self.metadata_offline = true,
                 Some(Effect::Note { message, .. }) => {
-                    self.metadata_hurt |= message.starts_with("the metadata log is offline");
+                    self.metadata_offline |= message.starts_with("the metadata log is offline");
                 }
                 Some(Effect::Close { conn, reason }) => self.closed(conn.0, &reason),
                 Some(Effect::Again { conn, slot, peer, bytes }) => again.push((conn, slot, peer, bytes)),
@@ -370,23 +377,23 @@ impl World {
         loop {
             let Some(store) = &mut self.store else { return };
             store.set_ready(self.node.is_ready());
-            store.take_log_events().for_each(|line| self.oracle.tell(|| format!("{} {line}", self.now)));
+            store.take_log_events().for_each(|line| self.oracle.trace(|| format!("{} {line}", self.now)));
             let inputs = store.take_inputs();
-            for (at, event) in store.schedule(self.now, 0, &mut self.chance) {
+            for (at, event) in store.schedule(self.now, 0, &mut self.rng) {
                 self.at(at, Event::Storage(event));
             }
             if inputs.is_empty() {
                 return;
             }
             for input in inputs {
-                self.oracle.tell(|| format!("{} {input:?}", self.now));
+                self.oracle.trace(|| format!("{} {input:?}", self.now));
                 match &input {
                     // A log that could not be opened, for lack of space, stays closed until the next start.
                     Input::Opened { result: Err(_), .. } => self.log_closed = true,
                     Input::Opened { log, result: Ok(opened), .. } if opened.damaged => {
                         self.oracle.violated(format!("{log:?} lacks records below its recovery point"));
                     }
-                    Input::DirFailed { .. } => self.hurt = true,
+                    Input::DirFailed { .. } => self.dir_failed = true,
                     _ => {}
                 }
                 let mut effects = Vec::new();
@@ -409,8 +416,8 @@ impl World {
         let bytes: Vec<u8> = bytes.collect::<Vec<_>>().concat();
         let found = self.clients.iter().position(|(_, conn)| conn.as_ref().is_some_and(|conn| conn.id == id));
         let Some(client) = found else { return };
-        let delay = self.chance.below(4);
-        let hurt = self.hurt && self.disks.len() == 1;
+        let delay = self.rng.below(4);
+        let hurt = self.dir_failed && self.disks.len() == 1;
         let Some(conn) = &mut self.clients[client].1 else { return };
         if hurt && conn.acks_all.remove(&slot).is_some() && !is_refusal(&bytes) {
             self.oracle.violated("an acks=all request succeeded after a failed sync".to_owned());
@@ -434,22 +441,22 @@ impl World {
     fn call(&mut self, client: usize, id: u64, act: impl FnOnce(&mut dyn Client, &mut Cx<'_>)) {
         let (someone, conn) = &mut self.clients[client];
         let Some(conn) = conn.as_mut().filter(|conn| conn.id == id) else { return };
-        if self.silent && matches!(someone, Someone::Member(_)) {
+        if self.silent && matches!(someone, AnyClient::Member(_)) {
             return;
         }
         let mut cx = Cx {
             now: self.now,
-            chance: &mut self.chance,
+            rng: &mut self.rng,
             oracle: &mut self.oracle,
             topics: &mut self.topics,
             busy: self.busy,
-            rests: self.rests,
+            commits_paused: self.commits_paused,
             pace: self.pace,
             frames: Vec::new(),
             wake_in: None,
             hang_up: None,
-            elsewhere: false,
-            deposed: false,
+            wrong_node: false,
+            stale_leader: false,
             began_late: false,
         };
         act(someone.client(), &mut cx);
@@ -463,7 +470,7 @@ impl World {
         }
         let mut leaving = Vec::new();
         for bytes in frames {
-            conn.to_node_at = conn.to_node_at.max(self.now + self.chance.below(4));
+            conn.to_node_at = conn.to_node_at.max(self.now + self.rng.below(4));
             if is_produce_to_all(&bytes) {
                 conn.acks_all.insert(conn.next_slot, ());
             }

@@ -3,14 +3,14 @@
 //!
 //! The script runner stands in for storage, so every completion arrives exactly where the script puts it.
 
-mod teller;
+mod script_runner;
 mod trio;
 
 use expect_test::{Expect, expect};
-use teller::Teller;
+use script_runner::ScriptRunner;
 
 fn check(story: &str, expected: Expect) {
-    expected.assert_eq(&Teller::default().tell(story));
+    expected.assert_eq(&ScriptRunner::default().run(story));
 }
 
 #[test]
@@ -38,7 +38,7 @@ fn acks_all_waits_for_the_disk() {
 fn a_zero_timeout_still_waits_for_the_local_disk() {
     let story = "create t; timeout 0; produce t acks=all; time 50; appended t; synced t; delete-records t below=1; \
                  time 100; trimmed t end=1";
-    let output = Teller::default().tell(story);
+    let output = ScriptRunner::default().run(story);
     assert!(output.contains("reply 1: t-0 at 0\n") && output.contains("reply 2: begins at 1, ok\n"), "{output}");
 }
 

@@ -15,14 +15,14 @@ const COMMIT_VERSION: i16 = 8;
 const FETCH_VERSION: i16 = 8;
 const TOPIC: &str = "topic-0";
 
-enum Asked {
+enum CommitterRequest {
     Commit(Offset),
     Committed,
 }
 
 pub struct Committer {
     id: i64,
-    asked: Option<Asked>,
+    asked: Option<CommitterRequest>,
     /// The largest offset that was acknowledged, or read.
     floor: Option<Offset>,
     /// The largest offset that was sent.
@@ -50,7 +50,7 @@ impl Committer {
         let group_id = self.group();
         let request = OffsetCommitRequest { group_id: group_id.into(), topics: vec![topic], ..Default::default() };
         cx.send(COMMIT_VERSION, &request);
-        self.asked = Some(Asked::Commit(self.sent));
+        self.asked = Some(CommitterRequest::Commit(self.sent));
     }
 
     fn ask(&mut self, cx: &mut Cx<'_>) {
@@ -60,16 +60,16 @@ impl Committer {
             OffsetFetchRequestGroup { group_id: group_id.into(), topics: Some(vec![topic]), ..Default::default() };
         let request = OffsetFetchRequest { groups: vec![group], require_stable: true, ..Default::default() };
         cx.send(FETCH_VERSION, &request);
-        self.asked = Some(Asked::Committed);
+        self.asked = Some(CommitterRequest::Committed);
     }
 
     fn refused(&mut self, cx: &mut Cx<'_>, code: ErrorCode) {
         match code {
-            ErrorCode::NotCoordinator => cx.elsewhere = true,
+            ErrorCode::NotCoordinator => cx.wrong_node = true,
             code if verdict(code) == Verdict::Fail => {
                 cx.oracle.violated(format!("{} was rejected with {code}", self.name()));
             }
-            _ => cx.elsewhere |= cx.chance.one_in(3),
+            _ => cx.wrong_node |= cx.rng.one_in(3),
         }
     }
 }
@@ -79,7 +79,7 @@ impl Client for Committer {
         if self.asked.is_some() {
             return;
         }
-        if cx.busy && cx.chance.one_in(2) {
+        if cx.busy && cx.rng.one_in(2) {
             self.commit(cx);
         } else {
             self.ask(cx);
@@ -87,9 +87,9 @@ impl Client for Committer {
     }
 
     fn reply(&mut self, cx: &mut Cx<'_>, bytes: &[u8]) {
-        cx.wake_in = Some(1 + cx.chance.below(30));
+        cx.wake_in = Some(1 + cx.rng.below(30));
         match self.asked.take().expect("a pending request") {
-            Asked::Commit(offset) => {
+            CommitterRequest::Commit(offset) => {
                 let response: OffsetCommitResponse<'_> = read(bytes, COMMIT_VERSION);
                 match ErrorCode::from_code(response.topics[0].partitions[0].error_code) {
                     ErrorCode::None => {
@@ -100,7 +100,7 @@ impl Client for Committer {
                     code => self.refused(cx, code),
                 }
             }
-            Asked::Committed => {
+            CommitterRequest::Committed => {
                 let response: OffsetFetchResponse<'_> = read(bytes, FETCH_VERSION);
                 let group = &response.groups[0];
                 let part = group.topics.first().and_then(|topic| topic.partitions.first());
@@ -112,8 +112,8 @@ impl Client for Committer {
                     return self.refused(cx, code);
                 }
                 let found = part.map(|part| part.committed_offset).filter(|offset| *offset >= 0);
-                if found < self.floor && cx.deposed {
-                    return cx.elsewhere = true;
+                if found < self.floor && cx.stale_leader {
+                    return cx.wrong_node = true;
                 }
                 let is_late = found.is_some_and(|offset| self.late.contains(&offset));
                 if (found < self.floor && !is_late) || found > Some(self.sent) {
@@ -127,13 +127,13 @@ impl Client for Committer {
     }
 
     fn disconnected(&mut self) {
-        if let Some(Asked::Commit(offset)) = self.asked.take() {
+        if let Some(CommitterRequest::Commit(offset)) = self.asked.take() {
             self.late.push(offset);
         }
     }
 
     fn is_idle(&self) -> bool {
-        !matches!(self.asked, Some(Asked::Commit(_)))
+        !matches!(self.asked, Some(CommitterRequest::Commit(_)))
     }
 
     fn name(&self) -> String {

@@ -1,9 +1,9 @@
 //! A simulated machine: disks, a skewed clock and, while it is up, a process that runs a node.
 
-use super::net::{Parcel, Way};
-use super::witness::First;
+use super::invariants::First;
+use super::net::{Direction, Packet};
 use super::{Cluster, Event};
-use crate::chance::Chance;
+use crate::rng::Rng;
 use crate::storage::{Storage, StorageEvent};
 use crate::world::brief;
 use kq::broker::Endpoint;
@@ -32,7 +32,7 @@ const STOP_MS_MAX: Millis = 3_000;
 
 /// How a process stops.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Ending {
+pub enum StopKind {
     /// kill -9.
     Kill,
     /// Unsynced writes are lost, kept or torn.
@@ -72,7 +72,7 @@ pub struct Host {
     /// A disk was full or failed in this incarnation, so a fatal error is allowed.
     pub has_bad_disk: bool,
     /// Incarnation number, incremented on each stop.
-    pub life: u64,
+    pub incarnation: u64,
     /// The node's startup settings.
     settings: Option<Arc<BrokerSettings>>,
 }
@@ -84,7 +84,7 @@ pub struct Process {
     /// Shutdown was requested.
     pub stopping: bool,
     /// Outgoing peer connections.
-    pub lanes: BTreeMap<(NodeId, PeerChannel), u64>,
+    pub peer_conns: BTreeMap<(NodeId, PeerChannel), u64>,
     /// Peer addresses.
     pub addresses: BTreeMap<(NodeId, PeerChannel), (String, u16)>,
     /// Time of the last disconnect of each peer channel.
@@ -97,7 +97,7 @@ pub struct Process {
 
 impl Host {
     /// Creates a host that has not been started.
-    pub fn new(role: Role, chance: &mut Chance) -> Host {
+    pub fn new(role: Role, chance: &mut Rng) -> Host {
         let count = 1 + chance.below(2);
         Host {
             role,
@@ -110,7 +110,7 @@ impl Host {
             is_damaged: false,
             loses_mount: false,
             has_bad_disk: false,
-            life: 0,
+            incarnation: 0,
             settings: None,
         }
     }
@@ -140,7 +140,7 @@ impl Host {
     }
 }
 
-fn new_id(chance: &mut Chance) -> Uuid {
+fn new_id(chance: &mut Rng) -> Uuid {
     let mut id = [0; 16];
     id[..8].copy_from_slice(&chance.bits().to_be_bytes());
     id[8..].copy_from_slice(&chance.bits().to_be_bytes());
@@ -183,12 +183,12 @@ impl Cluster {
             return;
         }
         let id = h + 1;
-        let (differ, mut tuning) = (self.temper.files_differ, self.tuning.clone());
+        let (differ, mut tuning) = (self.profile.min_isr_differs, self.tuning.clone());
         if differ {
-            tuning.push_str(&format!("min.insync.replicas={}\n", 1 + (h as u64 + self.hosts[h].life) % 2));
+            tuning.push_str(&format!("min.insync.replicas={}\n", 1 + (h as u64 + self.hosts[h].incarnation) % 2));
         }
         let known = self.hosts[h].settings.take().filter(|_| !differ).unwrap_or_else(|| {
-            Arc::new(match self.keeper {
+            Arc::new(match self.zookeeper {
                 Some(_) => settings_with_ensemble(id, &tuning),
                 None => settings(id, self.hosts[h].role, &self.first_voters(), &tuning),
             })
@@ -201,7 +201,7 @@ impl Cluster {
                 Role::Controller => Vec::new(),
                 _ => vec![Endpoint { host: format!("node{id}"), port: DATA_PORT }],
             },
-            seed: [self.chance.bits(), self.chance.bits()],
+            seed: [self.rng.bits(), self.rng.bits()],
         });
         let mounted = if std::mem::take(&mut self.hosts[h].loses_mount) { 1 } else { self.hosts[h].disks.len() };
         node.set_log_dirs(self.hosts[h].disk_ids[..mounted].to_vec());
@@ -209,8 +209,8 @@ impl Cluster {
             node.mark_log_dirs_incomplete();
             self.hosts[h].has_bad_disk = true;
             // The operator mounts the disk and restarts the node.
-            let restart_at = self.now + 1 + self.chance.below(self.temper.fault_ms);
-            self.at(restart_at, Event::StopLate { host: h, life: self.hosts[h].life });
+            let restart_at = self.now + 1 + self.rng.below(self.profile.fault_ms);
+            self.at(restart_at, Event::KillIfRunning { host: h, life: self.hosts[h].incarnation });
         }
         let mut shape = self.shape.clone();
         let mut store =
@@ -221,21 +221,21 @@ impl Cluster {
             node,
             store,
             stopping: false,
-            lanes: BTreeMap::new(),
+            peer_conns: BTreeMap::new(),
             addresses: BTreeMap::new(),
             lost_at: BTreeMap::new(),
             failed: Vec::new(),
             deadline: None,
         });
-        self.oracle.tell(|| format!("{} n{id} starts", self.now));
+        self.oracle.trace(|| format!("{} n{id} starts", self.now));
         let mut effects = Vec::new();
         if let Some(process) = &mut self.hosts[h].process {
             process.node.start(&mut effects);
         }
         self.perform(h, effects);
         self.after_step(h);
-        let life = self.hosts[h].life;
-        if self.temper.moves_between_dirs {
+        let life = self.hosts[h].incarnation;
+        if self.profile.moves_between_dirs {
             self.at(self.now + 20, Event::MoveReplica { host: h, life });
         }
     }
@@ -247,16 +247,16 @@ impl Cluster {
     }
 
     /// Stops the process and restarts it after `down_ms`.
-    pub(super) fn end(&mut self, h: usize, ending: Ending, down_ms: Millis) {
-        if self.temper.page_cache && h > 0 {
+    pub(super) fn end(&mut self, h: usize, ending: StopKind, down_ms: Millis) {
+        if self.profile.page_cache && h > 0 {
             return self.pause(h, down_ms);
         }
-        let ending = if self.temper.page_cache && ending == Ending::Kill { Ending::PowerCut } else { ending };
+        let ending = if self.profile.page_cache && ending == StopKind::Kill { StopKind::PowerCut } else { ending };
         let Some(process) = self.hosts[h].process.take() else { return };
         self.summary.crashes += 1;
-        self.oracle.tell(|| format!("{} n{} stops: {ending:?}, for {down_ms} ms", self.now, h + 1));
+        self.oracle.trace(|| format!("{} n{} stops: {ending:?}, for {down_ms} ms", self.now, h + 1));
         let had_bad_disk = std::mem::take(&mut self.hosts[h].has_bad_disk);
-        if ending == Ending::Clean {
+        if ending == StopKind::Clean {
             let closed = process.store.close(self.now + self.hosts[h].skew_ms, process.node.logs_loaded());
             assert!(closed.is_ok() || had_bad_disk, "{closed:?}");
         }
@@ -264,8 +264,8 @@ impl Cluster {
             let disk = &mut self.hosts[h].disks[disk];
             disk.set_capacity(None);
             *disk = match ending {
-                Ending::PowerCut => disk.power_cut(&mut || self.chance.bits()),
-                Ending::Kill | Ending::Clean => disk.kill(),
+                StopKind::PowerCut => disk.power_cut(&mut || self.rng.bits()),
+                StopKind::Kill | StopKind::Clean => disk.kill(),
             };
         }
         // During the shutdown, a topic may have been created that only this node has.
@@ -273,41 +273,41 @@ impl Cluster {
         if let Some(first) = self.hosts[h].loses_disks.take().filter(|_| is_everywhere) {
             for disk in first..self.hosts[h].disks.len() {
                 self.hosts[h].disks[disk] = MemoryDisk::new();
-                self.hosts[h].disk_ids[disk] = new_id(&mut self.chance);
+                self.hosts[h].disk_ids[disk] = new_id(&mut self.rng);
             }
             self.lost_disk_at = self.now;
-            self.oracle.tell(|| format!("{} n{} lost its disks from index {first} on", self.now, h + 1));
+            self.oracle.trace(|| format!("{} n{} lost its disks from index {first} on", self.now, h + 1));
         }
         if std::mem::take(&mut self.hosts[h].is_damaged) {
             for disk in &self.hosts[h].disks {
-                damage(disk, &mut self.chance);
+                damage(disk, &mut self.rng);
             }
             self.lost_disk_at = self.now;
-            self.oracle.tell(|| format!("{} n{} has corrupt logs", self.now, h + 1));
+            self.oracle.trace(|| format!("{} n{} has corrupt logs", self.now, h + 1));
         }
-        self.hosts[h].life += 1;
+        self.hosts[h].incarnation += 1;
         self.hosts[h].paused_until = 0;
-        self.leave_keeper(h, ending == Ending::Clean);
+        self.disconnect_zk(h, ending == StopKind::Clean);
         self.hang_up_all(h, ending);
         self.at(self.now + down_ms, Event::Start { host: h });
     }
 
     /// Requests a controlled shutdown, like SIGTERM.
-    pub(super) fn ask_to_stop(&mut self, h: usize) {
-        let life = self.hosts[h].life;
-        if self.hosts[h].paused_until > self.now || (self.temper.page_cache && h > 0) {
+    pub(super) fn request_shutdown(&mut self, h: usize) {
+        let life = self.hosts[h].incarnation;
+        if self.hosts[h].paused_until > self.now || (self.profile.page_cache && h > 0) {
             return;
         }
         let Some(process) = self.hosts[h].process.as_mut().filter(|process| !process.stopping) else { return };
         process.stopping = true;
-        self.oracle.tell(|| format!("{} n{} receives SIGTERM", self.now, h + 1));
-        self.at(self.now + STOP_MS_MAX, Event::StopLate { host: h, life });
+        self.oracle.trace(|| format!("{} n{} receives SIGTERM", self.now, h + 1));
+        self.at(self.now + STOP_MS_MAX, Event::KillIfRunning { host: h, life });
         self.step(h, Input::Stop);
     }
 
-    pub(super) fn stop_late(&mut self, h: usize, life: u64) {
-        if self.hosts[h].life == life {
-            self.end(h, Ending::Kill, 5);
+    pub(super) fn kill_if_running(&mut self, h: usize, life: u64) {
+        if self.hosts[h].incarnation == life {
+            self.end(h, StopKind::Kill, 5);
         }
     }
 
@@ -320,7 +320,7 @@ impl Cluster {
         process.deadline = None;
         self.perform(h, effects);
         // Vary the number of steps per pass.
-        if self.chance.one_in(3) {
+        if self.rng.one_in(3) {
             self.flush(h);
         } else {
             self.after_step(h);
@@ -332,7 +332,7 @@ impl Cluster {
         for effect in effects {
             let now = self.now + self.hosts[h].skew_ms;
             let Some(process) = &mut self.hosts[h].process else { return };
-            self.oracle.tell(|| format!("{} n{}   {}", self.now, h + 1, brief(&effect)));
+            self.oracle.trace(|| format!("{} n{}   {}", self.now, h + 1, brief(&effect)));
             if process.failed.iter().any(|log| serves(&effect, *log)) {
                 self.oracle.violated(format!(
                     "I12: n{} serves from a directory that failed: {}",
@@ -343,7 +343,7 @@ impl Cluster {
             if let Effect::Restart { log, start: 1.., .. } = &effect
                 && let Some(place) = process.store.place(*log)
             {
-                self.witness.begins_late(h, place);
+                self.invariants.begins_late(h, place);
             }
             match process.store.submit(now, effect) {
                 Some(Effect::Reply { conn, slot, chunks, .. }) => self.replied(h, conn.0, slot, chunks),
@@ -354,21 +354,21 @@ impl Cluster {
                     }
                     None => {
                         process.addresses.remove(&(node, lane));
-                        if let Some(conn) = process.lanes.remove(&(node, lane)) {
+                        if let Some(conn) = process.peer_conns.remove(&(node, lane)) {
                             self.hang_up(conn);
                         }
                     }
                 },
                 Some(Effect::Send { node, lane, frame }) => {
                     if frame.starts_with(&ALTER_PARTITION.to_be_bytes()) {
-                        self.omen(h);
+                        self.critical_point(h);
                     }
                     self.send(h, node, lane, frame);
                 }
                 Some(Effect::Again { conn, slot, peer, bytes }) => again.push((conn, slot, peer, bytes)),
-                Some(Effect::Ensemble(ask)) => self.ask_keeper(h, ask),
+                Some(Effect::Ensemble(ask)) => self.send_zk_request(h, ask),
                 Some(Effect::Stopped) => stopped = true,
-                Some(Effect::Fatal { .. }) if self.hosts[h].has_bad_disk => return self.end(h, Ending::Kill, 20),
+                Some(Effect::Fatal { .. }) if self.hosts[h].has_bad_disk => return self.end(h, StopKind::Kill, 20),
                 Some(Effect::Fatal { reason }) => {
                     self.oracle.violated(format!("n{} hit a fatal error: {reason}", h + 1))
                 }
@@ -380,8 +380,8 @@ impl Cluster {
         }
         if stopped {
             self.flush(h);
-            let down_ms = 5 + self.chance.below(200);
-            self.end(h, Ending::Clean, down_ms);
+            let down_ms = 5 + self.rng.below(200);
+            self.end(h, StopKind::Clean, down_ms);
         }
     }
 
@@ -396,19 +396,19 @@ impl Cluster {
     /// Delivers storage's inputs to the node, and schedules its jobs.
     fn after_step(&mut self, h: usize) {
         loop {
-            let Host { process: Some(process), life, skew_ms, .. } = &mut self.hosts[h] else { return };
+            let Host { process: Some(process), incarnation: life, skew_ms, .. } = &mut self.hosts[h] else { return };
             let (life, now) = (*life, self.now + *skew_ms);
             process.store.set_ready(process.node.is_ready());
             process
                 .store
                 .take_log_events()
-                .for_each(|line| self.oracle.tell(|| format!("{} n{} {line}", self.now, h + 1)));
+                .for_each(|line| self.oracle.trace(|| format!("{} n{} {line}", self.now, h + 1)));
             let inputs = process.store.take_inputs();
             let written = process.store.written.replace(Vec::new()).unwrap_or_default();
-            let events = process.store.schedule(self.now, *skew_ms, &mut self.chance);
+            let events = process.store.schedule(self.now, *skew_ms, &mut self.rng);
             let (is_done, mut effects, mut failed) = (inputs.is_empty(), Vec::new(), Vec::new());
             for input in inputs {
-                self.oracle.tell(|| format!("{} n{} {input:?}", self.now, h + 1));
+                self.oracle.trace(|| format!("{} n{} {input:?}", self.now, h + 1));
                 if let Input::DirFailed { dir } = input {
                     failed.extend(process.store.partitions_in(dir));
                 }
@@ -419,8 +419,8 @@ impl Cluster {
                 self.at(at, Event::Storage { host: h, life, event });
             }
             for batch in written {
-                match self.witness.wrote(h, &batch) {
-                    Ok(First::InEpoch) => self.omen(h),
+                match self.invariants.check_append(h, &batch) {
+                    Ok(First::InEpoch) => self.critical_point(h),
                     Ok(First::No) => {}
                     Err(what) => self.oracle.violated(what),
                 }
@@ -440,8 +440,8 @@ impl Cluster {
         // As in the daemon, results and timers are handled between passes.
         self.flush(h);
         let host = &mut self.hosts[h];
-        if let Some(process) = host.process.as_mut().filter(|_| host.life == life) {
-            process.store.handle(self.now + host.skew_ms, event, &mut self.chance);
+        if let Some(process) = host.process.as_mut().filter(|_| host.incarnation == life) {
+            process.store.handle(self.now + host.skew_ms, event, &mut self.rng);
             self.after_step(h);
         }
     }
@@ -449,25 +449,27 @@ impl Cluster {
     /// Asks a broker to move one of its replicas to another log directory.
     pub(super) fn move_replica(&mut self, h: usize, life: u64) {
         let host = &self.hosts[h];
-        let Some(process) = host.process.as_ref().filter(|_| host.life == life && !self.calm) else { return };
-        if let Some((listener, bytes)) = host.listener(DATA_PORT).zip(process.store.move_request(&mut self.chance)) {
+        let Some(process) = host.process.as_ref().filter(|_| host.incarnation == life && !self.faults_ended) else {
+            return;
+        };
+        if let Some((listener, bytes)) = host.listener(DATA_PORT).zip(process.store.move_request(&mut self.rng)) {
             self.next_conn += 1;
             let (conn, peer) = (self.next_conn, Peer { listener, host: "operator".to_owned() });
             self.step(h, Input::Frame { conn: ConnId(conn), slot: 0, peer: &peer, bytes: &bytes });
             self.at(self.now + 1, Event::Gone { host: h, life, conn });
         }
-        let next = self.now + 1 + self.chance.below(MOVE_PAUSE_MS);
+        let next = self.now + 1 + self.rng.below(MOVE_PAUSE_MS);
         self.at(next, Event::MoveReplica { host: h, life });
     }
 
     /// Sends a frame on a peer channel, connecting first if needed.
     fn send(&mut self, h: usize, node: NodeId, lane: PeerChannel, frame: Vec<u8>) {
         let Some(process) = &mut self.hosts[h].process else { return };
-        let conn = match process.lanes.get(&(node, lane)) {
+        let conn = match process.peer_conns.get(&(node, lane)) {
             Some(conn) => *conn,
             None => {
                 let address = process.addresses.get(&(node, lane)).cloned();
-                let Some(conn) = self.connect_lane(h, node, lane, address) else {
+                let Some(conn) = self.connect_peer(h, node, lane, address) else {
                     return self
                         .oracle
                         .violated(format!("n{} sends to node {node} without knowing its address", h + 1));
@@ -475,7 +477,7 @@ impl Cluster {
                 conn
             }
         };
-        self.post(conn, Way::There, Parcel::Frame(frame));
+        self.post(conn, Direction::ToServer, Packet::Frame(frame));
     }
 
     /// Delivers a request frame to a node.
@@ -483,7 +485,7 @@ impl Cluster {
         let Some(known) = self.conns.get_mut(&conn) else { return };
         let (host, slot, peer) = (known.far, known.next_slot, known.peer.clone());
         known.next_slot += 1;
-        self.oracle.tell(|| {
+        self.oracle.trace(|| {
             format!("{} n{} frame {slot} of {}, {conn}: key {:?}", self.now, host + 1, peer.host, &bytes[..2])
         });
         self.step(host, Input::Frame { conn: ConnId(conn), slot, peer: &peer, bytes });
@@ -500,7 +502,7 @@ fn serves(effect: &Effect<'_>, served: LogId) -> bool {
 }
 
 /// Corrupts one batch below the recovery point in every partition's log.
-fn damage(disk: &MemoryDisk, chance: &mut Chance) {
+fn damage(disk: &MemoryDisk, chance: &mut Rng) {
     let files = disk.image();
     for ((topic, partition), point) in read_offsets(disk, RECOVERY_POINTS).expect("working disks") {
         let folder = format!("{topic}-{partition}/");

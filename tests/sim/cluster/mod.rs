@@ -2,85 +2,85 @@
 //! disconnects and partitions, and clients that follow leaders. All activity comes from one event queue and all
 //! randomness from the seed.
 
+mod client_conn;
 mod committer;
-mod elector;
+mod config_admin;
 mod ensemble;
+mod fault_profile;
+mod faults;
+mod final_checks;
 mod host;
-mod mover;
+mod invariants;
 mod net;
 mod observer;
-mod seat;
-pub mod story;
-mod temper;
-mod trouble;
-mod tuner;
-mod verdict;
-mod witness;
+mod quorum_admin;
+mod reassigner;
+pub mod scenarios;
 
 use crate::admin::Admin;
-use crate::chance::Chance;
 use crate::client::Topic;
 use crate::consumer::Consumer;
-use crate::oracle::{Cleanup, Oracle, Promise};
+use crate::oracle::{Cleanup, Durability, Oracle};
 use crate::producer::Producer;
+use crate::rng::Rng;
 use crate::storage::StorageEvent;
-use crate::world::{Summary, Telling};
+use crate::world::{Summary, Verbosity};
+use client_conn::{AnyClient, ClientConn};
 use committer::Committer;
-use elector::Elector;
-use ensemble::Keeper;
+use ensemble::SimZooKeeper;
+use fault_profile::FaultProfile;
+use faults::{Cut, NodeFault};
 use host::{Host, Role};
+use invariants::InvariantChecker;
 use kq::event::{Input, ZkEvent, ZkRequest};
 use kq::types::Millis;
-use mover::Mover;
-use net::{Conn, Parcel, Roads, Way};
+use net::{Conn, Direction, Links, Packet};
 use observer::Observer;
-use seat::{Seat, Someone};
+use quorum_admin::QuorumAdmin;
+use reassigner::Reassigner;
 use std::collections::BTreeMap;
-use temper::Temper;
-use trouble::{Blow, Cut};
-use witness::Witness;
 
 /// Maximum number of events in a run. Exceeding it indicates a livelock.
 const EVENTS_MAX: u64 = 1_000_000;
 /// Maximum number of ticks at one instant.
 const TICKS_MAX: u64 = 100;
 /// Number of network locations for clients, so that some can be partitioned together with a node.
-const CLIENT_ROOMS: usize = 2;
+const CLIENT_LOCATIONS: usize = 2;
 
 /// One in this many clusters keeps its metadata in ZooKeeper.
 const ENSEMBLE_ONE_IN: u64 = 3;
 /// One in this many of the other clusters has dedicated controllers.
-const APART_ONE_IN: i64 = 3;
+const DEDICATED_CONTROLLERS_ONE_IN: i64 = 3;
 const CONTROLLERS: usize = 3;
 
 /// Start time of a run, large enough that no skewed clock is negative.
-const BEGINNING: Millis = 1_000_000_000;
+const START_MS: Millis = 1_000_000_000;
 
 enum Event {
-    Arrive { conn: u64, way: Way, parcel: Parcel },
-    Release { conn: u64, way: Way },
+    Arrive { conn: u64, way: Direction, parcel: Packet },
+    Release { conn: u64, way: Direction },
     Stuck { conn: u64, since: Millis },
     Wake { seat: usize, conn: u64 },
-    Impatient { seat: usize, conn: u64, asked: u64 },
-    Seek { seat: usize },
+    RequestTimeout { seat: usize, conn: u64, asked: u64 },
+    Bootstrap { seat: usize },
     Storage { host: usize, life: u64, event: StorageEvent },
     MoveReplica { host: usize, life: u64 },
     Gone { host: usize, life: u64, conn: u64 },
     Start { host: usize },
-    StopLate { host: usize, life: u64 },
-    Trouble,
-    Strike { host: usize, blow: Blow },
+    KillIfRunning { host: usize, life: u64 },
+    InjectFault,
+    NodeFault { host: usize, blow: NodeFault },
     Heal { cut: u64 },
-    Room { host: usize, life: u64 },
-    Line { host: usize, life: u64, number: u64 },
-    Ask { host: usize, number: u64, ask: ZkRequest },
-    Heard { host: usize, life: u64, number: u64, heard: ZkEvent },
+    FreeDiskSpace { host: usize, life: u64 },
+    ZkPoll { host: usize, life: u64, number: u64 },
+    ZkRequest { host: usize, number: u64, ask: ZkRequest },
+    ZkEvent { host: usize, life: u64, number: u64, heard: ZkEvent },
     Expiry { session: i64 },
 }
 
 pub struct Cluster {
-    chance: Chance,
-    shape: Chance,
+    rng: Rng,
+    shape: Rng,
     now: Millis,
     /// Boxed, because an insertion moves the later entries.
     events: BTreeMap<(Millis, u64), Box<Event>>,
@@ -93,24 +93,24 @@ pub struct Cluster {
     brokers: usize,
     conns: BTreeMap<u64, Conn>,
     next_conn: u64,
-    roads: Roads,
+    links: Links,
     /// The ZooKeeper ensemble, in ZooKeeper mode.
-    keeper: Option<Keeper>,
+    zookeeper: Option<SimZooKeeper>,
     cuts: BTreeMap<u64, Cut>,
-    temper: Temper,
+    profile: FaultProfile,
     /// A fault is injected at one in this many critical points. 0 disables this.
-    omens: i64,
-    next_omen_at: Millis,
+    critical_fault_one_in: i64,
+    next_critical_fault_at: Millis,
     /// Time of the last disk loss.
     lost_disk_at: Millis,
-    seats: Vec<Seat>,
+    clients: Vec<ClientConn>,
     topics: Vec<Topic>,
     oracle: Oracle,
-    witness: Witness,
+    invariants: InvariantChecker,
     /// Producers, committers and the admin client may start new work.
     busy: bool,
     /// No more faults are injected and no topics are deleted.
-    calm: bool,
+    faults_ended: bool,
     /// Settings shared by all nodes.
     tuning: String,
     summary: Summary,
@@ -120,16 +120,16 @@ pub struct Cluster {
 ///
 /// # Errors
 /// The first violated invariant.
-pub fn run(seed: u64, telling: Telling) -> Result<Summary, String> {
-    live_through(Cluster::new(seed), telling, Cluster::live)
+pub fn run(seed: u64, telling: Verbosity) -> Result<Summary, String> {
+    run_scenario(Cluster::new(seed), telling, Cluster::run_with_faults)
 }
 
 /// Runs `life` on the cluster, then heals all faults and runs the final checks.
-fn live_through(mut cluster: Cluster, telling: Telling, life: impl FnOnce(&mut Cluster)) -> Result<Summary, String> {
-    cluster.oracle.tells = telling == Telling::Story;
+fn run_scenario(mut cluster: Cluster, telling: Verbosity, life: impl FnOnce(&mut Cluster)) -> Result<Summary, String> {
+    cluster.oracle.tracing = telling == Verbosity::Trace;
     life(&mut cluster);
     cluster.finish();
-    cluster.oracle.tell(|| format!("{} finished after {} events", cluster.now, cluster.event_count));
+    cluster.oracle.trace(|| format!("{} finished after {} events", cluster.now, cluster.event_count));
     match cluster.oracle.violation.take() {
         Some(what) => Err(what),
         None => Ok(Summary {
@@ -142,7 +142,7 @@ fn live_through(mut cluster: Cluster, telling: Telling, life: impl FnOnce(&mut C
 }
 
 /// Short timeouts, so that a short run covers many state changes.
-fn tuning(chance: &mut Chance) -> String {
+fn tuning(chance: &mut Rng) -> String {
     let mut text = String::new();
     let mut set = |name: &str, value: i64| text.push_str(&format!("{name}={value}\n"));
     set("log.retention.check.interval.ms", 50);
@@ -168,25 +168,25 @@ fn tuning(chance: &mut Chance) -> String {
 
 /// A topic with replication factor 3.
 fn topic(index: usize, partitions: i32, cleanup: Cleanup) -> Topic {
-    Topic { name: format!("topic-{index}"), id: None, partitions, replicas: 3, promise: Promise::Disk, cleanup }
+    Topic { name: format!("topic-{index}"), id: None, partitions, replicas: 3, durability: Durability::Disk, cleanup }
 }
 
 impl Cluster {
     fn new(seed: u64) -> Cluster {
-        let mut chance = Chance::new(seed);
+        let mut chance = Rng::new(seed);
         let brokers = if chance.one_in(4) { 5 } else { 3 };
         let with_ensemble = seed % ENSEMBLE_ONE_IN == 2;
-        let apart = !with_ensemble && chance.one_in(APART_ONE_IN);
+        let apart = !with_ensemble && chance.one_in(DEDICATED_CONTROLLERS_ONE_IN);
         let mut roles = vec![if apart { Role::Broker } else { Role::Both }; brokers];
         roles.extend([Role::Controller; CONTROLLERS].iter().filter(|_| apart));
         let mut topics = Vec::new();
-        let temper = Temper::of(seed);
-        let admin = if temper.deletes_records { Admin::who_deletes_records() } else { Admin::of_cluster() };
-        let mut people = vec![Someone::Admin(admin), Someone::Observer(Observer::default())];
+        let temper = FaultProfile::of(seed);
+        let admin = if temper.deletes_records { Admin::with_record_deletion() } else { Admin::of_cluster() };
+        let mut people = vec![AnyClient::Admin(admin), AnyClient::Observer(Observer::default())];
         if !with_ensemble {
-            people.push(Someone::Elector(Elector::default()));
+            people.push(AnyClient::QuorumAdmin(QuorumAdmin::default()));
         }
-        people.extend((0..=chance.below(2)).map(|id| Someone::Committer(Committer::new(id))));
+        people.extend((0..=chance.below(2)).map(|id| AnyClient::Committer(Committer::new(id))));
         for index in 0..=chance.below(2) as usize {
             let cleanup = if chance.one_in(6) { Cleanup::Compact } else { Cleanup::Delete };
             let partitions = 1 + chance.below(2) as i32;
@@ -194,20 +194,25 @@ impl Cluster {
             for partition in 0..partitions {
                 for _ in 0..=chance.below(2) {
                     let id = people.len();
-                    people.push(Someone::Producer(match chance.below(5) {
+                    people.push(AnyClient::Producer(match chance.below(5) {
                         0 => Producer::plain(id, index, partition, 1),
                         1 => Producer::plain(id, index, partition, -1),
                         _ => Producer::idempotent(id, index, partition),
                     }));
                 }
-                people.push(Someone::Consumer(Consumer::roaming(index, partition)));
+                people.push(AnyClient::Consumer(Consumer::for_cluster(index, partition)));
             }
         }
-        people.extend(temper.moves_ms.map(|rest_ms| Someone::Mover(Mover::new(brokers, rest_ms))));
-        let keeper = with_ensemble.then(|| Keeper::new(brokers, 60 + chance.below(140)));
+        people.extend(temper.moves_ms.map(|rest_ms| AnyClient::Reassigner(Reassigner::new(brokers, rest_ms))));
+        let keeper = with_ensemble.then(|| SimZooKeeper::new(brokers, 60 + chance.below(140)));
         let omens = chance.below(5);
         let snapshot_bytes = chance.one_in(3).then(|| 1000 + chance.below(4000));
-        let mut cluster = Cluster { temper, keeper, omens, ..Cluster::with(chance, &roles, topics, people) };
+        let mut cluster = Cluster {
+            profile: temper,
+            zookeeper: keeper,
+            critical_fault_one_in: omens,
+            ..Cluster::with(chance, &roles, topics, people)
+        };
         if let Some(bytes) = snapshot_bytes {
             cluster.tuning += &format!("metadata.log.max.record.bytes.between.snapshots={bytes}\n");
         }
@@ -218,20 +223,20 @@ impl Cluster {
     }
 
     /// Creates a fault-free quorum-mode cluster with these roles. Brokers must come first.
-    fn with(mut chance: Chance, roles: &[Role], topics: Vec<Topic>, people: Vec<Someone>) -> Cluster {
-        let shape = Chance::new(chance.bits());
+    fn with(mut chance: Rng, roles: &[Role], topics: Vec<Topic>, people: Vec<AnyClient>) -> Cluster {
+        let shape = Rng::new(chance.bits());
         let hosts: Vec<Host> = roles.iter().map(|role| Host::new(*role, &mut chance)).collect();
         let size = hosts.len();
         let compacted = topics.iter().filter(|topic: &&Topic| topic.cleanup == Cleanup::Compact);
         let compacted = compacted.map(|topic| topic.name.clone()).collect();
-        let mut room = || size + chance.below(CLIENT_ROOMS as i64) as usize;
-        let seats: Vec<Seat> = people.into_iter().map(|someone| Seat::new(someone, room())).collect();
+        let mut room = || size + chance.below(CLIENT_LOCATIONS as i64) as usize;
+        let seats: Vec<ClientConn> = people.into_iter().map(|someone| ClientConn::new(someone, room())).collect();
         Cluster {
             tuning: tuning(&mut chance),
-            omens: 0,
-            chance,
+            critical_fault_one_in: 0,
+            rng: chance,
             shape,
-            now: BEGINNING,
+            now: START_MS,
             events: BTreeMap::new(),
             event_count: 0,
             ticked_at: 0,
@@ -240,18 +245,18 @@ impl Cluster {
             brokers: roles.iter().filter(|role| **role != Role::Controller).count(),
             conns: BTreeMap::new(),
             next_conn: 0,
-            roads: Roads::new(size + CLIENT_ROOMS + 1),
-            keeper: None,
+            links: Links::new(size + CLIENT_LOCATIONS + 1),
+            zookeeper: None,
             cuts: BTreeMap::new(),
-            temper: Temper::of(0),
-            next_omen_at: 0,
+            profile: FaultProfile::of(0),
+            next_critical_fault_at: 0,
             lost_disk_at: 0,
-            seats,
+            clients: seats,
             topics,
             oracle: Oracle::of_replicas(),
-            witness: Witness::new(compacted),
+            invariants: InvariantChecker::new(compacted),
             busy: true,
-            calm: false,
+            faults_ended: false,
             summary: Summary::default(),
         }
     }
@@ -265,21 +270,21 @@ impl Cluster {
     /// Schedules the start of all nodes and clients.
     fn begin(&mut self) {
         for host in 0..self.hosts.len() {
-            let at = self.now + self.chance.below(30);
+            let at = self.now + self.rng.below(30);
             self.at(at, Event::Start { host });
         }
-        for seat in 0..self.seats.len() {
-            let at = self.now + self.chance.below(60);
-            self.at(at, Event::Seek { seat });
+        for seat in 0..self.clients.len() {
+            let at = self.now + self.rng.below(60);
+            self.at(at, Event::Bootstrap { seat });
         }
     }
 
     /// Runs from the first start to the end of fault injection.
-    fn live(&mut self) {
+    fn run_with_faults(&mut self) {
         self.begin();
-        let first = self.now + self.chance.below(300);
-        self.at(first, Event::Trouble);
-        let until = first + 200 + self.chance.below(1500);
+        let first = self.now + self.rng.below(300);
+        self.at(first, Event::InjectFault);
+        let until = first + 200 + self.rng.below(1500);
         self.advance(until);
     }
 
@@ -334,7 +339,7 @@ impl Cluster {
                 Some(later) if later > at => {
                     self.events.insert((later, key.1), event);
                 }
-                _ => self.happen(*event),
+                _ => self.handle_event(*event),
             }
         }
         for host in 0..self.hosts.len() {
@@ -350,33 +355,33 @@ impl Cluster {
             Event::Storage { host, .. }
             | Event::MoveReplica { host, .. }
             | Event::Gone { host, .. }
-            | Event::Line { host, .. }
-            | Event::Heard { host, .. } => *host,
+            | Event::ZkPoll { host, .. }
+            | Event::ZkEvent { host, .. } => *host,
             _ => return None,
         };
         Some(self.hosts[host].paused_until)
     }
 
-    fn happen(&mut self, event: Event) {
+    fn handle_event(&mut self, event: Event) {
         match event {
             Event::Arrive { conn, way, parcel } => self.arrive(conn, way, parcel),
             Event::Release { conn, way } => self.release(conn, way),
             Event::Stuck { conn, since } => self.stuck(conn, since),
             Event::Wake { seat, conn } => self.wake(seat, conn),
-            Event::Impatient { seat, conn, asked } => self.impatient(seat, conn, asked),
-            Event::Seek { seat } => self.seek(seat),
+            Event::RequestTimeout { seat, conn, asked } => self.request_timed_out(seat, conn, asked),
+            Event::Bootstrap { seat } => self.bootstrap(seat),
             Event::Storage { host, life, event } => self.storage_event(host, life, event),
             Event::MoveReplica { host, life } => self.move_replica(host, life),
             Event::Gone { host, life, conn } => self.gone(host, life, conn),
             Event::Start { host } => self.start(host),
-            Event::StopLate { host, life } => self.stop_late(host, life),
-            Event::Trouble => self.trouble(),
-            Event::Strike { host, blow } => self.strike(host, blow),
-            Event::Room { host, life } => self.make_room(host, life),
+            Event::KillIfRunning { host, life } => self.kill_if_running(host, life),
+            Event::InjectFault => self.inject_fault(),
+            Event::NodeFault { host, blow } => self.apply_node_fault(host, blow),
+            Event::FreeDiskSpace { host, life } => self.free_disk_space(host, life),
             Event::Heal { cut } => self.heal(cut),
-            Event::Line { host, life, number } => self.line(host, life, number),
-            Event::Ask { host, number, ask } => self.asked_keeper(host, number, ask),
-            Event::Heard { host, life, number, heard } => self.hear_keeper(host, life, number, heard),
+            Event::ZkPoll { host, life, number } => self.poll_zk_connection(host, life, number),
+            Event::ZkRequest { host, number, ask } => self.handle_zk_request(host, number, ask),
+            Event::ZkEvent { host, life, number, heard } => self.deliver_zk_event(host, life, number, heard),
             Event::Expiry { session } => self.expire_if_silent(session),
         }
     }

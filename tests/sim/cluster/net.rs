@@ -1,8 +1,8 @@
 //! Simulated network. Each client or peer connection has two ordered pipes. As in TCP, a blocked link holds bytes back
 //! until it is unblocked or the connection times out.
 
-use super::host::{CONTROLLER_PORT, DATA_PORT, Ending};
-use super::seat::Someone;
+use super::client_conn::AnyClient;
+use super::host::{CONTROLLER_PORT, DATA_PORT, StopKind};
 use super::{Cluster, Event};
 use kq::event::{DisconnectReason, Input, Peer, PeerChannel};
 use kq::types::{ConnId, Millis, NodeId};
@@ -14,28 +14,28 @@ const STUCK_MS: Millis = 60;
 /// Maximum time for one end to detect that the other vanished without closing, in milliseconds.
 const SILENCE_MS_MAX: Millis = 600;
 /// Reconnect backoff of a node, in milliseconds.
-const AGAIN_MS: Millis = 10;
+const RECONNECT_MS: Millis = 10;
 
 /// The initiator of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Near {
+pub enum Initiator {
     /// A client.
-    Seat(usize),
+    Client(usize),
     /// A node, on a peer channel.
-    Lane(usize, NodeId, PeerChannel),
+    Node(usize, NodeId, PeerChannel),
 }
 
 /// Direction within a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Way {
+pub enum Direction {
     /// To the accepting node.
-    There,
+    ToServer,
     /// To the initiator.
-    Back,
+    ToClient,
 }
 
 /// A unit of transmission.
-pub enum Parcel {
+pub enum Packet {
     /// Opens the connection.
     Syn,
     Frame(Vec<u8>),
@@ -46,7 +46,7 @@ pub enum Parcel {
 }
 
 pub struct Conn {
-    near: Near,
+    near: Initiator,
     /// The accepting node.
     pub far: usize,
     port: u16,
@@ -61,26 +61,26 @@ pub struct Conn {
     ready: BTreeMap<u64, Option<Vec<u8>>>,
     /// Arrival time of the last packet in each direction.
     last_at: [Millis; 2],
-    held: [VecDeque<Parcel>; 2],
+    held: [VecDeque<Packet>; 2],
     /// Time since which bytes have been unacknowledged.
     stuck_since: Option<Millis>,
     /// The direction toward the end that has not detected the disconnect yet. Packets in flight in it are lost.
-    over: Option<Way>,
+    over: Option<Direction>,
 }
 
 impl Conn {
     /// The receiving host in this direction, or `None` for a client.
-    pub fn host_at(&self, way: Way) -> Option<usize> {
+    pub fn host_at(&self, way: Direction) -> Option<usize> {
         match (way, self.near) {
-            (Way::There, _) => Some(self.far),
-            (Way::Back, Near::Lane(host, _, _)) => Some(host),
-            (Way::Back, Near::Seat(_)) => None,
+            (Direction::ToServer, _) => Some(self.far),
+            (Direction::ToClient, Initiator::Node(host, _, _)) => Some(host),
+            (Direction::ToClient, Initiator::Client(_)) => None,
         }
     }
 }
 
 /// State of the directed links between network locations: nodes first, then client locations, then ZooKeeper.
-pub struct Roads {
+pub struct Links {
     /// Number of network partitions that block each link.
     blocked: Vec<Vec<u32>>,
     /// Extra latency of each link, in milliseconds.
@@ -89,9 +89,9 @@ pub struct Roads {
     late: BTreeSet<(usize, usize)>,
 }
 
-impl Roads {
-    pub fn new(rooms: usize) -> Roads {
-        Roads { blocked: vec![vec![0; rooms]; rooms], slow_ms: vec![vec![0; rooms]; rooms], late: BTreeSet::new() }
+impl Links {
+    pub fn new(rooms: usize) -> Links {
+        Links { blocked: vec![vec![0; rooms]; rooms], slow_ms: vec![vec![0; rooms]; rooms], late: BTreeSet::new() }
     }
 
     pub fn block(&mut self, roads: &[(usize, usize)]) {
@@ -113,7 +113,7 @@ impl Roads {
     }
 
     /// Removes all extra latency.
-    pub fn hurry(&mut self) {
+    pub fn clear_delays(&mut self) {
         self.slow_ms.iter_mut().flatten().for_each(|ms| *ms = 0);
     }
 
@@ -124,12 +124,12 @@ impl Roads {
 
 impl Cluster {
     /// Opens a connection no earlier than `not_before`. Frames sent on it follow in order.
-    pub(super) fn connect(&mut self, near: Near, far: usize, port: u16, not_before: Millis) -> u64 {
+    pub(super) fn connect(&mut self, near: Initiator, far: usize, port: u16, not_before: Millis) -> u64 {
         self.next_conn += 1;
         let id = self.next_conn;
         let host = match near {
-            Near::Seat(seat) => format!("client{seat}"),
-            Near::Lane(host, _, _) => format!("node{}", host + 1),
+            Initiator::Client(seat) => format!("client{seat}"),
+            Initiator::Node(host, _, _) => format!("node{}", host + 1),
         };
         let conn = Conn {
             near,
@@ -147,12 +147,12 @@ impl Cluster {
             over: None,
         };
         self.conns.insert(id, conn);
-        self.post(id, Way::There, Parcel::Syn);
+        self.post(id, Direction::ToServer, Packet::Syn);
         id
     }
 
     /// Opens a peer connection to the address of a simulated host.
-    pub(super) fn connect_lane(
+    pub(super) fn connect_peer(
         &mut self,
         h: usize,
         node: NodeId,
@@ -164,33 +164,33 @@ impl Cluster {
         assert!(port == DATA_PORT || port == CONTROLLER_PORT, "no node listens on this port");
         let process = self.hosts[h].process.as_ref()?;
         let lost_at = process.lost_at.get(&(node, lane)).copied().unwrap_or(0);
-        let id = self.connect(Near::Lane(h, node, lane), far - 1, port, lost_at + AGAIN_MS);
+        let id = self.connect(Initiator::Node(h, node, lane), far - 1, port, lost_at + RECONNECT_MS);
         if let Some(process) = &mut self.hosts[h].process {
-            process.lanes.insert((node, lane), id);
+            process.peer_conns.insert((node, lane), id);
         }
         Some(id)
     }
 
-    fn road(&self, conn: &Conn, way: Way) -> (usize, usize) {
+    fn link(&self, conn: &Conn, way: Direction) -> (usize, usize) {
         let near = match conn.near {
-            Near::Seat(seat) => self.seats[seat].room,
-            Near::Lane(host, _, _) => host,
+            Initiator::Client(seat) => self.clients[seat].location,
+            Initiator::Node(host, _, _) => host,
         };
         match way {
-            Way::There => (near, conn.far),
-            Way::Back => (conn.far, near),
+            Direction::ToServer => (near, conn.far),
+            Direction::ToClient => (conn.far, near),
         }
     }
 
     /// Sends a packet.
-    pub(super) fn post(&mut self, id: u64, way: Way, parcel: Parcel) {
+    pub(super) fn post(&mut self, id: u64, way: Direction, parcel: Packet) {
         let Some(conn) = self.conns.get(&id) else { return };
-        let (from, to) = self.road(conn, way);
-        let ms = self.chance.below(4) + self.roads.slow_ms[from][to];
+        let (from, to) = self.link(conn, way);
+        let ms = self.rng.below(4) + self.links.slow_ms[from][to];
         self.post_after(id, way, parcel, ms);
     }
 
-    fn post_after(&mut self, id: u64, way: Way, parcel: Parcel, ms: Millis) {
+    fn post_after(&mut self, id: u64, way: Direction, parcel: Packet, ms: Millis) {
         let Some(conn) = self.conns.get_mut(&id) else { return };
         let last_at = &mut conn.last_at[way as usize];
         *last_at = (*last_at).max(self.now + ms);
@@ -199,17 +199,17 @@ impl Cluster {
     }
 
     /// Delivers a packet, or holds it back if the link is blocked.
-    pub(super) fn arrive(&mut self, id: u64, way: Way, parcel: Parcel) {
+    pub(super) fn arrive(&mut self, id: u64, way: Direction, parcel: Packet) {
         let Some(conn) = self.conns.get(&id) else { return };
         // Earlier bytes were lost, so later ones must not be delivered.
-        if conn.over == Some(way) && !matches!(parcel, Parcel::Fin) {
+        if conn.over == Some(way) && !matches!(parcel, Packet::Fin) {
             return;
         }
-        let (forth, back) = (self.road(conn, way), self.road(conn, opposite(way)));
-        let (forth, back) = (self.roads.is_blocked(forth), self.roads.is_blocked(back));
-        let late = way == Way::Back && matches!(parcel, Parcel::Frame(_)) && self.is_late(conn);
+        let (forth, back) = (self.link(conn, way), self.link(conn, opposite(way)));
+        let (forth, back) = (self.links.is_blocked(forth), self.links.is_blocked(back));
+        let late = way == Direction::ToClient && matches!(parcel, Packet::Frame(_)) && self.is_late(conn);
         // The handshake needs both directions.
-        let waits = forth || (back && matches!(parcel, Parcel::Syn));
+        let waits = forth || (back && matches!(parcel, Packet::Syn));
         if forth || back {
             self.note_stuck(id);
         }
@@ -222,22 +222,22 @@ impl Cluster {
     }
 
     fn is_late(&self, conn: &Conn) -> bool {
-        matches!(conn.near, Near::Lane(to, _, PeerChannel::Fetch) if self.roads.late.contains(&(conn.far, to)))
+        matches!(conn.near, Initiator::Node(to, _, PeerChannel::Fetch) if self.links.late.contains(&(conn.far, to)))
     }
 
     /// Holds back one node's fetch responses to another. Other traffic is unaffected.
-    pub(super) fn delay_answers(&mut self, from: usize, to: usize) {
-        self.oracle.tell(|| format!("{} holding fetch responses from n{} to n{}", self.now, from + 1, to + 1));
-        self.roads.late.insert((from, to));
+    pub(super) fn hold_fetch_responses(&mut self, from: usize, to: usize) {
+        self.oracle.trace(|| format!("{} holding fetch responses from n{} to n{}", self.now, from + 1, to + 1));
+        self.links.late.insert((from, to));
     }
 
     /// Releases the held fetch responses.
-    pub(super) fn hurry_answers(&mut self, from: usize, to: usize) {
-        self.oracle.tell(|| format!("{} releasing fetch responses from n{} to n{}", self.now, from + 1, to + 1));
+    pub(super) fn release_fetch_responses(&mut self, from: usize, to: usize) {
+        self.oracle.trace(|| format!("{} releasing fetch responses from n{} to n{}", self.now, from + 1, to + 1));
         let ids: Vec<u64> = self.conns.iter().filter(|(_, conn)| self.is_late(conn)).map(|(id, _)| *id).collect();
-        self.roads.late.remove(&(from, to));
+        self.links.late.remove(&(from, to));
         for conn in ids {
-            self.at(self.now, Event::Release { conn, way: Way::Back });
+            self.at(self.now, Event::Release { conn, way: Direction::ToClient });
         }
     }
 
@@ -245,7 +245,7 @@ impl Cluster {
         let now = self.now;
         let Some(conn) = self.conns.get_mut(&id).filter(|conn| conn.stuck_since.is_none()) else { return };
         conn.stuck_since = Some(now);
-        let at = now + STUCK_MS + self.chance.below(STUCK_MS);
+        let at = now + STUCK_MS + self.rng.below(STUCK_MS);
         self.at(at, Event::Stuck { conn: id, since: now });
     }
 
@@ -253,15 +253,19 @@ impl Cluster {
     pub(super) fn stuck(&mut self, id: u64, since: Millis) {
         let Some(conn) = self.conns.get_mut(&id).filter(|conn| conn.stuck_since == Some(since)) else { return };
         conn.held = [VecDeque::new(), VecDeque::new()];
-        let late = self.chance.below(SILENCE_MS_MAX);
-        let (first, second) = if self.chance.one_in(2) { (Way::There, Way::Back) } else { (Way::Back, Way::There) };
-        self.oracle.tell(|| format!("{} connection {id} breaks", self.now));
-        self.deliver(id, first, Parcel::Fin);
+        let late = self.rng.below(SILENCE_MS_MAX);
+        let (first, second) = if self.rng.one_in(2) {
+            (Direction::ToServer, Direction::ToClient)
+        } else {
+            (Direction::ToClient, Direction::ToServer)
+        };
+        self.oracle.trace(|| format!("{} connection {id} breaks", self.now));
+        self.deliver(id, first, Packet::Fin);
         if let Some(conn) = self.conns.get_mut(&id) {
             (conn.stuck_since, conn.over) = (None, Some(second));
             conn.last_at[second as usize] = conn.last_at[second as usize].max(self.now + late);
             let at = conn.last_at[second as usize];
-            self.at(at, Event::Arrive { conn: id, way: second, parcel: Parcel::Fin });
+            self.at(at, Event::Arrive { conn: id, way: second, parcel: Packet::Fin });
         }
     }
 
@@ -269,16 +273,16 @@ impl Cluster {
     pub(super) fn resume_pipes(&mut self) {
         let mut free = Vec::new();
         for (id, conn) in &self.conns {
-            let blocked = |way| self.roads.is_blocked(self.road(conn, way));
-            let (there, back) = (blocked(Way::There), blocked(Way::Back));
+            let blocked = |way| self.links.is_blocked(self.link(conn, way));
+            let (there, back) = (blocked(Direction::ToServer), blocked(Direction::ToClient));
             if conn.stuck_since.is_some() && !there && !back {
-                free.push((*id, Some(Way::There), Some(Way::Back)));
+                free.push((*id, Some(Direction::ToServer), Some(Direction::ToClient)));
             } else if !there || !back {
-                free.push((*id, (!there).then_some(Way::There), (!back).then_some(Way::Back)));
+                free.push((*id, (!there).then_some(Direction::ToServer), (!back).then_some(Direction::ToClient)));
             }
         }
         for (id, there, back) in free {
-            let delay = self.chance.below(30);
+            let delay = self.rng.below(30);
             let Some(conn) = self.conns.get_mut(&id) else { continue };
             if there.is_some() && back.is_some() {
                 conn.stuck_since = None;
@@ -291,40 +295,42 @@ impl Cluster {
     }
 
     /// Delivers held packets, if the link is still unblocked.
-    pub(super) fn release(&mut self, id: u64, way: Way) {
+    pub(super) fn release(&mut self, id: u64, way: Direction) {
         let Some(conn) = self.conns.get_mut(&id) else { return };
         for parcel in std::mem::take(&mut conn.held[way as usize]) {
             self.arrive(id, way, parcel);
         }
     }
 
-    fn deliver(&mut self, id: u64, way: Way, parcel: Parcel) {
+    fn deliver(&mut self, id: u64, way: Direction, parcel: Packet) {
         let Some(conn) = self.conns.get_mut(&id) else { return };
         match (way, parcel) {
-            (Way::There, Parcel::Syn) => match self.hosts[conn.far].listener(conn.port) {
+            (Direction::ToServer, Packet::Syn) => match self.hosts[conn.far].listener(conn.port) {
                 Some(listener) if conn.near_open => {
                     conn.peer.listener = listener;
                     conn.far_open = true;
                 }
-                _ => self.post(id, Way::Back, Parcel::Refusal),
+                _ => self.post(id, Direction::ToClient, Packet::Refusal),
             },
-            (Way::There, Parcel::Frame(bytes)) if conn.far_open => self.frame_for(id, &bytes),
+            (Direction::ToServer, Packet::Frame(bytes)) if conn.far_open => self.frame_for(id, &bytes),
             // The receiver does not know this connection and resets it.
-            (Way::There, Parcel::Frame(_)) if conn.near_open => self.post(id, Way::Back, Parcel::Fin),
-            (Way::There, Parcel::Fin) if conn.far_open => {
+            (Direction::ToServer, Packet::Frame(_)) if conn.near_open => {
+                self.post(id, Direction::ToClient, Packet::Fin)
+            }
+            (Direction::ToServer, Packet::Fin) if conn.far_open => {
                 let far = conn.far;
                 conn.far_open = false;
                 self.step(far, Input::Disconnected { conn: ConnId(id) });
             }
-            (Way::Back, Parcel::Frame(bytes)) if conn.near_open => match conn.near {
-                Near::Seat(seat) => self.answered(seat, id, &bytes),
-                Near::Lane(host, node, lane) => {
-                    self.oracle.tell(|| format!("{} n{} reply on {lane:?} of {node}: {bytes:?}", self.now, host + 1));
+            (Direction::ToClient, Packet::Frame(bytes)) if conn.near_open => match conn.near {
+                Initiator::Client(seat) => self.answered(seat, id, &bytes),
+                Initiator::Node(host, node, lane) => {
+                    self.oracle.trace(|| format!("{} n{} reply on {lane:?} of {node}: {bytes:?}", self.now, host + 1));
                     self.step(host, Input::PeerReply { node, lane, bytes: &bytes });
                 }
             },
-            (Way::Back, parcel @ (Parcel::Fin | Parcel::Refusal)) if conn.near_open => {
-                let loss = if matches!(parcel, Parcel::Refusal) {
+            (Direction::ToClient, parcel @ (Packet::Fin | Packet::Refusal)) if conn.near_open => {
+                let loss = if matches!(parcel, Packet::Refusal) {
                     DisconnectReason::Refused
                 } else {
                     DisconnectReason::Broken
@@ -332,8 +338,8 @@ impl Cluster {
                 let near = conn.near;
                 conn.near_open = false;
                 match near {
-                    Near::Seat(seat) => self.cut_off(seat, id),
-                    Near::Lane(host, node, lane) => self.lane_lost(host, node, (lane, loss)),
+                    Initiator::Client(seat) => self.cut_off(seat, id),
+                    Initiator::Node(host, node, lane) => self.peer_lost(host, node, (lane, loss)),
                 }
             }
             _ => {}
@@ -343,11 +349,11 @@ impl Cluster {
         }
     }
 
-    fn lane_lost(&mut self, h: usize, node: NodeId, (lane, loss): (PeerChannel, DisconnectReason)) {
+    fn peer_lost(&mut self, h: usize, node: NodeId, (lane, loss): (PeerChannel, DisconnectReason)) {
         let now = self.now;
-        self.oracle.tell(|| format!("{now} n{} lost {lane:?} to {node}: {loss:?}", h + 1));
+        self.oracle.trace(|| format!("{now} n{} lost {lane:?} to {node}: {loss:?}", h + 1));
         if let Some(process) = &mut self.hosts[h].process {
-            process.lanes.remove(&(node, lane));
+            process.peer_conns.remove(&(node, lane));
             process.lost_at.insert((node, lane), now);
         }
         self.step(h, Input::PeerLost { node, lane, loss });
@@ -357,7 +363,7 @@ impl Cluster {
     pub(super) fn hang_up(&mut self, id: u64) {
         if let Some(conn) = self.conns.get_mut(&id) {
             conn.near_open = false;
-            self.post(id, Way::There, Parcel::Fin);
+            self.post(id, Direction::ToServer, Packet::Fin);
         }
     }
 
@@ -374,40 +380,43 @@ impl Cluster {
         let Some(conn) = self.conns.get_mut(&id) else { return };
         conn.far_open = false;
         // Only a forwarded request that the controller does not answer may fail by a disconnect.
-        if let Near::Seat(seat) = conn.near
-            && !matches!(self.seats[seat].someone, Someone::Admin(_) | Someone::Elector(_) | Someone::Mover(_))
+        if let Initiator::Client(seat) = conn.near
+            && !matches!(
+                self.clients[seat].client,
+                AnyClient::Admin(_) | AnyClient::QuorumAdmin(_) | AnyClient::Reassigner(_)
+            )
         {
-            let name = self.seats[seat].someone.client().name();
+            let name = self.clients[seat].client.client().name();
             self.oracle.violated(format!("n{} closed the connection of {name}: {reason}", h + 1));
         }
-        self.post(id, Way::Back, Parcel::Fin);
-        let life = self.hosts[h].life;
+        self.post(id, Direction::ToClient, Packet::Fin);
+        let life = self.hosts[h].incarnation;
         self.at(self.now, Event::Gone { host: h, life, conn: id });
     }
 
     /// Notifies a node that a connection it closed is gone.
     pub(super) fn gone(&mut self, h: usize, life: u64, id: u64) {
-        if self.hosts[h].life == life {
+        if self.hosts[h].incarnation == life {
             self.step(h, Input::Disconnected { conn: ConnId(id) });
         }
     }
 
     /// Drops all connections of a stopped host. After a power loss, the other ends detect this late.
-    pub(super) fn hang_up_all(&mut self, h: usize, ending: Ending) {
+    pub(super) fn hang_up_all(&mut self, h: usize, ending: StopKind) {
         let ids: Vec<u64> = self.conns.keys().copied().collect();
         for id in ids {
             let Some(conn) = self.conns.get_mut(&id) else { continue };
-            let near = matches!(conn.near, Near::Lane(host, _, _) if host == h) && conn.near_open;
+            let near = matches!(conn.near, Initiator::Node(host, _, _) if host == h) && conn.near_open;
             let far = conn.far == h && conn.far_open;
             conn.near_open &= !near;
             conn.far_open &= !far;
             let (near_open, far_open) = (conn.near_open, conn.far_open);
-            for (lost, way) in [(near && far_open, Way::There), (far && near_open, Way::Back)] {
-                if lost && ending == Ending::PowerCut {
-                    let ms = self.chance.below(SILENCE_MS_MAX);
-                    self.post_after(id, way, Parcel::Fin, ms);
+            for (lost, way) in [(near && far_open, Direction::ToServer), (far && near_open, Direction::ToClient)] {
+                if lost && ending == StopKind::PowerCut {
+                    let ms = self.rng.below(SILENCE_MS_MAX);
+                    self.post_after(id, way, Packet::Fin, ms);
                 } else if lost {
-                    self.post(id, way, Parcel::Fin);
+                    self.post(id, way, Packet::Fin);
                 }
             }
             // A connection that was still being opened is refused on arrival.
@@ -437,14 +446,14 @@ impl Cluster {
             leaving.extend(reply);
         }
         for bytes in leaving {
-            self.post(id, Way::Back, Parcel::Frame(bytes));
+            self.post(id, Direction::ToClient, Packet::Frame(bytes));
         }
     }
 }
 
-fn opposite(way: Way) -> Way {
+fn opposite(way: Direction) -> Direction {
     match way {
-        Way::There => Way::Back,
-        Way::Back => Way::There,
+        Direction::ToServer => Direction::ToClient,
+        Direction::ToClient => Direction::ToServer,
     }
 }

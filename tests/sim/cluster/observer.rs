@@ -7,7 +7,7 @@ use kq::types::{Epoch, Millis, NodeId, TopicId};
 const METADATA_VERSION: i16 = 12;
 
 /// A partition, as one broker reported it.
-pub struct Said {
+pub struct PartitionView {
     pub topic: String,
     pub id: TopicId,
     pub partition: i32,
@@ -19,42 +19,42 @@ pub struct Said {
     pub isr: Vec<NodeId>,
 }
 
-impl Said {
+impl PartitionView {
     /// Whether it has a leader, and all replicas are in sync.
-    pub fn is_whole(&self) -> bool {
+    pub fn is_fully_replicated(&self) -> bool {
         self.leader >= 0 && self.isr.len() == self.replicas.len()
     }
 }
 
 /// One broker's Metadata response.
-pub struct News {
+pub struct MetadataView {
     /// Time of the request.
     pub asked_at: Millis,
     /// Number of brokers listed.
     pub brokers: usize,
     /// Partitions, ordered by topic and index.
-    pub said: Vec<Said>,
+    pub partitions: Vec<PartitionView>,
 }
 
 #[derive(Default)]
 pub struct Observer {
     asked_at: Option<Millis>,
-    news: Option<News>,
+    news: Option<MetadataView>,
 }
 
 impl Observer {
     /// Returns the response received since the last call.
-    pub fn take_news(&mut self) -> Option<News> {
+    pub fn take_view(&mut self) -> Option<MetadataView> {
         self.news.take()
     }
 }
 
 /// Converts a Metadata response.
-pub fn news(response: &MetadataResponse<'_>, asked_at: Millis) -> News {
+pub fn metadata_view(response: &MetadataResponse<'_>, asked_at: Millis) -> MetadataView {
     let mut said = Vec::new();
     for topic in response.topics.iter().filter(|topic| topic.error_code == 0) {
         let name = topic.name.as_ref().map(|name| name.to_string()).unwrap_or_default();
-        said.extend(topic.partitions.iter().map(|part| Said {
+        said.extend(topic.partitions.iter().map(|part| PartitionView {
             topic: name.clone(),
             id: topic.topic_id,
             partition: part.partition_index,
@@ -64,7 +64,7 @@ pub fn news(response: &MetadataResponse<'_>, asked_at: Millis) -> News {
             isr: part.isr_nodes.clone(),
         }));
     }
-    News { asked_at, brokers: response.brokers.len(), said }
+    MetadataView { asked_at, brokers: response.brokers.len(), partitions: said }
 }
 
 impl Client for Observer {
@@ -78,8 +78,8 @@ impl Client for Observer {
     fn reply(&mut self, cx: &mut Cx<'_>, bytes: &[u8]) {
         let asked_at = self.asked_at.take().unwrap_or(cx.now);
         let response: MetadataResponse<'_> = read(bytes, METADATA_VERSION);
-        self.news = Some(news(&response, asked_at));
-        cx.hang_up = Some(5 + cx.chance.below(40));
+        self.news = Some(metadata_view(&response, asked_at));
+        cx.hang_up = Some(5 + cx.rng.below(40));
     }
 
     fn disconnected(&mut self) {

@@ -2,28 +2,32 @@
 //! revoked it (KIP-429).
 
 use super::Style;
-use crate::oracle::groups::Part;
+use crate::oracle::groups::TopicPartition;
 use kq::wire::consumer_protocol::ConsumerProtocolSubscription;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A member, as listed in the leader's JoinGroup response.
-pub struct Known {
+pub struct JoinedMember {
     pub member_id: String,
     /// The encoded subscription.
     pub metadata: Vec<u8>,
 }
 
 /// Returns the partitions of each member id. `counts` has the partition count of each topic.
-pub fn assign(style: Style, roster: &[Known], counts: &BTreeMap<String, i32>) -> BTreeMap<String, BTreeSet<Part>> {
-    let read = |known: &'_ Known| {
+pub fn assign(
+    style: Style,
+    roster: &[JoinedMember],
+    counts: &BTreeMap<String, i32>,
+) -> BTreeMap<String, BTreeSet<TopicPartition>> {
+    let read = |known: &'_ JoinedMember| {
         let (_, subscription) = ConsumerProtocolSubscription::from_bytes(&known.metadata).expect("a subscription");
         let topics: BTreeSet<String> = subscription.topics.iter().map(ToString::to_string).collect();
         let owned = subscription.owned_partitions.iter();
         let owned = owned.flat_map(|of| of.partitions.iter().map(|p| (of.topic.to_string(), *p)));
-        (known.member_id.clone(), topics, owned.collect::<BTreeSet<Part>>(), subscription.generation_id)
+        (known.member_id.clone(), topics, owned.collect::<BTreeSet<TopicPartition>>(), subscription.generation_id)
     };
     let members: Vec<_> = roster.iter().map(read).collect();
-    let mut shares: BTreeMap<String, BTreeSet<Part>> =
+    let mut shares: BTreeMap<String, BTreeSet<TopicPartition>> =
         members.iter().map(|(id, ..)| (id.clone(), BTreeSet::new())).collect();
     for (number, (topic, &count)) in counts.iter().enumerate() {
         let readers: Vec<_> = members.iter().filter(|(_, topics, ..)| topics.contains(topic)).collect();

@@ -1,9 +1,9 @@
 //! Client side of the classic group protocol.
 
-use super::assign::{Known, assign};
-use super::{Asked, Ids, Member, Protocol, Stage, Style};
+use super::assign::{JoinedMember, assign};
+use super::{Ids, Member, MemberRequest, Protocol, Stage, Style};
 use crate::client::{Cx, read};
-use crate::oracle::groups::{Owner, Part, Shares};
+use crate::oracle::groups::{Assignments, Owner, TopicPartition};
 use kq::api::heartbeat::{HeartbeatRequest, HeartbeatResponse};
 use kq::api::join_group::{JoinGroupRequest, JoinGroupRequestProtocol, JoinGroupResponse};
 use kq::api::leave_group::{LeaveGroupRequest, LeaveGroupResponse, MemberIdentity};
@@ -19,11 +19,11 @@ use std::collections::{BTreeMap, BTreeSet};
 const UUID_LENGTH: usize = 36;
 
 impl Member {
-    pub(super) fn go_on_classic(&mut self, cx: &mut Cx<'_>, style: Style) {
+    pub(super) fn poll_classic(&mut self, cx: &mut Cx<'_>, style: Style) {
         match self.stage {
             Stage::Out => {
                 // Some clients commit before they revoke their partitions.
-                if self.epoch >= 0 && cx.chance.one_in(2) {
+                if self.epoch >= 0 && cx.rng.one_in(2) {
                     self.commit(cx);
                 }
                 self.join(cx, style);
@@ -34,11 +34,11 @@ impl Member {
                     return self.ask_offsets(cx);
                 }
                 self.commit_late(cx);
-                if cx.chance.one_in(2) {
+                if cx.rng.one_in(2) {
                     self.commit(cx);
                 }
                 self.heartbeat(cx);
-                if self.leads && cx.chance.one_in(2) {
+                if self.leads && cx.rng.one_in(2) {
                     self.ask_metadata(cx);
                 }
             }
@@ -62,9 +62,9 @@ impl Member {
         } else if !self.is_mixed {
             self.remember(&BTreeSet::new());
         }
-        let owned: BTreeSet<Part> = self.owned.keys().cloned().collect();
+        let owned: BTreeSet<TopicPartition> = self.owned.keys().cloned().collect();
         let owner = self.owner();
-        cx.oracle.group(&self.group).gives_back(&owner, &owned);
+        cx.oracle.group(&self.group).reports_owned(&owner, &owned);
         let by_topic = by_topic(&owned).into_iter();
         let subscription = ConsumerProtocolSubscription {
             topics: self.subscription.iter().map(|topic| topic.clone().into()).collect(),
@@ -86,13 +86,13 @@ impl Member {
             protocols: vec![JoinGroupRequestProtocol { name: name.into(), metadata: metadata.into() }],
             ..Default::default()
         };
-        cx.oracle.tell(|| format!("{} {} joins, owning {owned:?} of {}", cx.now, self.who(), self.epoch));
-        self.told_to_own = owned;
-        (self.leads, self.is_turned_away) = (false, false);
+        cx.oracle.trace(|| format!("{} {} joins, owning {owned:?} of {}", cx.now, self.who(), self.epoch));
+        self.reported_owned = owned;
+        (self.leads, self.is_rejected) = (false, false);
         self.assigning = None;
         self.roster.clear();
         cx.send(self.versions.join, &request);
-        self.asked.push_back(Asked::Join);
+        self.asked.push_back(MemberRequest::Join);
     }
 
     pub(super) fn joined(&mut self, cx: &mut Cx<'_>, bytes: &[u8]) {
@@ -113,7 +113,7 @@ impl Member {
         let known = response
             .members
             .into_iter()
-            .map(|m| Known { member_id: m.member_id.into_owned(), metadata: m.metadata.into_owned() });
+            .map(|m| JoinedMember { member_id: m.member_id.into_owned(), metadata: m.metadata.into_owned() });
         self.roster = known.collect();
         if self.leads && !response.skip_assignment {
             if !self.roster.iter().any(|known| known.member_id == self.member_id) {
@@ -138,8 +138,8 @@ impl Member {
                 let all: i32 = counts.values().sum();
                 self.counts = None;
                 self.assigning = (given == all as usize).then_some(counts);
-                let named: Shares = shares.iter().map(|(id, parts)| (owner_of(id), parts.clone())).collect();
-                cx.oracle.tell(|| format!("{} {} assigns {named:?} for {}", cx.now, self.who(), self.epoch));
+                let named: Assignments = shares.iter().map(|(id, parts)| (owner_of(id), parts.clone())).collect();
+                cx.oracle.trace(|| format!("{} {} assigns {named:?} for {}", cx.now, self.who(), self.epoch));
                 cx.oracle.group(&self.group).assigning(self.epoch, named);
                 self.sync(cx, shares);
             }
@@ -148,7 +148,7 @@ impl Member {
         }
     }
 
-    fn sync(&mut self, cx: &mut Cx<'_>, shares: BTreeMap<String, BTreeSet<Part>>) {
+    fn sync(&mut self, cx: &mut Cx<'_>, shares: BTreeMap<String, BTreeSet<TopicPartition>>) {
         let assignments = shares.into_iter().map(|(member_id, parts)| {
             let assigned = by_topic(&parts).into_iter();
             let assigned = assigned.map(|(topic, partitions)| AssignedPartitions { topic: topic.into(), partitions });
@@ -168,7 +168,7 @@ impl Member {
         // The member counts as out until the response arrives, so it rejoins if the response is lost.
         self.stage = Stage::Out;
         let age = cx.oracle.group(&self.group).age();
-        self.asked.push_back(Asked::Sync { sent_at: cx.now, age, ids: self.ids.clone() });
+        self.asked.push_back(MemberRequest::Sync { sent_at: cx.now, age, ids: self.ids.clone() });
     }
 
     /// Handles a SyncGroup response. `ids` and `age` are the topic ids and the group's age when the request was sent.
@@ -187,15 +187,15 @@ impl Member {
         };
         let of = assignment.assigned_partitions.iter();
         let parts = of.flat_map(|of| of.partitions.iter().map(|p| (of.topic.to_string(), *p)));
-        let parts: BTreeSet<Part> = parts.collect();
+        let parts: BTreeSet<TopicPartition> = parts.collect();
         let is_sure = |name: &str| ids.contains_key(name) && ids.get(name) == self.ids.get(name);
         if self.is_mixed && parts.iter().any(|(name, _)| !is_sure(name)) {
             // The name may refer to the old or the recreated topic. Retry at the next heartbeat.
             self.waits = true;
             return;
         }
-        cx.oracle.tell(|| format!("{} {name} owns {parts:?} in {}", cx.now, self.epoch));
-        cx.oracle.shares += 1;
+        cx.oracle.trace(|| format!("{} {name} owns {parts:?} in {}", cx.now, self.epoch));
+        cx.oracle.assignments += 1;
         let owner = self.owner();
         let known = cx.oracle.group(&self.group);
         let result = if self.is_mixed {
@@ -203,15 +203,15 @@ impl Member {
             let held = parts.iter().chain(self.owned.keys()).cloned().collect();
             known.holds(cx.now, &owner, &held, sent_at + Millis::from(self.session_timeout_ms))
         } else if age == known.age() && !known.may_be_gone() && self.pace == 1 {
-            known.told(self.epoch, &owner, &parts)
+            known.check_assignment(self.epoch, &owner, &parts)
         } else {
             // The group may have been recreated after deletion or, in slow runs, expiry.
             Ok(())
         };
-        cx.oracle.judge(&name, result);
+        cx.oracle.check_result(&name, result);
         self.stage = Stage::In;
-        let said = std::mem::take(&mut self.told_to_own);
-        self.gave_back(&said);
+        let said = std::mem::take(&mut self.reported_owned);
+        self.revocation_acked(&said);
         if self.is_mixed {
             self.remember(&parts);
         }
@@ -233,22 +233,22 @@ impl Member {
             group_instance_id: self.instance.clone().map(Into::into),
         };
         cx.send(self.versions.heartbeat, &request);
-        self.asked.push_back(Asked::Heartbeat { sent_at: cx.now });
+        self.asked.push_back(MemberRequest::Heartbeat { sent_at: cx.now });
     }
 
-    pub(super) fn heart_beaten(&mut self, cx: &mut Cx<'_>, sent_at: Millis, bytes: &[u8]) {
+    pub(super) fn on_heartbeat_response(&mut self, cx: &mut Cx<'_>, sent_at: Millis, bytes: &[u8]) {
         let response: HeartbeatResponse = read(bytes, self.versions.heartbeat);
         match ErrorCode::from_code(response.error_code) {
             ErrorCode::None => {
                 let (owner, until) = (self.owner(), sent_at + Millis::from(self.session_timeout_ms));
-                cx.oracle.group(&self.group).heard(cx.now, &owner, until);
+                cx.oracle.group(&self.group).extend_session(cx.now, &owner, until);
             }
             code => self.refused(cx, "Heartbeat", code),
         }
     }
 
     pub(super) fn leave(&mut self, cx: &mut Cx<'_>) {
-        cx.oracle.tell(|| format!("{} {} leaves", cx.now, self.who()));
+        cx.oracle.trace(|| format!("{} {} leaves", cx.now, self.who()));
         let identity = MemberIdentity {
             member_id: self.member_id.as_str().into(),
             group_instance_id: self.instance.clone().map(Into::into),
@@ -262,7 +262,7 @@ impl Member {
         cx.send(self.versions.leave, &request);
         self.lose_all(cx);
         (self.stage, self.epoch) = (Stage::Out, -1);
-        self.asked.push_back(Asked::Leave);
+        self.asked.push_back(MemberRequest::Leave);
     }
 
     pub(super) fn left(&mut self, cx: &mut Cx<'_>, bytes: &[u8]) {
@@ -289,7 +289,7 @@ fn owner_of(member_id: &str) -> Owner {
 }
 
 /// Partitions by topic.
-pub(super) fn by_topic(parts: &BTreeSet<Part>) -> BTreeMap<String, Vec<i32>> {
+pub(super) fn by_topic(parts: &BTreeSet<TopicPartition>) -> BTreeMap<String, Vec<i32>> {
     let mut topics: BTreeMap<String, Vec<i32>> = BTreeMap::new();
     for (topic, partition) in parts {
         topics.entry(topic.clone()).or_default().push(*partition);

@@ -2,9 +2,9 @@
 //! coordinator must reject them.
 
 use super::offsets::text_of;
-use super::{Asked, Member, Protocol};
+use super::{Member, MemberRequest, Protocol};
 use crate::client::{Cx, read};
-use crate::oracle::groups::Part;
+use crate::oracle::groups::TopicPartition;
 use kq::api::offset_commit::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic, OffsetCommitResponse,
 };
@@ -17,9 +17,9 @@ const NAMED_VERSION_MAX: i16 = 9;
 
 /// A partition that the member owned in an earlier epoch.
 #[derive(Clone, Debug)]
-pub struct Earlier {
+pub struct RevokedPartition {
     epoch: i32,
-    part: Part,
+    part: TopicPartition,
     at: Offset,
     /// The coordinator has acknowledged the revocation.
     is_over: bool,
@@ -27,16 +27,16 @@ pub struct Earlier {
 
 impl Member {
     /// Remembers one owned partition that is not in `kept` and is about to be revoked.
-    pub(super) fn remember(&mut self, kept: &BTreeSet<Part>) {
+    pub(super) fn remember(&mut self, kept: &BTreeSet<TopicPartition>) {
         let lost =
             self.owned.iter().find_map(|(part, at)| Some((part.clone(), (*at)?)).filter(|_| !kept.contains(part)));
         if let (Some((part, at)), true) = (lost, self.epoch >= 0) {
-            self.earlier = Some(Earlier { epoch: self.epoch, part, at, is_over: false });
+            self.earlier = Some(RevokedPartition { epoch: self.epoch, part, at, is_over: false });
         }
     }
 
     /// Notes that the coordinator has acknowledged the owned partitions in `said`.
-    pub(super) fn gave_back(&mut self, said: &BTreeSet<Part>) {
+    pub(super) fn revocation_acked(&mut self, said: &BTreeSet<TopicPartition>) {
         if let Some(earlier) = &mut self.earlier {
             earlier.is_over |= !said.contains(&earlier.part);
         }
@@ -47,8 +47,9 @@ impl Member {
         // A classic group rejects any commit from an earlier generation. A consumer group accepts one for a partition
         // that the member has owned continuously.
         let is_classic = !self.is_mixed && self.protocol != Protocol::Consumer;
-        let is_late =
-            |of: &Earlier| of.epoch < self.epoch && (is_classic || of.is_over && !self.owned.contains_key(&of.part));
+        let is_late = |of: &RevokedPartition| {
+            of.epoch < self.epoch && (is_classic || of.is_over && !self.owned.contains_key(&of.part))
+        };
         let Some(earlier) = self.earlier.take_if(|earlier| is_late(earlier)) else { return };
         let partition = OffsetCommitRequestPartition {
             partition_index: earlier.part.1,
@@ -71,10 +72,16 @@ impl Member {
         };
         let version = self.versions.commit.min(NAMED_VERSION_MAX);
         cx.send(version, &request);
-        self.asked.push_back(Asked::Late { version, earlier });
+        self.asked.push_back(MemberRequest::Late { version, earlier });
     }
 
-    pub(super) fn came_late(&mut self, cx: &mut Cx<'_>, version: i16, earlier: &Earlier, bytes: &[u8]) {
+    pub(super) fn on_stale_commit_response(
+        &mut self,
+        cx: &mut Cx<'_>,
+        version: i16,
+        earlier: &RevokedPartition,
+        bytes: &[u8],
+    ) {
         let response: OffsetCommitResponse<'_> = read(bytes, version);
         let codes =
             response.topics.iter().flat_map(|topic| &topic.partitions).map(|p| ErrorCode::from_code(p.error_code));

@@ -3,29 +3,29 @@
 
 mod assign;
 mod classic;
+mod consumer_protocol;
 mod late;
-mod modern;
 mod offsets;
 
 use crate::client::{Client, Cx, read};
-use crate::oracle::groups::{Bar, Owner, Part};
+use crate::oracle::groups::{Owner, RejectReason, TopicPartition};
 use crate::oracle::offsets::Floor;
-use assign::Known;
+use assign::JoinedMember;
+pub use consumer_protocol::{CONSUMER_SESSION_TIMEOUT_MS, Pattern};
 use kq::api::find_coordinator::{FindCoordinatorRequest, FindCoordinatorResponse};
 use kq::api::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
 use kq::error::ErrorCode;
 use kq::types::{Millis, Offset, TopicId};
-use late::Earlier;
-pub use modern::{CONSUMER_SESSION_TIMEOUT_MS, Pattern};
-pub use offsets::told;
+use late::RevokedPartition;
+pub use offsets::decode_offsets;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 const COORDINATOR_VERSION: i16 = 4;
 const METADATA_VERSION: i16 = 12;
 /// Minimum interval between a member's actions, in milliseconds. Slow runs multiply it by their pace.
-const BEAT_MS: Millis = 25;
+const HEARTBEAT_MS: Millis = 25;
 /// One in this many actions injects a fault.
-const MISHAP_ONE_IN: i64 = 60;
+const FAULT_ONE_IN: i64 = 60;
 
 /// Rebalance protocol of a classic member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -73,7 +73,7 @@ enum Stage {
     In,
 }
 
-enum Asked {
+enum MemberRequest {
     Coordinator,
     Metadata,
     Join,
@@ -85,23 +85,23 @@ enum Asked {
     Heartbeat {
         sent_at: Millis,
     },
-    ConsumerHeartbeat(modern::Sent),
+    ConsumerHeartbeat(consumer_protocol::SentHeartbeat),
     Leave,
     Commit {
         version: i16,
-        offsets: Vec<(Part, Offset)>,
+        offsets: Vec<(TopicPartition, Offset)>,
         age: u64,
-        bar: Option<Bar>,
+        bar: Option<RejectReason>,
     },
     /// A stale commit.
     Late {
         version: i16,
-        earlier: Earlier,
+        earlier: RevokedPartition,
     },
     /// An OffsetFetch, with the minimum expected offset of each partition.
     Offsets {
         version: i16,
-        asked: Vec<(Part, Floor)>,
+        asked: Vec<(TopicPartition, Floor)>,
     },
 }
 
@@ -131,20 +131,20 @@ pub struct Member {
     stage: Stage,
     knows_coordinator: bool,
     leads: bool,
-    roster: Vec<Known>,
+    roster: Vec<JoinedMember>,
     protocol_name: String,
     /// Partition counts at the time of its last assignment as leader.
     counts: Option<BTreeMap<String, i32>>,
     /// Partition counts of an assignment that is not acknowledged yet.
     assigning: Option<BTreeMap<String, i32>>,
     /// Owned partitions and their positions. `None` until the committed offset is fetched.
-    owned: BTreeMap<Part, Option<Offset>>,
+    owned: BTreeMap<TopicPartition, Option<Offset>>,
     /// The partitions that it reported as owned in its last JoinGroup.
-    told_to_own: BTreeSet<Part>,
+    reported_owned: BTreeSet<TopicPartition>,
     /// A partition owned in an earlier generation.
-    earlier: Option<Earlier>,
-    modern: modern::Modern,
-    asked: VecDeque<Asked>,
+    earlier: Option<RevokedPartition>,
+    modern: consumer_protocol::ConsumerProtocolState,
+    asked: VecDeque<MemberRequest>,
     /// Responses that arrived while it was paused.
     inbox: VecDeque<Vec<u8>>,
     silent_until: Millis,
@@ -154,7 +154,7 @@ pub struct Member {
     /// The member is leaving for good.
     retires: bool,
     /// The group is full, or the instance id is in use.
-    is_turned_away: bool,
+    is_rejected: bool,
     /// Retry at the next heartbeat instead of immediately.
     waits: bool,
 }
@@ -190,16 +190,16 @@ impl Member {
             counts: None,
             assigning: None,
             owned: BTreeMap::new(),
-            told_to_own: BTreeSet::new(),
+            reported_owned: BTreeSet::new(),
             earlier: None,
-            modern: modern::Modern::default(),
+            modern: consumer_protocol::ConsumerProtocolState::default(),
             asked: VecDeque::new(),
             inbox: VecDeque::new(),
             silent_until: 0,
             wake_at: 0,
             is_fenced: false,
             retires: false,
-            is_turned_away: false,
+            is_rejected: false,
             waits: false,
         }
     }
@@ -237,15 +237,15 @@ impl Member {
     }
 
     /// Returns the epoch and owned partitions, once the member has joined and knows all its positions.
-    pub fn settled(&self) -> Option<(i32, Vec<&Part>)> {
+    pub fn settled(&self) -> Option<(i32, Vec<&TopicPartition>)> {
         let knows = self.owned.values().all(Option::is_some);
-        let owes = self.protocol == Protocol::Consumer && self.modern.owes();
+        let owes = self.protocol == Protocol::Consumer && self.modern.has_unreported();
         (self.stage == Stage::In && knows && !owes).then(|| (self.epoch, self.owned.keys().collect()))
     }
 
     /// Whether the member is fenced, retired or rejected by the group.
     pub fn is_out_for_good(&self) -> bool {
-        self.is_fenced || self.is_turned_away || self.retires
+        self.is_fenced || self.is_rejected || self.retires
     }
 
     /// Retires the member if it uses the consumer protocol in a mixed group. Returns whether it retires.
@@ -287,10 +287,10 @@ impl Member {
     /// Crashes the process. Only the instance id survives.
     fn die(&mut self, cx: &mut Cx<'_>) {
         self.lose_all(cx);
-        self.begin_anew();
+        self.reset();
     }
 
-    fn begin_anew(&mut self) {
+    fn reset(&mut self) {
         self.owned.clear();
         self.earlier = None;
         self.member_id.clear();
@@ -302,21 +302,21 @@ impl Member {
         if self.instance.is_none() {
             self.counts = None;
         }
-        self.modern = modern::Modern::default();
+        self.modern = consumer_protocol::ConsumerProtocolState::default();
     }
 
-    fn mishap(&mut self, cx: &mut Cx<'_>) {
-        let for_ms = 1 + cx.chance.below(400 * self.pace);
-        match cx.chance.below(6) {
+    fn inject_fault(&mut self, cx: &mut Cx<'_>) {
+        let for_ms = 1 + cx.rng.below(400 * self.pace);
+        match cx.rng.below(6) {
             0 => self.silent_until = cx.now + for_ms,
             1 | 2 => {
-                cx.oracle.tell(|| format!("{} {} crashes for {for_ms} ms", cx.now, self.who()));
+                cx.oracle.trace(|| format!("{} {} crashes for {for_ms} ms", cx.now, self.who()));
                 self.die(cx);
                 self.silent_until = cx.now + for_ms;
                 cx.hang_up = Some(for_ms);
             }
             3 => {
-                cx.oracle.tell(|| format!("{} {} loses its connection", cx.now, self.who()));
+                cx.oracle.trace(|| format!("{} {} loses its connection", cx.now, self.who()));
                 self.disconnected();
                 cx.hang_up = Some(1 + for_ms / 8);
             }
@@ -334,10 +334,10 @@ impl Member {
 
     /// Adds or removes one topic, or picks a new pattern.
     fn change_subscription(&mut self, cx: &mut Cx<'_>) {
-        let index = cx.chance.below(cx.topics.len() as i64) as usize;
+        let index = cx.rng.below(cx.topics.len() as i64) as usize;
         let name = cx.topics[index].name.clone();
         if self.pattern.is_some() {
-            let pattern = Pattern::any(cx.chance);
+            let pattern = Pattern::any(cx.rng);
             self.subscription = cx.topics.iter().map(|topic| topic.name.clone()).collect();
             self.subscription.retain(|name| pattern.matches(name));
             self.pattern = Some(pattern);
@@ -346,7 +346,7 @@ impl Member {
         }
         match self.protocol {
             Protocol::Classic(_) => self.stage = Stage::Out,
-            Protocol::Consumer => self.modern.tell_all(),
+            Protocol::Consumer => self.modern.request_full_heartbeat(),
             Protocol::None => {}
         }
     }
@@ -362,9 +362,9 @@ impl Member {
             // The coordinator tracks topics by id.
             let before = self.owned.len();
             self.owned.retain(|(name, _), _| !is_gone(name));
-            self.told_to_own.retain(|(name, _)| !is_gone(name));
+            self.reported_owned.retain(|(name, _)| !is_gone(name));
             if self.owned.len() < before {
-                self.modern.say();
+                self.modern.report_owned();
                 if matches!(self.protocol, Protocol::Classic(_)) && self.stage == Stage::In {
                     self.stage = Stage::Out;
                 }
@@ -375,20 +375,20 @@ impl Member {
         self.ids = now;
     }
 
-    fn go_on(&mut self, cx: &mut Cx<'_>) {
+    fn poll(&mut self, cx: &mut Cx<'_>) {
         if !self.asked.is_empty() {
             return;
         }
         if !self.knows_coordinator {
             let keys = vec![self.group.as_str().into()];
             cx.send(COORDINATOR_VERSION, &FindCoordinatorRequest { coordinator_keys: keys, ..Default::default() });
-            self.asked.push_back(Asked::Coordinator);
+            self.asked.push_back(MemberRequest::Coordinator);
             return;
         }
         match self.protocol {
-            Protocol::Classic(style) => self.go_on_classic(cx, style),
-            Protocol::Consumer => self.go_on_consumer(cx),
-            Protocol::None => self.go_on_alone(cx),
+            Protocol::Classic(style) => self.poll_classic(cx, style),
+            Protocol::Consumer => self.poll_consumer(cx),
+            Protocol::None => self.poll_commit_only(cx),
         }
     }
 
@@ -398,7 +398,7 @@ impl Member {
         let topics = Some(of.iter().map(topic).collect());
         let request = MetadataRequest { topics, allow_auto_topic_creation: false, ..Default::default() };
         cx.send(METADATA_VERSION, &request);
-        self.asked.push_back(Asked::Metadata);
+        self.asked.push_back(MemberRequest::Metadata);
     }
 
     /// Partition count of each existing topic.
@@ -418,26 +418,28 @@ impl Member {
     fn take(&mut self, cx: &mut Cx<'_>, bytes: &[u8]) {
         let Some(asked) = self.asked.pop_front() else { return };
         match asked {
-            Asked::Coordinator => {
+            MemberRequest::Coordinator => {
                 let response: FindCoordinatorResponse<'_> = read(bytes, COORDINATOR_VERSION);
                 self.knows_coordinator = response.coordinators[0].error_code == 0;
                 self.waits |= !self.knows_coordinator && self.pace > 1;
             }
-            Asked::Metadata => self.take_metadata(cx, bytes),
-            Asked::Join => self.joined(cx, bytes),
-            Asked::Sync { sent_at, age, ids } => self.synced(cx, sent_at, age, &ids, bytes),
-            Asked::Heartbeat { sent_at } => self.heart_beaten(cx, sent_at, bytes),
-            Asked::ConsumerHeartbeat(sent) => self.consumer_heart_beaten(cx, sent, bytes),
-            Asked::Leave => self.left(cx, bytes),
-            Asked::Commit { version, offsets, age, bar } => self.committed(cx, version, &offsets, (age, bar), bytes),
-            Asked::Late { version, earlier } => self.came_late(cx, version, &earlier, bytes),
-            Asked::Offsets { version, asked } => self.told_offsets(cx, version, asked, bytes),
+            MemberRequest::Metadata => self.take_metadata(cx, bytes),
+            MemberRequest::Join => self.joined(cx, bytes),
+            MemberRequest::Sync { sent_at, age, ids } => self.synced(cx, sent_at, age, &ids, bytes),
+            MemberRequest::Heartbeat { sent_at } => self.on_heartbeat_response(cx, sent_at, bytes),
+            MemberRequest::ConsumerHeartbeat(sent) => self.on_consumer_heartbeat_response(cx, sent, bytes),
+            MemberRequest::Leave => self.left(cx, bytes),
+            MemberRequest::Commit { version, offsets, age, bar } => {
+                self.committed(cx, version, &offsets, (age, bar), bytes)
+            }
+            MemberRequest::Late { version, earlier } => self.on_stale_commit_response(cx, version, &earlier, bytes),
+            MemberRequest::Offsets { version, asked } => self.on_offset_fetch_response(cx, version, asked, bytes),
         }
     }
 
     /// Handles an error code.
     fn refused(&mut self, cx: &mut Cx<'_>, what: &str, code: ErrorCode) {
-        cx.oracle.tell(|| format!("{} {}: {what} gets {code}", cx.now, self.who()));
+        cx.oracle.trace(|| format!("{} {}: {what} gets {code}", cx.now, self.who()));
         match code {
             ErrorCode::UnknownMemberId => {
                 self.lose_all(cx);
@@ -461,8 +463,8 @@ impl Member {
             }
             ErrorCode::GroupMaxSizeReached => {
                 self.die(cx);
-                self.is_turned_away = true;
-                self.silent_until = cx.now + (50 + cx.chance.below(100)) * self.pace;
+                self.is_rejected = true;
+                self.silent_until = cx.now + (50 + cx.rng.below(100)) * self.pace;
             }
             ErrorCode::NotCoordinator
             | ErrorCode::CoordinatorNotAvailable
@@ -488,8 +490,8 @@ impl Client for Member {
         self.waits = false;
         self.see_topics(cx);
         self.take_all(cx);
-        if cx.busy && cx.chance.one_in(MISHAP_ONE_IN) {
-            self.mishap(cx);
+        if cx.busy && cx.rng.one_in(FAULT_ONE_IN) {
+            self.inject_fault(cx);
         }
         if self.retires && self.asked.is_empty() {
             if self.stage == Stage::In {
@@ -499,9 +501,9 @@ impl Client for Member {
             return;
         }
         if cx.hang_up.is_none() && cx.now >= self.silent_until {
-            self.go_on(cx);
+            self.poll(cx);
         }
-        let in_ms = (self.silent_until - cx.now).max((BEAT_MS + cx.chance.below(BEAT_MS)) * self.pace);
+        let in_ms = (self.silent_until - cx.now).max((HEARTBEAT_MS + cx.rng.below(HEARTBEAT_MS)) * self.pace);
         self.wake_at = cx.now + in_ms;
         cx.wake_in = Some(in_ms);
     }
@@ -519,7 +521,7 @@ impl Client for Member {
         self.take_all(cx);
         // Send follow-up requests immediately. Heartbeats wait for the next wake-up.
         if self.asked.is_empty() && !self.is_fenced && cx.now >= self.silent_until && !self.rests() {
-            self.go_on(cx);
+            self.poll(cx);
         }
     }
 

@@ -1,9 +1,9 @@
 //! A member's OffsetFetch and OffsetCommit requests.
 
 use super::classic::by_topic;
-use super::{Asked, Member, Protocol, Stage};
+use super::{Member, MemberRequest, Protocol, Stage};
 use crate::client::{Cx, read};
-use crate::oracle::groups::{Bar, Part};
+use crate::oracle::groups::{RejectReason, TopicPartition};
 use crate::oracle::offsets::Floor;
 use kq::api::offset_commit::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic, OffsetCommitResponse,
@@ -22,7 +22,7 @@ pub fn text_of(offset: Offset) -> String {
 
 impl Member {
     /// Runs a commit-only member. It assigns partitions to itself and is the only client of its group.
-    pub(super) fn go_on_alone(&mut self, cx: &mut Cx<'_>) {
+    pub(super) fn poll_commit_only(&mut self, cx: &mut Cx<'_>) {
         if self.owned.is_empty() {
             let topics = cx.topics.iter().filter(|topic| topic.id.is_some() && self.subscription.contains(&topic.name));
             self.owned = topics
@@ -38,7 +38,8 @@ impl Member {
     }
 
     pub(super) fn ask_offsets(&mut self, cx: &mut Cx<'_>) {
-        let parts: BTreeSet<Part> = self.owned.iter().filter(|(_, at)| at.is_none()).map(|(p, _)| p.clone()).collect();
+        let parts: BTreeSet<TopicPartition> =
+            self.owned.iter().filter(|(_, at)| at.is_none()).map(|(p, _)| p.clone()).collect();
         let known = cx.oracle.group(&self.group);
         let asked = parts.iter().map(|part| (part.clone(), known.floor(part))).collect();
         let ids = ids_of(cx);
@@ -69,11 +70,17 @@ impl Member {
             }
         };
         cx.send(version, &request);
-        self.asked.push_back(Asked::Offsets { version, asked });
+        self.asked.push_back(MemberRequest::Offsets { version, asked });
     }
 
-    pub(super) fn told_offsets(&mut self, cx: &mut Cx<'_>, version: i16, asked: Vec<(Part, Floor)>, bytes: &[u8]) {
-        let (code, told) = told(cx, version, bytes);
+    pub(super) fn on_offset_fetch_response(
+        &mut self,
+        cx: &mut Cx<'_>,
+        version: i16,
+        asked: Vec<(TopicPartition, Floor)>,
+        bytes: &[u8],
+    ) {
+        let (code, told) = decode_offsets(cx, version, bytes);
         let name = self.who();
         match code {
             ErrorCode::None => {}
@@ -96,7 +103,7 @@ impl Member {
             match at {
                 Ok(at) => {
                     let result = cx.oracle.group(&self.group).read(cx.now, &part, floor, *at);
-                    cx.oracle.judge(&name, result);
+                    cx.oracle.check_result(&name, result);
                     if let Some(slot @ None) = self.owned.get_mut(&part) {
                         *slot = Some(at.unwrap_or(0));
                     }
@@ -107,14 +114,14 @@ impl Member {
     }
 
     pub(super) fn commit(&mut self, cx: &mut Cx<'_>) {
-        if cx.rests {
+        if cx.commits_paused {
             return;
         }
-        let mut offsets: Vec<(Part, Offset)> = Vec::new();
+        let mut offsets: Vec<(TopicPartition, Offset)> = Vec::new();
         for (part, at) in &mut self.owned {
             let Some(at) = at else { continue };
-            if cx.chance.one_in(2) {
-                *at += 1 + cx.chance.below(4);
+            if cx.rng.one_in(2) {
+                *at += 1 + cx.rng.below(4);
                 offsets.push((part.clone(), *at));
             }
         }
@@ -125,11 +132,11 @@ impl Member {
         let all_known = offsets.iter().all(|((topic, _), _)| ids.contains_key(topic));
         let version = if all_known { self.versions.commit } else { self.versions.commit.min(9) };
         let mut topics: BTreeMap<String, Vec<OffsetCommitRequestPartition<'_>>> = BTreeMap::new();
-        let parts: Vec<Part> = offsets.iter().map(|(part, _)| part.clone()).collect();
+        let parts: Vec<TopicPartition> = offsets.iter().map(|(part, _)| part.clone()).collect();
         let is_plain = matches!(self.protocol, Protocol::Classic(_)) && !self.is_mixed && self.pace == 1;
         let owner = self.owner();
         let known = cx.oracle.group(&self.group);
-        let bar = known.bars(cx.now, &owner, is_plain.then_some(self.epoch), &parts);
+        let bar = known.reject_reason(cx.now, &owner, is_plain.then_some(self.epoch), &parts);
         let age = known.age();
         for (part, offset) in &offsets {
             known.committing(cx.now, part, *offset);
@@ -155,7 +162,7 @@ impl Member {
             ..Default::default()
         };
         cx.send(version, &request);
-        self.asked.push_back(Asked::Commit { version, offsets, age, bar });
+        self.asked.push_back(MemberRequest::Commit { version, offsets, age, bar });
     }
 
     /// Handles an OffsetCommit response. `age` is the group's age at send time, and `bar` a reason why the commit must
@@ -164,8 +171,8 @@ impl Member {
         &mut self,
         cx: &mut Cx<'_>,
         version: i16,
-        offsets: &[(Part, Offset)],
-        (age, bar): (u64, Option<Bar>),
+        offsets: &[(TopicPartition, Offset)],
+        (age, bar): (u64, Option<RejectReason>),
         bytes: &[u8],
     ) {
         let response: OffsetCommitResponse<'_> = read(bytes, version);
@@ -180,14 +187,14 @@ impl Member {
                     cx.oracle.commits += 1;
                     let known = cx.oracle.group(&self.group);
                     known.committed(part, *offset, age);
-                    let result = bar.as_ref().map_or(Ok(()), |bar| known.let_in(cx.now, bar));
+                    let result = bar.as_ref().map_or(Ok(()), |bar| known.check_accepted_commit(cx.now, bar));
                     let name = self.who();
-                    cx.oracle.judge(&name, result);
+                    cx.oracle.check_result(&name, result);
                 }
                 ErrorCode::StaleMemberEpoch | ErrorCode::UnknownMemberId if self.protocol == Protocol::Consumer => {}
                 // The topic was deleted, and may have been recreated with fewer partitions.
                 ErrorCode::UnknownTopicId | ErrorCode::UnknownTopicOrPartition
-                    if cx.oracle.group(&self.group).was_in_doubt(&part.0) =>
+                    if cx.oracle.group(&self.group).was_deleted(&part.0) =>
                 {
                     if let Some(at) = self.owned.get_mut(part) {
                         *at = None;
@@ -200,10 +207,10 @@ impl Member {
 }
 
 /// A committed offset, `None` if there is none, or a description of an invalid entry.
-type Told = Result<Option<Offset>, String>;
+type FetchedOffset = Result<Option<Offset>, String>;
 
 /// Decodes the error code and the partitions of the first group in an OffsetFetch response.
-pub fn told(cx: &Cx<'_>, version: i16, bytes: &[u8]) -> (ErrorCode, BTreeMap<Part, Told>) {
+pub fn decode_offsets(cx: &Cx<'_>, version: i16, bytes: &[u8]) -> (ErrorCode, BTreeMap<TopicPartition, FetchedOffset>) {
     let response: OffsetFetchResponse<'_> = read(bytes, version);
     let one = |offset: Offset, text: Option<&str>, code: i16| match (code, offset) {
         (0, -1) => Ok(None),

@@ -6,37 +6,37 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Deref, DerefMut};
 
 /// Topic name and partition index.
-pub type Part = (String, i32);
+pub type TopicPartition = (String, i32);
 
 /// The instance id of a static member, otherwise the member id.
 pub type Owner = String;
 
 /// A leader's assignment, by owner.
-pub type Shares = BTreeMap<Owner, BTreeSet<Part>>;
+pub type Assignments = BTreeMap<Owner, BTreeSet<TopicPartition>>;
 
 /// The partitions that a consumer protocol member believes it owns.
 #[derive(Default)]
 struct Holding {
-    parts: BTreeSet<Part>,
+    parts: BTreeSet<TopicPartition>,
     /// The coordinator must consider the member alive until this time.
     valid_until: Millis,
 }
 
 /// Reason why a commit must be rejected, determined when it was sent.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Bar {
+pub enum RejectReason {
     /// A member has received its assignment for this generation, and the commit is from an earlier one.
     Generation(i32),
     /// Another member owns the partition.
-    Owner(Part, Owner),
+    Owner(TopicPartition, Owner),
 }
 
 #[derive(Default)]
 pub struct Group {
     /// Assignments sent by leaders, per generation. There are several if a crash made a generation start twice.
-    sent: BTreeMap<i32, Vec<Shares>>,
+    sent: BTreeMap<i32, Vec<Assignments>>,
     /// The owner of each partition, per generation, as received by members.
-    told: BTreeMap<i32, BTreeMap<Part, Owner>>,
+    check_assignment: BTreeMap<i32, BTreeMap<TopicPartition, Owner>>,
     /// Owned partitions of each consumer protocol member.
     held: BTreeMap<Owner, Holding>,
     offsets: Offsets,
@@ -57,7 +57,7 @@ impl DerefMut for Group {
 
 impl Group {
     /// Records the assignment that a leader sends.
-    pub fn assigning(&mut self, generation: i32, shares: Shares) {
+    pub fn assigning(&mut self, generation: i32, shares: Assignments) {
         self.sent.entry(generation).or_default().push(shares);
     }
 
@@ -65,14 +65,19 @@ impl Group {
     ///
     /// # Errors
     /// Another member received one of the partitions in this generation, or the leader never sent this assignment.
-    pub fn told(&mut self, generation: i32, owner: &str, parts: &BTreeSet<Part>) -> Result<(), String> {
+    pub fn check_assignment(
+        &mut self,
+        generation: i32,
+        owner: &str,
+        parts: &BTreeSet<TopicPartition>,
+    ) -> Result<(), String> {
         let none = BTreeSet::new();
         let sent = self.sent.get(&generation);
-        let is_sent = |shares: &Shares| shares.get(owner).unwrap_or(&none) == parts;
+        let is_sent = |shares: &Assignments| shares.get(owner).unwrap_or(&none) == parts;
         if !sent.is_some_and(|sent| sent.iter().any(is_sent)) {
             return Err(format!("{owner} received {parts:?} in generation {generation}, but its leader sent {sent:?}"));
         }
-        let told = self.told.entry(generation).or_default();
+        let told = self.check_assignment.entry(generation).or_default();
         for part in parts {
             let other = told.insert(part.clone(), owner.to_owned()).filter(|other| other != owner);
             if let Some(other) = other {
@@ -91,7 +96,7 @@ impl Group {
         &mut self,
         now: Millis,
         owner: &str,
-        parts: &BTreeSet<Part>,
+        parts: &BTreeSet<TopicPartition>,
         valid_until: Millis,
     ) -> Result<(), String> {
         self.held.insert(owner.to_owned(), Holding { parts: parts.clone(), valid_until });
@@ -108,7 +113,7 @@ impl Group {
     }
 
     /// Records that a member reports owning only `parts`.
-    pub fn gives_back(&mut self, owner: &str, parts: &BTreeSet<Part>) {
+    pub fn reports_owned(&mut self, owner: &str, parts: &BTreeSet<TopicPartition>) {
         if let Some(held) = self.held.get_mut(owner) {
             held.parts.retain(|part| parts.contains(part));
         }
@@ -117,7 +122,7 @@ impl Group {
     /// Records a successful heartbeat: the coordinator must consider the member alive until `valid_until`.
     ///
     /// An expired session is not revived: as in Kafka, a loading coordinator reports success to any classic member.
-    pub fn heard(&mut self, now: Millis, owner: &str, valid_until: Millis) {
+    pub fn extend_session(&mut self, now: Millis, owner: &str, valid_until: Millis) {
         if let Some(held) = self.held.get_mut(owner).filter(|held| held.valid_until > now) {
             held.valid_until = valid_until;
         }
@@ -129,29 +134,35 @@ impl Group {
     }
 
     /// Records a topic deletion. Its partitions lose their owners, and the name may be reused.
-    pub fn topic_goes(&mut self, topic: &str) {
+    pub fn deleting_topic(&mut self, topic: &str) {
         for held in self.held.values_mut() {
             held.parts.retain(|(name, _)| name != topic);
         }
-        self.offsets.topic_goes(topic);
+        self.offsets.deleting_topic(topic);
     }
 
     /// Records that the group may have been deleted. A recreated group restarts its generations.
-    pub fn begins_anew(&mut self) {
-        self.told.clear();
+    pub fn reset_generations(&mut self) {
+        self.check_assignment.clear();
     }
 
     /// Returns the reason, if any, why a commit that `owner` sends now must be rejected.
-    pub fn bars(&self, now: Millis, owner: &str, generation: Option<i32>, parts: &[Part]) -> Option<Bar> {
-        let last = self.told.last_key_value().map(|(last, _)| *last);
+    pub fn reject_reason(
+        &self,
+        now: Millis,
+        owner: &str,
+        generation: Option<i32>,
+        parts: &[TopicPartition],
+    ) -> Option<RejectReason> {
+        let last = self.check_assignment.last_key_value().map(|(last, _)| *last);
         if let (Some(last), Some(generation)) = (last, generation)
             && generation < last
         {
-            return Some(Bar::Generation(last));
+            return Some(RejectReason::Generation(last));
         }
-        let is_others = |(other, held): (&Owner, &Holding)| -> Option<Bar> {
+        let is_others = |(other, held): (&Owner, &Holding)| -> Option<RejectReason> {
             let part = parts.iter().find(|part| held.parts.contains(*part))?;
-            (other != owner && held.valid_until > now).then(|| Bar::Owner(part.clone(), other.clone()))
+            (other != owner && held.valid_until > now).then(|| RejectReason::Owner(part.clone(), other.clone()))
         };
         self.held.iter().find_map(is_others)
     }
@@ -160,12 +171,12 @@ impl Group {
     ///
     /// # Errors
     /// `bar` still applies.
-    pub fn let_in(&self, now: Millis, bar: &Bar) -> Result<(), String> {
+    pub fn check_accepted_commit(&self, now: Millis, bar: &RejectReason) -> Result<(), String> {
         match bar {
-            Bar::Generation(last) if self.told.contains_key(last) => {
+            RejectReason::Generation(last) if self.check_assignment.contains_key(last) => {
                 Err(format!("a commit from a generation before {last} was accepted"))
             }
-            Bar::Owner(part, other)
+            RejectReason::Owner(part, other)
                 if self.held.get(other).is_some_and(|held| held.parts.contains(part) && held.valid_until > now) =>
             {
                 Err(format!("a commit for {part:?} was accepted, but {other} owns it"))

@@ -1,7 +1,7 @@
 //! Tracks a group's committed offsets and when they may disappear: through deletion of the topic, the group or the
 //! offset, or through expiry.
 
-use super::groups::Part;
+use super::groups::TopicPartition;
 use kq::types::{Millis, Offset};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,14 +18,14 @@ struct Committed {
 }
 
 /// A deletion with an unknown outcome.
-struct Doubt {
+struct PendingDeletion {
     /// The affected topic, or `None` for all.
     topic: Option<String>,
-    floors: BTreeMap<Part, Offset>,
+    floors: BTreeMap<TopicPartition, Offset>,
 }
 
-impl Doubt {
-    fn covers(&self, part: &Part) -> bool {
+impl PendingDeletion {
+    fn covers(&self, part: &TopicPartition) -> bool {
         self.topic.as_ref().is_none_or(|topic| *topic == part.0)
     }
 }
@@ -39,8 +39,8 @@ pub struct Floor {
 
 #[derive(Default)]
 pub struct Offsets {
-    known: BTreeMap<Part, Committed>,
-    doubts: Vec<Doubt>,
+    known: BTreeMap<TopicPartition, Committed>,
+    doubts: Vec<PendingDeletion>,
     age: u64,
     /// Topics that were deleted at least once.
     deleted: BTreeSet<String>,
@@ -56,28 +56,28 @@ impl Offsets {
     }
 
     /// Records that a commit was sent.
-    pub fn committing(&mut self, now: Millis, part: &Part, offset: Offset) {
+    pub fn committing(&mut self, now: Millis, part: &TopicPartition, offset: Offset) {
         self.known.entry(part.clone()).or_default().sent.entry(offset).or_insert(now);
     }
 
     /// Whether `floor` is still valid for the partition.
-    pub fn is_current(&self, part: &Part, floor: Floor) -> bool {
+    pub fn is_current(&self, part: &TopicPartition, floor: Floor) -> bool {
         floor.age == self.age && !self.is_in_doubt(part)
     }
 
     /// Whether a topic was ever deleted.
-    pub fn was_in_doubt(&self, topic: &str) -> bool {
+    pub fn was_deleted(&self, topic: &str) -> bool {
         self.deleted.contains(topic)
     }
 
     /// Records that a topic deletion was requested.
-    pub fn topic_goes(&mut self, topic: &str) {
+    pub fn deleting_topic(&mut self, topic: &str) {
         self.deleted.insert(topic.to_owned());
-        self.doubt(Some(topic));
+        self.begin_deletion(Some(topic));
     }
 
     /// Records the acknowledgement of a commit that was sent at `age`.
-    pub fn committed(&mut self, part: &Part, offset: Offset, age: u64) {
+    pub fn committed(&mut self, part: &TopicPartition, offset: Offset, age: u64) {
         if age == self.age && !self.is_in_doubt(part) {
             let known = self.known.entry(part.clone()).or_default();
             known.floor = known.floor.max(Some(offset));
@@ -85,13 +85,13 @@ impl Offsets {
     }
 
     /// The minimum offset that an OffsetFetch sent now must return.
-    pub fn floor(&self, part: &Part) -> Floor {
+    pub fn floor(&self, part: &TopicPartition) -> Floor {
         let known = self.known.get(part).filter(|_| !self.is_in_doubt(part));
         Floor { at_least: known.and_then(|known| known.floor), age: self.age }
     }
 
     /// The lower bounds of all known partitions.
-    pub fn floors(&self) -> BTreeMap<Part, Floor> {
+    pub fn floors(&self) -> BTreeMap<TopicPartition, Floor> {
         self.known.keys().map(|part| (part.clone(), self.floor(part))).collect()
     }
 
@@ -99,7 +99,13 @@ impl Offsets {
     ///
     /// # Errors
     /// The offset is below the floor, or was never sent.
-    pub fn read(&mut self, now: Millis, part: &Part, floor: Floor, offset: Option<Offset>) -> Result<(), String> {
+    pub fn read(
+        &mut self,
+        now: Millis,
+        part: &TopicPartition,
+        floor: Floor,
+        offset: Option<Offset>,
+    ) -> Result<(), String> {
         let is_current = self.is_current(part, floor);
         let known = self.known.entry(part.clone()).or_default();
         if let Some(offset) = offset.filter(|offset| !known.sent.contains_key(offset)) {
@@ -123,9 +129,9 @@ impl Offsets {
     }
 
     /// Records that the offsets of a topic, or all offsets, may be deleted from now on.
-    pub fn doubt(&mut self, topic: Option<&str>) {
+    pub fn begin_deletion(&mut self, topic: Option<&str>) {
         self.age += 1;
-        let mut doubt = Doubt { topic: topic.map(str::to_owned), floors: BTreeMap::new() };
+        let mut doubt = PendingDeletion { topic: topic.map(str::to_owned), floors: BTreeMap::new() };
         for (part, known) in self.known.iter_mut().filter(|(part, _)| topic.is_none_or(|topic| part.0 == topic)) {
             doubt.floors.extend(known.floor.take().map(|floor| (part.clone(), floor)));
         }
@@ -133,13 +139,13 @@ impl Offsets {
     }
 
     /// Records that the deletion was, or may have been, applied.
-    pub fn forgotten(&mut self, topic: Option<&str>) {
+    pub fn deletion_applied(&mut self, topic: Option<&str>) {
         self.age += 1;
         self.doubts.retain(|doubt| doubt.topic.as_deref() != topic);
     }
 
     /// Records that the deletion was rejected.
-    pub fn kept(&mut self, topic: Option<&str>) {
+    pub fn deletion_rejected(&mut self, topic: Option<&str>) {
         self.age += 1;
         let Some(at) = self.doubts.iter().position(|doubt| doubt.topic.as_deref() == topic) else { return };
         for (part, floor) in self.doubts.remove(at).floors {
@@ -155,7 +161,7 @@ impl Offsets {
         self.doubts.iter().any(|doubt| doubt.topic.is_none())
     }
 
-    fn is_in_doubt(&self, part: &Part) -> bool {
+    fn is_in_doubt(&self, part: &TopicPartition) -> bool {
         self.doubts.iter().any(|doubt| doubt.covers(part))
     }
 }

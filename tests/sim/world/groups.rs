@@ -6,16 +6,16 @@
 //! are stable. In some runs all members of one protocol leave at the end, and the node crashes before the others have
 //! rebalanced.
 
-use super::lives::Ending;
-use super::{PATIENCE_MS, SETTINGS, Someone, World};
+use super::restarts::StopKind;
+use super::{AnyClient, SETTINGS, SETTLE_MS_MAX, World};
 use crate::admin::Admin;
 use crate::auditor::Auditor;
-use crate::chance::Chance;
 use crate::client::Topic;
 use crate::member::{CONSUMER_SESSION_TIMEOUT_MS, Member, Pattern, Protocol, Style};
-use crate::oracle::groups::Part;
+use crate::oracle::groups::TopicPartition;
 use crate::oracle::offsets::RETENTION_MS;
-use crate::oracle::{Cleanup, Promise};
+use crate::oracle::{Cleanup, Durability};
+use crate::rng::Rng;
 use kq::group::CoordinatorStats;
 use kq::log::memory::MemoryDisk;
 use kq::types::Millis;
@@ -25,11 +25,11 @@ use std::collections::{BTreeMap, BTreeSet};
 const MEMBERS: usize = 20;
 /// Time limit for a group to stabilize after the faults end. It covers the sessions of dead members and the rebalances
 /// they delay.
-const CALM_WITHIN_MS: Millis = 6_000;
+const STABLE_WITHIN_MS: Millis = 6_000;
 /// Time for all requests in flight to be answered.
-const ECHO_MS: Millis = 20;
+const DRAIN_MS: Millis = 20;
 /// Time after which dead members are removed. It exceeds all session and rebalance timeouts.
-const OBLIVION_MS: Millis = 460;
+const MEMBER_EXPIRY_MS: Millis = 460;
 /// Slowdown factor of slow runs.
 const SLOW: Millis = 100;
 /// Time limit for detecting a new topic that matches a pattern: the refresh interval plus a heartbeat.
@@ -45,7 +45,7 @@ const GROUPS: [(&str, Protocol, bool); 5] = [
     ("mixed", Protocol::Consumer, true),
 ];
 
-fn settings(chance: &mut Chance, pace: Millis) -> String {
+fn settings(chance: &mut Rng, pace: Millis) -> String {
     let mut text = SETTINGS.to_owned();
     if pace > 1 {
         text = text.replace("log.retention.check.interval.ms=50\n", "log.retention.check.interval.ms=5000\n");
@@ -72,17 +72,17 @@ fn settings(chance: &mut Chance, pace: Millis) -> String {
 impl World {
     /// Creates the group simulation for a seed.
     pub(super) fn of_groups(seed: u64) -> World {
-        let mut chance = Chance::new(seed);
-        let shape = Chance::new(chance.bits());
+        let mut chance = Rng::new(seed);
+        let shape = Rng::new(chance.bits());
         let disks: Vec<MemoryDisk> = (0..=chance.below(2)).map(|_| MemoryDisk::new()).collect();
         let topics: Vec<Topic> =
             (0..=chance.below(2)).map(|index| topic(index as usize, 1 + chance.below(4))).collect();
         let pace = if chance.one_in(8) { SLOW } else { 1 };
-        let groups = crowd(&mut chance);
+        let groups = pick_groups(&mut chance);
         let names: Vec<String> = groups.iter().map(|(name, ..)| (*name).to_owned()).collect();
         // Classic members of one group must have a protocol in common.
         let style = if chance.one_in(2) { Style::Eager } else { Style::Cooperative };
-        let mut clients = vec![(Someone::Admin(Admin::of_groups(names.clone())), None)];
+        let mut clients = vec![(AnyClient::Admin(Admin::of_groups(names.clone())), None)];
         let all = |topics: &[Topic]| topics.iter().map(|topic| topic.name.clone()).collect::<Vec<_>>();
         for id in 0..MEMBERS {
             // The first member is the commit-only one. The others join random groups.
@@ -113,10 +113,10 @@ impl World {
                 _ => member.reads(some),
             };
             member = member.slow(pace);
-            clients.push((Someone::Member(Box::new(if mixed { member.mixed() } else { member })), None));
+            clients.push((AnyClient::Member(Box::new(if mixed { member.mixed() } else { member })), None));
         }
         let speaks = groups.iter().map(|(name, protocol, _)| ((*name).to_owned(), *protocol)).collect();
-        clients.push((Someone::Auditor(Auditor::of(speaks)), None));
+        clients.push((AnyClient::Auditor(Auditor::of(speaks)), None));
         let settings = settings(&mut chance, pace);
         let life_ms = 500 * pace;
         let mut world = World { life_ms, pace, ..World::of(chance, shape, disks, topics, clients, settings) };
@@ -133,22 +133,22 @@ impl World {
             return self.oracle.violated("the node does not start on healthy disks".to_owned());
         }
         self.settle();
-        self.calm_down();
+        self.await_stable();
         if self.pace > 1 && self.oracle.violation.is_none() {
-            self.topic_comes();
+            self.add_topic();
         }
         if self.oracle.violation.is_some() {
             return;
         }
-        if !self.advance(self.now + OBLIVION_MS * self.pace) {
+        if !self.advance(self.now + MEMBER_EXPIRY_MS * self.pace) {
             return;
         }
-        if self.pace > 1 && !self.rest() {
+        if self.pace > 1 && !self.idle_without_commits() {
             return;
         }
         self.silent = true;
         let mut before = None;
-        if self.advance(self.now + ECHO_MS) {
+        if self.advance(self.now + DRAIN_MS) {
             // Offsets that expire during an audit make it inconsistent, so repeat it until nothing changes.
             let mut kept = None;
             while self.oracle.violation.is_none() && kept != Some(self.node.coordinator_stats()) {
@@ -163,7 +163,7 @@ impl World {
         if self.oracle.violation.is_none() {
             self.check_kept();
         }
-        let ending = [Ending::Clean, Ending::Kill, Ending::PowerCut][self.chance.below(3) as usize];
+        let ending = [StopKind::Clean, StopKind::Kill, StopKind::PowerCut][self.rng.below(3) as usize];
         let kept = self.node.coordinator_stats();
         self.end(ending);
         // Offsets that expired during shutdown are absent after the restart.
@@ -178,59 +178,59 @@ impl World {
             let differs = differs.map(|(question, answer)| (question, answer, after.get(question)));
             return self.oracle.violated(format!("the coordinator's state changed across a restart: {differs:?}"));
         }
-        (self.silent, self.rests) = (false, false);
+        (self.silent, self.commits_paused) = (false, false);
         for client in 0..self.clients.len() {
             self.connect(client);
         }
-        self.calm_down();
-        if self.oracle.violation.is_none() && self.chance.one_in(2) {
-            self.one_protocol_goes();
+        self.await_stable();
+        if self.oracle.violation.is_none() && self.rng.one_in(2) {
+            self.downgrade_mixed_group();
         }
         if self.pace > 1 && self.oracle.violation.is_none() {
-            self.fall_silent();
+            self.check_expiry();
         }
     }
 
     /// Creates one more topic. Pattern subscribers must pick it up without any other trigger.
-    fn topic_comes(&mut self) {
+    fn add_topic(&mut self) {
         let name = format!("topic-{}", self.topics.len());
         for (someone, _) in &mut self.clients {
-            if let Someone::Member(member) = someone {
+            if let AnyClient::Member(member) = someone {
                 member.expect(&name);
             }
         }
-        self.topics.push(topic(self.topics.len(), 1 + self.chance.below(4)));
+        self.topics.push(topic(self.topics.len(), 1 + self.rng.below(4)));
         self.settle();
-        self.calm_down();
+        self.await_stable();
     }
 
     /// Removes the consumer protocol members from the mixed group and crashes the node, possibly before the downgraded
     /// group has reassigned their partitions.
-    fn one_protocol_goes(&mut self) {
+    fn downgrade_mixed_group(&mut self) {
         let mut goes = false;
         for (someone, _) in &mut self.clients {
-            if let Someone::Member(member) = someone {
+            if let AnyClient::Member(member) = someone {
                 goes |= member.retire();
             }
         }
-        let soon = self.now + (20 + self.chance.below(80)) * self.pace;
+        let soon = self.now + (20 + self.rng.below(80)) * self.pace;
         if !goes || !self.advance(soon) {
             return;
         }
-        let ending = if self.chance.one_in(2) { Ending::Kill } else { Ending::PowerCut };
+        let ending = if self.rng.one_in(2) { StopKind::Kill } else { StopKind::PowerCut };
         self.end(ending);
         if !self.start() {
             return self.oracle.violated("the node does not restart after the group downgrade".to_owned());
         }
-        self.calm_down();
+        self.await_stable();
     }
 
     /// Keeps members alive without commits for longer than the retention time. Only their subscriptions keep the
     /// offsets.
-    fn rest(&mut self) -> bool {
-        self.rests = true;
+    fn idle_without_commits(&mut self) -> bool {
+        self.commits_paused = true;
         for (someone, _) in &self.clients {
-            let Someone::Member(member) = someone else { continue };
+            let AnyClient::Member(member) = someone else { continue };
             if member.protocol != Protocol::None && member.settled().is_some() {
                 self.oracle.group(&member.group).in_use.extend(member.subscription.iter().cloned());
             }
@@ -239,9 +239,9 @@ impl World {
     }
 
     /// Pauses all members until all groups and offsets have expired.
-    fn fall_silent(&mut self) {
+    fn check_expiry(&mut self) {
         self.silent = true;
-        let forgotten = 2 * OBLIVION_MS * self.pace + RETENTION_MS + 6 * EXPIRY_INTERVAL_MS;
+        let forgotten = 2 * MEMBER_EXPIRY_MS * self.pace + RETENTION_MS + 6 * EXPIRY_INTERVAL_MS;
         if self.advance(self.now + forgotten) {
             let kept = self.node.coordinator_stats();
             if kept != CoordinatorStats::default() {
@@ -253,7 +253,7 @@ impl World {
     /// Checks that the coordinator holds exactly the state that it reports.
     fn check_kept(&mut self) {
         let kept = self.node.coordinator_stats();
-        let Some((Someone::Auditor(auditor), _)) = self.clients.last() else { return };
+        let Some((AnyClient::Auditor(auditor), _)) = self.clients.last() else { return };
         let counted = auditor.counted();
         let told =
             CoordinatorStats { groups: counted.groups, members: counted.members, offsets: counted.offsets, alarms: 0 };
@@ -265,10 +265,10 @@ impl World {
     }
 
     /// Waits until every group is stable.
-    fn calm_down(&mut self) {
-        let within = if self.pace > 1 { CALM_WITHIN_MS * self.pace + NOTICED_WITHIN_MS } else { CALM_WITHIN_MS };
+    fn await_stable(&mut self) {
+        let within = if self.pace > 1 { STABLE_WITHIN_MS * self.pace + NOTICED_WITHIN_MS } else { STABLE_WITHIN_MS };
         let limit = self.now + within;
-        let mut restless = self.restless();
+        let mut restless = self.unstable_reason();
         while let Some(why) = &restless {
             if self.now >= limit {
                 let why = why.clone();
@@ -277,18 +277,18 @@ impl World {
             if !self.advance(self.now + 20 * self.pace) {
                 return;
             }
-            restless = self.restless();
+            restless = self.unstable_reason();
         }
     }
 
     /// Returns why a group is not stable, if any. Stable means that every subscribed partition has exactly one owner
     /// and all members of a classic group have the same generation.
-    fn restless(&self) -> Option<String> {
-        let mut owners: BTreeMap<(&str, &Part), &Member> = BTreeMap::new();
+    fn unstable_reason(&self) -> Option<String> {
+        let mut owners: BTreeMap<(&str, &TopicPartition), &Member> = BTreeMap::new();
         let mut wanted: BTreeSet<(&str, &str)> = BTreeSet::new();
         let mut generations: BTreeMap<&str, i32> = BTreeMap::new();
         for (someone, _) in &self.clients {
-            let Someone::Member(member) = someone else { continue };
+            let AnyClient::Member(member) = someone else { continue };
             if member.protocol == Protocol::None || member.is_out_for_good() {
                 continue;
             }
@@ -325,14 +325,14 @@ impl World {
 
     /// Reads the coordinator's state of all groups.
     fn audit(&mut self) -> Option<BTreeMap<String, String>> {
-        let limit = self.now + PATIENCE_MS;
+        let limit = self.now + SETTLE_MS_MAX;
         let auditor = self.clients.len() - 1;
-        if let (Someone::Auditor(auditor), _) = &mut self.clients[auditor] {
+        if let (AnyClient::Auditor(auditor), _) = &mut self.clients[auditor] {
             auditor.begin();
         }
         self.connect(auditor);
         while self.now < limit && self.oracle.violation.is_none() {
-            if let (Someone::Auditor(auditor), _) = &self.clients[auditor]
+            if let (AnyClient::Auditor(auditor), _) = &self.clients[auditor]
                 && let Some(found) = auditor.found()
             {
                 return Some(found.clone());
@@ -352,13 +352,13 @@ fn topic(index: usize, partitions: i64) -> Topic {
         id: None,
         partitions: partitions as i32,
         replicas: 1,
-        promise: Promise::Disk,
+        durability: Durability::Disk,
         cleanup: Cleanup::Delete,
     }
 }
 
 /// Picks the commit-only group and two to four others. Fewer groups means larger ones.
-fn crowd(chance: &mut Chance) -> Vec<(&'static str, Protocol, bool)> {
+fn pick_groups(chance: &mut Rng) -> Vec<(&'static str, Protocol, bool)> {
     let mut groups = GROUPS.to_vec();
     for _ in 0..chance.below(3) {
         let index = chance.below(groups.len() as i64) as usize;

@@ -16,7 +16,7 @@ fn rule_15_an_unclean_election_takes_the_replica_that_has_most() {
         };
         let conn = world.connect(long);
         world.ask(conn, 7, &CreateTopicsRequest { topics: vec![topic], ..Default::default() }, |_| {});
-        assert_eq!(world.led(1, "t", 3).0, 1);
+        assert_eq!(world.await_leader(1, "t", 3).0, 1);
         assert_eq!(world.produce(1, "t", "a"), Ok(0));
         world.disk(short).is_full = true;
         assert_eq!(world.produce(1, "t", "b"), Ok(1));
@@ -28,7 +28,7 @@ fn rule_15_an_unclean_election_takes_the_replica_that_has_most() {
         assert_eq!((world.partition(long, "t").0, world.unclean_elections()), (-1, 0));
         let unclean = ElectLeadersRequest { election_type: 1, topic_partitions: None, ..Default::default() };
         world.ask(conn, 2, &unclean, |_| {});
-        assert_eq!((world.led(long, "t", 2).0, world.unclean_elections()), (long, 1));
+        assert_eq!((world.await_leader(long, "t", 2).0, world.unclean_elections()), (long, 1));
         assert_eq!(world.consume(long, "t"), ["a", "b"]);
     }
 }
@@ -40,7 +40,7 @@ fn rule_30_preferred_leaders_return_by_themselves_and_who_stood_in_coordinates_n
     world.commit(1, "g", "t", 5);
     let preferred = world.coordinator(1, "g");
     world.stop(preferred);
-    world.back(preferred);
+    world.restart(preferred);
     world.run(5_000, |_| false);
     let deputy = world.coordinator(1, "g");
     assert_ne!(deputy, preferred);

@@ -6,7 +6,7 @@ use super::*;
 fn written() -> (World, NodeId) {
     let mut world = cluster();
     assert_eq!(world.create(1, "t", 1, 3), ErrorCode::None);
-    let (leader, _) = world.led(1, "t", 3);
+    let (leader, _) = world.await_leader(1, "t", 3);
     assert_eq!(world.produce(leader, "t", "a"), Ok(0));
     (world, leader)
 }
@@ -21,7 +21,7 @@ fn a_leader_without_room_lets_another_one_lead() {
     assert_ne!(leader, full);
     assert_eq!(world.produce(leader, "t", "b"), Ok(1));
     world.disk(full).is_full = false;
-    assert_eq!(world.led(full, "t", 3).0, leader);
+    assert_eq!(world.await_leader(full, "t", 3).0, leader);
     assert_eq!(world.consume(leader, "t"), ["a", "b"]);
 }
 
@@ -47,6 +47,6 @@ fn where_all_are_full_leadership_comes_to_rest() {
         assert_eq!(world.produce(leader, "t", "b"), Err(ErrorCode::KafkaStorageError));
         world.run(200, |_| false);
     }
-    let (leader, _) = world.led(1, "t", 3);
+    let (leader, _) = world.await_leader(1, "t", 3);
     assert_eq!(world.consume(leader, "t"), ["a"]);
 }

@@ -25,7 +25,7 @@ const IDS: [NodeId; 3] = [1, 2, 3];
 fn cluster() -> World {
     let mut world = World::new(&IDS);
     let up = world.run(10_000, |world| IDS.iter().all(|id| world.is_ready(*id)));
-    assert!(up, "{:#?}", world.notes);
+    assert!(up, "{:#?}", world.log_lines);
     world
 }
 
@@ -58,7 +58,7 @@ impl World {
     }
 
     /// Waits until a node reports a leader and an ISR of size `isr`.
-    fn led(&mut self, at: NodeId, topic: &str, isr: usize) -> (NodeId, Epoch) {
+    fn await_leader(&mut self, at: NodeId, topic: &str, isr: usize) -> (NodeId, Epoch) {
         for _ in 0..600 {
             let (leader, epoch, members) = self.partition(at, topic);
             if leader >= 0 && members.len() == isr {
@@ -66,7 +66,7 @@ impl World {
             }
             self.run(100, |_| false);
         }
-        panic!("{topic} has {:?}: {:#?}", self.partition(at, topic), self.notes);
+        panic!("{topic} has {:?}: {:#?}", self.partition(at, topic), self.log_lines);
     }
 
     fn produce(&mut self, at: NodeId, topic: &str, value: &str) -> Result<Offset, ErrorCode> {
@@ -138,7 +138,7 @@ impl World {
             }
             self.run(100, |_| false);
         }
-        panic!("{group} has no coordinator: {:#?}", self.notes);
+        panic!("{group} has no coordinator: {:#?}", self.log_lines);
     }
 
     /// Commits an offset at the current coordinator, with retries.
@@ -150,7 +150,7 @@ impl World {
             }
             self.run(100, |_| false);
         }
-        panic!("{group} cannot commit: {:#?}", self.notes);
+        panic!("{group} cannot commit: {:#?}", self.log_lines);
     }
 
     fn commit_at(&mut self, coordinator: NodeId, group: &str, topic: &str, offset: Offset) -> ErrorCode {
@@ -205,7 +205,7 @@ impl World {
             }
             self.run(100, |_| false);
         }
-        panic!("{group} has no offsets: {:#?}", self.notes);
+        panic!("{group} has no offsets: {:#?}", self.log_lines);
     }
 
     fn producer_id(&mut self, at: NodeId) -> i64 {
@@ -228,7 +228,7 @@ impl World {
 #[test]
 fn one_node_is_a_cluster_of_its_own() {
     let mut world = World::new(&[1]);
-    assert!(world.run(1_000, |world| world.is_ready(1)), "{:#?}", world.notes);
+    assert!(world.run(1_000, |world| world.is_ready(1)), "{:#?}", world.log_lines);
     assert_eq!(world.now, 1_000, "startup must not wait for a timer");
     assert_eq!(world.create(1, "t", 1, 1), ErrorCode::None);
     assert_eq!(world.produce(1, "t", "a"), Ok(0));
@@ -263,7 +263,7 @@ fn three_nodes_elect_and_register_and_serve() {
     assert_eq!(world.create(other, "t", 3, 3), ErrorCode::None, "any broker accepts CreateTopics");
     assert_eq!(world.create(controller, "t", 3, 3), ErrorCode::TopicAlreadyExists);
     for id in IDS {
-        world.led(id, "t", 3);
+        world.await_leader(id, "t", 3);
     }
     let ids: Vec<i64> = IDS.into_iter().map(|id| world.producer_id(id)).collect();
     assert!(ids[0] != ids[1] && ids[1] != ids[2] && ids[0] != ids[2], "{ids:?}");
@@ -273,22 +273,22 @@ fn three_nodes_elect_and_register_and_serve() {
 fn what_is_acknowledged_survives_the_leader() {
     let mut world = cluster();
     assert_eq!(world.create(1, "t", 1, 3), ErrorCode::None);
-    let (leader, epoch) = world.led(1, "t", 3);
+    let (leader, epoch) = world.await_leader(1, "t", 3);
     for (n, value) in ["a", "b", "c"].into_iter().enumerate() {
         assert_eq!(world.produce(leader, "t", value), Ok(n as Offset));
     }
     world.kill(leader);
     let left: Vec<NodeId> = IDS.into_iter().filter(|id| *id != leader).collect();
     let died_at = world.now;
-    let (next, later) = world.led(left[0], "t", 2);
+    let (next, later) = world.await_leader(left[0], "t", 2);
     assert!(left.contains(&next) && later > epoch, "{next} in epoch {later}");
     assert!(world.now - died_at < 15_000, "it took {} ms", world.now - died_at);
     assert_eq!(world.produce(next, "t", "d"), Ok(3));
     assert_eq!(world.consume(next, "t"), ["a", "b", "c", "d"]);
     // The old leader restarts, catches up and rejoins the ISR.
     world.start(leader);
-    assert!(world.run(20_000, |world| world.is_ready(leader)), "{:#?}", world.notes);
-    world.led(left[0], "t", 3);
+    assert!(world.run(20_000, |world| world.is_ready(leader)), "{:#?}", world.log_lines);
+    world.await_leader(left[0], "t", 3);
     assert_eq!(world.produce(next, "t", "e"), Ok(4));
 }
 
@@ -297,10 +297,10 @@ fn commits_of_which_nothing_comes_do_not_pile_up() {
     const PARTITIONS: i32 = 2_000;
     let mut world = cluster();
     assert_eq!(world.create(1, "t", PARTITIONS, 1), ErrorCode::None);
-    world.led(1, "t", 1);
+    world.await_leader(1, "t", 1);
     world.commit(1, "g", "t", 1);
     let coordinator = world.coordinator(1, "g");
-    world.led(1, "__consumer_offsets", 3);
+    world.await_leader(1, "__consumer_offsets", 3);
     // Too few replicas are left to commit, and too few voters to shrink the ISR.
     IDS.into_iter().filter(|id| *id != coordinator).for_each(|id| world.kill(id));
     let at_once = (0..100).find(|_| {
@@ -316,11 +316,11 @@ fn the_death_of_the_controller_is_noticed_as_soon() {
     let mut world = cluster();
     let controller = world.controller(1);
     assert_eq!(world.create(1, "t", 3, 3), ErrorCode::None);
-    world.led(1, "t", 3);
+    world.await_leader(1, "t", 3);
     world.kill(controller);
     let died_at = world.now;
     let left = IDS.into_iter().find(|id| *id != controller).expect("another node");
-    world.led(left, "t", 2);
+    world.await_leader(left, "t", 2);
     // An election takes up to twice controller.quorum.fetch.timeout.ms. Waiting for the broker session would add 9 s.
     assert!(world.now - died_at < 5_000, "it took {} ms", world.now - died_at);
 }
@@ -329,18 +329,18 @@ fn the_death_of_the_controller_is_noticed_as_soon() {
 fn a_stop_in_good_order_moves_leaders_away_at_once() {
     let mut world = cluster();
     assert_eq!(world.create(1, "t", 1, 3), ErrorCode::None);
-    let (leader, _) = world.led(1, "t", 3);
+    let (leader, _) = world.await_leader(1, "t", 3);
     assert_eq!(world.produce(leader, "t", "a"), Ok(0));
     let began_at = world.now;
     world.stop(leader);
     assert!(world.now - began_at < 1_000, "it took {} ms", world.now - began_at);
     let left: Vec<NodeId> = IDS.into_iter().filter(|id| *id != leader).collect();
-    let (next, _) = world.led(left[0], "t", 2);
+    let (next, _) = world.await_leader(left[0], "t", 2);
     assert!(world.now - began_at < 1_500, "it took {} ms", world.now - began_at);
     assert_eq!(world.produce(next, "t", "b"), Ok(1));
     world.start(leader);
-    assert!(world.run(20_000, |world| world.is_ready(leader)), "{:#?}", world.notes);
-    world.led(left[0], "t", 3);
+    assert!(world.run(20_000, |world| world.is_ready(leader)), "{:#?}", world.log_lines);
+    world.await_leader(left[0], "t", 3);
     assert_eq!(world.consume(next, "t"), ["a", "b"]);
 }
 
@@ -348,10 +348,10 @@ fn a_stop_in_good_order_moves_leaders_away_at_once() {
 fn rule_30_a_group_moves_with_its_coordinator() {
     let mut world = cluster();
     assert_eq!(world.create(2, "t", 1, 3), ErrorCode::None);
-    world.led(2, "t", 3);
+    world.await_leader(2, "t", 3);
     world.commit(1, "g", "t", 5);
     let coordinator = world.coordinator(1, "g");
-    world.led(1, "__consumer_offsets", 3);
+    world.await_leader(1, "__consumer_offsets", 3);
     world.commit(1, "g", "t", 6);
     world.kill(coordinator);
     let left = IDS.into_iter().find(|id| *id != coordinator).expect("another node");
@@ -366,16 +366,16 @@ fn rule_30_a_group_moves_with_its_coordinator() {
 fn rule_31_a_commit_is_told_when_others_have_it() {
     let mut world = cluster();
     assert_eq!(world.create(2, "t", 1, 3), ErrorCode::None);
-    world.led(2, "t", 3);
+    world.await_leader(2, "t", 3);
     world.commit(1, "g", "t", 5);
-    world.led(1, "__consumer_offsets", 3);
+    world.await_leader(1, "__consumer_offsets", 3);
     let coordinator = world.coordinator(1, "g");
     let others: Vec<NodeId> = IDS.into_iter().filter(|id| *id != coordinator).collect();
     others.iter().for_each(|id| world.kill(*id));
     let refused = world.commit_at(coordinator, "g", "t", 6);
     assert_ne!(refused, ErrorCode::None, "no follower has the commit on disk");
     others.iter().for_each(|id| world.start(*id));
-    assert!(world.run(30_000, |world| IDS.iter().all(|id| world.is_ready(*id))), "{:#?}", world.notes);
+    assert!(world.run(30_000, |world| IDS.iter().all(|id| world.is_ready(*id))), "{:#?}", world.log_lines);
     let told = world.committed(others[0], "g", "t");
     assert!([5, 6].contains(&told), "{told} was never committed");
     world.commit(others[0], "g", "t", 7);
@@ -386,12 +386,12 @@ fn rule_31_a_commit_is_told_when_others_have_it() {
 fn the_whole_cluster_comes_back() {
     let mut world = cluster();
     assert_eq!(world.create(3, "t", 1, 3), ErrorCode::None);
-    let (leader, epoch) = world.led(3, "t", 3);
+    let (leader, epoch) = world.await_leader(3, "t", 3);
     assert_eq!(world.produce(leader, "t", "a"), Ok(0));
     IDS.into_iter().for_each(|id| world.kill(id));
     IDS.into_iter().for_each(|id| world.start(id));
-    assert!(world.run(30_000, |world| IDS.iter().all(|id| world.is_ready(*id))), "{:#?}", world.notes);
-    let (leader, later) = world.led(1, "t", 3);
+    assert!(world.run(30_000, |world| IDS.iter().all(|id| world.is_ready(*id))), "{:#?}", world.log_lines);
+    let (leader, later) = world.await_leader(1, "t", 3);
     assert!(later > epoch, "the old leader epoch must not be reused");
     assert_eq!(world.produce(leader, "t", "b"), Ok(1));
     assert_eq!(world.consume(leader, "t"), ["a", "b"]);
@@ -406,7 +406,7 @@ fn a_stop_does_not_wait_for_replicas_that_are_gone() {
     // The shutdown must not wait for the produce timeouts, which can be 30 s or more.
     let mut world = cluster();
     assert_eq!(world.create(1, "t", 1, 3), ErrorCode::None);
-    let (leader, _) = world.led(1, "t", 3);
+    let (leader, _) = world.await_leader(1, "t", 3);
     IDS.into_iter().filter(|id| *id != leader).for_each(|id| world.kill(id));
     let conn = world.connect(leader);
     let mut builder = Builder::new(Codec::None, None);
@@ -429,15 +429,15 @@ fn a_stop_does_not_wait_for_replicas_that_are_gone() {
 fn the_last_ones_of_a_cluster_that_stops_do_not_wait_for_ever() {
     let mut world = cluster();
     assert_eq!(world.create(1, "t", 3, 3), ErrorCode::None);
-    world.led(1, "t", 3);
+    world.await_leader(1, "t", 3);
     for id in IDS {
         let began_at = world.now;
         world.stop(id);
         assert!(world.now - began_at < 3_000, "{id} took {} ms", world.now - began_at);
     }
     IDS.into_iter().for_each(|id| world.start(id));
-    assert!(world.run(30_000, |world| IDS.iter().all(|id| world.is_ready(*id))), "{:#?}", world.notes);
-    world.led(1, "t", 3);
+    assert!(world.run(30_000, |world| IDS.iter().all(|id| world.is_ready(*id))), "{:#?}", world.log_lines);
+    world.await_leader(1, "t", 3);
 }
 
 #[test]

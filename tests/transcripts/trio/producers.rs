@@ -9,14 +9,14 @@ fn a_first_batch_that_came_too_early_is_not_overtaken() {
     // accepted as the producer's first batch.
     let mut world = cluster();
     assert_eq!(world.create(1, "t", 1, 3), ErrorCode::None);
-    let (leader, _) = world.led(1, "t", 3);
+    let (leader, _) = world.await_leader(1, "t", 3);
     let id = world.producer_id(1);
     let others: Vec<NodeId> = IDS.into_iter().filter(|other| *other != leader).collect();
     for other in &others {
         assert_eq!(world.produce_as((id, 0), *other, "t", "a"), Err(ErrorCode::NotLeaderOrFollower));
     }
     world.kill(leader);
-    let (next, _) = world.led(others[0], "t", 2);
+    let (next, _) = world.await_leader(others[0], "t", 2);
     assert_eq!(world.produce_as((id, 1), next, "t", "b"), Err(ErrorCode::NotEnoughReplicas));
     assert_eq!(world.produce_as((id, 0), next, "t", "a"), Ok(0));
     assert_eq!(world.produce_as((id, 1), next, "t", "b"), Ok(1));
@@ -26,7 +26,7 @@ fn a_first_batch_that_came_too_early_is_not_overtaken() {
 fn nor_is_one_that_came_before_the_topic() {
     // The leader learns of a new topic slightly later than other nodes.
     let mut world = World::new(&[1]);
-    assert!(world.run(1_000, |world| world.is_ready(1)), "{:#?}", world.notes);
+    assert!(world.run(1_000, |world| world.is_ready(1)), "{:#?}", world.log_lines);
     let id = world.producer_id(1);
     assert_eq!(world.produce_as((id, 0), 1, "t", "a"), Err(ErrorCode::UnknownTopicOrPartition));
     assert_eq!(world.create(1, "t", 1, 1), ErrorCode::None);
@@ -41,7 +41,7 @@ fn nor_is_one_that_went_to_the_leader_before() {
     // Kafka's Java client drops the first one after two minutes.
     let mut world = cluster();
     assert_eq!(world.create(1, "t", 1, 3), ErrorCode::None);
-    let (leader, _) = world.led(1, "t", 3);
+    let (leader, _) = world.await_leader(1, "t", 3);
     let id = world.producer_id(1);
     world.run(1_000, |_| false);
     assert_eq!(world.produce_as((id, 1), leader, "t", "b"), Err(ErrorCode::OutOfOrderSequenceNumber));
@@ -52,7 +52,7 @@ fn nor_is_one_that_went_to_the_leader_before() {
     // The next leader applies the same rule.
     world.kill(leader);
     let left = IDS.into_iter().find(|id| *id != leader).expect("another node");
-    let (next, _) = world.led(left, "t", 2);
+    let (next, _) = world.await_leader(left, "t", 2);
     let late = world.producer_id(next);
     world.run(1_000, |_| false);
     assert_eq!(world.produce_as((late, 3), next, "t", "x"), Err(ErrorCode::OutOfOrderSequenceNumber));
@@ -65,12 +65,12 @@ fn a_leader_that_may_have_forgotten_a_producer_waits_for_its_first_batch() {
     let mut world = cluster();
     let (id, silent) = (world.producer_id(1), world.producer_id(1));
     assert_eq!(world.create(1, "t", 1, 3), ErrorCode::None);
-    let (leader, _) = world.led(1, "t", 3);
+    let (leader, _) = world.await_leader(1, "t", 3);
     // A producer that continues on a recreated topic keeps its sequence number.
     assert_eq!(world.produce_as((silent, 5), leader, "t", "a"), Ok(0), "there was no earlier leader");
     world.kill(leader);
     let left = IDS.into_iter().find(|id| *id != leader).expect("another node");
-    let (next, _) = world.led(left, "t", 2);
+    let (next, _) = world.await_leader(left, "t", 2);
     assert_eq!(world.produce_as((id, 1), next, "t", "c"), Err(ErrorCode::NotEnoughReplicas));
     assert_eq!(world.produce_as((id, 0), next, "t", "b"), Ok(1));
     assert_eq!(world.produce_as((id, 1), next, "t", "c"), Ok(2));
@@ -85,7 +85,7 @@ fn a_batch_behind_a_refused_one_is_to_come_again() {
     // "b" is in the log, but its response was lost. On a sequence gap error, librdkafka would resend it in a new epoch.
     let mut world = cluster();
     assert_eq!(world.create(1, "t", 1, 3), ErrorCode::None);
-    let (leader, _) = world.led(1, "t", 3);
+    let (leader, _) = world.await_leader(1, "t", 3);
     let id = world.producer_id(1);
     let batches = (0..).zip(["a", "b", "c", "d", "e"]).collect::<Vec<_>>();
     let send = |world: &mut World, at, batches: &[(i32, &str)]| -> Vec<_> {
@@ -97,7 +97,7 @@ fn a_batch_behind_a_refused_one_is_to_come_again() {
         assert_eq!(send(&mut world, *other, &batches[1..3]), [Err(ErrorCode::NotLeaderOrFollower); 2]);
     }
     world.kill(leader);
-    let (next, _) = world.led(others[0], "t", 2);
+    let (next, _) = world.await_leader(others[0], "t", 2);
     assert_eq!(send(&mut world, next, &batches[3..]), [Err(ErrorCode::NotEnoughReplicas); 2]);
     assert_eq!(send(&mut world, next, &batches[1..]), [Ok(1), Ok(2), Ok(3), Ok(4)]);
     assert_eq!(world.consume(next, "t"), ["a", "b", "c", "d", "e"]);
@@ -106,7 +106,7 @@ fn a_batch_behind_a_refused_one_is_to_come_again() {
 #[test]
 fn a_gap_that_is_not_filled_is_told() {
     let mut world = World::new(&[1]);
-    assert!(world.run(1_000, |world| world.is_ready(1)), "{:#?}", world.notes);
+    assert!(world.run(1_000, |world| world.is_ready(1)), "{:#?}", world.log_lines);
     assert_eq!(world.create(1, "t", 1, 1), ErrorCode::None);
     let id = world.producer_id(1);
     assert_eq!(world.produce_as((id, 0), 1, "t", "a"), Ok(0));

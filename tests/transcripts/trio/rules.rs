@@ -48,7 +48,7 @@ impl World {
     }
 
     /// Error code of a Fetch at this offset without a leader epoch.
-    fn asked_for(&mut self, at: NodeId, topic: &str, fetch_offset: Offset) -> ErrorCode {
+    fn fetch_error(&mut self, at: NodeId, topic: &str, fetch_offset: Offset) -> ErrorCode {
         let conn = self.connect(at);
         let partition = FetchPartition { fetch_offset, partition_max_bytes: 1 << 20, ..Default::default() };
         let topics =
@@ -63,19 +63,19 @@ impl World {
     /// Leader and follower of a new topic with two replicas.
     fn pair(&mut self) -> (NodeId, NodeId) {
         assert_eq!(self.create(1, "t", 1, 2), ErrorCode::None);
-        let (leader, _) = self.led(1, "t", 2);
+        let (leader, _) = self.await_leader(1, "t", 2);
         let (_, _, members) = self.partition(1, "t");
         (leader, members.into_iter().find(|id| *id != leader).expect("another node"))
     }
 
-    pub(super) fn back(&mut self, id: NodeId) {
+    pub(super) fn restart(&mut self, id: NodeId) {
         self.start(id);
-        assert!(self.run(30_000, |world| world.is_ready(id)), "{:#?}", self.notes);
+        assert!(self.run(30_000, |world| world.is_ready(id)), "{:#?}", self.log_lines);
     }
 }
 
 /// A request with one batch for `t`.
-fn order(builder: Builder) -> ProduceRequest<'static> {
+fn produce_request(builder: Builder) -> ProduceRequest<'static> {
     let data = PartitionProduceData { index: 0, records: Some(Records::Bytes(builder.finish().into())) };
     let topic = TopicProduceData { name: "t".into(), partition_data: vec![data], ..Default::default() };
     ProduceRequest { acks: -1, timeout_ms: 30_000, topic_data: vec![topic], ..Default::default() }
@@ -96,13 +96,13 @@ fn rule_2_what_too_few_have_is_refused_and_not_shown() {
     let conn = world.connect(leader);
     let mut builder = Builder::new(Codec::None, None);
     builder.push(world.now, None, Some(b"b"), &[]);
-    world.send(conn, 9, &order(builder));
-    world.led(leader, "t", 1);
+    world.send(conn, 9, &produce_request(builder));
+    world.await_leader(leader, "t", 1);
     assert_eq!(world.produce(leader, "t", "c"), Err(ErrorCode::NotEnoughReplicas));
     assert_eq!(world.reply(conn, ProduceRequest::KEY, true, outcome), ErrorCode::NotEnoughReplicasAfterAppend);
     assert_eq!(world.consume(leader, "t"), ["a"]);
-    world.back(follower);
-    world.led(leader, "t", 2);
+    world.restart(follower);
+    world.await_leader(leader, "t", 2);
     assert_eq!(world.produce(leader, "t", "d"), Ok(2));
     assert_eq!(world.consume(leader, "t"), ["a", "b", "d"]);
 }
@@ -111,10 +111,10 @@ fn rule_2_what_too_few_have_is_refused_and_not_shown() {
 fn rule_5_a_leader_answers_only_who_is_in_its_epoch() {
     let mut world = cluster();
     assert_eq!(world.create(1, "t", 1, 3), ErrorCode::None);
-    let (first, _) = world.led(1, "t", 3);
+    let (first, _) = world.await_leader(1, "t", 3);
     world.kill(first);
     let left = IDS.into_iter().find(|id| *id != first).expect("another node");
-    let (leader, epoch) = world.led(left, "t", 2);
+    let (leader, epoch) = world.await_leader(left, "t", 2);
     assert_eq!(world.produce(leader, "t", "a"), Ok(0));
     assert_eq!((world.latest(leader, "t", epoch), world.codes(leader, "t", epoch)), (Ok(1), [ErrorCode::None; 2]));
     for (believed, code) in [(epoch - 1, ErrorCode::FencedLeaderEpoch), (epoch + 1, ErrorCode::UnknownLeaderEpoch)] {
@@ -131,9 +131,9 @@ fn rule_9_the_latest_offset_does_not_go_back() {
     (0..3).for_each(|n| assert_eq!(world.produce(leader, "t", "a"), Ok(n)));
     assert_eq!(world.latest(leader, "t", -1), Ok(3));
     [leader, follower].into_iter().for_each(|id| world.kill(id));
-    world.back(follower);
-    world.back(leader);
-    let (next, _) = world.led(follower, "t", 2);
+    world.restart(follower);
+    world.restart(leader);
+    let (next, _) = world.await_leader(follower, "t", 2);
     assert_eq!(world.latest(next, "t", -1), Ok(3));
 }
 
@@ -142,12 +142,12 @@ fn who_may_have_been_replaced_sends_no_consumer_back_to_the_beginning() {
     // The consumer has read further on a newer leader and then fetches from the old one again.
     let mut world = cluster();
     assert_eq!(world.create(1, "t", 1, 3), ErrorCode::None);
-    let (leader, _) = world.led(1, "t", 3);
+    let (leader, _) = world.await_leader(1, "t", 3);
     assert_eq!(world.produce(leader, "t", "a"), Ok(0));
-    assert_eq!(world.asked_for(leader, "t", 5), ErrorCode::OffsetOutOfRange, "no other replica can have this offset");
+    assert_eq!(world.fetch_error(leader, "t", 5), ErrorCode::OffsetOutOfRange, "no other replica can have this offset");
     IDS.into_iter().filter(|id| *id != leader).for_each(|id| world.kill(id));
     world.run(20_000, |_| false);
-    assert_eq!(world.asked_for(leader, "t", 5), ErrorCode::OffsetNotAvailable);
+    assert_eq!(world.fetch_error(leader, "t", 5), ErrorCode::OffsetNotAvailable);
 }
 
 #[test]
@@ -167,7 +167,7 @@ fn records_are_deleted_when_nobody_who_may_lead_next_has_them() {
     assert_eq!(told, (ErrorCode::None, 2));
     // The leader crashes immediately. The next leader must not serve the deleted records.
     world.kill(leader);
-    let (next, _) = world.led(follower, "t", 1);
+    let (next, _) = world.await_leader(follower, "t", 1);
     assert_eq!(next, follower);
     assert_eq!(world.offset(next, "t", -1, -2), Ok(2));
 }
@@ -181,7 +181,7 @@ fn batches_of_transactions_are_refused() {
     builder.set_transactional();
     builder.push(world.now, None, Some(b"a"), &[]);
     let conn = world.connect(leader);
-    assert_eq!(world.ask(conn, 9, &order(builder), outcome), ErrorCode::InvalidTxnState);
+    assert_eq!(world.ask(conn, 9, &produce_request(builder), outcome), ErrorCode::InvalidTxnState);
 }
 
 /// Otherwise a replica that is offline for longer than `delete.retention.ms` would miss the tombstones and keep the
@@ -193,7 +193,7 @@ fn rule_23_tombstones_stay_while_a_replica_is_behind() {
     world.kill(follower);
     world.run(60_000, |_| false);
     assert_eq!(world.disk(leader).tombstones, Some(Tombstones::Stay));
-    world.back(follower);
+    world.restart(follower);
     world.run(300_000, |_| false);
     assert_eq!(world.disk(leader).tombstones, Some(Tombstones::Expire));
 }

@@ -52,7 +52,7 @@ impl World {
     fn copies_within(&mut self, throttle: &str) -> Millis {
         let controller = self.controller(1);
         assert_eq!(self.create(1, "t", 1, 1), ErrorCode::None);
-        let (leader, _) = self.led(1, "t", 1);
+        let (leader, _) = self.await_leader(1, "t", 1);
         let value = "x".repeat(RECORD_BYTES);
         (0..RECORDS).for_each(|n| assert_eq!(self.produce(leader, "t", &value), Ok(n as Offset)));
         if !throttle.is_empty() {
@@ -73,7 +73,7 @@ impl World {
                 .error_code
         });
         assert_eq!(code, 0);
-        self.led(1, "t", 2);
+        self.await_leader(1, "t", 2);
         self.now - began_at
     }
 }

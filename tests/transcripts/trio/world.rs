@@ -16,7 +16,7 @@ const PLAINTEXT: usize = 0;
 const CONTROLLER: usize = 1;
 
 /// A message in flight.
-enum News {
+enum InFlight {
     Frame { to: NodeId, conn: ConnId, slot: u64, listener: usize, bytes: Vec<u8> },
     Gone { to: NodeId, conn: ConnId },
     Reply { to: NodeId, node: NodeId, lane: PeerChannel, bytes: Vec<u8> },
@@ -25,7 +25,7 @@ enum News {
 
 /// A connection between two nodes, or of a client.
 #[derive(Default)]
-struct Line {
+struct Connection {
     next_slot: u64,
     /// Responses by slot, sent in slot order.
     ready: BTreeMap<u64, Vec<u8>>,
@@ -40,55 +40,62 @@ enum Caller {
 }
 
 #[derive(Default)]
-struct Place {
+struct NodeSlot {
     node: Option<Node>,
     disk: Disk,
     stopped: bool,
-    lives: u64,
+    incarnation: u64,
     peers: BTreeMap<(NodeId, PeerChannel), ()>,
 }
 
 pub struct World {
     pub now: Millis,
-    places: BTreeMap<NodeId, Place>,
-    news: VecDeque<News>,
-    lines: BTreeMap<ConnId, (Line, NodeId, Caller)>,
+    nodes: BTreeMap<NodeId, NodeSlot>,
+    in_flight: VecDeque<InFlight>,
+    connections: BTreeMap<ConnId, (Connection, NodeId, Caller)>,
     conns: u64,
     replies: VecDeque<(ConnId, Vec<u8>)>,
-    pub notes: Vec<String>,
+    pub log_lines: Vec<String>,
 }
 
 impl World {
     pub fn new(ids: &[NodeId]) -> World {
-        let places = ids.iter().map(|id| (*id, Place::default())).collect();
+        let places = ids.iter().map(|id| (*id, NodeSlot::default())).collect();
         let (news, replies) = (VecDeque::new(), VecDeque::new());
-        let mut world =
-            World { now: 1_000, places, news, lines: BTreeMap::new(), conns: 0, replies, notes: Vec::new() };
+        let mut world = World {
+            now: 1_000,
+            nodes: places,
+            in_flight: news,
+            connections: BTreeMap::new(),
+            conns: 0,
+            replies,
+            log_lines: Vec::new(),
+        };
         ids.iter().for_each(|id| world.start(*id));
         world
     }
 
     pub fn start(&mut self, id: NodeId) {
-        let voters: Vec<String> = self.places.keys().map(|id| format!("{id}@n{id}:9093")).collect();
+        let voters: Vec<String> = self.nodes.keys().map(|id| format!("{id}@n{id}:9093")).collect();
         let voters =
             if voters.len() > 1 { format!("controller.quorum.voters={}\n", voters.join(",")) } else { String::new() };
         let text = format!(
             "node.id={id}\n{voters}listeners=PLAINTEXT://n{id}:9092,CONTROLLER://n{id}:9093\n\
              auto.create.topics.enable=false\noffsets.topic.num.partitions=3\n\
              group.initial.rebalance.delay.ms=0\nmin.insync.replicas={}\n",
-            if self.places.len() > 1 { 2 } else { 1 }
+            if self.nodes.len() > 1 { 2 } else { 1 }
         );
         let entries = parse_properties(&text).expect("properties");
         let (settings, _) = BrokerSettings::load(&entries).expect("settings");
-        let place = self.places.get_mut(&id).expect("a known node");
-        place.lives += 1;
+        let place = self.nodes.get_mut(&id).expect("a known node");
+        place.incarnation += 1;
         place.stopped = false;
         place.disk.open(&settings);
         let mut node = Node::new(NodeConfig {
             settings: Arc::new(settings),
             cluster_id: Uuid([1; 16]),
             endpoints: vec![Endpoint { host: format!("n{id}"), port: 9092 }],
-            seed: [id as u64, place.lives],
+            seed: [id as u64, place.incarnation],
         });
         node.set_log_dirs(vec![Uuid([id as u8; 16])]);
         let mut effects = Vec::new();
@@ -99,32 +106,38 @@ impl World {
 
     /// Crashes a node and drops its unsynced writes.
     pub fn kill(&mut self, id: NodeId) {
-        let place = self.places.get_mut(&id).expect("a known node");
+        let place = self.nodes.get_mut(&id).expect("a known node");
         place.node = None;
         place.disk.crash();
         self.cut_off(id);
     }
 
     fn cut_off(&mut self, id: NodeId) {
-        self.news.retain(|news| match news {
-            News::Frame { to, .. } | News::Gone { to, .. } | News::Reply { to, .. } | News::Lost { to, .. } => {
-                *to != id
-            }
+        self.in_flight.retain(|news| match news {
+            InFlight::Frame { to, .. }
+            | InFlight::Gone { to, .. }
+            | InFlight::Reply { to, .. }
+            | InFlight::Lost { to, .. } => *to != id,
         });
-        let conns: Vec<ConnId> = self.lines.keys().copied().collect();
+        let conns: Vec<ConnId> = self.connections.keys().copied().collect();
         for conn in conns {
-            let (_, at, caller) = &self.lines[&conn];
+            let (_, at, caller) = &self.connections[&conn];
             match (*at, *caller) {
                 (at, Caller::Node(from, lane)) if at == id => {
-                    self.news.push_back(News::Lost { to: from, node: id, lane, loss: DisconnectReason::Broken });
-                    self.lines.remove(&conn);
+                    self.in_flight.push_back(InFlight::Lost {
+                        to: from,
+                        node: id,
+                        lane,
+                        loss: DisconnectReason::Broken,
+                    });
+                    self.connections.remove(&conn);
                 }
                 (at, Caller::Node(from, _)) if from == id => {
-                    self.news.push_back(News::Gone { to: at, conn });
-                    self.lines.remove(&conn);
+                    self.in_flight.push_back(InFlight::Gone { to: at, conn });
+                    self.connections.remove(&conn);
                 }
                 (at, Caller::Client) if at == id => {
-                    self.lines.remove(&conn);
+                    self.connections.remove(&conn);
                 }
                 _ => {}
             }
@@ -133,38 +146,38 @@ impl World {
 
     pub fn stop(&mut self, id: NodeId) {
         self.step(id, Input::Stop);
-        assert!(self.run(10_000, |world| world.places[&id].stopped), "{id} does not stop: {:#?}", self.notes);
-        let place = self.places.get_mut(&id).expect("a known node");
+        assert!(self.run(10_000, |world| world.nodes[&id].stopped), "{id} does not stop: {:#?}", self.log_lines);
+        let place = self.nodes.get_mut(&id).expect("a known node");
         place.node = None;
         place.disk.close();
         self.cut_off(id);
     }
 
     pub fn disk(&mut self, id: NodeId) -> &mut Disk {
-        &mut self.places.get_mut(&id).expect("a known node").disk
+        &mut self.nodes.get_mut(&id).expect("a known node").disk
     }
 
     pub fn is_ready(&self, id: NodeId) -> bool {
-        self.places[&id].node.as_ref().is_some_and(Node::is_ready)
+        self.nodes[&id].node.as_ref().is_some_and(Node::is_ready)
     }
 
     pub fn unclean_elections(&self) -> u64 {
-        self.places.values().filter_map(|place| place.node.as_ref()).map(Node::unclean_elections).sum()
+        self.nodes.values().filter_map(|place| place.node.as_ref()).map(Node::unclean_elections).sum()
     }
 
     pub fn parked(&self, id: NodeId) -> usize {
-        self.places[&id].node.as_ref().map_or(0, Node::parked)
+        self.nodes[&id].node.as_ref().map_or(0, Node::parked)
     }
 
     /// A client's connection to a node.
     pub fn connect(&mut self, id: NodeId) -> ConnId {
-        self.line(id, Caller::Client)
+        self.open_connection(id, Caller::Client)
     }
 
-    fn line(&mut self, to: NodeId, caller: Caller) -> ConnId {
+    fn open_connection(&mut self, to: NodeId, caller: Caller) -> ConnId {
         self.conns += 1;
         let conn = ConnId(self.conns);
-        self.lines.insert(conn, (Line::default(), to, caller));
+        self.connections.insert(conn, (Connection::default(), to, caller));
         conn
     }
 
@@ -186,15 +199,15 @@ impl World {
         let mut writer = Writer::new();
         header.encode(&mut writer, version >= M::FLEXIBLE_FROM);
         request.write(&mut writer, version);
-        let (line, to, _) = self.lines.get_mut(&conn).expect("an open connection");
+        let (line, to, _) = self.connections.get_mut(&conn).expect("an open connection");
         let (slot, to) = (line.next_slot, *to);
         line.next_slot += 1;
-        self.news.push_back(News::Frame { to, conn, slot, listener: PLAINTEXT, bytes: writer.into_bytes() });
+        self.in_flight.push_back(InFlight::Frame { to, conn, slot, listener: PLAINTEXT, bytes: writer.into_bytes() });
     }
 
     pub fn reply<T>(&mut self, conn: ConnId, key: i16, flexible: bool, read: impl FnOnce(&[u8]) -> T) -> T {
         let came = self.run(60_000, |world| world.replies.iter().any(|(to, _)| *to == conn));
-        assert!(came, "no reply to request {key}: {:#?}", self.notes);
+        assert!(came, "no reply to request {key}: {:#?}", self.log_lines);
         let at = self.replies.iter().position(|(to, _)| *to == conn).expect("a response");
         let (_, bytes) = self.replies.remove(at).expect("a response");
         let mut reader = Reader::new(&bytes);
@@ -207,10 +220,10 @@ impl World {
         let until = self.now + ms;
         loop {
             let mut steps = 0;
-            while let Some(news) = self.news.pop_front() {
+            while let Some(news) = self.in_flight.pop_front() {
                 self.deliver(news);
                 steps += 1;
-                assert!(steps < 200_000, "livelock: {:#?}", self.notes);
+                assert!(steps < 200_000, "livelock: {:#?}", self.log_lines);
             }
             if done(self) {
                 return true;
@@ -218,11 +231,11 @@ impl World {
             if self.now >= until {
                 return false;
             }
-            let deadlines = self.places.values().filter_map(|place| place.node.as_ref()?.deadline());
+            let deadlines = self.nodes.values().filter_map(|place| place.node.as_ref()?.deadline());
             self.now = deadlines.min().unwrap_or(until).clamp(self.now + 1, until);
-            let ids: Vec<NodeId> = self.places.keys().copied().collect();
+            let ids: Vec<NodeId> = self.nodes.keys().copied().collect();
             for id in ids {
-                let due = self.places[&id].node.as_ref().and_then(Node::deadline).is_some_and(|at| at <= self.now);
+                let due = self.nodes[&id].node.as_ref().and_then(Node::deadline).is_some_and(|at| at <= self.now);
                 if due {
                     self.step(id, Input::Tick);
                 }
@@ -230,28 +243,28 @@ impl World {
         }
     }
 
-    fn deliver(&mut self, news: News) {
+    fn deliver(&mut self, news: InFlight) {
         match news {
-            News::Frame { to, conn, slot, listener, bytes } => {
+            InFlight::Frame { to, conn, slot, listener, bytes } => {
                 let peer = Peer { listener, host: "h".to_owned() };
                 self.step(to, Input::Frame { conn, slot, peer: &peer, bytes: &bytes });
             }
-            News::Gone { to, conn } => self.step(to, Input::Disconnected { conn }),
-            News::Reply { to, node, lane, bytes } => self.step(to, Input::PeerReply { node, lane, bytes: &bytes }),
-            News::Lost { to, node, lane, loss } => self.step(to, Input::PeerLost { node, lane, loss }),
+            InFlight::Gone { to, conn } => self.step(to, Input::Disconnected { conn }),
+            InFlight::Reply { to, node, lane, bytes } => self.step(to, Input::PeerReply { node, lane, bytes: &bytes }),
+            InFlight::Lost { to, node, lane, loss } => self.step(to, Input::PeerLost { node, lane, loss }),
         }
     }
 
     fn step(&mut self, id: NodeId, input: Input<'_>) {
         let mut effects = Vec::new();
-        let Some(node) = self.places.get_mut(&id).and_then(|place| place.node.as_mut()) else { return };
+        let Some(node) = self.nodes.get_mut(&id).and_then(|place| place.node.as_mut()) else { return };
         node.step(self.now, input, &mut effects);
         self.perform(id, effects);
     }
 
     fn perform(&mut self, id: NodeId, effects: Vec<Effect<'_>>) {
         for effect in effects {
-            let place = self.places.get_mut(&id).expect("a known node");
+            let place = self.nodes.get_mut(&id).expect("a known node");
             let Some(effect) = place.disk.perform(self.now, effect) else { continue };
             match effect {
                 Effect::Reply { conn, slot, chunks, .. } => {
@@ -269,62 +282,68 @@ impl World {
                 }
                 Effect::Send { node, lane, frame } => self.send_to_node(id, node, lane, frame),
                 Effect::Again { conn, slot, peer, bytes } => {
-                    self.news.push_back(News::Frame { to: id, conn, slot, listener: peer.listener, bytes });
+                    self.in_flight.push_back(InFlight::Frame { to: id, conn, slot, listener: peer.listener, bytes });
                 }
-                Effect::Note { level, message } => self.notes.push(format!("{} {id} {level:?}: {message}", self.now)),
+                Effect::Note { level, message } => {
+                    self.log_lines.push(format!("{} {id} {level:?}: {message}", self.now))
+                }
                 Effect::Fatal { reason } => panic!("{id}: {reason}"),
                 Effect::Stopped => place.stopped = true,
                 _ => {}
             }
         }
         // Storage completions are delivered immediately, in order.
-        while let Some(done) = self.places.get_mut(&id).and_then(|place| place.disk.next_completion()) {
+        while let Some(done) = self.nodes.get_mut(&id).and_then(|place| place.disk.next_completion()) {
             self.step(id, done);
         }
     }
 
     fn send_to_node(&mut self, from: NodeId, node: NodeId, lane: PeerChannel, bytes: Vec<u8>) {
-        assert!(self.places[&from].peers.contains_key(&(node, lane)), "{from} has no address for {node} {lane:?}");
-        if self.places[&node].node.is_none() {
-            return self.news.push_back(News::Lost { to: from, node, lane, loss: DisconnectReason::Refused });
+        assert!(self.nodes[&from].peers.contains_key(&(node, lane)), "{from} has no address for {node} {lane:?}");
+        if self.nodes[&node].node.is_none() {
+            return self.in_flight.push_back(InFlight::Lost { to: from, node, lane, loss: DisconnectReason::Refused });
         }
         let caller = Caller::Node(from, lane);
-        let known = self.lines.iter().find(|(_, (_, to, by))| *to == node && *by == caller).map(|(conn, _)| *conn);
-        let conn = known.unwrap_or_else(|| self.line(node, caller));
-        let (line, ..) = self.lines.get_mut(&conn).expect("an open connection");
+        let known =
+            self.connections.iter().find(|(_, (_, to, by))| *to == node && *by == caller).map(|(conn, _)| *conn);
+        let conn = known.unwrap_or_else(|| self.open_connection(node, caller));
+        let (line, ..) = self.connections.get_mut(&conn).expect("an open connection");
         let slot = line.next_slot;
         line.next_slot += 1;
         let listener = if lane == PeerChannel::Fetch { PLAINTEXT } else { CONTROLLER };
-        self.news.push_back(News::Frame { to: node, conn, slot, listener, bytes });
+        self.in_flight.push_back(InFlight::Frame { to: node, conn, slot, listener, bytes });
     }
 
     fn answer(&mut self, at: NodeId, conn: ConnId, slot: u64, bytes: Vec<u8>) {
-        let Some((line, _, caller)) = self.lines.get_mut(&conn) else { return };
+        let Some((line, _, caller)) = self.connections.get_mut(&conn) else { return };
         line.ready.insert(slot, bytes);
         while let Some(bytes) = line.ready.remove(&line.answered) {
             line.answered += 1;
             match *caller {
                 _ if bytes.is_empty() => {}
                 Caller::Client => self.replies.push_back((conn, bytes)),
-                Caller::Node(from, lane) => self.news.push_back(News::Reply { to: from, node: at, lane, bytes }),
+                Caller::Node(from, lane) => {
+                    self.in_flight.push_back(InFlight::Reply { to: from, node: at, lane, bytes })
+                }
             }
         }
     }
 
     fn close(&mut self, at: NodeId, conn: ConnId, reason: &str) {
-        self.notes.push(format!("{} {at} closes {conn:?}: {reason}", self.now));
-        if let Some((_, _, Caller::Node(from, lane))) = self.lines.remove(&conn) {
-            self.news.push_back(News::Lost { to: from, node: at, lane, loss: DisconnectReason::Broken });
+        self.log_lines.push(format!("{} {at} closes {conn:?}: {reason}", self.now));
+        if let Some((_, _, Caller::Node(from, lane))) = self.connections.remove(&conn) {
+            self.in_flight.push_back(InFlight::Lost { to: from, node: at, lane, loss: DisconnectReason::Broken });
         }
-        self.news.push_back(News::Gone { to: at, conn });
+        self.in_flight.push_back(InFlight::Gone { to: at, conn });
     }
 
     fn hang_up(&mut self, from: NodeId, node: NodeId, lane: PeerChannel) {
         let caller = Caller::Node(from, lane);
-        let known = self.lines.iter().find(|(_, (_, to, by))| *to == node && *by == caller).map(|(conn, _)| *conn);
+        let known =
+            self.connections.iter().find(|(_, (_, to, by))| *to == node && *by == caller).map(|(conn, _)| *conn);
         if let Some(conn) = known {
-            self.lines.remove(&conn);
-            self.news.push_back(News::Gone { to: node, conn });
+            self.connections.remove(&conn);
+            self.in_flight.push_back(InFlight::Gone { to: node, conn });
         }
     }
 }

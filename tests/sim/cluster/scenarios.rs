@@ -2,19 +2,19 @@
 //! combine two leader changes, a delayed response and a crash, so a node that trusts state from an earlier leader epoch
 //! loses records.
 
-use super::host::{Ending, Role};
-use super::mover::Mover;
+use super::client_conn::{AnyClient, ClientConn, Stage};
+use super::config_admin::ConfigAdmin;
+use super::faults::both_ways;
+use super::host::{Role, StopKind};
 use super::observer::Observer;
-use super::seat::{Seat, Someone, Stage};
-use super::trouble::both_ways;
-use super::tuner::Tuner;
-use super::{Cluster, live_through, topic};
+use super::reassigner::Reassigner;
+use super::{Cluster, run_scenario, topic};
 use crate::admin::Admin;
-use crate::chance::Chance;
 use crate::consumer::Consumer;
 use crate::oracle::Cleanup;
 use crate::producer::Producer;
-use crate::world::{Summary, Telling};
+use crate::rng::Rng;
+use crate::world::{Summary, Verbosity};
 use kq::types::{Millis, NodeId};
 
 /// Number of nodes. Each has a replica.
@@ -39,90 +39,90 @@ struct Roles {
 
 /// A follower fetched far in an earlier leader epoch. The next leader had less of that log and has since overwritten
 /// it. The follower is unaware of this and must not rejoin the ISR based on its log end offset.
-pub fn earlier_fetch(seed: u64, telling: Telling) -> Result<Summary, String> {
-    live_through(cast(seed), telling, |cluster| {
+pub fn earlier_fetch(seed: u64, telling: Verbosity) -> Result<Summary, String> {
+    run_scenario(scenario_cluster(seed), telling, |cluster| {
         let Some(Roles { first, lags, last }) = cluster.open() else { return };
-        cluster.delay_answers(first, lags);
+        cluster.hold_fetch_responses(first, lags);
         cluster.write_for(300);
-        let cut = cluster.leave_alone(last);
+        let cut = cluster.isolate_and_wait(last);
         cluster.elect([lags, last, first]);
-        cluster.hurry_answers(first, lags);
+        cluster.release_fetch_responses(first, lags);
         cluster.advance(cluster.now + 20);
         cluster.elect([first, last, lags]);
         // The first leader is back and writes past its earlier log end, but none of that is committed yet.
-        cluster.delay_answers(first, lags);
+        cluster.hold_fetch_responses(first, lags);
         cluster.write_for(600);
         // The follower returns and reports its offset, but does not receive the divergence response.
-        cluster.delay_answers(first, last);
-        cluster.delay_answers(lags, last);
+        cluster.hold_fetch_responses(first, last);
+        cluster.hold_fetch_responses(lags, last);
         cluster.heal(cut);
         cluster.wait_for(NODES);
         // The follower takes a while to detect its broken connection.
         cluster.advance(cluster.now + 700);
-        cluster.hurry_answers(first, lags);
+        cluster.release_fetch_responses(first, lags);
         cluster.advance(cluster.now + 60);
-        cluster.end(first, Ending::Kill, 300);
+        cluster.end(first, StopKind::Kill, 300);
         cluster.advance(cluster.now + 200);
-        cluster.hurry_answers(first, last);
-        cluster.hurry_answers(lags, last);
+        cluster.release_fetch_responses(first, last);
+        cluster.release_fetch_responses(lags, last);
         cluster.write_for(100);
     })
 }
 
 /// A leader with a shorter log tells a follower to truncate, and loses leadership before the response arrives.
 /// Truncating at that point would remove committed records.
-pub fn late_answer(seed: u64, telling: Telling) -> Result<Summary, String> {
-    live_through(cast(seed), telling, |cluster| {
+pub fn late_answer(seed: u64, telling: Verbosity) -> Result<Summary, String> {
+    run_scenario(scenario_cluster(seed), telling, |cluster| {
         let Some(Roles { first, lags, last }) = cluster.open() else { return };
-        cluster.delay_answers(first, lags);
+        cluster.hold_fetch_responses(first, lags);
         cluster.write_for(100);
-        cluster.delay_answers(lags, first);
-        cluster.delay_answers(lags, last);
+        cluster.hold_fetch_responses(lags, first);
+        cluster.hold_fetch_responses(lags, last);
         cluster.elect([lags, first, last]);
-        cluster.hurry_answers(first, lags);
+        cluster.release_fetch_responses(first, lags);
         cluster.advance(cluster.now + 30);
         cluster.elect([first, last, lags]);
         cluster.write_for(60);
         // The stale response arrives, and the follower then loses contact with the leader.
-        cluster.delay_answers(first, last);
-        cluster.hurry_answers(lags, last);
+        cluster.hold_fetch_responses(first, last);
+        cluster.release_fetch_responses(lags, last);
         cluster.advance(cluster.now + 10);
-        cluster.end(first, Ending::Kill, 300);
+        cluster.end(first, StopKind::Kill, 300);
         cluster.advance(cluster.now + 200);
-        cluster.hurry_answers(first, last);
-        cluster.hurry_answers(lags, first);
+        cluster.release_fetch_responses(first, last);
+        cluster.release_fetch_responses(lags, first);
         cluster.write_for(100);
     })
 }
 
 /// Changes a config while the previous change is not durable yet, and while its topic is being deleted.
-pub fn meeting_changes(seed: u64, telling: Telling) -> Result<Summary, String> {
-    let mut cluster = cast(seed);
-    cluster.seats.push(Seat::new(Someone::Tuner(Tuner::default()), NODES));
-    live_through(cluster, telling, |cluster| {
+pub fn meeting_changes(seed: u64, telling: Verbosity) -> Result<Summary, String> {
+    let mut cluster = scenario_cluster(seed);
+    cluster.clients.push(ClientConn::new(AnyClient::ConfigAdmin(ConfigAdmin::default()), NODES));
+    run_scenario(cluster, telling, |cluster| {
         if cluster.open().is_none() {
             return;
         }
         cluster.busy = true;
-        let is_done = |seat: &Seat| matches!(&seat.someone, Someone::Tuner(tuner) if tuner.rounds >= ROUNDS);
-        if !cluster.advance_until(STEP_MS_MAX, |cluster| cluster.seats.iter().any(is_done)) {
+        let is_done =
+            |seat: &ClientConn| matches!(&seat.client, AnyClient::ConfigAdmin(tuner) if tuner.rounds >= ROUNDS);
+        if !cluster.advance_until(STEP_MS_MAX, |cluster| cluster.clients.iter().any(is_done)) {
             cluster.oracle.violated("the config client makes no progress".to_owned());
         }
     })
 }
 
 /// Creates three nodes and one partition, with acks=1 and acks=all producers, a consumer and a reassignment client.
-fn cast(seed: u64) -> Cluster {
+fn scenario_cluster(seed: u64) -> Cluster {
     let mut people = vec![
-        Someone::Admin(Admin::of_cluster()),
-        Someone::Observer(Observer::default()),
-        Someone::Mover(Mover::at_command()),
-        Someone::Consumer(Consumer::roaming(0, 0)),
+        AnyClient::Admin(Admin::of_cluster()),
+        AnyClient::Observer(Observer::default()),
+        AnyClient::Reassigner(Reassigner::scripted()),
+        AnyClient::Consumer(Consumer::for_cluster(0, 0)),
     ];
-    people.extend((4..8).map(|id| Someone::Producer(Producer::plain(id, 0, 0, 1))));
-    people.extend((8..10).map(|id| Someone::Producer(Producer::idempotent(id, 0, 0))));
-    let mut cluster =
-        Cluster::with(Chance::new(seed), &[Role::Both; NODES], vec![topic(0, 1, Cleanup::Delete)], people);
+    people.extend((4..8).map(|id| AnyClient::Producer(Producer::plain(id, 0, 0, 1))));
+    people.extend((8..10).map(|id| AnyClient::Producer(Producer::idempotent(id, 0, 0))));
+    let mut cluster = Cluster::with(Rng::new(seed), &[Role::Both; NODES], vec![topic(0, 1, Cleanup::Delete)], people);
     cluster.tuning.push_str(TUNING);
     cluster
 }
@@ -132,27 +132,27 @@ impl Cluster {
     fn open(&mut self) -> Option<Roles> {
         self.begin();
         let whole = |cluster: &mut Cluster| {
-            let sight = cluster.witness.last().filter(|sight| sight.in_sync && sight.brokers == NODES);
+            let sight = cluster.invariants.last().filter(|sight| sight.in_sync && sight.brokers == NODES);
             sight.is_some() && cluster.leader().is_some()
         };
         if !self.advance_until(STEP_MS_MAX, whole) {
-            let what = format!("the cluster is not ready for the scenario: {}", self.witness.broken());
+            let what = format!("the cluster is not ready for the scenario: {}", self.invariants.broken());
             self.oracle.violated(what);
             return None;
         }
         self.busy = false;
         let first = self.leader()?;
-        let other = 1 + self.chance.below(2) as usize;
+        let other = 1 + self.rng.below(2) as usize;
         Some(Roles { first, lags: (first + other) % NODES, last: (first + NODES - other) % NODES })
     }
 
     fn leader(&self) -> Option<usize> {
-        let leader = self.witness.leader((self.topics[0].id?, 0))?;
+        let leader = self.invariants.leader((self.topics[0].id?, 0))?;
         usize::try_from(leader - 1).ok()
     }
 
     /// Partitions a node from the others and waits until they have fenced it.
-    fn leave_alone(&mut self, host: usize) -> u64 {
+    fn isolate_and_wait(&mut self, host: usize) -> u64 {
         let others: Vec<usize> = (0..NODES).filter(|other| *other != host).collect();
         let cut = self.cut(both_ways(&[host], &others), STEP_MS_MAX);
         self.wait_for(NODES - 1);
@@ -161,7 +161,7 @@ impl Cluster {
 
     /// Waits until the metadata lists this many brokers.
     fn wait_for(&mut self, nodes: usize) {
-        let known = |cluster: &mut Cluster| cluster.witness.last().is_some_and(|sight| sight.brokers == nodes);
+        let known = |cluster: &mut Cluster| cluster.invariants.last().is_some_and(|sight| sight.brokers == nodes);
         if !self.advance_until(STEP_MS_MAX, known) {
             self.oracle.violated(format!("the metadata does not list {nodes} brokers"));
         }
@@ -177,15 +177,15 @@ impl Cluster {
     /// Reorders the partition's replicas and elects the first as leader.
     fn elect(&mut self, order: [usize; NODES]) {
         let order = order.map(|host| host as NodeId + 1);
-        let is_mover = |seat: &Seat| matches!(seat.someone, Someone::Mover(_));
-        let mover = self.seats.iter().position(is_mover).expect("a reassignment client");
+        let is_mover = |seat: &ClientConn| matches!(seat.client, AnyClient::Reassigner(_));
+        let mover = self.clients.iter().position(is_mover).expect("a reassignment client");
         // The node it was connected to may be paused.
         self.leave(mover);
-        self.sit_down(mover, order[0] as usize - 1, Stage::There);
-        let Someone::Mover(known) = &mut self.seats[mover].someone else { return };
+        self.connect_client(mover, order[0] as usize - 1, Stage::Connected);
+        let AnyClient::Reassigner(known) = &mut self.clients[mover].client else { return };
         known.command(order.to_vec());
-        let obeyed = |cluster: &mut Cluster| match &cluster.seats[mover].someone {
-            Someone::Mover(known) => known.has_obeyed(),
+        let obeyed = |cluster: &mut Cluster| match &cluster.clients[mover].client {
+            AnyClient::Reassigner(known) => known.is_command_done(),
             _ => false,
         };
         if !self.advance_until(STEP_MS_MAX, obeyed) {

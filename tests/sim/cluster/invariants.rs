@@ -1,8 +1,8 @@
 //! Cluster-wide invariants that clients cannot observe: one leader per epoch, one batch per epoch and offset on all
 //! replicas, and identical replicas after the faults heal.
 
-use super::observer::{News, Said, news};
-use crate::oracle::Place;
+use super::observer::{MetadataView, PartitionView, metadata_view};
+use crate::oracle::PartitionId;
 use crate::storage::{Content, Written};
 use kq::api::metadata::MetadataResponse;
 use kq::group::OFFSETS_TOPIC;
@@ -14,21 +14,21 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Length of the batch prefix that the leader sets: base offset, length and epoch.
 const STAMPED_BYTES: usize = 16;
 
-pub struct Witness {
+pub struct InvariantChecker {
     /// Compacted topics, which each node cleans independently.
     compacted: Vec<String>,
-    leaders: BTreeMap<(Place, Epoch), NodeId>,
-    written: BTreeMap<(Place, Epoch, Offset), (u64, usize)>,
-    epochs: BTreeMap<Place, Epoch>,
+    leaders: BTreeMap<(PartitionId, Epoch), NodeId>,
+    written: BTreeMap<(PartitionId, Epoch, Offset), (u64, usize)>,
+    epochs: BTreeMap<PartitionId, Epoch>,
     /// The last epoch that each node has written, per partition.
-    led: BTreeMap<Place, BTreeMap<usize, Epoch>>,
+    led: BTreeMap<PartitionId, BTreeMap<usize, Epoch>>,
     /// The node that last deleted records as leader, if no later leader is known.
-    deleters: BTreeMap<Place, usize>,
+    deleters: BTreeMap<PartitionId, usize>,
     /// Replicas that started after records that retention had removed.
-    late: BTreeSet<(Place, usize)>,
+    late: BTreeSet<(PartitionId, usize)>,
     /// Id of the offsets topic.
     offsets: Option<TopicId>,
-    last: Option<Sight>,
+    last: Option<Observation>,
     /// Description of a leaderless or under-replicated partition in the last observation.
     broken: String,
 }
@@ -42,7 +42,7 @@ pub enum First {
 
 /// Summary of the observer's last Metadata response.
 #[derive(Clone, Copy)]
-pub struct Sight {
+pub struct Observation {
     /// Time of the request.
     pub asked_at: Millis,
     pub brokers: usize,
@@ -50,11 +50,11 @@ pub struct Sight {
     pub in_sync: bool,
 }
 
-impl Witness {
+impl InvariantChecker {
     /// Creates a checker. `compacted` topics are not compared batch by batch.
-    pub fn new(mut compacted: Vec<String>) -> Witness {
+    pub fn new(mut compacted: Vec<String>) -> InvariantChecker {
         compacted.extend([METADATA_TOPIC.to_owned(), OFFSETS_TOPIC.to_owned()]);
-        Witness {
+        InvariantChecker {
             compacted,
             leaders: BTreeMap::new(),
             written: BTreeMap::new(),
@@ -69,28 +69,28 @@ impl Witness {
     }
 
     /// Checks the leaders in a client's Metadata response.
-    pub fn heard(&mut self, response: &MetadataResponse<'_>) -> Result<(), String> {
-        news(response, 0).said.iter().try_for_each(|said| self.leads(said))
+    pub fn check_metadata(&mut self, response: &MetadataResponse<'_>) -> Result<(), String> {
+        metadata_view(response, 0).partitions.iter().try_for_each(|said| self.check_leader(said))
     }
 
     /// Records and checks the observer's Metadata response.
-    pub fn noted(&mut self, news: &News) -> Result<(), String> {
-        let broken = news.said.iter().find(|said| !said.is_whole());
+    pub fn record_observation(&mut self, news: &MetadataView) -> Result<(), String> {
+        let broken = news.partitions.iter().find(|said| !said.is_fully_replicated());
         self.broken = broken.map_or_else(String::new, |said| {
-            let Said { topic, partition, leader, epoch, replicas, isr, .. } = said;
+            let PartitionView { topic, partition, leader, epoch, replicas, isr, .. } = said;
             format!("{topic}-{partition} of {replicas:?}, led by {leader} in epoch {epoch}, has only {isr:?} in sync")
         });
         // A partitioned node that missed a leader change reports stale metadata.
-        let is_old = |said: &Said| {
+        let is_old = |said: &PartitionView| {
             let place = (said.id, said.partition);
             self.leaders.range((place, said.epoch + 1)..=(place, Epoch::MAX)).next().is_some()
         };
-        let in_sync = broken.is_none() && !news.said.iter().any(is_old);
-        self.last = Some(Sight { asked_at: news.asked_at, brokers: news.brokers, in_sync });
-        news.said.iter().try_for_each(|said| self.leads(said))
+        let in_sync = broken.is_none() && !news.partitions.iter().any(is_old);
+        self.last = Some(Observation { asked_at: news.asked_at, brokers: news.brokers, in_sync });
+        news.partitions.iter().try_for_each(|said| self.check_leader(said))
     }
 
-    pub fn last(&self) -> Option<Sight> {
+    pub fn last(&self) -> Option<Observation> {
         self.last
     }
 
@@ -99,7 +99,7 @@ impl Witness {
         &self.broken
     }
 
-    fn leads(&mut self, said: &Said) -> Result<(), String> {
+    fn check_leader(&mut self, said: &PartitionView) -> Result<(), String> {
         if said.leader < 0 {
             return Ok(());
         }
@@ -123,40 +123,40 @@ impl Witness {
 
     /// Whether the partition has moved to an epoch that this node does not know. Until the node learns of it, it
     /// answers from stale state, as Apache Kafka does for requests without a leader epoch.
-    pub fn is_deposed(&self, host: usize, place: Place) -> bool {
+    pub fn is_stale_leader(&self, host: usize, place: PartitionId) -> bool {
         self.leader(place).is_some_and(|leader| usize::try_from(leader) != Ok(host + 1))
             || self.led.get(&place).is_some_and(|epochs| epochs.get(&host) < epochs.values().max())
             || self.deleters.get(&place).is_some_and(|deleter| *deleter != host)
     }
 
     /// Records that a node deleted records. That proves it is the leader, even if no metadata or write shows it yet.
-    pub fn deleted(&mut self, host: usize, place: Place) {
+    pub fn deleted(&mut self, host: usize, place: PartitionId) {
         self.deleters.insert(place, host);
     }
 
     /// Records that a replica starts at the leader's log start offset, which is above 0.
-    pub fn begins_late(&mut self, host: usize, place: Place) {
+    pub fn begins_late(&mut self, host: usize, place: PartitionId) {
         self.late.insert((place, host));
     }
 
     /// Whether the replica started above offset 0. As in Apache Kafka, it then lacks the earlier batches and treats a
     /// retry of one as out of order.
-    pub fn began_late(&self, host: usize, place: Place) -> bool {
+    pub fn began_late(&self, host: usize, place: PartitionId) -> bool {
         self.late.contains(&(place, host))
     }
 
     /// The latest leader reported to clients.
-    pub fn leader(&self, place: Place) -> Option<NodeId> {
+    pub fn leader(&self, place: PartitionId) -> Option<NodeId> {
         self.leaders.range((place, Epoch::MIN)..=(place, Epoch::MAX)).next_back().map(|(_, leader)| *leader)
     }
 
     /// Returns the id of a partition of the offsets topic.
-    pub fn of_offsets(&self, partition: i32) -> Option<Place> {
+    pub fn of_offsets(&self, partition: i32) -> Option<PartitionId> {
         self.offsets.map(|topic| (topic, partition))
     }
 
     /// Checks a batch that a node appended.
-    pub fn wrote(&mut self, host: usize, batch: &Written) -> Result<First, String> {
+    pub fn check_append(&mut self, host: usize, batch: &Written) -> Result<First, String> {
         let place = (batch.name.topic_id, batch.name.partition);
         if batch.name.topic == OFFSETS_TOPIC {
             self.offsets = Some(batch.name.topic_id);

@@ -1,9 +1,9 @@
 //! Fault injection: crashes, pauses, clock jumps, one-way and two-way network partitions, connection resets, and full
 //! or failing disks, with occasional quiet periods.
 
-use super::host::{Ending, Host};
-use super::net::{Parcel, Way};
-use super::{CLIENT_ROOMS, Cluster, Event};
+use super::host::{Host, StopKind};
+use super::net::{Direction, Packet};
+use super::{CLIENT_LOCATIONS, Cluster, Event};
 use kq::log::DiskErrorKind;
 use kq::types::Millis;
 
@@ -13,17 +13,17 @@ const REST_MS_MAX: Millis = 500;
 /// Number of fault kinds that leave every node running and reachable.
 const MILD_FAULTS: i64 = 4;
 /// Maximum delay from a critical point to its fault, in milliseconds.
-const OMEN_MS_MAX: Millis = 16;
+const CRITICAL_FAULT_DELAY_MS_MAX: Millis = 16;
 /// Maximum age of metadata that is treated as current, in milliseconds.
 const FRESH_MS: Millis = 100;
 
 /// A fault injected into one node at a critical point.
 #[derive(Clone, Copy)]
-pub enum Blow {
+pub enum NodeFault {
     /// The node crashes.
-    Ends(Ending),
+    Crash(StopKind),
     /// The node is paused for this many milliseconds.
-    Sleeps(Millis),
+    Pause(Millis),
 }
 
 /// A network partition: links that are blocked together.
@@ -31,80 +31,80 @@ pub type Cut = Vec<(usize, usize)>;
 
 impl Cluster {
     /// Injects one fault and schedules the next.
-    pub(super) fn trouble(&mut self) {
-        if self.calm {
+    pub(super) fn inject_fault(&mut self) {
+        if self.faults_ended {
             return;
         }
-        let h = self.chance.below(self.hosts.len() as i64) as usize;
-        let down_ms = 1 + self.chance.below(self.temper.fault_ms);
-        let faults = if self.temper.bad_disks { 27 } else { 18 };
+        let h = self.rng.below(self.hosts.len() as i64) as usize;
+        let down_ms = 1 + self.rng.below(self.profile.fault_ms);
+        let faults = if self.profile.bad_disks { 27 } else { 18 };
         // No other node may crash while lost data is being re-replicated.
-        match self.chance.below(if self.is_fragile() { MILD_FAULTS } else { faults }) {
+        match self.rng.below(if self.is_fragile() { MILD_FAULTS } else { faults }) {
             0 => self.reset(h),
             1 => self.slow_down(h),
             2 => self.clock_jump(h),
-            3 => self.trouble_keeper(down_ms),
+            3 => self.inject_zk_outage(down_ms),
             4 => self.pause(h, down_ms),
             5 => self.isolate(h, down_ms),
-            6 => self.half_deaf(h, down_ms),
+            6 => self.block_one_direction(h, down_ms),
             7 => self.bridge(down_ms),
             8 => self.split(down_ms),
-            9 => self.ask_to_stop(h),
+            9 => self.request_shutdown(h),
             10 => self.lose_a_disk(h, down_ms),
             11 | 12 => self.power_cut_of_many(down_ms),
-            13 => self.end(h, Ending::PowerCut, down_ms),
-            14 => self.chase(),
+            13 => self.end(h, StopKind::PowerCut, down_ms),
+            14 => self.rolling_crash(),
             15 => self.damage_a_node(h, down_ms),
-            16 | 17 => self.end(h, Ending::Kill, down_ms),
+            16 | 17 => self.end(h, StopKind::Kill, down_ms),
             18 if self.hosts[h].disks.len() > 1 => {
                 self.hosts[h].loses_mount = true;
-                self.end(h, Ending::Kill, down_ms);
+                self.end(h, StopKind::Kill, down_ms);
             }
-            _ => self.spoil_a_disk(h, down_ms),
+            _ => self.inject_disk_fault(h, down_ms),
         }
-        let mut wait_ms = 1 + self.chance.below(self.temper.pause_ms);
-        if self.chance.one_in(5) {
+        let mut wait_ms = 1 + self.rng.below(self.profile.pause_ms);
+        if self.rng.one_in(5) {
             self.heal_all();
-            wait_ms += self.chance.below(REST_MS_MAX);
+            wait_ms += self.rng.below(REST_MS_MAX);
         }
-        self.at(self.now + wait_ms, Event::Trouble);
+        self.at(self.now + wait_ms, Event::InjectFault);
     }
 
     /// Fills a disk for a while, or fails one of its next syncs or writes and restarts the node later.
-    fn spoil_a_disk(&mut self, h: usize, ms: Millis) {
+    fn inject_disk_fault(&mut self, h: usize, ms: Millis) {
         let host = &mut self.hosts[h];
         if host.process.is_none() || std::mem::replace(&mut host.has_bad_disk, true) {
             return;
         }
-        let (dir, life) = (self.chance.below(host.disks.len() as i64) as usize, host.life);
-        let (how, soon) = (self.chance.below(4), 1 + self.chance.below(10) as u64);
+        let (dir, life) = (self.rng.below(host.disks.len() as i64) as usize, host.incarnation);
+        let (how, soon) = (self.rng.below(4), 1 + self.rng.below(10) as u64);
         match how {
             0 => host.disks[dir].fail_sync(soon),
             1 => host.disks[dir].fail_change(soon, DiskErrorKind::Io),
             _ => host.disks[dir].set_capacity(Some(0)),
         }
         let (what, end) = match how {
-            0 | 1 => ("fails", Event::StopLate { host: h, life }),
-            _ => ("is full", Event::Room { host: h, life }),
+            0 | 1 => ("fails", Event::KillIfRunning { host: h, life }),
+            _ => ("is full", Event::FreeDiskSpace { host: h, life }),
         };
-        self.oracle.tell(|| format!("{} n{} disk {dir} {what} for {ms} ms", self.now, h + 1));
+        self.oracle.trace(|| format!("{} n{} disk {dir} {what} for {ms} ms", self.now, h + 1));
         self.at(self.now + ms, end);
     }
 
     /// Frees space on a full disk.
-    pub(super) fn make_room(&mut self, h: usize, life: u64) {
-        if self.hosts[h].life == life {
+    pub(super) fn free_disk_space(&mut self, h: usize, life: u64) {
+        if self.hosts[h].incarnation == life {
             self.hosts[h].disks.iter().for_each(|disk| disk.set_capacity(None));
         }
     }
 
     /// Cuts the power of several nodes at once.
     fn power_cut_of_many(&mut self, down_ms: Millis) {
-        let all = self.chance.one_in(2);
+        let all = self.rng.one_in(2);
         for h in 0..self.hosts.len() {
-            if all || self.chance.one_in(2) {
-                let down_ms = 1 + self.chance.below(down_ms);
-                self.end(h, Ending::PowerCut, down_ms);
+            if all || self.rng.one_in(2) {
+                let down_ms = 1 + self.rng.below(down_ms);
+                self.end(h, StopKind::PowerCut, down_ms);
             }
         }
     }
@@ -113,38 +113,38 @@ impl Cluster {
     /// applies when all acknowledged data is also on other nodes.
     fn lose_a_disk(&mut self, h: usize, down_ms: Millis) {
         // In some profiles, acknowledged data may have only one durable copy.
-        if self.temper.files_differ || self.temper.page_cache || !self.is_whole() || !self.cuts.is_empty() {
+        if self.profile.min_isr_differs || self.profile.page_cache || !self.is_healthy() || !self.cuts.is_empty() {
             return;
         }
-        let all = self.keeper.is_none() && self.chance.one_in(2);
+        let all = self.zookeeper.is_none() && self.rng.one_in(2);
         if !all && self.hosts[h].disks.len() < 2 {
             return;
         }
         self.hosts[h].loses_disks = Some(usize::from(!all));
-        match self.chance.below(3) {
-            0 => self.end(h, Ending::Kill, down_ms),
-            1 => self.end(h, Ending::PowerCut, down_ms),
-            _ => self.ask_to_stop(h),
+        match self.rng.below(3) {
+            0 => self.end(h, StopKind::Kill, down_ms),
+            1 => self.end(h, StopKind::PowerCut, down_ms),
+            _ => self.request_shutdown(h),
         }
     }
 
     /// Cuts the power of all nodes and corrupts the logs of one.
     fn damage_a_node(&mut self, damaged: usize, down_ms: Millis) {
-        if self.temper.files_differ || self.temper.page_cache || !self.is_whole() || !self.cuts.is_empty() {
+        if self.profile.min_isr_differs || self.profile.page_cache || !self.is_healthy() || !self.cuts.is_empty() {
             return;
         }
         self.hosts[damaged].is_damaged = true;
         for h in 0..self.hosts.len() {
-            let down_ms = 1 + self.chance.below(down_ms);
-            self.end(h, Ending::PowerCut, down_ms);
+            let down_ms = 1 + self.rng.below(down_ms);
+            self.end(h, StopKind::PowerCut, down_ms);
         }
     }
 
     /// Whether all replicas were recently in sync and all nodes are running.
-    fn is_whole(&self) -> bool {
+    fn is_healthy(&self) -> bool {
         let runs =
             |host: &Host| host.process.as_ref().is_some_and(|process| process.node.is_ready() && !process.stopping);
-        let seen = self.witness.last().is_some_and(|sight| sight.in_sync && sight.asked_at + FRESH_MS > self.now);
+        let seen = self.invariants.last().is_some_and(|sight| sight.in_sync && sight.asked_at + FRESH_MS > self.now);
         seen && !self.is_fragile()
             && !self.hosts.iter().any(|host| host.has_bad_disk)
             && self.hosts.iter().all(|host| runs(host) && host.is_settled() && host.paused_until <= self.now)
@@ -153,7 +153,7 @@ impl Cluster {
     /// Whether a node has lost a disk, or is about to, and has not been seen in sync since. The other nodes must then
     /// stay up.
     pub(super) fn is_fragile(&self) -> bool {
-        let whole_at = self.witness.last().filter(|sight| sight.in_sync).map_or(0, |sight| sight.asked_at);
+        let whole_at = self.invariants.last().filter(|sight| sight.in_sync).map_or(0, |sight| sight.asked_at);
         let is_back = whole_at > self.lost_disk_at && self.hosts.iter().all(Host::is_settled);
         self.hosts.iter().any(|host| host.loses_disks.is_some()) || (self.lost_disk_at > 0 && !is_back)
     }
@@ -162,7 +162,7 @@ impl Cluster {
     pub(super) fn pause(&mut self, h: usize, ms: Millis) {
         // Pauses must not overlap, so that deferred events keep their order.
         if self.hosts[h].paused_until <= self.now {
-            self.oracle.tell(|| format!("{} n{} is paused for {ms} ms", self.now, h + 1));
+            self.oracle.trace(|| format!("{} n{} is paused for {ms} ms", self.now, h + 1));
             self.hosts[h].paused_until = self.now + ms;
         }
     }
@@ -170,24 +170,24 @@ impl Cluster {
     /// Partitions a node from all other nodes, and possibly from some or all clients.
     fn isolate(&mut self, h: usize, ms: Millis) {
         let nodes = self.hosts.len();
-        let rooms = match self.chance.below(3) {
+        let rooms = match self.rng.below(3) {
             0 => 0,
             1 => 1,
-            _ => CLIENT_ROOMS,
+            _ => CLIENT_LOCATIONS,
         };
         let mut others: Vec<usize> = (0..nodes + rooms).filter(|other| *other != h).collect();
-        others.extend(self.keeper_room_perhaps());
+        others.extend(self.maybe_zk_location());
         self.cut(both_ways(&[h], &others), ms);
     }
 
     /// Blocks a node's outgoing or incoming traffic.
-    fn half_deaf(&mut self, h: usize, ms: Millis) {
+    fn block_one_direction(&mut self, h: usize, ms: Millis) {
         let nodes = self.hosts.len();
-        let rooms = self.chance.below(1 + CLIENT_ROOMS as i64) as usize;
-        let one = self.chance.below(nodes as i64) as usize;
-        let only_one = self.chance.one_in(3);
+        let rooms = self.rng.below(1 + CLIENT_LOCATIONS as i64) as usize;
+        let one = self.rng.below(nodes as i64) as usize;
+        let only_one = self.rng.one_in(3);
         let others = (0..nodes + rooms).filter(|other| *other != h && (!only_one || *other == one));
-        let mute = self.chance.one_in(2);
+        let mute = self.rng.one_in(2);
         let roads = others.map(|other| if mute { (h, other) } else { (other, h) }).collect();
         self.cut(roads, ms);
     }
@@ -195,16 +195,16 @@ impl Cluster {
     /// Partitions two nodes from each other. All other nodes reach both.
     fn bridge(&mut self, ms: Millis) {
         let nodes = self.hosts.len() as i64;
-        let a = self.chance.below(nodes) as usize;
-        let b = (a + 1 + self.chance.below(nodes - 1) as usize) % nodes as usize;
+        let a = self.rng.below(nodes) as usize;
+        let b = (a + 1 + self.rng.below(nodes - 1) as usize) % nodes as usize;
         self.cut(both_ways(&[a], &[b]), ms);
     }
 
     /// Splits the cluster in two, with clients on either side.
     fn split(&mut self, ms: Millis) {
-        let rooms = self.hosts.len() + CLIENT_ROOMS;
-        let rooms = rooms + usize::from(self.keeper.is_some());
-        let sides: Vec<bool> = (0..rooms).map(|_| self.chance.one_in(2)).collect();
+        let rooms = self.hosts.len() + CLIENT_LOCATIONS;
+        let rooms = rooms + usize::from(self.zookeeper.is_some());
+        let sides: Vec<bool> = (0..rooms).map(|_| self.rng.one_in(2)).collect();
         let side = |which: bool| (0..rooms).filter(|room| sides[*room] == which).collect::<Vec<_>>();
         self.cut(both_ways(&side(true), &side(false)), ms);
     }
@@ -213,86 +213,90 @@ impl Cluster {
     fn reset(&mut self, h: usize) {
         let ids: Vec<u64> = self.conns.iter().filter(|(_, conn)| conn.far == h).map(|(id, _)| *id).collect();
         for id in ids {
-            if self.chance.one_in(2) {
-                self.post(id, Way::Back, Parcel::Fin);
-                self.post(id, Way::There, Parcel::Fin);
+            if self.rng.one_in(2) {
+                self.post(id, Direction::ToClient, Packet::Fin);
+                self.post(id, Direction::ToServer, Packet::Fin);
             }
         }
     }
 
     /// Adds latency to some of a node's links.
     fn slow_down(&mut self, h: usize) {
-        let ms = self.chance.below(120);
+        let ms = self.rng.below(120);
         for other in 0..self.hosts.len() {
-            if self.chance.one_in(2) {
-                self.roads.delay(h, other, ms);
+            if self.rng.one_in(2) {
+                self.links.delay(h, other, ms);
             }
-            if self.chance.one_in(2) {
-                self.roads.delay(other, h, ms);
+            if self.rng.one_in(2) {
+                self.links.delay(other, h, ms);
             }
         }
     }
 
     /// Moves a host's clock: forward while its process runs, backward otherwise.
     fn clock_jump(&mut self, h: usize) {
-        let ms = if self.chance.one_in(2) { self.chance.below(400) } else { self.chance.below(7_200_000) };
+        let ms = if self.rng.one_in(2) { self.rng.below(400) } else { self.rng.below(7_200_000) };
         let host = &mut self.hosts[h];
         host.skew_ms += if host.process.is_some() { ms } else { -ms };
-        self.oracle.tell(|| format!("{} n{} clock jumps by {ms} ms", self.now, h + 1));
+        self.oracle.trace(|| format!("{} n{} clock jumps by {ms} ms", self.now, h + 1));
     }
 
     /// Crashes nodes in sequence, each before the previous one has caught up.
-    fn chase(&mut self) {
-        let first = self.chance.below(self.hosts.len() as i64) as usize;
-        let gap_ms = 1 + self.chance.below(60);
-        let ending = if self.chance.one_in(2) { Ending::PowerCut } else { Ending::Kill };
-        for step in 0..2 + self.chance.below(3) {
+    fn rolling_crash(&mut self) {
+        let first = self.rng.below(self.hosts.len() as i64) as usize;
+        let gap_ms = 1 + self.rng.below(60);
+        let ending = if self.rng.one_in(2) { StopKind::PowerCut } else { StopKind::Kill };
+        for step in 0..2 + self.rng.below(3) {
             let h = (first + step as usize) % self.hosts.len();
-            self.at(self.now + step * gap_ms, Event::Strike { host: h, blow: Blow::Ends(ending) });
+            self.at(self.now + step * gap_ms, Event::NodeFault { host: h, blow: NodeFault::Crash(ending) });
         }
     }
 
     /// Possibly injects a fault at a critical point, where a crash would leave work half done: the first write of a
     /// leader epoch, or an AlterPartition request.
-    pub(super) fn omen(&mut self, h: usize) {
-        if self.calm || self.omens == 0 || self.now < self.next_omen_at || !self.chance.one_in(self.omens) {
+    pub(super) fn critical_point(&mut self, h: usize) {
+        if self.faults_ended
+            || self.critical_fault_one_in == 0
+            || self.now < self.next_critical_fault_at
+            || !self.rng.one_in(self.critical_fault_one_in)
+        {
             return;
         }
-        self.next_omen_at = self.now + 20 + self.chance.below(100);
-        let at = self.now + self.chance.below(OMEN_MS_MAX);
-        let ending = if self.chance.one_in(2) { Ending::PowerCut } else { Ending::Kill };
-        match self.chance.below(6) {
+        self.next_critical_fault_at = self.now + 20 + self.rng.below(100);
+        let at = self.now + self.rng.below(CRITICAL_FAULT_DELAY_MS_MAX);
+        let ending = if self.rng.one_in(2) { StopKind::PowerCut } else { StopKind::Kill };
+        match self.rng.below(6) {
             0 => {
-                let ms = 1 + self.chance.below(self.temper.fault_ms);
-                self.at(at, Event::Strike { host: h, blow: Blow::Sleeps(ms) });
+                let ms = 1 + self.rng.below(self.profile.fault_ms);
+                self.at(at, Event::NodeFault { host: h, blow: NodeFault::Pause(ms) });
             }
             1 | 2 if !self.is_fragile() => {
                 // One other node misses its last messages.
-                let other = (h + 1 + self.chance.below(self.hosts.len() as i64 - 1) as usize) % self.hosts.len();
-                let ms = 10 + self.chance.below(60);
+                let other = (h + 1 + self.rng.below(self.hosts.len() as i64 - 1) as usize) % self.hosts.len();
+                let ms = 10 + self.rng.below(60);
                 self.cut(both_ways(&[h], &[other]), ms);
-                self.at(self.now + ms, Event::Strike { host: h, blow: Blow::Ends(ending) });
+                self.at(self.now + ms, Event::NodeFault { host: h, blow: NodeFault::Crash(ending) });
             }
-            _ => self.at(at, Event::Strike { host: h, blow: Blow::Ends(ending) }),
+            _ => self.at(at, Event::NodeFault { host: h, blow: NodeFault::Crash(ending) }),
         }
     }
 
     /// Crashes a node for a short time, or pauses it.
-    pub(super) fn strike(&mut self, h: usize, blow: Blow) {
-        if self.calm || self.is_fragile() {
+    pub(super) fn apply_node_fault(&mut self, h: usize, blow: NodeFault) {
+        if self.faults_ended || self.is_fragile() {
             return;
         }
-        let down_ms = 1 + self.chance.below(80);
+        let down_ms = 1 + self.rng.below(80);
         match blow {
-            Blow::Ends(ending) => self.end(h, ending, down_ms),
-            Blow::Sleeps(ms) => self.pause(h, ms),
+            NodeFault::Crash(ending) => self.end(h, ending, down_ms),
+            NodeFault::Pause(ms) => self.pause(h, ms),
         }
     }
 
     /// Blocks links for a while.
     pub(super) fn cut(&mut self, roads: Cut, ms: Millis) -> u64 {
-        self.oracle.tell(|| format!("{} network partition for {ms} ms: {roads:?}", self.now));
-        self.roads.block(&roads);
+        self.oracle.trace(|| format!("{} network partition for {ms} ms: {roads:?}", self.now));
+        self.links.block(&roads);
         let cut = self.event_count;
         self.cuts.insert(cut, roads);
         self.at(self.now + ms, Event::Heal { cut });
@@ -302,8 +306,8 @@ impl Cluster {
     /// Ends a network partition.
     pub(super) fn heal(&mut self, cut: u64) {
         if let Some(roads) = self.cuts.remove(&cut) {
-            self.oracle.tell(|| format!("{} healed: {roads:?}", self.now));
-            self.roads.free(&roads);
+            self.oracle.trace(|| format!("{} healed: {roads:?}", self.now));
+            self.links.free(&roads);
             self.resume_pipes();
         }
     }
@@ -314,7 +318,7 @@ impl Cluster {
         for cut in cuts {
             self.heal(cut);
         }
-        self.roads.hurry();
+        self.links.clear_delays();
     }
 }
 

@@ -29,12 +29,12 @@ enum Step {
     /// Sets the config to 1, 2 and 1 again.
     Change,
     /// Polls the config, starting at this time.
-    Look(Millis),
+    Verify(Millis),
     Delete,
 }
 
 #[derive(Default)]
-pub struct Tuner {
+pub struct ConfigAdmin {
     step: Step,
     /// Number of pending responses.
     open: usize,
@@ -54,7 +54,7 @@ fn altered(bytes: &[u8]) -> i16 {
     read::<IncrementalAlterConfigsResponse<'_>>(bytes, ALTER_VERSION).responses[0].error_code
 }
 
-impl Client for Tuner {
+impl Client for ConfigAdmin {
     fn act(&mut self, cx: &mut Cx<'_>) {
         if self.open > 0 {
             return;
@@ -75,7 +75,7 @@ impl Client for Tuner {
                 cx.send(CREATE_VERSION, &CreateTopicsRequest { topics: vec![topic], ..Default::default() });
             }
             Step::Change => ["1", "2", "1"].into_iter().for_each(|value| set(cx, value)),
-            Step::Look(_) => {
+            Step::Verify(_) => {
                 let configuration_keys = Some(vec![SETTING.into()]);
                 let resource =
                     DescribeConfigsResource { resource_type: TOPIC, resource_name: NAME.into(), configuration_keys };
@@ -98,7 +98,7 @@ impl Client for Tuner {
                 read::<DeleteTopicsResponse<'_>>(bytes, DELETE_VERSION).responses[0].error_code
             }
             Step::Change | Step::Delete => altered(bytes),
-            Step::Look(since) => {
+            Step::Verify(since) => {
                 let response: DescribeConfigsResponse<'_> = read(bytes, DESCRIBE_VERSION);
                 let told = response.results[0].configs.first().and_then(|config| config.value.as_deref());
                 if told == Some("1") {
@@ -116,19 +116,19 @@ impl Client for Tuner {
         }
         match (self.step, &self.codes[..]) {
             (Step::Create, [ErrorCode::None | ErrorCode::TopicAlreadyExists]) => self.step = Step::Change,
-            (Step::Change, codes) if codes.iter().all(|code| code.is_none()) => self.step = Step::Look(cx.now),
+            (Step::Change, codes) if codes.iter().all(|code| code.is_none()) => self.step = Step::Verify(cx.now),
             (Step::Delete, [ErrorCode::None, ErrorCode::None]) => {
                 cx.oracle.violated(format!("{SETTING} was set on a deleted topic"));
             }
             (Step::Delete, [ErrorCode::None | ErrorCode::UnknownTopicOrPartition, _]) => {
                 (self.step, self.rounds) = (Step::Create, self.rounds + 1);
                 // The next round begins at another node.
-                cx.hang_up = Some(1 + cx.chance.below(20));
+                cx.hang_up = Some(1 + cx.rng.below(20));
                 return;
             }
             _ => {}
         }
-        cx.wake_in = Some(1 + cx.chance.below(10));
+        cx.wake_in = Some(1 + cx.rng.below(10));
     }
 
     fn disconnected(&mut self) {

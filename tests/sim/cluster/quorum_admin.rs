@@ -21,26 +21,26 @@ const TIMEOUT_MS: i32 = 100;
 const PAUSE_MS_MAX: Millis = 400;
 
 #[derive(Default)]
-pub struct Elector {
-    asked: Asked,
+pub struct QuorumAdmin {
+    asked: QuorumAdminRequest,
     /// Number of change requests that got a response.
     pub changes: u64,
 }
 
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
-enum Asked {
+enum QuorumAdminRequest {
     #[default]
     Nothing,
-    Who,
+    Describe,
     Change,
 }
 
-impl Client for Elector {
+impl Client for QuorumAdmin {
     fn act(&mut self, cx: &mut Cx<'_>) {
-        if self.asked != Asked::Nothing || !cx.busy {
+        if self.asked != QuorumAdminRequest::Nothing || !cx.busy {
             return;
         }
-        self.asked = Asked::Who;
+        self.asked = QuorumAdminRequest::Describe;
         let partitions = vec![PartitionData { partition_index: 0 }];
         let topics = vec![TopicData { topic_name: METADATA_TOPIC.into(), partitions }];
         cx.send(DESCRIBE_VERSION, &DescribeQuorumRequest { topics });
@@ -48,19 +48,19 @@ impl Client for Elector {
 
     fn reply(&mut self, cx: &mut Cx<'_>, bytes: &[u8]) {
         let asked = std::mem::take(&mut self.asked);
-        if asked == Asked::Who && cx.busy {
+        if asked == QuorumAdminRequest::Describe && cx.busy {
             let response: DescribeQuorumResponse<'_> = read(bytes, DESCRIBE_VERSION);
             let quorum = response.topics.first().and_then(|topic| topic.partitions.first());
             if quorum.is_some_and(|quorum| self.change(cx, &response, quorum)) {
                 return;
             }
         }
-        self.changes += u64::from(asked == Asked::Change);
-        cx.hang_up = Some(20 + cx.chance.below(PAUSE_MS_MAX));
+        self.changes += u64::from(asked == QuorumAdminRequest::Change);
+        cx.hang_up = Some(20 + cx.rng.below(PAUSE_MS_MAX));
     }
 
     fn disconnected(&mut self) {
-        self.asked = Asked::Nothing;
+        self.asked = QuorumAdminRequest::Nothing;
     }
 
     fn is_idle(&self) -> bool {
@@ -72,7 +72,7 @@ impl Client for Elector {
     }
 }
 
-impl Elector {
+impl QuorumAdmin {
     /// Requests a change. Returns false if none is possible.
     fn change(&mut self, cx: &mut Cx<'_>, told: &DescribeQuorumResponse<'_>, quorum: &PartitionResult<'_>) -> bool {
         let voters = &quorum.current_voters;
@@ -82,7 +82,7 @@ impl Elector {
         });
         // A node whose disk was replaced or damaged is briefly listed as two voters.
         let nodes: BTreeSet<NodeId> = voters.iter().map(|voter| voter.replica_id).collect();
-        let any = cx.chance.below(voters.len().max(1) as i64) as usize;
+        let any = cx.rng.below(voters.len().max(1) as i64) as usize;
         match (observer, voters.get(any)) {
             (Some((observer, listener)), _) => cx.send(
                 1,
@@ -99,7 +99,7 @@ impl Elector {
                     ack_when_committed: true,
                 },
             ),
-            (None, Some(voter)) if nodes.len() > VOTERS_MIN && cx.chance.one_in(2) => cx.send(
+            (None, Some(voter)) if nodes.len() > VOTERS_MIN && cx.rng.one_in(2) => cx.send(
                 0,
                 &RemoveRaftVoterRequest {
                     cluster_id: None,
@@ -110,7 +110,7 @@ impl Elector {
             (None, Some(voter)) => cx.send(0, &TransferQuorumLeaderRequest { voter_id: voter.replica_id }),
             (None, None) => return false,
         }
-        self.asked = Asked::Change;
+        self.asked = QuorumAdminRequest::Change;
         true
     }
 }

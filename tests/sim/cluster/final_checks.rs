@@ -1,9 +1,9 @@
 //! Final checks of a run. After all faults heal, clients must make progress within a time limit, replicas must
 //! converge, and all acknowledged records must be readable.
 
-use super::host::Ending;
-use super::seat::Someone;
-use super::witness::{compare, compare_keys, from};
+use super::client_conn::AnyClient;
+use super::host::StopKind;
+use super::invariants::{compare, compare_keys, from};
 use super::{Cluster, Event};
 use crate::storage::Content;
 use kq::group::OFFSETS_TOPIC;
@@ -18,54 +18,54 @@ const FORGOTTEN_MS: Millis = 30_000;
 /// Number of successive leaders that may each impose that wait.
 const LEADERS_MAX: Millis = 4;
 /// Time limit for clients to finish, replicas to converge and consumers to make progress, in milliseconds.
-const PATIENCE_MS: Millis = 5_000;
+const SETTLE_MS_MAX: Millis = 5_000;
 
 impl Cluster {
     pub(super) fn finish(&mut self) {
-        (self.busy, self.calm) = (true, true);
+        (self.busy, self.faults_ended) = (true, true);
         self.heal_all();
         self.hosts.iter_mut().for_each(|host| host.loses_mount = false);
         let awake = self.hosts.iter().map(|host| host.paused_until).max();
         self.advance(awake.unwrap_or(0));
         if self.hosts.iter().any(|host| host.has_bad_disk) {
-            self.advance(self.now + self.temper.fault_ms);
+            self.advance(self.now + self.profile.fault_ms);
         }
         self.recover();
-        if self.oracle.violation.is_none() && self.chance.one_in(3) {
-            self.everybody_again();
+        if self.oracle.violation.is_none() && self.rng.one_in(3) {
+            self.restart_all();
             self.recover();
         }
         if self.oracle.violation.is_some() {
             return;
         }
         self.busy = false;
-        if !self.advance_until(PATIENCE_MS, Cluster::is_idle) {
-            let waiting = self.seats.iter_mut().map(|seat| seat.someone.client()).find(|client| !client.is_idle());
+        if !self.advance_until(SETTLE_MS_MAX, Cluster::is_idle) {
+            let waiting = self.clients.iter_mut().map(|seat| seat.client.client()).find(|client| !client.is_idle());
             let name = waiting.map(|client| client.name()).unwrap_or_default();
             self.oracle.violated(format!("{name} never finishes"));
         }
-        self.come_together();
+        self.await_convergence();
         self.read_everything();
     }
 
     fn is_idle(&mut self) -> bool {
-        self.seats.iter_mut().all(|seat| seat.someone.client().is_idle())
+        self.clients.iter_mut().all(|seat| seat.client.client().is_idle())
     }
 
     /// Restarts all nodes at about the same time.
-    fn everybody_again(&mut self) {
+    fn restart_all(&mut self) {
         for h in 0..self.hosts.len() {
-            let down_ms = 1 + self.chance.below(60);
-            match self.chance.below(3) {
-                0 => self.end(h, Ending::Kill, down_ms),
-                1 => self.end(h, Ending::PowerCut, down_ms),
-                _ => self.ask_to_stop(h),
+            let down_ms = 1 + self.rng.below(60);
+            match self.rng.below(3) {
+                0 => self.end(h, StopKind::Kill, down_ms),
+                1 => self.end(h, StopKind::PowerCut, down_ms),
+                _ => self.request_shutdown(h),
             }
         }
         let all_serve = |cluster: &mut Cluster| {
             cluster.hosts.iter().all(|host| host.process.as_ref().is_some_and(|process| !process.stopping))
         };
-        if !self.advance_until(PATIENCE_MS, all_serve) {
+        if !self.advance_until(SETTLE_MS_MAX, all_serve) {
             self.oracle.violated("a node did not complete its shutdown".to_owned());
         }
     }
@@ -73,10 +73,10 @@ impl Cluster {
     /// Waits until every acks=all producer and every committer gets a new acknowledgement.
     fn recover(&mut self) {
         let begun = self.now;
-        let before: Vec<Option<u64>> = self.seats.iter().map(|seat| acked(&seat.someone)).collect();
+        let before: Vec<Option<u64>> = self.clients.iter().map(|seat| acked(&seat.client)).collect();
         let behind = |cluster: &Cluster| -> Vec<usize> {
             let mut seats: Vec<usize> = (0..before.len()).collect();
-            seats.retain(|seat| before[*seat].is_some() && acked(&cluster.seats[*seat].someone) <= before[*seat]);
+            seats.retain(|seat| before[*seat].is_some() && acked(&cluster.clients[*seat].client) <= before[*seat]);
             seats
         };
         let topics = |cluster: &Cluster| cluster.topics.iter().position(|topic| topic.id.is_none());
@@ -101,14 +101,14 @@ impl Cluster {
             self.oracle.violated(format!("{patience} ms after all faults healed, {name} does not exist"));
         }
         if let Some(seat) = behind(self).first() {
-            let name = self.seats[*seat].someone.client().name();
+            let name = self.clients[*seat].client.client().name();
             self.oracle.violated(format!("{patience} ms after all faults healed, {name} makes no progress"));
         }
     }
 
     /// Whether the client is an idempotent producer with no records left on any replica.
     fn is_forgotten(&mut self, seat: usize) -> bool {
-        let Someone::Producer(producer) = &self.seats[seat].someone else { return false };
+        let AnyClient::Producer(producer) = &self.clients[seat].client else { return false };
         let (Some(id), (topic, partition)) = (producer.producer_id(), producer.of()) else { return false };
         let topic_id = self.topics[topic].id;
         self.hosts.iter_mut().filter_map(|host| host.process.as_mut()).all(|process| {
@@ -119,18 +119,18 @@ impl Cluster {
     }
 
     /// Waits until all replicas are in sync and then identical.
-    fn come_together(&mut self) {
+    fn await_convergence(&mut self) {
         let begun = self.now;
         let nodes = self.brokers;
         let whole = |cluster: &mut Cluster| {
-            let sight = cluster.witness.last().filter(|sight| sight.asked_at > begun);
+            let sight = cluster.invariants.last().filter(|sight| sight.asked_at > begun);
             sight.is_some_and(|sight| sight.in_sync && sight.brokers == nodes)
         };
-        if !self.advance_until(PATIENCE_MS, whole) {
-            let what = format!("{PATIENCE_MS} ms after all faults healed, {}", self.witness.broken());
+        if !self.advance_until(SETTLE_MS_MAX, whole) {
+            let what = format!("{SETTLE_MS_MAX} ms after all faults healed, {}", self.invariants.broken());
             return self.oracle.violated(what);
         }
-        if !self.advance_until(PATIENCE_MS, |cluster| cluster.compare().is_ok())
+        if !self.advance_until(SETTLE_MS_MAX, |cluster| cluster.compare().is_ok())
             && let Err(what) = self.compare()
         {
             self.oracle.violated(what);
@@ -158,7 +158,7 @@ impl Cluster {
             }
         }
         for copies in logs.values() {
-            let compare = if self.witness.is_compacted(&copies[0].1.name.topic) { compare_keys } else { compare };
+            let compare = if self.invariants.is_compacted(&copies[0].1.name.topic) { compare_keys } else { compare };
             for pair in copies.windows(2) {
                 compare((pair[0].0, &pair[0].1), (pair[1].0, &pair[1].1))?;
             }
@@ -167,25 +167,25 @@ impl Cluster {
     }
 
     fn read_everything(&mut self) {
-        for seat in 0..self.seats.len() {
-            if let Someone::Consumer(consumer) = &mut self.seats[seat].someone {
+        for seat in 0..self.clients.len() {
+            if let AnyClient::Consumer(consumer) = &mut self.clients[seat].client {
                 consumer.audit();
                 // The consumer may have no wake-up pending, so make it reconnect.
                 self.leave(seat);
-                self.at(self.now, Event::Seek { seat });
+                self.at(self.now, Event::Bootstrap { seat });
             }
         }
         let audited = |cluster: &mut Cluster| {
-            cluster.seats.iter().all(|seat| match &seat.someone {
-                Someone::Consumer(consumer) => consumer.audited().is_some(),
+            cluster.clients.iter().all(|seat| match &seat.client {
+                AnyClient::Consumer(consumer) => consumer.audited().is_some(),
                 _ => true,
             })
         };
         // Logs may be long, so keep waiting while any consumer makes progress.
         let mut read = 0;
-        while !self.advance_until(PATIENCE_MS, audited) && self.oracle.violation.is_none() {
-            let consumers = self.seats.iter().filter_map(|seat| match &seat.someone {
-                Someone::Consumer(consumer) => Some(consumer.read_so_far()),
+        while !self.advance_until(SETTLE_MS_MAX, audited) && self.oracle.violation.is_none() {
+            let consumers = self.clients.iter().filter_map(|seat| match &seat.client {
+                AnyClient::Consumer(consumer) => Some(consumer.read_so_far()),
                 _ => None,
             });
             let now = consumers.sum();
@@ -194,8 +194,8 @@ impl Cluster {
             }
             read = now;
         }
-        for seat in &self.seats {
-            let Someone::Consumer(consumer) = &seat.someone else { continue };
+        for seat in &self.clients {
+            let AnyClient::Consumer(consumer) = &seat.client else { continue };
             match consumer.audited() {
                 Some((place, audit)) => {
                     let end = audit.end.unwrap_or_default();
@@ -208,10 +208,10 @@ impl Cluster {
 }
 
 /// Number of acknowledgements, for clients that wait for the ISR.
-fn acked(someone: &Someone) -> Option<u64> {
+fn acked(someone: &AnyClient) -> Option<u64> {
     match someone {
-        Someone::Producer(producer) => producer.wants_all().then_some(producer.acked),
-        Someone::Committer(committer) => Some(committer.acked),
+        AnyClient::Producer(producer) => producer.wants_all().then_some(producer.acked),
+        AnyClient::Committer(committer) => Some(committer.acked),
         _ => None,
     }
 }

@@ -19,19 +19,19 @@ const CONN: ConnId = ConnId(1);
 
 /// The runner's state of one log.
 #[derive(Clone, Default)]
-struct Told {
+struct ScriptedLog {
     name: String,
     generation: u32,
     end: Offset,
 }
 
 /// Runs one script against a node.
-pub struct Teller {
+pub struct ScriptRunner {
     node: Node,
     now: Millis,
     slot: u64,
     asked: BTreeMap<u64, (i16, i16)>,
-    logs: BTreeMap<LogId, Told>,
+    logs: BTreeMap<LogId, ScriptedLog>,
     question: Option<(u64, StorageQuery)>,
     session: i32,
     /// The timeout of Produce and DeleteRecords requests.
@@ -43,7 +43,7 @@ pub struct Teller {
     out: String,
 }
 
-impl Default for Teller {
+impl Default for ScriptRunner {
     fn default() -> Self {
         let entries = parse_properties("node.id=1\nauto.create.topics.enable=false\n").expect("properties");
         let (settings, _) = BrokerSettings::load(&entries).expect("settings");
@@ -53,7 +53,7 @@ impl Default for Teller {
             endpoints: vec![Endpoint { host: "localhost".to_owned(), port: 9092 }],
             seed: [1, 2],
         });
-        let mut teller = Teller {
+        let mut teller = ScriptRunner {
             node,
             now: 0,
             slot: 0,
@@ -75,9 +75,9 @@ impl Default for Teller {
     }
 }
 
-impl Teller {
+impl ScriptRunner {
     /// Runs a script and returns its transcript.
-    pub fn tell(mut self, story: &str) -> String {
+    pub fn run(mut self, story: &str) -> String {
         for line in story.split(';').map(str::trim) {
             writeln!(self.out, "> {line}").unwrap();
             let mut words = line.split_whitespace();
@@ -232,7 +232,7 @@ impl Teller {
                     let again = self.logs.contains_key(&log);
                     let name = name.dir_name();
                     writeln!(self.out, "open {name}{}", if again { " anew" } else { "" }).unwrap();
-                    self.logs.insert(log, Told { name, generation, end: 0 });
+                    self.logs.insert(log, ScriptedLog { name, generation, end: 0 });
                     if log == LogId(0) {
                         let content = self.metadata.clone();
                         let last = kq::record::batch::batches(&content).last().and_then(Result::ok);
@@ -360,7 +360,7 @@ impl Teller {
     }
 }
 
-fn ask(question: &StorageQuery, logs: &BTreeMap<LogId, Told>) -> String {
+fn ask(question: &StorageQuery, logs: &BTreeMap<LogId, ScriptedLog>) -> String {
     match question {
         StorageQuery::Locate { reads, .. } => {
             let reads =

@@ -5,7 +5,7 @@ use kq::types::Millis;
 
 /// All durations are maximums, in milliseconds.
 #[derive(Clone, Copy, Debug)]
-pub struct Temper {
+pub struct FaultProfile {
     /// How long a fault lasts.
     pub fault_ms: Millis,
     /// Pause between two faults.
@@ -15,7 +15,7 @@ pub struct Temper {
     /// Records of the first topic are deleted.
     pub deletes_records: bool,
     /// Brokers have different static `min.insync.replicas` values, which change on each restart.
-    pub files_differ: bool,
+    pub min_isr_differs: bool,
     /// Disks fill up and fail.
     pub bad_disks: bool,
     /// Records are acknowledged from the page cache, as in Kafka. With an ISR of two, that tolerates power loss on one
@@ -25,32 +25,32 @@ pub struct Temper {
     pub moves_between_dirs: bool,
 }
 
-const CALM: Temper = Temper {
+const NO_FAULTS: FaultProfile = FaultProfile {
     fault_ms: 0,
     pause_ms: 0,
     moves_ms: None,
     deletes_records: false,
-    files_differ: false,
+    min_isr_differs: false,
     bad_disks: false,
     page_cache: false,
     moves_between_dirs: false,
 };
 
-impl Temper {
+impl FaultProfile {
     /// Returns the profile for a seed.
-    pub fn of(seed: u64) -> Temper {
+    pub fn of(seed: u64) -> FaultProfile {
         // Four consecutive seeds share a profile, so each quarter of the seeds covers every profile.
         let temper = match seed / 4 % 8 {
             // Faults outlast the session, election and replica lag timeouts.
-            0..=3 => Temper { fault_ms: 500, pause_ms: 250, ..CALM },
-            4 => Temper { fault_ms: 500, pause_ms: 250, moves_ms: Some(200), ..CALM },
-            5 => Temper { fault_ms: 300, pause_ms: 120, moves_ms: Some(30), ..CALM },
-            6 => Temper { fault_ms: 150, pause_ms: 60, moves_ms: Some(20), ..CALM },
-            _ => Temper { fault_ms: 100, pause_ms: 50, moves_ms: Some(5), ..CALM },
+            0..=3 => FaultProfile { fault_ms: 500, pause_ms: 250, ..NO_FAULTS },
+            4 => FaultProfile { fault_ms: 500, pause_ms: 250, moves_ms: Some(200), ..NO_FAULTS },
+            5 => FaultProfile { fault_ms: 300, pause_ms: 120, moves_ms: Some(30), ..NO_FAULTS },
+            6 => FaultProfile { fault_ms: 150, pause_ms: 60, moves_ms: Some(20), ..NO_FAULTS },
+            _ => FaultProfile { fault_ms: 100, pause_ms: 50, moves_ms: Some(5), ..NO_FAULTS },
         };
         let kind = seed / 32 % 5;
-        Temper {
-            files_differ: kind == 1,
+        FaultProfile {
+            min_isr_differs: kind == 1,
             deletes_records: kind == 2,
             bad_disks: kind == 3,
             page_cache: kind == 4,

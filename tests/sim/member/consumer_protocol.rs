@@ -1,10 +1,10 @@
 //! Client side of the consumer group protocol (KIP-848).
 
 use super::classic::by_topic;
-use super::{Asked, Member, Stage};
-use crate::chance::Chance;
+use super::{Member, MemberRequest, Stage};
 use crate::client::{Cx, read};
-use crate::oracle::groups::Part;
+use crate::oracle::groups::TopicPartition;
+use crate::rng::Rng;
 use kq::api::consumer_group_heartbeat::{
     ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, TopicPartitions,
 };
@@ -28,7 +28,7 @@ pub enum Pattern {
 
 impl Pattern {
     /// Returns a random pattern.
-    pub fn any(chance: &mut Chance) -> Pattern {
+    pub fn any(chance: &mut Rng) -> Pattern {
         [Pattern::All, Pattern::Even, Pattern::Second][chance.below(3) as usize]
     }
 
@@ -52,11 +52,11 @@ impl Pattern {
 
 /// Member state specific to the consumer protocol.
 #[derive(Default)]
-pub struct Modern {
+pub struct ConsumerProtocolState {
     /// The owned partitions have not been reported yet.
-    unsaid: bool,
+    owned_unreported: bool,
     /// The next heartbeat includes all fields.
-    whole: bool,
+    send_full: bool,
     /// Send time of the oldest heartbeat whose response was not received.
     unheard_since: Option<Millis>,
     /// Deadline of the pending revocation.
@@ -64,7 +64,7 @@ pub struct Modern {
 }
 
 /// A heartbeat in flight.
-pub struct Sent {
+pub struct SentHeartbeat {
     at: Millis,
     /// It reported the owned partitions.
     owned: bool,
@@ -72,55 +72,56 @@ pub struct Sent {
     leaves: bool,
 }
 
-impl Modern {
+impl ConsumerProtocolState {
     /// Makes the next heartbeat include all fields.
-    pub fn tell_all(&mut self) {
-        self.whole = true;
+    pub fn request_full_heartbeat(&mut self) {
+        self.send_full = true;
     }
 
     /// Makes the next heartbeat report the owned partitions.
-    pub fn say(&mut self) {
-        self.unsaid = true;
+    pub fn report_owned(&mut self) {
+        self.owned_unreported = true;
     }
 
     /// A response may have been lost, so the next heartbeat includes all fields.
     pub fn disconnected(&mut self) {
-        self.whole = true;
+        self.send_full = true;
     }
 
     /// Whether there is unreported state.
-    pub fn owes(&self) -> bool {
-        self.unsaid || self.whole
+    pub fn has_unreported(&self) -> bool {
+        self.owned_unreported || self.send_full
     }
 }
 
 impl Member {
-    pub(super) fn go_on_consumer(&mut self, cx: &mut Cx<'_>) {
+    pub(super) fn poll_consumer(&mut self, cx: &mut Cx<'_>) {
         if self.stage == Stage::In {
             self.commit_late(cx);
         }
         if self.stage == Stage::In && self.owned.values().any(Option::is_none) {
             self.ask_offsets(cx);
-        } else if self.stage == Stage::In && cx.chance.one_in(2) {
+        } else if self.stage == Stage::In && cx.rng.one_in(2) {
             self.commit(cx);
         }
-        self.beat_consumer(cx);
+        self.send_consumer_heartbeat(cx);
     }
 
-    fn topic_partitions(&self, cx: &Cx<'_>, parts: &BTreeSet<Part>) -> Vec<TopicPartitions> {
+    fn topic_partitions(&self, cx: &Cx<'_>, parts: &BTreeSet<TopicPartition>) -> Vec<TopicPartitions> {
         let id = |name: &str| cx.topics.iter().find(|topic| topic.name == name).and_then(|topic| topic.id);
         let topics = by_topic(parts).into_iter();
         topics.filter_map(|(topic, partitions)| Some(TopicPartitions { topic_id: id(&topic)?, partitions })).collect()
     }
 
-    fn beat_consumer(&mut self, cx: &mut Cx<'_>) {
+    fn send_consumer_heartbeat(&mut self, cx: &mut Cx<'_>) {
         let joins = self.stage != Stage::In;
-        let whole = joins || self.modern.whole;
+        let whole = joins || self.modern.send_full;
         if self.member_id.is_empty() {
-            self.member_id = format!("m{}-{:016x}", self.id, cx.chance.bits());
+            self.member_id = format!("m{}-{:016x}", self.id, cx.rng.bits());
         }
-        let owned: BTreeSet<Part> = if joins { BTreeSet::new() } else { self.owned.keys().cloned().collect() };
-        let says = whole || self.modern.unsaid;
+        let owned: BTreeSet<TopicPartition> =
+            if joins { BTreeSet::new() } else { self.owned.keys().cloned().collect() };
+        let says = whole || self.modern.owned_unreported;
         let request = ConsumerGroupHeartbeatRequest {
             group_id: self.group.as_str().into(),
             member_id: self.member_id.as_str().into(),
@@ -135,35 +136,43 @@ impl Member {
         };
         let owner = self.owner();
         if says {
-            cx.oracle.group(&self.group).gives_back(&owner, &owned);
+            cx.oracle.group(&self.group).reports_owned(&owner, &owned);
         }
-        (self.modern.whole, self.modern.unsaid, self.is_turned_away) = (false, false, false);
+        (self.modern.send_full, self.modern.owned_unreported, self.is_rejected) = (false, false, false);
         self.modern.unheard_since.get_or_insert(cx.now);
         cx.send(1, &request);
-        self.asked.push_back(Asked::ConsumerHeartbeat(Sent { at: cx.now, owned: says, leaves: false }));
+        self.asked.push_back(MemberRequest::ConsumerHeartbeat(SentHeartbeat {
+            at: cx.now,
+            owned: says,
+            leaves: false,
+        }));
     }
 
     pub(super) fn leave_consumer_group(&mut self, cx: &mut Cx<'_>) {
-        cx.oracle.tell(|| format!("{} {} leaves", cx.now, self.who()));
+        cx.oracle.trace(|| format!("{} {} leaves", cx.now, self.who()));
         let request = ConsumerGroupHeartbeatRequest {
             group_id: self.group.as_str().into(),
             member_id: self.member_id.as_str().into(),
-            member_epoch: if self.instance.is_some() && cx.chance.one_in(2) { -2 } else { -1 },
+            member_epoch: if self.instance.is_some() && cx.rng.one_in(2) { -2 } else { -1 },
             instance_id: self.instance.clone().map(Into::into),
             ..Default::default()
         };
         cx.send(1, &request);
         self.lose_all(cx);
-        self.asked.push_back(Asked::ConsumerHeartbeat(Sent { at: cx.now, owned: false, leaves: true }));
+        self.asked.push_back(MemberRequest::ConsumerHeartbeat(SentHeartbeat {
+            at: cx.now,
+            owned: false,
+            leaves: true,
+        }));
         self.stage = Stage::Out;
     }
 
-    pub(super) fn consumer_heart_beaten(&mut self, cx: &mut Cx<'_>, sent: Sent, bytes: &[u8]) {
+    pub(super) fn on_consumer_heartbeat_response(&mut self, cx: &mut Cx<'_>, sent: SentHeartbeat, bytes: &[u8]) {
         let response: ConsumerGroupHeartbeatResponse<'_> = read(bytes, 1);
         let name = self.who();
         let unheard_since = self.modern.unheard_since.take().unwrap_or(sent.at);
         if sent.leaves {
-            self.begin_anew();
+            self.reset();
             return match ErrorCode::from_code(response.error_code) {
                 ErrorCode::None => {}
                 code => self.refused(cx, "leaving", code),
@@ -178,13 +187,13 @@ impl Member {
             }
             // Another process uses this instance id.
             ErrorCode::UnreleasedInstanceId => {
-                self.begin_anew();
-                self.is_turned_away = true;
+                self.reset();
+                self.is_rejected = true;
                 self.silent_until = cx.now + 50 * self.pace;
                 return;
             }
             code => {
-                self.modern.whole = true;
+                self.modern.send_full = true;
                 return self.refused(cx, "ConsumerGroupHeartbeat", code);
             }
         }
@@ -198,9 +207,9 @@ impl Member {
             cx.oracle.violated(format!("{name}: the epoch went from {before} to {now}"));
         }
         (self.stage, self.epoch) = (Stage::In, response.member_epoch);
-        let mut held: BTreeSet<Part> = self.owned.keys().cloned().collect();
+        let mut held: BTreeSet<TopicPartition> = self.owned.keys().cloned().collect();
         if sent.owned {
-            self.gave_back(&held);
+            self.revocation_acked(&held);
         }
         if let Some(assignment) = response.assignment {
             let mut parts = BTreeSet::new();
@@ -208,16 +217,16 @@ impl Member {
                 match cx.topics.iter().find(|topic| topic.id == Some(of.topic_id)) {
                     Some(topic) => parts.extend(of.partitions.iter().map(|p| (topic.name.clone(), *p))),
                     // The topic name is not known yet. Request the assignment again.
-                    None => self.modern.whole = true,
+                    None => self.modern.send_full = true,
                 }
             }
-            cx.oracle.tell(|| format!("{} {name} owns {parts:?} at {}", cx.now, self.epoch));
-            cx.oracle.shares += 1;
+            cx.oracle.trace(|| format!("{} {name} owns {parts:?} at {}", cx.now, self.epoch));
+            cx.oracle.assignments += 1;
             if held.iter().any(|part| !parts.contains(part)) {
                 self.modern.revoke_by.get_or_insert(unheard_since + Millis::from(self.rebalance_timeout_ms));
             }
             // Acknowledge every assignment, even an unchanged one, because a topic may have been deleted.
-            self.modern.unsaid = true;
+            self.modern.owned_unreported = true;
             self.remember(&parts);
             self.owned.retain(|part, _| parts.contains(part));
             for part in &parts {
@@ -230,6 +239,6 @@ impl Member {
         let until = self.modern.revoke_by.map_or(until, |by| by.min(until));
         let owner = self.owner();
         let result = cx.oracle.group(&self.group).holds(cx.now, &owner, &held, until);
-        cx.oracle.judge(&name, result);
+        cx.oracle.check_result(&name, result);
     }
 }

@@ -1,8 +1,8 @@
 //! Restart cycle of the single-node simulation. Each incarnation ends with a crash or a clean shutdown, and the last
 //! one reads back all remaining data.
 
-use super::{CHECKPOINT_MS, Event, PATIENCE_MS, Someone, Summary, Telling, World, new_node, parse_settings};
-use crate::oracle::Promise;
+use super::{AnyClient, CHECKPOINT_MS, Event, SETTLE_MS_MAX, Summary, Verbosity, World, new_node, parse_settings};
+use crate::oracle::Durability;
 use crate::storage::Storage;
 use kq::event::Input;
 use kq::log::DiskErrorKind;
@@ -11,7 +11,7 @@ use kq::types::{Millis, Uuid};
 
 /// How the node stops.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Ending {
+pub(super) enum StopKind {
     Kill,
     PowerCut,
     Clean,
@@ -21,27 +21,27 @@ pub(super) enum Ending {
 ///
 /// # Errors
 /// The first violated invariant.
-pub fn run(seed: u64, telling: Telling) -> Result<Summary, String> {
-    World::new(seed).lives(telling, World::finish)
+pub fn run(seed: u64, telling: Verbosity) -> Result<Summary, String> {
+    World::new(seed).run_incarnations(telling, World::finish)
 }
 
 /// Runs the group simulation for one seed.
 ///
 /// # Errors
 /// The first violated invariant.
-pub fn run_groups(seed: u64, telling: Telling) -> Result<Summary, String> {
-    World::of_groups(seed).lives(telling, World::finish_groups)
+pub fn run_groups(seed: u64, telling: Verbosity) -> Result<Summary, String> {
+    World::of_groups(seed).run_incarnations(telling, World::finish_groups)
 }
 
 impl World {
-    fn lives(mut self, telling: Telling, finish: fn(&mut World)) -> Result<Summary, String> {
-        self.oracle.tells = telling == Telling::Story;
-        let lives = 1 + self.chance.below(4);
+    fn run_incarnations(mut self, telling: Verbosity, finish: fn(&mut World)) -> Result<Summary, String> {
+        self.oracle.tracing = telling == Verbosity::Trace;
+        let lives = 1 + self.rng.below(4);
         let mut was_unmounted = false;
         for life in 0..lives {
-            self.unmounted = life > 0 && !self.unmounted && self.disks.len() > 1 && self.chance.one_in(8);
+            self.unmounted = life > 0 && !self.unmounted && self.disks.len() > 1 && self.rng.one_in(8);
             was_unmounted |= self.unmounted;
-            self.live(life + 1 == lives);
+            self.run_incarnation(life + 1 == lives);
             if let Some(what) = self.oracle.violation.take() {
                 return Err(what);
             }
@@ -50,7 +50,7 @@ impl World {
             self.unmounted = false;
             // A partition that was never created stays offline in the first run after the directories changed.
             self.start();
-            self.end(Ending::Kill);
+            self.end(StopKind::Kill);
         }
         finish(&mut self);
         let oracle = &mut self.oracle;
@@ -59,7 +59,7 @@ impl World {
             None => Ok(Summary {
                 acks: oracle.acks,
                 reads: oracle.reads,
-                shares: oracle.shares,
+                assignments: oracle.assignments,
                 commits: oracle.commits,
                 ..self.summary
             }),
@@ -67,35 +67,35 @@ impl World {
     }
 
     /// Runs one incarnation of the node.
-    fn live(&mut self, last: bool) {
+    fn run_incarnation(&mut self, last: bool) {
         self.busy = true;
-        let disk = self.disks[self.chance.below(self.disks.len() as i64) as usize].clone();
-        match self.chance.below(8) {
-            0 | 1 => disk.freeze_at_sync(1 + self.chance.below(60) as u64),
-            2 => disk.freeze_at_change(1 + self.chance.below(200) as u64),
-            3 => disk.fail_sync(5 + self.chance.below(60) as u64),
-            4 => disk.fail_change(5 + self.chance.below(200) as u64, DiskErrorKind::Io),
+        let disk = self.disks[self.rng.below(self.disks.len() as i64) as usize].clone();
+        match self.rng.below(8) {
+            0 | 1 => disk.freeze_at_sync(1 + self.rng.below(60) as u64),
+            2 => disk.freeze_at_change(1 + self.rng.below(200) as u64),
+            3 => disk.fail_sync(5 + self.rng.below(60) as u64),
+            4 => disk.fail_change(5 + self.rng.below(200) as u64, DiskErrorKind::Io),
             5 => {
                 let used: usize = disk.image().values().map(Vec::len).sum();
-                let room = used as u64 + self.chance.below(6000) as u64;
+                let room = used as u64 + self.rng.below(6000) as u64;
                 self.at(self.now + 30, Event::Capacity(Some(room)));
-                let later = self.now + 30 + self.chance.below(60);
+                let later = self.now + 30 + self.rng.below(60);
                 self.at(later, Event::Capacity(None));
             }
             _ => {}
         }
-        let until = self.now + 30 + self.chance.below(self.life_ms);
-        let mut ending = match self.chance.below(5) {
-            0 => Ending::Clean,
-            1 | 2 => Ending::Kill,
-            _ => Ending::PowerCut,
+        let until = self.now + 30 + self.rng.below(self.life_ms);
+        let mut ending = match self.rng.below(5) {
+            0 => StopKind::Clean,
+            1 | 2 => StopKind::Kill,
+            _ => StopKind::PowerCut,
         };
         if self.start() && self.advance(until) && last {
             // Let all clients finish, then check what survives one more crash.
             self.settle();
         }
-        if self.is_frozen() && ending == Ending::Clean {
-            ending = Ending::PowerCut;
+        if self.is_frozen() && ending == StopKind::Clean {
+            ending = StopKind::PowerCut;
         }
         if self.oracle.violation.is_none() {
             self.end(ending);
@@ -110,13 +110,13 @@ impl World {
         }
         self.settle();
         for (someone, _) in &mut self.clients {
-            if let Someone::Consumer(consumer) = someone {
+            if let AnyClient::Consumer(consumer) = someone {
                 consumer.audit();
             }
         }
-        let limit = self.now + PATIENCE_MS;
-        let audited = |someone: &Someone| match someone {
-            Someone::Consumer(consumer) => consumer.audited().is_some(),
+        let limit = self.now + SETTLE_MS_MAX;
+        let audited = |someone: &AnyClient| match someone {
+            AnyClient::Consumer(consumer) => consumer.audited().is_some(),
             _ => true,
         };
         while self.now < limit && self.oracle.violation.is_none() {
@@ -126,7 +126,7 @@ impl World {
             self.advance(self.now + 20);
         }
         for (someone, _) in &mut self.clients {
-            let Someone::Consumer(consumer) = someone else { continue };
+            let AnyClient::Consumer(consumer) = someone else { continue };
             match consumer.audited() {
                 Some((place, audit)) => {
                     let end = audit.end.unwrap_or_default();
@@ -141,10 +141,10 @@ impl World {
     pub(super) fn start(&mut self) -> bool {
         let mut shape = self.shape.clone();
         let settings = parse_settings(&self.settings);
-        self.node = new_node(settings.clone(), &mut self.chance);
+        self.node = new_node(settings.clone(), &mut self.rng);
         let mut disks = self.disks.clone();
         let mut ids: Vec<Uuid> = (1..=disks.len()).map(|dir| Uuid([dir as u8; 16])).collect();
-        if self.unmounted && self.chance.one_in(2) {
+        if self.unmounted && self.rng.one_in(2) {
             // The mount point is an empty directory, which looks like a new disk. It takes no data here, because the
             // real disk would hide that data later.
             (disks[1], ids[1]) = (MemoryDisk::new(), Uuid([0xee; 16]));
@@ -155,15 +155,15 @@ impl World {
             self.node.mark_log_dirs_incomplete();
         }
         self.node.set_log_dirs(ids);
-        (self.stopped, self.hurt, self.metadata_hurt, self.log_closed) = (false, false, false, false);
+        (self.stopped, self.dir_failed, self.metadata_offline, self.log_closed) = (false, false, false, false);
         let Ok(store) = Storage::open(&disks, &settings, CHECKPOINT_MS * self.pace, &mut shape) else {
-            assert!(self.is_hurt_or_frozen(), "the checkpoints cannot be read");
+            assert!(self.is_offline_or_frozen(), "the checkpoints cannot be read");
             return false;
         };
         self.store = Some(store);
-        if let Some((Someone::Auditor(_), _)) = self.clients.last()
+        if let Some((AnyClient::Auditor(_), _)) = self.clients.last()
             && self.busy
-            && self.chance.one_in(30)
+            && self.rng.one_in(30)
             && let Some(store) = &mut self.store
         {
             store.unreadable = 1;
@@ -172,13 +172,13 @@ impl World {
         self.node.start(&mut effects);
         self.perform(effects);
         self.after_step();
-        if !self.unmounted && self.chance.one_in(2) {
+        if !self.unmounted && self.rng.one_in(2) {
             self.at(self.now + 20, Event::MoveReplica);
         }
-        let limit = self.now + PATIENCE_MS;
+        let limit = self.now + SETTLE_MS_MAX;
         while !self.node.is_ready() {
             if !self.pass(limit) {
-                if self.is_hurt_or_frozen() {
+                if self.is_offline_or_frozen() {
                     return false;
                 }
                 self.oracle.violated("the node does not become ready".to_owned());
@@ -208,8 +208,12 @@ impl World {
     /// Waits until the producers and the admin client have finished.
     pub(super) fn settle(&mut self) {
         self.busy = false;
-        let limit = self.now + PATIENCE_MS;
-        while self.now < limit && self.oracle.violation.is_none() && !self.is_hurt_or_frozen() && !self.is_excused() {
+        let limit = self.now + SETTLE_MS_MAX;
+        while self.now < limit
+            && self.oracle.violation.is_none()
+            && !self.is_offline_or_frozen()
+            && !self.needs_restart()
+        {
             if self.clients.iter_mut().all(|(someone, _)| someone.client().is_idle()) {
                 return;
             }
@@ -217,7 +221,7 @@ impl World {
                 return;
             }
         }
-        if !self.is_hurt_or_frozen() && !self.is_excused() && self.oracle.violation.is_none() {
+        if !self.is_offline_or_frozen() && !self.needs_restart() && self.oracle.violation.is_none() {
             let waiting =
                 self.clients.iter_mut().find_map(|(someone, _)| (!someone.client().is_idle()).then_some(someone));
             if let Some(someone) = waiting {
@@ -228,22 +232,22 @@ impl World {
     }
 
     /// Stops or crashes the node.
-    pub(super) fn end(&mut self, ending: Ending) {
+    pub(super) fn end(&mut self, ending: StopKind) {
         let mut hurt = self.store.as_ref().is_some_and(Storage::has_offline_dir);
-        if ending == Ending::Clean {
+        if ending == StopKind::Clean {
             hurt |= self.stop();
         }
         self.summary.crashes += 1;
-        self.oracle.tell(|| format!("{} the node stops: {ending:?}, disks frozen: {}", self.now, self.is_frozen()));
+        self.oracle.trace(|| format!("{} the node stops: {ending:?}, disks frozen: {}", self.now, self.is_frozen()));
         // After a failed sync, data in the page cache may be lost.
-        let lossy = ending == Ending::PowerCut || hurt;
+        let lossy = ending == StopKind::PowerCut || hurt;
         self.events.clear();
         self.store = None;
         for i in 0..self.disks.len() {
             let disk = &self.disks[i];
             disk.set_capacity(None);
             self.disks[i] = match ending {
-                Ending::PowerCut => disk.power_cut(&mut || self.chance.bits()),
+                StopKind::PowerCut => disk.power_cut(&mut || self.rng.bits()),
                 _ => disk.kill(),
             };
         }
@@ -253,23 +257,23 @@ impl World {
         for (someone, conn) in &mut self.clients {
             *conn = None;
             someone.client().disconnected();
-            let lossy = |topic: usize| lossy && self.topics[topic].promise == Promise::PageCache;
+            let lossy = |topic: usize| lossy && self.topics[topic].durability == Durability::PageCache;
             match someone {
-                Someone::Consumer(consumer) if lossy(consumer.of().0) => consumer.power_cut(),
-                Someone::Producer(producer) if lossy(producer.topic()) => producer.power_cut(),
+                AnyClient::Consumer(consumer) if lossy(consumer.of().0) => consumer.power_cut(),
+                AnyClient::Producer(producer) if lossy(producer.topic()) => producer.power_cut(),
                 _ => {}
             }
         }
-        self.now += self.chance.below(1000);
+        self.now += self.rng.below(1000);
     }
 
     /// Shuts down cleanly: answers pending requests, then closes the logs. Returns true if a disk failure prevented
     /// that.
     fn stop(&mut self) -> bool {
         self.step(Input::Stop);
-        let limit = self.now + PATIENCE_MS;
+        let limit = self.now + SETTLE_MS_MAX;
         while !self.stopped && self.pass(limit) {}
-        if self.is_hurt_or_frozen() {
+        if self.is_offline_or_frozen() {
             return true;
         }
         if !self.stopped {
@@ -277,12 +281,12 @@ impl World {
         }
         // A disk that fails now gets no clean shutdown marker.
         let closed = self.store.take().map(|store| store.close(self.now, self.node.logs_loaded()));
-        self.oracle.tell(|| format!("{} closed: {closed:?}", self.now));
+        self.oracle.trace(|| format!("{} closed: {closed:?}", self.now));
         !matches!(closed, Some(Ok(())))
     }
 
     /// Whether something is offline until the next restart.
-    pub(super) fn is_excused(&self) -> bool {
-        self.metadata_hurt || self.log_closed || self.unmounted
+    pub(super) fn needs_restart(&self) -> bool {
+        self.metadata_offline || self.log_closed || self.unmounted
     }
 }

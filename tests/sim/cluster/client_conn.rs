@@ -2,17 +2,17 @@
 //! coordinator. It looks that node up again after a wrong-node error or a timeout.
 
 use super::committer::Committer;
-use super::elector::Elector;
+use super::config_admin::ConfigAdmin;
 use super::host::DATA_PORT;
-use super::mover::Mover;
-use super::net::{Near, Parcel, Way};
+use super::net::{Direction, Initiator, Packet};
 use super::observer::Observer;
-use super::tuner::Tuner;
+use super::quorum_admin::QuorumAdmin;
+use super::reassigner::Reassigner;
 use super::{Cluster, Event};
 use crate::admin::Admin;
 use crate::client::{Client, Cx, Topic, read};
 use crate::consumer::Consumer;
-use crate::oracle::Place;
+use crate::oracle::PartitionId;
 use crate::producer::Producer;
 use kq::api::find_coordinator::{FindCoordinatorRequest, FindCoordinatorResponse};
 use kq::api::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
@@ -22,10 +22,10 @@ use kq::types::{Millis, NodeId};
 const METADATA_VERSION: i16 = 12;
 const COORDINATOR_VERSION: i16 = 4;
 /// Minimum request timeout, after which the client disconnects, in milliseconds. The maximum is twice this.
-const IMPATIENT_MS: Millis = 250;
+const REQUEST_TIMEOUT_MS: Millis = 250;
 
 /// A client of any kind.
-pub enum Someone {
+pub enum AnyClient {
     /// Writes to one partition.
     Producer(Producer),
     /// Reads one partition.
@@ -35,32 +35,32 @@ pub enum Someone {
     /// Commits offsets.
     Committer(Committer),
     /// Reassigns partitions.
-    Mover(Mover),
+    Reassigner(Reassigner),
     /// Fetches metadata.
     Observer(Observer),
     /// Changes quorum voters.
-    Elector(Elector),
+    QuorumAdmin(QuorumAdmin),
     /// Changes topic configs.
-    Tuner(Tuner),
+    ConfigAdmin(ConfigAdmin),
 }
 
-impl Someone {
+impl AnyClient {
     pub fn client(&mut self) -> &mut dyn Client {
         match self {
-            Someone::Producer(client) => client,
-            Someone::Consumer(client) => client,
-            Someone::Admin(client) => client,
-            Someone::Committer(client) => client,
-            Someone::Mover(client) => client,
-            Someone::Observer(client) => client,
-            Someone::Elector(client) => client,
-            Someone::Tuner(client) => client,
+            AnyClient::Producer(client) => client,
+            AnyClient::Consumer(client) => client,
+            AnyClient::Admin(client) => client,
+            AnyClient::Committer(client) => client,
+            AnyClient::Reassigner(client) => client,
+            AnyClient::Observer(client) => client,
+            AnyClient::QuorumAdmin(client) => client,
+            AnyClient::ConfigAdmin(client) => client,
         }
     }
 }
 
 /// The node that a client must connect to.
-enum Needs {
+enum Target {
     Anyone,
     LeaderOf(usize, i32),
     CoordinatorOf(String),
@@ -70,16 +70,16 @@ enum Needs {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Stage {
     /// Looking up the target through any broker.
-    Asking,
+    LookingUp,
     /// Connected to the target.
-    There,
+    Connected,
 }
 
 /// A client and its connection state.
-pub struct Seat {
-    pub someone: Someone,
+pub struct ClientConn {
+    pub client: AnyClient,
     /// Network location.
-    pub room: usize,
+    pub location: usize,
     stage: Stage,
     conn: Option<u64>,
     asked: u64,
@@ -88,85 +88,95 @@ pub struct Seat {
     asked_deposed: bool,
 }
 
-impl Seat {
+impl ClientConn {
     /// Creates a disconnected client.
-    pub fn new(someone: Someone, room: usize) -> Seat {
-        Seat { someone, room, stage: Stage::Asking, conn: None, asked: 0, answered: 0, asked_deposed: false }
+    pub fn new(someone: AnyClient, room: usize) -> ClientConn {
+        ClientConn {
+            client: someone,
+            location: room,
+            stage: Stage::LookingUp,
+            conn: None,
+            asked: 0,
+            answered: 0,
+            asked_deposed: false,
+        }
     }
 
-    fn needs(&self) -> Needs {
-        match &self.someone {
-            Someone::Producer(producer) => Needs::LeaderOf(producer.of().0, producer.of().1),
-            Someone::Consumer(consumer) => Needs::LeaderOf(consumer.of().0, consumer.of().1),
-            Someone::Committer(committer) => Needs::CoordinatorOf(committer.group()),
-            Someone::Admin(_) | Someone::Elector(_) | Someone::Mover(_) | Someone::Observer(_) | Someone::Tuner(_) => {
-                Needs::Anyone
-            }
+    fn target(&self) -> Target {
+        match &self.client {
+            AnyClient::Producer(producer) => Target::LeaderOf(producer.of().0, producer.of().1),
+            AnyClient::Consumer(consumer) => Target::LeaderOf(consumer.of().0, consumer.of().1),
+            AnyClient::Committer(committer) => Target::CoordinatorOf(committer.group()),
+            AnyClient::Admin(_)
+            | AnyClient::QuorumAdmin(_)
+            | AnyClient::Reassigner(_)
+            | AnyClient::Observer(_)
+            | AnyClient::ConfigAdmin(_) => Target::Anyone,
         }
     }
 }
 
 impl Cluster {
     /// Connects to a random broker.
-    pub(super) fn seek(&mut self, seat: usize) {
-        if self.seats[seat].conn.is_some() {
+    pub(super) fn bootstrap(&mut self, seat: usize) {
+        if self.clients[seat].conn.is_some() {
             return;
         }
-        let stage = match self.seats[seat].needs() {
-            Needs::Anyone => Stage::There,
-            _ => Stage::Asking,
+        let stage = match self.clients[seat].target() {
+            Target::Anyone => Stage::Connected,
+            _ => Stage::LookingUp,
         };
-        let host = self.chance.below(self.brokers as i64) as usize;
-        self.sit_down(seat, host, stage);
+        let host = self.rng.below(self.brokers as i64) as usize;
+        self.connect_client(seat, host, stage);
     }
 
     /// Connects to a node.
-    pub(super) fn sit_down(&mut self, seat: usize, host: usize, stage: Stage) {
-        let conn = self.connect(Near::Seat(seat), host, DATA_PORT, self.now);
-        let known = &mut self.seats[seat];
+    pub(super) fn connect_client(&mut self, seat: usize, host: usize, stage: Stage) {
+        let conn = self.connect(Initiator::Client(seat), host, DATA_PORT, self.now);
+        let known = &mut self.clients[seat];
         (known.stage, known.conn, known.asked, known.answered) = (stage, Some(conn), 0, 0);
-        let at = self.now + self.chance.below(5);
+        let at = self.now + self.rng.below(5);
         self.at(at, Event::Wake { seat, conn });
     }
 
     /// Closes the client's connection.
     pub(super) fn leave(&mut self, seat: usize) {
-        let Some(conn) = self.seats[seat].conn.take() else { return };
-        self.seats[seat].someone.client().disconnected();
-        match self.seats[seat].someone {
+        let Some(conn) = self.clients[seat].conn.take() else { return };
+        self.clients[seat].client.client().disconnected();
+        match self.clients[seat].client {
             // Commits have no sequence numbers, so the broker cannot detect a delayed one.
-            Someone::Committer(_) => self.hang_up_at_once(conn),
+            AnyClient::Committer(_) => self.hang_up_at_once(conn),
             _ => self.hang_up(conn),
         }
     }
 
     /// Handles the loss of a client's connection.
     pub(super) fn cut_off(&mut self, seat: usize, conn: u64) {
-        if self.seats[seat].conn != Some(conn) {
+        if self.clients[seat].conn != Some(conn) {
             return;
         }
-        self.seats[seat].conn = None;
-        self.seats[seat].someone.client().disconnected();
-        let at = self.now + 1 + self.chance.below(20);
-        self.at(at, Event::Seek { seat });
+        self.clients[seat].conn = None;
+        self.clients[seat].client.client().disconnected();
+        let at = self.now + 1 + self.rng.below(20);
+        self.at(at, Event::Bootstrap { seat });
     }
 
-    pub(super) fn impatient(&mut self, seat: usize, conn: u64, asked: u64) {
-        if self.seats[seat].conn == Some(conn) && self.seats[seat].answered < asked {
+    pub(super) fn request_timed_out(&mut self, seat: usize, conn: u64, asked: u64) {
+        if self.clients[seat].conn == Some(conn) && self.clients[seat].answered < asked {
             self.leave(seat);
-            self.at(self.now + 1, Event::Seek { seat });
+            self.at(self.now + 1, Event::Bootstrap { seat });
         }
     }
 
     pub(super) fn wake(&mut self, seat: usize, conn: u64) {
-        if self.seats[seat].conn != Some(conn) {
+        if self.clients[seat].conn != Some(conn) {
             return;
         }
-        match self.seats[seat].stage {
-            Stage::There => self.call(seat, conn, |client, cx| client.act(cx)),
-            Stage::Asking if self.seats[seat].asked > self.seats[seat].answered => {}
-            Stage::Asking => {
-                let needs = self.seats[seat].needs();
+        match self.clients[seat].stage {
+            Stage::Connected => self.call(seat, conn, |client, cx| client.act(cx)),
+            Stage::LookingUp if self.clients[seat].asked > self.clients[seat].answered => {}
+            Stage::LookingUp => {
+                let needs = self.clients[seat].target();
                 self.call(seat, conn, |_, cx| ask(&needs, cx));
             }
         }
@@ -174,65 +184,65 @@ impl Cluster {
 
     /// Delivers a response to a client.
     pub(super) fn answered(&mut self, seat: usize, conn: u64, bytes: &[u8]) {
-        if self.seats[seat].conn != Some(conn) {
+        if self.clients[seat].conn != Some(conn) {
             return;
         }
         for byte in bytes {
             self.summary.fingerprint = (self.summary.fingerprint ^ u64::from(*byte)).wrapping_mul(0x100_0000_01b3);
         }
-        self.seats[seat].answered += 1;
-        if self.seats[seat].stage == Stage::There {
+        self.clients[seat].answered += 1;
+        if self.clients[seat].stage == Stage::Connected {
             return self.call(seat, conn, |client, cx| client.reply(cx, bytes));
         }
-        let found = match self.seats[seat].needs() {
-            Needs::LeaderOf(topic, partition) => {
+        let found = match self.clients[seat].target() {
+            Target::LeaderOf(topic, partition) => {
                 let response: MetadataResponse<'_> = read(bytes, METADATA_VERSION);
-                if let Err(what) = self.witness.heard(&response) {
+                if let Err(what) = self.invariants.check_metadata(&response) {
                     self.oracle.violated(what);
                 }
                 leader(&response, &self.topics[topic], partition)
             }
-            Needs::CoordinatorOf(_) => {
+            Target::CoordinatorOf(_) => {
                 let response: FindCoordinatorResponse<'_> = read(bytes, COORDINATOR_VERSION);
                 response.coordinators.first().filter(|found| found.error_code == 0).map(|found| found.node_id)
             }
-            Needs::Anyone => None,
+            Target::Anyone => None,
         };
         let here = self.conns.get(&conn).map(|conn| conn.far);
         match found.and_then(|node| usize::try_from(node - 1).ok()).filter(|host| *host < self.hosts.len()) {
             Some(host) if Some(host) == here => {
-                self.seats[seat].stage = Stage::There;
+                self.clients[seat].stage = Stage::Connected;
                 self.at(self.now, Event::Wake { seat, conn });
             }
             Some(host) => {
                 self.leave(seat);
-                self.sit_down(seat, host, Stage::There);
+                self.connect_client(seat, host, Stage::Connected);
             }
-            None if self.chance.one_in(3) => {
+            None if self.rng.one_in(3) => {
                 self.leave(seat);
-                let at = self.now + 1 + self.chance.below(20);
-                self.at(at, Event::Seek { seat });
+                let at = self.now + 1 + self.rng.below(20);
+                self.at(at, Event::Bootstrap { seat });
             }
             None => {
-                let at = self.now + 5 + self.chance.below(20);
+                let at = self.now + 5 + self.rng.below(20);
                 self.at(at, Event::Wake { seat, conn });
             }
         }
     }
 
     /// Whether the node is a stale leader of the client's partition.
-    fn is_deposed(&self, seat: usize, host: usize) -> bool {
-        self.place_of(seat).is_some_and(|place| self.witness.is_deposed(host, place))
+    fn is_stale_leader(&self, seat: usize, host: usize) -> bool {
+        self.partition_id_of(seat).is_some_and(|place| self.invariants.is_stale_leader(host, place))
     }
 
-    fn place_of(&self, seat: usize) -> Option<Place> {
-        let seated = &self.seats[seat];
+    fn partition_id_of(&self, seat: usize) -> Option<PartitionId> {
+        let seated = &self.clients[seat];
         let of = |(topic, partition): (usize, i32)| self.topics[topic].id.map(|id| (id, partition));
-        match &seated.someone {
-            Someone::Consumer(consumer) => of(consumer.of()),
-            Someone::Producer(producer) => of(producer.of()),
-            Someone::Committer(committer) => {
-                self.witness.of_offsets(partition_of(&committer.group(), self.offsets_partitions()))
+        match &seated.client {
+            AnyClient::Consumer(consumer) => of(consumer.of()),
+            AnyClient::Producer(producer) => of(producer.of()),
+            AnyClient::Committer(committer) => {
+                self.invariants.of_offsets(partition_of(&committer.group(), self.offsets_partitions()))
             }
             _ => None,
         }
@@ -240,63 +250,66 @@ impl Cluster {
 
     fn call(&mut self, seat: usize, conn: u64, act: impl FnOnce(&mut dyn Client, &mut Cx<'_>)) {
         // A producer has several requests in flight, so the current state counts too.
-        let asks_many = matches!(self.seats[seat].someone, Someone::Producer(_));
+        let asks_many = matches!(self.clients[seat].client, AnyClient::Producer(_));
         let far = self.conns.get(&conn).map(|conn| conn.far).filter(|_| asks_many);
-        let deposed = self.seats[seat].asked_deposed || far.is_some_and(|host| self.is_deposed(seat, host));
-        let place = self.place_of(seat);
-        let began_late = far.zip(place).is_some_and(|(host, place)| self.witness.began_late(host, place));
-        let someone = &mut self.seats[seat].someone;
+        let deposed = self.clients[seat].asked_deposed || far.is_some_and(|host| self.is_stale_leader(seat, host));
+        let place = self.partition_id_of(seat);
+        let began_late = far.zip(place).is_some_and(|(host, place)| self.invariants.began_late(host, place));
+        let someone = &mut self.clients[seat].client;
         // Producers without acks=all stop too: the final checks do not wait for them, and their writes keep followers
         // busy.
-        let rests = self.calm
+        let rests = self.faults_ended
             && match someone {
-                Someone::Admin(_) | Someone::Elector(_) | Someone::Mover(_) | Someone::Tuner(_) => true,
-                Someone::Producer(producer) => !producer.wants_all(),
+                AnyClient::Admin(_)
+                | AnyClient::QuorumAdmin(_)
+                | AnyClient::Reassigner(_)
+                | AnyClient::ConfigAdmin(_) => true,
+                AnyClient::Producer(producer) => !producer.wants_all(),
                 _ => false,
             };
         let mut cx = Cx {
             now: self.now,
-            chance: &mut self.chance,
+            rng: &mut self.rng,
             oracle: &mut self.oracle,
             topics: &mut self.topics,
             busy: self.busy && !rests,
-            rests: false,
+            commits_paused: false,
             pace: 1,
             frames: Vec::new(),
             wake_in: None,
             hang_up: None,
-            elsewhere: false,
-            deposed,
+            wrong_node: false,
+            stale_leader: deposed,
             began_late,
         };
         act(someone.client(), &mut cx);
-        let (frames, wake_in, hang_up, elsewhere) = (cx.frames, cx.wake_in, cx.hang_up, cx.elsewhere);
-        if let Someone::Observer(observer) = someone
-            && let Some(Err(what)) = observer.take_news().map(|news| self.witness.noted(&news))
+        let (frames, wake_in, hang_up, elsewhere) = (cx.frames, cx.wake_in, cx.hang_up, cx.wrong_node);
+        if let AnyClient::Observer(observer) = someone
+            && let Some(Err(what)) = observer.take_view().map(|news| self.invariants.record_observation(&news))
         {
             self.oracle.violated(what);
         }
-        if let Someone::Admin(admin) = someone
+        if let AnyClient::Admin(admin) = someone
             && let Some(place) = admin.take_deleted()
             && let Some(conn) = self.conns.get(&conn)
         {
-            self.witness.deleted(conn.far, place);
+            self.invariants.deleted(conn.far, place);
         }
         if hang_up.is_some() || elsewhere {
             self.leave(seat);
             let at = self.now + hang_up.unwrap_or(1);
-            return self.at(at, Event::Seek { seat });
+            return self.at(at, Event::Bootstrap { seat });
         }
         if !frames.is_empty() {
             let host = self.conns.get(&conn).map(|conn| conn.far);
-            self.seats[seat].asked_deposed = host.is_some_and(|host| self.is_deposed(seat, host));
+            self.clients[seat].asked_deposed = host.is_some_and(|host| self.is_stale_leader(seat, host));
         }
         for bytes in frames {
-            self.seats[seat].asked += 1;
-            let asked = self.seats[seat].asked;
-            self.post(conn, Way::There, Parcel::Frame(bytes));
-            let at = self.now + IMPATIENT_MS + self.chance.below(IMPATIENT_MS);
-            self.at(at, Event::Impatient { seat, conn, asked });
+            self.clients[seat].asked += 1;
+            let asked = self.clients[seat].asked;
+            self.post(conn, Direction::ToServer, Packet::Frame(bytes));
+            let at = self.now + REQUEST_TIMEOUT_MS + self.rng.below(REQUEST_TIMEOUT_MS);
+            self.at(at, Event::RequestTimeout { seat, conn, asked });
         }
         if let Some(wake_in) = wake_in {
             self.at(self.now + wake_in.max(1), Event::Wake { seat, conn });
@@ -304,18 +317,18 @@ impl Cluster {
     }
 }
 
-fn ask(needs: &Needs, cx: &mut Cx<'_>) {
+fn ask(needs: &Target, cx: &mut Cx<'_>) {
     match needs {
-        Needs::LeaderOf(topic, _) => {
+        Target::LeaderOf(topic, _) => {
             let name = cx.topics[*topic].name.clone();
             let topic = MetadataRequestTopic { name: Some(name.into()), ..Default::default() };
             cx.send(METADATA_VERSION, &MetadataRequest { topics: Some(vec![topic]), ..Default::default() });
         }
-        Needs::CoordinatorOf(group) => {
+        Target::CoordinatorOf(group) => {
             let coordinator_keys = vec![group.clone().into()];
             cx.send(COORDINATOR_VERSION, &FindCoordinatorRequest { coordinator_keys, ..Default::default() });
         }
-        Needs::Anyone => {}
+        Target::Anyone => {}
     }
 }
 
