@@ -118,8 +118,10 @@ impl EffectExecutor {
                     }
                     Effect::Again { conn, slot, peer, bytes } => redispatched.push((conn, slot, peer, bytes)),
                     Effect::Note { level, message } => logging::emit(level, &message),
-                    Effect::Peer { node, lane, address } => self.peers.set_address(self.now, node, lane, address),
-                    Effect::Send { node, lane, frame } => self.peers.send(self.now, node, lane, frame),
+                    Effect::Peer { node, lane: channel, address } => {
+                        self.peers.set_address(self.now, node, channel, address)
+                    }
+                    Effect::Send { node, lane: channel, frame } => self.peers.send(self.now, node, channel, frame),
                     Effect::Ensemble(request) => {
                         if let Some(Err(reason)) = self.zookeeper.as_mut().map(|zookeeper| zookeeper.request(request)) {
                             self.fatal = Some(reason);
@@ -185,7 +187,7 @@ impl EffectExecutor {
                 }
                 self.storage.complete(self.now, result);
             }
-            Completion::Resolved { node, lane, host, found } => self.peers.resolved(node, lane, &host, found),
+            Completion::Resolved { node, channel, host, found } => self.peers.resolved(node, channel, &host, found),
             Completion::ZooKeeper(event) => inputs.push(Input::Ensemble(event)),
             Completion::Warmed { conn, failure: None, .. } => {
                 if let Some(link) = self.connections.get(conn) {

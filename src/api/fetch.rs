@@ -5,17 +5,17 @@
 //! (KIP-74).
 
 mod follower;
+mod session;
 
 pub use follower::completes_fetch;
 
 use super::{Api, Context};
-use crate::broker::{Broker, Delayed, LeadershipChecks, LiveBroker, ReplyTo, SessionKey, SessionPart, cx, next_epoch};
+use crate::broker::{Broker, Delayed, LeadershipChecks, LiveBroker, ReplyTo, SessionKey, SessionPart, cx};
 use crate::broker::{WAIT_MS_MAX, WakeReason};
 use crate::config::ReplicaSelector;
 use crate::error::ErrorCode;
 use crate::event::{Effect, QueryResult, Read, StorageQuery};
 use crate::message;
-use crate::meta::TOPIC_NAME_BYTES_MAX;
 use crate::replica::{Leader, ReplicaView};
 use crate::types::{Epoch, LogId, Millis, NodeId, Offset, Uuid};
 use crate::wire::{Records, Str};
@@ -123,8 +123,6 @@ message! {
     }
 }
 
-/// A session that grows beyond this many partitions is closed.
-const SESSION_PARTS_MAX: usize = 200_000;
 /// The first version whose responses carry the new leader and its endpoint.
 const LEADER_HINTS_MIN_VERSION: i16 = 16;
 /// The first version in which consumers send their rack and may fetch from followers.
@@ -173,7 +171,7 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: FetchRequest
     let started = match cx.peer.listener == broker.state.settings.cluster.inter_broker_listener {
         true if node >= 0 => return follower::handle(broker, &cx, (node, broker_epoch), &request, out),
         false if node >= 0 => Err(ErrorCode::ClusterAuthorizationFailed),
-        _ => start(broker, &cx, &request),
+        _ => session::start(broker, &cx, &request),
     };
     let (session, mut parts) = match started {
         Ok(started) => started,
@@ -196,79 +194,6 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: FetchRequest
         confirmed_leaders: None,
     };
     attempt(broker, fetch, out);
-}
-
-type Started = (SessionMode, Vec<(SessionKey, SessionPart)>);
-
-/// The partitions to fetch: those in the request, or those in its session after applying the request's changes
-/// (KIP-227).
-fn start(broker: &mut Broker, cx: &Context<'_>, request: &FetchRequest<'_>) -> Result<Started, ErrorCode> {
-    let possible = request.topics.iter().filter(|topic| topic.topic.len() <= TOPIC_NAME_BYTES_MAX);
-    let named = possible.flat_map(|topic| {
-        let (name, id) = (topic.topic.clone().into_owned(), topic.topic_id);
-        topic.partitions.iter().map(move |wanted| (key(&name, id, wanted.partition), part(wanted)))
-    });
-    if request.session_epoch <= 0 {
-        if request.session_id != 0 {
-            broker.fetch.sessions.close(request.session_id);
-        }
-        let wanted: usize = request.topics.iter().map(|topic| topic.partitions.len()).sum();
-        let opens = request.session_epoch == 0 && cx.to.version >= 7 && wanted <= SESSION_PARTS_MAX;
-        let session = if opens { SessionMode::Open } else { SessionMode::None };
-        let parts = named.enumerate().map(|(order, (key, part))| (key, SessionPart { turn: order as u64, ..part }));
-        let mut parts: Vec<_> = parts.collect();
-        // Deduplicate, or a repeated partition would be checked once per occurrence on every append.
-        parts.sort_by(|(a, _), (b, _)| a.cmp(b));
-        parts.dedup_by(|(later, _), (first, _)| later == first);
-        return Ok((session, parts));
-    }
-    let session = broker.fetch.sessions.get_mut(cx.now, request.session_id).ok_or(ErrorCode::FetchSessionIdNotFound)?;
-    if session.epoch != request.session_epoch {
-        return Err(ErrorCode::InvalidFetchSessionEpoch);
-    }
-    // A session uses either topic names or ids throughout. A client that switches must start a new one.
-    let by_id = cx.to.version >= 13;
-    if session.parts.keys().any(|key| key.topic_id.is_zero() == by_id) {
-        return Err(ErrorCode::FetchSessionTopicIdError);
-    }
-    session.epoch = next_epoch(session.epoch);
-    for (key, wanted) in named {
-        let order = session.next_order();
-        let known = session.parts.entry(key).or_insert(SessionPart { turn: order, ..wanted });
-        *known = SessionPart {
-            told_high_watermark: known.told_high_watermark,
-            told_start: known.told_start,
-            turn: known.turn,
-            ..wanted
-        };
-    }
-    for topic in &request.forgotten_topics_data {
-        for partition in &topic.partitions {
-            session.parts.remove(&key(&topic.topic, topic.topic_id, *partition));
-        }
-    }
-    if session.parts.len() > SESSION_PARTS_MAX {
-        broker.fetch.sessions.close(request.session_id);
-        return Err(ErrorCode::FetchSessionIdNotFound);
-    }
-    let parts = session.parts.iter().map(|(key, part)| (key.clone(), *part)).collect();
-    Ok((SessionMode::Continue(request.session_id), parts))
-}
-
-fn key(topic: &str, topic_id: Uuid, partition: i32) -> SessionKey {
-    SessionKey { topic: topic.to_owned(), topic_id, partition }
-}
-
-fn part(wanted: &FetchPartition) -> SessionPart {
-    SessionPart {
-        fetch_offset: wanted.fetch_offset,
-        max_bytes: wanted.partition_max_bytes,
-        current_epoch: wanted.current_leader_epoch,
-        last_fetched_epoch: wanted.last_fetched_epoch,
-        told_high_watermark: -1,
-        told_start: -1,
-        turn: 0,
-    }
 }
 
 /// A partition's result before its records are located.

@@ -181,7 +181,7 @@ fn a_comparison_says_what_it_lacks() {
             exit 2
             $ kq bench compare --brokers 3 --row fetch-1m
             ! error: there is no row fetch-1m for --brokers 3
-            !   hint:  its rows are tiny, 16k-16, 1m-2, 16k-16-synced, open-loop, leader, coordinator, start, create, kill, idle
+            !   hint:  available rows: tiny, 16k-16, 1m-2, 16k-16-synced, open-loop, leader, coordinator, start, create, kill, idle
             exit 2
             $ kq bench compare --rounds 0
             ! error: invalid value '0' for '--rounds <N>': 0 is not in 1..=100
@@ -194,8 +194,8 @@ fn a_comparison_says_what_it_lacks() {
             ! For more information, try '--help'.
             exit 2
             $ kq bench compare --kafka-jars nowhere --row tiny
-            ! error: Apache Kafka 4.3.1's jars are not in nowhere
-            !   hint:  `tests/run golden` fetches them; --kafka-jars DIR (or KAFKA_JARS) names another place; --only kqd does without
+            ! error: cannot find the Apache Kafka 4.3.1 jars in nowhere
+            !   hint:  download them with `tests/run golden`, set --kafka-jars DIR (or KAFKA_JARS), or skip Kafka with --only kqd
             exit 1
             $ kq bench curves --curve tall
             ! error: invalid value 'tall' for '--curve <NAME>'

@@ -40,7 +40,7 @@ fn moves_and_elections_say_what_they_would_do() {
             TOPIC  PARTITION  REPLICAS  TARGET  RESULT
             stays  0          1         1       same
             stays  1          1         1       same
-            ! dry run: nothing was changed; -y (or --execute) does it
+            ! dry run: nothing was changed; add -y (or --execute) to run the plan
             exit 0
             $ kq topic move stays --brokers 1 -y
             TOPIC  PARTITION  REPLICAS  TARGET  RESULT
@@ -48,19 +48,19 @@ fn moves_and_elections_say_what_they_would_do() {
             stays  1          1         1       same
             exit 0
             $ kq topic move stays -p 1:1,7
-            ! error: there is no broker 7 that is up
+            ! error: broker 7 does not exist or is down
             !   hint:  see `kq broker list`
             exit 2
             $ kq topic move stays -p 7:1
             ! error: topic stays has no partition 7
             exit 2
             $ kq topic move stays --brokers 7
-            ! error: there is no broker 7 that is up
+            ! error: broker 7 does not exist or is down
             !   hint:  see `kq broker list`
             exit 2
             $ kq topic move nowhere --brokers 1
             ! error: topic nowhere: no such topic or partition (UNKNOWN_TOPIC_OR_PARTITION)
-            !   hint:  `kq topic list` shows what exists
+            !   hint:  run `kq topic list` to see the existing topics
             exit 1
             $ kq topic move stays
             ! error: the following required arguments were not provided:
@@ -71,7 +71,7 @@ fn moves_and_elections_say_what_they_would_do() {
             ! For more information, try '--help'.
             exit 2
             $ kq topic move stays -p 1:1,1
-            ! error: invalid value '1:1,1' for '--partition <P:ID,ID…>': `1:1,1` names a broker twice
+            ! error: invalid value '1:1,1' for '--partition <P:ID,ID…>': `1:1,1` lists a broker twice
             ! 
             ! For more information, try '--help'.
             exit 2
@@ -92,11 +92,11 @@ fn moves_and_elections_say_what_they_would_do() {
             exit 0
             $ kq topic elect-leaders nowhere
             ! error: topic nowhere: no such topic or partition (UNKNOWN_TOPIC_OR_PARTITION)
-            !   hint:  `kq topic list` shows what exists
+            !   hint:  run `kq topic list` to see the existing topics
             exit 1
             $ kq topic elect-leaders stays -p 7
             ! error: topic stays has no partition 7
-            !   hint:  it has 2: 0 to 1
+            !   hint:  the topic has 2 partition(s), numbered 0 to 1
             exit 1
             $ kq broker decommission 99
             ! error: broker 99 is not part of the cluster
@@ -128,36 +128,36 @@ fn what_the_lines_consist_of() {
          cluster health -o schema",
         expect![[r#"
             $ kq topic move -o schema --status
-            topic      string: its name
-            partition  integer: its index
-            replicas   list of integers: all brokers that have a replica for now
-            target     list of integers: brokers when the move is over
-            adding     list of integers: brokers that come
-            removing   list of integers: brokers that go
-            behind     list of integers: of the target, those that are not in sync yet
+            topic      string: topic name
+            partition  integer: partition index
+            replicas   list of integers: current replicas, old and new
+            target     list of integers: replicas after the reassignment
+            adding     list of integers: replicas being added
+            removing   list of integers: replicas being removed
+            behind     list of integers: target replicas that are not in sync yet
             exit 0
             $ kq topic elect-leaders -o schema
-            topic      string: its name
-            partition  integer: its index
-            was        integer or null: who led
-            leader     integer or null: who leads
-            preferred  integer or null: the first replica
-            result     string: elected, unneeded, planned (--dry-run), or Kafka's name of the error
+            topic      string: topic name
+            partition  integer: partition index
+            was        integer or null: previous leader
+            leader     integer or null: current leader
+            preferred  integer or null: preferred leader (the first replica)
+            result     string: elected, unneeded, planned (--dry-run), or the Kafka error name
             exit 0
             $ kq cluster health -o schema
             summary:
-            health            string: healthy, or unhealthy
-            controller        integer or null: the node that leads the metadata quorum
-            brokers           integer: those that are registered
-            fenced            list of integers: of these, those that are down
-            topics            integer: Kafka's own among them
-            partitions        integer: of all topics
-            leaderless        integer: of these, those that nobody leads
-            under_min_isr     integer: those that refuse acks=all
-            under_replicated  integer: those with replicas out of sync
-            moving            integer: those on their way to other brokers
+            health            string: healthy or unhealthy
+            controller        integer or null: id of the metadata quorum leader
+            brokers           integer: number of registered brokers
+            fenced            list of integers: ids of registered brokers that are down
+            topics            integer: number of topics, including internal ones
+            partitions        integer: total number of partitions
+            leaderless        integer: partitions without a leader
+            under_min_isr     integer: partitions below min.insync.replicas, which reject acks=all
+            under_replicated  integer: partitions with out-of-sync replicas
+            moving            integer: partitions being reassigned
             reasons:
-            reason  string: what is not as it should be
+            reason  string: why the cluster is unhealthy
             exit 0
         "#]],
     );

@@ -29,8 +29,8 @@ fn features_of_the_cluster() {
             group.version  1       0      valid
             exit 0
             $ kq feature downgrade group.version=0
-            ! error: take group.version back from the whole cluster?: refused, as nobody can be asked here
-            !   hint:  add -y to go ahead without being asked
+            ! error: downgrade group.version for the whole cluster?: cannot ask for confirmation without a terminal
+            !   hint:  add -y to proceed without confirmation
             exit 2
             $ kq feature downgrade group.version=0 -y
             FEATURE        BEFORE  AFTER  RESULT
@@ -47,16 +47,16 @@ fn features_of_the_cluster() {
             exit 0
             $ kq feature upgrade
             FEATURE  BEFORE  AFTER  RESULT
-            ! every feature has the highest level that the broker knows
+            ! every feature is already at the highest level the broker supports
             exit 0
             $ kq feature upgrade group.version=7
-            ! error: nothing is changed: The update failed for all features since the following feature had an error: Invalid update version 7 for feature group.version. Local controller 1 only supports versions 0-1
+            ! error: no features were changed: The update failed for all features since the following feature had an error: Invalid update version 7 for feature group.version. Local controller 1 only supports versions 0-1
             exit 1
             $ kq feature upgrade group.version
             ! error: feature group.version: expected NAME=VALUE
             exit 2
             $ kq feature downgrade eligible.leader.replicas.version=0 -y
-            ! error: nothing is changed: The update failed for all features since the following feature had an error: Invalid update version 0 for feature eligible.leader.replicas.version. Local controller 1 only supports versions 1
+            ! error: no features were changed: The update failed for all features since the following feature had an error: Invalid update version 0 for feature eligible.leader.replicas.version. Local controller 1 only supports versions 1
             exit 1
         "#]],
     );
@@ -124,11 +124,11 @@ fn set_get_diff_unset() {
             ! no difference
             exit 0
             $ kq config set broker 1 log.dirs=/elsewhere
-            ! error: broker 1: log.dirs cannot be changed while the broker runs
-            !   hint:  put log.dirs into the broker's configuration file, then restart it
+            ! error: broker 1: log.dirs cannot be changed while the broker is running
+            !   hint:  set log.dirs in the broker's configuration file, then restart the broker
             exit 1
             $ kq config get broker one
-            ! error: `one` is no broker id
+            ! error: `one` is not a broker id
             !   hint:  see `kq broker list`
             exit 2
             $ kq config get broker 77

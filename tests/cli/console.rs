@@ -24,7 +24,7 @@ fn keys_headers_and_tombstones_as_kafkas_tools_have_them() {
             $ kq 'alone\n' | console-producer --topic console-text --property parse.key=true
             ! 0 produced, 0 failed
             ! error: record 1 of the input: no key separator found: 'alone'
-            !   hint:  --reader-property ignore.error=true lets lines without separators pass
+            !   hint:  use --reader-property ignore.error=true to accept lines without separators
             exit 1
             $ kq 'a=1\nb=2\n' | console-producer -t console-text --timestamp 2000 -f %k=%v -H x:y -z zstd --ack-format '%t-%p@%o '
             console-text-0@2 console-text-0@3 ! 2 produced, 0 failed
@@ -113,7 +113,7 @@ fn json_goes_out_and_in_without_loss() {
             exit 0
             $ kq '{"value":\n' | console-producer -t console-json --input json
             ! 0 produced, 0 failed
-            ! error: record 1 of the input: no JSON: EOF while parsing a value at line 1 column 9
+            ! error: record 1 of the input: invalid JSON: EOF while parsing a value at line 1 column 9
             exit 1
         "#]],
     );
@@ -151,14 +151,14 @@ fn what_cannot_be_sent_or_read_is_told() {
             exit 2
             $ kq console-consumer -t console-nowhere -e
             ! error: topic console-nowhere: no such topic or partition (UNKNOWN_TOPIC_OR_PARTITION)
-            !   hint:  `kq topic create console-nowhere` makes it; --wait-topic waits for it
+            !   hint:  create it with `kq topic create console-nowhere`, or wait for it with --wait-topic
             exit 1
             $ kq console-consumer -t console-small -g readers -p 0
-            ! error: --partition: in a group, the group says what is read, and from where
-            !   hint:  `kq group seek readers` moves the group; without --group, --partition works
+            ! error: --partition cannot be used with a consumer group, which determines the partitions and offsets
+            !   hint:  reset the group's offsets with `kq group seek readers`, or use --partition without --group
             exit 2
             $ kq console-consumer -t console-small -o soon
-            ! error: --offset: `soon` is no place: write start, end, 42, -10 (before the end), +10 (after the start), @TIME, or A:B
+            ! error: --offset: invalid position `soon`: expected start, end, 42, -10 (before the end), +10 (after the start), @TIME, or A:B
             exit 2
         "#]],
     );

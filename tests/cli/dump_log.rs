@@ -85,7 +85,7 @@ fn the_lines_of_kafkas_tool() {
     expect![[r#"
         Mismatches in :DIR/00000000000000000007.index
           Index offset: 8, log offset: -1
-        error: the files do not fit each other (see above)
+        error: the files are inconsistent (see above)
     "#]]
     .assert_eq(&text);
     assert_eq!(output.status.code(), Some(1));
@@ -109,12 +109,12 @@ fn wrong_usage() {
             exit 2
             $ kq dump-log --files nosuch.log
             Dumping nosuch.log
-            ! error: nosuch.log: its name does not begin with an offset
-            !   hint:  files of a log are called like 00000000000000000000.log
+            ! error: nosuch.log: the file name does not start with an offset
+            !   hint:  log files have names like 00000000000000000000.log
             exit 2
             $ kq dump-log --files 00000000000000000000.log --offsets-decoder
-            ! error: --offsets-decoder: this version of kq does not read these records
-            !   hint:  --print-data-log shows them as they are
+            ! error: --offsets-decoder: this version of kq cannot decode these records
+            !   hint:  use --print-data-log to print them undecoded
             exit 2
         "#]],
     );

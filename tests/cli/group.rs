@@ -56,17 +56,17 @@ fn seek_describe_lag_copy_delete() {
             exit 0
             $ kq group describe nobody
             ! error: group nobody: there is no such group (GROUP_ID_NOT_FOUND)
-            !   hint:  `kq group list` shows what exists
+            !   hint:  run `kq group list` to see the existing groups
             exit 1
             $ kq group seek mover --to earliest --topic moved
             GROUP  TOPIC  PARTITION  CURRENT-OFFSET  NEW-OFFSET  RESULT
             mover  moved  0          -               0           planned
             mover  moved  1          -               0           planned
-            ! dry run: nothing was changed; -y (or --execute) does it
+            ! dry run: nothing was changed; add -y (or --execute) to apply
             exit 0
             $ kq group describe mover
             ! error: group mover: there is no such group (GROUP_ID_NOT_FOUND)
-            !   hint:  `kq group list` shows what exists
+            !   hint:  run `kq group list` to see the existing groups
             exit 1
             $ kq group seek mover --to earliest --topic moved --execute
             GROUP  TOPIC  PARTITION  CURRENT-OFFSET  NEW-OFFSET  RESULT
@@ -91,8 +91,8 @@ fn seek_describe_lag_copy_delete() {
             GROUP  TOPIC  PARTITION  CURRENT-OFFSET  LOG-END-OFFSET  LAG
             mover  moved  0          0               5               5
             mover  moved  1          0               2               2
-            ! error: group mover in topic moved, partition 0 is 5 records behind, more than 4
-            !   hint:  `kq group describe --only-lag` shows where
+            ! error: group mover in topic moved, partition 0 is 5 records behind (limit 4)
+            !   hint:  run `kq group describe --only-lag` to see which partitions lag
             exit 10
             $ kq group seek mover --to +2 -y
             GROUP  TOPIC  PARTITION  CURRENT-OFFSET  NEW-OFFSET  RESULT
@@ -105,25 +105,25 @@ fn seek_describe_lag_copy_delete() {
             $ kq group seek mover --to 100 --topic moved:1
             GROUP  TOPIC  PARTITION  CURRENT-OFFSET  NEW-OFFSET  RESULT
             mover  moved  1          2               2           planned
-            ! warning: moved-1: offset 100 is outside the log, which has 0 to 2; 2 is taken
-            ! dry run: nothing was changed; -y (or --execute) does it
+            ! warning: moved-1: offset 100 is outside the log's range of 0 to 2; using 2
+            ! dry run: nothing was changed; add -y (or --execute) to apply
             exit 0
             $ kq group seek mover --to @now --topic moved:0
             GROUP  TOPIC  PARTITION  CURRENT-OFFSET  NEW-OFFSET  RESULT
             mover  moved  0          1               5           planned
-            ! dry run: nothing was changed; -y (or --execute) does it
+            ! dry run: nothing was changed; add -y (or --execute) to apply
             exit 0
             $ kq group seek mover --to current --export -
             moved,0,1
             moved,1,2
-            ! dry run: nothing was changed; -y (or --execute) does it
+            ! dry run: nothing was changed; add -y (or --execute) to apply
             exit 0
             $ kq group seek mover --to nowhere
-            ! error: --to: `nowhere` is no place: write earliest, latest, current, an OFFSET, +N, -N, @TIME, -PT1H, group:GROUP or file:CSV
+            ! error: --to: `nowhere` is not a valid position: expected earliest, latest, current, an OFFSET, +N, -N, @TIME, -PT1H, group:GROUP or file:CSV
             exit 2
             $ kq group seek mover --to earliest --topic moved:9
             ! error: topic moved has no partition 9
-            !   hint:  it has 2: 0 to 1
+            !   hint:  the topic has 2 partition(s), numbered 0 to 1
             exit 1
             $ kq group copy mover twin
             TOPIC  PARTITION  CURRENT-OFFSET  NEW-OFFSET  RESULT
@@ -131,8 +131,8 @@ fn seek_describe_lag_copy_delete() {
             moved  1          -               2           copied
             exit 0
             $ kq group copy mover twin
-            ! error: replace the offsets of group twin in 2 partition(s)?: refused, as nobody can be asked here
-            !   hint:  add -y to go ahead without being asked
+            ! error: replace the offsets of group twin in 2 partition(s)?: cannot ask for confirmation without a terminal
+            !   hint:  add -y to proceed without confirmation
             exit 2
             $ kq group seek twin --to latest -y -q
             GROUP  TOPIC  PARTITION  CURRENT-OFFSET  NEW-OFFSET  RESULT
@@ -143,7 +143,7 @@ fn seek_describe_lag_copy_delete() {
             GROUP  TOPIC  PARTITION  CURRENT-OFFSET  NEW-OFFSET  RESULT
             twin   moved  0          5               1           planned
             twin   moved  1          2               2           planned
-            ! dry run: nothing was changed; -y (or --execute) does it
+            ! dry run: nothing was changed; add -y (or --execute) to apply
             exit 0
             $ kq group describe mover twin --only-lag
             GROUP  TOPIC  PARTITION  CURRENT-OFFSET  LOG-END-OFFSET  LAG  CONSUMER-ID  HOST  CLIENT-ID
@@ -213,15 +213,15 @@ fn seek_describe_lag_copy_delete() {
             moved  1          -       deleted
             exit 0
             $ kq group delete-offsets mover --topic elsewhere -y
-            ! error: group mover has committed nothing for topic elsewhere
-            !   hint:  `kq group describe` shows what it has committed
+            ! error: group mover has no committed offsets for topic elsewhere
+            !   hint:  run `kq group describe` to see the committed offsets
             exit 1
             $ kq group describe mover --offsets -o tsv
             mover	moved	0	1	5	4					
             exit 0
             $ kq group delete mover
-            ! error: delete group mover with all offsets?: refused, as nobody can be asked here
-            !   hint:  add -y to go ahead without being asked
+            ! error: delete group mover with all offsets?: cannot ask for confirmation without a terminal
+            !   hint:  add -y to proceed without confirmation
             exit 2
             $ kq group delete mover twin nobody -y
             GROUP   RESULT
@@ -229,7 +229,7 @@ fn seek_describe_lag_copy_delete() {
             twin    deleted
             nobody  GROUP_ID_NOT_FOUND
             ! error: 1 of 3 failed: group nobody: there is no such group (GROUP_ID_NOT_FOUND)
-            !   hint:  `kq group list` shows what exists
+            !   hint:  run `kq group list` to see the existing groups
             exit 1
             $ kq group delete nobody -y --if-exists
             GROUP   RESULT
@@ -237,7 +237,7 @@ fn seek_describe_lag_copy_delete() {
             exit 0
             $ kq group lag mover
             ! error: group mover: there is no such group (GROUP_ID_NOT_FOUND)
-            !   hint:  `kq group list` shows what exists
+            !   hint:  run `kq group list` to see the existing groups
             exit 1
         "#]],
     );
@@ -284,27 +284,27 @@ fn wrong_words() {
               "command": "group.lag",
               "error": {
                 "code": "USAGE",
-                "message": "--watch: one document has no end",
+                "message": "--watch does not support JSON or YAML output",
                 "cause": [],
-                "hint": "use -o tsv, or ask again and again"
+                "hint": "use -o tsv, or run the command repeatedly"
               }
             }
-            ! error: --watch: one document has no end
-            !   hint:  use -o tsv, or ask again and again
+            ! error: --watch does not support JSON or YAML output
+            !   hint:  use -o tsv, or run the command repeatedly
             exit 2
             $ kq console-consumer -t t -g g -p 0
-            ! error: --partition: in a group, the group says what is read, and from where
-            !   hint:  `kq group seek g` moves the group; without --group, --partition works
+            ! error: --partition cannot be used with a consumer group, which determines the partitions and offsets
+            !   hint:  reset the group's offsets with `kq group seek g`, or use --partition without --group
             exit 2
             $ kq console-consumer -t t -g g -o start
-            ! error: --offset: in a group, the group says what is read, and from where
-            !   hint:  `kq group seek g` moves the group; without --group, --offset works
+            ! error: --offset cannot be used with a consumer group, which determines the partitions and offsets
+            !   hint:  reset the group's offsets with `kq group seek g`, or use --offset without --group
             exit 2
             $ kq console-consumer -t t -g g -X group.id=h
-            ! error: --group g and group.id=h: which of them?
+            ! error: --group g conflicts with group.id=h
             exit 2
             $ kq config get group
-            ! error: which group?
+            ! error: no group given
             exit 2
         "#]],
     );

@@ -31,7 +31,7 @@ fn create_describe_delete() {
             TOPIC  PARTITIONS  REPLICATION-FACTOR  RESULT
             life   -           -                   TOPIC_ALREADY_EXISTS
             ! error: topic life: Topic 'life' already exists.
-            !   hint:  --if-not-exists makes this no error
+            !   hint:  add --if-not-exists to ignore existing topics
             exit 1
             $ kq topic create life --if-not-exists -o tsv
             life			exists	
@@ -41,7 +41,7 @@ fn create_describe_delete() {
             life   -           -                   TOPIC_ALREADY_EXISTS
             life2  1           1                   created
             ! error: 1 of 2 failed: topic life: Topic 'life' already exists.
-            !   hint:  --if-not-exists makes this no error
+            !   hint:  add --if-not-exists to ignore existing topics
             exit 1
             $ kq topic list -r 'life.*'
             TOPIC  PARTITIONS  REPLICATION-FACTOR
@@ -92,8 +92,8 @@ fn create_describe_delete() {
             life2  0          0      0
             exit 0
             $ kq topic delete life
-            ! error: delete topic life with all records?: refused, as nobody can be asked here
-            !   hint:  add -y to go ahead without being asked
+            ! error: delete topic life with all records?: cannot ask for confirmation without a terminal
+            !   hint:  add -y to proceed without confirmation
             exit 2
             $ kq topic delete life life2 -y
             TOPIC  RESULT
@@ -104,7 +104,7 @@ fn create_describe_delete() {
             TOPIC  RESULT
             life   UNKNOWN_TOPIC_OR_PARTITION
             ! error: topic life: no such topic or partition (UNKNOWN_TOPIC_OR_PARTITION)
-            !   hint:  --if-exists makes this no error
+            !   hint:  add --if-exists to ignore missing topics
             exit 1
             $ kq topic delete life -y --if-exists
             TOPIC  RESULT
@@ -167,15 +167,15 @@ fn what_a_broker_refuses_is_told_in_its_words() {
             exit 2
             $ kq topic describe refused
             ! error: topic refused: no such topic or partition (UNKNOWN_TOPIC_OR_PARTITION)
-            !   hint:  `kq topic list` shows what exists
+            !   hint:  run `kq topic list` to see the existing topics
             exit 1
             $ kq topic offsets refused
             ! error: topic refused: no such topic or partition (UNKNOWN_TOPIC_OR_PARTITION)
-            !   hint:  `kq topic list` shows what exists
+            !   hint:  run `kq topic list` to see the existing topics
             exit 1
             $ kq topic alter refused --set retention.ms=1
             ! error: topic refused: no such topic or partition (UNKNOWN_TOPIC_OR_PARTITION)
-            !   hint:  `kq topic list` shows what exists
+            !   hint:  run `kq topic list` to see the existing topics
             exit 1
         "#]],
     );
@@ -259,8 +259,8 @@ fn alter_and_trim() {
             $ kq topic trim change --to end -y -p 0
             PARTITION  START  RESULT
             0          -      POLICY_VIOLATION
-            ! error: topic change, partition 0: a policy forbids it (POLICY_VIOLATION)
-            !   hint:  only topics whose cleanup.policy has delete can be trimmed
+            ! error: topic change, partition 0: the request violates a policy (POLICY_VIOLATION)
+            !   hint:  only topics whose cleanup.policy includes delete can be trimmed
             exit 1
             $ kq topic alter change --append cleanup.policy=delete
             TOPIC   RESULT
@@ -297,8 +297,8 @@ fn alter_and_trim() {
             1          -      OFFSET_OUT_OF_RANGE
             2          -      OFFSET_OUT_OF_RANGE
             3          -      OFFSET_OUT_OF_RANGE
-            ! error: 4 of 4 failed: topic change, partition 0: the offset is outside the log (OFFSET_OUT_OF_RANGE); topic change, partition 1: the offset is outside the log (OFFSET_OUT_OF_RANGE); topic change, partition 2: the offset is outside the log (OFFSET_OUT_OF_RANGE); topic change, partition 3: the offset is outside the log (OFFSET_OUT_OF_RANGE)
-            !   hint:  `kq topic offsets` shows what there is
+            ! error: 4 of 4 failed: topic change, partition 0: the offset is out of range (OFFSET_OUT_OF_RANGE); topic change, partition 1: the offset is out of range (OFFSET_OUT_OF_RANGE); topic change, partition 2: the offset is out of range (OFFSET_OUT_OF_RANGE); topic change, partition 3: the offset is out of range (OFFSET_OUT_OF_RANGE)
+            !   hint:  run `kq topic offsets` to see the valid offsets
             exit 1
             $ kq topic trim change --to end -p 1 -y
             PARTITION  START  RESULT
@@ -306,11 +306,11 @@ fn alter_and_trim() {
             exit 0
             $ kq topic trim change --to end -p 9 -y
             ! error: topic change has no partition 9
-            !   hint:  it has 4: 0 to 3
+            !   hint:  the topic has 4 partition(s), numbered 0 to 3
             exit 1
             $ kq topic trim change --to end
-            ! error: delete the records of topic change below end in 4 partition(s)?: refused, as nobody can be asked here
-            !   hint:  add -y to go ahead without being asked
+            ! error: delete the records of topic change below end in 4 partition(s)?: cannot ask for confirmation without a terminal
+            !   hint:  add -y to proceed without confirmation
             exit 2
             $ kq topic delete change -y
             TOPIC   RESULT
@@ -337,9 +337,9 @@ fn offsets_by_time() {
          topic delete times -y",
         expect![[r#"
             $ kq topic offsets times --time max -o schema
-            partition  integer: its index
+            partition  integer: partition index
             offset     integer or null: the offset found
-            timestamp  string or null: that record's time
+            timestamp  string or null: timestamp of that record
             exit 0
             $ kq topic offsets times
             PARTITION  START  END   OFFSETS
@@ -397,39 +397,39 @@ fn every_form_has_a_schema() {
          broker list -o schema",
         expect![[r#"
             $ kq topic list -o schema
-            topic               string: its name
-            partitions          integer: how many
-            replication_factor  integer: replicas of partition 0
-            under_replicated    integer: partitions with replicas out of sync
+            topic               string: topic name
+            partitions          integer: number of partitions
+            replication_factor  integer: number of replicas of partition 0
+            under_replicated    integer: partitions with out-of-sync replicas
             leaderless          integer: partitions without a leader
-            internal            boolean: Kafka's own
-            id                  string: the topic's id, for life
+            internal            boolean: whether this is an internal topic
+            id                  string: topic id, which never changes
             exit 0
             $ kq topic describe -o schema --section summary,size
             summary:
-            topic               string: its name
-            id                  string: the topic's id, for life
-            partitions          integer: how many
-            replication_factor  integer: replicas of partition 0
-            internal            boolean: Kafka's own
-            durability          string: what acks=all promises: on disk, or in the page cache
+            topic               string: topic name
+            id                  string: topic id, which never changes
+            partitions          integer: number of partitions
+            replication_factor  integer: number of replicas of partition 0
+            internal            boolean: whether this is an internal topic
+            durability          string: what acks=all guarantees: on disk, or in the page cache
             size:
-            topic      string: its name
-            partition  integer: its index
-            broker     integer: whose replica
-            bytes      integer: on disk
-            log_dir    string: where
+            topic      string: topic name
+            partition  integer: partition index
+            broker     integer: id of the broker that hosts the replica
+            bytes      integer: size on disk
+            log_dir    string: path of the log directory
             exit 0
             $ kq broker list -o schema
-            id           integer: its id
-            host         string: the host that it advertises
-            port         integer: the port that it advertises
-            rack         string or null: its rack
-            leaders      integer: partitions that it leads
-            replicas     integer: replicas that it keeps
-            out_of_sync  integer: of these, out of sync
-            state        string: up, or fenced (registered, and not heard of: it leads nothing)
-            controller   boolean: takes changes to the cluster (in KRaft clusters, any broker may say so)
+            id           integer: broker id
+            host         string: advertised host
+            port         integer: advertised port
+            rack         string or null: rack
+            leaders      integer: number of partitions led
+            replicas     integer: number of replicas hosted
+            out_of_sync  integer: number of hosted replicas outside the ISR
+            state        string: up, or fenced (registered but not heartbeating; leads no partitions)
+            controller   boolean: reported as the controller (KRaft clusters may report any broker)
             exit 0
         "#]],
     );

@@ -45,7 +45,7 @@ fn a_topology_is_shown() {
         "cluster validate\ncluster show\ncluster show --rendered id=2\ncluster show --rendered kq7",
         expect![[r#"
             $ kq cluster validate
-            cluster.toml is right: cluster prod on kq1, kq2, kq3
+            cluster.toml is valid: cluster prod on kq1, kq2, kq3
             exit 0
             $ kq cluster show
             ID  HOST  ROLES              RACK  ADDRESS  PORT  CONTROLLER-PORT  DATA-DIRS
@@ -84,7 +84,7 @@ fn what_is_wrong_is_told() {
         expect![[r#"
             $ kq cluster validate
             ! error: cluster.toml:2: unknown field `nmae`, expected one of `name`, `version`, `id`
-            !   hint:  `kq cluster init --help` shows what a topology consists of
+            !   hint:  `kq cluster init --help` describes the topology format
             exit 2
         "#]],
     );
@@ -93,8 +93,8 @@ fn what_is_wrong_is_told() {
         "id = 1",
         expect![[r#"
             $ kq cluster validate
-            ! error: cluster.toml:12: id 1 is taken by the node in line 8
-            !   hint:  every node has an id of its own, for good
+            ! error: cluster.toml:12: id 1 is already used by the node on line 8
+            !   hint:  every node needs a unique, permanent id
             exit 2
         "#]],
     );
@@ -103,8 +103,8 @@ fn what_is_wrong_is_told() {
         "\"kq1\"",
         expect![[r#"
             $ kq cluster validate
-            ! error: cluster.toml:17: host kq1 is there already, in line 9
-            !   hint:  one node a host: two would fall together
+            ! error: cluster.toml:17: host kq1 is already listed on line 9
+            !   hint:  use one node per host: nodes on the same host would fail together
             exit 2
         "#]],
     );
@@ -113,8 +113,8 @@ fn what_is_wrong_is_told() {
         "\"admin@kq2\"",
         expect![[r#"
             $ kq cluster validate
-            ! error: cluster.toml:17: kq2:9092 is taken by the node in line 13
-            !   hint:  one node a machine: two would fall together
+            ! error: cluster.toml:17: kq2:9092 is already used by the node on line 13
+            !   hint:  use one node per machine: nodes on the same machine would fail together
             exit 2
         "#]],
     );
@@ -123,7 +123,7 @@ fn what_is_wrong_is_told() {
         "\"kq3\"\nport = 9093",
         expect![[r#"
             $ kq cluster validate
-            ! error: cluster.toml:18: port 9093 is for clients and for the quorum of node 3
+            ! error: cluster.toml:18: port 9093 is both the client port and the controller port of node 3
             !   hint:  port and controller_port must differ
             exit 2
         "#]],
@@ -133,8 +133,8 @@ fn what_is_wrong_is_told() {
         "replicas\" = 4",
         expect![[r#"
             $ kq cluster validate
-            ! error: cluster.toml:5: min.insync.replicas = 4, and there are 3 brokers
-            !   hint:  add nodes, or ask for less
+            ! error: cluster.toml:5: min.insync.replicas = 4, but there are only 3 brokers
+            !   hint:  add brokers, or lower the value
             exit 2
         "#]],
     );
@@ -143,8 +143,8 @@ fn what_is_wrong_is_told() {
         "replicas\" = 2\n\"default.replication.factor\" = 1",
         expect![[r#"
             $ kq cluster validate
-            ! error: cluster.toml:5: min.insync.replicas = 2, and default.replication.factor = 1 in line 6
-            !   hint:  topics would refuse acks=all: ask for less, or for more copies
+            ! error: cluster.toml:5: min.insync.replicas = 2 exceeds default.replication.factor = 1 on line 6
+            !   hint:  topics would reject acks=all: lower min.insync.replicas or raise the replication factor
             exit 2
         "#]],
     );

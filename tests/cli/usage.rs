@@ -58,7 +58,7 @@ fn wrong_words_are_usage_errors() {
             ! error: -c nonsense: expected NAME=VALUE
             exit 2
             $ kq topic list --timeout soon
-            ! error: invalid value 'soon' for '--timeout <TIME>': `soon` is no duration: write 30s, 500ms, 2m, 1h or 7d
+            ! error: invalid value 'soon' for '--timeout <TIME>': `soon` is not a valid duration: use 30s, 500ms, 2m, 1h or 7d
             ! 
             ! For more information, try '--help'.
             exit 2
@@ -67,23 +67,23 @@ fn wrong_words_are_usage_errors() {
             exit 2
             $ kq topic list -b http://x
             ! error: cannot connect to x:9092
-            !   cause: the name does not resolve: failed to lookup address information: Name or service not known
-            !   hint:  start a broker with `kq playground`, or name one with -b HOST:PORT; `kq doctor` checks the path
+            !   cause: cannot resolve the hostname: failed to lookup address information: Name or service not known
+            !   hint:  start a broker with `kq playground`, or specify one with -b HOST:PORT; run `kq doctor` to check connectivity
             exit 1
             $ kq topic list -X no.such=1
             ! error: -X no.such: no such client setting
-            !   hint:  `-X list` shows all
+            !   hint:  `-X list` shows all settings
             exit 2
             $ kq topic list -X security.protocol=SSL
-            ! error: security.protocol=SSL: this version speaks PLAINTEXT only
+            ! error: security.protocol=SSL: this version supports only PLAINTEXT
             exit 2
             $ kq topic list -C nowhere
             ! error: no profile named nowhere
-            !   hint:  `kq profile create NAME -b HOST:PORT` makes one
+            !   hint:  create one with `kq profile create NAME -b HOST:PORT`
             exit 2
             $ kq config get orders
-            ! error: `orders` has no settings: expected topic, broker, cluster or group
-            !   hint:  for a topic of that name: kq config get topic orders
+            ! error: unknown entity type `orders`: expected topic, broker, cluster or group
+            !   hint:  if this is a topic name, use: kq config get topic orders
             exit 2
         "#]],
     );
@@ -108,7 +108,7 @@ fn a_missing_broker_is_a_failure_with_a_hint() {
             $ kq topic list -b 127.0.0.1:1
             ! error: cannot connect to 127.0.0.1:1
             !   cause: Connection refused (os error 111)
-            !   hint:  start a broker with `kq playground`, or name one with -b HOST:PORT; `kq doctor` checks the path
+            !   hint:  start a broker with `kq playground`, or specify one with -b HOST:PORT; run `kq doctor` to check connectivity
             exit 1
             $ kq topic list -b 127.0.0.1:1,127.0.0.1:2 -o json
             {
@@ -122,14 +122,14 @@ fn a_missing_broker_is_a_failure_with_a_hint() {
                   "cannot connect to 127.0.0.1:2",
                   "Connection refused (os error 111)"
                 ],
-                "hint": "start a broker with `kq playground`, or name one with -b HOST:PORT; `kq doctor` checks the path"
+                "hint": "start a broker with `kq playground`, or specify one with -b HOST:PORT; run `kq doctor` to check connectivity"
               }
             }
             ! error: cannot connect to 127.0.0.1:1
             !   cause: Connection refused (os error 111)
             !   cause: cannot connect to 127.0.0.1:2
             !   cause: Connection refused (os error 111)
-            !   hint:  start a broker with `kq playground`, or name one with -b HOST:PORT; `kq doctor` checks the path
+            !   hint:  start a broker with `kq playground`, or specify one with -b HOST:PORT; run `kq doctor` to check connectivity
             exit 1
             $ kq doctor -b 127.0.0.1:1
             CHECK                RESULT  VALUE                                                             FIX
@@ -150,8 +150,8 @@ fn a_silent_port_times_out() {
     assert_eq!(output.status.code(), Some(124));
     let story = String::from_utf8_lossy(&output.stderr).replace(&address, "BROKER");
     expect![[r#"
-        error: BROKER did not answer ApiVersions in time
-          hint:  give it longer with --timeout
+        error: BROKER did not respond to ApiVersions in time
+          hint:  raise --timeout to wait longer
     "#]]
     .assert_eq(&story);
 }
@@ -171,8 +171,8 @@ fn a_port_that_speaks_something_else_is_named() {
     assert_eq!(output.status.code(), Some(1));
     let story = String::from_utf8_lossy(&output.stderr).replace(&address, "BROKER");
     expect![[r#"
-        error: BROKER: frame of 1213486160 bytes: the port does not seem to speak Kafka's protocol
-          hint:  start a broker with `kq playground`, or name one with -b HOST:PORT; `kq doctor` checks the path
+        error: BROKER: invalid frame length 1213486160: the port does not appear to be a Kafka listener
+          hint:  start a broker with `kq playground`, or specify one with -b HOST:PORT; run `kq doctor` to check connectivity
     "#]]
     .assert_eq(&story);
 }
@@ -216,17 +216,17 @@ fn profiles_are_kept() {
             NAME  CURRENT  BOOTSTRAP-SERVER
             exit 0
             $ kq profile create prod -b kq1:9092,kq2:9092 -X client.id=ops
-            ! profile prod written to HOME/profiles.toml; it is in use now
+            ! profile prod written to HOME/profiles.toml; it is now the current profile
             exit 0
             $ kq profile create test -b localhost:9092
-            ! profile test written to HOME/profiles.toml; `kq profile use test` uses it
+            ! profile test written to HOME/profiles.toml; switch to it with `kq profile use test`
             exit 0
             $ kq profile create bad -b localhost:port
             ! error: Invalid value localhost:port for configuration bootstrap.servers: Expected host:port
-            !   hint:  write HOST:PORT, several with commas
+            !   hint:  use a comma-separated list of HOST:PORT
             exit 2
             $ kq profile use test
-            ! profile test is in use now
+            ! switched to profile test
             exit 0
             $ kq profile list -o wide
             NAME  CURRENT  BOOTSTRAP-SERVER   SETTINGS
@@ -235,7 +235,7 @@ fn profiles_are_kept() {
             exit 0
             $ kq profile use nope
             ! error: no profile named nope
-            !   hint:  there are: prod, test
+            !   hint:  available profiles: prod, test
             exit 1
             $ kq profile print prod -o json
             {
@@ -258,7 +258,7 @@ fn profiles_are_kept() {
             exit 0
             $ kq profile delete test
             ! error: no profile named test
-            !   hint:  there are: prod
+            !   hint:  available profiles: prod
             exit 1
             $ kq profile list -o tsv
             prod	false	kq1:9092,kq2:9092	client.id=ops

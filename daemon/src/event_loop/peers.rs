@@ -26,7 +26,9 @@ impl EventLoop {
             if lost.is_empty() {
                 break;
             }
-            self.step_all(lost.into_iter().map(|(node, lane, loss)| Input::PeerLost { node, lane, loss }).collect());
+            self.step_all(
+                lost.into_iter().map(|(node, channel, loss)| Input::PeerLost { node, lane: channel, loss }).collect(),
+            );
         }
     }
 
@@ -77,12 +79,12 @@ fn with_peer_context<T>(
     then: impl FnOnce(&mut crate::net::peers::Peers, Millis, &PeerContext<'_>) -> T,
 ) -> T {
     let EffectExecutor { peers, settings, resolvers, mailbox, now, .. } = shell;
-    let resolve = |node: NodeId, lane: PeerChannel, host: String, port: u16| {
+    let resolve = |node: NodeId, channel: PeerChannel, host: String, port: u16| {
         let mailbox = mailbox.clone();
         resolvers.run(move || {
             let found = (host.as_str(), port).to_socket_addrs().map(Iterator::collect);
             let found = found.map_err(|e| format!("cannot resolve {host}: {e}"));
-            mailbox.post(Completion::Resolved { node, lane, host, found });
+            mailbox.post(Completion::Resolved { node, channel, host, found });
         });
     };
     then(peers, *now, &PeerContext { epoll, token: PEER, settings, congestion, resolve: &resolve })

@@ -19,7 +19,7 @@ pub enum Completion {
     /// The result of looking up another node's hostname.
     Resolved {
         node: NodeId,
-        lane: PeerChannel,
+        channel: PeerChannel,
         host: String,
         found: Result<Vec<SocketAddr>, String>,
     },

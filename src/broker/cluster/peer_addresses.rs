@@ -22,26 +22,27 @@ impl PeerAddresses {
     }
 
     /// Whether the daemon has an address for a node.
-    pub fn has_address(&self, node: NodeId, lane: PeerChannel) -> bool {
-        self.published.contains_key(&(node, lane))
+    pub fn has_address(&self, node: NodeId, channel: PeerChannel) -> bool {
+        self.published.contains_key(&(node, channel))
     }
 }
 
 impl PeerAddresses {
     /// Passes the controllers' addresses to the daemon. They are known before any metadata is loaded.
     pub fn publish_controller_addresses(&mut self, cx: &mut Cx<'_, '_>, controllers: &BTreeMap<NodeId, (String, u16)>) {
-        let is_old =
-            |(node, lane): &&(NodeId, PeerChannel)| *lane == PeerChannel::Quorum && !controllers.contains_key(node);
+        let is_old = |(node, channel): &&(NodeId, PeerChannel)| {
+            *channel == PeerChannel::Quorum && !controllers.contains_key(node)
+        };
         let old: Vec<(NodeId, PeerChannel)> = self.published.keys().filter(is_old).copied().collect();
         for (node, _) in old {
-            for lane in [PeerChannel::Quorum, PeerChannel::Control, PeerChannel::Observe] {
-                self.publish_address(cx, node, lane, None);
+            for channel in [PeerChannel::Quorum, PeerChannel::Control, PeerChannel::Observe] {
+                self.publish_address(cx, node, channel, None);
             }
         }
         let me = cx.node;
         for (node, address) in controllers.iter().filter(|(node, _)| **node != me) {
-            for lane in [PeerChannel::Quorum, PeerChannel::Control, PeerChannel::Observe] {
-                self.publish_address(cx, *node, lane, Some(address.clone()));
+            for channel in [PeerChannel::Quorum, PeerChannel::Control, PeerChannel::Observe] {
+                self.publish_address(cx, *node, channel, Some(address.clone()));
             }
         }
         for (server, address) in bootstrap_servers(cx.settings) {
@@ -50,10 +51,10 @@ impl PeerAddresses {
     }
 
     /// Closes a channel, which may reconnect immediately. The daemon reports no disconnect for it.
-    pub fn reset_channel(&mut self, cx: &mut Cx<'_, '_>, node: NodeId, lane: PeerChannel) {
-        let Some(address) = self.published.get(&(node, lane)).cloned() else { return };
-        cx.out.push(Effect::Peer { node, lane, address: None });
-        cx.out.push(Effect::Peer { node, lane, address: Some(address) });
+    pub fn reset_channel(&mut self, cx: &mut Cx<'_, '_>, node: NodeId, channel: PeerChannel) {
+        let Some(address) = self.published.get(&(node, channel)).cloned() else { return };
+        cx.out.push(Effect::Peer { node, lane: channel, address: None });
+        cx.out.push(Effect::Peer { node, lane: channel, address: Some(address) });
     }
 
     /// Refreshes the brokers' addresses if their registrations have changed.
@@ -78,13 +79,14 @@ impl PeerAddresses {
             Some(_) => &[PeerChannel::Fetch, PeerChannel::Control],
             None => &[PeerChannel::Fetch],
         };
-        let gone = self.published.keys().filter(|(node, lane)| channels.contains(lane) && !current.contains_key(node));
-        for (node, lane) in gone.copied().collect::<Vec<_>>() {
-            self.publish_address(cx, node, lane, None);
+        let gone =
+            self.published.keys().filter(|(node, channel)| channels.contains(channel) && !current.contains_key(node));
+        for (node, channel) in gone.copied().collect::<Vec<_>>() {
+            self.publish_address(cx, node, channel, None);
         }
         for (node, address) in current {
-            for lane in channels {
-                self.publish_address(cx, node, *lane, Some(address.clone()));
+            for channel in channels {
+                self.publish_address(cx, node, *channel, Some(address.clone()));
             }
         }
     }
@@ -93,24 +95,24 @@ impl PeerAddresses {
         &mut self,
         cx: &mut Cx<'_, '_>,
         node: NodeId,
-        lane: PeerChannel,
+        channel: PeerChannel,
         address: Option<(String, u16)>,
     ) {
-        let known = self.published.get(&(node, lane));
+        let known = self.published.get(&(node, channel));
         if known == address.as_ref() {
             return;
         }
         let moved = known.is_some();
         match &address {
-            Some(address) => self.published.insert((node, lane), address.clone()),
-            None => self.published.remove(&(node, lane)),
+            Some(address) => self.published.insert((node, channel), address.clone()),
+            None => self.published.remove(&(node, channel)),
         };
         if moved {
-            cx.emit(Event::ChannelClosed(node, lane));
+            cx.emit(Event::ChannelClosed(node, channel));
         }
         if moved && address.is_some() {
-            cx.out.push(Effect::Peer { node, lane, address: None });
+            cx.out.push(Effect::Peer { node, lane: channel, address: None });
         }
-        cx.out.push(Effect::Peer { node, lane, address });
+        cx.out.push(Effect::Peer { node, lane: channel, address });
     }
 }

@@ -136,7 +136,7 @@ impl Cluster {
         let line = &mut keeper.connections[h];
         line.last_at[1] = line.last_at[1].max(self.now + delay);
         let (at, number, life) = (line.last_at[1], line.number, line.incarnation);
-        self.at(at, Event::ZkEvent { host: h, life, number, heard });
+        self.at(at, Event::ZkDelivery { host: h, life, number, heard });
     }
 
     /// Delivers a ZooKeeper event to a node.

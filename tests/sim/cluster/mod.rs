@@ -74,7 +74,7 @@ enum Event {
     FreeDiskSpace { host: usize, life: u64 },
     ZkPoll { host: usize, life: u64, number: u64 },
     ZkRequest { host: usize, number: u64, ask: ZkRequest },
-    ZkEvent { host: usize, life: u64, number: u64, heard: ZkEvent },
+    ZkDelivery { host: usize, life: u64, number: u64, heard: ZkEvent },
     Expiry { session: i64 },
 }
 
@@ -356,7 +356,7 @@ impl Cluster {
             | Event::MoveReplica { host, .. }
             | Event::Gone { host, .. }
             | Event::ZkPoll { host, .. }
-            | Event::ZkEvent { host, .. } => *host,
+            | Event::ZkDelivery { host, .. } => *host,
             _ => return None,
         };
         Some(self.hosts[host].paused_until)
@@ -381,7 +381,7 @@ impl Cluster {
             Event::Heal { cut } => self.heal(cut),
             Event::ZkPoll { host, life, number } => self.poll_zk_connection(host, life, number),
             Event::ZkRequest { host, number, ask } => self.handle_zk_request(host, number, ask),
-            Event::ZkEvent { host, life, number, heard } => self.deliver_zk_event(host, life, number, heard),
+            Event::ZkDelivery { host, life, number, heard } => self.deliver_zk_event(host, life, number, heard),
             Event::Expiry { session } => self.expire_if_silent(session),
         }
     }

@@ -113,7 +113,7 @@ mod tests {
         expect![[r#"
             <svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 860 162" role="img">
             <text class="title" x="12" y="24">kqd and Apache Kafka on the same machine: how many times better kqd is</text>
-            <text class="dim" x="12" y="46">medians; each bar in units of Kafka's value, on a scale of doublings; the mark is the goal</text>
+            <text class="dim" x="12" y="46">medians; bars are relative to Kafka, on a log2 scale; the mark is the target</text>
             <line class="axis" x1="482.5" y1="64" x2="482.5" y2="148"/>
             <text x="12" y="80">tiny <tspan class="dim">requests: 200,000/s / 55,000/s</tspan></text>
             <rect class="bar" x="482.5" y="69" width="153.7" height="14" rx="2"/>

@@ -74,10 +74,10 @@ struct Open {
 }
 
 impl PeerConnection {
-    pub fn new(node: NodeId, lane: PeerChannel, host: String, port: u16) -> PeerConnection {
+    pub fn new(node: NodeId, channel: PeerChannel, host: String, port: u16) -> PeerConnection {
         PeerConnection {
             node,
-            channel: lane,
+            channel,
             id: 0,
             host,
             port,
@@ -105,13 +105,13 @@ impl PeerConnection {
 
     /// A description for log messages: `node 2 at host:9093 (control)`.
     pub fn name(&self) -> String {
-        let lane = match self.channel {
+        let channel = match self.channel {
             PeerChannel::Quorum => "quorum",
             PeerChannel::Observe => "observer",
             PeerChannel::Control => "control",
             PeerChannel::Fetch => "fetch",
         };
-        format!("node {} at {}:{} ({lane})", self.node, self.host, self.port)
+        format!("node {} at {}:{} ({channel})", self.node, self.host, self.port)
     }
 
     pub fn is_open(&self) -> bool {

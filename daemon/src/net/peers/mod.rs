@@ -57,8 +57,8 @@ pub struct Received {
 }
 
 /// The request timeout of a channel.
-fn request_timeout_ms(lane: PeerChannel, settings: &BrokerSettings) -> i64 {
-    match lane {
+fn request_timeout_ms(channel: PeerChannel, settings: &BrokerSettings) -> i64 {
+    match channel {
         // These channels may be silent indefinitely. TCP keepalive detects a dead host.
         PeerChannel::Quorum | PeerChannel::Observe => i64::MAX,
         PeerChannel::Control => settings.cluster.controller_socket_timeout_ms.max(1),
@@ -68,8 +68,8 @@ fn request_timeout_ms(lane: PeerChannel, settings: &BrokerSettings) -> i64 {
 
 impl Peers {
     /// Sets a node's address on a channel. `None` removes the connection without reporting a disconnect.
-    pub fn set_address(&mut self, now: Millis, node: NodeId, lane: PeerChannel, address: Option<(String, u16)>) {
-        let at = self.position(node, lane);
+    pub fn set_address(&mut self, now: Millis, node: NodeId, channel: PeerChannel, address: Option<(String, u16)>) {
+        let at = self.position(node, channel);
         let Some((host, port)) = address else {
             if let Some(at) = at {
                 self.connections.swap_remove(at);
@@ -77,23 +77,23 @@ impl Peers {
             return;
         };
         match at {
-            None => self.connections.push(PeerConnection::new(node, lane, host, port)),
+            None => self.connections.push(PeerConnection::new(node, channel, host, port)),
             Some(at) if self.connections[at].has_address(&host, port) => {}
             Some(at) => {
                 if !self.connections[at].is_idle() {
                     self.disconnect(at, now, "its address changed");
                 }
-                self.connections[at] = PeerConnection::new(node, lane, host, port);
+                self.connections[at] = PeerConnection::new(node, channel, host, port);
             }
         }
     }
 
     /// Queues a frame for a node. It is sent at the end of the pass, or once the connection is open.
-    pub fn send(&mut self, now: Millis, node: NodeId, lane: PeerChannel, frame: Vec<u8>) {
+    pub fn send(&mut self, now: Millis, node: NodeId, channel: PeerChannel, frame: Vec<u8>) {
         self.needs_poll = true;
-        let Some(at) = self.position(node, lane) else {
+        let Some(at) = self.position(node, channel) else {
             // The node's address is unknown.
-            self.disconnects.push((node, lane, DisconnectReason::Broken));
+            self.disconnects.push((node, channel, DisconnectReason::Broken));
             return;
         };
         if let Err(why) = self.connections[at].send(now, frame) {
@@ -109,10 +109,10 @@ impl Peers {
     }
 
     /// Delivers the result of [`PeerContext::resolve`].
-    pub fn resolved(&mut self, node: NodeId, lane: PeerChannel, host: &str, found: Result<Vec<SocketAddr>, String>) {
+    pub fn resolved(&mut self, node: NodeId, channel: PeerChannel, host: &str, found: Result<Vec<SocketAddr>, String>) {
         self.needs_poll = true;
         // The node's address may have changed during the lookup.
-        if let Some(at) = self.position(node, lane).filter(|at| self.connections[*at].has_host(host)) {
+        if let Some(at) = self.position(node, channel).filter(|at| self.connections[*at].has_host(host)) {
             self.connections[at].resolved(found);
         }
     }
@@ -202,8 +202,8 @@ impl Peers {
         self.connections.iter().filter(|line| line.is_open()).count()
     }
 
-    fn position(&self, node: NodeId, lane: PeerChannel) -> Option<usize> {
-        self.connections.iter().position(|line| line.node == node && line.channel == lane)
+    fn position(&self, node: NodeId, channel: PeerChannel) -> Option<usize> {
+        self.connections.iter().position(|line| line.node == node && line.channel == channel)
     }
 
     fn disconnect(&mut self, at: usize, now: Millis, why: &str) {

@@ -33,13 +33,13 @@ impl Harness {
         }
     }
 
-    fn set_address(&mut self, lane: PeerChannel, listener: &TcpListener) {
+    fn set_address(&mut self, channel: PeerChannel, listener: &TcpListener) {
         let port = listener.local_addr().unwrap().port();
-        self.peers.set_address(self.now, 2, lane, Some(("127.0.0.1".into(), port)));
+        self.peers.set_address(self.now, 2, channel, Some(("127.0.0.1".into(), port)));
     }
 
-    fn send(&mut self, lane: PeerChannel, frame: &[u8]) {
-        self.peers.send(self.now, 2, lane, frame.to_vec());
+    fn send(&mut self, channel: PeerChannel, frame: &[u8]) {
+        self.peers.send(self.now, 2, channel, frame.to_vec());
     }
 
     /// The next deadline of any connection.
@@ -75,7 +75,7 @@ impl Harness {
             peers.finish_receive(*now, received, trouble);
         }
         peers.poll(*now, &around);
-        lost.extend(peers.take_disconnects().into_iter().map(|(node, lane, _)| (node, lane)));
+        lost.extend(peers.take_disconnects().into_iter().map(|(node, channel, _)| (node, channel)));
     }
 
     fn until(&mut self, what: &str, done: impl Fn(&Harness) -> bool) {
@@ -127,8 +127,8 @@ fn requests_leave_in_order_and_replies_come_back() {
     let got: Vec<u8> = world
         .replies
         .iter()
-        .map(|(node, lane, bytes)| {
-            assert_eq!((*node, *lane), (2, PeerChannel::Control));
+        .map(|(node, channel, bytes)| {
+            assert_eq!((*node, *channel), (2, PeerChannel::Control));
             bytes[0]
         })
         .collect();
@@ -188,8 +188,8 @@ fn sending_without_an_address_reports_a_disconnect() {
 #[test]
 fn a_request_timeout_closes_the_connection() {
     let (mut world, server) = (Harness::new(), listener());
-    CHANNELS.into_iter().for_each(|lane| world.set_address(lane, &server));
-    CHANNELS.into_iter().for_each(|lane| world.send(lane, &[1]));
+    CHANNELS.into_iter().for_each(|channel| world.set_address(channel, &server));
+    CHANNELS.into_iter().for_each(|channel| world.send(channel, &[1]));
     world.until("two connections", |world| world.peers.open_count() == 2);
     world.now += world.settings.cluster.controller_socket_timeout_ms - 1;
     world.pass();

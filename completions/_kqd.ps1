@@ -1,0 +1,44 @@
+
+using namespace System.Management.Automation
+using namespace System.Management.Automation.Language
+
+Register-ArgumentCompleter -Native -CommandName 'kqd' -ScriptBlock {
+    param($wordToComplete, $commandAst, $cursorPosition)
+
+    $commandElements = $commandAst.CommandElements
+    $command = @(
+        'kqd'
+        for ($i = 1; $i -lt $commandElements.Count; $i++) {
+            $element = $commandElements[$i]
+            if ($element -isnot [StringConstantExpressionAst] -or
+                $element.StringConstantType -ne [StringConstantType]::BareWord -or
+                $element.Value.StartsWith('-') -or
+                $element.Value -eq $wordToComplete) {
+                break
+        }
+        $element.Value
+    }) -join ';'
+
+    $completions = @(switch ($command) {
+        'kqd' {
+            [CompletionResult]::new('--config', '--config', [CompletionResultType]::ParameterName, 'server.toml or a Kafka server.properties; without a file, the defaults apply')
+            [CompletionResult]::new('--override', '--override', [CompletionResultType]::ParameterName, 'Override one setting of the file; may be repeated')
+            [CompletionResult]::new('--data-dir', '--data-dir', [CompletionResultType]::ParameterName, 'Short for --override log.dirs=DIR')
+            [CompletionResult]::new('--check-config', '--check-config', [CompletionResultType]::ParameterName, 'Report all configuration problems and exit, without touching ports or directories')
+            [CompletionResult]::new('--ready', '--ready', [CompletionResultType]::ParameterName, 'Print one line to stdout when the broker accepts clients: READY NAME://HOST:PORT[,...] http=HOST:PORT (or http=off)')
+            [CompletionResult]::new('--quiet', '--quiet', [CompletionResultType]::ParameterName, 'Log to server.log only, not to stderr')
+            [CompletionResult]::new('--debug', '--debug', [CompletionResultType]::ParameterName, 'Include DEBUG messages in the log, also those of Raft and the ZooKeeper client')
+            [CompletionResult]::new('--accept-damaged-metadata', '--accept-damaged-metadata', [CompletionResultType]::ParameterName, 'Start even if the metadata log has lost flushed records; logs of topics that the remaining metadata does not have are set aside')
+            [CompletionResult]::new('--accept-lost-logs', '--accept-lost-logs', [CompletionResultType]::ParameterName, 'Recreate partitions as empty if their only replica was in a lost log directory')
+            [CompletionResult]::new('--exit-with-parent', '--exit-with-parent', [CompletionResultType]::ParameterName, 'Shut down, as on SIGTERM, when the parent process exits')
+            [CompletionResult]::new('-h', '-h', [CompletionResultType]::ParameterName, 'Print help')
+            [CompletionResult]::new('--help', '--help', [CompletionResultType]::ParameterName, 'Print help')
+            [CompletionResult]::new('-V', '-V ', [CompletionResultType]::ParameterName, 'Print version')
+            [CompletionResult]::new('--version', '--version', [CompletionResultType]::ParameterName, 'Print version')
+            break
+        }
+    })
+
+    $completions.Where{ $_.CompletionText -like "$wordToComplete*" } |
+        Sort-Object -Property ListItemText
+}

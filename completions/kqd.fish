@@ -1,0 +1,12 @@
+complete -c kqd -l config -d 'server.toml or a Kafka server.properties; without a file, the defaults apply' -r -F
+complete -c kqd -l override -d 'Override one setting of the file; may be repeated' -r
+complete -c kqd -l data-dir -d 'Short for --override log.dirs=DIR' -r
+complete -c kqd -l check-config -d 'Report all configuration problems and exit, without touching ports or directories'
+complete -c kqd -l ready -d 'Print one line to stdout when the broker accepts clients: READY NAME://HOST:PORT[,...] http=HOST:PORT (or http=off)'
+complete -c kqd -l quiet -d 'Log to server.log only, not to stderr'
+complete -c kqd -l debug -d 'Include DEBUG messages in the log, also those of Raft and the ZooKeeper client'
+complete -c kqd -l accept-damaged-metadata -d 'Start even if the metadata log has lost flushed records; logs of topics that the remaining metadata does not have are set aside'
+complete -c kqd -l accept-lost-logs -d 'Recreate partitions as empty if their only replica was in a lost log directory'
+complete -c kqd -l exit-with-parent -d 'Shut down, as on SIGTERM, when the parent process exits'
+complete -c kqd -s h -l help -d 'Print help'
+complete -c kqd -s V -l version -d 'Print version'
