@@ -166,7 +166,7 @@ impl Node {
             Input::Frame { conn, slot, peer, bytes } => {
                 api::dispatch(broker, now, api::Frame { conn, slot, peer, bytes }, out)
             }
-            Input::PeerReply { node, lane, bytes } => api::peer::reply(broker, now, node, lane, bytes, out),
+            Input::PeerReply { node, lane: channel, bytes } => api::peer::reply(broker, now, node, channel, bytes, out),
             Input::Stop if self.stop != ShutdownPhase::Running => {}
             Input::Stop => {
                 self.stop = ShutdownPhase::MovingLeaders;

@@ -83,7 +83,7 @@ pub fn run(options: &Options, loaded: LoadedConfig, on_ready: impl FnOnce(&Addre
     node.set_real_paths(real_paths.iter().map(|path| path.display().to_string()).collect());
     let workers = StorageWorkers::start(loaded.len(), &settings, &mailbox)?;
     let storage = LogManager::new(loaded, unusable.into_iter().map(|(path, _)| path).collect(), real_paths, &settings);
-    let shell = EffectExecutor::new(storage, workers, mailbox, settings);
+    let executor = EffectExecutor::new(storage, workers, mailbox, settings);
     node.set_log_level(if options.debug { Level::Debug } else { Level::Info });
     if is_incomplete {
         node.mark_log_dirs_incomplete();
@@ -94,23 +94,23 @@ pub fn run(options: &Options, loaded: LoadedConfig, on_ready: impl FnOnce(&Addre
     if options.accept_lost_logs {
         node.accept_lost_logs();
     }
-    let mut drive = EventLoop::new(node, shell, sockets, signals)?;
-    let end = drive.run(|shell| {
+    let mut drive = EventLoop::new(node, executor, sockets, signals)?;
+    let end = drive.run(|executor| {
         if options.accept_damaged_metadata {
-            shell.storage.rename_unopened_logs();
+            executor.storage.rename_unopened_logs();
         }
-        shell.storage.metadata_caught_up();
-        shell.start_storage_jobs();
+        executor.storage.metadata_caught_up();
+        executor.start_storage_jobs();
         let http = addresses.http.as_deref().unwrap_or("off");
-        let whom = if shell.settings.listeners.is_empty() { "the quorum" } else { "clients" };
-        tracing::info!("serving {whom} at {}; http at {http}", addresses.listeners.join(", "));
+        let audience = if executor.settings.listeners.is_empty() { "the quorum" } else { "clients" };
+        tracing::info!("serving {audience} at {}; http at {http}", addresses.listeners.join(", "));
         on_ready(&addresses);
     });
     let has_begun = drive.can_mark_clean_shutdown();
-    let mut shell = drive.into_executor();
+    let mut executor = drive.into_executor();
     // Closing the logs may take a while. Disconnect clients first, so that they move to other brokers.
-    shell.connections.shutdown_writes();
-    if let Some(zookeeper) = &mut shell.zookeeper {
+    executor.connections.shutdown_writes();
+    if let Some(zookeeper) = &mut executor.zookeeper {
         zookeeper.close();
     }
     match end {
@@ -125,7 +125,7 @@ pub fn run(options: &Options, loaded: LoadedConfig, on_ready: impl FnOnce(&Addre
                 closing.store(true, Ordering::SeqCst);
             });
             drop(later);
-            let closed = shell.close_logs();
+            let closed = executor.close_logs();
             match &closed {
                 Ok(()) => tracing::info!("stopped cleanly: everything is on disk"),
                 Err(why) => tracing::error!("stopped, but not cleanly: {why}"),
@@ -225,11 +225,19 @@ fn bind(settings: &BrokerSettings, warnings: &mut Vec<String>) -> Result<Binding
     for (index, listener) in settings.listeners.iter().enumerate() {
         let bound = bind_all(&listener.host, listener.port, sizes)?;
         sockets.extend(bound.sockets.into_iter().map(|socket| ListenSocket { listener: Some(index), socket, backlog }));
-        let told = settings.advertised_listeners.iter().find(|told| told.name == listener.name).unwrap_or(listener);
-        let port = if told.port == 0 { bound.port } else { told.port };
-        let told = Listener { host: advertised_host(&told.host, settings.cluster.is_cluster()), port, ..told.clone() };
-        addresses.listeners.push(told.url());
-        endpoints.push(Endpoint { host: told.host, port });
+        let advertised = settings
+            .advertised_listeners
+            .iter()
+            .find(|advertised| advertised.name == listener.name)
+            .unwrap_or(listener);
+        let port = if advertised.port == 0 { bound.port } else { advertised.port };
+        let advertised = Listener {
+            host: advertised_host(&advertised.host, settings.cluster.is_cluster()),
+            port,
+            ..advertised.clone()
+        };
+        addresses.listeners.push(advertised.url());
+        endpoints.push(Endpoint { host: advertised.host, port });
     }
     for (index, listener) in (settings.listeners.len()..).zip(&settings.cluster.controller_listeners) {
         let bound = bind_all(&listener.host, listener.port, SocketSizes { backlog: Some(backlog), ..sizes })?;

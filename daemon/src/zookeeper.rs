@@ -269,7 +269,7 @@ async fn close(client: Client) {
 /// Runs one session after another until the close command arrives.
 async fn serve(settings: &ZooKeeperSettings, orders: &mut UnboundedReceiver<ZkCommand>, mailbox: &Mailbox<Completion>) {
     let connect = settings.connect();
-    let mut said = String::new();
+    let mut last_logged = String::new();
     let mut former: Option<SessionInfo> = None;
     loop {
         let client = tokio::select! {
@@ -290,15 +290,15 @@ async fn serve(settings: &ZooKeeperSettings, orders: &mut UnboundedReceiver<ZkCo
             }
             Err(error) => {
                 let message = format!("ZooKeeper at {connect} cannot be reached: {error}; trying again");
-                if message != said {
+                if message != last_logged {
                     tracing::warn!("{message}");
-                    said = message;
+                    last_logged = message;
                 }
                 tokio::time::sleep(RETRY_BACKOFF).await;
                 continue;
             }
         };
-        said.clear();
+        last_logged.clear();
         let timeout = client.session_timeout().as_millis();
         tracing::info!("ZooKeeper at {connect}: session {} established, timeout {timeout} ms", client.session_id());
         match run_session(&client, orders, mailbox).await {
@@ -348,18 +348,18 @@ async fn run_session(
     orders: &mut UnboundedReceiver<ZkCommand>,
     mailbox: &Mailbox<Completion>,
 ) -> Option<mpsc::Sender<()>> {
-    let heard = |heard: ZkEvent| mailbox.post(Completion::ZooKeeper(heard));
+    let notify = |notify: ZkEvent| mailbox.post(Completion::ZooKeeper(notify));
     let session = ZkEvent::Session { id: client.session_id().0 };
     let mut state: StateWatcher = client.state_watcher();
     let mut answers: FuturesUnordered<LocalFuture<'_, RequestOutcome>> = FuturesUnordered::new();
     let mut watches: FuturesUnordered<Abortable<LocalFuture<'_, String>>> = FuturesUnordered::new();
     let mut watched: BTreeMap<String, AbortHandle> = BTreeMap::new();
-    heard(session.clone());
+    notify(session.clone());
     loop {
         tokio::select! {
             state = state.changed() => match state {
-                SessionState::SyncConnected => heard(session.clone()),
-                SessionState::Disconnected | SessionState::ConnectedReadOnly => heard(ZkEvent::Silence),
+                SessionState::SyncConnected => notify(session.clone()),
+                SessionState::Disconnected | SessionState::ConnectedReadOnly => notify(ZkEvent::Silence),
                 _ => return None,
             },
             order = orders.recv() => match order {
@@ -368,7 +368,7 @@ async fn run_session(
                 None => return Some(mpsc::channel().0),
             },
             Some(RequestOutcome { id, result, watch }) = answers.next() => {
-                heard(ZkEvent::Answer { id, result: result.map_err(fault) });
+                notify(ZkEvent::Answer { id, result: result.map_err(fault) });
                 if let Some((path, watcher)) = watch {
                     let (handle, registration) = AbortHandle::new_pair();
                     if let Some(before) = watched.insert(path.clone(), handle) {
@@ -383,7 +383,7 @@ async fn run_session(
             }
             Some(changed) = watches.next() => if let Ok(path) = changed {
                 watched.remove(&path);
-                heard(ZkEvent::Changed { path });
+                notify(ZkEvent::Changed { path });
             },
         }
     }

@@ -63,7 +63,8 @@ pub(super) fn handle(
         return answer(broker, Err(refusal), out);
     }
     let name = broker.state.settings.cluster.controller_listeners.first().map(|listener| listener.name.as_str());
-    let listener = request.listeners.iter().find(|told| name.is_some_and(|name| told.name.eq_ignore_ascii_case(name)));
+    let listener =
+        request.listeners.iter().find(|endpoint| name.is_some_and(|name| endpoint.name.eq_ignore_ascii_case(name)));
     let Some(listener) = listener else {
         let name = name.unwrap_or("CONTROLLER");
         let message = format!("Add voter request didn't include the default listener: {name}");

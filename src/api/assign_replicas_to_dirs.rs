@@ -89,11 +89,12 @@ pub fn request(broker: i32, epoch: i64, replicas: &[DirectoryAssignment]) -> Ass
 
 /// Extracts the result for each of these replicas, in order.
 pub fn results(replicas: &[DirectoryAssignment], response: AssignReplicasToDirsResponse) -> Vec<Result<(), ErrorCode>> {
-    let mut said: BTreeMap<(TopicId, Partition), i16> = BTreeMap::new();
+    let mut error_codes: BTreeMap<(TopicId, Partition), i16> = BTreeMap::new();
     for topic in response.directories.into_iter().flat_map(|directory| directory.topics) {
-        said.extend(topic.partitions.iter().map(|part| ((topic.topic_id, part.partition_index), part.error_code)));
+        error_codes
+            .extend(topic.partitions.iter().map(|part| ((topic.topic_id, part.partition_index), part.error_code)));
     }
-    let one = |placing: &DirectoryAssignment| match said.get(&(placing.topic, placing.partition)).copied() {
+    let one = |placing: &DirectoryAssignment| match error_codes.get(&(placing.topic, placing.partition)).copied() {
         Some(0) => Ok(()),
         Some(code) => Err(ErrorCode::from_code(code)),
         None => Err(ErrorCode::UnknownServerError),

@@ -84,7 +84,7 @@ pub(super) fn handle(
 fn answer(
     broker: &Broker,
     request: &DescribeTopicPartitionsRequest<'_>,
-    living: &[LiveBroker],
+    live_brokers: &[LiveBroker],
 ) -> DescribeTopicPartitionsResponse<'static> {
     let limit = broker.state.settings.max_request_partition_size_limit.max(1);
     let mut left = request.response_partition_limit.clamp(1, limit) as usize;
@@ -117,7 +117,7 @@ fn answer(
         };
         let first = if name == from_topic { from_partition } else { 0 };
         let last = topic.partitions.len().min(first.saturating_add(left));
-        response.topics.push(describe(broker, topic, first..last, living));
+        response.topics.push(describe(broker, topic, first..last, live_brokers));
         left -= last.saturating_sub(first);
         if last < topic.partitions.len() {
             response.next_cursor = Some(ResponseCursor { topic_name: name.into(), partition_index: last as i32 });
@@ -131,10 +131,10 @@ fn describe(
     broker: &Broker,
     topic: &TopicImage,
     range: Range<usize>,
-    living: &[LiveBroker],
+    live_brokers: &[LiveBroker],
 ) -> DescribeTopicPartitionsResponseTopic<'static> {
     let partitions = (0..).zip(&topic.partitions).take(range.end).skip(range.start).map(|(index, partition)| {
-        let seen = broker.cache().partition_metadata(topic, index, partition, living);
+        let seen = broker.cache().partition_metadata(topic, index, partition, live_brokers);
         DescribeTopicPartitionsResponsePartition {
             error_code: seen.code.code(),
             partition_index: index,

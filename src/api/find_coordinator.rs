@@ -79,8 +79,8 @@ pub(super) fn handle(
     }
     // The first request creates the offsets topic.
     let then = move |broker: &Broker, (), out: &mut Vec<Effect<'_>>| {
-        let living = broker.cache().live_brokers(listener);
-        let one = |key: String| match coordinator(broker, &key, &living) {
+        let live_brokers = broker.cache().live_brokers(listener);
+        let one = |key: String| match coordinator(broker, &key, &live_brokers) {
             Some(broker) => Coordinator {
                 key: key.into(),
                 node_id: broker.id,
@@ -96,11 +96,11 @@ pub(super) fn handle(
 }
 
 /// The leader of the group's offsets partition.
-fn coordinator<'l>(broker: &Broker, group: &str, living: &'l [LiveBroker]) -> Option<&'l LiveBroker> {
+fn coordinator<'l>(broker: &Broker, group: &str, live_brokers: &'l [LiveBroker]) -> Option<&'l LiveBroker> {
     let topic = broker.state.image.topic(OFFSETS_TOPIC)?;
     let index = partition_of(group, i32::try_from(topic.partitions.len()).ok()?);
     let partition = topic.partitions.get(usize::try_from(index).ok()?)?;
-    living.iter().find(|broker| broker.id == partition.leader)
+    live_brokers.iter().find(|broker| broker.id == partition.leader)
 }
 
 fn error_coordinator(key: String, code: ErrorCode) -> Coordinator<'static> {

@@ -159,15 +159,15 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: MetadataRequ
 }
 
 fn answer(broker: &Broker, asked: &MetadataParams, refused: &[(String, ErrorCode)]) -> MetadataResponse<'static> {
-    let living = broker.cache().live_brokers(asked.listener);
+    let live_brokers = broker.cache().live_brokers(asked.listener);
     let topics = match &asked.topics {
-        None => broker.state.image.topics().map(|topic| describe(broker, asked, topic, &living)).collect(),
+        None => broker.state.image.topics().map(|topic| describe(broker, asked, topic, &live_brokers)).collect(),
         Some(topics) => {
-            topics.iter().map(|(id, name)| one(broker, asked, *id, name.as_deref(), refused, &living)).collect()
+            topics.iter().map(|(id, name)| one(broker, asked, *id, name.as_deref(), refused, &live_brokers)).collect()
         }
     };
-    let controller_id = broker.cache().advertised_controller(&living);
-    let brokers = living.into_iter().map(|broker| MetadataResponseBroker {
+    let controller_id = broker.cache().advertised_controller(&live_brokers);
+    let brokers = live_brokers.into_iter().map(|broker| MetadataResponseBroker {
         node_id: broker.id,
         host: broker.endpoint.host.into(),
         port: i32::from(broker.endpoint.port),
@@ -189,14 +189,14 @@ fn one(
     id: Uuid,
     name: Option<&str>,
     refused: &[(String, ErrorCode)],
-    living: &[LiveBroker],
+    live_brokers: &[LiveBroker],
 ) -> MetadataResponseTopic<'static> {
     let found = match name {
         Some(name) if id.is_zero() => broker.state.image.topic(name),
         _ => broker.state.image.topic_by_id(id),
     };
     if let Some(topic) = found {
-        return describe(broker, asked, topic, living);
+        return describe(broker, asked, topic, live_brokers);
     }
     let code = match name {
         Some(name) if id.is_zero() => {
@@ -221,10 +221,10 @@ fn describe(
     broker: &Broker,
     asked: &MetadataParams,
     topic: &TopicImage,
-    living: &[LiveBroker],
+    live_brokers: &[LiveBroker],
 ) -> MetadataResponseTopic<'static> {
     let partitions = (0..).zip(&topic.partitions).map(|(index, partition)| {
-        let seen = broker.cache().partition_metadata(topic, index, partition, living);
+        let seen = broker.cache().partition_metadata(topic, index, partition, live_brokers);
         MetadataResponsePartition {
             error_code: seen.code.code(),
             partition_index: index,

@@ -43,8 +43,8 @@ pub(super) fn handle_frame(
     let mut reader = Reader::new(frame);
     RequestHeader::decode(&mut reader, true)?;
     let request = ObserveQuorumRequest::read(&frame[reader.position()..], 0)?;
-    for said in &request.messages {
-        if let Err(e) = broker.metadata.on_quorum_message(cx!(broker, out), &said.message) {
+    for envelope in &request.messages {
+        if let Err(e) = broker.metadata.on_quorum_message(cx!(broker, out), &envelope.message) {
             out.push(Effect::Close { conn: to.conn, reason: format!("invalid message from a quorum observer: {e}") });
             return Ok(());
         }
@@ -74,12 +74,13 @@ pub(super) fn reply(broker: &mut Broker, node: NodeId, bytes: &[u8], out: &mut V
     let mut reader = Reader::new(bytes);
     let read = decode_response(&mut reader, ObserveQuorumResponse::KEY, true)
         .and_then(|_| ObserveQuorumResponse::read(&bytes[reader.position()..], 0));
-    let told = read.map_err(|e| e.to_string()).and_then(|response| {
-        let mut told = response.messages.iter();
-        told.try_for_each(|told| broker.metadata.on_quorum_message(cx!(broker, out), &told.message))
+    let received = read.map_err(|e| e.to_string()).and_then(|response| {
+        let mut received = response.messages.iter();
+        received
+            .try_for_each(|received| broker.metadata.on_quorum_message(cx!(broker, out), &received.message))
             .map_err(|e| e.to_string())
     });
-    if let Err(why) = told {
+    if let Err(why) = received {
         broker.on_invalid_response(node, PeerChannel::Observe, &why, out);
     }
 }

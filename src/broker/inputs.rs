@@ -39,7 +39,7 @@ impl Broker {
             Input::Ensemble(event) => metadata.on_zookeeper_event(cx, event),
             Input::Stop => cluster.lifecycle.begin_shutdown(cx, NodeView { replicas, metadata }),
             Input::Disconnected { conn } => self.on_disconnect(conn, out),
-            Input::PeerLost { node, lane, loss } => self.on_peer_lost(node, lane, loss, out),
+            Input::PeerLost { node, lane: channel, loss } => self.on_peer_lost(node, channel, loss, out),
             // The API layer decodes these.
             Input::Frame { .. } | Input::PeerReply { .. } => {}
             Input::Tick => {}

@@ -280,8 +280,8 @@ impl ClusterSettings {
             )
             .hint(format!("add {name}://{}:{}", own.host, own.port)));
         };
-        let told = addresses.controllers.iter().chain(&addresses.advertised_controllers);
-        if !told.clone().any(|l| l.port == own.port) {
+        let controller_listeners = addresses.controllers.iter().chain(&addresses.advertised_controllers);
+        if !controller_listeners.clone().any(|l| l.port == own.port) {
             let why = format!(
                 "The other voters connect to this node at {}, but its controller listener is {}",
                 own.url(),
@@ -306,12 +306,12 @@ impl ClusterSettings {
     /// machine.
     pub(super) fn check_inter_broker_address(&self, node_id: i32, addresses: &Addresses) -> Result<(), ConfigError> {
         let Some(listener) = addresses.listeners.get(self.inter_broker_listener) else { return Ok(()) };
-        let told = addresses.advertised.iter().find(|l| l.name == listener.name).unwrap_or(listener);
+        let advertised = addresses.advertised.iter().find(|l| l.name == listener.name).unwrap_or(listener);
         let voters = self.voters.iter().filter(|voter| voter.id != node_id).map(|voter| &voter.host);
         let servers = self.bootstrap_servers.iter().filter(|at| self.controller_address.as_ref() != Some(*at));
         let mut others = voters.chain(servers.map(|(host, _)| host));
         let Some(other) = others.find(|host| !is_loopback(host)) else { return Ok(()) };
-        for (setting, address) in [("advertised.listeners", told), ("listeners", listener)] {
+        for (setting, address) in [("advertised.listeners", advertised), ("listeners", listener)] {
             if is_loopback(&address.host) {
                 let why = format!(
                     "Other brokers also use this listener, and from {} they cannot reach {}",

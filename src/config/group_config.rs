@@ -160,10 +160,10 @@ mod tests {
         let broker = broker("group.consumer.min.session.timeout.ms=100\ngroup.consumer.min.heartbeat.interval.ms=1");
         let why = |own: &[(&str, &str)]| check(&broker, &map(own)).err().map(|error| error.message);
         let (session, beat) = ("consumer.session.timeout.ms", "consumer.heartbeat.interval.ms");
-        let said = Some(format!("{session} must be greater than {beat}"));
-        assert_eq!(why(&[(session, "5000")]), said, "the broker's heartbeat interval applies");
+        let expected = Some(format!("{session} must be greater than {beat}"));
+        assert_eq!(why(&[(session, "5000")]), expected, "the broker's heartbeat interval applies");
         assert_eq!(why(&[(session, "5001")]), None);
-        assert_eq!(why(&[(session, "300"), (beat, "300")]), said);
+        assert_eq!(why(&[(session, "300"), (beat, "300")]), expected);
         assert_eq!(why(&[("share.renew.acknowledge.enable", "false")]), None);
     }
 
@@ -175,16 +175,16 @@ mod tests {
             ("consumer.assignment.interval.ms", "0"),
             ("share.session.timeout.ms", "50000"),
         ]);
-        let lives = |text: &str| {
+        let clamped = |text: &str| {
             let consumer = effective(&broker(text).groups, &own).consumer;
             (consumer.session_timeout_ms, consumer.heartbeat_interval_ms, consumer.assignment_interval_ms)
         };
-        assert_eq!(lives(""), (50_000, 15_000, 0));
+        assert_eq!(clamped(""), (50_000, 15_000, 0));
         let strict = "group.consumer.max.heartbeat.interval.ms=9000\ngroup.consumer.min.session.timeout.ms=55000\n\
                       group.consumer.min.assignment.interval.ms=7";
-        assert_eq!(lives(strict), (55_000, 9_000, 7));
+        assert_eq!(clamped(strict), (55_000, 9_000, 7));
         let upside_down = "group.consumer.min.session.timeout.ms=9\ngroup.consumer.max.session.timeout.ms=8";
-        assert_eq!(lives(upside_down).0, 8);
+        assert_eq!(clamped(upside_down).0, 8);
         let broker = broker("group.consumer.session.timeout.ms=47000").groups;
         assert_eq!(effective(&broker, &BTreeMap::new()), broker);
     }

@@ -43,13 +43,14 @@ pub(super) fn bootstrap_servers(text: &str) -> Result<Vec<(String, u16)>, Config
 /// loopback bootstrap server with the same port is taken to be this node.
 pub(super) fn own_address(addresses: &Addresses, servers: &[(String, u16)]) -> Option<(String, u16)> {
     let listener = addresses.controllers.first()?;
-    let told = addresses.advertised_controllers.iter().find(|told| told.name == listener.name).unwrap_or(listener);
-    let here = |(host, port): &&(String, u16)| *port == told.port && is_loopback(host);
+    let advertised =
+        addresses.advertised_controllers.iter().find(|advertised| advertised.name == listener.name).unwrap_or(listener);
+    let here = |(host, port): &&(String, u16)| *port == advertised.port && is_loopback(host);
     if let Some(server) = servers.iter().find(here) {
         return Some(server.clone());
     }
-    let somewhere = told.host.is_empty() || told.host.parse::<IpAddr>().is_ok_and(|ip| ip.is_unspecified());
-    (!somewhere && told.port != 0).then(|| (told.host.clone(), told.port))
+    let somewhere = advertised.host.is_empty() || advertised.host.parse::<IpAddr>().is_ok_and(|ip| ip.is_unspecified());
+    (!somewhere && advertised.port != 0).then(|| (advertised.host.clone(), advertised.port))
 }
 
 impl ClusterSettings {

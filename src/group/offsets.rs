@@ -151,10 +151,10 @@ impl Offsets {
     }
 
     /// Appends tombstones for offsets whose topic id no longer exists. Offsets without a topic id are kept.
-    pub fn forget_dead(&self, lives: impl Fn(TopicId) -> bool, out: &mut Vec<Record<'static>>) {
+    pub fn forget_dead(&self, topic_exists: impl Fn(TopicId) -> bool, out: &mut Vec<Record<'static>>) {
         for (group, topics) in &self.groups {
             for (topic, partitions) in topics {
-                let dead = partitions.iter().filter(|(_, at)| !at.topic_id.is_zero() && !lives(at.topic_id));
+                let dead = partitions.iter().filter(|(_, at)| !at.topic_id.is_zero() && !topic_exists(at.topic_id));
                 out.extend(dead.map(|(partition, _)| tombstone(group, topic, *partition)));
             }
         }

@@ -108,11 +108,11 @@ impl<D: Disk> Transfer<D> {
             Err(error) => return Err(error),
         };
         let path = format!("{}/{name}", self.future);
-        let begun = self.copied.get(name).copied();
-        let target = if begun.is_some() { self.to.open(&path)? } else { self.to.create(&path)? };
+        let copied_bytes = self.copied.get(name).copied();
+        let target = if copied_bytes.is_some() { self.to.open(&path)? } else { self.to.create(&path)? };
         let end = source.len()?;
         // A file that shrank was preallocated and has since been written in place, so copy it again.
-        let from = begun.filter(|begun| *begun <= end).unwrap_or(0);
+        let from = copied_bytes.filter(|copied_bytes| *copied_bytes <= end).unwrap_or(0);
         let mut at = from;
         let mut piece = vec![0; PIECE_BYTES.min(usize::try_from(end.saturating_sub(at)).unwrap_or(PIECE_BYTES))];
         while at < end {
@@ -124,7 +124,7 @@ impl<D: Disk> Transfer<D> {
             target.write_at(&[&piece[..read]], at)?;
             at += read as u64;
         }
-        if begun.is_some_and(|begun| begun > end) || at > end {
+        if copied_bytes.is_some_and(|copied_bytes| copied_bytes > end) || at > end {
             target.set_len(end)?;
             at = end;
         }

@@ -154,11 +154,11 @@ mod tests {
         let old = batch(Codec::Zstd);
         assert_eq!(filter(&old, None, MAX, |_| true).unwrap(), FilterResult::Whole);
         assert_eq!(filter(&old, None, MAX, |_| false).unwrap(), FilterResult::Nothing);
-        let shell = empty(&old).unwrap();
-        let header = check(&shell).unwrap();
+        let empty_batch = empty(&old).unwrap();
+        let header = check(&empty_batch).unwrap();
         assert_eq!((header.count, header.base_offset, header.last_offset()), (0, 100, 105));
-        assert_eq!((header.last_sequence(), header.max_timestamp, shell.len()), (55, 1005, 61));
-        assert_eq!(decode(&shell, MAX).unwrap().iter().count(), 0);
+        assert_eq!((header.last_sequence(), header.max_timestamp, empty_batch.len()), (55, 1005, 61));
+        assert_eq!(decode(&empty_batch, MAX).unwrap().iter().count(), 0);
     }
 
     #[test]

@@ -336,14 +336,14 @@ impl Producers {
     /// that entry.
     pub fn encode(&self) -> Vec<u8> {
         // The format cannot store the expected sequence of a producer without batches, so omit it unless that is 0.
-        let told =
+        let storable =
             || self.by_id.values().filter(|producer| !producer.batches.is_empty() || producer.first_sequence <= 0);
-        let count: usize = told().map(|producer| producer.batches.len().max(1)).sum();
+        let count: usize = storable().map(|producer| producer.batches.len().max(1)).sum();
         let mut w = Writer::with_capacity(SNAPSHOT_CRC_FROM + 4 + count * SNAPSHOT_ENTRY_BYTES);
         w.i16(SNAPSHOT_VERSION);
         w.u32(0);
         w.i32(count as i32);
-        for producer in told() {
+        for producer in storable() {
             let earlier = producer.batches.len().saturating_sub(1);
             for sent in producer.batches.iter().take(earlier) {
                 producer.encode_entry(&mut w, Some(sent), sent.timestamp, None);
@@ -464,8 +464,8 @@ mod tests {
         let mut out = String::new();
         for &(epoch, sequence, count) in batches {
             let batch = header(9, epoch, sequence, count);
-            let verdict = producers.check(&batch);
-            out += &match verdict {
+            let result = producers.check(&batch);
+            out += &match result {
                 Ok(SequenceCheck::New) => {
                     producers.apply(&batch, end, 0);
                     end += count as i64;
@@ -481,7 +481,7 @@ mod tests {
 
     #[test]
     fn duplicates_gaps_and_epochs() {
-        let told = run_batches(
+        let results = run_batches(
             &mut Producers::new(),
             &[
                 (0, 0, 2),
@@ -497,7 +497,7 @@ mod tests {
             ],
         );
         assert_eq!(
-            told,
+            results,
             "@0\n@2\ndup @0 t77\ndup @2 t77\nOUT_OF_ORDER_SEQUENCE_NUMBER\n@3\nOUT_OF_ORDER_SEQUENCE_NUMBER\n@4\n\
              INVALID_PRODUCER_EPOCH\n@5\n"
         );
@@ -513,9 +513,9 @@ mod tests {
         let mut producers = Producers::new();
         let sent: Vec<_> = (0..6).map(|i| (0, 10 + 2 * i, 2)).collect();
         run_batches(&mut producers, &sent);
-        let told = run_batches(&mut producers, &[(0, 10, 2), (0, 11, 2), (0, 8, 2), (0, 9, 2)]);
+        let results = run_batches(&mut producers, &[(0, 10, 2), (0, 11, 2), (0, 8, 2), (0, 9, 2)]);
         let refused = "OUT_OF_ORDER_SEQUENCE_NUMBER\n";
-        assert_eq!(told, format!("dup below 2\n{refused}{refused}{refused}"));
+        assert_eq!(results, format!("dup below 2\n{refused}{refused}{refused}"));
         // The snapshot has five batches, and the log before it supplies the rest.
         let mut loaded = Producers::decode(&producers.encode()).unwrap();
         assert_eq!(run_batches(&mut loaded, &[(0, 10, 2)]), refused);
@@ -538,25 +538,25 @@ mod tests {
         });
         let sent: Vec<_> = (0..10).map(|i| (0, i32::MAX - 9 + i, 1)).collect();
         run_batches(&mut producers, &sent);
-        let told = run_batches(&mut producers, &[(0, 1, 1), (0, i32::MAX - 8, 1), (0, 0, 1), (0, 1, 1)]);
-        assert_eq!(told, "OUT_OF_ORDER_SEQUENCE_NUMBER\ndup below 5\n@0\n@1\n");
+        let results = run_batches(&mut producers, &[(0, 1, 1), (0, i32::MAX - 8, 1), (0, 0, 1), (0, 1, 1)]);
+        assert_eq!(results, "OUT_OF_ORDER_SEQUENCE_NUMBER\ndup below 5\n@0\n@1\n");
         // Skipped sequence numbers were never written.
         let mut producers = Producers::new();
         for (offset, sequence) in [0, 1, 2, 4, 5, 6, 7, 8, 9].into_iter().enumerate() {
             producers.apply(&header(9, 0, sequence, 1), offset as i64, 0);
         }
-        let told = run_batches(&mut producers, &[(0, 3, 1), (0, 1, 1), (0, 4, 1)]);
-        assert_eq!(told, "OUT_OF_ORDER_SEQUENCE_NUMBER\nOUT_OF_ORDER_SEQUENCE_NUMBER\ndup below 4\n");
+        let results = run_batches(&mut producers, &[(0, 3, 1), (0, 1, 1), (0, 4, 1)]);
+        assert_eq!(results, "OUT_OF_ORDER_SEQUENCE_NUMBER\nOUT_OF_ORDER_SEQUENCE_NUMBER\ndup below 4\n");
     }
 
     #[test]
     fn lost_state_accepts_any_sequence_and_sequences_wrap() {
         let mut producers = Producers::new();
-        let told = run_batches(&mut producers, &[(3, i32::MAX - 1, 2), (3, 0, 1), (3, i32::MAX - 1, 2), (3, 1, 1)]);
-        assert_eq!(told, "@0\n@2\ndup @0 t77\n@3\n");
+        let results = run_batches(&mut producers, &[(3, i32::MAX - 1, 2), (3, 0, 1), (3, i32::MAX - 1, 2), (3, 1, 1)]);
+        assert_eq!(results, "@0\n@2\ndup @0 t77\n@3\n");
         // A batch that spans the wraparound.
-        let told = run_batches(&mut Producers::new(), &[(0, i32::MAX, 3), (0, 2, 1), (0, i32::MAX, 3)]);
-        assert_eq!(told, "@0\n@3\ndup @0 t77\n");
+        let results = run_batches(&mut Producers::new(), &[(0, i32::MAX, 3), (0, 2, 1), (0, i32::MAX, 3)]);
+        assert_eq!(results, "@0\n@3\ndup @0 t77\n");
     }
 
     #[test]

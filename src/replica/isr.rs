@@ -143,8 +143,9 @@ impl Isr {
 
     /// The log start offset and fetch offset that an ISR member reported in this leader epoch.
     pub(super) fn member_range(&self, node: NodeId) -> Option<(Offset, Offset)> {
-        let said = |follower: &&Progress| follower.node == node && follower.fetched >= 0 && follower.start >= 0;
-        let follower = self.followers.iter().find(said)?;
+        let has_reported_range =
+            |follower: &&Progress| follower.node == node && follower.fetched >= 0 && follower.start >= 0;
+        let follower = self.followers.iter().find(has_reported_range)?;
         self.members.contains(&node).then_some((follower.start, follower.fetched))
     }
 

@@ -27,9 +27,9 @@ impl Kafka {
     /// See [`Kafka::call`].
     pub fn eligible(&mut self, topics: &[String]) -> Result<BTreeMap<TopicPartition, Eligible>, Failure> {
         let mut found = BTreeMap::new();
-        let told = self.link(To::Any)?.connection().version_of::<DescribeTopicPartitions>().is_ok();
+        let supported = self.link(To::Any)?.connection().version_of::<DescribeTopicPartitions>().is_ok();
         let mut from: Option<(String, i32)> = None;
-        while told && !topics.is_empty() {
+        while supported && !topics.is_empty() {
             let topics = topics.iter().map(|name| TopicRequest { name: name.as_str().into() }).collect();
             let cursor =
                 from.take().map(|(topic, partition_index)| Cursor { topic_name: topic.into(), partition_index });

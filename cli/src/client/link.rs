@@ -147,12 +147,12 @@ impl Link {
     ///
     /// # Errors
     /// If the buffered requests cannot be sent.
-    pub fn poll_response(&mut self, patience: Duration) -> Result<bool, Failure> {
+    pub fn poll_response(&mut self, timeout: Duration) -> Result<bool, Failure> {
         self.flush()?;
         if !self.reader.buffer().is_empty() {
             return Ok(true);
         }
-        let wait = Timespec { tv_sec: patience.as_secs() as i64, tv_nsec: i64::from(patience.subsec_nanos()) };
+        let wait = Timespec { tv_sec: timeout.as_secs() as i64, tv_nsec: i64::from(timeout.subsec_nanos()) };
         let mut fds = [PollFd::new(self.reader.get_ref(), PollFlags::IN)];
         Ok(poll(&mut fds, Some(&wait)).is_ok_and(|ready| ready > 0))
     }

@@ -160,8 +160,8 @@ impl Kafka {
     /// requests, and the controller may have changed.
     fn link_with_fallback(&mut self, to: To) -> Result<&mut Link, Failure> {
         if to == To::Controller && !self.is_connected(to) {
-            let patience = self.settings.connect_timeout;
-            if let Err(failure) = self.with_timeout(patience, |kafka| kafka.link(to).map(drop)) {
+            let timeout = self.settings.connect_timeout;
+            if let Err(failure) = self.with_timeout(timeout, |kafka| kafka.link(to).map(drop)) {
                 if failure.code != UNREACHABLE && !is_no_response(&failure) {
                     return Err(failure);
                 }

@@ -141,8 +141,8 @@ impl Kafka {
     /// # Errors
     /// See [`Kafka::call`].
     pub fn moves_if_supported(&mut self) -> Result<Reassignments, Failure> {
-        let told = self.link(To::Any)?.connection().version_of::<ListPartitionReassignments>().is_ok();
-        if told { self.moves() } else { Ok(Reassignments::new()) }
+        let supported = self.link(To::Any)?.connection().version_of::<ListPartitionReassignments>().is_ok();
+        if supported { self.moves() } else { Ok(Reassignments::new()) }
     }
 
     /// Lists reassignments on a best-effort basis, for counting under-replicated partitions of the cached topics. Skips

@@ -62,8 +62,8 @@ pub fn wait(
 ) -> Result<BTreeMap<TopicPartition, &'static str>, Failure> {
     let progress = ui.progress("moving partitions", wanted.len() as u64);
     loop {
-        let patience = kafka.settings().timeout;
-        kafka.set_deadline(Instant::now() + patience);
+        let poll_timeout = kafka.settings().timeout;
+        kafka.set_deadline(Instant::now() + poll_timeout);
         let left = kafka.moves()?.keys().filter(|place| wanted.contains_key(*place)).count();
         progress.at((wanted.len() - left) as u64);
         if left == 0 {

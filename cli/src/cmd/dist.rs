@@ -199,11 +199,11 @@ fn copy(ui: &mut Ui, args: &Args, cargo: &Payload, targets: &[Target], record: O
     if args.delete && !source.complete {
         ui.warn("nothing was deleted, because some local files could not be read");
     }
-    let troubles = source.read_failures();
-    troubles.iter().for_each(|trouble| ui.error(trouble));
+    let file_errors = source.read_failures();
+    file_errors.iter().for_each(|file_error| ui.error(file_error));
     failures.extend(rows.iter().filter_map(|row| row.outcome.failure(ui, &row.host)));
     Failure::of_hosts(ui, failures, targets.len())?;
-    match troubles.len() {
+    match file_errors.len() {
         0 => Ok(()),
         count => {
             Err(Failure::new("FILE", format!("{count} local path(s) could not be read; everything else was copied")))

@@ -153,12 +153,12 @@ fn enforce_timeouts(call: &mut Call, limit: Option<Duration>, interrupted: bool,
         call.control_pipe = None;
         call.last_activity = Instant::now();
     }
-    let patience = match call.end {
+    let idle_timeout = match call.end {
         None => return,
         Some(End::Code(_)) => OUTPUT_DRAIN_TIMEOUT,
         Some(_) => TERMINATE_TIMEOUT,
     };
-    if quiet && call.last_activity.elapsed() > patience {
+    if quiet && call.last_activity.elapsed() > idle_timeout {
         call.close();
     }
 }

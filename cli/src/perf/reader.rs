@@ -99,11 +99,11 @@ pub struct ConsumeLoad {
 }
 
 impl ConsumeLoad {
-    pub fn new(plan: Plan, lanes: Vec<ConsumerConnection>, reporter: Reporter) -> ConsumeLoad {
+    pub fn new(plan: Plan, connections: Vec<ConsumerConnection>, reporter: Reporter) -> ConsumeLoad {
         ConsumeLoad {
             plan,
-            idle: (0..lanes.len()).collect(),
-            connections: lanes,
+            idle: (0..connections.len()).collect(),
+            connections,
             started: None,
             over: false,
             reporter,
@@ -167,9 +167,9 @@ impl ConsumeLoad {
             return Err(Failure::from_error_code(code, format!("topic {}", self.plan.topic), None));
         }
         let (mut records, mut bytes) = (0, 0);
-        let lane = &mut self.connections[connection];
+        let state = &mut self.connections[connection];
         for data in response.responses.iter().flat_map(|topic| &topic.partitions) {
-            let place = lane.cursors.iter_mut().find(|place| place.partition == data.partition_index);
+            let place = state.cursors.iter_mut().find(|place| place.partition == data.partition_index);
             let Some(place) = place else { continue };
             let (more_records, more_bytes) = ConsumeLoad::count(&self.plan, place, data)?;
             (records, bytes) = (records + more_records, bytes + more_bytes);
@@ -178,8 +178,8 @@ impl ConsumeLoad {
             }
         }
         // Rotate the partitions so that each one gets to be first in the request.
-        let turn = usize::from(lane.cursors.len() > 1);
-        lane.cursors.rotate_left(turn);
+        let turn = usize::from(state.cursors.len() > 1);
+        state.cursors.rotate_left(turn);
         Ok((records, bytes))
     }
 }
@@ -200,10 +200,10 @@ impl Load for ConsumeLoad {
     }
 
     fn put(&mut self, now: Instant, connection: usize, out: &mut Outbox) {
-        let lane = &mut self.connections[connection];
-        lane.sent_at = Some(now);
-        lane.correlation_id = lane.correlation_id.wrapping_add(1);
-        let open = lane.cursors.iter().filter(|place| place.next < place.end);
+        let state = &mut self.connections[connection];
+        state.sent_at = Some(now);
+        state.correlation_id = state.correlation_id.wrapping_add(1);
+        let open = state.cursors.iter().filter(|place| place.next < place.end);
         let partitions = open.map(|place| FetchPartition {
             partition: place.partition,
             fetch_offset: place.next,
@@ -226,7 +226,7 @@ impl Load for ConsumeLoad {
         let header = RequestHeader {
             api_key: Fetch::KEY,
             api_version: version,
-            correlation_id: lane.correlation_id,
+            correlation_id: state.correlation_id,
             client_id: Some(self.plan.client_id.as_str().into()),
         };
         let mut writer = Writer::with_capacity(128);
@@ -244,9 +244,9 @@ impl Load for ConsumeLoad {
 
     fn answered(&mut self, now: Instant, connection: usize, frame: &[u8]) -> Result<(), Failure> {
         let got = frame.first_chunk::<4>().map_or(-1, |bytes| i32::from_be_bytes(*bytes));
-        let lane = &mut self.connections[connection];
-        let expected = lane.sent_at.map(|_| lane.correlation_id);
-        let Some(asked) = lane.sent_at.take().filter(|_| expected == Some(got)) else {
+        let state = &mut self.connections[connection];
+        let expected = state.sent_at.map(|_| state.correlation_id);
+        let Some(asked) = state.sent_at.take().filter(|_| expected == Some(got)) else {
             return Err(ClientError::OutOfOrder { expected, got }.into());
         };
         let (records, bytes) = self.take(connection, frame)?;
@@ -257,23 +257,24 @@ impl Load for ConsumeLoad {
     }
 
     fn lost(&mut self, connection: usize, why: Failure) {
-        let lane = &mut self.connections[connection];
-        (lane.alive, lane.sent_at) = (false, None);
+        let state = &mut self.connections[connection];
+        (state.alive, state.sent_at) = (false, None);
         self.fail(why);
     }
 
     fn tick(&mut self, now: Instant) -> Option<usize> {
         self.reporter.at(now, self.all.records, "read");
-        let patience = self.plan.request_timeout;
-        let late = |lane: &ConsumerConnection| {
-            lane.sent_at.is_some_and(|asked| now.saturating_duration_since(asked) > patience)
+        let timeout = self.plan.request_timeout;
+        let late = |connection: &ConsumerConnection| {
+            connection.sent_at.is_some_and(|asked| now.saturating_duration_since(asked) > timeout)
         };
         self.connections.iter().position(late)
     }
 
     fn is_done(&self) -> bool {
-        let idle =
-            |lane: &ConsumerConnection| lane.sent_at.is_none() && (self.over || !lane.alive || lane.is_finished());
+        let idle = |connection: &ConsumerConnection| {
+            connection.sent_at.is_none() && (self.over || !connection.alive || connection.is_finished())
+        };
         self.connections.iter().all(idle)
     }
 }
@@ -300,9 +301,9 @@ mod tests {
             verify,
             at_end,
         };
-        let lane = ConsumerConnection::new(vec![PartitionCursor { partition: 0, start: 0, next: 0, end: 4 }]);
+        let connection = ConsumerConnection::new(vec![PartitionCursor { partition: 0, start: 0, next: 0, end: 4 }]);
         let reporter = Reporter::new(Progress::new("", 0, false), Duration::from_secs(3_600), false);
-        ConsumeLoad::new(plan, vec![lane], reporter)
+        ConsumeLoad::new(plan, vec![connection], reporter)
     }
 
     fn batch(base_offset: i64) -> Vec<u8> {

@@ -43,9 +43,9 @@ impl EventLoop {
     }
 
     fn watch_listeners(&mut self, open: bool, visitor: ListenerKind) {
-        let EventLoop { executor: shell, sockets, epoll, .. } = self;
+        let EventLoop { executor, sockets, epoll, .. } = self;
         for (i, socket) in sockets.iter().enumerate() {
-            if ListenerKind::of(&shell.settings, socket) != visitor {
+            if ListenerKind::of(&executor.settings, socket) != visitor {
                 continue;
             }
             let changed = match open {
@@ -53,7 +53,7 @@ impl EventLoop {
                     // The first call to `listen` opens the port.
                     let opened = set_socket_reuseaddr(&socket.socket, true);
                     if let Err(e) = opened.and_then(|()| listen(&socket.socket, socket.backlog)) {
-                        shell.fatal = Some(format!("cannot listen for clients: {e}"));
+                        executor.fatal = Some(format!("cannot listen for clients: {e}"));
                         return;
                     }
                     let data = EventData::new_u64(KIND_LISTENER | i as u64);
@@ -103,10 +103,10 @@ impl EventLoop {
     }
 
     fn admit(&mut self, client: OwnedFd, ip: IpAddr, listener: usize) {
-        let shell = &mut self.executor;
-        let node = shell.settings.is_controller_listener(listener);
-        if !shell.settings.is_for_nodes(listener) && !shell.connections.admits(ip, &shell.settings) {
-            shell.metrics.connections_refused += 1;
+        let executor = &mut self.executor;
+        let node = executor.settings.is_controller_listener(listener);
+        if !executor.settings.is_for_nodes(listener) && !executor.connections.admits(ip, &executor.settings) {
+            executor.metrics.connections_refused += 1;
             let message = format!("refused a connection from {ip}: max.connections.per.ip reached");
             tracing::debug!("{message}");
             return;
@@ -120,24 +120,24 @@ impl EventLoop {
         if let Some(name) = &self.congestion {
             let _ = set_tcp_congestion(&client, name);
         }
-        let id = shell.connections.insert(client, ip, shell.now);
-        let Some(link) = shell.connections.get(id) else { return };
+        let id = executor.connections.insert(client, ip, executor.now);
+        let Some(link) = executor.connections.get(id) else { return };
         let data = EventData::new_u64(id.0);
         if let Err(e) = epoll::add(&self.epoll, &link.out.socket, data, link.interest) {
             tracing::error!("cannot register a connection from {ip} with epoll: {e}");
-            shell.connections.remove(id);
+            executor.connections.remove(id);
             return;
         }
-        shell.metrics.connections_accepted += 1;
-        let idle_ms = shell.settings.connections_max_idle_ms;
+        executor.metrics.connections_accepted += 1;
+        let idle_ms = executor.settings.connections_max_idle_ms;
         let check = if idle_ms < 0 { 60_000 } else { idle_ms.max(1) };
-        shell.timers.add(shell.now + check, Timer::Idle(id));
+        executor.timers.add(executor.now + check, Timer::Idle(id));
         let index = index_of(id);
         if self.inbounds.len() <= index {
             self.inbounds.resize_with(index + 1, || None);
         }
         let peer = Peer { listener, host: ip.to_string() };
-        let from_node = shell.settings.is_for_nodes(listener);
+        let from_node = executor.settings.is_for_nodes(listener);
         self.inbounds[index] = Some(if from_node { Inbound::from_node(peer) } else { Inbound::new(peer) });
     }
 

@@ -118,15 +118,15 @@ impl EventLoop {
     /// Fails if the epoll instance cannot be set up.
     pub fn new(
         node: Node,
-        shell: EffectExecutor,
+        executor: EffectExecutor,
         sockets: Vec<ListenSocket>,
         signals: std::os::unix::net::UnixStream,
     ) -> Result<EventLoop, String> {
         let failed = |e: Errno| format!("cannot set up the event loop: {e}");
         let epoll = epoll::create(CreateFlags::CLOEXEC).map_err(failed)?;
-        epoll::add(&epoll, shell.mailbox.fd(), EventData::new_u64(MAILBOX), EventFlags::IN).map_err(failed)?;
+        epoll::add(&epoll, executor.mailbox.fd(), EventData::new_u64(MAILBOX), EventFlags::IN).map_err(failed)?;
         epoll::add(&epoll, &signals, EventData::new_u64(SIGNAL), EventFlags::IN).map_err(failed)?;
-        let buffers = BufferPool::new(shell.settings.queued_max_request_bytes);
+        let buffers = BufferPool::new(executor.settings.queued_max_request_bytes);
         Ok(EventLoop {
             node,
             clock: Clock::start(),
@@ -137,7 +137,7 @@ impl EventLoop {
             signals_seen: 0,
             signalled: None,
             congestion: std::env::var("KQD_TCP_CONGESTION").ok(),
-            executor: shell,
+            executor,
             pages: HttpConnections::default(),
             inbounds: Vec::new(),
             buffers,
@@ -447,15 +447,15 @@ impl EventLoop {
         if self.stage.is_empty() {
             return;
         }
-        let EventLoop { node, inbounds, executor: shell, stage, .. } = self;
+        let EventLoop { node, inbounds, executor, stage, .. } = self;
         let mut effects = Vec::with_capacity(stage.len() * 2);
         for staged in stage.iter() {
             let Some(inbound) = inbounds.get(index_of(staged.conn)).and_then(Option::as_ref) else { continue };
             let bytes = inbound.bytes(staged.bytes.clone());
             let input = Input::Frame { conn: staged.conn, slot: staged.slot, peer: &inbound.peer, bytes };
-            node.step(shell.now, input, &mut effects);
+            node.step(executor.now, input, &mut effects);
         }
-        shell.perform(node, effects);
+        executor.perform(node, effects);
         self.buffers.deferred_bytes = self.node.deferred_request_bytes();
         let mut stage = std::mem::take(&mut self.stage);
         let mut last = None;
@@ -505,26 +505,26 @@ impl EventLoop {
     }
 
     fn flush(&mut self, id: ConnId) {
-        let shell = &mut self.executor;
-        let now = shell.now;
-        let Some(link) = shell.connections.get(id) else { return };
+        let executor = &mut self.executor;
+        let now = executor.now;
+        let Some(link) = executor.connections.get(id) else { return };
         let throttle_ms = link.out.advance();
         if throttle_ms > 0 {
             link.muted_until = now + Millis::from(throttle_ms);
-            shell.timers.add(link.muted_until, Timer::Unmute(id));
+            executor.timers.add(link.muted_until, Timer::Unmute(id));
         }
         if !link.cold {
             let (sent, end) = link.out.write();
             if sent > 0 {
                 link.mark_active(now);
-                shell.metrics.bytes_out += sent;
+                executor.metrics.bytes_out += sent;
             }
             match end {
                 WriteEnd::Done | WriteEnd::Blocked => {}
                 WriteEnd::Cold(file, position, length) => {
                     link.cold = true;
-                    shell.metrics.cold_reads += 1;
-                    shell.warm(id, file, position, length);
+                    executor.metrics.cold_reads += 1;
+                    executor.warm(id, file, position, length);
                 }
                 WriteEnd::Broken(why) => {
                     tracing::debug!("closed a connection: {why}");

@@ -17,12 +17,12 @@ impl EventLoop {
     /// Connects, sends queued frames and reports disconnects to the core.
     pub(super) fn poll_peers(&mut self) {
         for _ in 0..POLL_ROUNDS_MAX {
-            let EventLoop { executor: shell, epoll, congestion, .. } = self;
-            with_peer_context(shell, epoll, congestion.as_deref(), |peers, now, around| peers.poll(now, around));
-            for (level, note) in shell.peers.take_log_messages() {
+            let EventLoop { executor, epoll, congestion, .. } = self;
+            with_peer_context(executor, epoll, congestion.as_deref(), |peers, now, around| peers.poll(now, around));
+            for (level, note) in executor.peers.take_log_messages() {
                 crate::logging::emit(level, &note);
             }
-            let lost = shell.peers.take_disconnects();
+            let lost = executor.peers.take_disconnects();
             if lost.is_empty() {
                 break;
             }
@@ -34,8 +34,8 @@ impl EventLoop {
 
     /// The earliest deadline of any connection to another node.
     pub(super) fn peer_deadline(&mut self) -> Option<Millis> {
-        let EventLoop { executor: shell, epoll, congestion, .. } = self;
-        with_peer_context(shell, epoll, congestion.as_deref(), |peers, _, around| peers.deadline(around))
+        let EventLoop { executor, epoll, congestion, .. } = self;
+        with_peer_context(executor, epoll, congestion.as_deref(), |peers, _, around| peers.deadline(around))
     }
 
     pub(super) fn handle_peer_event(&mut self, token: u64, flags: EventFlags) {
@@ -46,17 +46,17 @@ impl EventLoop {
     /// copy.
     pub(super) fn receive_replies(&mut self) {
         while let Some(mut received) = self.executor.peers.receive(&mut self.buffers) {
-            let trouble = self.step_replies(&mut received);
+            let error = self.step_replies(&mut received);
             received.inbound.consume(&mut self.buffers);
-            self.executor.peers.finish_receive(self.executor.now, received, trouble);
+            self.executor.peers.finish_receive(self.executor.now, received, error);
         }
     }
 
     fn step_replies(&mut self, received: &mut Received) -> Option<String> {
-        let EventLoop { node, executor: shell, .. } = self;
+        let EventLoop { node, executor, .. } = self;
         let mut frames = Vec::new();
-        let trouble = loop {
-            match shell.peers.next_reply(received, &shell.settings) {
+        let error = loop {
+            match executor.peers.next_reply(received, &executor.settings) {
                 Ok(Some(bytes)) => frames.push(bytes),
                 Ok(None) => break None,
                 Err(why) => break Some(why),
@@ -65,20 +65,24 @@ impl EventLoop {
         let mut effects = Vec::new();
         for frame in frames {
             let bytes = received.inbound.bytes(frame);
-            node.step(shell.now, Input::PeerReply { node: received.node, lane: received.channel, bytes }, &mut effects);
+            node.step(
+                executor.now,
+                Input::PeerReply { node: received.node, lane: received.channel, bytes },
+                &mut effects,
+            );
         }
-        shell.perform(node, effects);
-        trouble
+        executor.perform(node, effects);
+        error
     }
 }
 
 fn with_peer_context<T>(
-    shell: &mut EffectExecutor,
+    executor: &mut EffectExecutor,
     epoll: &OwnedFd,
     congestion: Option<&str>,
     then: impl FnOnce(&mut crate::net::peers::Peers, Millis, &PeerContext<'_>) -> T,
 ) -> T {
-    let EffectExecutor { peers, settings, resolvers, mailbox, now, .. } = shell;
+    let EffectExecutor { peers, settings, resolvers, mailbox, now, .. } = executor;
     let resolve = |node: NodeId, channel: PeerChannel, host: String, port: u16| {
         let mailbox = mailbox.clone();
         resolvers.run(move || {

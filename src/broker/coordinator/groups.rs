@@ -287,9 +287,9 @@ impl GroupCoordinator {
                     if overdue_ms >= PAUSE_THRESHOLD_MS {
                         outcome = shard.extend_sessions_after_pause(group_cx);
                     }
-                    let woken = shard.wake(group_cx);
-                    outcome.records.extend(woken.records);
-                    outcome.replies.extend(woken.replies);
+                    let timer_outcome = shard.wake(group_cx);
+                    outcome.records.extend(timer_outcome.records);
+                    outcome.replies.extend(timer_outcome.replies);
                     outcome
                 });
             }

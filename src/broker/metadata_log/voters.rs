@@ -110,13 +110,13 @@ impl MetadataLog {
 
     /// Alternates between an unreachable voter's advertised and configured addresses. All voters may have moved at
     /// once, with no leader to record the new addresses.
-    pub fn switch_voter_address(&mut self, cx: &Cx<'_, '_>, node: NodeId, lane: PeerChannel) {
+    pub fn switch_voter_address(&mut self, cx: &Cx<'_, '_>, node: NodeId, channel: PeerChannel) {
         let (votes, is_led) = (self.quorum_mut().is_some_and(|quorum| quorum.votes()), cx.status.controller.is_some());
         let changes = &mut self.voter_changes;
         let uses_configured = changes.unreachable.contains_key(&node);
         // The other channels fail a moment later and must not switch again. With a leader, addresses are correct or get
         // corrected.
-        if lane != if votes { PeerChannel::Quorum } else { PeerChannel::Observe }
+        if channel != if votes { PeerChannel::Quorum } else { PeerChannel::Observe }
             || (is_led && !uses_configured)
             || changes.switched.get(&node).is_some_and(|at| cx.now < at.saturating_add(SWITCH_MS))
         {
@@ -210,12 +210,12 @@ impl MetadataLog {
 }
 
 /// The error for a change that cannot be made; `None` while it may still succeed.
-fn refusal(change: &VoterChange, why: VoterChangeError, begun: bool, voters: &[NodeProgress]) -> Option<Refusal> {
+fn refusal(change: &VoterChange, why: VoterChangeError, started: bool, voters: &[NodeProgress]) -> Option<Refusal> {
     let names: Vec<String> = voters.iter().map(|voter| voter.node.to_string()).collect();
     let names = names.join(", ");
     let (code, message) = match (why, change) {
         (VoterChangeError::NotYet, _) | (VoterChangeError::NotFound, VoterChange::Add { .. }) => return None,
-        (VoterChangeError::NotLeader, _) if begun => return None,
+        (VoterChangeError::NotLeader, _) if started => return None,
         (VoterChangeError::NotLeader, _) => {
             (ErrorCode::NotController, "This is not the correct controller for this cluster.".to_owned())
         }

@@ -68,8 +68,11 @@ fn what_could_not_become_a_cluster_says_why() {
     assert!(
         listeners("PLAINTEXT://10.0.0.1:9092,CONTROLLER://127.0.0.1:9093").contains("accepts only local connections")
     );
-    let told = listeners("PLAINTEXT://127.0.0.1:9092,CONTROLLER://:9093");
-    assert!(told.contains("advertised.listeners") && told.contains("from kq2 they cannot reach 127.0.0.1"), "{told}");
+    let error = listeners("PLAINTEXT://127.0.0.1:9092,CONTROLLER://:9093");
+    assert!(
+        error.contains("advertised.listeners") && error.contains("from kq2 they cannot reach 127.0.0.1"),
+        "{error}"
+    );
     let behind =
         why("listeners=PLAINTEXT://localhost:9092,CONTROLLER://:9093\nadvertised.listeners=PLAINTEXT://kq1:9092");
     assert!(behind.contains("for configuration listeners: Other brokers"), "{behind}");

@@ -38,7 +38,7 @@ impl ClassicGroup {
     }
 
     fn check_sync(&self, request: &Sync) -> Result<(), ErrorCode> {
-        let differ = |told: &Option<String>, known: &Option<String>| matches!((told, known), (Some(told), Some(known)) if told != known);
+        let differ = |requested: &Option<String>, known: &Option<String>| matches!((requested, known), (Some(requested), Some(known)) if requested != known);
         self.check_member(&request.who.member_id, request.who.instance_id.as_deref())?;
         if request.who.generation != self.generation {
             return Err(ErrorCode::IllegalGeneration);

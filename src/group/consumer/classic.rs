@@ -50,21 +50,22 @@ impl ConsumerGroup {
             skip_assignment: false,
             members: Vec::new(),
         };
-        let said = request.protocols.first().map_or(&[][..], |(_, said)| said);
-        let said = ConsumerProtocolSubscription::from_bytes(said).map(|(_, said)| said);
+        let subscription = request.protocols.first().map_or(&[][..], |(_, subscription)| subscription);
+        let subscription = ConsumerProtocolSubscription::from_bytes(subscription).map(|(_, subscription)| subscription);
         // A client that has no id but reports owned partitions was already fenced. Making it rejoin with an id would
         // fence it again, forever.
-        let may_be_asked = is_unknown && !said.as_ref().is_ok_and(|said| !said.owned_partitions.is_empty());
+        let may_be_asked =
+            is_unknown && !subscription.as_ref().is_ok_and(|subscription| !subscription.owned_partitions.is_empty());
         if request.needs_member_id && may_be_asked && request.instance_id.is_none() {
             (reply.code, reply.generation) = (ErrorCode::MemberIdRequired, -1);
             reply.protocol = Some(String::new());
             return Ok(self.decided(cx, Vec::new(), &[], Answer::plain(reply)));
         }
-        let said = said.map_err(|error| {
+        let subscription = subscription.map_err(|error| {
             let text = format!("Malformed embedded consumer protocol in subscription deserialization: {error}.");
             Refusal::new(ErrorCode::UnknownServerError, text)
         })?;
-        if !is_unknown && request.instance_id.is_none() && !said.owned_partitions.is_empty() {
+        if !is_unknown && request.instance_id.is_none() && !subscription.owned_partitions.is_empty() {
             // If the member's session has expired, its partitions may have been reassigned, and it must learn that
             // before it continues. Kafka instead admits it as a new member.
             find(state, &self.id, &id)?;
@@ -79,17 +80,17 @@ impl ConsumerGroup {
             }
             _ => {}
         }
-        let owned = said.owned_partitions.iter().map(|of| (&*of.topic, of.partitions.as_slice()));
+        let owned = subscription.owned_partitions.iter().map(|of| (&*of.topic, of.partitions.as_slice()));
         let owned = by_id(owned, cx.topics);
         let member = &mut draft.member;
         member.instance_id = request.instance_id.clone().or(member.instance_id.take());
-        if let Some(rack) = said.rack_id.filter(|rack| !rack.is_empty()) {
+        if let Some(rack) = subscription.rack_id.filter(|rack| !rack.is_empty()) {
             member.rack_id = Some(rack.into_owned());
         }
         if request.rebalance_timeout_ms != -1 {
             member.rebalance_timeout_ms = request.rebalance_timeout_ms;
         }
-        member.topic_names = said.topics.into_iter().map(|name| name.into_owned()).collect();
+        member.topic_names = subscription.topics.into_iter().map(|name| name.into_owned()).collect();
         member.topic_regex.clear();
         member.client_id.clone_from(&request.client_id);
         member.client_host.clone_from(&request.client_host);
@@ -161,7 +162,7 @@ impl ConsumerGroup {
             let again = Answer::plain(ErrorCode::RebalanceInProgress.into());
             return Ok(self.decided(cx, Vec::new(), &timers, again));
         }
-        let version = classic.protocols.first().map_or(0, |(_, said)| version_of(said));
+        let version = classic.protocols.first().map_or(0, |(_, metadata)| version_of(metadata));
         let assignment = assignment_bytes(&without_epochs(&member.assigned), cx.topics, version);
         let session = Timer::Session(i64::from(classic.session_timeout_ms));
         let timers = [(id.clone(), Timer::NoSync), (id, session)];

@@ -51,18 +51,18 @@ pub fn upgrade(cx: &Cx<'_>, group_id: &str, group: &ClassicGroup) -> Result<Vec<
             ));
         }
         let chosen = of.protocols.iter().find(|(name, _)| Some(name.as_str()) == group.protocol());
-        let (_, said) = chosen.or(of.protocols.first()).ok_or_else(malformed)?;
-        let said = ConsumerProtocolSubscription::from_bytes(said).map_err(|_| malformed())?.1;
+        let (_, subscription) = chosen.or(of.protocols.first()).ok_or_else(malformed)?;
+        let subscription = ConsumerProtocolSubscription::from_bytes(subscription).map_err(|_| malformed())?.1;
         let target = by_id(assigned(&assignment), cx.topics);
-        let owned = said.owned_partitions.iter().map(|of| (&*of.topic, of.partitions.as_slice()));
-        claims.add(members.len(), said.generation_id, &by_id(owned, cx.topics));
+        let owned = subscription.owned_partitions.iter().map(|of| (&*of.topic, of.partitions.as_slice()));
+        claims.add(members.len(), subscription.generation_id, &by_id(owned, cx.topics));
         claims.assigned.extend(each(&target));
         let member = Member {
             instance_id: of.instance_id.clone(),
-            rack_id: said.rack_id.filter(|rack| !rack.is_empty()).map(|rack| rack.into_owned()),
+            rack_id: subscription.rack_id.filter(|rack| !rack.is_empty()).map(|rack| rack.into_owned()),
             client_id: of.client_id.clone(),
             client_host: of.client_host.clone(),
-            topic_names: said.topics.into_iter().map(|name| name.into_owned()).collect(),
+            topic_names: subscription.topics.into_iter().map(|name| name.into_owned()).collect(),
             rebalance_timeout_ms: of.rebalance_timeout_ms,
             classic: Some(ClassicMetadata {
                 session_timeout_ms: of.session_timeout_ms,
@@ -148,13 +148,14 @@ pub(super) fn downgrade(state: &State, cx: &Cx<'_>, id: &str, leaving: &BTreeSet
 pub(super) fn classic_group(cx: &Cx<'_>, id: &str, generation: Epoch, members: &[&Member]) -> ClassicGroup {
     let protocol = select_protocol(members);
     let members = members.iter().filter_map(|member| {
-        let said = member.classic.as_ref()?;
-        let chosen = said.protocols.iter().find(|(name, _)| *name == protocol).or(said.protocols.first());
-        let version = chosen.map_or(0, |(_, said)| version_of(said));
+        let metadata = member.classic.as_ref()?;
+        let chosen = metadata.protocols.iter().find(|(name, _)| *name == protocol).or(metadata.protocols.first());
+        let version = chosen.map_or(0, |(_, metadata)| version_of(metadata));
         let (client_id, client_host) = (member.client_id.clone(), member.client_host.clone());
-        let mut of = classic::Member::new(client_id, client_host, said.session_timeout_ms, member.rebalance_timeout_ms);
+        let mut of =
+            classic::Member::new(client_id, client_host, metadata.session_timeout_ms, member.rebalance_timeout_ms);
         of.instance_id.clone_from(&member.instance_id);
-        of.protocols.clone_from(&said.protocols);
+        of.protocols.clone_from(&metadata.protocols);
         of.assignment = assignment_bytes(&member.held(), cx.topics, version);
         Some((member.id.as_str().into(), of))
     });
@@ -202,8 +203,8 @@ pub(super) fn assigned<'n>(
 }
 
 /// The version for a member's assignment: that of its subscription, capped at the latest supported version.
-pub(super) fn version_of(said: &[u8]) -> i16 {
-    ConsumerProtocolSubscription::from_bytes(said).map_or(0, |(version, _)| version.min(VERSION))
+pub(super) fn version_of(metadata: &[u8]) -> i16 {
+    ConsumerProtocolSubscription::from_bytes(metadata).map_or(0, |(version, _)| version.min(VERSION))
 }
 
 /// Whether replacing the static member `old` with a classic protocol member downgrades the group.

@@ -200,9 +200,9 @@ impl ConsumerGroup {
     }
 }
 
-fn update(field: &mut Option<String>, said: &Option<String>) {
-    if said.is_some() {
-        field.clone_from(said);
+fn update(field: &mut Option<String>, requested: &Option<String>) {
+    if requested.is_some() {
+        field.clone_from(requested);
     }
 }
 

@@ -190,8 +190,8 @@ mod tests {
     fn what_cannot_be_read_is_refused() {
         let start = "INVALID_REGULAR_EXPRESSION: SubscribedTopicRegex `";
         for pattern in ["(", ")|(", "[a", "a**b(", "*", r"\C", "(?<=a)b", r"(a)\1", "\\"] {
-            let said = matches(pattern);
-            assert!(said.starts_with(start), "{pattern}: {said}");
+            let error = matches(pattern);
+            assert!(error.starts_with(start), "{pattern}: {error}");
         }
         assert_eq!(
             matches("(a"),
@@ -215,8 +215,8 @@ mod tests {
     fn what_is_too_large_is_refused() {
         let deep = "(".repeat(500) + &")".repeat(500);
         for pattern in ["(a{1000}){1000}", deep.as_str()] {
-            let said = matches(pattern);
-            assert!(said.starts_with("INVALID_REGULAR_EXPRESSION") && said.len() < 600, "{said}");
+            let error = matches(pattern);
+            assert!(error.starts_with("INVALID_REGULAR_EXPRESSION") && error.len() < 600, "{error}");
         }
     }
 }

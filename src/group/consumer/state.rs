@@ -84,14 +84,14 @@ impl State {
             Record::Epoch(Some((epoch, hash))) => (self.epoch, self.metadata_hash) = (*epoch, *hash),
             Record::Epoch(None) => *self = State::default(),
             Record::PartitionMetadata(there) => self.has_partition_metadata = *there,
-            Record::Member(id, Some(said)) => self.change(id, |member| {
+            Record::Member(id, Some(recorded)) => self.change(id, |member| {
                 *member = Member {
                     epoch: member.epoch,
                     previous_epoch: member.previous_epoch,
                     state: member.state,
                     assigned: std::mem::take(&mut member.assigned),
                     revoking: std::mem::take(&mut member.revoking),
-                    ..said.as_ref().clone()
+                    ..recorded.as_ref().clone()
                 }
             }),
             Record::Member(id, None) => {

@@ -56,8 +56,8 @@ impl Shard {
         if let Some(old) = waiting.pop() {
             all.records.push(classic_group_tombstone(id));
             let again = ErrorCode::RebalanceInProgress;
-            let told = |token| (token, Reply::Refused(again.into()));
-            all.replies.extend(old.abandon().into_iter().map(told));
+            let refuse = |token| (token, Reply::Refused(again.into()));
+            all.replies.extend(old.abandon().into_iter().map(refuse));
         }
         let records = records.into_iter().chain(decision.records);
         all.records.extend(records.map(|record| Record::Consumer(Arc::clone(id), record)));

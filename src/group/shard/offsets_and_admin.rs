@@ -79,7 +79,7 @@ impl Shard {
         }
         // Deduplicate partitions, so that repeating one cannot inflate the response.
         let mut named: BTreeMap<String, BTreeSet<Partition>> = BTreeMap::new();
-        let told = match request.topics {
+        let fetched = match request.topics {
             Some(topics) => topics
                 .into_iter()
                 .map(|(topic, partitions)| {
@@ -95,7 +95,7 @@ impl Shard {
                 .map(|(topic, at)| (topic.to_owned(), at.iter().map(|(p, at)| (*p, Some(at.to_committed()))).collect()))
                 .collect(),
         };
-        Ok(Reply::Offsets(told))
+        Ok(Reply::Offsets(fetched))
     }
 
     /// OffsetDelete.

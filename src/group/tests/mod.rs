@@ -16,19 +16,19 @@ const AT_ONCE: &str = "group.initial.rebalance.delay.ms=0\n";
 /// Sets up a stable group in generation 1 with members `a` (the leader) and `b`.
 const TWO: &str = "join a; join b; join a; join b; time 0; sync b gen=1; sync a gen=1 gives=a:0,b:1";
 
-fn check(story: &str, expected: Expect) {
-    expected.assert_eq(&ScriptRunner::new(AT_ONCE).run(story));
+fn check(script: &str, expected: Expect) {
+    expected.assert_eq(&ScriptRunner::new(AT_ONCE).run(script));
 }
 
 /// Runs a script after [`TWO`] and checks only that script's output.
-fn after_two(story: &str, expected: Expect) {
-    let whole = ScriptRunner::new(AT_ONCE).run(&format!("{TWO}; time 0; {story}"));
-    let told = whole.split_once("> time 0\n").and_then(|(_, rest)| rest.split_once("> time 0\n"));
-    expected.assert_eq(told.map_or("", |(_, rest)| rest));
+fn after_two(script: &str, expected: Expect) {
+    let whole = ScriptRunner::new(AT_ONCE).run(&format!("{TWO}; time 0; {script}"));
+    let after_setup = whole.split_once("> time 0\n").and_then(|(_, rest)| rest.split_once("> time 0\n"));
+    expected.assert_eq(after_setup.map_or("", |(_, rest)| rest));
 }
 
-fn check_with(properties: &str, story: &str, expected: Expect) {
-    expected.assert_eq(&ScriptRunner::new(&format!("{AT_ONCE}{properties}")).run(story));
+fn check_with(properties: &str, script: &str, expected: Expect) {
+    expected.assert_eq(&ScriptRunner::new(&format!("{AT_ONCE}{properties}")).run(script));
 }
 
 #[test]

@@ -153,18 +153,18 @@ impl FollowerWorkload {
 #[test]
 fn a_power_cut_at_any_change_leaves_a_first_part_of_what_was_there() {
     for seed in 0..300 {
-        let mut story = FollowerWorkload::new(seed);
+        let mut workload = FollowerWorkload::new(seed);
         for _ in 0..5 {
-            let n = 1 + story.chance.below(80);
-            story.model.disk.freeze_at_change(n);
-            while story.step().is_ok() {}
-            let disk = story.model.disk.clone();
-            let disk = match story.chance.below(3) {
+            let n = 1 + workload.chance.below(80);
+            workload.model.disk.freeze_at_change(n);
+            while workload.step().is_ok() {}
+            let disk = workload.model.disk.clone();
+            let disk = match workload.chance.below(3) {
                 0 => disk.kill(),
                 1 => disk.power_cut_all_lost(),
-                _ => disk.power_cut(&mut || story.chance.next()),
+                _ => disk.power_cut(&mut || workload.chance.next()),
             };
-            if !story.recover(disk) {
+            if !workload.recover(disk) {
                 break;
             }
         }
@@ -174,14 +174,14 @@ fn a_power_cut_at_any_change_leaves_a_first_part_of_what_was_there() {
 #[test]
 fn what_is_cut_stays_cut_after_a_clean_stop() {
     for seed in 0..100 {
-        let mut story = FollowerWorkload::new(seed);
+        let mut workload = FollowerWorkload::new(seed);
         for _ in 0..200 {
-            story.step().unwrap();
+            workload.step().unwrap();
         }
-        let found = story.model.restart();
-        story.same_producers(&found.producers);
-        story.same_epochs(&found.epochs);
-        story.model.check(&mut story.chance);
+        let found = workload.model.restart();
+        workload.same_producers(&found.producers);
+        workload.same_epochs(&found.epochs);
+        workload.model.check(&mut workload.chance);
     }
 }
 

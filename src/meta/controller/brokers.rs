@@ -284,8 +284,8 @@ impl Controller {
 
     /// Whether the broker has recently sent a heartbeat to this controller.
     fn has_recent_heartbeat(&self, id: NodeId) -> bool {
-        let lives = |s: &Session| s.confirmed && s.reconnect_deadline.is_none() && self.expires(s) > self.now;
-        self.sessions.get(&id).is_some_and(lives)
+        let is_live = |s: &Session| s.confirmed && s.reconnect_deadline.is_none() && self.expires(s) > self.now;
+        self.sessions.get(&id).is_some_and(is_live)
     }
 
     /// Removes a broker from its leaderships and ISRs.

@@ -402,8 +402,8 @@ impl Controller {
         without: Option<NodeId>,
     ) -> Vec<Record> {
         let may_lead = |id: NodeId, directory: Uuid| {
-            let lives = Some(id) == also || self.is_active_broker(id);
-            Some(id) != without && lives && self.is_directory_online(id, directory)
+            let is_active = Some(id) == also || self.is_active_broker(id);
+            Some(id) != without && is_active && self.is_directory_online(id, directory)
         };
         let mut built = Vec::new();
         for topic in self.state.topics() {

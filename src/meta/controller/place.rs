@@ -164,13 +164,13 @@ mod tests {
 
     #[test]
     fn too_few_brokers() {
-        let told = |brokers, factor| place(brokers, 1, factor, &mut 1).expect_err("too few");
+        let placement_error = |brokers, factor| place(brokers, 1, factor, &mut 1).expect_err("too few");
         assert_eq!(
-            told(brokers(&[None; 2], &[]), 3),
+            placement_error(brokers(&[None; 2], &[]), 3),
             "The target replication factor of 3 cannot be reached because only 2 broker(s) are registered."
         );
-        assert_eq!(told(brokers(&[None; 2], &[0, 1]), 1), "All brokers are currently fenced.");
-        assert_eq!(told(Vec::new(), 1), "All brokers are currently fenced.");
+        assert_eq!(placement_error(brokers(&[None; 2], &[0, 1]), 1), "All brokers are currently fenced.");
+        assert_eq!(placement_error(Vec::new(), 1), "All brokers are currently fenced.");
     }
 
     #[test]

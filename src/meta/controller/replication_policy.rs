@@ -53,15 +53,18 @@ impl ReplicationPolicy {
     /// The minimum ISR size that this leader needs to acknowledge writes. For `NO_LEADER`, the maximum over all
     /// brokers.
     pub fn min_isr_for(&self, leader: NodeId) -> usize {
-        let told =
-            self.static_min_isr.iter().filter(|(id, _)| *id == leader || leader == NO_LEADER).map(|(_, told)| *told);
-        told.max().unwrap_or_else(|| usize::try_from(self.settings.min_insync_replicas).unwrap_or(1)).max(1)
+        let configured = self
+            .static_min_isr
+            .iter()
+            .filter(|(id, _)| *id == leader || leader == NO_LEADER)
+            .map(|(_, configured)| *configured);
+        configured.max().unwrap_or_else(|| usize::try_from(self.settings.min_insync_replicas).unwrap_or(1)).max(1)
     }
 
     /// Whether the broker's previous incarnation flushed records before acknowledging them.
     pub fn flushed_before_ack(&self, before: &BrokerImage) -> bool {
         match feature_level(&before.features, FLUSH_BEFORE_ACK_FEATURE).filter(|_| self.flush_is_static) {
-            Some(told) => told == 1,
+            Some(level) => level == 1,
             None => self.settings.flush_messages == FLUSH_EVERY_MESSAGE,
         }
     }
@@ -75,11 +78,12 @@ impl Controller {
             (self.state.overrides(ResourceType::Topic, topic), self.state.overrides(ResourceType::Broker, ""));
         let by_file = |names: &[&str]| !names.iter().any(|name| own.contains_key(*name) || all.contains_key(*name));
         let in_sync = |broker: &BrokerImage| Some((broker.id, feature_level(&broker.features, MIN_ISR_FEATURE)?));
-        let told = if by_file(&[MIN_ISR]) { self.state.brokers().filter_map(in_sync).collect() } else { Vec::new() };
+        let static_min_isr =
+            if by_file(&[MIN_ISR]) { self.state.brokers().filter_map(in_sync).collect() } else { Vec::new() };
         ReplicationPolicy {
             settings,
             log_ends: self.log_ends.clone(),
-            static_min_isr: told,
+            static_min_isr,
             flush_is_static: by_file(&FLUSH),
         }
     }
@@ -88,8 +92,9 @@ impl Controller {
     /// That broker would be assumed to have all its records on disk, and could be elected without them.
     pub(super) fn check_flush_change(&self, changes: &[ConfigChange]) -> Option<Refusal> {
         let by_file = || {
-            let told = |broker: &BrokerImage| feature_level(&broker.features, FLUSH_BEFORE_ACK_FEATURE) == Some(1);
-            self.settings.topic.flush_messages == FLUSH_EVERY_MESSAGE || self.state.brokers().any(told)
+            let flushes_before_ack =
+                |broker: &BrokerImage| feature_level(&broker.features, FLUSH_BEFORE_ACK_FEATURE) == Some(1);
+            self.settings.topic.flush_messages == FLUSH_EVERY_MESSAGE || self.state.brokers().any(flushes_before_ack)
         };
         let to_disk = |(name, value): &(String, Option<String>)| {
             let is_one = |value: &str| value.trim().parse() == Ok(FLUSH_EVERY_MESSAGE);

@@ -156,8 +156,8 @@ impl Quorum {
         if there == all {
             return self.form_cluster();
         }
-        let patience = self.config.election_ms.saturating_mul(BOOTSTRAP_ELECTION_TIMEOUTS);
-        if there > all / 2 && now.saturating_sub(founding.since) >= patience {
+        let timeout_ms = self.config.election_ms.saturating_mul(BOOTSTRAP_ELECTION_TIMEOUTS);
+        if there > all / 2 && now.saturating_sub(founding.since) >= timeout_ms {
             let is_absent = |id: &&NodeId| **id != self.config.node && !founding.others.contains_key(id);
             if let Some(id) = self.config.founders.iter().filter(is_absent).find(|id| founding.closed.contains(id)) {
                 let message = format!(
@@ -188,9 +188,9 @@ impl Quorum {
         let voter = |id: &NodeId| {
             let Some(known) = (if *id == self.config.node { Some(&me) } else { others.get(id) }) else {
                 // Another node may have been in contact with it.
-                let mut told = others.values().flat_map(|known| &known.voters);
-                let told = told.find(|voter| voter.peer == initial_peer_id(*id)).cloned();
-                return told.unwrap_or(Voter { peer: initial_peer_id(*id), ..Voter::default() });
+                let mut reported = others.values().flat_map(|known| &known.voters);
+                let reported = reported.find(|voter| voter.peer == initial_peer_id(*id)).cloned();
+                return reported.unwrap_or(Voter { peer: initial_peer_id(*id), ..Voter::default() });
             };
             // A node that has already formed the cluster reports its new peer id, and knows its earlier one itself.
             let was = if known.peer == initial_peer_id(*id) { 0 } else { known.peer };

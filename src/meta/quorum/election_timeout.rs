@@ -45,12 +45,12 @@ impl Quorum {
     /// Shortens elections at startup, before any leader is known. The wait doubles each time so that votes have time to
     /// arrive.
     pub(super) fn expedite_startup_election(&mut self) {
-        let Some(begun) = self.startup_elections.filter(|_| self.votes()) else { return };
+        let Some(elections) = self.startup_elections.filter(|_| self.votes()) else { return };
         if self.leader().is_some() {
             self.startup_elections = None;
         } else if self.node.raft.election_elapsed == 0 {
-            self.startup_elections = Some(begun + 1);
-            self.expedite_election(begun + 1);
+            self.startup_elections = Some(elections + 1);
+            self.expedite_election(elections + 1);
         }
     }
 

@@ -212,10 +212,10 @@ impl Quorum {
     /// # Errors
     /// The message is invalid. The state is unchanged in that case.
     pub fn receive(&mut self, now: Millis, bytes: &[u8]) -> Result<Option<NodeId>, BadMessage> {
-        let told = self.codec.decode(bytes)?;
+        let message = self.codec.decode(bytes)?;
         self.count_time(now);
-        let from = node_of(told.sender());
-        self.handle_message(told)?;
+        let from = node_of(message.sender());
+        self.handle_message(message)?;
         Ok(from)
     }
 
@@ -232,8 +232,8 @@ impl Quorum {
         raft.election_elapsed = raft.election_elapsed.saturating_add(passed as usize).min(most);
     }
 
-    fn handle_message(&mut self, told: QuorumMessage) -> Result<(), BadMessage> {
-        match told {
+    fn handle_message(&mut self, quorum_message: QuorumMessage) -> Result<(), BadMessage> {
+        match quorum_message {
             // The sender is connected to a different node than it expects.
             QuorumMessage::Raft(message) | QuorumMessage::Offer { message, .. }
                 if node_of(message.to) != Some(self.config.node) =>

@@ -181,13 +181,13 @@ impl Quorum {
 
     /// Starts replication to new observers and stops it for those that have timed out.
     fn update_observers(&mut self) {
-        let patience = self.config.election_ms.saturating_mul(OBSERVER_EXPIRY_ELECTION_TIMEOUTS);
+        let expiry_ms = self.config.election_ms.saturating_mul(OBSERVER_EXPIRY_ELECTION_TIMEOUTS);
         let mut changes = Vec::new();
         for peer in self.contacts.keys().copied().collect::<Vec<_>>() {
             let is_followed = self.node.raft.prs().get(peer).is_some();
             let votes = self.voters.iter().any(|voter| voter.peer == peer);
             let has_asked = self.contacts.get(&peer).is_some_and(|contact| contact.hello.is_some());
-            if !votes && (!has_asked || self.silent_ms(peer) >= patience) {
+            if !votes && (!has_asked || self.silent_ms(peer) >= expiry_ms) {
                 self.contacts.remove(&peer);
                 changes.extend(is_followed.then_some((ConfChangeType::RemoveNode, peer)));
             } else if !is_followed && self.node.store().base().index > 0 {
@@ -214,17 +214,17 @@ impl Quorum {
         }
         self.contacts.values().filter_map(|contact| contact.hello.as_ref()).find_map(|hello| {
             let Hello { peer, directory, address, .. } = hello;
-            let told = Voter { peer: *peer, directory: *directory, address: address.clone(), was: 0 };
+            let reported = Voter { peer: *peer, directory: *directory, address: address.clone(), was: 0 };
             if let Some(known) = self.voters.iter().find(|voter| voter.peer == *peer) {
-                let is_new = known.directory != told.directory || known.address != told.address;
-                return is_new.then(|| add_voter_change(&Voter { was: known.was, ..told }));
+                let is_new = known.directory != reported.directory || known.address != reported.address;
+                return is_new.then(|| add_voter_change(&Voter { was: known.was, ..reported }));
             }
-            let mut before = self.voters.iter().filter(|voter| voter.node() == told.node()).peekable();
+            let mut before = self.voters.iter().filter(|voter| voter.node() == reported.node()).peekable();
             let wanted = match before.peek() {
                 Some(_) => address.is_some() && before.all(|voter| self.is_unresponsive(voter.peer)),
                 None => hello.auto_join && self.voters.len() < VOTERS_MAX,
             };
-            (wanted && self.has_caught_up(*peer) && !self.is_unresponsive(*peer)).then(|| add_voter_change(&told))
+            (wanted && self.has_caught_up(*peer) && !self.is_unresponsive(*peer)).then(|| add_voter_change(&reported))
         })
     }
 
@@ -259,16 +259,16 @@ impl Quorum {
 
     /// Whether this leader heard from the peer recently, and not more recently from another journal of the same node.
     pub(super) fn is_responsive(&self, peer: Peer) -> bool {
-        let heard = self.contacts.get(&peer).and_then(|contact| contact.last_contact);
+        let last_contact = self.contacts.get(&peer).and_then(|contact| contact.last_contact);
         let mut others = self.contacts.iter().filter(|(other, _)| **other != peer && node_of(**other) == node_of(peer));
-        let is_replaced = others.any(|(_, contact)| contact.last_contact > heard);
-        let is_near = heard.is_some() && self.silent_ms(peer) <= self.config.heartbeat_ms.saturating_mul(2);
+        let is_replaced = others.any(|(_, contact)| contact.last_contact > last_contact);
+        let is_near = last_contact.is_some() && self.silent_ms(peer) <= self.config.heartbeat_ms.saturating_mul(2);
         peer == self.peer || (is_near && !is_replaced)
     }
 
     fn silent_ms(&self, peer: Peer) -> Millis {
-        let heard = self.contacts.get(&peer).and_then(|contact| contact.last_contact);
-        self.clock.saturating_sub(heard.unwrap_or(self.led_since).max(self.led_since))
+        let last_contact = self.contacts.get(&peer).and_then(|contact| contact.last_contact);
+        self.clock.saturating_sub(last_contact.unwrap_or(self.led_since).max(self.led_since))
     }
 
     pub(super) fn leads(&self) -> bool {

@@ -35,10 +35,10 @@ impl Base {
         let metadata = snapshot.get_metadata();
         let mut named: Vec<Peer> = metadata.get_conf_state().voters.clone();
         named.sort_unstable();
-        let mut told: Vec<Peer> = voters.iter().map(|voter| voter.peer).collect();
-        told.sort_unstable();
+        let mut voter_peers: Vec<Peer> = voters.iter().map(|voter| voter.peer).collect();
+        voter_peers.sort_unstable();
         let data = snapshot.data[r.position()..].to_vec();
-        (named == told).then_some(Base { index: metadata.index, term: metadata.term, voters, data })
+        (named == voter_peers).then_some(Base { index: metadata.index, term: metadata.term, voters, data })
     }
 }
 

@@ -361,8 +361,8 @@ fn voters_come_and_go() {
     group.start(4, &[]);
     let observer = |group: &mut Group| group.quorum(1).status().observers.first().cloned();
     assert!(group.run(200, |group| observer(group).is_some_and(|node| node.caught_up.is_some())));
-    let told = observer(&mut group).expect("an observer");
-    assert_eq!((told.node, told.directory, told.address), (4, Uuid([4; 16]), Some(("n4".into(), 9093))));
+    let progress = observer(&mut group).expect("an observer");
+    assert_eq!((progress.node, progress.directory, progress.address), (4, Uuid([4; 16]), Some(("n4".into(), 9093))));
     assert!(!group.quorum(4).votes(), "node 4 has not been added as a voter");
     assert_eq!(group.quorum(1).add_voter(3, Uuid([3; 16]), None), Err(VoterChangeError::Duplicate));
     assert_eq!(group.quorum(1).add_voter(4, Uuid([9; 16]), None), Err(VoterChangeError::NotFound));

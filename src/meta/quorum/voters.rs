@@ -175,8 +175,8 @@ mod tests {
             ..Entry::default()
         };
         let mut voters = vec![Voter { peer: 2, ..Voter::default() }, Voter { peer: 9, ..Voter::default() }];
-        let told = change_in(&entry(&add_voter_change(&voter))).expect("a valid entry").expect("a change");
-        apply(&mut voters, &told);
+        let decoded = change_in(&entry(&add_voter_change(&voter))).expect("a valid entry").expect("a change");
+        apply(&mut voters, &decoded);
         assert_eq!(voters[1], voter);
         apply_all(&mut voters, &[entry(&remove_voter_change(2)), entry(&remove_voter_change(9))]);
         assert_eq!(voters, [voter], "the last voter stays");

@@ -214,9 +214,9 @@ impl ZkMetadataLog {
     }
 
     /// Handles an event from the ZooKeeper client.
-    pub fn handle_event(&mut self, now: Millis, heard: ZkEvent) {
+    pub fn handle_event(&mut self, now: Millis, event: ZkEvent) {
         self.now = now;
-        match heard {
+        match event {
             ZkEvent::Session { id } => self.resync(id),
             ZkEvent::Silence => {
                 self.disconnected_since.get_or_insert(now);
@@ -482,8 +482,8 @@ pub type Ensemble = ZkMetadataLog;
 
 impl ZkMetadataLog {
     #[deprecated(note = "renamed to `handle_event`")]
-    pub fn hear(&mut self, now: Millis, heard: ZkEvent) {
-        self.handle_event(now, heard)
+    pub fn hear(&mut self, now: Millis, event: ZkEvent) {
+        self.handle_event(now, event)
     }
 
     #[deprecated(note = "renamed to `take_requests`")]

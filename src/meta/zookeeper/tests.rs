@@ -101,21 +101,21 @@ impl World {
         if !self.tree.lives(session) {
             return true;
         }
-        let heard = self.tree.ask(session, &ask);
+        let event = self.tree.ask(session, &ask);
         // Watch events are delivered before any later response.
         for (session, path) in self.tree.take_fired() {
             if let Some(seat) = self.nodes.iter_mut().find(|seat| seat.session == Some(session)) {
                 seat.events.push_back(ZkEvent::Changed { path });
             }
         }
-        self.nodes[at].events.extend(heard);
+        self.nodes[at].events.extend(event);
         true
     }
 
     fn deliver_event(&mut self, at: usize) -> bool {
-        let Some(heard) = self.nodes[at].events.pop_front() else { return false };
+        let Some(event) = self.nodes[at].events.pop_front() else { return false };
         let now = self.now;
-        self.nodes[at].ensemble.handle_event(now, heard);
+        self.nodes[at].ensemble.handle_event(now, event);
         self.drive(at);
         true
     }
@@ -379,8 +379,8 @@ fn what_cannot_be_read_stops_the_node() {
     let mut broken = None;
     for _ in 0..50 {
         for ask in late.ensemble.take_requests() {
-            if let Some(heard) = world.tree.ask(session, &ask) {
-                late.ensemble.handle_event(0, heard);
+            if let Some(event) = world.tree.ask(session, &ask) {
+                late.ensemble.handle_event(0, event);
             }
         }
         broken = late.ensemble.broken().map(str::to_owned);

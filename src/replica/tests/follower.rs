@@ -22,20 +22,20 @@ fn diverging_response<'a>(epoch: Epoch, end: Offset) -> FetchPartitionResponse<'
 /// The base offset, end offset and epoch of each batch to append.
 fn appended(step: &Step<'_>) -> Vec<(Offset, Offset, Epoch)> {
     let Step::Append { batches, .. } = step else { panic!("{step:?}") };
-    let told = batches.iter().map(|copied| {
+    let ranges = batches.iter().map(|copied| {
         let header = crate::record::batch::check(&copied.bytes).expect("a valid batch");
         assert_eq!((header.base_offset, header.leader_epoch), (copied.base, copied.epoch));
         (copied.base, header.next_offset(), copied.epoch)
     });
-    told.collect()
+    ranges.collect()
 }
 
 #[test]
 fn rule_1_the_high_watermark_is_learned_with_the_next_answer_and_no_higher_than_what_is_safe() {
     let mut follower = follower(0, &[]);
     let batches = [batch_at(0, 3, 4), batch_at(4, 7, 2)].concat();
-    let heard = FetchPartitionResponse { high_watermark: 6, batches: &batches, ..empty_response() };
-    let step = follower.handle_response(0, &position(0, -1), &heard);
+    let response = FetchPartitionResponse { high_watermark: 6, batches: &batches, ..empty_response() };
+    let step = follower.handle_response(0, &position(0, -1), &response);
     assert_eq!(appended(&step), [(0, 4, 3), (4, 6, 7)]);
     assert_eq!(follower.epochs().entries(), [(3, 0), (7, 4)]);
     assert_eq!((follower.high_watermark(), follower.position(0)), (0, None));
@@ -136,9 +136,9 @@ fn rule_5_another_leader_epoch_changes_nothing() {
 #[test]
 fn rule_6_no_data_is_appended_when_logs_diverge() {
     let mut follower = follower(20, &[(1, 0), (5, 10)]);
-    let heard =
+    let response =
         FetchPartitionResponse { high_watermark: 20, batches: &batch_at(20, 7, 1), ..diverging_response(1, 10) };
-    assert_eq!(follower.handle_response(0, &position(20, 5), &heard), Step::Truncate(10));
+    assert_eq!(follower.handle_response(0, &position(20, 5), &response), Step::Truncate(10));
     assert_eq!((follower.end(), follower.high_watermark()), (20, 0));
 }
 
@@ -212,9 +212,9 @@ fn a_log_that_begins_within_a_batch_is_begun_where_the_batch_does() {
         Durability::Disk,
     );
     let batches = batch_at(50, 6, 10);
-    let heard = FetchPartitionResponse { start: 55, high_watermark: 60, batches: &batches, ..empty_response() };
+    let response = FetchPartitionResponse { start: 55, high_watermark: 60, batches: &batches, ..empty_response() };
     let asked = Position { offset: 55, last_epoch: -1, epoch: 7, start: 55, high_watermark: 0 };
-    let Step::Restart(50, kept) = empty.handle_response(0, &asked, &heard) else { panic!("expected a restart") };
+    let Step::Restart(50, kept) = empty.handle_response(0, &asked, &response) else { panic!("expected a restart") };
     let mut again = Follower::new(
         LogId(1),
         2,
@@ -259,8 +259,8 @@ fn invalid_batches_are_not_appended() {
         assert_eq!(appended(&step), [(5, 7, 7)]);
     }
     let mut follower = follower(5, &[(1, 0)]);
-    let heard = FetchPartitionResponse { batches: &good[..70], ..empty_response() };
-    assert_eq!(follower.handle_response(0, &position(5, 1), &heard), Step::Backoff(FOLLOW_BACKOFF_MS));
+    let response = FetchPartitionResponse { batches: &good[..70], ..empty_response() };
+    assert_eq!(follower.handle_response(0, &position(5, 1), &response), Step::Backoff(FOLLOW_BACKOFF_MS));
 }
 
 #[test]

@@ -410,14 +410,14 @@ fn deliver_records(
     unreadable: &mut dyn FnMut(Failure) -> Result<(), Failure>,
 ) -> Result<Next, Failure> {
     let (topic, partition) = (batch.partition.0.as_str(), batch.partition.1);
-    let mut begun = aborted.iter().copied().peekable();
+    let mut pending_aborts = aborted.iter().copied().peekable();
     let mut open: BTreeSet<i64> = BTreeSet::new();
     for found in batches(bytes) {
         let damaged = |offset: i64, error: &dyn std::fmt::Display| {
             Failure::new("CORRUPT_MESSAGE", format!("{topic}-{partition} at offset {offset}")).because(error)
         };
         let (header, bytes) = found.map_err(|error| damaged(batch.from, &error))?;
-        while let Some((_, producer)) = begun.next_if(|(first, _)| *first <= header.last_offset()) {
+        while let Some((_, producer)) = pending_aborts.next_if(|(first, _)| *first <= header.last_offset()) {
             open.insert(producer);
         }
         if header.is_control() {

@@ -70,12 +70,12 @@ impl<'k> OffsetResolver<'k> {
         let mut found: BTreeMap<TopicPartition, i64> = self.cache.get(&timestamp).cloned().unwrap_or_default();
         let mut retry = self.kafka.retry();
         loop {
-            let mut trouble = None;
+            let mut last_error = None;
             let mut by_leader: BTreeMap<i32, Vec<&TopicPartition>> = BTreeMap::new();
             for place in partitions.iter().filter(|place| !found.contains_key(*place)) {
                 match self.kafka.cluster.leader(&place.0, place.1) {
                     Ok(leader) => by_leader.entry(leader.id).or_default().push(place),
-                    Err(code) => trouble = Some((place.clone(), code)),
+                    Err(code) => last_error = Some((place.clone(), code)),
                 }
             }
             for (leader, places) in by_leader {
@@ -100,12 +100,12 @@ impl<'k> OffsetResolver<'k> {
                         let place = (topic.name.to_string(), partition.partition_index);
                         match ErrorCode::from_code(partition.error_code) {
                             ErrorCode::None => drop(found.insert(place, partition.offset)),
-                            code => trouble = Some((place, code)),
+                            code => last_error = Some((place, code)),
                         }
                     }
                 }
             }
-            let Some(((topic, partition), code)) = trouble else { break };
+            let Some(((topic, partition), code)) = last_error else { break };
             if verdict(code) == Verdict::Fail || !self.kafka.pause(&mut retry) {
                 return Err(Failure::from_error_code(code, format!("offsets of {topic}-{partition}"), None));
             }

@@ -80,19 +80,19 @@ impl Kafka {
     ) -> Result<BTreeMap<String, Result<GroupDescription, Failure>>, Failure> {
         self.call_coordinators(groups, |kafka, id, groups| {
             let speaks = kafka.link(To::Broker(id))?.connection().version_of::<ConsumerGroupDescribe>().is_ok();
-            let mut told = if speaks { describe_consumer_groups(kafka, id, groups)? } else { Vec::new() };
+            let mut descriptions = if speaks { describe_consumer_groups(kafka, id, groups)? } else { Vec::new() };
             // ConsumerGroupDescribe does not find classic groups, so fall back to DescribeGroups.
             let elsewhere = |result: &Result<GroupDescription, GroupError>| {
-                matches!(result, Err(trouble)
-                    if matches!(trouble.code, ErrorCode::GroupIdNotFound | ErrorCode::UnsupportedVersion))
+                matches!(result, Err(error)
+                    if matches!(error.code, ErrorCode::GroupIdNotFound | ErrorCode::UnsupportedVersion))
             };
-            told.retain(|(_, result)| !elsewhere(result));
+            descriptions.retain(|(_, result)| !elsewhere(result));
             let rest: Vec<String> =
-                groups.iter().filter(|group| !told.iter().any(|(name, _)| name == *group)).cloned().collect();
+                groups.iter().filter(|group| !descriptions.iter().any(|(name, _)| name == *group)).cloned().collect();
             if !rest.is_empty() {
-                told.extend(describe_classic_groups(kafka, id, &rest)?);
+                descriptions.extend(describe_classic_groups(kafka, id, &rest)?);
             }
-            Ok(told)
+            Ok(descriptions)
         })
     }
 }

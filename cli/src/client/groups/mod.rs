@@ -151,28 +151,29 @@ impl Kafka {
         let mut open: Vec<String> = groups.iter().cloned().collect::<BTreeSet<_>>().into_iter().collect();
         let mut retry = self.retry();
         while !open.is_empty() {
-            let mut told: GroupResults<T> = Vec::new();
+            let mut group_results: GroupResults<T> = Vec::new();
             let mut by_broker: BTreeMap<NodeId, Vec<String>> = BTreeMap::new();
             for (group, found) in self.coordinators(&open)? {
                 match found {
                     Ok(id) => by_broker.entry(id).or_default().push(group),
-                    Err(trouble) => told.push((group, Err(trouble))),
+                    Err(error) => group_results.push((group, Err(error))),
                 }
             }
             for (id, groups) in by_broker {
                 if !self.cluster.brokers.contains_key(&id) {
                     self.refresh::<&str>(&[])?;
                 }
-                told.extend(ask(self, id, &groups)?);
+                group_results.extend(ask(self, id, &groups)?);
             }
             let mut again: BTreeMap<String, GroupError> = BTreeMap::new();
             for group in &open {
-                match told.iter().position(|(name, _)| name == group).map(|at| told.swap_remove(at).1) {
+                match group_results.iter().position(|(name, _)| name == group).map(|at| group_results.swap_remove(at).1)
+                {
                     Some(Ok(value)) => drop(done.insert(group.clone(), Ok(value))),
-                    Some(Err(trouble)) if trouble.is_retriable() => drop(again.insert(group.clone(), trouble)),
-                    Some(Err(trouble)) => {
+                    Some(Err(error)) if error.is_retriable() => drop(again.insert(group.clone(), error)),
+                    Some(Err(error)) => {
                         let what = format!("group {group}");
-                        done.insert(group.clone(), Err(explain(trouble.code, what, trouble.message.as_deref())));
+                        done.insert(group.clone(), Err(explain(error.code, what, error.message.as_deref())));
                     }
                     None => {
                         let what = format!("group {group}: missing from the broker's response");
@@ -182,9 +183,9 @@ impl Kafka {
             }
             open = again.keys().cloned().collect();
             if !open.is_empty() && !self.pause(&mut retry) {
-                for (group, trouble) in again {
+                for (group, error) in again {
                     let what = format!("group {group}");
-                    let mut failure = explain(trouble.code, what, trouble.message.as_deref());
+                    let mut failure = explain(error.code, what, error.message.as_deref());
                     failure.kind = Kind::TimedOut;
                     done.insert(group, Err(failure));
                 }

@@ -52,11 +52,11 @@ impl Kafka {
         self.call_coordinators(groups, |kafka, id, groups| {
             let version = kafka.link(To::Broker(id))?.connection().version_of::<OffsetFetch>().unwrap_or(0);
             let batch = if version >= FETCH_BATCH_FROM { groups.len().max(1) } else { 1 };
-            let mut told = Vec::new();
+            let mut results = Vec::new();
             for groups in groups.chunks(batch) {
-                told.extend(fetch(kafka, id, groups)?);
+                results.extend(fetch(kafka, id, groups)?);
             }
-            Ok(told)
+            Ok(results)
         })
     }
 
@@ -123,7 +123,7 @@ impl Kafka {
         mut ask: impl FnMut(&mut Kafka, NodeId) -> Result<Result<Vec<(TopicPartition, i16)>, GroupError>, Failure>,
     ) -> Result<BTreeMap<TopicPartition, Result<(), Failure>>, Failure> {
         let groups = [group.to_string()];
-        let mut told = self.call_coordinators(&groups, |kafka, id, _| {
+        let mut results = self.call_coordinators(&groups, |kafka, id, _| {
             let codes = ask(kafka, id)?.and_then(|codes| {
                 // Coordinator errors are reported per partition. Treat them as group errors, so that they are retried.
                 let mut all = codes.iter().map(|(_, code)| ErrorCode::from_code(*code));
@@ -134,7 +134,8 @@ impl Kafka {
             });
             Ok(vec![(group.to_string(), codes)])
         })?;
-        let codes = told.remove(group).unwrap_or_else(|| Err(Failure::new("BAD_ANSWER", format!("group {group}"))))?;
+        let codes =
+            results.remove(group).unwrap_or_else(|| Err(Failure::new("BAD_ANSWER", format!("group {group}"))))?;
         let one = |((topic, partition), code): (TopicPartition, i16)| {
             let what = format!("group {group}, topic {topic}, partition {partition}");
             let result = match ErrorCode::from_code(code) {

@@ -42,9 +42,9 @@ pub fn fetch_group_offsets(
     failures: &mut Vec<Failure>,
 ) -> Result<Vec<GroupOffsets>, Failure> {
     let mut described: Vec<GroupDescription> = Vec::new();
-    let mut told = kafka.describe_groups(groups)?;
+    let mut descriptions = kafka.describe_groups(groups)?;
     for group in groups {
-        match told.remove(group) {
+        match descriptions.remove(group) {
             Some(Ok(found)) => described.push(found),
             Some(Err(failure)) => failures.push(failure),
             None => {}
@@ -163,12 +163,12 @@ mod tests {
         let offsets = Offsets::from([(place("a", 0), Committed::at(7)), (place("gone", 3), Committed::at(9))]);
         let ends = BTreeMap::from([(place("a", 0), 10), (place("a", 1), 5)]);
         let lines = lines(&described, &offsets, &ends);
-        let said: Vec<_> = lines
+        let actual: Vec<_> = lines
             .iter()
             .map(|line| (line.partition.clone(), line.lag(), line.member.as_ref().map(|member| member.id.as_str())))
             .collect();
         assert_eq!(
-            said,
+            actual,
             [
                 (Some(place("a", 0)), Some(3), Some("m1")),
                 (Some(place("a", 1)), None, Some("m1")),

@@ -39,8 +39,8 @@ pub fn plan(
             rows.into_iter().filter(|(place, _)| wanted.contains(place)).collect()
         }
         Target::Group(other) => {
-            let told = kafka.committed(std::slice::from_ref(other))?.remove(other);
-            let theirs = told.unwrap_or_else(|| Ok(Offsets::new()))?;
+            let source_offsets = kafka.committed(std::slice::from_ref(other))?.remove(other);
+            let theirs = source_offsets.unwrap_or_else(|| Ok(Offsets::new()))?;
             let wanted = filter_selected(selected, theirs.keys().cloned());
             wanted.into_iter().filter_map(|place| Some((place.clone(), theirs.get(&place)?.offset))).collect()
         }

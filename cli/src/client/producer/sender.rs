@@ -87,9 +87,9 @@ impl Sender {
             }
         }
         let partitions = kafka.cluster.topics.get(topic).map(|topic| &topic.partitions[..]).unwrap_or_default();
-        let lanes: Vec<PartitionQueue> =
+        let queues: Vec<PartitionQueue> =
             partitions.iter().map(|partition| PartitionQueue::new(partition.index)).collect();
-        if lanes.is_empty() {
+        if queues.is_empty() {
             return Err(Failure::new("UNKNOWN_TOPIC_OR_PARTITION", format!("topic {topic} has no partitions")));
         }
         let led: Vec<usize> =
@@ -99,7 +99,7 @@ impl Sender {
             topic: topic.to_string(),
             config: sending,
             ack_format,
-            queues: lanes,
+            queues,
             connections: BTreeMap::new(),
             producer: None,
             sticky,
@@ -118,8 +118,8 @@ impl Sender {
     }
 
     fn update_leaders(&mut self, kafka: &Kafka) {
-        for lane in &mut self.queues {
-            lane.has_leader = kafka.cluster.leader(&self.topic, lane.index).is_ok();
+        for queue in &mut self.queues {
+            queue.has_leader = kafka.cluster.leader(&self.topic, queue.index).is_ok();
         }
     }
 
@@ -129,7 +129,7 @@ impl Sender {
     }
 
     fn queue_index(&self, index: i32) -> Option<usize> {
-        self.queues.iter().position(|lane| lane.index == index)
+        self.queues.iter().position(|queue| queue.index == index)
     }
 
     /// Appends a record and sends any batches that are full.
@@ -205,7 +205,7 @@ impl Sender {
     /// Whether no records are buffered or in flight.
     pub fn is_idle(&self) -> bool {
         self.to_retry.is_empty()
-            && self.queues.iter().all(|lane| lane.open.is_none() && lane.ready.is_empty())
+            && self.queues.iter().all(|queue| queue.open.is_none() && queue.ready.is_empty())
             && self.connections.values().all(|wire| wire.in_flight.is_empty())
     }
 
@@ -241,16 +241,16 @@ impl Sender {
     }
 
     fn seal(&mut self, at: usize) {
-        let lane = &mut self.queues[at];
-        let Some((mut builder, _)) = lane.open.take() else { return };
+        let queue = &mut self.queues[at];
+        let Some((mut builder, _)) = queue.open.take() else { return };
         self.open_bytes = self.open_bytes.saturating_sub(builder.size());
         if let Some((id, epoch)) = self.producer {
-            builder.set_producer(id, epoch, lane.next_sequence);
-            lane.next_sequence = add_sequence(lane.next_sequence, builder.len() as i32);
+            builder.set_producer(id, epoch, queue.next_sequence);
+            queue.next_sequence = add_sequence(queue.next_sequence, builder.len() as i32);
         }
         let batch = Batch { bytes: builder.finish(), order: self.next_order, sealed_at: Instant::now(), tries: 0 };
         self.next_order += batch.records();
-        lane.ready.push_back(batch);
+        queue.ready.push_back(batch);
         if at == self.sticky {
             let count = self.queues.len();
             let mut next = (1..=count).map(|step| (at + step) % count);
@@ -266,24 +266,25 @@ impl Sender {
                 self.recover(kafka, ui)?;
             }
             let mut by_leader: BTreeMap<i32, Vec<usize>> = BTreeMap::new();
-            for (at, lane) in self.queues.iter().enumerate().filter(|(_, lane)| !lane.ready.is_empty()) {
-                match kafka.cluster.leader(&self.topic, lane.index) {
+            for (at, queue) in self.queues.iter().enumerate().filter(|(_, queue)| !queue.ready.is_empty()) {
+                match kafka.cluster.leader(&self.topic, queue.index) {
                     Ok(leader) => by_leader.entry(leader.id).or_default().push(at),
                     Err(_) => self.leaderless = true,
                 }
             }
             if by_leader.is_empty() {
                 // Batches for leaderless partitions wait for the next call, unless the buffer is full.
-                let held: usize = self.queues.iter().flat_map(|lane| &lane.ready).map(|batch| batch.bytes.len()).sum();
+                let held: usize =
+                    self.queues.iter().flat_map(|queue| &queue.ready).map(|batch| batch.bytes.len()).sum();
                 if held > self.config.memory_bytes {
                     continue;
                 }
                 return Ok(());
             }
-            for (leader, lanes) in by_leader {
+            for (leader, queue_indexes) in by_leader {
                 if self.connections.get(&leader).is_some_and(|wire| wire.in_flight.len() >= self.config.in_flight_max) {
                     self.receive(kafka, ui, leader)?;
-                } else if let Err(failure) = self.send(kafka, ui, leader, &lanes) {
+                } else if let Err(failure) = self.send(kafka, ui, leader, &queue_indexes) {
                     self.handle_disconnect(ui, leader, failure);
                 }
                 // Stop early only for retries: a leaderless partition must not block the others.
@@ -298,10 +299,10 @@ impl Sender {
         self.sequence_gap || self.leaderless || !self.to_retry.is_empty()
     }
 
-    fn send(&mut self, kafka: &mut Kafka, ui: &mut Ui, leader: i32, lanes: &[usize]) -> Result<(), Failure> {
+    fn send(&mut self, kafka: &mut Kafka, ui: &mut Ui, leader: i32, queue_indexes: &[usize]) -> Result<(), Failure> {
         let mut batches: Vec<(usize, Batch)> = Vec::new();
         let mut bytes = 0;
-        for &at in lanes {
+        for &at in queue_indexes {
             let ready = &mut self.queues[at].ready;
             let Some(size) = ready.front().map(|batch| batch.bytes.len()) else { continue };
             if bytes > 0 && bytes + size > self.config.request_bytes_max {
@@ -446,7 +447,7 @@ impl Sender {
         if code == ErrorCode::MessageTooLarge && batch.records() > 1 {
             self.to_retry.extend(batch.halves(self.config.compression).into_iter().map(|half| (at, half)));
         } else if sequence && self.producer.is_some() && in_time {
-            let gap = self.sequence_gap || self.to_retry.iter().any(|(lane, _)| *lane == at);
+            let gap = self.sequence_gap || self.to_retry.iter().any(|(queue_index, _)| *queue_index == at);
             self.sequence_gap |= !gap;
             self.to_retry.push((at, batch));
         } else if verdict(code) != Verdict::Fail && in_time {
@@ -496,8 +497,8 @@ impl Sender {
         for (at, batch) in std::mem::take(&mut self.to_retry) {
             self.queues[at].ready.push_back(batch);
         }
-        for lane in &mut self.queues {
-            lane.ready.make_contiguous().sort_by_key(|batch| batch.order);
+        for queue in &mut self.queues {
+            queue.ready.make_contiguous().sort_by_key(|batch| batch.order);
         }
         kafka.set_deadline(Instant::now() + self.config.delivery_timeout.min(Duration::from_secs(5)));
         let refreshed = kafka.refresh(&[self.topic.as_str()]);
@@ -508,7 +509,7 @@ impl Sender {
         match ready {
             Ok(()) => {
                 self.update_leaders(kafka);
-                let led = self.queues.iter().all(|lane| lane.has_leader);
+                let led = self.queues.iter().all(|queue| queue.has_leader);
                 (self.sequence_gap, self.leaderless) = (false, false);
                 if !led {
                     self.expire(ui, Failure::from_error_code(ErrorCode::LeaderNotAvailable, self.topic.clone(), None));
@@ -524,9 +525,9 @@ impl Sender {
     fn expire(&mut self, ui: &mut Ui, failure: Failure) {
         let timeout = self.config.delivery_timeout;
         let mut late = 0;
-        for lane in &mut self.queues {
-            while lane.ready.front().is_some_and(|batch| batch.sealed_at.elapsed() >= timeout) {
-                late += lane.ready.pop_front().map_or(0, |batch| batch.records());
+        for queue in &mut self.queues {
+            while queue.ready.front().is_some_and(|batch| batch.sealed_at.elapsed() >= timeout) {
+                late += queue.ready.pop_front().map_or(0, |batch| batch.records());
             }
         }
         if late > 0 {
@@ -565,14 +566,14 @@ impl Sender {
                 return Err(Failure::from_error_code(code, "cannot get a producer id", None));
             }
         }
-        for lane in &mut self.queues {
-            lane.next_sequence = 0;
-            for batch in &mut lane.ready {
+        for queue in &mut self.queues {
+            queue.next_sequence = 0;
+            for batch in &mut queue.ready {
                 let count = batch.header().count;
                 if let Some((id, epoch)) = self.producer {
-                    kq::record::batch::set_producer(&mut batch.bytes, id, epoch, lane.next_sequence);
+                    kq::record::batch::set_producer(&mut batch.bytes, id, epoch, queue.next_sequence);
                 }
-                lane.next_sequence = add_sequence(lane.next_sequence, count);
+                queue.next_sequence = add_sequence(queue.next_sequence, count);
             }
         }
         Ok(())

@@ -75,7 +75,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let places = partition_cursors(&mut kafka, &args.topic, &spots)?;
     let mut plan = plan(args, &kafka)?;
     let mut streams: Vec<(TcpStream, String)> = Vec::new();
-    let mut lanes = Vec::new();
+    let mut connection_states = Vec::new();
     for spot in &spots {
         reset_deadline(&mut kafka);
         let link = kafka.open(spot.leader)?;
@@ -83,7 +83,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         let (stream, address) = link.into_stream();
         args.dial.prepare(&stream)?;
         streams.push((stream, address));
-        lanes.push(ConsumerConnection::new(
+        connection_states.push(ConsumerConnection::new(
             assigned_partitions(spot).iter().filter_map(|partition| places.get(partition).copied()).collect(),
         ));
     }
@@ -96,7 +96,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let total = args.num_records.unwrap_or(if args.repeat { 0 } else { there });
     let spoken = ui.verbosity() > Verbosity::Quiet;
     let reporter = Reporter::new(ui.progress("consuming", total), args.kafka.interval(), spoken);
-    let mut reading = ConsumeLoad::new(plan, lanes, reporter);
+    let mut reading = ConsumeLoad::new(plan, connection_states, reporter);
     let (began_ms, cpu_before) = (now_ms(), cpu_seconds());
     let ran = engine.run(&mut reading, &stop);
     let cpu = cpu_seconds().zip(cpu_before).map(|(after, before)| after - before);

@@ -129,14 +129,14 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         return Err(Failure::usage("--idempotent requires --acks all"));
     }
     let mut streams: Vec<(TcpStream, String)> = Vec::new();
-    let mut lanes = Vec::new();
+    let mut connection_states = Vec::new();
     for spot in &spots {
         reset_deadline(&mut kafka);
         let mut link = kafka.open(spot.leader)?;
         let version = link.connection().version_of::<Produce>()?.min(PRODUCE_VERSION_MAX);
         plan.fixed.version = plan.fixed.version.min(version);
         let producer = if idempotent { Some(producer_id(&mut link, &kafka)?) } else { None };
-        lanes.push(connection_state(spot, args.partitions_spread, producer));
+        connection_states.push(connection_state(spot, args.partitions_spread, producer));
         let (stream, address) = link.into_stream();
         args.dial.prepare(&stream)?;
         streams.push((stream, address));
@@ -151,7 +151,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let reporter = Reporter::new(ui.progress("producing", total), args.kafka.interval(), spoken);
     let (acks, in_flight, per_batch, warmup) =
         (plan.fixed.acks, plan.in_flight, plan.records_per_batch, plan.warmup_records);
-    let mut writing = ProduceLoad::new(plan, values, lanes, reporter);
+    let mut writing = ProduceLoad::new(plan, values, connection_states, reporter);
     let cpu_before = cpu_seconds();
     let ran = engine.run(&mut writing, &stop);
     let cpu = cpu_seconds().zip(cpu_before).map(|(after, before)| after - before);
@@ -173,8 +173,8 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     put("client_cpu_seconds", json!(cpu));
     let figures = steady.unwrap_or(&writing.all);
     if (args.histogram || ui.is_for_people()) && figures.records > 0 {
-        let story = figures.latency_report("record latency");
-        if args.histogram { eprintln!("{story}") } else { ui.note_lines(story) }
+        let latency_report = figures.latency_report("record latency");
+        if args.histogram { eprintln!("{latency_report}") } else { ui.note_lines(latency_report) }
     }
     match ui.format() {
         Format::Json | Format::Yaml => ui.document(Value::Object(document))?,

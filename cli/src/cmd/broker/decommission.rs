@@ -67,8 +67,8 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     }
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let mut standing = fetch_state(&mut kafka, args.id)?;
-    let patience = Instant::now() + LEADER_WAIT;
-    while !standing.leaderless.is_empty() && !args.cancel && !args.status && Instant::now() < patience {
+    let leader_deadline = Instant::now() + LEADER_WAIT;
+    while !standing.leaderless.is_empty() && !args.cancel && !args.status && Instant::now() < leader_deadline {
         sleep(POLL_INTERVAL);
         standing = fetch_state(&mut kafka, args.id)?;
     }
@@ -161,14 +161,14 @@ fn show(
     ui: &mut Ui,
     standing: &DecommissionState,
     to: &Assignments,
-    said: &Results,
+    results: &Results,
     word: &str,
 ) -> Result<(), Failure> {
     let row = |(place, after): (&TopicPartition, &Vec<i32>)| Row {
         partition: place.clone(),
         before: standing.hosted.get(place).cloned().unwrap_or_default(),
         after: after.clone(),
-        result: match said.get(place) {
+        result: match results.get(place) {
             Some(Err(failure)) => failure.code.clone(),
             Some(Ok(())) => word.into(),
             None if standing.moves.contains_key(place) && word == "planned" => "moving".into(),
@@ -187,16 +187,16 @@ fn cancel(ui: &mut Ui, kafka: &mut Kafka, args: &Args, standing: &DecommissionSt
         ui.note("dry run: nothing was changed; add -y to apply");
         return Ok(());
     }
-    let said = match origins.is_empty() {
+    let results = match origins.is_empty() {
         true => Results::new(),
         false => kafka.reassign(
             &origins.keys().map(|place| (place.clone(), None)).collect(),
             ReplicationFactorPolicy::MayChange,
         )?,
     };
-    show(ui, standing, &origins, &said, "called-off")?;
+    show(ui, standing, &origins, &results, "called-off")?;
     let total = origins.len();
-    Failure::of_many(said.into_values().filter_map(Result::err).collect(), total)
+    Failure::of_many(results.into_values().filter_map(Result::err).collect(), total)
 }
 
 /// Moves all replicas off the broker, including any created meanwhile, then unregisters the broker if it is down.
@@ -206,7 +206,7 @@ fn execute(ui: &mut Ui, kafka: &mut Kafka, args: &Args, mut standing: Decommissi
     let mut failures = Vec::new();
     while !standing.hosted.is_empty() && failures.is_empty() {
         let plan = plan_remaining(kafka, &standing, args.id)?;
-        let said = match plan.is_empty() {
+        let results = match plan.is_empty() {
             true => Results::new(),
             false => {
                 let orders = plan.iter().map(|(place, to)| (place.clone(), Some(to.clone())));
@@ -222,13 +222,13 @@ fn execute(ui: &mut Ui, kafka: &mut Kafka, args: &Args, mut standing: Decommissi
         wanted.extend(plan);
         for (place, after) in &wanted {
             let before = standing.hosted.get(place).cloned().unwrap_or_default();
-            let result = match said.get(place) {
+            let result = match results.get(place) {
                 Some(Err(failure)) => failure.code.clone(),
                 _ => "moving".into(),
             };
             rows.insert(place.clone(), Row { partition: place.clone(), before, after: after.clone(), result });
         }
-        failures.extend(said.into_values().filter_map(Result::err));
+        failures.extend(results.into_values().filter_map(Result::err));
         wanted.retain(|place, _| rows.get(place).is_some_and(|row| row.result == "moving"));
         match reassignment::wait(ui, kafka, &wanted, deadline) {
             Ok(words) => {

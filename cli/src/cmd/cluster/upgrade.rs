@@ -131,8 +131,9 @@ impl RollArgs {
             let releases = agent.call(&Releases(place.clone()))?;
             let asked = standing.running.is_some() && node.is(Role::Broker);
             // A failed probe is ignored here. It is repeated before the node restarts.
-            let told = if asked { agent.call(&Probe::before(&place, Duration::ZERO)).ok() } else { None };
-            let alone = told.and_then(|told| serde_json::from_value(told["single_replica"]["partitions"].clone()).ok());
+            let probe = if asked { agent.call(&Probe::before(&place, Duration::ZERO)).ok() } else { None };
+            let alone =
+                probe.and_then(|probe| serde_json::from_value(probe["single_replica"]["partitions"].clone()).ok());
             Ok(HostState { node, service: standing, releases, single_replica_partitions: alone.unwrap_or_default() })
         });
         let (mut found, mut failures) = (Vec::new(), Vec::new());
@@ -173,12 +174,13 @@ impl RollArgs {
         let from: BTreeSet<Version> =
             seen.iter().filter_map(HostState::version).filter(|from| from != version).collect();
         let from: Vec<&str> = from.iter().map(Version::as_str).collect();
-        let told: Vec<String> = seen.iter().enumerate().map(|(at, seen)| describe_host(seen, at, leader)).collect();
-        let told = told.join(", ");
-        let told = if self.offline { "all hosts at once, with downtime".to_owned() } else { told };
+        let host_order: Vec<String> =
+            seen.iter().enumerate().map(|(at, seen)| describe_host(seen, at, leader)).collect();
+        let host_order = host_order.join(", ");
+        let host_order = if self.offline { "all hosts at once, with downtime".to_owned() } else { host_order };
         let title = match from.is_empty() {
-            true => format!("{verb} cluster {} to {version}: {told}", topology.name),
-            false => format!("{verb} cluster {} from {} to {version}: {told}", topology.name, from.join(" and ")),
+            true => format!("{verb} cluster {} to {version}: {host_order}", topology.name),
+            false => format!("{verb} cluster {} from {} to {version}: {host_order}", topology.name, from.join(" and ")),
         };
         let nodes: Vec<&Node> = seen.iter().map(|seen| seen.node).collect();
         let plan = Plan::new(&title, topology, &nodes);

@@ -67,20 +67,20 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let current = offsets_of_inactive_group(&mut kafka, &args.to)?;
     let replaced = offsets.keys().filter(|place| current.contains_key(*place)).count();
     let mut failures = Vec::new();
-    let mut said = BTreeMap::new();
+    let mut results = BTreeMap::new();
     if !args.change.dry_run {
         if replaced > 0 {
             args.change
                 .confirm(ui, &format!("replace the offsets of group {} in {replaced} partition(s)?", args.to))?;
             kafka.reset_deadline();
         }
-        said = commit_all(&mut kafka, &args.to, &offsets, "copied", &mut failures)?;
+        results = commit_all(&mut kafka, &args.to, &offsets, "copied", &mut failures)?;
     }
     let row = |(place, committed): (&TopicPartition, &crate::client::groups::Committed)| Row {
         partition: place.clone(),
         before: current.get(place).map(|committed| committed.offset),
         after: committed.offset,
-        result: said.get(place).cloned().unwrap_or_else(|| "planned".into()),
+        result: results.get(place).cloned().unwrap_or_else(|| "planned".into()),
     };
     let rows: Vec<Row> = offsets.iter().map(row).collect();
     ui.rows(COLUMNS, &rows)?;

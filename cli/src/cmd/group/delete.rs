@@ -48,22 +48,22 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     }
     let groups: Vec<String> = args.groups.iter().chain(&args.more).cloned().collect();
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
-    let told: Vec<(String, Result<String, Failure>)> = if args.change.dry_run {
-        let mut told = kafka.describe_groups(&groups)?;
+    let results: Vec<(String, Result<String, Failure>)> = if args.change.dry_run {
+        let mut results = kafka.describe_groups(&groups)?;
         let one = |group: &String| {
-            let found = told.remove(group)?;
+            let found = results.remove(group)?;
             Some((group.clone(), found.map(|found| if found.is_inactive() { "empty" } else { "active" }.to_string())))
         };
         groups.iter().filter_map(one).collect()
     } else {
         args.change.confirm_delete(ui, "group", &groups, "all offsets")?;
         kafka.reset_deadline();
-        let mut told = kafka.delete_groups(&groups)?;
-        let one = |group: &String| Some((group.clone(), told.remove(group)?.map(|()| "deleted".to_string())));
+        let mut results = kafka.delete_groups(&groups)?;
+        let one = |group: &String| Some((group.clone(), results.remove(group)?.map(|()| "deleted".to_string())));
         groups.iter().filter_map(one).collect()
     };
     let (mut rows, mut failures) = (Vec::new(), Vec::new());
-    for (group, result) in told {
+    for (group, result) in results {
         let result = match result {
             Ok(word) => {
                 failures.extend(

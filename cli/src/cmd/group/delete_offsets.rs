@@ -93,9 +93,9 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     } else {
         args.change.confirm(ui, &format!("delete the offsets of group {group} in {} partition(s)?", places.len()))?;
         kafka.reset_deadline();
-        let told = kafka.delete_offsets(group, &places)?;
+        let results = kafka.delete_offsets(group, &places)?;
         let mut rows = Vec::new();
-        for (place, result) in told {
+        for (place, result) in results {
             let result = match result {
                 Ok(()) => "deleted".to_string(),
                 Err(failure) => {

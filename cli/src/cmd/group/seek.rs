@@ -99,9 +99,9 @@ pub fn commit_all(
     done: &str,
     failures: &mut Vec<Failure>,
 ) -> Result<BTreeMap<TopicPartition, String>, Failure> {
-    let mut said = BTreeMap::new();
+    let mut results = BTreeMap::new();
     if offsets.is_empty() {
-        return Ok(said);
+        return Ok(results);
     }
     for (place, result) in kafka.commit(group, offsets)? {
         let word = match result {
@@ -112,9 +112,9 @@ pub fn commit_all(
                 code
             }
         };
-        said.insert(place, word);
+        results.insert(place, word);
     }
-    Ok(said)
+    Ok(results)
 }
 
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
@@ -136,10 +136,10 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     }
     let before = |place: &TopicPartition| current.get(place).map(|committed| committed.offset);
     let mut failures = Vec::new();
-    let mut said = BTreeMap::new();
+    let mut results = BTreeMap::new();
     if args.yes {
         let offsets: Offsets = plan.iter().map(|(place, offset)| (place.clone(), Committed::at(*offset))).collect();
-        said = commit_all(&mut kafka, group, &offsets, "moved", &mut failures)?;
+        results = commit_all(&mut kafka, group, &offsets, "moved", &mut failures)?;
     }
     let rows: Vec<Row> = plan
         .iter()
@@ -148,7 +148,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
             partition: place.clone(),
             before: before(place),
             after: *after,
-            result: match said.get(place).map(String::as_str) {
+            result: match results.get(place).map(String::as_str) {
                 Some("moved") if before(place) == Some(*after) => "same".into(),
                 Some(word) => word.into(),
                 None => "planned".into(),

@@ -59,11 +59,11 @@ pub fn restart(ui: &mut Ui, args: &BrokerArgs) -> Result<(), Failure> {
 
 fn wait(what: &str, mut done: impl FnMut() -> Result<bool, Failure>) -> Result<(), Failure> {
     // Allow one timeout for the clean stop and one for the start.
-    let patience = BROKER_TIMEOUT * 2;
-    let deadline = Instant::now() + patience;
+    let timeout = BROKER_TIMEOUT * 2;
+    let deadline = Instant::now() + timeout;
     while !done()? {
         if Instant::now() > deadline {
-            return Err(Failure::timed_out(format!("{what} within {patience:?}")));
+            return Err(Failure::timed_out(format!("{what} within {timeout:?}")));
         }
         std::thread::sleep(Duration::from_millis(20));
     }

@@ -82,7 +82,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     };
     let wanted: Vec<TopicPartition> =
         scope.iter().filter(|(_, partition)| needed(partition)).map(|(place, _)| place.clone()).collect();
-    let mut said = Results::new();
+    let mut results = Results::new();
     if !args.change.dry_run && !wanted.is_empty() {
         if args.kind == Kind::Unclean {
             let what = format!("run an unclean election for {}, which may lose acknowledged records?", {
@@ -95,8 +95,8 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
             kafka.reset_deadline();
         }
         let kind = if args.kind == Kind::Unclean { 1 } else { 0 };
-        said = kafka.elect(kind, &wanted)?;
-        await_new_leaders(&mut kafka, &said)?;
+        results = kafka.elect(kind, &wanted)?;
+        await_new_leaders(&mut kafka, &results)?;
     }
     for (place, partition) in scope.iter().filter(|(_, partition)| args.change.dry_run && needed(partition)) {
         // ElectLeaders has no validate-only mode, so a dry run repeats the controller's check here.
@@ -110,7 +110,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
             Kind::Unclean if !partition.replicas.iter().any(is_up) => ErrorCode::EligibleLeadersNotAvailable,
             _ => continue,
         };
-        said.insert(
+        results.insert(
             place.clone(),
             Err(Failure::from_error_code(code, format!("topic {}, partition {}", place.0, place.1), None)),
         );
@@ -122,7 +122,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         if args.names.is_empty() && !wanted.contains(place) {
             continue;
         }
-        let result = match said.remove(place) {
+        let result = match results.remove(place) {
             Some(Ok(())) => "elected".to_string(),
             Some(Err(failure)) if failure.code == ErrorCode::ElectionNotNeeded.name() => "unneeded".into(),
             Some(Err(failure)) => {
@@ -174,10 +174,10 @@ fn leader_of(kafka: &Kafka, place: &TopicPartition) -> Option<i32> {
 }
 
 /// Waits briefly for the new leaders to appear in the metadata.
-fn await_new_leaders(kafka: &mut Kafka, said: &Results) -> Result<(), Failure> {
-    let mut names: Vec<&String> = said.keys().map(|place| &place.0).collect();
+fn await_new_leaders(kafka: &mut Kafka, results: &Results) -> Result<(), Failure> {
+    let mut names: Vec<&String> = results.keys().map(|place| &place.0).collect();
     names.dedup();
-    let before: Vec<(TopicPartition, Option<i32>)> = said
+    let before: Vec<(TopicPartition, Option<i32>)> = results
         .iter()
         .filter(|(_, result)| result.is_ok())
         .map(|(place, _)| (place.clone(), leader_of(kafka, place)))
@@ -185,8 +185,8 @@ fn await_new_leaders(kafka: &mut Kafka, said: &Results) -> Result<(), Failure> {
     let until = Instant::now() + METADATA_TIMEOUT;
     loop {
         kafka.refresh(&names)?;
-        let told = before.iter().all(|(place, leader)| leader_of(kafka, place) != *leader);
-        if told || Instant::now() >= until {
+        let all_changed = before.iter().all(|(place, leader)| leader_of(kafka, place) != *leader);
+        if all_changed || Instant::now() >= until {
             return Ok(());
         }
         std::thread::sleep(Duration::from_millis(50));

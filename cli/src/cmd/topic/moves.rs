@@ -137,7 +137,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         .filter(|(place, target)| args.cancel || !(same(place, target) || moves_already(place, target)))
         .map(|(place, target)| (place.clone(), target.clone()))
         .collect();
-    let mut said: Results = BTreeMap::new();
+    let mut results: Results = BTreeMap::new();
     // Set the throttle before any data is copied. Reassignments already in progress get the new rate.
     let mut moving = wanted.clone();
     moving.retain(|place, target| !same(place, target));
@@ -155,8 +155,8 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         } else {
             ReplicationFactorPolicy::Fixed
         };
-        said = match kafka.reassign(&orders.collect(), factor) {
-            Ok(said) => said,
+        results = match kafka.reassign(&orders.collect(), factor) {
+            Ok(results) => results,
             Err(failure) => {
                 // No reassignment started, so remove the throttle.
                 let _ = throttle.map(|throttle| throttle.remove(&mut kafka));
@@ -167,7 +167,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     if args.cancel && args.yes {
         remove_leftover_throttle(ui, &mut kafka, wanted.keys().map(|place| place.0.clone()));
     }
-    let refused = |place: &TopicPartition| matches!(said.get(place), Some(Err(_)));
+    let refused = |place: &TopicPartition| matches!(results.get(place), Some(Err(_)));
     let mut awaited = wanted.clone();
     awaited.retain(|place, target| !same(place, target) && !refused(place));
     let mut late = None;
@@ -190,7 +190,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         }
         (None, _) => {}
     }
-    let word = |place: &TopicPartition, target: &Vec<i32>| match said.get(place) {
+    let word = |place: &TopicPartition, target: &Vec<i32>| match results.get(place) {
         Some(Err(failure)) => failure.code.clone(),
         _ if args.cancel && args.yes => "called-off".to_string(),
         _ if same(place, target) => "same".to_string(),
@@ -217,7 +217,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     // Another client cancelled the reassignment or deleted the topic. `--wait` must not report success.
     let off = arrived.iter().filter(|(_, word)| !args.cancel && **word == "called-off");
     let off = off.map(|(p, _)| Failure::new("CALLED_OFF", format!("topic {}, partition {} did not move", p.0, p.1)));
-    let failures: Vec<Failure> = said.into_values().filter_map(Result::err).chain(late).chain(off).collect();
+    let failures: Vec<Failure> = results.into_values().filter_map(Result::err).chain(late).chain(off).collect();
     Failure::of_many(failures, rows.len())
 }
 

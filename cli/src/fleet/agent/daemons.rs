@@ -90,7 +90,7 @@ fn version(dir: &Path) -> Option<String> {
         command.uid(effective("Uid:")?).gid(effective("Gid:")?);
     }
     let mut asked = command.spawn().ok()?;
-    let mut said = asked.stdout.take()?;
+    let mut stdout = asked.stdout.take()?;
     let began = Instant::now();
     while asked.try_wait().ok()?.is_none() {
         if began.elapsed() > VERSION_TIMEOUT {
@@ -100,11 +100,11 @@ fn version(dir: &Path) -> Option<String> {
         sleep(POLL_INTERVAL);
     }
     // A child of that process may still hold the pipe open.
-    rustix::io::ioctl_fionbio(&said, true).ok()?;
+    rustix::io::ioctl_fionbio(&stdout, true).ok()?;
     let mut words = [0; 256];
-    let read = said.read(&mut words).ok()?;
-    let said = String::from_utf8_lossy(&words[..read]);
-    Some(said.trim().rsplit(' ').next()?.to_owned()).filter(|version| !version.is_empty())
+    let read = stdout.read(&mut words).ok()?;
+    let stdout = String::from_utf8_lossy(&words[..read]);
+    Some(stdout.trim().rsplit(' ').next()?.to_owned()).filter(|version| !version.is_empty())
 }
 
 /// The listening ports of a process, matched by socket inode. `dir` is its directory in `/proc`.

@@ -57,7 +57,7 @@ pub fn collect(
     concurrency: usize,
 ) -> Vec<Result<HostFacts, Failure>> {
     let names: Vec<String> = topology.nodes.iter().map(|node| node.address.clone()).collect();
-    let begun = each(hosts, concurrency, |host| -> Result<(Agent, HostFacts), Failure> {
+    let sessions = each(hosts, concurrency, |host| -> Result<(Agent, HostFacts), Failure> {
         let began = Instant::now();
         let (mut agent, place) = start_agent(topology, host, reach)?;
         let took = began.elapsed();
@@ -80,10 +80,10 @@ pub fn collect(
             },
         ))
     });
-    let open: Vec<&Node> = begun.iter().flatten().filter_map(|(_, seen)| topology.node(&seen.host)).collect();
+    let open: Vec<&Node> = sessions.iter().flatten().filter_map(|(_, seen)| topology.node(&seen.host)).collect();
     // The second phase reuses each host's agent, possibly on another thread.
-    let begun: Vec<Mutex<Option<_>>> = begun.into_iter().map(|one| Mutex::new(Some(one))).collect();
-    let tried = each(&begun, concurrency, |one| {
+    let sessions: Vec<Mutex<Option<_>>> = sessions.into_iter().map(|one| Mutex::new(Some(one))).collect();
+    let tried = each(&sessions, concurrency, |one| {
         let taken = one.lock().ok().and_then(|mut one| one.take());
         let (mut agent, mut seen) = taken.expect("each agent is taken once")?;
         let doors: Vec<(&str, (String, u16))> = open

@@ -81,17 +81,17 @@ impl Agent {
     fn start_with(host: &Arc<dyn Host>, before: &[&str]) -> Result<Agent, Failure> {
         let (name, _) = program()?;
         let words: Vec<String> = std::iter::once(name.as_str()).chain(before.iter().copied()).map(quoted).collect();
-        let shell = format!("set -- {}\n{BOOTSTRAP_SCRIPT}{FLAG}", words.join(" "));
-        let (stdin, stdout, complaints, ended) = host.start(&shell).map(Process::into_parts)?;
-        let patience = IdleTimeout::new(host.response_timeout());
+        let script = format!("set -- {}\n{BOOTSTRAP_SCRIPT}{FLAG}", words.join(" "));
+        let (stdin, stdout, complaints, ended) = host.start(&script).map(Process::into_parts)?;
+        let idle_timeout = IdleTimeout::new(host.response_timeout());
         let failed = |error: io::Error| Failure::new("AGENT", "cannot configure a pipe").because(error).on(host.name());
-        let stdout = TimeoutPipe::new(stdout, &patience).map_err(failed)?;
-        let link = Link::new(Box::new(stdout), Box::new(TimeoutPipe::new(stdin, &patience).map_err(failed)?));
+        let stdout = TimeoutPipe::new(stdout, &idle_timeout).map_err(failed)?;
+        let link = Link::new(Box::new(stdout), Box::new(TimeoutPipe::new(stdin, &idle_timeout).map_err(failed)?));
         let mut agent = Agent {
             host: Arc::clone(host),
             link,
-            stderr: TimeoutPipe::new(complaints, &patience).map_err(failed)?,
-            timeout: patience,
+            stderr: TimeoutPipe::new(complaints, &idle_timeout).map_err(failed)?,
+            timeout: idle_timeout,
             last_request: "handshake",
             wait: Some(ended),
             facts: Facts::local(),
@@ -166,7 +166,7 @@ impl Agent {
     /// Turns a connection error into a failure, preferring the agent's stderr as the more informative cause.
     pub fn connection_failure(&mut self, error: io::Error) -> Failure {
         let name = self.host.name();
-        let mut said = String::new();
+        let mut stderr = String::new();
         let silence = self.timeout.get();
         self.timeout.set(EXIT_TIMEOUT);
         // Closing the connection makes the agent exit, if it has not already.
@@ -178,13 +178,13 @@ impl Agent {
                 .hint(format!("the host may be overloaded or blocked on a disk; check with `ssh {name} uptime`"))
                 .on(name);
         }
-        let _ = (&mut self.stderr).take(4096).read_to_string(&mut said);
+        let _ = (&mut self.stderr).take(4096).read_to_string(&mut stderr);
         let ended = self.wait.take().and_then(|ended| {
-            let (tell, told) = channel();
-            thread::spawn(move || tell.send(ended()));
-            told.recv_timeout(EXIT_TIMEOUT).ok()?.ok()
+            let (exit_sender, exit_receiver) = channel();
+            thread::spawn(move || exit_sender.send(ended()));
+            exit_receiver.recv_timeout(EXIT_TIMEOUT).ok()?.ok()
         });
-        let why = said.trim().lines().last().map_or_else(|| error.to_string(), str::to_owned);
+        let why = stderr.trim().lines().last().map_or_else(|| error.to_string(), str::to_owned);
         let failure = Failure::new("AGENT", format!("the kq agent on {name} exited")).because(why).on(name);
         match ended {
             Some(ProcessExit::Code(_)) => {

@@ -16,12 +16,12 @@ impl Host for Local {
         NAME
     }
 
-    fn start(&self, shell: &str) -> Result<Process, Failure> {
+    fn start(&self, script: &str) -> Result<Process, Failure> {
         let failed = |error: std::io::Error| Failure::new("LOCAL", "cannot start a shell").because(error).on(NAME);
         let ((its_stdin, stdin), (stdout, its_stdout), (stderr, its_stderr)) =
             (pipe().map_err(failed)?, pipe().map_err(failed)?, pipe().map_err(failed)?);
         let mut command = Command::new("sh");
-        command.args(["-c", shell]).stdin(its_stdin).stdout(its_stdout).stderr(its_stderr);
+        command.args(["-c", script]).stdin(its_stdin).stdout(its_stdout).stderr(its_stderr);
         // Use a separate process group so that, as over ssh, signals sent to the command do not reach kq.
         command.process_group(0);
         if let Some(home) = std::env::home_dir() {

@@ -17,8 +17,8 @@ mod tests {
     #[test]
     fn a_shell_gives_back_what_was_quoted() {
         for text in ["", "plain", "a b", "it's", "$HOME `id` \\", "two\nlines", "\"", "*", "~", "a;b", "ü", "-n"] {
-            let said = Command::new("sh").args(["-c", &format!("printf %s {}", quoted(text))]).output().unwrap();
-            assert_eq!(String::from_utf8(said.stdout).unwrap(), text);
+            let output = Command::new("sh").args(["-c", &format!("printf %s {}", quoted(text))]).output().unwrap();
+            assert_eq!(String::from_utf8(output.stdout).unwrap(), text);
         }
         assert_eq!(quoted("/etc/kq/server.toml"), "/etc/kq/server.toml");
     }

@@ -67,8 +67,8 @@ impl Ssh {
                     builder.config_file(config);
                 }
                 // Covers the waits that ssh's own timeout does not, such as a hanging DNS lookup.
-                let patience = reach.connect_timeout.max(Duration::from_secs(1)) + Duration::from_secs(2);
-                let made = runtime().block_on(async { timeout(patience, builder.connect_mux(name)).await });
+                let connect_timeout = reach.connect_timeout.max(Duration::from_secs(1)) + Duration::from_secs(2);
+                let made = runtime().block_on(async { timeout(connect_timeout, builder.connect_mux(name)).await });
                 let made =
                     made.map_err(|_| timeout_failure(name, reach))?.map_err(|error| ssh_failure(name, &error))?;
                 let (socket, log) = made.detach();
@@ -85,12 +85,12 @@ impl Host for Ssh {
         &self.name
     }
 
-    fn start(&self, shell: &str) -> Result<Process, Failure> {
+    fn start(&self, script: &str) -> Result<Process, Failure> {
         let failed = |error: io::Error| Failure::new("SSH", "cannot create a pipe").because(error).on(&self.name);
         let ((its_stdin, stdin), (stdout, its_stdout), (stderr, its_stderr)) =
             (pipe().map_err(failed)?, pipe().map_err(failed)?, pipe().map_err(failed)?);
         // The login shell can be anything, but the script needs a POSIX shell.
-        let text = format!("exec sh -c {}", super::quoted(shell));
+        let text = format!("exec sh -c {}", super::quoted(script));
         let mut command = Arc::clone(&self.session).arc_raw_command(text);
         command
             .stdin(Stdio::from(std::os::fd::OwnedFd::from(its_stdin)))
@@ -153,9 +153,9 @@ fn known_hosts(name: &str, config: Option<&Path>) -> KnownHosts {
     if let Some(config) = config {
         ssh.arg("-F").arg(config);
     }
-    let said = ssh.args(["-G", "--", name]).output().map(|said| said.stdout).unwrap_or_default();
-    let said = String::from_utf8_lossy(&said).to_lowercase();
-    let value = said.lines().find_map(|line| line.strip_prefix("stricthostkeychecking "));
+    let output = ssh.args(["-G", "--", name]).output().map(|output| output.stdout).unwrap_or_default();
+    let output = String::from_utf8_lossy(&output).to_lowercase();
+    let value = output.lines().find_map(|line| line.strip_prefix("stricthostkeychecking "));
     // If the setting cannot be read, reject unknown hosts.
     if matches!(value, None | Some("true" | "yes")) { KnownHosts::Strict } else { KnownHosts::Add }
 }

@@ -55,8 +55,8 @@ mod tests {
         let path = dir.path().join("program");
         std::fs::write(&path, file).unwrap();
         std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o755)).unwrap();
-        let said = std::process::Command::new(path).arg("--list").output().unwrap();
-        assert!(String::from_utf8_lossy(&said.stdout).contains("a_shorter_program_still_runs"));
+        let output = std::process::Command::new(path).arg("--list").output().unwrap();
+        assert!(String::from_utf8_lossy(&output.stdout).contains("a_shorter_program_still_runs"));
     }
 
     #[test]

@@ -14,9 +14,9 @@ pub struct IdleTimeout(Arc<AtomicU64>);
 
 impl IdleTimeout {
     pub fn new(silence: Duration) -> IdleTimeout {
-        let patience = IdleTimeout(Arc::default());
-        patience.set(silence);
-        patience
+        let timeout = IdleTimeout(Arc::default());
+        timeout.set(silence);
+        timeout
     }
 
     pub fn set(&self, silence: Duration) {
@@ -39,9 +39,9 @@ impl<P: AsFd> TimeoutPipe<P> {
     ///
     /// # Errors
     /// The pipe's flags cannot be changed.
-    pub fn new(pipe: P, patience: &IdleTimeout) -> io::Result<TimeoutPipe<P>> {
+    pub fn new(pipe: P, timeout: &IdleTimeout) -> io::Result<TimeoutPipe<P>> {
         fcntl_setfl(&pipe, fcntl_getfl(&pipe)? | OFlags::NONBLOCK)?;
-        Ok(TimeoutPipe { pipe, timeout: patience.clone() })
+        Ok(TimeoutPipe { pipe, timeout: timeout.clone() })
     }
 
     fn wait(&self, ready: PollFlags) -> io::Result<()> {
@@ -88,8 +88,8 @@ mod tests {
     #[test]
     fn reads_succeed_in_time_and_time_out_when_idle() {
         let (reader, mut far) = io::pipe().unwrap();
-        let patience = IdleTimeout::new(Duration::from_secs(60));
-        let mut reader = TimeoutPipe::new(reader, &patience).unwrap();
+        let timeout = IdleTimeout::new(Duration::from_secs(60));
+        let mut reader = TimeoutPipe::new(reader, &timeout).unwrap();
         let writer = std::thread::spawn(move || {
             std::thread::sleep(Duration::from_millis(30));
             far.write_all(b"word").unwrap();
@@ -98,7 +98,7 @@ mod tests {
         let mut word = [0; 4];
         reader.read_exact(&mut word).unwrap();
         let far = writer.join().unwrap();
-        patience.set(Duration::from_millis(20));
+        timeout.set(Duration::from_millis(20));
         assert_eq!(reader.read(&mut word).unwrap_err().kind(), ErrorKind::TimedOut);
         drop(far);
         assert_eq!(reader.read(&mut word).unwrap(), 0);

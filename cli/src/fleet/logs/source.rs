@@ -47,8 +47,8 @@ fn follow(host: &str, reach: ConnectOptions, mut question: Tail, events: &SyncSe
             Ok(Err(failure)) if question.follow && failure.kind == Kind::Unreachable => {
                 let why = failure.causes.last().unwrap_or(&failure.message);
                 // Mark the history as complete, so that the merge does not wait for this host.
-                let told = lost || say(Event::Note(format!("lost connection to {host}: {why}; retrying"))).is_ok();
-                if !told || say(Event::Live).is_err() {
+                let notified = lost || say(Event::Note(format!("lost connection to {host}: {why}; retrying"))).is_ok();
+                if !notified || say(Event::Live).is_err() {
                     return;
                 }
                 lost = true;
@@ -66,8 +66,8 @@ fn read(
     events: &SyncSender<Event>,
     found: &mut dyn FnMut() -> Result<(), ReceiverDropped>,
 ) -> Result<Result<(), Failure>, ReceiverDropped> {
-    let begun = connect(host, reach).and_then(|host| Agent::start(&host));
-    let mut agent = match begun.and_then(|mut agent| agent.begin(question).map(|()| agent)) {
+    let started = connect(host, reach).and_then(|host| Agent::start(&host));
+    let mut agent = match started.and_then(|mut agent| agent.begin(question).map(|()| agent)) {
         Ok(agent) => agent,
         Err(failure) => return Ok(Err(failure)),
     };

@@ -122,7 +122,7 @@ impl<'a> HostContext<'a> {
         node: &'a Node,
         begin: RunParams<'_>,
         holder: Option<&Holder>,
-        story: &'a RunReporter<'a>,
+        reporter: &'a RunReporter<'a>,
     ) -> Result<HostContext<'a>, Failure> {
         let host = connect(&node.host, begin.reach)?;
         let (agent, place) = start_agent(cluster, node, &host)?;
@@ -141,7 +141,7 @@ impl<'a> HostContext<'a> {
             completed_steps: through,
             began_ms: begin.at_ms,
             lock,
-            reporter: story,
+            reporter,
         })
     }
 

@@ -31,14 +31,14 @@ impl HostLock {
         let (keep, kept) = channel::<()>();
         let (gives_back, given_back) = channel();
         let lost = Arc::new(Mutex::new(None));
-        let tell = Arc::clone(&lost);
+        let lost_slot = Arc::clone(&lost);
         thread::spawn(move || {
             while let Err(RecvTimeoutError::Timeout) = kept.recv_timeout(RENEW) {
                 let renewed = agent.link().send_json(&true).and_then(|()| agent.link().flush());
                 let renewed =
                     renewed.map_err(|error| agent.connection_failure(error)).and_then(|()| granted(&mut agent));
                 if let Err(failure) = renewed {
-                    *tell.lock().unwrap_or_else(PoisonError::into_inner) = Some(failure);
+                    *lost_slot.lock().unwrap_or_else(PoisonError::into_inner) = Some(failure);
                     return;
                 }
             }

@@ -66,8 +66,8 @@ fn perform(
     record: Option<&Record>,
     outcomes: &mut Vec<Outcome>,
 ) -> Result<(), Failure> {
-    let story = RunReporter::new(ui, plan);
-    story.plan(plan, record.map(|record| record.journal.id.as_str()));
+    let reporter = RunReporter::new(ui, plan);
+    reporter.plan(plan, record.map(|record| record.journal.id.as_str()));
     let begin = RunParams {
         reach: order.hosts.connect_options(),
         at_ms: record.map_or_else(now_ms, |record| record.journal.began_ms),
@@ -76,7 +76,7 @@ fn perform(
     };
     let (nodes, connecting): (Vec<_>, _) = (plan.nodes.iter().collect(), Instant::now());
     let opened = each(&nodes, order.hosts.concurrency(), |node| {
-        HostContext::open(&plan.cluster, node, begin, record.map(|record| &record.holder), &story).map(Mutex::new)
+        HostContext::open(&plan.cluster, node, begin, record.map(|record| &record.holder), &reporter).map(Mutex::new)
     });
     let (mut sites, mut failures) = (Vec::new(), Vec::new());
     for site in opened {
@@ -97,16 +97,16 @@ fn perform(
     tracing::debug!("connected in {:?}", connecting.elapsed());
     for planned in &plan.steps {
         let title = planned.step.title();
-        story.step(&title, planned.on.len());
+        reporter.step(&title, planned.on.len());
         let at_a_time = if planned.step.needs_all_hosts() { planned.on.len() } else { order.hosts.concurrency() };
         let done = each(&planned.on, at_a_time, |at| {
             let mut site = sites[*at].lock().unwrap_or_else(PoisonError::into_inner);
             let (outcome, failure) = run_step(planned, &mut site, order.dry_run);
-            story.outcome(&outcome);
+            reporter.outcome(&outcome);
             let written = record.map_or(Ok(()), |record| record.journal.write(&Entry::Step(outcome.clone())));
             (outcome, failure.or(written.err()))
         });
-        story.step_finished();
+        reporter.step_finished();
         let mut failures = Vec::new();
         for (outcome, failure) in done {
             outcomes.push(outcome);

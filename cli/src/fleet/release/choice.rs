@@ -50,12 +50,12 @@ impl Release {
     fn from_local_build() -> Result<Release, Failure> {
         let kq = std::env::current_exe().map_err(|error| assembly_failure(&error))?;
         let kqd = kq.with_file_name("kqd");
-        let said = Command::new(&kqd).arg("--version").output().map_err(|error| {
+        let output = Command::new(&kqd).arg("--version").output().map_err(|error| {
             Failure::new("RELEASE", "no release is installed, and there is no kqd next to kq")
                 .because(error)
                 .hint("install one with `kq install`, or build from source with `cargo build --release`")
         })?;
-        let version = String::from_utf8_lossy(&said.stdout).trim().rsplit(' ').next().unwrap_or_default().to_owned();
+        let version = String::from_utf8_lossy(&output.stdout).trim().rsplit(' ').next().unwrap_or_default().to_owned();
         // Use a private directory so that other users cannot add files to the release.
         let dir =
             tempfile::Builder::new().prefix("kq-release-").tempdir().map_err(|error| assembly_failure(&error))?.keep();

@@ -65,14 +65,14 @@ impl Manifest {
         if lines.next().is_none_or(|(line, _)| line != HEAD) {
             return Err(wrong(1, "this kq does not support the release format").hint("install a newer kq first"));
         }
-        let mut told = |word: &str, number: usize| {
+        let mut header_field = |word: &str, number: usize| {
             let line =
                 lines.next().and_then(|(line, _)| line.strip_prefix("# ")?.strip_prefix(word)?.strip_prefix(' '));
             line.map(str::to_owned).ok_or_else(|| wrong(number, &format!("missing {word}")))
         };
-        let version = told("version", 2)?.parse().map_err(|failure: Failure| wrong(2, &failure.message))?;
-        let target = told("target", 3)?;
-        let bytes = told("bytes", 4)?.parse().map_err(|_| wrong(4, "invalid size"))?;
+        let version = header_field("version", 2)?.parse().map_err(|failure: Failure| wrong(2, &failure.message))?;
+        let target = header_field("target", 3)?;
+        let bytes = header_field("bytes", 4)?.parse().map_err(|_| wrong(4, "invalid size"))?;
         let mut files = BTreeMap::new();
         for (line, number) in lines {
             let (sum, path) =

@@ -48,12 +48,12 @@ pub fn pack(to: &Path, more: Files, keys: &Keys) -> Result<Packed, Failure> {
     let own = std::env::current_exe().map_err(|error| unreadable(Path::new("kq"), &error))?;
     let broker = own.with_file_name("kqd");
     let version = Version::own();
-    let said = Command::new(&broker).arg("--version").output().map_err(|error| {
+    let output = Command::new(&broker).arg("--version").output().map_err(|error| {
         unreadable(&broker, &error).hint("a release needs both kq and kqd: build them with `cargo build --release`")
     })?;
-    let said = String::from_utf8_lossy(&said.stdout).trim().to_owned();
-    if said != format!("kqd {version}") {
-        let message = format!("{} reports version `{said}`, but this is kq {version}", broker.display());
+    let output = String::from_utf8_lossy(&output.stdout).trim().to_owned();
+    if output != format!("kqd {version}") {
+        let message = format!("{} reports version `{output}`, but this is kq {version}", broker.display());
         return Err(Failure::new("VERSION", message).hint("build both from the same source"));
     }
     for (name, path) in [("bin/kq", Path::new("/proc/self/exe")), ("bin/kqd", &broker)] {

@@ -250,13 +250,13 @@ fn write<R: Read>(entry: &mut Input<'_, R>, path: &Path, at: &impl Fn(u64)) -> R
 
 /// Checks that the extracted kqd runs on this machine and reports the manifest's version.
 fn check_broker_runs(dir: &Path, manifest: &Manifest) -> Result<(), Failure> {
-    let mut said = Command::new(dir.join("bin/kqd")).arg("--version").output();
+    let mut output = Command::new(dir.join("bin/kqd")).arg("--version").output();
     // A process forked concurrently by another thread briefly holds the new file open for writing.
     for _ in 0..100 {
-        match &said {
+        match &output {
             Err(error) if error.kind() == io::ErrorKind::ExecutableFileBusy => {
                 std::thread::sleep(Duration::from_millis(10));
-                said = Command::new(dir.join("bin/kqd")).arg("--version").output();
+                output = Command::new(dir.join("bin/kqd")).arg("--version").output();
             }
             _ => break,
         }
@@ -266,11 +266,11 @@ fn check_broker_runs(dir: &Path, manifest: &Manifest) -> Result<(), Failure> {
             .because(why)
             .hint("install the missing libraries, or use a release built on a similar system")
     };
-    let said = said.map_err(|error| wrong(&error))?;
-    let (out, complaint) = (String::from_utf8_lossy(&said.stdout), String::from_utf8_lossy(&said.stderr));
+    let output = output.map_err(|error| wrong(&error))?;
+    let (out, complaint) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
     match out.trim() == format!("kqd {}", manifest.version) {
         true => Ok(()),
-        false if said.status.success() => Err(invalid_archive(format!("its broker reports version {}", out.trim()))),
+        false if output.status.success() => Err(invalid_archive(format!("its broker reports version {}", out.trim()))),
         false => Err(wrong(&complaint.trim().lines().last().unwrap_or("it printed no error message"))),
     }
 }

@@ -34,9 +34,9 @@ impl Step for Check {
         let brokers = settings.listeners.iter().chain(&settings.cluster.controller_listeners).map(|l| l.port);
         let http = settings.http_listener.iter().map(|(_, port)| *port);
         let ports: Vec<u16> = brokers.chain(http).filter(|port| *port != 0).collect();
-        let told = ports.iter().map(u16::to_string).collect::<Vec<_>>().join(", ");
+        let port_list = ports.iter().map(u16::to_string).collect::<Vec<_>>().join(", ");
         site.agent.call(&Ports { place: site.deployment.clone(), ports })?;
-        Ok(Some(format!("ports {told} are free")))
+        Ok(Some(format!("ports {port_list} are free")))
     }
 
     fn apply(&self, _: &mut HostContext<'_>) -> Result<String, Failure> {

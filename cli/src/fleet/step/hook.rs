@@ -55,9 +55,9 @@ fn run(hook: &Path, site: &HostContext<'_>) -> Result<(), Failure> {
     }
     let mut failure = Failure::new("HOOK", format!("{name} failed: {}", ended.status));
     failure.kind = Kind::Remote;
-    let said = String::from_utf8_lossy(&ended.stderr);
-    Err(match said.trim() {
+    let stderr = String::from_utf8_lossy(&ended.stderr);
+    Err(match stderr.trim() {
         "" => failure,
-        said => failure.because(said),
+        stderr => failure.because(stderr),
     })
 }

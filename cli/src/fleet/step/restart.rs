@@ -107,7 +107,7 @@ impl Restart {
             site.node.is(Role::Broker) && site.cluster.nodes.iter().filter(is_other).all(|n| n.is(Role::Broker));
         let question = Ready { place: site.deployment.clone(), within: Duration::ZERO };
         let mut asked = false;
-        let patience = |place: &Deployment, within: Duration| Probe::before(place, within.min(GRACE_PERIOD));
+        let grace_probe = |place: &Deployment, within: Duration| Probe::before(place, within.min(GRACE_PERIOD));
         match site.agent.call(&question) {
             Ok(_) => {
                 self.probe(site, Probe::before)?;
@@ -118,7 +118,7 @@ impl Restart {
             }
             // kqd would not start again with this configuration.
             Err(failure) if failure.code == BAD_CONFIG => return Err(failure),
-            Err(_) if self.probe(site, patience).is_err() => site.report("not serving clients"),
+            Err(_) if self.probe(site, grace_probe).is_err() => site.report("not serving clients"),
             Err(_) => {}
         }
         self.wait_for_quorum(site).map(|()| asked)

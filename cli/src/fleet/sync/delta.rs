@@ -72,7 +72,7 @@ pub fn differences(
             same.push(number as u32);
         }
     }
-    let mut said = DeltaEncoder { run: None, nothing_emitted: true };
+    let mut encoder = DeltaEncoder { run: None, nothing_emitted: true };
     let (mut window, mut start, mut at, mut ended) = (Vec::new(), 0, 0, false);
     let (mut rolling, mut rolls) = (Rolling::new(block), false);
     loop {
@@ -88,7 +88,7 @@ pub fn differences(
         }
         let here = &window[at..at + block];
         // The next block in sequence is the most likely match.
-        let next = said.next();
+        let next = encoder.next();
         let found = if !rolls && next < full && theirs.blocks[next].strong == strong_checksum(here) {
             Some(next as u32)
         } else {
@@ -102,8 +102,8 @@ pub fn differences(
         };
         match found {
             Some(number) => {
-                said.content(&window[start..at], &mut say)?;
-                said.copy(number, &mut say)?;
+                encoder.content(&window[start..at], &mut say)?;
+                encoder.copy(number, &mut say)?;
                 at += block;
                 start = at;
                 rolls = false;
@@ -114,7 +114,7 @@ pub fn differences(
                 rolls = true;
                 at += 1;
                 if at - start >= PIECE_BYTES {
-                    said.content(&window[start..at], &mut say)?;
+                    encoder.content(&window[start..at], &mut say)?;
                     start = at;
                 }
             }
@@ -124,14 +124,14 @@ pub fn differences(
     let rest = &window[start..];
     let (before, last) = rest.split_at(rest.len().saturating_sub(tail));
     let ends_alike = tail > 0 && last.len() == tail && theirs.blocks[full].strong == strong_checksum(last);
-    said.content(if ends_alike { before } else { rest }, &mut say)?;
+    encoder.content(if ends_alike { before } else { rest }, &mut say)?;
     if ends_alike {
-        said.copy(full as u32, &mut say)?;
+        encoder.copy(full as u32, &mut say)?;
     }
-    if said.nothing_emitted && said.run == Some((0, theirs.blocks.len() as u32)) {
+    if encoder.nothing_emitted && encoder.run == Some((0, theirs.blocks.len() as u32)) {
         return Ok(true);
     }
-    said.flush(&mut say)?;
+    encoder.flush(&mut say)?;
     Ok(false)
 }
 
@@ -192,9 +192,9 @@ mod tests {
         let theirs = Blocks::of(&mut &old[..], old.len() as u64).unwrap();
         let theirs = Blocks::decode(&theirs.encode()).unwrap();
         let (mut made, mut sent) = (Vec::new(), 0);
-        let same = differences(&mut &new[..], &theirs, |said| {
-            sent += said.len();
-            match Op::decode(said).unwrap() {
+        let same = differences(&mut &new[..], &theirs, |encoded| {
+            sent += encoded.len();
+            match Op::decode(encoded).unwrap() {
                 Op::Data(bytes) => made.extend_from_slice(bytes),
                 Op::Packed(bytes) => made.extend(unpacked(bytes).unwrap()),
                 Op::Copy { first, count } => {

@@ -61,15 +61,15 @@ impl Source {
         })?;
         let mut sender = Sender { source: self, sent: 0, pending: 0 };
         let mut diffs = Vec::new();
-        let mut said = Ok(());
+        let mut send_result = Ok(());
         for batch in &self.batches {
-            said = sender.batch(agent.link(), batch, options, &mut diffs);
-            if said.is_err() {
+            send_result = sender.batch(agent.link(), batch, options, &mut diffs);
+            if send_result.is_err() {
                 break;
             }
         }
-        let said = said.and_then(|()| agent.link().send(&[])).and_then(|()| agent.link().flush());
-        said.map_err(|error| agent.connection_failure(error))?;
+        let send_result = send_result.and_then(|()| agent.link().send(&[])).and_then(|()| agent.link().flush());
+        send_result.map_err(|error| agent.connection_failure(error))?;
         let outcome = agent.end::<ReceiveFiles>()?;
         let name = agent.host().name();
         let failures = outcome.failures.into_iter().map(|failure| failure.on(name)).collect();

@@ -232,12 +232,14 @@ fn node(
     let address = table.address.unwrap_or_else(|| plain_name(&host));
     let advertised = match table.advertised {
         None => format!("{address}:{port}"),
-        Some(told) if told.get_ref().rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok()) => {
-            told.into_inner()
+        Some(configured)
+            if configured.get_ref().rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok()) =>
+        {
+            configured.into_inner()
         }
-        Some(told) => {
-            let what = format!("`{}` is not a valid advertised address", told.get_ref());
-            return Err(source.error(source.line(told.span().start), what).hint("use the form NAME:PORT"));
+        Some(configured) => {
+            let what = format!("`{}` is not a valid advertised address", configured.get_ref());
+            return Err(source.error(source.line(configured.span().start), what).hint("use the form NAME:PORT"));
         }
     };
     Ok(Node {

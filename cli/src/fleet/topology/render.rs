@@ -16,12 +16,12 @@ impl Topology {
             Role::Broker => "broker",
             Role::Controller => "controller",
         });
-        let (mut listeners, mut told) = (Vec::new(), Vec::new());
+        let (mut listeners, mut advertised) = (Vec::new(), Vec::new());
         if node.is(Role::Broker) {
             let own =
                 node.listeners.as_ref().map_or_else(|| format!("PLAINTEXT://:{}", node.port), |own| own.1.clone());
             let name = own.split("://").next().unwrap_or_default();
-            told.push(format!("{name}://{}", node.advertised));
+            advertised.push(format!("{name}://{}", node.advertised));
             listeners.push(own);
         }
         if node.is(Role::Controller) {
@@ -39,8 +39,8 @@ impl Topology {
             own("log.dirs", paths(&node.data_dirs)),
             own("server.log.dir", paths(std::slice::from_ref(&self.global.log_dir))),
         ];
-        if !told.is_empty() {
-            entries.push(own("advertised.listeners", told.join(",")));
+        if !advertised.is_empty() {
+            entries.push(own("advertised.listeners", advertised.join(",")));
         }
         entries.extend(node.rack.clone().map(|rack| own("broker.rack", rack)));
         entries.extend(node.settings.iter().cloned());

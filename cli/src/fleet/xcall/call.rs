@@ -83,16 +83,16 @@ type Sender = SyncSender<(usize, Event)>;
 /// Starts the command on all hosts. Each event carries the host's index in the plan, and `Closed` comes last.
 pub fn start_all(plan: Plan, events: &Sender) -> Result<(), Failure> {
     let workers = plan.concurrency.unwrap_or(CONNECTING_MAX).min(plan.hosts.len());
-    let shell = wrap_command(&plan.text, plan.sudo);
-    let shared = Arc::new((plan, shell, AtomicUsize::new(0)));
+    let script = wrap_command(&plan.text, plan.sudo);
+    let shared = Arc::new((plan, script, AtomicUsize::new(0)));
     for _ in 0..workers {
         let (shared, events) = (Arc::clone(&shared), events.clone());
         thread(move || {
-            let (plan, shell, next) = &*shared;
+            let (plan, script, next) = &*shared;
             loop {
                 let at = next.fetch_add(1, Ordering::Relaxed);
                 let Some(host) = plan.hosts.get(at) else { return };
-                let began = connect(host, plan.reach).and_then(|host| host.start(shell));
+                let began = connect(host, plan.reach).and_then(|host| host.start(script));
                 let attended = began.and_then(|process| monitor(process, host, at, &events));
                 match attended {
                     Err(failure) => {
@@ -124,7 +124,7 @@ fn monitor(process: Process, host: &str, at: usize, events: &Sender) -> Result<R
     let sender = events.clone();
     let output = thread(move || forward_output(stdout, Stream::Out, at, &sender))?;
     let (sender, host) = (events.clone(), host.to_owned());
-    let (end, told) = channel();
+    let (end, end_receiver) = channel();
     thread(move || {
         let event = match ended() {
             Ok(ProcessExit::Code(code)) => Event::Exited(code),
@@ -135,7 +135,7 @@ fn monitor(process: Process, host: &str, at: usize, events: &Sender) -> Result<R
         let _ = (errors.join(), output.join());
         let _ = sender.send((at, Event::Closed));
     })?;
-    Ok(told)
+    Ok(end_receiver)
 }
 
 /// The remote shell reports the command's status even after a signal, so a missing status means the connection was

@@ -9,11 +9,11 @@ pub fn folded<'a>(
 ) -> Vec<(Vec<&'a str>, &'a CapturedOutput)> {
     let mut places: BTreeMap<&CapturedOutput, usize> = BTreeMap::new();
     let mut groups: Vec<(Vec<&str>, &CapturedOutput)> = Vec::new();
-    for (host, said) in calls {
-        let at = *places.entry(said).or_insert(groups.len());
+    for (host, output) in calls {
+        let at = *places.entry(output).or_insert(groups.len());
         match groups.get_mut(at) {
             Some((hosts, _)) => hosts.push(host),
-            None => groups.push((vec![host], said)),
+            None => groups.push((vec![host], output)),
         }
     }
     groups.sort_by_key(|(hosts, _)| std::cmp::Reverse(hosts.len()));
@@ -50,15 +50,15 @@ pub fn differences(first: &[u8], second: &[u8]) -> Vec<u8> {
         }
     }
     let (mut i, mut j, mut out) = (0, 0, Vec::new());
-    let mut tell = |sign: &[u8], line: &[u8]| [sign, line, b"\n"].into_iter().for_each(|part| out.extend(part));
+    let mut push_line = |sign: &[u8], line: &[u8]| [sign, line, b"\n"].into_iter().for_each(|part| out.extend(part));
     while i < a.len() || j < b.len() {
         if exact && i < a.len() && j < b.len() && a[i] == b[j] {
             (i, j) = (i + 1, j + 1);
         } else if i < a.len() && (j == b.len() || !exact || common[(i + 1) * width + j] >= common[i * width + j + 1]) {
-            tell(b"- ", a[i]);
+            push_line(b"- ", a[i]);
             i += 1;
         } else {
-            tell(b"+ ", b[j]);
+            push_line(b"+ ", b[j]);
             j += 1;
         }
     }
@@ -71,9 +71,9 @@ mod tests {
 
     #[test]
     fn identical_output_is_grouped() {
-        let said = |text: &str| CapturedOutput { out: text.into(), err: Vec::new() };
-        let all = [("a", said("x")), ("b", said("y")), ("c", said("y"))];
-        let groups = folded(all.iter().map(|(host, said)| (*host, said)));
+        let output = |text: &str| CapturedOutput { out: text.into(), err: Vec::new() };
+        let all = [("a", output("x")), ("b", output("y")), ("c", output("y"))];
+        let groups = folded(all.iter().map(|(host, output)| (*host, output)));
         assert_eq!(groups, [(vec!["b", "c"], &all[1].1), (vec!["a"], &all[0].1)]);
     }
 

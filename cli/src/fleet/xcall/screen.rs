@@ -112,22 +112,22 @@ impl Screen {
         let OutputMode::Gather { diff } = self.mode else {
             return if matches!(self.mode, OutputMode::Rows) { ui.rows(COLUMNS, calls) } else { Ok(()) };
         };
-        let heard = calls.iter().filter(|call| !matches!(call.end, Some(End::Lost(_)) | None));
-        let groups = folded(heard.map(|call| (call.host.as_str(), &call.output)));
-        for (at, (hosts, said)) in groups.iter().enumerate() {
+        let finished = calls.iter().filter(|call| !matches!(call.end, Some(End::Lost(_)) | None));
+        let groups = folded(finished.map(|call| (call.host.as_str(), &call.output)));
+        for (at, (hosts, output)) in groups.iter().enumerate() {
             ui.text(&format!("== {} ({} of {})\n", hosts.join(","), hosts.len(), calls.len()))?;
             match &groups[0].1 {
-                first if diff && at > 0 => ui.bytes(&differences(&first.out, &said.out))?,
-                _ => ui.bytes(&said.out)?,
+                first if diff && at > 0 => ui.bytes(&differences(&first.out, &output.out))?,
+                _ => ui.bytes(&output.out)?,
             }
-            if said.out.last().is_some_and(|byte| *byte != b'\n') {
+            if output.out.last().is_some_and(|byte| *byte != b'\n') {
                 ui.text("\n")?;
             }
             ui.flush()?;
-            for line in said.err.split_inclusive(|byte| *byte == b'\n') {
+            for line in output.err.split_inclusive(|byte| *byte == b'\n') {
                 eprint!("! {}", String::from_utf8_lossy(line));
             }
-            if said.err.last().is_some_and(|byte| *byte != b'\n') {
+            if output.err.last().is_some_and(|byte| *byte != b'\n') {
                 eprintln!();
             }
         }

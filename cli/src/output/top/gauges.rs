@@ -81,7 +81,7 @@ impl Gauges {
     /// Waits until every host has reported or failed.
     pub fn wait_for_first_readings(&self) {
         let began = Instant::now();
-        let waits = || self.readings().values().any(|told| matches!(told, HostReading::Pending));
+        let waits = || self.readings().values().any(|reading| matches!(reading, HostReading::Pending));
         while waits() && began.elapsed() < ConnectOptions::default().connect_timeout * 2 {
             std::thread::sleep(Duration::from_millis(20));
         }

@@ -114,8 +114,8 @@ impl Screen {
     }
 
     fn summary_line(&self) -> Line<'_> {
-        if let Some(trouble) = &self.error {
-            return Line::from(Span::styled(trouble.as_str(), Style::new().fg(Color::Red)));
+        if let Some(error) = &self.error {
+            return Line::from(Span::styled(error.as_str(), Style::new().fg(Color::Red)));
         }
         let picture = &self.sample;
         let partitions: usize = picture.topics.iter().map(|topic| topic.partitions).sum();

@@ -60,7 +60,7 @@ pub fn pause(time: Duration, stop: &AtomicBool) -> Result<(), Failure> {
 ///
 /// # Errors
 /// Fails if `stop` is set or the process status cannot be read.
-pub fn wait(child: &mut Child, patience: Duration, stop: &AtomicBool) -> Result<Option<ExitStatus>, Failure> {
+pub fn wait(child: &mut Child, timeout: Duration, stop: &AtomicBool) -> Result<Option<ExitStatus>, Failure> {
     let began = Instant::now();
     loop {
         let ended = child
@@ -71,7 +71,7 @@ pub fn wait(child: &mut Child, patience: Duration, stop: &AtomicBool) -> Result<
         }
         check_interrupt(stop)?;
         let age = began.elapsed();
-        if age > patience {
+        if age > timeout {
             return Ok(None);
         }
         std::thread::sleep(Duration::from_micros(if age < FAST_POLL_PERIOD { 100 } else { 5_000 }));
@@ -93,7 +93,7 @@ fn reader(from: Option<impl Read + Send + 'static>) -> Option<JoinHandle<String>
 ///
 /// # Errors
 /// Fails if it cannot be started, times out, or the user interrupts.
-pub fn run(command: &mut Command, patience: Duration, stop: &AtomicBool) -> Result<ChildOutput, Failure> {
+pub fn run(command: &mut Command, timeout: Duration, stop: &AtomicBool) -> Result<ChildOutput, Failure> {
     let name = command.get_program().to_string_lossy().into_owned();
     command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let began = Instant::now();
@@ -101,13 +101,13 @@ pub fn run(command: &mut Command, patience: Duration, stop: &AtomicBool) -> Resu
         command.spawn().map_err(|error| Failure::new("CHILD", format!("cannot start {name}")).because(error))?;
     let mut child = KillOnDrop(child);
     let (stdout, stderr) = (reader(child.0.stdout.take()), reader(child.0.stderr.take()));
-    let status = wait(&mut child.0, patience, stop)?;
+    let status = wait(&mut child.0, timeout, stop)?;
     let took = began.elapsed();
     drop(child);
     let text = |reader: Option<JoinHandle<String>>| reader.and_then(|thread| thread.join().ok()).unwrap_or_default();
     let (stdout, stderr) = (text(stdout), text(stderr));
     let status = status.ok_or_else(|| {
-        let mut failure = Failure::timed_out(format!("{name} did not exit within {patience:?} and was killed"));
+        let mut failure = Failure::timed_out(format!("{name} did not exit within {timeout:?} and was killed"));
         failure.causes.extend(last_lines(&stderr));
         failure
     })?;

@@ -146,11 +146,11 @@ fn attempt(
 pub fn wait(
     address: SocketAddr,
     sign: &ReadinessCheck<'_>,
-    patience: Duration,
+    timeout: Duration,
     stop: &AtomicBool,
     alive: &mut dyn FnMut() -> Result<(), Failure>,
 ) -> Result<(), Failure> {
-    let deadline = Instant::now() + patience;
+    let deadline = Instant::now() + timeout;
     loop {
         // A plain connect is a cheap check until the broker is listening.
         let tried = match TcpStream::connect_timeout(&address, CONNECT_TIMEOUT) {
@@ -161,7 +161,7 @@ pub fn wait(
         alive()?;
         check_interrupt(stop)?;
         if Instant::now() > deadline {
-            let mut failure = Failure::timed_out(format!("{address} did not become ready within {patience:?}"));
+            let mut failure = Failure::timed_out(format!("{address} did not become ready within {timeout:?}"));
             failure.causes.push(last.message);
             failure.causes.extend(last.causes);
             failure.hint = None;

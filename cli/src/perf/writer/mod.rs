@@ -111,20 +111,25 @@ pub struct ProduceLoad {
 }
 
 impl ProduceLoad {
-    pub fn new(plan: Plan, mut values: Values, lanes: Vec<ProducerConnection>, reporter: Reporter) -> ProduceLoad {
+    pub fn new(
+        plan: Plan,
+        mut values: Values,
+        connections: Vec<ProducerConnection>,
+        reporter: Reporter,
+    ) -> ProduceLoad {
         let per_batch = plan.records_per_batch;
         let full = (0..values.batches(per_batch)).map(|_| {
             let (batch, bytes) = values.batch(plan.codec, per_batch);
             Template::new(&plan.fixed, batch, per_batch, bytes)
         });
         let full: Vec<Template> = full.collect();
-        let slots = (0..plan.in_flight).flat_map(|_| 0..lanes.len()).collect();
+        let slots = (0..plan.in_flight).flat_map(|_| 0..connections.len()).collect();
         ProduceLoad {
             error_at: error_at(&plan.fixed.topic, plan.fixed.version),
             plan,
             values,
             full,
-            connections: lanes,
+            connections,
             slots,
             barriers: VecDeque::new(),
             barriers_queued: false,
@@ -153,7 +158,7 @@ impl ProduceLoad {
 
     /// Number of records that are still in flight, for example after an interrupt.
     pub fn in_flight_records(&self) -> u64 {
-        self.connections.iter().flat_map(|lane| &lane.pending).map(|sent| sent.records).sum()
+        self.connections.iter().flat_map(|connection| &connection.pending).map(|sent| sent.records).sum()
     }
 
     fn due_at(&self, started: Instant) -> Option<Instant> {
@@ -167,11 +172,11 @@ impl ProduceLoad {
             |limit: Duration| self.started.is_some_and(|started| now.saturating_duration_since(started) >= limit);
         self.sent >= self.plan.records
             || self.plan.duration.is_some_and(late)
-            || self.connections.iter().all(|lane| !lane.alive)
+            || self.connections.iter().all(|connection| !connection.alive)
     }
 
     fn is_drained(&self) -> bool {
-        self.connections.iter().all(|lane| lane.pending.is_empty())
+        self.connections.iter().all(|connection| connection.pending.is_empty())
     }
 
     fn fail(&mut self, failure: Failure, requests: usize, records: u64) {
@@ -190,12 +195,12 @@ impl ProduceLoad {
 
     /// Sends an ApiVersions request as a barrier: its response proves that the broker has read all earlier requests.
     fn put_barrier(&mut self, now: Instant, connection: usize, out: &mut Outbox) {
-        let lane = &mut self.connections[connection];
-        lane.correlation_id = lane.correlation_id.wrapping_add(1);
+        let state = &mut self.connections[connection];
+        state.correlation_id = state.correlation_id.wrapping_add(1);
         let header = RequestHeader {
             api_key: ApiVersions::KEY,
             api_version: 0,
-            correlation_id: lane.correlation_id,
+            correlation_id: state.correlation_id,
             client_id: Some(self.plan.fixed.client_id.as_str().into()),
         };
         let mut writer = Writer::new();
@@ -204,8 +209,8 @@ impl ProduceLoad {
         let length = writer.len() - 4;
         writer.patch_u32(0, u32::try_from(length).unwrap_or(0));
         out.put(writer.as_bytes());
-        let correlation_id = lane.correlation_id;
-        lane.pending.push_back(InFlightRequest {
+        let correlation_id = state.correlation_id;
+        state.pending.push_back(InFlightRequest {
             since: now,
             at: now,
             correlation_id,
@@ -238,7 +243,7 @@ impl Load for ProduceLoad {
         if self.over {
             if self.plan.fixed.acks == 0 && !self.barriers_queued && self.is_drained() {
                 self.barriers_queued = true;
-                self.barriers = (0..self.connections.len()).filter(|&lane| self.connections[lane].alive).collect();
+                self.barriers = (0..self.connections.len()).filter(|&index| self.connections[index].alive).collect();
             }
             return self.barriers.front().copied();
         }
@@ -270,18 +275,18 @@ impl Load for ProduceLoad {
             last = Template::new(&self.plan.fixed, batch, count, bytes);
             &mut last
         };
-        let lane = &mut self.connections[connection];
-        let at = lane.turn % lane.partitions.len();
-        lane.turn += 1;
-        lane.correlation_id = lane.correlation_id.wrapping_add(1);
-        let producer = lane.producer.map(|(id, epoch)| Producer { id, epoch, sequence: lane.sequences[at] });
-        lane.sequences[at] = add_sequence(lane.sequences[at], i32::try_from(count).unwrap_or(i32::MAX));
-        template.put(lane.correlation_id, lane.partitions[at], producer, out);
-        lane.records_sent += count;
-        lane.pending.push_back(InFlightRequest {
+        let state = &mut self.connections[connection];
+        let at = state.turn % state.partitions.len();
+        state.turn += 1;
+        state.correlation_id = state.correlation_id.wrapping_add(1);
+        let producer = state.producer.map(|(id, epoch)| Producer { id, epoch, sequence: state.sequences[at] });
+        state.sequences[at] = add_sequence(state.sequences[at], i32::try_from(count).unwrap_or(i32::MAX));
+        template.put(state.correlation_id, state.partitions[at], producer, out);
+        state.records_sent += count;
+        state.pending.push_back(InFlightRequest {
             since,
             at: now,
-            correlation_id: lane.correlation_id,
+            correlation_id: state.correlation_id,
             records: template.records,
             bytes: template.value_bytes,
             steady: self.sent >= self.plan.warmup_records,
@@ -298,9 +303,9 @@ impl Load for ProduceLoad {
 
     fn answered(&mut self, now: Instant, connection: usize, frame: &[u8]) -> Result<(), Failure> {
         let got = frame.first_chunk::<4>().map_or(-1, |bytes| i32::from_be_bytes(*bytes));
-        let lane = &mut self.connections[connection];
-        let expected = lane.pending.front().map(|sent| sent.correlation_id);
-        let Some(sent) = lane.pending.pop_front().filter(|sent| sent.correlation_id == got) else {
+        let state = &mut self.connections[connection];
+        let expected = state.pending.front().map(|sent| sent.correlation_id);
+        let Some(sent) = state.pending.pop_front().filter(|sent| sent.correlation_id == got) else {
             return Err(ClientError::OutOfOrder { expected, got }.into());
         };
         if sent.records == 0 {
@@ -336,21 +341,21 @@ impl Load for ProduceLoad {
     }
 
     fn lost(&mut self, connection: usize, why: Failure) {
-        let lane = &mut self.connections[connection];
-        lane.alive = false;
-        let requests = lane.pending.len().max(1);
-        let open: u64 = lane.pending.drain(..).map(|sent| sent.records).sum();
+        let state = &mut self.connections[connection];
+        state.alive = false;
+        let requests = state.pending.len().max(1);
+        let open: u64 = state.pending.drain(..).map(|sent| sent.records).sum();
         // With acks=0, a broker reports errors by closing the connection, so any record sent on it may be lost.
-        let doubtful = if self.plan.fixed.acks == 0 { lane.records_sent } else { open };
+        let doubtful = if self.plan.fixed.acks == 0 { state.records_sent } else { open };
         self.barriers.retain(|&sign| sign != connection);
         self.fail(why, requests, doubtful);
     }
 
     fn tick(&mut self, now: Instant) -> Option<usize> {
         self.reporter.at(now, self.all.records, "sent");
-        let patience = self.plan.request_timeout;
-        let late = |lane: &ProducerConnection| {
-            lane.pending.front().is_some_and(|sent| now.saturating_duration_since(sent.at) > patience)
+        let timeout = self.plan.request_timeout;
+        let late = |connection: &ProducerConnection| {
+            connection.pending.front().is_some_and(|sent| now.saturating_duration_since(sent.at) > timeout)
         };
         self.connections.iter().position(late)
     }

@@ -27,9 +27,9 @@ fn plan(records: u64, records_per_batch: u64) -> Plan {
     }
 }
 
-fn writing(plan: Plan, lanes: Vec<ProducerConnection>) -> ProduceLoad {
+fn writing(plan: Plan, connections: Vec<ProducerConnection>) -> ProduceLoad {
     let reporter = Reporter::new(Progress::new("", 0, false), Duration::from_secs(3_600), false);
-    ProduceLoad::new(plan, Values::of_size(10, 4), lanes, reporter)
+    ProduceLoad::new(plan, Values::of_size(10, 4), connections, reporter)
 }
 
 /// A decoded request: correlation ID, partition, base sequence and record count.
@@ -85,8 +85,8 @@ fn the_window_is_kept_and_the_rest_is_smaller() {
 
 #[test]
 fn refusals_and_broken_connections_are_counted() {
-    let lanes = vec![ProducerConnection::new(vec![0], 0, None), ProducerConnection::new(vec![1], 0, None)];
-    let mut writing = writing(plan(40, 4), lanes);
+    let connections = vec![ProducerConnection::new(vec![0], 0, None), ProducerConnection::new(vec![1], 0, None)];
+    let mut writing = writing(plan(40, 4), connections);
     let now = Instant::now();
     assert_eq!(send(&mut writing, now).len(), 4);
     writing.answered(now, 0, &answer(1, ErrorCode::NotLeaderOrFollower)).unwrap();
@@ -120,8 +120,8 @@ fn open_loop_latency_includes_queueing() {
 
 #[test]
 fn duration_limit_ends_the_run() {
-    let lanes = vec![ProducerConnection::new(vec![0], 0, None)];
-    let mut writing = writing(Plan { duration: Some(Duration::from_secs(1)), ..plan(u64::MAX, 4) }, lanes);
+    let connections = vec![ProducerConnection::new(vec![0], 0, None)];
+    let mut writing = writing(Plan { duration: Some(Duration::from_secs(1)), ..plan(u64::MAX, 4) }, connections);
     let began = Instant::now();
     assert_eq!(send(&mut writing, began).len(), 2);
     let later = began + Duration::from_secs(1);

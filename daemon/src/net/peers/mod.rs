@@ -177,10 +177,10 @@ impl Peers {
     }
 
     /// Hands the receive state back, or disconnects if `trouble` is set or the other node closed the connection.
-    pub fn finish_receive(&mut self, now: Millis, received: Received, trouble: Option<String>) {
+    pub fn finish_receive(&mut self, now: Millis, received: Received, error: Option<String>) {
         let Received { id, inbound, closed, .. } = received;
         let Some(at) = self.connections.iter().position(|line| line.id == id && line.is_open()) else { return };
-        match trouble {
+        match error {
             Some(why) => self.disconnect(at, now, &why),
             None if closed => self.disconnect(at, now, "the connection was closed"),
             None => self.connections[at].put_inbound(inbound),

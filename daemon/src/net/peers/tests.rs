@@ -62,7 +62,7 @@ impl Harness {
             peers.event(event.data.u64() & !(7 << 60), event.flags);
         }
         while let Some(mut received) = peers.receive(buffers) {
-            let trouble = loop {
+            let error = loop {
                 match peers.next_reply(&mut received, settings) {
                     Ok(Some(bytes)) => {
                         replies.push((received.node, received.channel, received.inbound.bytes(bytes).to_vec()));
@@ -72,7 +72,7 @@ impl Harness {
                 }
             };
             received.inbound.consume(buffers);
-            peers.finish_receive(*now, received, trouble);
+            peers.finish_receive(*now, received, error);
         }
         peers.poll(*now, &around);
         lost.extend(peers.take_disconnects().into_iter().map(|(node, channel, _)| (node, channel)));

@@ -67,7 +67,7 @@ fn words(list: &str) -> impl Iterator<Item = &str> {
 
 /// Serializes a classic protocol subscription.
 pub fn subscription(topics: &str, owned: &Partitions, table: &TopicTable) -> Vec<u8> {
-    let said = ConsumerProtocolSubscription {
+    let subscription = ConsumerProtocolSubscription {
         topics: words(topics).map(Into::into).collect(),
         owned_partitions: owned
             .iter()
@@ -78,12 +78,12 @@ pub fn subscription(topics: &str, owned: &Partitions, table: &TopicTable) -> Vec
             .collect(),
         ..Default::default()
     };
-    said.to_bytes(1)
+    subscription.to_bytes(1)
 }
 
 impl ScriptRunner {
-    pub fn run(mut self, story: &str) -> String {
-        for line in story.split(';').map(str::trim).filter(|line| !line.is_empty()) {
+    pub fn run(mut self, script: &str) -> String {
+        for line in script.split(';').map(str::trim).filter(|line| !line.is_empty()) {
             let _ = writeln!(self.out, "> {line}");
             self.command(line);
             self.assert_replay_matches();
@@ -421,8 +421,8 @@ impl ScriptRunner {
             let mut member = classic::Member::new(format!("client-{id}"), "/127.0.0.1".to_owned(), 6_000, 9_000);
             member.instance_id = fields.next().filter(|name| *name != "-").map(str::to_owned);
             let owned = fields.next().map_or(target.clone(), |list| self.partitions(list));
-            let said = subscription(topics, &owned, &self.topics);
-            member.protocols = vec![("range".to_owned(), said)];
+            let metadata = subscription(topics, &owned, &self.topics);
+            member.protocols = vec![("range".to_owned(), metadata)];
             member.assignment = convert::assignment_bytes(&target, &self.topics, 1);
             (id.into(), member)
         });
@@ -469,15 +469,15 @@ impl ScriptRunner {
     }
 
     fn describe(&mut self) {
-        let told = self.group.describe(&Self::cx(self.now, &self.settings, &self.topics, 0));
+        let description = self.group.describe(&Self::cx(self.now, &self.settings, &self.topics, 0));
         let mut text = format!(
             "{}, epoch {}, assignment of {}, {}",
-            told.state,
-            told.group_epoch,
-            told.assignment_epoch,
-            told.assignor.name()
+            description.state,
+            description.group_epoch,
+            description.assignment_epoch,
+            description.assignor.name()
         );
-        for member in &told.members {
+        for member in &description.members {
             let kind = if member.is_classic { " classic" } else { "" };
             let wants = match member.topic_regex.as_str() {
                 "" => member.topic_names.join(","),

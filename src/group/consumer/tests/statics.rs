@@ -3,8 +3,8 @@
 use super::script_runner::ScriptRunner;
 use expect_test::{Expect, expect};
 
-fn check(story: &str, expected: Expect) {
-    expected.assert_eq(&ScriptRunner::default().run(story));
+fn check(script: &str, expected: Expect) {
+    expected.assert_eq(&ScriptRunner::default().run(script));
 }
 
 #[test]

@@ -10,6 +10,6 @@ mod script_runner;
 
 use expect_test::Expect;
 
-fn check(story: &str, expected: Expect) {
-    expected.assert_eq(&script_runner::ScriptRunner::default().run_script(story));
+fn check(script: &str, expected: Expect) {
+    expected.assert_eq(&script_runner::ScriptRunner::default().run_script(script));
 }

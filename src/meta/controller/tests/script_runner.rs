@@ -55,8 +55,8 @@ impl Default for ScriptRunner {
 
 impl ScriptRunner {
     /// Runs the commands, separated by `;`, and returns the transcript.
-    pub fn run_script(mut self, story: &str) -> String {
-        for line in story.split(';').map(str::trim).filter(|line| !line.is_empty()) {
+    pub fn run_script(mut self, script: &str) -> String {
+        for line in script.split(';').map(str::trim).filter(|line| !line.is_empty()) {
             writeln!(self.out, "> {line}").expect("memory");
             let words: Vec<&str> = line.split_whitespace().collect();
             self.line(words[0], &words[1..]);

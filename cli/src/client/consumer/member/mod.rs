@@ -319,22 +319,22 @@ impl Member {
         }
         let Some(link) = self.link.as_mut() else { return Ok(CoordinatorReply::Interrupted) };
         // Only JoinGroup and SyncGroup wait for other members.
-        let patience = match A::KEY {
+        let time_limit = match A::KEY {
             JoinGroup::KEY | SyncGroup::KEY => self.timeouts.rebalance + JOIN_SLACK,
             _ => kafka.settings().request_timeout.min(self.timeouts.session),
         };
-        let patience = Instant::now() + patience;
+        let time_limit = Instant::now() + time_limit;
         let mut send = || {
             link.send_up_to::<A>(request, version_max)?;
             while !link.poll_response(POLL_INTERVAL)? {
                 if self.interrupted.load(Ordering::Relaxed) {
                     return Ok(None);
                 }
-                if Instant::now() >= patience {
+                if Instant::now() >= time_limit {
                     return Err(Failure::timed_out(format!("the coordinator did not respond to {} in time", A::NAME)));
                 }
             }
-            link.receive::<A>(patience).map(Some)
+            link.receive::<A>(time_limit).map(Some)
         };
         match send() {
             Ok(Some(answer)) => Ok(CoordinatorReply::Response(answer)),

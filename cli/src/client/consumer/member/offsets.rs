@@ -49,7 +49,7 @@ impl Member {
         };
         let mut retry = kafka.retry();
         loop {
-            let trouble = match self.call_coordinator::<OffsetFetch>(kafka, &request, OFFSET_FETCH_VERSION_MAX)? {
+            let error = match self.call_coordinator::<OffsetFetch>(kafka, &request, OFFSET_FETCH_VERSION_MAX)? {
                 CoordinatorReply::Interrupted => return Ok(BTreeMap::new()),
                 CoordinatorReply::Failed(failure) => failure,
                 CoordinatorReply::Response(answer) => match read_committed(&answer)? {
@@ -65,7 +65,7 @@ impl Member {
             };
             self.link = None;
             if !kafka.pause(&mut retry) {
-                return Err(trouble);
+                return Err(error);
             }
         }
     }

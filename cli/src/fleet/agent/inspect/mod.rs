@@ -94,8 +94,8 @@ fn path(name: &str) -> PathBuf {
 }
 
 fn clock_synchronized() -> Option<bool> {
-    let said = Command::new("timedatectl").args(["show", "-p", "NTPSynchronized", "--value"]).output().ok()?;
-    match String::from_utf8_lossy(&said.stdout).trim() {
+    let output = Command::new("timedatectl").args(["show", "-p", "NTPSynchronized", "--value"]).output().ok()?;
+    match String::from_utf8_lossy(&output.stdout).trim() {
         "yes" => Some(true),
         "no" => Some(false),
         _ => None,

@@ -70,9 +70,9 @@ pub fn listener_address(place: &Deployment, settings: &BrokerSettings) -> Option
     let running = state::service_status(place).running.filter(|running| running.outdated.is_some());
     let ports = running.map(|running| daemons::ports(&PathBuf::from(format!("/proc/{}", running.pid))));
     let ports = ports.unwrap_or_default();
-    let told = settings.http_listener.clone();
-    if ports.is_empty() || told.as_ref().is_some_and(|(_, port)| ports.contains(port)) {
-        return told;
+    let configured = settings.http_listener.clone();
+    if ports.is_empty() || configured.as_ref().is_some_and(|(_, port)| ports.contains(port)) {
+        return configured;
     }
     let mut doors = ports.into_iter().map(|port| ("127.0.0.1".to_owned(), port));
     doors.find(|address| get(address, "/readyz").is_some())

@@ -180,8 +180,8 @@ fn chown_recursive(path: &Path, uid: u32, gid: u32) -> io::Result<()> {
 /// The uid and primary gid of a user. Uses `id` so that any user database works.
 pub fn ids(user: &str) -> Option<(u32, u32)> {
     let number = |flag: &str| {
-        let said = Command::new("id").args([flag, "--", user]).output().ok()?;
-        String::from_utf8(said.stdout).ok()?.trim().parse().ok()
+        let output = Command::new("id").args([flag, "--", user]).output().ok()?;
+        String::from_utf8(output.stdout).ok()?.trim().parse().ok()
     };
     Some((number("-u")?, number("-g")?))
 }
@@ -197,14 +197,14 @@ pub fn other_user(place: &Deployment) -> io::Result<Option<(u32, u32)>> {
 fn add_user(user: &str, home: &Path) -> Result<(), Failure> {
     let mut command = Command::new("useradd");
     command.args(["--system", "--user-group", "--no-create-home", "--shell", "/usr/sbin/nologin", "--home-dir"]);
-    let said = command.arg(home).args(["--", user]).output();
+    let output = command.arg(home).args(["--", user]).output();
     let failed = |why: &dyn std::fmt::Display| {
         Failure::new("USER", format!("cannot create user {user}"))
             .because(why)
             .hint("create the user manually, or set another user in the topology")
     };
-    let said = said.map_err(|error| failed(&error))?;
-    if said.status.success() { Ok(()) } else { Err(failed(&String::from_utf8_lossy(&said.stderr).trim())) }
+    let output = output.map_err(|error| failed(&error))?;
+    if output.status.success() { Ok(()) } else { Err(failed(&String::from_utf8_lossy(&output.stderr).trim())) }
 }
 
 /// Request: give the cluster's files to its user, since kqd may have last run as a different one. Creates nothing,

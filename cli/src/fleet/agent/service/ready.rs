@@ -60,7 +60,7 @@ impl AgentRequest for Ready {
                 match place.systemd.then(unit::failure_reason) {
                     // The unit is waiting for a dependency, such as the network.
                     Some(None) => seen = Instant::now(),
-                    trouble => return Err(startup_failure(&place, trouble.flatten())),
+                    reason => return Err(startup_failure(&place, reason.flatten())),
                 }
             }
             if Instant::now() > deadline {
@@ -94,8 +94,8 @@ fn hint_for(words: &str) -> &'static str {
 
 /// The last line that kqd wrote to stderr since it was started.
 fn last_stderr_line(place: &Deployment) -> Option<String> {
-    let said = fs::read_to_string(place.stderr_file()).ok()?;
-    let line = said
+    let stderr = fs::read_to_string(place.stderr_file()).ok()?;
+    let line = stderr
         .lines()
         .rfind(|line| !line.trim().is_empty() && !line.starts_with(crate::fleet::supervisor::LINE_PREFIX))?;
     Some(line.trim().trim_start_matches("kqd: ").to_owned())
@@ -142,12 +142,13 @@ impl AgentRequest for Probe {
         let deadline = Instant::now() + self.within;
         loop {
             let answer = http::get(&address, &self.page);
-            let told = answer.as_ref().and_then(|(_, body)| serde_json::from_str::<Value>(body).ok());
-            if let (Some((200, _)), Some(told)) = (&answer, &told) {
-                return Ok(told.clone());
+            let report = answer.as_ref().and_then(|(_, body)| serde_json::from_str::<Value>(body).ok());
+            if let (Some((200, _)), Some(report)) = (&answer, &report) {
+                return Ok(report.clone());
             }
             if Instant::now() > deadline {
-                let reasons = told.as_ref().and_then(|told| told["reasons"].as_array()).cloned().unwrap_or_default();
+                let reasons =
+                    report.as_ref().and_then(|report| report["reasons"].as_array()).cloned().unwrap_or_default();
                 let reasons: Vec<&str> = reasons.iter().filter_map(Value::as_str).collect();
                 let why = if reasons.is_empty() { "kqd does not respond".to_owned() } else { reasons.join("; ") };
                 let message = format!("kqd's {} still fails after {:?}", self.page, self.within);

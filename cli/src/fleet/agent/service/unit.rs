@@ -175,9 +175,9 @@ pub fn is_active(place: &Deployment) -> bool {
     if !is_ours(place) {
         return false;
     }
-    let said = Command::new("systemctl").args(["is-active", UNIT]).output();
-    said.is_ok_and(|said| {
-        matches!(said.stdout.trim_ascii(), b"active" | b"activating" | b"deactivating" | b"reloading")
+    let output = Command::new("systemctl").args(["is-active", UNIT]).output();
+    output.is_ok_and(|output| {
+        matches!(output.stdout.trim_ascii(), b"active" | b"activating" | b"deactivating" | b"reloading")
     })
 }
 
@@ -190,9 +190,9 @@ pub fn missing() -> Failure {
 /// The reason why the unit failed, if it did.
 pub fn failure_reason() -> Option<String> {
     let asked = ["show", "--property=SubState,Result,ExecMainStatus", UNIT];
-    let said = Command::new("systemctl").args(asked).output().ok()?;
-    let said = String::from_utf8_lossy(&said.stdout).into_owned();
-    let value = |name: &str| said.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix('=')).unwrap_or("");
+    let output = Command::new("systemctl").args(asked).output().ok()?;
+    let output = String::from_utf8_lossy(&output.stdout).into_owned();
+    let value = |name: &str| output.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix('=')).unwrap_or("");
     let ended = matches!(value("SubState"), "auto-restart" | "failed" | "dead") && value("Result") != "success";
     ended.then(|| format!("systemd reports {}, exit status {}", value("Result"), value("ExecMainStatus")))
 }
@@ -205,8 +205,8 @@ pub fn systemctl(args: &[&str]) -> Result<(), Failure> {
             .because(why)
             .hint("set service = \"process\" in the topology if the host does not use systemd")
     };
-    let said = Command::new("systemctl").args(args).output().map_err(|error| failed(&error))?;
-    if said.status.success() { Ok(()) } else { Err(failed(&String::from_utf8_lossy(&said.stderr).trim())) }
+    let output = Command::new("systemctl").args(args).output().map_err(|error| failed(&error))?;
+    if output.status.success() { Ok(()) } else { Err(failed(&String::from_utf8_lossy(&output.stderr).trim())) }
 }
 
 #[cfg(test)]
@@ -241,8 +241,10 @@ mod tests {
         assert!(unit.contains("StandardError=append:"), "{unit}");
         let path: PathBuf = dir.path().join(UNIT);
         fs::write(&path, &unit).unwrap();
-        let Ok(said) = Command::new("systemd-analyze").args(["verify", "--man=no"]).arg(&path).output() else { return };
-        let complaints = String::from_utf8_lossy(&said.stderr).into_owned();
+        let Ok(output) = Command::new("systemd-analyze").args(["verify", "--man=no"]).arg(&path).output() else {
+            return;
+        };
+        let complaints = String::from_utf8_lossy(&output.stderr).into_owned();
         let complaints: Vec<&str> = complaints.lines().filter(|line| line.contains(UNIT)).collect();
         assert!(complaints.is_empty(), "{complaints:#?}\n{unit}");
     }
