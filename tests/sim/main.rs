@@ -216,11 +216,19 @@ fn quorum_last_half() {
 /// - 62192: a directory fails while the only in-sync replica is being created in it. The replica must lead again.
 /// - 77346: a former leader has unreplicated records that end at the new log start offset. When it leads again, it must
 ///   not acknowledge their retry as a duplicate.
+/// - 1467, 4291, 4370, 6319, 7995: a new log replaces a deleted topic's directory, and the node crashes. The log must not
+///   inherit that topic's checkpoint entries.
+/// - 3328, 9452: a leftover directory has the name of a log that is in another log directory, which may be missing.
+/// - 7316: a loading coordinator reports success to the heartbeat of a classic member that has expired.
 #[test]
 fn seeds_that_failed_once() {
     for seed in [35_619, 62_192, 77_346] {
         run_seed(CLUSTER, seed, Verbosity::Quiet);
     }
+    for seed in [1_467, 3_328, 4_291, 4_370, 6_319, 7_995, 9_452] {
+        run_seed(DATA, seed, Verbosity::Quiet);
+    }
+    run_seed(GROUPS, 7_316, Verbosity::Quiet);
 }
 
 #[test]
