@@ -212,6 +212,7 @@ fn quorum_last_half() {
 
 /// Regression seeds outside the default range:
 ///
+/// - 6674: a replica moves to another log directory, which is missing after a crash. It must not be recreated empty.
 /// - 35619: the quorum leader has no disk space for its first snapshot, and must keep sending metadata to brokers.
 /// - 62192: a directory fails while the only in-sync replica is being created in it. The replica must lead again.
 /// - 77346: a former leader has unreplicated records that end at the new log start offset. When it leads again, it must
@@ -222,7 +223,7 @@ fn quorum_last_half() {
 /// - 7316: a loading coordinator reports success to the heartbeat of a classic member that has expired.
 #[test]
 fn seeds_that_failed_once() {
-    for seed in [35_619, 62_192, 77_346] {
+    for seed in [6_674, 35_619, 62_192, 77_346] {
         run_seed(CLUSTER, seed, Verbosity::Quiet);
     }
     for seed in [1_467, 3_328, 4_291, 4_370, 6_319, 7_995, 9_452] {

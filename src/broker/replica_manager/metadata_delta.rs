@@ -38,7 +38,9 @@ impl ReplicaManager {
         match (self.find(id, partition), here) {
             (Some(log), true) => {
                 let has_others = cx.image.partition(id, partition).is_some_and(|known| known.replication_factor() > 1);
-                if let Some(hosted) = self.hosted_mut(log).filter(|hosted| hosted.must_exist && has_others) {
+                if let Some(hosted) =
+                    self.hosted_mut(log).filter(|hosted| hosted.must_exist && has_others && !hosted.may_have_moved)
+                {
                     // Other replicas exist, so the log may be recreated empty.
                     hosted.must_exist = false;
                     if matches!(hosted.state, State::Offline(_)) {
@@ -77,11 +79,13 @@ impl ReplicaManager {
         let last_dirs = cx.image.broker(cx.node).map_or(&[][..], |broker| &broker.log_dirs);
         let may_be_missing = self.dirs.is_missing(known.directory(cx.node))
             || (!cx.status.logs_loaded() && self.dirs.is_any_missing(last_dirs));
-        // No other replica has the data.
-        let must_exist = known.replication_factor() == 1 && may_be_missing;
+        // The controller believes that the replica is intact in an online directory, and may elect it.
+        let may_have_moved = may_be_missing && known.replication_factor() > 1 && matches!(home, LogLocation::In(_));
+        // A sole replica has no other source for its data.
+        let must_exist = may_have_moved || (known.replication_factor() == 1 && may_be_missing);
         let config = Arc::new(partition::log_config(&settings, cx.settings.producer_id_expiration_ms));
         let mut hosted = HostedPartition::new(name.clone(), generation, settings, lead_after);
-        hosted.must_exist = must_exist;
+        (hosted.must_exist, hosted.may_have_moved) = (must_exist, may_have_moved);
         self.pre_leadership_batches.move_to_partition(cx.now, &name, &mut hosted.rejected_producers);
         self.hosted.push(Some(Box::new(hosted)));
         let logs = self.by_topic.entry(id).or_default();

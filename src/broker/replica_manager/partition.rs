@@ -70,8 +70,10 @@ pub struct HostedPartition {
     pub lead_after: Epoch,
     /// This node does not lead while it lacks records that other replicas have.
     pub damage: Damage,
-    /// The log must not be recreated if it is missing, because it was the only replica when it was first opened.
+    /// The log must not be recreated if it is missing, because it was the only replica, or may have moved.
     pub must_exist: bool,
+    /// Before a crash, the log may have moved to a directory that is now missing, without the controller knowing.
+    pub may_have_moved: bool,
     /// After a crash the log ended below its last known high watermark. This did not count as damage, because
     /// the settings known at the time did not require acknowledged records to be on disk.
     pub may_have_lost_tail: bool,
@@ -108,6 +110,7 @@ impl HostedPartition {
             lead_after,
             damage: Damage::None,
             must_exist: false,
+            may_have_moved: false,
             may_have_lost_tail: false,
             proposed: None,
             backoff_until: Millis::MIN,
