@@ -376,15 +376,15 @@ impl Kafka {
         let mut failures: Vec<Failure> = Vec::new();
         // A long-running command may outlive its bootstrap servers, so also try a few known brokers, different ones
         // each time. All attempts share the remaining time.
-        let mut doors = self.settings.seeds.clone();
+        let mut endpoints = self.settings.seeds.clone();
         let known = self.cluster.brokers.values().map(|broker| (broker.host.clone(), broker.port));
-        let mut known: Vec<(String, u16)> = known.filter(|door| !doors.contains(door)).collect();
+        let mut known: Vec<(String, u16)> = known.filter(|endpoint| !endpoints.contains(endpoint)).collect();
         let first = usize::try_from(now_ms()).unwrap_or(0) % known.len().max(1);
         known.rotate_left(first);
-        doors.extend(known.into_iter().take(FALLBACK_BROKERS_MAX));
-        for (at, (host, port)) in doors.iter().enumerate() {
+        endpoints.extend(known.into_iter().take(FALLBACK_BROKERS_MAX));
+        for (at, (host, port)) in endpoints.iter().enumerate() {
             // A broker that accepts the connection but never responds must leave time for the remaining candidates.
-            let (now, behind) = (Instant::now(), (doors.len() - at - 1) as u32);
+            let (now, behind) = (Instant::now(), (endpoints.len() - at - 1) as u32);
             let share = self.deadline.saturating_duration_since(now) / (behind + 1);
             let until = if behind == 0 { self.deadline } else { now + share.min(self.settings.connect_timeout) };
             match Link::open(host, *port, &self.settings, until) {

@@ -86,14 +86,16 @@ pub fn collect(
     let tried = each(&sessions, concurrency, |one| {
         let taken = one.lock().ok().and_then(|mut one| one.take());
         let (mut agent, mut seen) = taken.expect("each agent is taken once")?;
-        let doors: Vec<(&str, (String, u16))> = open
+        let endpoints: Vec<(&str, (String, u16))> = open
             .iter()
             .filter(|node| node.host != seen.host)
             .flat_map(|node| ports(node).into_iter().map(|port| (node.host.as_str(), (node.address.clone(), port))))
             .collect();
-        let answers = agent.call(&TryConnect(doors.iter().map(|(_, door)| door.clone()).collect()))?;
-        let closed =
-            doors.into_iter().zip(answers).filter_map(|((host, (_, port)), why)| Some((host.to_owned(), port, why?)));
+        let answers = agent.call(&TryConnect(endpoints.iter().map(|(_, endpoint)| endpoint.clone()).collect()))?;
+        let closed = endpoints
+            .into_iter()
+            .zip(answers)
+            .filter_map(|((host, (_, port)), why)| Some((host.to_owned(), port, why?)));
         seen.unreachable_ports = closed.collect();
         Ok((agent, seen))
     });

@@ -77,13 +77,14 @@ impl Restart {
     fn wait_for_quorum(&self, site: &mut HostContext<'_>) -> Result<(), Failure> {
         let is_other = |node: &&Node| node.is(Role::Controller) && node.id != site.node.id;
         let others = site.cluster.nodes.iter().filter(is_other);
-        let doors: Vec<(String, u16)> = others.map(|node| (node.address.clone(), node.controller_port)).collect();
-        if !self.probes || !site.node.is(Role::Controller) || doors.is_empty() {
+        let endpoints: Vec<(String, u16)> = others.map(|node| (node.address.clone(), node.controller_port)).collect();
+        if !self.probes || !site.node.is(Role::Controller) || endpoints.is_empty() {
             return Ok(());
         }
-        let (all, began) = (doors.len() + 1, Instant::now());
+        let (all, began) = (endpoints.len() + 1, Instant::now());
         loop {
-            let there = site.agent.call(&TryConnect(doors.clone()))?.iter().filter(|closed| closed.is_none()).count();
+            let there =
+                site.agent.call(&TryConnect(endpoints.clone()))?.iter().filter(|closed| closed.is_none()).count();
             // Also proceed if all others are up, since no more can be started, or if there is no majority to lose.
             if there > all / 2 || there == all - 1 || (there < all / 2 && began.elapsed() > GRACE_PERIOD) {
                 return Ok(());

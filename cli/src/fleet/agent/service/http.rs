@@ -74,8 +74,8 @@ pub fn listener_address(place: &Deployment, settings: &BrokerSettings) -> Option
     if ports.is_empty() || configured.as_ref().is_some_and(|(_, port)| ports.contains(port)) {
         return configured;
     }
-    let mut doors = ports.into_iter().map(|port| ("127.0.0.1".to_owned(), port));
-    doors.find(|address| get(address, "/readyz").is_some())
+    let mut endpoints = ports.into_iter().map(|port| ("127.0.0.1".to_owned(), port));
+    endpoints.find(|address| get(address, "/readyz").is_some())
 }
 
 /// Connects to a listener, or returns `None`. A timeout is needed because a hung process with a full accept queue never
