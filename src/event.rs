@@ -347,6 +347,10 @@ pub enum PeerChannel {
     Control,
     /// Replica fetches.
     Fetch,
+    /// A partition leader's requests to a transaction coordinator.
+    Verify,
+    /// A transaction coordinator's markers for a partition leader.
+    Markers,
 }
 
 /// Why a peer channel was lost, and what that implies about the node.

@@ -1,7 +1,7 @@
 //! Bugs that tests can inject to verify that the simulator detects them. Only tests enable the `flaws`
 //! feature. Without it, [`Flaw::is_planted`] is a constant `false` and the code is compiled out.
 
-/// An injectable violation of a replication or storage rule.
+/// An injectable violation of a replication, storage or transaction rule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Flaw {
     /// A restarted node keeps leading in a leader epoch in which its previous incarnation may have led. Disables both
@@ -27,6 +27,12 @@ pub enum Flaw {
     CheckpointBeforeSync,
     /// A future log replaces the current one before its files are synced.
     FutureLogNotSynced,
+    /// A partition leader accepts the first batch of a transaction without asking the coordinator (as before KIP-890).
+    VerificationSkipped,
+    /// A new transaction coordinator does not send the markers of the transactions that were decided before it.
+    MarkersNotResent,
+    /// A transaction is completed although one of its markers failed.
+    MarkerNotRetried,
 }
 
 impl Flaw {

@@ -8,7 +8,7 @@
 //!  6  node  client                           entry points
 //!  5  api                                    wire <-> domain; the only layer that sees API versions
 //!  4  broker  parked                         wiring
-//!  3  replica  group  meta  storage          state machines; siblings never import each other
+//!  3  replica  group  txn  meta  storage     state machines; siblings never import each other
 //!  2  log  event                             storage over Disk; the Input and Effect enums
 //!  1  wire  record  config                   formats
 //!  0  types  error  flaw
@@ -32,5 +32,6 @@ pub mod parked;
 pub mod record;
 pub mod replica;
 pub mod storage;
+pub mod txn;
 pub mod types;
 pub mod wire;

@@ -189,6 +189,7 @@ impl Node {
             // Requests that wait for the disk are left to finish.
             broker.expire_all(broker.purgatory.fetches(), out);
             broker.groups.drain(cx!(broker, out));
+            broker.txns.drain(cx!(broker, out));
             broker.route(out);
         }
         let ShutdownPhase::Draining { until } = self.stop else { return };

@@ -1,9 +1,11 @@
 //! Produce (0), v3–v13. Appends record batches to partitions.
 //!
 //! v0 to v2 are advertised but rejected, because librdkafka disables compression if the minimum is above 0
-//! (KAFKA-18659). v10 adds leader hints (KIP-951), and v13 topic ids (KIP-516).
+//! (KAFKA-18659). v10 adds leader hints (KIP-951), v12 the second transaction protocol (KIP-890), and v13
+//! topic ids (KIP-516).
 
 mod validate;
+mod verify;
 
 use super::metadata::is_internal;
 use super::{Api, Context};
@@ -17,7 +19,7 @@ use crate::message;
 use crate::record::batch::{self};
 use crate::types::{LogId, Offset, TopicId, Uuid};
 use crate::wire::{Bytes, Records, Str};
-use validate::ValidationResults;
+use validate::Checks;
 
 pub enum Produce {}
 
@@ -122,7 +124,7 @@ pub(super) fn handle<'a>(
         }
     }
     let sender = Sender { to: cx.to, listener: cx.peer.listener, is_admin: cx.client_id == ADMIN_CLIENT };
-    validate::validate_and_append(broker, sender, request, ValidationResults::new(), out);
+    validate::validate_and_append(broker, sender, request, Checks::default(), out);
 }
 
 fn topic_of(broker: &Broker, version: i16, topic: &TopicProduceData<'_>) -> Result<TopicId, ErrorCode> {
@@ -137,10 +139,11 @@ fn append_and_respond<'a>(
     broker: &mut Broker,
     sender: Sender,
     request: ProduceRequest<'a>,
-    mut results: ValidationResults,
+    mut checks: Checks,
     out: &mut Vec<Effect<'a>>,
 ) {
     let (now, to, acks) = (broker.state.now, sender.to, request.acks);
+    let (mixed_producers, has_transactional_id) = (verify::mixed_producers(&request), request.transactional_id.is_some());
     let mut response = ProduceResponse::default();
     let mut waits = Vec::new();
     for (t, topic) in request.topic_data.into_iter().enumerate() {
@@ -166,11 +169,23 @@ fn append_and_respond<'a>(
                 }
                 (Err(code), _) => Err(code.into()),
                 (Ok(log), _) => {
+                    let header = verify::transactional_header(data.records.as_ref());
                     let bytes = data
                         .records
                         .and_then(|records| if let Records::Bytes(bytes) = records { Some(bytes) } else { None });
-                    let appended =
-                        broker.replicas.append_produced(cx!(broker, out), log, acks, bytes, results.remove(&(t, p)));
+                    let cx = cx!(broker, out);
+                    let checked = match (mixed_producers, header.as_ref().zip(bytes.as_deref())) {
+                        (Some(code), _) => Err(code),
+                        (None, None) => Ok(()),
+                        (None, Some(_)) if !has_transactional_id => Err(ErrorCode::TransactionalIdAuthorizationFailed),
+                        (None, Some(batch)) => {
+                            let (protocol, verified) = (verify::protocol(to.version), checks.verified.remove(&(t, p)));
+                            broker.replicas.check_transactional_batch(cx, log, batch, protocol, verified)
+                        }
+                    };
+                    let appended = checked.map_err(BatchRejection::from).and_then(|()| {
+                        broker.replicas.append_produced(cx, log, acks, bytes, checks.validated.remove(&(t, p)))
+                    });
                     appended.inspect(|info| waits.push(Wait { log, until: info.end, place: (t, p), batch }))
                 }
             };

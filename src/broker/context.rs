@@ -2,10 +2,13 @@
 
 use super::continuation::{ControllerCall, StorageCall};
 use super::purgatory::{Callback, Completion, PartitionStatus, Purgatory, Token, Waiting, WakeReason};
+use super::txn::{MarkerWrite, TxnResult};
 use super::{Endpoint, GroupResult};
 use crate::config::{BrokerSettings, TopicSettings};
+use crate::error::ErrorCode;
 use crate::event::{Effect, Level, PeerChannel, StorageQuery};
 use crate::meta::{Command, Image, Reply, ResourceType};
+use crate::txn::Markers;
 use crate::types::{LogId, Millis, NodeId, Offset, Uuid};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -116,6 +119,11 @@ pub enum Event {
     /// A local follower has written, and if necessary flushed, what it fetched.
     FollowerPersisted { log: LogId, leader: NodeId },
 
+    /// A transaction's outcome is committed to the state log.
+    TransactionDecided(Box<Markers>),
+    /// The local transaction coordinator has markers for partitions that this broker leads.
+    WriteMarkers(Box<(MarkerWrite, Callback<Vec<ErrorCode>>)>),
+
     /// The metadata log has work to do.
     DriveQuorum,
     /// The initial image is loaded.
@@ -210,6 +218,13 @@ impl<'s, 'a> Cx<'s, 'a> {
     /// Completes a group command, unless it has timed out.
     pub fn complete_group_command(&mut self, token: Token, result: GroupResult) {
         if let Some(Waiting::Group(operation)) = self.purgatory.take(token) {
+            self.complete(operation, result);
+        }
+    }
+
+    /// Completes a transaction command, unless it has timed out.
+    pub fn complete_txn_command(&mut self, token: Token, result: TxnResult) {
+        if let Some(Waiting::Txn(operation)) = self.purgatory.take(token) {
             self.complete(operation, result);
         }
     }

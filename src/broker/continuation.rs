@@ -3,6 +3,7 @@
 use super::cluster::{ControllerRequest, NodeView};
 use super::coordinator::ShardRead;
 use super::purgatory::{Callback, Delayed, PartitionStatus, Token};
+use super::txn::{MarkerDelivery, TxnCoordinator};
 use super::{Broker, cx};
 use crate::error::ErrorCode;
 use crate::event::{Effect, Level, QueryResult};
@@ -35,6 +36,10 @@ pub enum ControllerCall {
     },
     /// Creates a coordinator's topic. The operation continues whatever the result.
     InternalTopic(Callback<()>),
+    /// Records the level of `transaction.version`. The operation continues whatever the result.
+    EnableTransactions(Callback<()>),
+    /// A block of producer ids for the transaction coordinator.
+    ProducerIds,
     /// A queued request that the local controller executes.
     Local(Box<ControllerRequest>),
     /// A client's request. The channel relays the response, so this call only ever ends in a failure.
@@ -46,7 +51,7 @@ pub enum ControllerCall {
 impl Delayed<Option<Reply>> for ControllerCall {
     fn complete(self: Box<Self>, broker: &mut Broker, reply: Option<Reply>, out: &mut Vec<Effect<'_>>) {
         let cx = cx!(broker, out);
-        let Broker { cluster, replicas, metadata, .. } = broker;
+        let Broker { cluster, replicas, metadata, txns, .. } = broker;
         match *self {
             ControllerCall::Registration => {
                 cluster.lifecycle.on_registration_response(cx, NodeView { replicas, metadata }, reply);
@@ -76,6 +81,8 @@ impl Delayed<Option<Reply>> for ControllerCall {
                 }
                 cx.complete(operation, ());
             }
+            ControllerCall::EnableTransactions(operation) => TxnCoordinator::on_enabled(cx, reply, operation),
+            ControllerCall::ProducerIds => txns.on_producer_ids(cx, reply),
             ControllerCall::Local(request) => cluster.channel.on_local_reply(cx, *request, reply),
             ControllerCall::Forwarded(conn) => {
                 let reason = "forwarded request timed out: there is no active controller, or it is changing";
@@ -92,6 +99,7 @@ pub enum StorageCall {
     /// Marks the end of this pass's writes, after which a follower's fetch is answered.
     WakeFollower(NodeId),
     LoadGroups(ShardRead),
+    LoadTransactions(ShardRead),
 }
 
 impl Delayed<QueryResult> for StorageCall {
@@ -100,7 +108,14 @@ impl Delayed<QueryResult> for StorageCall {
         match *self {
             StorageCall::WakeFollower(node) => broker.fetch.followers.wake_follower_fetch(cx, node),
             StorageCall::LoadGroups(read) => broker.groups.on_read(cx, &mut broker.replicas, read, result),
+            StorageCall::LoadTransactions(read) => broker.txns.on_read(cx, &broker.replicas, read, result),
         }
+    }
+}
+
+impl Delayed<Vec<ErrorCode>> for MarkerDelivery {
+    fn complete(self: Box<Self>, broker: &mut Broker, codes: Vec<ErrorCode>, out: &mut Vec<Effect<'_>>) {
+        broker.txns.on_markers_written(cx!(broker, out), &mut broker.replicas, *self, &codes);
     }
 }
 

@@ -4,7 +4,7 @@ use super::cluster::NodeView;
 use super::context::Event;
 use super::continuation::ControllerCall;
 use super::purgatory::{Callback, Waiting};
-use super::{Broker, cx};
+use super::{Broker, cx, write_markers};
 use crate::event::{DisconnectReason, Effect, Level, PeerChannel, QueryResult, StorageQuery};
 use crate::meta::{Command, Reply};
 use crate::types::{Millis, NodeId, Offset};
@@ -32,16 +32,21 @@ impl Broker {
                 // Apply the entries that were committed while the logs were being opened.
                 self.events.push_back(Event::DriveQuorum);
             }
-            Event::LeaderReady(log) => self.groups.on_leader_ready(cx!(self, out), &mut self.replicas, log),
+            Event::LeaderReady(log) => {
+                self.groups.on_leader_ready(cx!(self, out), &mut self.replicas, log);
+                self.txns.on_leader_ready(cx!(self, out), &mut self.replicas, log);
+            }
             Event::LeaderAdvanced { log, appended, committed } => {
                 let cx = cx!(self, out);
                 if committed {
                     self.groups.on_committed(cx, &mut self.replicas, log);
+                    self.txns.on_committed(cx, &mut self.replicas, log);
                 }
                 self.fetch.followers.schedule_follower_wakeups(cx, log, appended);
             }
             Event::LeaderLost(log) => {
                 self.groups.on_leader_lost(cx!(self, out), log);
+                self.txns.on_leader_lost(cx!(self, out), log);
                 self.fetch.followers.schedule_follower_wakeups(cx!(self, out), log, Offset::MAX);
             }
             Event::LogStartAdvanced { log, is_awaited } => {
@@ -55,6 +60,11 @@ impl Broker {
             }
             Event::FollowerChanged(log) => self.fetch.fetcher.mark_changed(log),
             Event::FollowerPersisted { log, leader } => self.fetch.fetcher.mark_persisted(log, leader),
+            Event::TransactionDecided(markers) => self.txns.on_decided(cx!(self, out), &self.replicas, *markers),
+            Event::WriteMarkers(call) => {
+                let (write, operation) = *call;
+                write_markers(cx!(self, out), &mut self.replicas, &mut self.groups, &write, operation);
+            }
             Event::DriveQuorum => self.drive_quorum(out),
             Event::ImageLoaded(image) => self.load_image(*image, out),
             Event::ControllerResigned => self.cluster.checks.abort(cx!(self, out)),
@@ -155,6 +165,8 @@ impl Broker {
             PeerChannel::Observe => self.metadata.on_observer_disconnect(node, reason),
             PeerChannel::Control => self.cluster.channel.on_control_disconnect(cx!(self, out), node),
             PeerChannel::Fetch => self.fetch.fetcher.on_fetch_disconnect(self.state.now, node),
+            PeerChannel::Verify => self.txn_peers.verifications().on_disconnect(cx!(self, out), node),
+            PeerChannel::Markers => self.txn_peers.markers().on_disconnect(cx!(self, out), node),
         }
     }
 }

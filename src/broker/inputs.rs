@@ -86,6 +86,8 @@ impl Broker {
             self.purgatory.deadline(),
             self.replicas.deadline(),
             self.groups.deadline(),
+            self.txns.deadline(),
+            self.txn_peers.deadline(),
             self.metadata.deadline(),
             self.cluster.lifecycle.deadline(settings.roles.broker),
             self.cluster.channel.deadline(settings.controller_socket_timeout_ms.max(1)),
@@ -105,6 +107,7 @@ impl Broker {
         let cx = cx!(self, out);
         self.replicas.tick(cx);
         self.groups.tick(cx, &mut self.replicas);
+        self.txns.tick(cx, &mut self.replicas, &mut self.txn_peers);
         self.cluster.lifecycle.poll_lifecycle(cx, NodeView { replicas: &self.replicas, metadata: &self.metadata });
         self.route(out);
         let cx = cx!(self, out);
@@ -133,6 +136,10 @@ impl Broker {
         for node in self.fetch.fetcher.timed_out(self.state.now, timeout_ms) {
             self.reset_channel(node, PeerChannel::Fetch, out);
         }
+        let peers = &self.cluster.peers;
+        for (node, channel) in self.txn_peers.stalled(cx!(self, out), |node, channel| peers.has_address(node, channel)) {
+            self.reset_channel(node, channel, out);
+        }
     }
 
     /// Completes the given delayed operations as if they had timed out.
@@ -154,6 +161,7 @@ impl Broker {
             Waiting::Storage(_) => {}
             Waiting::Controller(operation) => operation.complete(self, None, out),
             Waiting::Group(operation) => operation.complete(self, Err(ErrorCode::CoordinatorNotAvailable), out),
+            Waiting::Txn(operation) => operation.complete(self, Err(ErrorCode::CoordinatorNotAvailable), out),
         }
         self.route(out);
     }

@@ -16,6 +16,7 @@ mod metadata_log;
 mod publish;
 mod purgatory;
 mod replica_manager;
+mod txn;
 
 pub use crate::types::META_LOG;
 pub use cluster::{AfterRestart, BeforeRestart, LiveBroker, PartitionMetadata, PartitionSample};
@@ -32,8 +33,9 @@ pub(crate) use cluster::{LeadershipChecks, MetadataCache, RequestBody, ResponseM
 pub(crate) use context::{Cx, cx};
 pub(crate) use coordinator::GroupCoordinator;
 pub(crate) use fetch::{FetchPart, FollowerFetchRequest, PendingFetch, ResponseFreshness, SentFetch};
-pub(crate) use purgatory::{Delayed, respond, wait_ms};
-pub(crate) use replica_manager::{AppendInfo, BatchRejection, WaitFor, validation_rules};
+pub(crate) use purgatory::{Callback, Delayed, fan_out, map, respond, wait_ms};
+pub(crate) use replica_manager::{AppendInfo, BatchRejection, TxnProducer, VerificationGuard, WaitFor, validation_rules};
+pub(crate) use txn::{MarkerWrite, PeerQueue, TxnCoordinator, Verification, write_markers};
 
 use crate::config::BrokerSettings;
 use crate::event::{Effect, Level};
@@ -87,6 +89,8 @@ pub struct Broker {
     pub(crate) replicas: ReplicaManager,
     pub(crate) fetch: fetch::Fetch,
     pub(crate) groups: GroupCoordinator,
+    pub(crate) txns: TxnCoordinator,
+    pub(crate) txn_peers: txn::TxnPeers,
     pub(crate) cluster: Cluster,
     pub(crate) metadata: MetadataLog,
     /// `Some` while the metadata log is being driven: whether it must be driven once more.
@@ -108,6 +112,8 @@ impl Broker {
                 fetcher: fetch::ReplicaFetcher::default(),
             },
             groups: GroupCoordinator::new([seed[0].rotate_left(23), seed[1].rotate_left(41)]),
+            txns: TxnCoordinator::default(),
+            txn_peers: txn::TxnPeers::default(),
             cluster: Cluster {
                 lifecycle: cluster::BrokerLifecycle::new(),
                 channel: cluster::ControllerChannel::default(),

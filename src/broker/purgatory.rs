@@ -1,7 +1,7 @@
 //! The purgatory: operations that wait for partitions, storage, a coordinator or the controller, until a deadline.
 
+use super::txn::TxnResult;
 use super::{Broker, GroupResult};
-
 use crate::error::ErrorCode;
 use crate::event::{Effect, QueryResult};
 use crate::meta;
@@ -12,7 +12,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 /// Upper bound on any request's wait, in milliseconds, because its client may be gone.
 pub const WAIT_MS_MAX: Millis = 300_000;
-/// Number of delayed requests at which further group requests are rejected.
+/// Number of delayed requests at which further coordinator requests are rejected.
 pub const PARKED_REQUESTS_MAX: usize = 1_000_000;
 
 /// A request waits at least this long for the broker's own disk, in milliseconds.
@@ -43,6 +43,17 @@ pub fn respond<T>(send: impl FnOnce(&Broker, T, &mut Vec<Effect<'_>>) + Send + '
         }
     }
     Box::new(Respond(send))
+}
+
+/// An operation that converts its result, and passes it on to `operation`.
+pub fn map<T, U: 'static>(operation: Callback<U>, convert: impl FnOnce(T) -> U + Send + 'static) -> Callback<T> {
+    struct Map<U, F>(Callback<U>, F);
+    impl<T, U, F: FnOnce(T) -> U + Send> Delayed<T> for Map<U, F> {
+        fn complete(self: Box<Self>, broker: &mut Broker, result: T, out: &mut Vec<Effect<'_>>) {
+            self.0.complete(broker, (self.1)(result), out);
+        }
+    }
+    Box::new(Map(operation, convert))
 }
 
 /// Splits an operation into `count` parts, at least one. It continues with all their results, in order.
@@ -128,6 +139,7 @@ pub enum Waiting {
     },
     Storage(Callback<QueryResult>),
     Group(Callback<GroupResult>),
+    Txn(Callback<TxnResult>),
     /// The result is `None` after a timeout, or if the metadata log is offline.
     Controller(Callback<Option<meta::Reply>>),
 }

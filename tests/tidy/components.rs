@@ -10,7 +10,7 @@ const ROUTING: [&str; 4] =
 /// Files that define how a delayed operation continues, which it does with the whole broker.
 const CONTINUATIONS: [&str; 2] = ["src/broker/continuation.rs", "src/broker/purgatory.rs"];
 
-const COMPONENTS: [&str; 13] = [
+const COMPONENTS: [&str; 15] = [
     "BrokerLifecycle",
     "Connection",
     "Connections",
@@ -24,6 +24,8 @@ const COMPONENTS: [&str; 13] = [
     "Purgatory",
     "ReplicaFetcher",
     "ReplicaManager",
+    "TxnCoordinator",
+    "TxnPeers",
 ];
 
 /// The core's files, without comments, strings and unit tests.

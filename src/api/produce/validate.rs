@@ -1,16 +1,22 @@
 //! Validation of batches that need a codec. Small ones are validated inline. The others go to a worker thread while the
 //! request blocks later Produce requests on its connection. Nothing is appended until all of its batches are validated.
 
+use super::verify::verify;
 use super::{PartitionProduceData, ProduceRequest, Sender, TopicProduceData, append_and_respond, topic_of};
-use crate::broker::{Broker, Delayed, OrderingClass, validation_rules};
+use crate::broker::{Broker, Delayed, OrderingClass, VerificationGuard, validation_rules};
+use crate::error::ErrorCode;
 use crate::event::{Effect, QueryResult, StorageQuery};
 use crate::record::inspect::{LogValidator, ValidationError, ValidationResult, ValidationRules};
 use crate::record::{BatchHeader, RecordError};
 use crate::wire::Records;
 use std::collections::BTreeMap;
 
-/// Validation results by topic and partition index in the request.
-pub(super) type ValidationResults = BTreeMap<(usize, usize), ValidationResult>;
+/// The results of a request's checks so far, by topic and partition index in the request.
+#[derive(Default)]
+pub(super) struct Checks {
+    pub validated: BTreeMap<(usize, usize), ValidationResult>,
+    pub verified: BTreeMap<(usize, usize), Result<VerificationGuard, ErrorCode>>,
+}
 
 /// Bytes that one request may decompress on the event loop. Below this, a thread handoff costs more than it saves.
 const INLINE_BYTES_MAX: usize = 128 << 10;
@@ -30,12 +36,12 @@ fn validate_inline(batch: &[u8], rules: &ValidationRules, budget: &mut usize) ->
     }
 }
 
-/// Validates the batches that have no result yet, inline or on a worker thread, and then appends.
+/// Validates the batches that have no result yet, inline or on a worker thread, then verifies and appends them.
 pub(super) fn validate_and_append<'a>(
     broker: &mut Broker,
     sender: Sender,
     request: ProduceRequest<'a>,
-    mut results: ValidationResults,
+    mut checks: Checks,
     out: &mut Vec<Effect<'a>>,
 ) {
     let to = sender.to;
@@ -43,14 +49,12 @@ pub(super) fn validate_and_append<'a>(
         // The client has disconnected, and may have sent later records on another connection.
         return broker.connections.release(to.conn, to.slot, out);
     }
-    let (mut places, mut validator, mut bytes) = (Vec::new(), LogValidator::default(), 0);
+    let (mut places, mut validator, mut copied) = (Vec::new(), LogValidator::default(), 0);
     let mut budget = INLINE_BYTES_MAX;
     for (t, topic) in request.topic_data.iter().enumerate() {
         let id = topic_of(broker, to.version, topic);
-        bytes += size_of_val(topic) + topic.name.len();
         for (p, data) in topic.partition_data.iter().enumerate() {
             let batch = data.records.as_ref().map_or(&[][..], Records::bytes);
-            bytes += size_of_val(data) + batch.len();
             let hosted = id
                 .and_then(|id| broker.cache().log_of(id, data.index))
                 .ok()
@@ -58,23 +62,24 @@ pub(super) fn validate_and_append<'a>(
             let (Some(hosted), Ok(header)) = (hosted, BatchHeader::peek(batch)) else { continue };
             let rules = validation_rules(&hosted.settings, &header, broker.state.clocks());
             let may_be_accepted = hosted.leader().is_ok() && batch.len() <= rules.max_bytes;
-            if rules.need_codec(&header) && may_be_accepted && !results.contains_key(&(t, p)) {
+            if rules.need_codec(&header) && may_be_accepted && !checks.validated.contains_key(&(t, p)) {
                 if let Some(result) = validate_inline(batch, &rules, &mut budget) {
-                    results.insert((t, p), result);
+                    checks.validated.insert((t, p), result);
                     continue;
                 }
-                bytes += batch.len();
+                copied += batch.len();
                 places.push((t, p));
                 validator.0.push((batch.to_vec(), rules));
             }
         }
     }
     if places.is_empty() || broker.connections.is_overloaded() {
-        append_and_respond(broker, sender, request, results, out);
+        let Some((request, checks)) = verify(broker, sender, request, checks, out) else { return };
+        append_and_respond(broker, sender, request, checks, out);
         return broker.connections.release(to.conn, to.slot, out);
     }
-    broker.connections.acquire(OrderingClass::Produce, to.conn, to.slot, bytes);
-    let delayed = DelayedValidation { sender, request: owned(request), results, places };
+    broker.connections.acquire(OrderingClass::Produce, to.conn, to.slot, request_bytes(&request) + copied);
+    let delayed = DelayedValidation { sender, request: owned(request), checks, places };
     broker.query_storage(StorageQuery::Inspect(validator), Box::new(delayed), out);
 }
 
@@ -82,24 +87,34 @@ pub(super) fn validate_and_append<'a>(
 struct DelayedValidation {
     sender: Sender,
     request: ProduceRequest<'static>,
-    results: ValidationResults,
+    checks: Checks,
     places: Vec<(usize, usize)>,
 }
 
 impl Delayed<QueryResult> for DelayedValidation {
     fn complete(self: Box<Self>, broker: &mut Broker, answer: QueryResult, out: &mut Vec<Effect<'_>>) {
-        let DelayedValidation { sender, request, mut results, places } = *self;
+        let DelayedValidation { sender, request, mut checks, places } = *self;
         let QueryResult::Inspected(found) = answer else {
             unreachable!("a validation query returns validation results")
         };
-        results.extend(places.into_iter().zip(found));
+        checks.validated.extend(places.into_iter().zip(found));
         // This node may have become the leader of more of the request's partitions meanwhile.
-        validate_and_append(broker, sender, request, results, out);
+        validate_and_append(broker, sender, request, checks, out);
     }
 }
 
+/// The memory that a copy of the request takes.
+pub(super) fn request_bytes(request: &ProduceRequest<'_>) -> usize {
+    let partition =
+        |data: &PartitionProduceData<'_>| size_of_val(data) + data.records.as_ref().map_or(0, |r| r.bytes().len());
+    let topic = |topic: &TopicProduceData<'_>| {
+        size_of_val(topic) + topic.name.len() + topic.partition_data.iter().map(partition).sum::<usize>()
+    };
+    request.topic_data.iter().map(topic).sum()
+}
+
 /// Copies the request so that it can outlive its frame.
-fn owned(request: ProduceRequest<'_>) -> ProduceRequest<'static> {
+pub(super) fn owned(request: ProduceRequest<'_>) -> ProduceRequest<'static> {
     let partition = |data: PartitionProduceData<'_>| PartitionProduceData {
         index: data.index,
         records: data.records.map(|records| Records::Bytes(records.bytes().to_vec().into())),

@@ -76,8 +76,8 @@ impl PeerAddresses {
             .collect();
         // In ZooKeeper mode the controller is reached on its inter-broker listener.
         let channels: &[PeerChannel] = match cx.settings.cluster.zookeeper {
-            Some(_) => &[PeerChannel::Fetch, PeerChannel::Control],
-            None => &[PeerChannel::Fetch],
+            Some(_) => &[PeerChannel::Fetch, PeerChannel::Verify, PeerChannel::Markers, PeerChannel::Control],
+            None => &[PeerChannel::Fetch, PeerChannel::Verify, PeerChannel::Markers],
         };
         let gone =
             self.published.keys().filter(|(node, channel)| channels.contains(channel) && !current.contains_key(node));

@@ -4,14 +4,15 @@ use super::load::ShardRead;
 use super::runtime::{CoordinatorRuntime, Shard, Write};
 use crate::broker::continuation::{ControllerCall, StorageCall};
 use crate::broker::purgatory::{Callback, PARKED_REQUESTS_MAX, Token, Waiting, fan_out};
-use crate::broker::{Cx, ReplicaManager, random_uuid};
+use crate::broker::{Cx, ReplicaManager, TxnProducer, VerificationGuard, random_uuid};
 use crate::config::{BrokerSettings, group_config};
 use crate::error::ErrorCode;
 use crate::event::QueryResult;
 use crate::group::{self, Command, GroupOverrides, Loaded, OFFSETS_TOPIC, Outcome, Record, Topics, partition_of};
 use crate::meta::{self, Image, NewTopic, ResourceType};
-use crate::record::{Codec, RecordError};
-use crate::types::{LogId, Millis, Partition, TopicId};
+use crate::record::{Codec, Marker, RecordError};
+use crate::txn::Protocol;
+use crate::types::{LogId, Millis, Offset, Partition, TopicId};
 
 /// A timer that fires this late means that the process was paused.
 const PAUSE_THRESHOLD_MS: Millis = 1_000;
@@ -132,6 +133,56 @@ impl GroupCoordinator {
         cx.ask_controller(command, ControllerCall::InternalTopic(operation));
     }
 
+    /// The partition and log of a group, if this broker can take a request for it now.
+    pub fn locate(&self, cx: &Cx<'_, '_>, replicas: &ReplicaManager, group: &str) -> Result<(Partition, LogId), ErrorCode> {
+        let topic = cx.image.topic(OFFSETS_TOPIC).ok_or(ErrorCode::NotCoordinator)?;
+        // An empty group id maps to a partition too.
+        let partition = partition_of(group, i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX));
+        self.runtime.check(cx, replicas, partition)?;
+        if cx.purgatory.len() >= PARKED_REQUESTS_MAX {
+            return Err(ErrorCode::CoordinatorNotAvailable);
+        }
+        Ok((partition, replicas.find(topic.id, partition).ok_or(ErrorCode::NotCoordinator)?))
+    }
+
+    /// Commits offsets as part of a transaction (KIP-447). They stay pending until its marker arrives.
+    pub fn commit_transactional(
+        &mut self,
+        cx: &mut Cx<'_, '_>,
+        replicas: &mut ReplicaManager,
+        (group, commit): (&str, group::command::Commit),
+        (producer, verified): (TxnProducer, Option<VerificationGuard>),
+        operation: Callback<GroupResult>,
+    ) {
+        let checked = self.locate(cx, replicas, group).and_then(|(partition, log)| {
+            replicas.check_transactional(cx, log, producer, verified).map(|()| partition)
+        });
+        let partition = match checked {
+            Ok(partition) => partition,
+            Err(ErrorCode::NotLeaderOrFollower) => return cx.complete(operation, Err(ErrorCode::NotCoordinator)),
+            Err(code) => return cx.complete(operation, Err(code)),
+        };
+        let deadline = cx.now.saturating_add(cx.settings.groups.offsets_commit_timeout_ms);
+        let token = cx.purgatory.put(Waiting::Group(operation), Some(deadline));
+        self.write_as(cx, replicas, partition, Some(producer), |shard, group_cx| {
+            shard.commit_transactional(group_cx, token, group, producer.id, commit)
+        });
+    }
+
+    /// Appends a transaction marker to a partition of the offsets topic, and returns the offset after it.
+    pub fn write_marker(
+        &mut self,
+        cx: &mut Cx<'_, '_>,
+        replicas: &mut ReplicaManager,
+        partition: Partition,
+        marker: &Marker,
+        protocol: Protocol,
+    ) -> Result<Offset, ErrorCode> {
+        self.runtime.write_marker(cx, replicas, partition, (marker, protocol), |shard| {
+            shard.end_transaction(marker.producer_id, marker.commit);
+        })
+    }
+
     /// Submits a command to a group. `operation` gets the reply once all records it depends on are committed.
     pub fn submit(
         &mut self,
@@ -141,17 +192,10 @@ impl GroupCoordinator {
         command: Command,
         operation: Callback<GroupResult>,
     ) {
-        let Some(topic) = cx.image.topic(OFFSETS_TOPIC) else {
-            return cx.complete(operation, Err(ErrorCode::NotCoordinator));
+        let partition = match self.locate(cx, replicas, group) {
+            Ok((partition, _)) => partition,
+            Err(code) => return cx.complete(operation, Err(code)),
         };
-        // An empty group id maps to a partition too.
-        let partition = partition_of(group, i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX));
-        if let Err(code) = self.runtime.check(cx, replicas, partition) {
-            return cx.complete(operation, Err(code));
-        }
-        if cx.purgatory.len() >= PARKED_REQUESTS_MAX {
-            return cx.complete(operation, Err(ErrorCode::CoordinatorNotAvailable));
-        }
         // Joins and syncs wait for other members. Other commands wait only for the log, so they get a timeout.
         let has_timeout = !matches!(command, Command::Join(_) | Command::Sync(_));
         let deadline = has_timeout.then(|| cx.now.saturating_add(cx.settings.groups.offsets_commit_timeout_ms));
@@ -318,8 +362,19 @@ impl GroupCoordinator {
         partition: Partition,
         decide: impl FnOnce(&mut group::Shard, &group::Cx<'_>) -> Outcome,
     ) {
+        self.write_as(cx, replicas, partition, None, decide);
+    }
+
+    fn write_as(
+        &mut self,
+        cx: &mut Cx<'_, '_>,
+        replicas: &mut ReplicaManager,
+        partition: Partition,
+        producer: Option<TxnProducer>,
+        decide: impl FnOnce(&mut group::Shard, &group::Cx<'_>) -> Outcome,
+    ) {
         let (state, fresh) = (cx.state, random_uuid(&mut self.seed));
-        self.runtime.write(cx, replicas, partition, |shard, record_bytes_max| {
+        self.runtime.write_as(cx, replicas, partition, producer, |shard, record_bytes_max| {
             let group_cx = group::Cx {
                 now: state.now,
                 written_at: state.clocks().1,

@@ -4,17 +4,19 @@
 //! A shard exists only while this node leads its partition. It serves requests once the log is committed and loaded up
 //! to its end at the time of election, because a previous leader may have acknowledged all of it.
 //!
-//! Each partition has one batch in flight, and records produced meanwhile form the next. A reply waits for all records
-//! produced before it. If an append fails, the shard is discarded and reloaded once its log is open.
+//! Each partition has one batch in flight, and records produced meanwhile form the next. Transactional records and
+//! markers are appended at once instead, because the log's producer state was checked for them. A reply waits for all
+//! records produced before it. If an append fails, the shard is discarded and reloaded once its log is open.
 
 use super::load::{Load, ShardRead};
 use crate::broker::continuation::StorageCall;
 use crate::broker::purgatory::{Purgatory, Token};
-use crate::broker::{Cx, HostedPartition, ReplicaManager};
+use crate::broker::{Cx, HostedPartition, ReplicaManager, TxnProducer};
 use crate::config::BrokerSettings;
 use crate::error::ErrorCode;
 use crate::group::Loaded;
-use crate::record::{self, BatchHeader, Builder, Codec, RecordError};
+use crate::record::{self, Builder, Codec, Marker, RecordError};
+use crate::txn::Protocol;
 use crate::types::{LogId, Millis, Offset, Partition};
 use std::collections::{BTreeMap, VecDeque};
 
@@ -23,6 +25,9 @@ use std::collections::{BTreeMap, VecDeque};
 const QUEUED_RECORDS_MAX: usize = 100_000;
 /// Minimum queue length at which replies to expired requests are purged.
 const REPLY_PURGE_THRESHOLD_MIN: usize = 4_096;
+
+/// The token of a reply that no request waits for. The purgatory never issues it.
+pub const NO_TOKEN: Token = 0;
 
 /// The state machine of one partition.
 pub trait Shard: Default {
@@ -78,8 +83,8 @@ pub(super) struct ShardState<S: Shard> {
     /// Record counts.
     produced: u64,
     committed: u64,
-    /// The end offset of the batch in flight, and the record count that is committed with it.
-    in_flight: Option<(Offset, u64)>,
+    /// The end offset of each batch in flight, and the record count that is committed with it.
+    in_flight: VecDeque<(Offset, u64)>,
     /// Records not yet submitted to the log.
     queued: VecDeque<QueuedRecord>,
     /// Pending replies, each with the record count that must be committed first.
@@ -96,7 +101,7 @@ impl<S: Shard> ShardState<S> {
             load: Some(load),
             produced: 0,
             committed: 0,
-            in_flight: None,
+            in_flight: VecDeque::new(),
             queued: VecDeque::new(),
             replies: VecDeque::new(),
             reply_purge_threshold: REPLY_PURGE_THRESHOLD_MIN,
@@ -121,7 +126,7 @@ impl<S: Shard> ShardState<S> {
     /// grow the queue without bound.
     fn purge_expired_replies(&mut self, purgatory: &Purgatory) {
         if self.replies.len() >= self.reply_purge_threshold {
-            self.replies.retain(|(_, token, _)| purgatory.holds(*token));
+            self.replies.retain(|(_, token, _)| *token == NO_TOKEN || purgatory.holds(*token));
             self.reply_purge_threshold = REPLY_PURGE_THRESHOLD_MIN.max(2 * self.replies.len());
         }
     }
@@ -144,6 +149,10 @@ impl<S: Shard> CoordinatorRuntime<S> {
     /// Every shard, loaded or not.
     pub fn shards(&self) -> impl Iterator<Item = (Partition, &S)> {
         self.partitions.iter().map(|(partition, state)| (*partition, &state.shard))
+    }
+
+    pub fn is_loaded(&self, partition: Partition) -> bool {
+        self.partitions.get(&partition).is_some_and(|state| state.load.is_none())
     }
 
     pub fn is_loading(&self) -> bool {
@@ -177,7 +186,23 @@ impl<S: Shard> CoordinatorRuntime<S> {
         partition: Partition,
         operation: impl FnOnce(&mut S, usize) -> Write<S>,
     ) {
+        self.write_as(cx, replicas, partition, None, operation);
+    }
+
+    /// Like [`write`](Self::write). With a `producer`, the records are part of its transaction, which the caller must
+    /// have checked.
+    pub fn write_as(
+        &mut self,
+        cx: &mut Cx<'_, '_>,
+        replicas: &mut ReplicaManager,
+        partition: Partition,
+        producer: Option<TxnProducer>,
+        operation: impl FnOnce(&mut S, usize) -> Write<S>,
+    ) {
         let Some(state) = self.partitions.get_mut(&partition).filter(|state| state.load.is_none()) else { return };
+        if producer.is_some() {
+            while state.append_batch(cx, replicas, None) {}
+        }
         let overhead = Builder::size_of(None, None, &[]) + record::HEADER_BYTES;
         let Write { records, replies } =
             operation(&mut state.shard, batch_bytes_max(replicas, state.log).saturating_sub(overhead));
@@ -193,7 +218,28 @@ impl<S: Shard> CoordinatorRuntime<S> {
             state.purge_expired_replies(cx.purgatory);
         }
         self.wake_at = [self.wake_at, state.shard.deadline()].into_iter().flatten().min();
+        while producer.is_some() && state.append_batch(cx, replicas, producer) {}
         state.append_next_batch(cx, replicas);
+    }
+
+    /// Appends a transaction marker behind all records produced so far, and lets `apply` change the shard accordingly.
+    /// Returns the offset after the marker.
+    pub fn write_marker(
+        &mut self,
+        cx: &mut Cx<'_, '_>,
+        replicas: &mut ReplicaManager,
+        partition: Partition,
+        (marker, protocol): (&Marker, Protocol),
+        apply: impl FnOnce(&mut S),
+    ) -> Result<Offset, ErrorCode> {
+        let state = self.partitions.get_mut(&partition).filter(|state| state.load.is_none());
+        let state = state.ok_or(ErrorCode::NotLeaderOrFollower)?;
+        while state.append_batch(cx, replicas, None) {}
+        let end = replicas.append_marker(cx, state.log, marker, protocol)?;
+        apply(&mut state.shard);
+        state.produced += 1;
+        state.in_flight.push_back((end, state.produced));
+        Ok(end)
     }
 
     /// The high watermark of a log has advanced: continues a load, or releases the replies of a committed batch.
@@ -202,22 +248,24 @@ impl<S: Shard> CoordinatorRuntime<S> {
         self.continue_load(cx, replicas, partition);
         let Some(state) = self.partitions.get_mut(&partition) else { return };
         let Ok(high_watermark) = replicas.leader_at(log, -1).map(|leader| leader.high_watermark()) else { return };
-        let Some((_, committed)) = state.in_flight.take_if(|(end, _)| *end <= high_watermark) else { return };
-        state.committed = committed;
+        while let Some((_, committed)) = state.in_flight.pop_front_if(|(end, _)| *end <= high_watermark) {
+            state.committed = committed;
+        }
+        let committed = state.committed;
         while let Some((_, token, reply)) = state.replies.pop_front_if(|(until, ..)| *until <= committed) {
             S::complete(cx, token, Ok(reply));
         }
         state.append_next_batch(cx, replicas);
     }
 
-    /// Discards the shard of a log that is no longer led here, and fails its waiting requests.
-    pub fn unload(&mut self, cx: &mut Cx<'_, '_>, log: LogId) {
-        let Some(mut state) = self.by_log.remove(&log).and_then(|partition| self.partitions.remove(&partition)) else {
-            return;
-        };
+    /// Discards the shard of a log that is no longer led here, and fails its waiting requests. Returns its partition.
+    pub fn unload(&mut self, cx: &mut Cx<'_, '_>, log: LogId) -> Option<Partition> {
+        let partition = self.by_log.remove(&log)?;
+        let mut state = self.partitions.remove(&partition)?;
         for token in state.replies.iter().map(|(_, token, _)| *token).chain(state.shard.abandon()) {
             S::complete(cx, token, Err(ErrorCode::NotCoordinator));
         }
+        Some(partition)
     }
 
     /// Fails the requests that wait inside the shards, at shutdown. Those that wait for the log are left to finish.
@@ -245,19 +293,28 @@ impl<S: Shard> CoordinatorRuntime<S> {
 impl<S: Shard> ShardState<S> {
     /// Appends the next batch unless one is in flight.
     fn append_next_batch(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager) {
-        if self.in_flight.is_some() || self.queued.is_empty() || replicas.leader_at(self.log, -1).is_err() {
-            return;
+        if self.in_flight.is_empty() {
+            self.append_batch(cx, replicas, None);
+        }
+    }
+
+    /// Appends a batch of queued records, and returns whether there was one.
+    fn append_batch(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager, producer: Option<TxnProducer>) -> bool {
+        if self.queued.is_empty() || replicas.leader_at(self.log, -1).is_err() {
+            return false;
         }
         let mut builder = Builder::new(S::codec(cx.settings), None);
+        if let Some(producer) = producer {
+            builder.set_producer(producer.id, producer.epoch, 0);
+            builder.set_transactional();
+        }
         let count = self.count_for_batch(batch_bytes_max(replicas, self.log).saturating_sub(builder.size()));
         for QueuedRecord { key, value, .. } in self.queued.drain(..count) {
             builder.push(cx.state.clocks().1, Some(&key), value.as_deref(), &[]);
         }
-        let batch = builder.finish();
-        let header = BatchHeader::peek(&batch).expect("the builder writes a valid header");
-        let appended = replicas.append(cx, self.log, &header, batch.into());
-        let end = appended.expect("a leader accepts every batch without a producer id").end;
-        self.in_flight = Some((end, self.committed + count as u64));
+        let end = replicas.append_internal(cx, self.log, builder.finish()).expect("this node leads the log");
+        self.in_flight.push_back((end, self.produced - self.queued.len() as u64));
+        true
     }
 }
 

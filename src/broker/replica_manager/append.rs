@@ -8,7 +8,7 @@ use crate::event::Effect;
 use crate::record::batch::{self, BatchHeader};
 use crate::record::inspect::{ValidationError, ValidationResult, ValidationRules};
 use crate::record::{Codec, RecordError};
-use crate::replica::Accepted;
+use crate::replica::{Accepted, Leader};
 use crate::types::{LogId, Millis, Offset};
 use std::borrow::Cow;
 
@@ -51,32 +51,16 @@ impl From<RecordError> for BatchRejection {
 }
 
 impl ReplicaManager {
-    /// Assigns offsets to a valid batch and requests the write. A duplicate gets the offsets of the original.
-    pub fn append<'a>(
-        &mut self,
-        cx: &mut Cx<'_, 'a>,
-        log: LogId,
-        header: &BatchHeader,
-        batch: Cow<'a, [u8]>,
-    ) -> Result<AppendInfo, ErrorCode> {
-        let hosted = self.hosted_mut(log).ok_or(ErrorCode::UnknownTopicOrPartition)?;
-        let generation = hosted.generation;
-        let leader = hosted.leader_mut()?;
-        let (base_offset, end, timestamp) = match leader.accept(cx.now, header)? {
-            Accepted::Duplicate { base, end, timestamp } => (Some(base), end, timestamp),
-            Accepted::Past { end } => (None, end, -1),
-            Accepted::Append { base, end, new_epoch } => {
-                if new_epoch {
-                    cx.out.push(Effect::SaveEpochs { log, generation, epochs: leader.epochs().entries().to_vec() });
-                }
-                cx.out.push(Effect::Append { log, generation, base_offset: base, epoch: leader.epoch, batch });
-                (Some(base), end, header.max_timestamp)
-            }
-        };
-        Ok(AppendInfo { base_offset, end, timestamp, log_start: leader.start() })
+    /// Appends a marker or a coordinator's batch, which have no sequence to check. Returns the offset after it.
+    pub fn append_internal(&mut self, cx: &mut Cx<'_, '_>, log: LogId, batch: Vec<u8>) -> Result<Offset, ErrorCode> {
+        let header = BatchHeader::peek(&batch).expect("the broker builds valid batches");
+        let leader = self.hosted_mut(log).ok_or(ErrorCode::UnknownTopicOrPartition)?.leader_mut()?;
+        let accepted = leader.accept_internal(cx.now, &header, &batch);
+        Ok(append(cx, leader, accepted, &header, batch.into()).end)
     }
 
-    /// Validates a producer's batch and appends it. `validation` is the result for a batch that needed a codec.
+    /// Validates a producer's batch and appends it. `validation` is the result for a batch that needed a codec. A
+    /// transactional batch must have passed [`ReplicaManager::check_transactional_batch`].
     pub fn append_produced<'a>(
         &mut self,
         cx: &mut Cx<'_, 'a>,
@@ -105,11 +89,8 @@ impl ReplicaManager {
             return Err(BatchRejection::new(ErrorCode::InvalidRecord, "no record batch for this partition"));
         };
         let header = batch::check_produced(&bytes)?;
-        if header.is_transactional() {
-            return Err(BatchRejection::new(
-                ErrorCode::InvalidTxnState,
-                "transactions are not supported by this version of kq",
-            ));
+        if header.is_transactional() && !header.has_producer() {
+            return Err(BatchRejection::new(ErrorCode::InvalidRecord, "a transactional batch needs a producer id"));
         }
         if bytes.len() > settings.max_message_bytes as usize {
             // The producer may split the batch and send the parts after batches that are already in flight.
@@ -134,7 +115,9 @@ impl ReplicaManager {
         {
             return Err(code.into());
         }
-        let mut info = self.append(cx, log, &header, bytes)?;
+        let leader = hosted.leader_mut()?;
+        let accepted = leader.accept(now, &header)?;
+        let mut info = append(cx, leader, accepted, &header, bytes);
         if settings.timestamp_type != TimestampType::LogAppendTime {
             info.timestamp = -1;
         }
@@ -160,6 +143,29 @@ impl ReplicaManager {
         }
         rejection
     }
+}
+
+/// Requests the write of a batch that the leader has accepted. A duplicate gets the offsets of the original.
+fn append<'a>(
+    cx: &mut Cx<'_, 'a>,
+    leader: &Leader,
+    accepted: Accepted,
+    header: &BatchHeader,
+    batch: Cow<'a, [u8]>,
+) -> AppendInfo {
+    let (log, generation) = (leader.log, leader.generation);
+    let (base_offset, end, timestamp) = match accepted {
+        Accepted::Duplicate { base, end, timestamp } => (Some(base), end, timestamp),
+        Accepted::Past { end } => (None, end, -1),
+        Accepted::Append { base, end, new_epoch } => {
+            if new_epoch {
+                cx.out.push(Effect::SaveEpochs { log, generation, epochs: leader.epochs().entries().to_vec() });
+            }
+            cx.out.push(Effect::Append { log, generation, base_offset: base, epoch: leader.epoch, batch });
+            (Some(base), end, header.max_timestamp)
+        }
+    };
+    AppendInfo { base_offset, end, timestamp, log_start: leader.start() }
 }
 
 /// The validation rules for a batch, from its topic's settings.

@@ -13,6 +13,7 @@ mod partition;
 mod pre_leadership;
 mod rejected_sequences;
 mod replication;
+mod transactions;
 
 pub use append::{AppendInfo, BatchRejection, validation_rules};
 pub use damage::Damage;
@@ -21,6 +22,7 @@ pub use partition::{HostedPartition, State};
 pub use pre_leadership::TopicRef;
 pub use rejected_sequences::{RejectedSequences, SequenceRange};
 pub use replication::bytes_per_second;
+pub use transactions::{TxnProducer, VerificationGuard};
 
 use super::context::Cx;
 use crate::error::ErrorCode;

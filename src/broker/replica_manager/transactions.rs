@@ -1,0 +1,127 @@
+//! A partition leader's checks of transactional writes (KIP-890).
+//!
+//! The first batch of a transaction in a partition needs the coordinator's consent. Otherwise a late batch could open a
+//! transaction that no marker will ever end. The consent may be stale when it arrives, so the leader takes a
+//! [`VerificationGuard`] before it asks, and refuses the batch if a marker was written in between.
+
+use super::ReplicaManager;
+use crate::broker::context::Cx;
+use crate::error::ErrorCode;
+use crate::flaw::Flaw;
+use crate::record::Marker;
+use crate::record::batch::BatchHeader;
+use crate::record::producer::SequenceCheck;
+use crate::replica::Leader;
+use crate::txn::Protocol;
+use crate::types::{Epoch, LogId, Offset, ProducerId};
+
+/// The state of a log when its leader asked the coordinator.
+#[derive(Clone, Copy, Debug)]
+pub struct VerificationGuard {
+    generation: u32,
+    leader_epoch: Epoch,
+    end: Offset,
+}
+
+/// A producer that writes in a transaction.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct TxnProducer {
+    pub id: ProducerId,
+    pub epoch: i16,
+    pub protocol: Protocol,
+}
+
+impl TxnProducer {
+    fn needs_verification(self, cx: &Cx<'_, '_>, leader: &Leader) -> bool {
+        let known = leader.producers().get(self.id);
+        let is_open = known.is_some_and(|known| known.epoch == self.epoch && known.txn_first_offset.is_some());
+        // With the second protocol, the call to the coordinator is what adds the partition.
+        let is_enabled = cx.settings.transactions.partition_verification && !Flaw::VerificationSkipped.is_planted();
+        !is_open && (is_enabled || self.protocol == Protocol::V2)
+    }
+}
+
+impl ReplicaManager {
+    /// Returns a guard if the coordinator must be asked before the producer writes to this log.
+    pub fn begin_verification(&self, cx: &Cx<'_, '_>, log: LogId, producer: TxnProducer) -> Option<VerificationGuard> {
+        let leader = self.leader_at(log, -1).ok().filter(|leader| producer.needs_verification(cx, leader))?;
+        Some(VerificationGuard { generation: leader.generation, leader_epoch: leader.epoch, end: leader.end() })
+    }
+
+    /// Whether a producer's batch would be appended, rather than be refused or answered as a duplicate.
+    pub fn is_new_batch(&self, log: LogId, header: &BatchHeader) -> bool {
+        self.leader_at(log, -1).is_ok_and(|leader| leader.producers().check(header) == Ok(SequenceCheck::New))
+    }
+
+    /// Checks that a producer may write now. `verified` is the guard of a verification that succeeded.
+    pub fn check_transactional(
+        &self,
+        cx: &Cx<'_, '_>,
+        log: LogId,
+        producer: TxnProducer,
+        verified: Option<VerificationGuard>,
+    ) -> Result<(), ErrorCode> {
+        let leader = self.leader_at(log, -1)?;
+        let known = leader.producers().get(producer.id);
+        if known.is_some_and(|known| producer.epoch < known.epoch) {
+            return Err(ErrorCode::InvalidProducerEpoch);
+        }
+        if !producer.needs_verification(cx, leader) {
+            return Ok(());
+        }
+        // The transaction was open when the write arrived, and has ended since.
+        let guard = verified.ok_or(ErrorCode::InvalidTxnState)?;
+        if (guard.generation, guard.leader_epoch) != (leader.generation, leader.epoch) {
+            return Err(ErrorCode::NotLeaderOrFollower);
+        }
+        // With the second protocol, a marker that has the producer's own epoch ends its previous transaction.
+        let ends_this = |(offset, epoch): (Offset, i16)| {
+            offset >= guard.end && !(producer.protocol == Protocol::V2 && epoch == producer.epoch)
+        };
+        match known.and_then(|known| known.last_marker()).is_some_and(ends_this) {
+            true => Err(ErrorCode::InvalidTxnState),
+            false => Ok(()),
+        }
+    }
+
+    /// Checks a producer's transactional batch. `verified` is the result of its verification, if there was one.
+    pub fn check_transactional_batch(
+        &mut self,
+        cx: &Cx<'_, '_>,
+        log: LogId,
+        (header, batch): (&BatchHeader, &[u8]),
+        protocol: Protocol,
+        verified: Option<Result<VerificationGuard, ErrorCode>>,
+    ) -> Result<(), ErrorCode> {
+        if !self.is_new_batch(log, header) {
+            return Ok(());
+        }
+        let producer = TxnProducer { id: header.producer_id, epoch: header.producer_epoch, protocol };
+        let checked = verified.transpose().and_then(|guard| self.check_transactional(cx, log, producer, guard));
+        let Some(Ok(leader)) = self.hosted_mut(log).map(|hosted| hosted.leader_mut()) else { return checked };
+        if checked.is_err_and(ErrorCode::is_retriable) {
+            leader.record_retriable_rejection(cx.now, batch);
+        }
+        // The epoch is new in every transaction of the second protocol, so its sequence starts at 0.
+        if protocol == Protocol::V2 && header.base_sequence != 0 && leader.producers().get(producer.id).is_none() {
+            return checked.and(Err(ErrorCode::OutOfOrderSequenceNumber));
+        }
+        checked
+    }
+
+    /// Appends a marker, and returns the offset after it.
+    pub fn append_marker(
+        &mut self,
+        cx: &mut Cx<'_, '_>,
+        log: LogId,
+        marker: &Marker,
+        protocol: Protocol,
+    ) -> Result<Offset, ErrorCode> {
+        let leader = self.leader_at(log, -1)?;
+        if leader.is_under_min_isr() {
+            return Err(ErrorCode::NotEnoughReplicas);
+        }
+        leader.producers().check_marker(marker, protocol == Protocol::V2)?;
+        self.append_internal(cx, log, marker.encode(cx.state.clocks().1))
+    }
+}

@@ -1,0 +1,409 @@
+//! The transaction coordinator: runs [`txn::Shard`] on the coordinator runtime, over `__transaction_state`.
+
+use super::marker_sender::{MarkerDelivery, MarkerSender};
+use super::peers::TxnPeers;
+use crate::broker::context::Event;
+use crate::broker::continuation::{ControllerCall, StorageCall};
+use crate::broker::coordinator::{CoordinatorRuntime, NO_TOKEN, Shard, ShardRead, Write};
+use crate::broker::purgatory::{Callback, PARKED_REQUESTS_MAX, Token, Waiting, fan_out, map};
+use crate::broker::{Cx, ReplicaManager};
+use crate::config::BrokerSettings;
+use crate::error::ErrorCode;
+use crate::event::{Level, QueryResult};
+use crate::flaw::Flaw;
+use crate::group::{Loaded, partition_of};
+use crate::meta::{self, FeatureUpdate, Image, LevelChange, NewTopic, PRODUCER_ID_BLOCK, feature};
+use crate::record::{self, Codec, RecordError};
+use crate::txn::{self, AddPartitions, Command, Description, Markers, Outcome, STATE_TOPIC};
+use crate::types::{LogId, Millis, Partition, ProducerId};
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+/// How long a request waits for its records to be committed.
+const COMMIT_TIMEOUT_MS: Millis = 10_000;
+/// A new block of producer ids is requested when fewer than this many are left.
+const SPARE_PRODUCER_IDS_MIN: i64 = 100;
+/// Delay before the request for a block is repeated.
+const ALLOCATION_BACKOFF_MS: Millis = 200;
+/// Maximum decoded size of a batch in the state log.
+const BATCH_BYTES_MAX: usize = 256 << 20;
+
+/// What the coordinator releases once its records are committed.
+#[derive(Debug)]
+pub enum TxnReply {
+    Shard(txn::Reply),
+    Listed(Vec<Description>),
+    Markers(Markers),
+}
+
+pub type TxnResult = Result<TxnReply, ErrorCode>;
+
+impl Shard for txn::Shard {
+    const TOPIC: &'static str = STATE_TOPIC;
+    type Reply = TxnReply;
+
+    fn codec(_: &BrokerSettings) -> Codec {
+        Codec::None
+    }
+
+    fn load_buffer_bytes(settings: &BrokerSettings) -> i32 {
+        settings.transactions.load_buffer_bytes
+    }
+
+    fn read_call(read: ShardRead) -> StorageCall {
+        StorageCall::LoadTransactions(read)
+    }
+
+    /// Unlike a group's, an unreadable record fails the load: skipping it could reverse a transaction's outcome.
+    fn replay(&mut self, batches: &[u8]) -> Result<Loaded, RecordError> {
+        let mut loaded = Loaded::default();
+        for batch in record::batches(batches) {
+            let (header, bytes) = batch?;
+            loaded.end = Some(header.next_offset());
+            for one in &record::decode(bytes, BATCH_BYTES_MAX)? {
+                let one = one?;
+                if let Some(record) = one.key.map(|key| txn::Record::decode(key, one.value)).transpose()?.flatten() {
+                    txn::Shard::replay(self, record);
+                }
+            }
+        }
+        Ok(loaded)
+    }
+
+    fn summary(&self) -> Option<String> {
+        (!self.is_empty()).then(|| format!("{} transactional ids", self.len()))
+    }
+
+    fn deadline(&self) -> Option<Millis> {
+        txn::Shard::deadline(self)
+    }
+
+    fn abandon(&mut self) -> Vec<Token> {
+        txn::Shard::abandon(self)
+    }
+
+    fn complete(cx: &mut Cx<'_, '_>, token: Token, result: TxnResult) {
+        match result {
+            Ok(TxnReply::Markers(markers)) => cx.emit(Event::TransactionDecided(Box::new(markers))),
+            result => cx.complete_txn_command(token, result),
+        }
+    }
+}
+
+#[derive(Debug, Default)]
+pub struct TxnCoordinator {
+    runtime: CoordinatorRuntime<txn::Shard>,
+    /// A number for each active shard that no earlier shard had. Results of an earlier shard's markers are ignored.
+    terms: BTreeMap<Partition, u64>,
+    last_term: u64,
+    markers: MarkerSender,
+    producer_ids: Range<ProducerId>,
+    /// When to ask for more producer ids. `Millis::MAX` while a request is in flight.
+    allocate_at: Option<Millis>,
+    /// The time and partition of the next check for expired transactional ids.
+    expire_at: Option<(Millis, Partition)>,
+}
+
+impl TxnCoordinator {
+    pub fn deadline(&self) -> Option<Millis> {
+        let allocate_at = self.allocate_at.filter(|at| *at < Millis::MAX);
+        let timers = [self.runtime.deadline(), self.markers.deadline(), allocate_at, self.expire_at.map(|(at, _)| at)];
+        timers.into_iter().flatten().min()
+    }
+
+    /// The partition of the state topic that holds a transactional id. `None` until transactions are enabled.
+    pub fn partition_of(image: &Image, transactional_id: &str) -> Option<Partition> {
+        image.feature_level(feature::TRANSACTION.name)?;
+        Some(partition_of(transactional_id, i32::try_from(image.topic(STATE_TOPIC)?.partitions.len()).ok()?))
+    }
+
+    /// Enables transactions at their first use, and continues `operation` whatever the result. The controller records
+    /// `transaction.version` only if every broker supports it, so no broker gets requests that it does not know.
+    pub fn enable(cx: &mut Cx<'_, '_>, operation: Callback<()>) {
+        if cx.image.feature_level(feature::TRANSACTION.name).is_some() {
+            return TxnCoordinator::ensure_topic(cx, operation);
+        }
+        let (name, level) = (feature::TRANSACTION.name.to_owned(), feature::TRANSACTION.max);
+        let updates = vec![FeatureUpdate { name, level, change: LevelChange::Up }];
+        let command = meta::Command::UpdateFeatures { updates, dry_run: meta::DryRun::No };
+        cx.ask_controller(command, ControllerCall::EnableTransactions(operation));
+    }
+
+    pub fn on_enabled(cx: &mut Cx<'_, '_>, reply: Option<meta::Reply>, operation: Callback<()>) {
+        let refusal = match reply {
+            Some(meta::Reply::Features(results)) => match results.into_iter().find_map(|(_, result)| result.err()) {
+                None => return TxnCoordinator::ensure_topic(cx, operation),
+                refusal => refusal,
+            },
+            Some(meta::Reply::Refused(refusal)) => Some(refusal),
+            _ => None,
+        };
+        if let Some(refusal) = refusal.filter(|refusal| refusal.code == ErrorCode::InvalidUpdateVersion) {
+            let message = format!("transactions are unavailable until every node is upgraded: {}", refusal.message);
+            cx.log(Level::Warn, message);
+        }
+        cx.complete(operation, ());
+    }
+
+    fn ensure_topic(cx: &mut Cx<'_, '_>, operation: Callback<()>) {
+        if cx.image.topic(STATE_TOPIC).is_some() {
+            return cx.complete(operation, ());
+        }
+        let settings = &cx.settings.transactions;
+        let config = |name: &str, value: &dyn ToString| (name.to_owned(), Some(value.to_string()));
+        let topic = NewTopic {
+            name: STATE_TOPIC.to_owned(),
+            partitions: settings.state_log_num_partitions,
+            replication_factor: settings.state_log_replication_factor,
+            configs: vec![
+                config("cleanup.policy", &"compact"),
+                config("compression.type", &"uncompressed"),
+                // A decision must survive a power failure even if the data is acknowledged from the page cache.
+                config("flush.messages", &1),
+                config("min.insync.replicas", &settings.state_log_min_isr),
+                config("segment.bytes", &settings.state_log_segment_bytes),
+                config("unclean.leader.election.enable", &false),
+            ],
+            ..NewTopic::default()
+        };
+        let command = meta::Command::CreateTopics { topics: vec![topic], dry_run: meta::DryRun::No };
+        cx.ask_controller(command, ControllerCall::InternalTopic(operation));
+    }
+
+    /// Submits a command. `operation` gets the reply once all records that it depends on are committed.
+    pub fn submit(
+        &mut self,
+        cx: &mut Cx<'_, '_>,
+        replicas: &mut ReplicaManager,
+        transactional_id: &str,
+        command: Command,
+        operation: Callback<txn::Reply>,
+    ) {
+        let partition = TxnCoordinator::partition_of(cx.image, transactional_id).ok_or(ErrorCode::NotCoordinator);
+        let partition = match partition.and_then(|partition| self.check(cx, replicas, partition).map(|()| partition)) {
+            Ok(partition) => partition,
+            Err(code) => return cx.complete(operation, txn::Reply::Refused(code)),
+        };
+        let operation = map(operation, |result: TxnResult| match result {
+            Ok(TxnReply::Shard(reply)) => reply,
+            other => txn::Reply::Refused(other.err().unwrap_or(ErrorCode::UnknownServerError)),
+        });
+        let token = cx.purgatory.put(Waiting::Txn(operation), Some(cx.now.saturating_add(COMMIT_TIMEOUT_MS)));
+        self.write(cx, replicas, partition, |shard, txn_cx| shard.submit(txn_cx, token, transactional_id, command));
+    }
+
+    /// Adds or verifies partitions, all or none. `operation` gets one code for each.
+    pub fn add_partitions(
+        &mut self,
+        cx: &mut Cx<'_, '_>,
+        replicas: &mut ReplicaManager,
+        transactional_id: &str,
+        request: AddPartitions,
+        operation: Callback<Vec<ErrorCode>>,
+    ) {
+        let image = cx.image;
+        let exists = |(topic, index): &txn::TopicPartition| {
+            image.topic(topic).is_some_and(|topic| image.partition(topic.id, *index).is_some())
+        };
+        if !request.partitions.iter().all(exists) {
+            let code = |partition| match exists(partition) {
+                true => ErrorCode::OperationNotAttempted,
+                false => ErrorCode::UnknownTopicOrPartition,
+            };
+            return cx.complete(operation, request.partitions.iter().map(code).collect());
+        }
+        let count = request.partitions.len();
+        let operation = map(operation, move |reply| match reply {
+            txn::Reply::Added(codes) => codes,
+            txn::Reply::Refused(code) => vec![code; count],
+            _ => vec![ErrorCode::UnknownServerError; count],
+        });
+        self.submit(cx, replicas, transactional_id, Command::Add(request), operation);
+    }
+
+    /// Lists the transactional ids of all shards that match `filter`, without their partitions.
+    pub fn list(
+        &mut self,
+        cx: &mut Cx<'_, '_>,
+        replicas: &mut ReplicaManager,
+        filter: impl Fn(&Description) -> bool,
+        operation: Callback<Result<Vec<Description>, ErrorCode>>,
+    ) {
+        let partitions: Vec<Partition> = self.runtime.shards().map(|(partition, _)| partition).collect();
+        if let Err(code) = partitions.iter().try_for_each(|partition| self.check(cx, replicas, *partition)) {
+            let code = if code == ErrorCode::NotCoordinator { ErrorCode::CoordinatorLoadInProgress } else { code };
+            return cx.complete(operation, Err(code));
+        }
+        if partitions.is_empty() {
+            return cx.complete(operation, Ok(Vec::new()));
+        }
+        let gather = map(operation, |results: Vec<TxnResult>| {
+            results.into_iter().try_fold(Vec::new(), |mut all, result| match result {
+                Ok(TxnReply::Listed(listed)) => {
+                    all.extend(listed);
+                    Ok(all)
+                }
+                _ => Err(ErrorCode::CoordinatorNotAvailable),
+            })
+        });
+        for (part, partition) in fan_out(partitions.len(), gather).zip(partitions) {
+            let token = cx.purgatory.put(Waiting::Txn(part), Some(cx.now.saturating_add(COMMIT_TIMEOUT_MS)));
+            self.runtime.write(cx, replicas, partition, |shard, _| Write {
+                records: Vec::new(),
+                replies: vec![(token, TxnReply::Listed(shard.list().filter(&filter).collect()))],
+            });
+        }
+    }
+
+    fn check(&self, cx: &Cx<'_, '_>, replicas: &ReplicaManager, partition: Partition) -> Result<(), ErrorCode> {
+        self.runtime.check(cx, replicas, partition)?;
+        if !self.terms.contains_key(&partition) {
+            return Err(ErrorCode::CoordinatorLoadInProgress);
+        }
+        if cx.purgatory.len() >= PARKED_REQUESTS_MAX { Err(ErrorCode::CoordinatorNotAvailable) } else { Ok(()) }
+    }
+
+    pub fn on_leader_ready(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager, log: LogId) {
+        self.runtime.load(cx, replicas, log);
+    }
+
+    pub fn on_committed(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager, log: LogId) {
+        self.runtime.on_committed(cx, replicas, log);
+    }
+
+    pub fn on_read(&mut self, cx: &mut Cx<'_, '_>, replicas: &ReplicaManager, read: ShardRead, result: QueryResult) {
+        self.runtime.on_read(cx, replicas, read, result);
+    }
+
+    pub fn on_leader_lost(&mut self, cx: &mut Cx<'_, '_>, log: LogId) {
+        if let Some(partition) = self.runtime.unload(cx, log) {
+            self.terms.remove(&partition);
+        }
+    }
+
+    /// Fails the requests that wait inside the shards, at shutdown.
+    pub fn drain(&mut self, cx: &mut Cx<'_, '_>) {
+        self.runtime.drain(cx);
+    }
+
+    /// A Prepare record is committed, so its markers may be written.
+    pub fn on_decided(&mut self, cx: &Cx<'_, '_>, replicas: &ReplicaManager, markers: Markers) {
+        let Some(partition) = TxnCoordinator::partition_of(cx.image, &markers.transactional_id) else { return };
+        let log = cx.image.topic(STATE_TOPIC).and_then(|topic| replicas.find(topic.id, partition));
+        if let (Some(&term), Some(Ok(leader))) = (self.terms.get(&partition), log.map(|log| replicas.leader_at(log, -1)))
+        {
+            self.markers.add(cx.now, MarkerDelivery::new(partition, term, leader.epoch, markers));
+        }
+    }
+
+    /// Handles the result of writing markers: one code for each partition of the delivery.
+    pub fn on_markers_written(
+        &mut self,
+        cx: &mut Cx<'_, '_>,
+        replicas: &mut ReplicaManager,
+        delivery: MarkerDelivery,
+        codes: &[ErrorCode],
+    ) {
+        if self.terms.get(&delivery.partition) != Some(&delivery.term) {
+            return;
+        }
+        let partition = delivery.partition;
+        if let Some(written) = self.markers.on_result(cx, delivery, codes) {
+            self.write(cx, replicas, partition, |shard, txn_cx| shard.markers_written(txn_cx, &written));
+        }
+    }
+
+    pub fn on_producer_ids(&mut self, cx: &Cx<'_, '_>, reply: Option<meta::Reply>) {
+        self.allocate_at = match reply {
+            Some(meta::Reply::ProducerIds(first)) => {
+                self.producer_ids = first..first + PRODUCER_ID_BLOCK;
+                None
+            }
+            _ => Some(cx.now.saturating_add(ALLOCATION_BACKOFF_MS)),
+        };
+    }
+
+    /// Activates loaded shards, runs due timers and sends due markers.
+    pub fn tick(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager, peers: &mut TxnPeers) {
+        self.runtime.retry_loads(cx, replicas);
+        // Until the broker is ready its image may lack topics, whose markers would then be skipped.
+        if cx.status.is_ready() {
+            self.runtime.take_loaded().into_iter().for_each(|partition| self.activate(cx, replicas, partition));
+        }
+        for partition in self.runtime.take_due(cx.now).map(|(due, _)| due).unwrap_or_default() {
+            self.write(cx, replicas, partition, txn::Shard::wake);
+        }
+        self.expire_ids(cx, replicas);
+        self.allocate_producer_ids(cx);
+        let terms = &self.terms;
+        self.markers.send_due(cx, peers, |delivery| terms.get(&delivery.partition) == Some(&delivery.term));
+    }
+
+    /// Starts the timers of a loaded shard, and resends the markers of its decided transactions.
+    fn activate(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager, partition: Partition) {
+        if !self.runtime.is_loaded(partition) || self.terms.contains_key(&partition) {
+            return;
+        }
+        self.last_term += 1;
+        self.terms.insert(partition, self.last_term);
+        let interval = cx.settings.transactions.expiration_check_interval_ms.max(1);
+        self.expire_at.get_or_insert((cx.now.saturating_add(interval), 0));
+        self.write(cx, replicas, partition, |shard, txn_cx| {
+            let outcome = shard.loaded(txn_cx);
+            if Flaw::MarkersNotResent.is_planted() { Outcome { markers: Vec::new(), ..outcome } } else { outcome }
+        });
+    }
+
+    /// Checks one partition per tick, so that a large scan does not stall the event loop.
+    fn expire_ids(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager) {
+        let Some((at, partition)) = self.expire_at.filter(|(at, _)| *at <= cx.now) else { return };
+        if self.terms.contains_key(&partition) {
+            // A clock that was ahead at startup is corrected slowly, and must not expire ids early.
+            let earlier = cx.state.clocks().0;
+            self.write(cx, replicas, partition, |shard, txn_cx| {
+                txn_cx.now = earlier;
+                shard.expire(txn_cx)
+            });
+        }
+        let next = self.terms.range(partition + 1..).next().map(|(next, _)| (at, *next));
+        let interval = cx.settings.transactions.expiration_check_interval_ms.max(1);
+        self.expire_at = Some(next.unwrap_or((cx.now.saturating_add(interval), 0)));
+    }
+
+    /// Keeps producer ids in stock, because a transaction may need one to end when its epochs run out.
+    fn allocate_producer_ids(&mut self, cx: &mut Cx<'_, '_>) {
+        if self.allocate_at.is_some_and(|at| at > cx.now) {
+            return;
+        }
+        let is_low = self.producer_ids.end - self.producer_ids.start < SPARE_PRODUCER_IDS_MIN;
+        self.allocate_at = (is_low && !self.terms.is_empty() && !cx.status.is_shut_down).then(|| {
+            let command = meta::Command::AllocateProducerIds { broker: cx.node, epoch: cx.status.broker_epoch };
+            cx.ask_controller(command, ControllerCall::ProducerIds);
+            Millis::MAX
+        });
+    }
+
+    fn write(
+        &mut self,
+        cx: &mut Cx<'_, '_>,
+        replicas: &mut ReplicaManager,
+        partition: Partition,
+        decide: impl FnOnce(&mut txn::Shard, &mut txn::Cx<'_>) -> Outcome,
+    ) {
+        let (state, producer_ids) = (cx.state, &mut self.producer_ids);
+        self.runtime.write(cx, replicas, partition, |shard, record_bytes_max| {
+            let mut txn_cx = txn::Cx {
+                now: state.now,
+                written_at: state.clocks().1,
+                settings: &state.settings.transactions,
+                level: feature::TRANSACTION.level(&state.image),
+                record_bytes_max,
+                producer_ids,
+            };
+            let Outcome { records, replies, markers } = decide(shard, &mut txn_cx);
+            let markers = markers.into_iter().map(|markers| (NO_TOKEN, TxnReply::Markers(markers)));
+            let replies = replies.into_iter().map(|(token, reply)| (token, TxnReply::Shard(reply)));
+            Write { records: records.iter().map(txn::Record::encode).collect(), replies: replies.chain(markers).collect() }
+        });
+    }
+}

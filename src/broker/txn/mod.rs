@@ -1,0 +1,12 @@
+//! Transactions on this broker: the coordinator, the requests that coordinators and partition leaders send each other,
+//! and the writing of markers.
+
+mod coordinator;
+mod marker_sender;
+mod marker_writer;
+mod peers;
+
+pub use coordinator::{TxnCoordinator, TxnReply, TxnResult};
+pub use marker_sender::MarkerDelivery;
+pub use marker_writer::{MarkerWrite, write_markers};
+pub use peers::{PeerQueue, TxnPeers, Verification};
