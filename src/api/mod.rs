@@ -10,6 +10,8 @@ use crate::meta::TOPIC_NAME_BYTES_MAX;
 use crate::wire::{Message, Str, WireError};
 use std::collections::BTreeSet;
 
+pub mod add_offsets_to_txn;
+pub mod add_partitions_to_txn;
 pub mod add_raft_voter;
 pub mod allocate_producer_ids;
 pub mod alter_configs;
@@ -37,8 +39,10 @@ pub mod describe_log_dirs;
 pub mod describe_producers;
 pub mod describe_quorum;
 pub mod describe_topic_partitions;
+pub mod describe_transactions;
 mod dispatch;
 pub mod elect_leaders;
+pub mod end_txn;
 pub mod fetch;
 pub mod find_coordinator;
 pub mod heartbeat;
@@ -50,6 +54,7 @@ pub mod list_config_resources;
 pub mod list_groups;
 pub mod list_offsets;
 pub mod list_partition_reassignments;
+pub mod list_transactions;
 mod loggers;
 pub mod metadata;
 pub mod observe_quorum;
@@ -65,8 +70,11 @@ pub mod sasl_authenticate;
 pub mod sasl_handshake;
 pub mod sync_group;
 pub mod transfer_quorum_leader;
+mod txn_errors;
+pub mod txn_offset_commit;
 pub mod unregister_broker;
 pub mod update_features;
+pub mod write_txn_markers;
 
 pub use dispatch::{Context, Frame, dispatch};
 
@@ -261,6 +269,11 @@ table! {
     delete_records::DeleteRecords,
     init_producer_id::InitProducerId,
     offset_for_leader_epoch::OffsetForLeaderEpoch,
+    add_partitions_to_txn::AddPartitionsToTxn,
+    add_offsets_to_txn::AddOffsetsToTxn,
+    end_txn::EndTxn,
+    write_txn_markers::WriteTxnMarkers,
+    txn_offset_commit::TxnOffsetCommit,
     describe_acls::DescribeAcls,
     create_acls::CreateAcls,
     delete_acls::DeleteAcls,
@@ -284,6 +297,8 @@ table! {
     broker_registration::BrokerRegistration,
     broker_heartbeat::BrokerHeartbeat,
     unregister_broker::UnregisterBroker,
+    describe_transactions::DescribeTransactions,
+    list_transactions::ListTransactions,
     allocate_producer_ids::AllocateProducerIds,
     consumer_group_heartbeat::ConsumerGroupHeartbeat,
     consumer_group_describe::ConsumerGroupDescribe,
