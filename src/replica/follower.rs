@@ -2,7 +2,7 @@
 //! tracks the high watermark.
 //!
 //! - It fetches only when its whole log meets the durability setting, so the leader can treat the fetch offset as an
-//!   acknowledgement.
+//!   acknowledgement. A transaction marker must be synced under any setting.
 //! - Leader and follower must be in the same leader epoch (KIP-320). The log is truncated by epoch, never to the high
 //!   watermark (KIP-101), repeatedly until the logs agree (KIP-279).
 //! - A response is used only if it matches the current fetch position.
@@ -168,6 +168,11 @@ impl Follower {
     /// The local high watermark.
     pub fn high_watermark(&self) -> Offset {
         self.local.high_watermark
+    }
+
+    /// The first offset that `read_committed` consumers may not read yet.
+    pub fn last_stable_offset(&self) -> Offset {
+        self.local.last_stable_offset()
     }
 
     /// The log end offset.
@@ -402,7 +407,7 @@ impl Follower {
                 });
             }
             new_epoch |= self.local.epochs.assign(epoch, header.base_offset) == Assigned::New;
-            self.local.producers.apply(&header, header.base_offset, now);
+            self.local.apply_batch(now, &header, bytes, header.base_offset);
             self.local.end = header.next_offset();
             copied.push(ReplicatedBatch { base: header.base_offset, epoch, bytes: Cow::Borrowed(bytes) });
         }

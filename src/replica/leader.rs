@@ -5,6 +5,7 @@
 //! - the high watermark and the log start offset never decrease;
 //! - records above the high watermark are neither visible to consumers nor acknowledged for acks=all;
 //! - with [`Durability::Disk`], the high watermark never advances past the synced offset;
+//! - with either durability, it never advances past a transaction marker that is not synced;
 //! - the high watermark never passes the offset that any member of the maximal ISR has fetched in this leader epoch,
 //!   and does not advance while the ISR is smaller than `min.insync.replicas` (KIP-966).
 
@@ -144,6 +145,11 @@ impl Leader {
         self.local.high_watermark
     }
 
+    /// The first offset that `read_committed` consumers may not read yet.
+    pub fn last_stable_offset(&self) -> Offset {
+        self.local.last_stable_offset()
+    }
+
     /// The log end offset.
     pub fn end(&self) -> Offset {
         self.local.end
@@ -236,12 +242,24 @@ impl Leader {
             }
             SequenceCheck::Past { below } => return Ok(Accepted::Past { end: below }),
         }
+        self.local.producers.apply(header, self.local.end, now);
+        Ok(self.assign_offsets(now, header))
+    }
+
+    /// Assigns the offsets of a transaction marker or a coordinator's batch, which have no sequence to check. The
+    /// caller must append it next.
+    pub fn accept_internal(&mut self, now: Millis, header: &BatchHeader, batch: &[u8]) -> Accepted {
+        let base = self.local.end;
+        self.local.apply_batch(now, header, batch, base);
+        self.assign_offsets(now, header)
+    }
+
+    fn assign_offsets(&mut self, now: Millis, header: &BatchHeader) -> Accepted {
         let base = self.local.end;
         self.isr.on_append(now, base);
-        self.local.end = base + records;
-        self.local.producers.apply(header, base, now);
+        self.local.end = base + Offset::from(header.last_offset_delta) + 1;
         let new_epoch = self.local.epochs.assign(self.epoch, base) == Assigned::New;
-        Ok(Accepted::Append { base, end: self.local.end, new_epoch })
+        Accepted::Append { base, end: self.local.end, new_epoch }
     }
 
     /// Registers producers whose first batch was rejected before this node became the leader, so that a later batch is

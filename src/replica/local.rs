@@ -1,15 +1,17 @@
 //! The local replica state shared by leaders and followers: the appended, synced and committed offsets.
 //!
 //! Invariants, after every call:
-//! - `start <= high_watermark <= appended <= end`, and `synced <= appended`;
-//! - the high watermark and the log start offset never decrease;
+//! - `start <= last_stable_offset <= high_watermark <= appended <= end`, and `synced <= appended`;
+//! - the high watermark, the last stable offset and the log start offset never decrease;
 //! - at most one sync is in flight.
 
 use super::epochs::Epochs;
 use super::leader::{Durability, Moved};
 use crate::event::Opened;
+use crate::record::batch::BatchHeader;
 use crate::record::producer::Producers;
 use crate::types::{Epoch, Millis, Offset};
+use std::collections::VecDeque;
 
 /// The offsets and state of the local replica.
 #[derive(Debug)]
@@ -28,13 +30,15 @@ pub(super) struct Local {
     dirty_from: Offset,
     /// Whether a segment was closed since the last sync was requested.
     rolled: bool,
+    /// Offsets of the transaction markers that are not on disk yet, in order.
+    unsynced_markers: VecDeque<Offset>,
 }
 
 impl Local {
     /// Creates the state of a newly opened log. `high_watermark` is clamped to the log's range.
     pub(super) fn new(opened: Opened, high_watermark: Offset, durability: Durability) -> Local {
         assert!(opened.start <= opened.end, "the log start offset must not exceed the log end offset");
-        Local {
+        let mut local = Local {
             start: opened.start,
             high_watermark: high_watermark.clamp(opened.start, opened.end),
             synced: opened.synced.min(opened.end),
@@ -47,15 +51,39 @@ impl Local {
             dirty_since: None,
             dirty_from: opened.end,
             rolled: false,
+            unsynced_markers: VecDeque::new(),
+        };
+        local.producers.forget_committed(local.high_watermark);
+        local.producers.trim(local.start);
+        local
+    }
+
+    /// Adds a batch at `base` to the producer state. It may be a transaction marker.
+    pub(super) fn apply_batch(&mut self, now: Millis, header: &BatchHeader, batch: &[u8], base: Offset) {
+        self.producers.apply_batch(header, batch, base, now);
+        if header.is_control() {
+            self.unsynced_markers.push_back(base);
         }
     }
 
-    /// The offset below which records meet the durability setting.
+    /// The first offset of the oldest transaction whose marker is not below the high watermark, or else the high
+    /// watermark. Deleting the beginning of an open transaction moves it to the log start offset.
+    pub(super) fn last_stable_offset(&self) -> Offset {
+        self.producers.last_stable_offset(self.high_watermark).max(self.start)
+    }
+
+    /// The offset below which records meet the durability setting. A marker must be on disk under any setting, because
+    /// its coordinator does not send it again, and the producer's next marker would then decide its transaction.
     pub(super) fn safe(&self) -> Offset {
         match self.durability {
             Durability::Disk => self.synced,
-            Durability::PageCache { .. } => self.appended,
+            Durability::PageCache { .. } => self.first_unsynced_marker().unwrap_or(self.appended),
         }
+    }
+
+    /// The first marker that is in the page cache but not on disk.
+    fn first_unsynced_marker(&self) -> Option<Offset> {
+        self.unsynced_markers.front().copied().filter(|marker| *marker < self.appended)
     }
 
     /// Where a log that ends at `offset` with last epoch `last_epoch` diverges from this one, if it does.
@@ -92,6 +120,7 @@ impl Local {
     pub(super) fn synced_to(&mut self, now: Millis, end: Offset) {
         self.sync_in_flight = false;
         self.synced = self.synced.max(end.min(self.appended));
+        self.unsynced_markers.retain(|marker| *marker >= self.synced);
         self.dirty_from = self.synced;
         self.dirty_since = (self.synced < self.appended).then_some(now);
     }
@@ -101,7 +130,11 @@ impl Local {
         let before = self.high_watermark;
         self.high_watermark = before.max(upto.min(self.appended));
         assert!(self.start <= self.high_watermark && self.high_watermark <= self.appended && self.appended <= self.end);
-        self.high_watermark > before
+        let has_moved = self.high_watermark > before;
+        if has_moved {
+            self.producers.forget_committed(self.high_watermark);
+        }
+        has_moved
     }
 
     /// Whether a sync should start now. If so, it is marked as in flight.
@@ -112,7 +145,9 @@ impl Local {
         let wants = match self.durability {
             Durability::Disk => true,
             Durability::PageCache { flush_messages, .. } => {
-                self.rolled || self.appended - self.dirty_from >= flush_messages
+                self.rolled
+                    || self.first_unsynced_marker().is_some()
+                    || self.appended - self.dirty_from >= flush_messages
             }
         };
         self.sync_in_flight = wants;
@@ -148,5 +183,7 @@ impl Local {
         self.appended = self.appended.max(self.start);
         self.end = self.end.max(self.start);
         self.epochs.trim_to(self.start);
+        self.producers.forget_committed(self.high_watermark);
+        self.producers.trim(self.start);
     }
 }

@@ -3,6 +3,7 @@
 use super::follower::Follower;
 use super::leader::Leader;
 use super::local::Local;
+use crate::record::producer::Producers;
 use crate::types::{Epoch, LogId, Offset};
 
 /// A replica to read from.
@@ -36,6 +37,16 @@ impl ReplicaView<'_> {
     /// The first offset that consumers may not read yet.
     pub fn high_watermark(&self) -> Offset {
         self.local().high_watermark
+    }
+
+    /// Producer state, with the open and aborted transactions.
+    pub fn producers(&self) -> &Producers {
+        &self.local().producers
+    }
+
+    /// The first offset that `read_committed` consumers may not read yet.
+    pub fn last_stable_offset(&self) -> Offset {
+        self.local().last_stable_offset()
     }
 
     /// The log end offset.

@@ -229,7 +229,8 @@ impl HostedPartition {
             self.expire_rejected_producers(now);
         }
         if self.rejected_producers.len() < REJECTED_PRODUCERS_MAX {
-            self.rejected_producers.apply(&header, 0, now);
+            // Without its attributes, the batch opens no transaction, which would keep the entry from expiring.
+            self.rejected_producers.apply(&BatchHeader { attributes: 0, ..header }, 0, now);
         }
     }
 

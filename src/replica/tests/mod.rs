@@ -2,6 +2,7 @@
 
 mod follower;
 mod leader;
+mod transactions;
 
 use super::*;
 use crate::event::Opened;
