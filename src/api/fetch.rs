@@ -3,7 +3,11 @@
 //! v7 adds sessions (KIP-227), v11 fetching from the closest replica (KIP-392), v12 divergence detection (KIP-595), v13
 //! topic ids (KIP-516), and v16 leader endpoints (KIP-951). The first batch is returned even if it exceeds the limits
 //! (KIP-74).
+//!
+//! A `read_committed` fetch ends at the last stable offset. That offset moves only together with the high watermark or
+//! the log start offset, so watching those two is enough to wake a delayed fetch and to update a session.
 
+mod aborted;
 mod follower;
 mod session;
 
@@ -142,6 +146,8 @@ struct DelayedFetch {
     parts: Vec<(SessionKey, SessionPart)>,
     /// The logs whose leadership is confirmed; `None` before the check.
     confirmed_leaders: Option<Vec<LogId>>,
+    /// A log that is read up to its last stable offset, however many aborted transactions that includes.
+    unlimited: Option<LogId>,
 }
 
 /// Whether the consumer reads committed transactions only (KIP-98).
@@ -192,6 +198,7 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: FetchRequest
         session,
         parts,
         confirmed_leaders: None,
+        unlimited: None,
     };
     attempt(broker, fetch, out);
 }
@@ -211,6 +218,11 @@ impl PartitionPlan {
     /// A result with nothing to read.
     fn without_read(data: PartitionData<'static>) -> PartitionPlan {
         PartitionPlan { data, read: None, log: None, generation: 0, needs_leader_check: false }
+    }
+
+    /// Whether the read ends early, to limit the number of aborted transactions.
+    fn is_shortened(&self) -> bool {
+        self.read.is_some_and(|read| read.upto < self.data.last_stable_offset)
     }
 
     /// Whether the log has been truncated, reopened or deleted since the check.
@@ -276,6 +288,10 @@ impl Delayed<QueryResult> for LocatingFetch {
                     total += u64::from(range.len);
                     plan.data.records = Some(Records::Range(range));
                 }
+                // Compaction has removed every batch of the shortened read.
+                Ok(None) if plan.is_shortened() && plan.read.is_some_and(|read| read.at_least_one) => {
+                    return attempt(broker, DelayedFetch { unlimited: plan.log, ..fetch }, out);
+                }
                 Ok(_) => {}
                 Err(fault) => plan.data.error_code = fault.code.code(),
             }
@@ -301,8 +317,9 @@ fn check(broker: &Broker, fetch: &DelayedFetch, key: &SessionKey, part: &Session
             return PartitionPlan::without_read(data);
         }
     };
-    let committed = replica.high_watermark();
-    (data.high_watermark, data.last_stable_offset, data.log_start_offset) = (committed, committed, replica.start());
+    data.high_watermark = replica.high_watermark();
+    data.last_stable_offset = replica.last_stable_offset();
+    data.log_start_offset = replica.start();
     if let ReplicaView::Leader(leader) = replica
         && let Some(nearer) = preferred_read_replica(broker, fetch, leader, part)
     {
@@ -339,10 +356,19 @@ fn check(broker: &Broker, fetch: &DelayedFetch, key: &SessionKey, part: &Session
         data.log_start_offset = -1;
         return PartitionPlan::without_read(data);
     }
-    let read = (part.fetch_offset < committed && part.max_bytes >= 0).then_some(Read {
+    let upto = match fetch.committed_only {
+        CommittedOnly::No => data.high_watermark,
+        CommittedOnly::Yes => {
+            let range = part.fetch_offset..data.last_stable_offset;
+            let (upto, transactions) = aborted::in_range(replica.producers(), range, fetch.unlimited != log.ok());
+            data.aborted_transactions = Some(transactions);
+            upto
+        }
+    };
+    let read = (part.fetch_offset < upto && part.max_bytes >= 0).then_some(Read {
         log: replica.log(),
         offset: part.fetch_offset,
-        upto: committed,
+        upto,
         max_bytes: (part.max_bytes as u32).min(fetch.max_bytes),
         at_least_one: false,
         skip_empty: true,
@@ -416,7 +442,8 @@ fn respond_or_delay(broker: &mut Broker, fetch: DelayedFetch, plans: Vec<Partiti
         .iter()
         .any(|c| c.data.error_code != 0 || c.data.diverging_epoch.epoch >= 0 || c.data.preferred_read_replica >= 0);
     // A lagging consumer gets whatever fits, because new records cannot enlarge the response.
-    let more = |c: &PartitionPlan| matches!(&c.data.records, Some(Records::Range(range)) if range.more);
+    let more =
+        |c: &PartitionPlan| matches!(&c.data.records, Some(Records::Range(range)) if range.more || c.is_shortened());
     let nothing_to_wait_for = plans.is_empty() || plans.iter().any(more);
     if bytes >= fetch.min_bytes.max(1)
         || has_error
@@ -459,7 +486,12 @@ fn answer(broker: &mut Broker, fetch: DelayedFetch, plans: Vec<PartitionPlan>, o
         response.session_id = id;
     }
     for ((key, _), plan) in fetch.parts.into_iter().zip(plans) {
-        let data = plan.data;
+        let mut data = plan.data;
+        if bytes_of(&data) == 0
+            && let Some(transactions) = &mut data.aborted_transactions
+        {
+            transactions.clear();
+        }
         let mut changed = true;
         if let Some(session) = broker.fetch.sessions.get_mut(now, response.session_id) {
             let order = session.next_order();

@@ -2,6 +2,7 @@
 //!
 //! The special timestamps are -1 for latest, -2 for earliest and, from v7, -3 for the largest timestamp (KIP-734).
 //! Tiered storage adds -4 (KIP-405), -5 (KIP-1005) and -6 (KIP-1023). v4 adds leader epoch fencing (KIP-320).
+//! From v2, `read_committed` limits a consumer's lookups to the last stable offset (KIP-98).
 
 use super::{Api, Context};
 use crate::broker::{Broker, Delayed, Reader, ReplyTo};
@@ -86,6 +87,7 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: ListOffsetsR
         id @ (0.. | DEBUGGING_REPLICA) => Reader::Replica(id),
         _ => Reader::Consumer,
     };
+    let committed_only = request.isolation_level == 1;
     let mut lookups = Lookups { to: cx.to, response: ListOffsetsResponse::default(), questions: Vec::new() };
     let mut named = BTreeSet::new();
     let possible = request.topics.into_iter().filter(|topic| topic.name.len() <= TOPIC_NAME_BYTES_MAX);
@@ -94,7 +96,7 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: ListOffsetsR
         for (p, wanted) in topic.partitions.iter().enumerate() {
             // Timestamp lookups can be expensive, so duplicate partitions are rejected.
             let (answer, question) = match named.insert((topic.name.to_string(), wanted.partition_index)) {
-                true => one(broker, cx.to.version, reader, &topic.name, wanted),
+                true => one(broker, cx.to.version, reader, committed_only, &topic.name, wanted),
                 false => (refused(wanted, ErrorCode::InvalidRequest), None),
             };
             partitions.push(answer);
@@ -151,6 +153,7 @@ fn one(
     broker: &Broker,
     version: i16,
     reader: Reader,
+    committed_only: bool,
     topic: &str,
     wanted: &ListOffsetsPartition,
 ) -> (ListOffsetsPartitionResponse, Option<(LogId, StorageQuery)>) {
@@ -171,7 +174,8 @@ fn one(
     };
     let (upto, is_known, current_epoch, epochs) = match (&copy, reader) {
         (ReplicaView::Leader(leader), Reader::Consumer) => {
-            (leader.high_watermark(), leader.knows_high_watermark(), leader.epoch, leader.epochs())
+            let upto = if committed_only { leader.last_stable_offset() } else { leader.high_watermark() };
+            (upto, leader.knows_high_watermark(), leader.epoch, leader.epochs())
         }
         (ReplicaView::Leader(leader), Reader::Replica(_)) => (leader.appended(), true, leader.epoch, leader.epochs()),
         (ReplicaView::Follower(follower), _) => (follower.appended(), true, follower.epoch, follower.epochs()),

@@ -221,7 +221,7 @@ fn check(broker: &Broker, node: NodeId, position: &FetchPosition) -> (PartitionD
         Err(code) => return (error_partition(position, code), None),
     };
     (data.high_watermark, data.log_start_offset) = (leader.high_watermark(), leader.start());
-    data.last_stable_offset = data.high_watermark;
+    data.last_stable_offset = leader.last_stable_offset();
     if let Some((epoch, end_offset)) = diverging_epoch(leader, position) {
         data.diverging_epoch = EpochEndOffset { epoch, end_offset };
         return (data, None);
