@@ -110,6 +110,8 @@ impl PeerConnection {
             PeerChannel::Observe => "observer",
             PeerChannel::Control => "control",
             PeerChannel::Fetch => "fetch",
+            PeerChannel::Verify => "transaction verification",
+            PeerChannel::Markers => "transaction markers",
         };
         format!("node {} at {}:{} ({channel})", self.node, self.host, self.port)
     }
@@ -121,6 +123,12 @@ impl PeerConnection {
     /// Whether the connection is closed and has no queued frames or pending requests.
     pub fn is_idle(&self) -> bool {
         matches!(self.state, State::Idle) && self.waiting.is_empty() && self.unanswered.is_empty()
+    }
+
+    /// Whether this is a transaction channel with no request in flight. It is silent between transactions, so the other
+    /// node closes it after `connections.max.idle.ms`.
+    pub fn is_unused(&self) -> bool {
+        matches!(self.channel, PeerChannel::Verify | PeerChannel::Markers) && self.unanswered.is_empty()
     }
 
     /// Number of consecutive failed attempts.

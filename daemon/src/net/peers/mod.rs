@@ -61,6 +61,8 @@ fn request_timeout_ms(channel: PeerChannel, settings: &BrokerSettings) -> i64 {
     match channel {
         // These channels may be silent indefinitely. TCP keepalive detects a dead host.
         PeerChannel::Quorum | PeerChannel::Observe => i64::MAX,
+        // The core times out these requests, and resets the channel.
+        PeerChannel::Verify | PeerChannel::Markers => i64::MAX,
         PeerChannel::Control => settings.cluster.controller_socket_timeout_ms.max(1),
         PeerChannel::Fetch => settings.cluster.replica.socket_timeout_ms.max(1),
     }
@@ -209,6 +211,7 @@ impl Peers {
     fn disconnect(&mut self, at: usize, now: Millis, why: &str) {
         let line = &mut self.connections[at];
         let (name, was_open) = (line.name(), line.is_open());
+        let level = if line.is_unused() { Level::Debug } else { Level::Warn };
         let loss = match line.disconnect(now) {
             DisconnectReason::Broken if !was_open => DisconnectReason::Unreached,
             loss => loss,
@@ -216,7 +219,7 @@ impl Peers {
         self.disconnects.push((line.node, line.channel, loss));
         // Warn once per series of failures, and log the rest at debug level.
         match (was_open, line.failures()) {
-            (true, _) => self.log_messages.push((Level::Warn, format!("lost the connection to {name}: {why}"))),
+            (true, _) => self.log_messages.push((level, format!("lost the connection to {name}: {why}"))),
             (false, 1) => self.log_messages.push((Level::Warn, format!("cannot reach {name}: {why}; trying again"))),
             (false, _) => self.log_messages.push((Level::Debug, format!("cannot reach {name}: {why}"))),
         }
