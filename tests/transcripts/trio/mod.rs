@@ -7,6 +7,7 @@ mod full;
 mod producers;
 mod rules;
 mod throttles;
+mod transactions;
 mod world;
 
 use kq::api::{create_topics::*, fetch::*, find_coordinator::*, init_producer_id::*, metadata::*, offset_commit::*};

@@ -173,7 +173,7 @@ fn records_are_deleted_when_nobody_who_may_lead_next_has_them() {
 }
 
 #[test]
-fn batches_of_transactions_are_refused() {
+fn a_transactional_batch_needs_a_transactional_id() {
     let mut world = cluster();
     let (leader, _) = world.pair();
     let mut builder = Builder::new(Codec::None, None);
@@ -181,7 +181,7 @@ fn batches_of_transactions_are_refused() {
     builder.set_transactional();
     builder.push(world.now, None, Some(b"a"), &[]);
     let conn = world.connect(leader);
-    assert_eq!(world.ask(conn, 9, &produce_request(builder), outcome), ErrorCode::InvalidTxnState);
+    assert_eq!(world.ask(conn, 9, &produce_request(builder), outcome), ErrorCode::TransactionalIdAuthorizationFailed);
 }
 
 /// Otherwise a replica that is offline for longer than `delete.retention.ms` would miss the tombstones and keep the

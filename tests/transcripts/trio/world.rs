@@ -39,6 +39,13 @@ enum Caller {
     Node(NodeId, PeerChannel),
 }
 
+/// Messages between nodes that are delayed until [`World::release`].
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Hold {
+    RequestsTo(NodeId, PeerChannel),
+    RepliesFrom(NodeId, PeerChannel),
+}
+
 #[derive(Default)]
 struct NodeSlot {
     node: Option<Node>,
@@ -55,11 +62,19 @@ pub struct World {
     connections: BTreeMap<ConnId, (Connection, NodeId, Caller)>,
     conns: u64,
     replies: VecDeque<(ConnId, Vec<u8>)>,
+    holds: Vec<Hold>,
+    held: Vec<InFlight>,
+    /// Additional broker properties.
+    properties: String,
     pub log_lines: Vec<String>,
 }
 
 impl World {
     pub fn new(ids: &[NodeId]) -> World {
+        World::with_properties(ids, "")
+    }
+
+    pub fn with_properties(ids: &[NodeId], properties: &str) -> World {
         let places = ids.iter().map(|id| (*id, NodeSlot::default())).collect();
         let (news, replies) = (VecDeque::new(), VecDeque::new());
         let mut world = World {
@@ -69,6 +84,9 @@ impl World {
             connections: BTreeMap::new(),
             conns: 0,
             replies,
+            holds: Vec::new(),
+            held: Vec::new(),
+            properties: properties.to_owned(),
             log_lines: Vec::new(),
         };
         ids.iter().for_each(|id| world.start(*id));
@@ -82,8 +100,9 @@ impl World {
         let text = format!(
             "node.id={id}\n{voters}listeners=PLAINTEXT://n{id}:9092,CONTROLLER://n{id}:9093\n\
              auto.create.topics.enable=false\noffsets.topic.num.partitions=3\n\
-             group.initial.rebalance.delay.ms=0\nmin.insync.replicas={}\n",
-            if self.nodes.len() > 1 { 2 } else { 1 }
+             group.initial.rebalance.delay.ms=0\nmin.insync.replicas={}\n{}",
+            if self.nodes.len() > 1 { 2 } else { 1 },
+            self.properties
         );
         let entries = parse_properties(&text).expect("properties");
         let (settings, _) = BrokerSettings::load(&entries).expect("settings");
@@ -151,6 +170,31 @@ impl World {
         place.node = None;
         place.disk.close();
         self.cut_off(id);
+    }
+
+    pub fn hold(&mut self, hold: Hold) {
+        self.holds.push(hold);
+    }
+
+    /// Ends all holds. Requests on connections that have closed meanwhile are lost.
+    pub fn release(&mut self) {
+        self.holds.clear();
+        for message in std::mem::take(&mut self.held).into_iter().rev() {
+            if !matches!(&message, InFlight::Frame { conn, .. } if !self.connections.contains_key(conn)) {
+                self.in_flight.push_front(message);
+            }
+        }
+    }
+
+    fn is_held(&self, message: &InFlight) -> bool {
+        match message {
+            InFlight::Frame { to, conn, .. } => match self.connections.get(conn) {
+                Some((_, _, Caller::Node(_, lane))) => self.holds.contains(&Hold::RequestsTo(*to, *lane)),
+                _ => false,
+            },
+            InFlight::Reply { node, lane, .. } => self.holds.contains(&Hold::RepliesFrom(*node, *lane)),
+            InFlight::Gone { .. } | InFlight::Lost { .. } => false,
+        }
     }
 
     pub fn disk(&mut self, id: NodeId) -> &mut Disk {
@@ -244,6 +288,9 @@ impl World {
     }
 
     fn deliver(&mut self, news: InFlight) {
+        if self.is_held(&news) {
+            return self.held.push(news);
+        }
         match news {
             InFlight::Frame { to, conn, slot, listener, bytes } => {
                 let peer = Peer { listener, host: "h".to_owned() };
@@ -310,7 +357,10 @@ impl World {
         let (line, ..) = self.connections.get_mut(&conn).expect("an open connection");
         let slot = line.next_slot;
         line.next_slot += 1;
-        let listener = if lane == PeerChannel::Fetch { PLAINTEXT } else { CONTROLLER };
+        let listener = match lane {
+            PeerChannel::Fetch | PeerChannel::Verify | PeerChannel::Markers => PLAINTEXT,
+            PeerChannel::Quorum | PeerChannel::Observe | PeerChannel::Control => CONTROLLER,
+        };
         self.in_flight.push_back(InFlight::Frame { to: node, conn, slot, listener, bytes });
     }
 
