@@ -321,6 +321,11 @@ impl Follower {
         self.local.trimmed_to(start);
     }
 
+    /// Drops the aborted transactions with these marker offsets, because compaction has removed their batches.
+    pub fn forget_aborts(&mut self, markers: &[Offset]) {
+        self.local.producers.forget_aborts(markers);
+    }
+
     /// Expires producers that have been idle for `expire_ms`, and returns the highest expired id.
     pub fn expire_producers(&mut self, now: Millis, expire_ms: i64) -> Option<ProducerId> {
         self.local.producers.expire(now, expire_ms)

@@ -279,7 +279,7 @@ impl Leader {
         {
             self.rejected_producers += 1;
             let mut first = Producers::new();
-            first.apply(&header, 0, now);
+            first.apply_rejected(&header, now);
             self.local.producers.expect_first(&first);
         }
     }
@@ -314,6 +314,11 @@ impl Leader {
     /// Reports that the log start offset has advanced.
     pub fn trimmed_to(&mut self, start: Offset) {
         self.local.trimmed_to(start);
+    }
+
+    /// Drops the aborted transactions with these marker offsets, because compaction has removed their batches.
+    pub fn forget_aborts(&mut self, markers: &[Offset]) {
+        self.local.producers.forget_aborts(markers);
     }
 
     /// Expires producers that have been idle for `expire_ms`, and returns the highest expired id.

@@ -229,8 +229,7 @@ impl HostedPartition {
             self.expire_rejected_producers(now);
         }
         if self.rejected_producers.len() < REJECTED_PRODUCERS_MAX {
-            // Without its attributes, the batch opens no transaction, which would keep the entry from expiring.
-            self.rejected_producers.apply(&BatchHeader { attributes: 0, ..header }, 0, now);
+            self.rejected_producers.apply_rejected(&header, now);
         }
     }
 
