@@ -2,12 +2,15 @@
 //!
 //! From v2 a null topic list means all topics. v5 adds the leader epoch (KIP-320), v7 `require_stable` (KIP-447), v8
 //! multiple groups (KIP-709), v9 consumer protocol members (KIP-848), and v10 topic ids (KIP-516).
+//!
+//! With `require_stable`, a partition that has an offset in an open transaction gets UNSTABLE_OFFSET_COMMIT. As in
+//! Kafka, a request for all topics lists only the partitions that have a committed offset.
 
 use super::{Api, Context, code_of};
 use crate::broker::{Broker, GroupResult, cx, respond};
 use crate::error::ErrorCode;
 use crate::event::Effect;
-use crate::group::command::FetchOffsets;
+use crate::group::command::{FetchOffsets, UnstablePartitions};
 use crate::group::{Command, Reply};
 use crate::message;
 use crate::types::Uuid;
@@ -126,12 +129,17 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: OffsetFetchR
             member_epoch: group.member_epoch,
             topics: (!asked_all).then_some(wanted),
         });
+        let unstable = match request.require_stable {
+            true => broker.groups.unstable_partitions(&broker.state.image, &group.group_id),
+            false => UnstablePartitions::new(),
+        };
         commands.push((group.group_id.into_owned(), command));
-        answers.push(answer);
+        answers.push((answer, unstable));
     }
     let then = move |broker: &Broker, results: Vec<GroupResult>, out: &mut Vec<Effect<'_>>| {
-        let groups = answers.into_iter().zip(results).map(|(answer, result)| one(broker, to.version, answer, result));
-        let groups: Vec<_> = groups.collect();
+        let groups = answers.into_iter().zip(results);
+        let groups: Vec<_> =
+            groups.map(|((answer, unstable), result)| one(broker, to.version, answer, &unstable, result)).collect();
         if to.version >= 8 {
             return to.send(&OffsetFetchResponse { groups, ..Default::default() }, out);
         }
@@ -145,6 +153,7 @@ fn one(
     broker: &Broker,
     version: i16,
     mut answer: OffsetFetchResponseGroup<'static>,
+    unstable: &UnstablePartitions,
     result: GroupResult,
 ) -> OffsetFetchResponseGroup<'static> {
     let topics = match result {
@@ -177,7 +186,11 @@ fn one(
         if version >= 10 && topic_id.is_zero() {
             continue; // deleted meanwhile, so it has no id
         }
+        let unstable = unstable.get(&name);
         let partitions = partitions.into_iter().map(|(partition, committed)| match committed {
+            _ if unstable.is_some_and(|unstable| unstable.contains(&partition)) => {
+                no_offset(partition, ErrorCode::UnstableOffsetCommit)
+            }
             Some(at) => OffsetFetchResponsePartitions {
                 partition_index: partition,
                 committed_offset: at.offset,

@@ -3,6 +3,7 @@
 use super::consumer;
 use crate::error::ErrorCode;
 use crate::types::{Epoch, Millis, Offset, Partition, TopicId};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Identifies a request that is waiting for a reply.
 pub type Token = u64;
@@ -132,6 +133,9 @@ pub struct Committed {
 
 /// Offsets of one topic by partition, with `None` where no offset is committed.
 pub type TopicOffsets = (String, Vec<(Partition, Option<Committed>)>);
+
+/// The partitions, by topic, for which a group has offsets in an open transaction.
+pub type UnstablePartitions = BTreeMap<String, BTreeSet<Partition>>;
 
 /// A shard's reply to a command.
 #[derive(Clone, Debug, PartialEq)]

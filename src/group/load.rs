@@ -2,7 +2,7 @@
 //! corrupt record does not make all groups of the partition unavailable.
 
 use super::{Record, Shard};
-use crate::record::{self, RecordError};
+use crate::record::{self, Marker, RecordError};
 use crate::types::Offset;
 
 /// Maximum decoded size of a batch in the coordinator's log.
@@ -26,7 +26,8 @@ impl Loaded {
     }
 }
 
-/// Replays the records of complete batches into `shard`. Records of unknown types are ignored.
+/// Replays the records of complete batches into `shard`. Records of unknown types are ignored. The offsets of a
+/// transaction stay pending until its marker, which may be in a later chunk.
 ///
 /// # Errors
 /// Fails if the batch framing is invalid, because the next batch cannot be located.
@@ -35,8 +36,14 @@ pub fn replay_batches(shard: &mut Shard, content: &[u8]) -> Result<Loaded, Recor
     for batch in record::batches(content) {
         let (header, bytes) = batch?;
         loaded.end = Some(header.next_offset());
-        // Transactional offsets count only once their transaction commits, and transactions are not supported.
-        if header.is_control() || header.is_transactional() {
+        if header.is_control() {
+            match Marker::read(bytes) {
+                Some(marker) => shard.end_transaction(marker.producer_id, marker.commit),
+                // Compaction empties a marker only after it has removed all records of the transaction. Any that an
+                // earlier chunk still had are therefore aborted or superseded.
+                None if header.count == 0 => shard.end_transaction(header.producer_id, false),
+                None => loaded.skip(header.base_offset, "the control batch is not a transaction marker"),
+            }
             continue;
         }
         let decoded = match record::decode(bytes, BATCH_BYTES_MAX) {
@@ -57,6 +64,9 @@ pub fn replay_batches(shard: &mut Shard, content: &[u8]) -> Result<Loaded, Recor
             };
             let Some(key) = one.key else { continue };
             match Record::decode(key, one.value) {
+                Ok(Some(read)) if header.is_transactional() => {
+                    shard.load_transactional(header.producer_id, &read, one.timestamp)
+                }
                 Ok(Some(read)) => shard.load(&read, one.timestamp),
                 Ok(None) => {}
                 Err(error) => loaded.skip(one.offset, error),

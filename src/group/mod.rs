@@ -21,7 +21,7 @@
 //! # Modules
 //!
 //! - [`record`]: keys and values of the log.
-//! - [`offsets`]: committed offsets, by group, topic and partition.
+//! - [`offsets`]: committed offsets, by group, topic and partition, and those of open transactions.
 //! - [`classic`]: the classic protocol (JoinGroup, SyncGroup, Heartbeat, LeaveGroup).
 //! - [`consumer`]: the KIP-848 protocol (ConsumerGroupHeartbeat), its assignors, and migration between protocols.
 //! - [`Shard`]: all groups of one partition, of either protocol.
@@ -33,6 +33,7 @@ pub mod command;
 pub mod consumer;
 mod load;
 pub mod offsets;
+mod pending;
 pub mod record;
 mod shard;
 

@@ -1,9 +1,11 @@
-//! Committed offsets: by group, topic and partition.
+//! Committed offsets: by group, topic and partition. A tombstone also deletes the offsets that open transactions have
+//! written for its partition.
 
 use super::GroupId;
 use super::command::Committed;
+use super::pending::PendingOffsets;
 use super::record::{OffsetCommitKey, OffsetCommitValue, Record, expires_at};
-use crate::types::{Epoch, Millis, Offset, Partition, TopicId};
+use crate::types::{Epoch, Millis, Offset, Partition, ProducerId, TopicId};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -24,6 +26,17 @@ pub struct Stored {
 }
 
 impl Stored {
+    fn from_record(value: &OffsetCommitValue<'_>) -> Stored {
+        Stored {
+            offset: value.offset,
+            leader_epoch: value.leader_epoch,
+            metadata: (*value.metadata).into(),
+            committed_at: value.commit_timestamp,
+            expires_at: expires_at(value),
+            topic_id: value.topic_id,
+        }
+    }
+
     /// The offset as returned by OffsetFetch.
     pub fn to_committed(&self) -> Committed {
         Committed { offset: self.offset, leader_epoch: self.leader_epoch, metadata: self.metadata.to_string() }
@@ -50,26 +63,47 @@ pub struct Offsets {
     groups: BTreeMap<GroupId, ByTopic>,
     /// Interned topic names. A million offsets of a thousand groups typically refer to a few topics.
     names: BTreeMap<Arc<str>, ()>,
+    pending: PendingOffsets,
 }
 
 impl Offsets {
     /// Applies an offset record or tombstone.
     pub fn replay(&mut self, key: &OffsetCommitKey<'_>, value: Option<&OffsetCommitValue<'_>>) {
         match value {
-            Some(value) => self.put(&key.group, &key.topic, key.partition, value),
-            None => self.remove(&key.group, &key.topic, key.partition),
+            Some(value) => {
+                self.pending.supersede(&key.group, &key.topic, key.partition);
+                self.put(&key.group, &key.topic, key.partition, Stored::from_record(value));
+            }
+            None => {
+                self.pending.remove(&key.group, &key.topic, key.partition);
+                self.remove(&key.group, &key.topic, key.partition);
+            }
         }
     }
 
-    fn put(&mut self, group: &str, topic: &str, partition: Partition, value: &OffsetCommitValue<'_>) {
-        let stored = Stored {
-            offset: value.offset,
-            leader_epoch: value.leader_epoch,
-            metadata: (*value.metadata).into(),
-            committed_at: value.commit_timestamp,
-            expires_at: expires_at(value),
-            topic_id: value.topic_id,
-        };
+    /// Applies an offset record of a transaction.
+    pub(super) fn replay_pending(
+        &mut self,
+        producer_id: ProducerId,
+        key: &OffsetCommitKey<'_>,
+        value: &OffsetCommitValue<'_>,
+    ) {
+        let key = (key.group.to_string(), key.topic.to_string(), key.partition);
+        self.pending.put(producer_id, key, Stored::from_record(value));
+    }
+
+    /// Applies a transaction marker.
+    pub(super) fn end_transaction(&mut self, producer_id: ProducerId, commit: bool) {
+        for ((group, topic, partition), stored) in self.pending.end(producer_id, commit) {
+            self.put(&group, &topic, partition, stored);
+        }
+    }
+
+    pub(super) fn pending(&self) -> &PendingOffsets {
+        &self.pending
+    }
+
+    fn put(&mut self, group: &str, topic: &str, partition: Partition, stored: Stored) {
         if let Some(slot) = self.groups.get_mut(group).and_then(|topics| topics.get_mut(topic)) {
             slot.insert(partition, stored);
             return;
@@ -136,31 +170,54 @@ impl Offsets {
         for (topic, partitions) in self.of_group(group) {
             out.extend(partitions.keys().map(|partition| tombstone(group, topic, *partition)));
         }
+        for (topic, partition) in self.pending.of_group(group) {
+            if self.get(group, topic, partition).is_none() {
+                out.push(tombstone(group, topic, partition));
+            }
+        }
     }
 
     /// Appends tombstones for a topic's offsets in all groups. Offsets of a newer topic with the same name are kept.
     pub fn forget_topic(&self, topic: &str, id: TopicId, out: &mut Vec<Record<'static>>) {
+        let is_dead = |at: &Stored| at.topic_id.is_zero() || at.topic_id == id;
+        self.forget_pending(|name, at| name == topic && is_dead(at), out);
         if !self.names.contains_key(topic) {
             return;
         }
         for (group, topics) in &self.groups {
-            let partitions = topics.get(topic).into_iter().flatten();
-            let its = partitions.filter(|(_, at)| at.topic_id.is_zero() || at.topic_id == id);
-            out.extend(its.map(|(partition, _)| tombstone(group, topic, *partition)));
+            for (partition, at) in topics.get(topic).into_iter().flatten() {
+                if is_dead(at) && !self.pending.has_newer(group, topic, *partition) {
+                    out.push(tombstone(group, topic, *partition));
+                }
+            }
         }
     }
 
     /// Appends tombstones for offsets whose topic id no longer exists. Offsets without a topic id are kept.
     pub fn forget_dead(&self, topic_exists: impl Fn(TopicId) -> bool, out: &mut Vec<Record<'static>>) {
+        let is_dead = |at: &Stored| !at.topic_id.is_zero() && !topic_exists(at.topic_id);
+        self.forget_pending(|_, at| is_dead(at), out);
         for (group, topics) in &self.groups {
             for (topic, partitions) in topics {
-                let dead = partitions.iter().filter(|(_, at)| !at.topic_id.is_zero() && !topic_exists(at.topic_id));
-                out.extend(dead.map(|(partition, _)| tombstone(group, topic, *partition)));
+                for (partition, at) in partitions {
+                    if is_dead(at) && !self.pending.has_newer(group, topic, *partition) {
+                        out.push(tombstone(group, topic, *partition));
+                    }
+                }
             }
         }
     }
 
-    /// Appends tombstones for a group's expired offsets. Returns true if the group has no other offsets.
+    /// Appends tombstones for the partitions whose newest offset is pending and dead. One tombstone deletes both the
+    /// committed and the pending offsets of a partition, so the newest one decides.
+    fn forget_pending(&self, is_dead: impl Fn(&str, &Stored) -> bool, out: &mut Vec<Record<'static>>) {
+        for (group, topic, partition) in self.pending.keys_where(is_dead) {
+            out.push(tombstone(&group, &topic, partition));
+        }
+    }
+
+    /// Appends tombstones for a group's expired offsets, except where an offset is pending. Returns true if the group
+    /// has no other offsets, committed or pending.
     pub fn expire(
         &self,
         now: Millis,
@@ -179,12 +236,12 @@ impl Offsets {
             _ => Millis::MIN,
         };
         let base = |at: &Stored| since.max(at.committed_at);
-        let mut all = true;
+        let mut all = !self.pending.has_group(group);
         for (topic, partitions) in self.of_group(group) {
             let kept = expiry == Expiry::Never || is_subscribed(topic);
             for (partition, at) in partitions {
                 let due = at.expires_at.unwrap_or_else(|| base(at).saturating_add(retention_ms));
-                if kept || due > now {
+                if kept || due > now || self.pending.contains(group, topic, *partition) {
                     all = false;
                 } else {
                     out.push(tombstone(group, topic, *partition));

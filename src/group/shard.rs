@@ -13,6 +13,7 @@ use std::sync::Arc;
 
 mod mixed;
 mod offsets_and_admin;
+mod transactions;
 
 /// A group of either protocol.
 #[derive(Debug)]
@@ -184,7 +185,8 @@ impl Shard {
                 Group::Classic(group) => {
                     let subscribed = |topic: &str| group.is_subscribed(topic);
                     let bare = self.offsets.expire(now, retention_ms, id, group.expiry(), subscribed, records);
-                    if group.is_vacant() && (bare || !self.offsets.has(id)) {
+                    let is_unused = !self.offsets.has(id) && !self.offsets.pending().has_group(id);
+                    if group.is_vacant() && (bare || is_unused) {
                         records.push(classic_group_tombstone(id));
                     }
                 }

@@ -8,6 +8,7 @@ use crate::broker::{Cx, ReplicaManager, TxnProducer, VerificationGuard, random_u
 use crate::config::{BrokerSettings, group_config};
 use crate::error::ErrorCode;
 use crate::event::QueryResult;
+use crate::group::command::{Commit, UnstablePartitions};
 use crate::group::{self, Command, GroupOverrides, Loaded, OFFSETS_TOPIC, Outcome, Record, Topics, partition_of};
 use crate::meta::{self, Image, NewTopic, ResourceType};
 use crate::record::{Codec, Marker, RecordError};
@@ -134,7 +135,12 @@ impl GroupCoordinator {
     }
 
     /// The partition and log of a group, if this broker can take a request for it now.
-    pub fn locate(&self, cx: &Cx<'_, '_>, replicas: &ReplicaManager, group: &str) -> Result<(Partition, LogId), ErrorCode> {
+    pub fn locate(
+        &self,
+        cx: &Cx<'_, '_>,
+        replicas: &ReplicaManager,
+        group: &str,
+    ) -> Result<(Partition, LogId), ErrorCode> {
         let topic = cx.image.topic(OFFSETS_TOPIC).ok_or(ErrorCode::NotCoordinator)?;
         // An empty group id maps to a partition too.
         let partition = partition_of(group, i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX));
@@ -150,13 +156,13 @@ impl GroupCoordinator {
         &mut self,
         cx: &mut Cx<'_, '_>,
         replicas: &mut ReplicaManager,
-        (group, commit): (&str, group::command::Commit),
+        (group, commit): (&str, Commit),
         (producer, verified): (TxnProducer, Option<VerificationGuard>),
         operation: Callback<GroupResult>,
     ) {
-        let checked = self.locate(cx, replicas, group).and_then(|(partition, log)| {
-            replicas.check_transactional(cx, log, producer, verified).map(|()| partition)
-        });
+        let checked = self
+            .locate(cx, replicas, group)
+            .and_then(|(partition, log)| replicas.check_transactional(cx, log, producer, verified).map(|()| partition));
         let partition = match checked {
             Ok(partition) => partition,
             Err(ErrorCode::NotLeaderOrFollower) => return cx.complete(operation, Err(ErrorCode::NotCoordinator)),
@@ -167,6 +173,15 @@ impl GroupCoordinator {
         self.write_as(cx, replicas, partition, Some(producer), |shard, group_cx| {
             shard.commit_transactional(group_cx, token, group, producer.id, commit)
         });
+    }
+
+    /// The partitions for which a group has offsets in an open transaction. The result is valid only together with the
+    /// reply to a command that is submitted in the same step, because the shard may be loading or ahead of its log.
+    pub fn unstable_partitions(&self, image: &Image, group: &str) -> UnstablePartitions {
+        let Some(topic) = image.topic(OFFSETS_TOPIC) else { return UnstablePartitions::new() };
+        let partition = partition_of(group, i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX));
+        let found = self.runtime.shards().find(|(other, _)| *other == partition);
+        found.map(|(_, shard)| shard.unstable_partitions(group)).unwrap_or_default()
     }
 
     /// Appends a transaction marker to a partition of the offsets topic, and returns the offset after it.

@@ -156,4 +156,15 @@ impl ClassicGroup {
         self.renew_session_by_id(cx, &who.member_id, out);
         Ok(())
     }
+
+    /// Checks that `who` may commit offsets in a transaction. The request comes from a producer, so it need not name a
+    /// member, does not renew a session, and is accepted during a rebalance.
+    pub(in crate::group) fn check_transactional_commit(&self, who: &Identity) -> Result<(), ErrorCode> {
+        let names_member = !who.member_id.is_empty() || who.instance_id.is_some();
+        if who.generation < 0 && (self.state == State::Empty || !names_member) {
+            return Ok(());
+        }
+        self.check_member(&who.member_id, who.instance_id.as_deref())?;
+        if who.generation == self.generation { Ok(()) } else { Err(ErrorCode::IllegalGeneration) }
+    }
 }

@@ -3,7 +3,7 @@
 use super::{Group, Shard, classic_group_tombstone, not_found};
 use crate::error::ErrorCode;
 use crate::group::command::{Commit, FetchOffsets, Reply};
-use crate::group::consumer::Committer;
+use crate::group::consumer::{Committer, ConsumerGroup};
 use crate::group::record::{OffsetCommitKey, OffsetCommitValue};
 use crate::group::{Cx, GroupId, Outcome, Record, Refusal, offsets};
 use crate::types::{Partition, TopicId};
@@ -21,55 +21,13 @@ impl Shard {
     ) -> Result<Reply, Refusal> {
         match self.groups.get_mut(id) {
             Some(Group::Classic(group)) => group.check_commit(cx, &request.who, out)?,
-            Some(Group::Consumer(group)) => {
-                let check = group.check_commit(&Committer {
-                    member_id: &request.who.member_id,
-                    instance_id: request.who.instance_id.as_deref(),
-                    epoch: request.who.generation,
-                    version: Some(request.version),
-                })?;
-                for topic in &request.topics {
-                    for (partition, ..) in &topic.partitions {
-                        check.partition(&topic.name, topic.id, *partition)?;
-                    }
-                }
-            }
+            Some(Group::Consumer(group)) => check_consumer_commit(group, &request, Some(request.version))?,
             // A commit without membership creates the group implicitly.
             None if request.who.generation < 0 => {}
             None if request.version >= 9 => return Err(not_found(id)),
             None => return Err(ErrorCode::IllegalGeneration.into()),
         }
-        let expire_timestamp = match request.retention_ms {
-            -1 => -1,
-            ms => cx.written_at.saturating_add(ms),
-        };
-        let metadata_max = usize::try_from(cx.settings.offset_metadata_max_bytes).unwrap_or(0);
-        let mut codes = Vec::new();
-        for topic in request.topics {
-            for (partition, offset, leader_epoch, metadata) in topic.partitions {
-                // Kafka counts UTF-16 units.
-                if metadata.encode_utf16().count() > metadata_max {
-                    codes.push(ErrorCode::OffsetMetadataTooLarge);
-                    continue;
-                }
-                codes.push(ErrorCode::None);
-                let (group, topic_name) = (id.to_string().into(), topic.name.clone().into());
-                let key = OffsetCommitKey { group, topic: topic_name, partition };
-                // The record version with an expiry time has no leader epoch or topic id.
-                let (leader_epoch, topic_id) =
-                    if expire_timestamp == -1 { (leader_epoch, topic.id) } else { (-1, TopicId::ZERO) };
-                let value = OffsetCommitValue {
-                    offset,
-                    leader_epoch,
-                    metadata: metadata.into(),
-                    commit_timestamp: cx.written_at,
-                    expire_timestamp,
-                    topic_id,
-                };
-                out.records.push(Record::Offset(key, Some(value)));
-            }
-        }
-        Ok(Reply::Committed(codes))
+        Ok(commit_records(cx, id, request, &mut out.records))
     }
 
     /// OffsetFetch. An unknown group has no committed offsets.
@@ -121,7 +79,8 @@ impl Shard {
                     continue;
                 }
                 codes.push(ErrorCode::None);
-                if self.offsets.get(id, topic, *partition).is_some() {
+                let is_pending = self.offsets.pending().contains(id, topic, *partition);
+                if is_pending || self.offsets.get(id, topic, *partition).is_some() {
                     out.records.push(offsets::tombstone(id, topic, *partition));
                 }
             }
@@ -168,4 +127,59 @@ impl Shard {
         }
         Ok(())
     }
+}
+
+/// Checks the sender and each partition of a commit to a consumer group. `version` is `None` for TxnOffsetCommit.
+pub(super) fn check_consumer_commit(
+    group: &ConsumerGroup,
+    request: &Commit,
+    version: Option<i16>,
+) -> Result<(), Refusal> {
+    let check = group.check_commit(&Committer {
+        member_id: &request.who.member_id,
+        instance_id: request.who.instance_id.as_deref(),
+        epoch: request.who.generation,
+        version,
+    })?;
+    for topic in &request.topics {
+        for (partition, ..) in &topic.partitions {
+            check.partition(&topic.name, topic.id, *partition)?;
+        }
+    }
+    Ok(())
+}
+
+/// Appends the records of an accepted commit, and returns its reply.
+pub(super) fn commit_records(cx: &Cx<'_>, id: &str, request: Commit, records: &mut Vec<Record<'static>>) -> Reply {
+    let expire_timestamp = match request.retention_ms {
+        -1 => -1,
+        ms => cx.written_at.saturating_add(ms),
+    };
+    let metadata_max = usize::try_from(cx.settings.offset_metadata_max_bytes).unwrap_or(0);
+    let mut codes = Vec::new();
+    for topic in request.topics {
+        for (partition, offset, leader_epoch, metadata) in topic.partitions {
+            // Kafka counts UTF-16 units.
+            if metadata.encode_utf16().count() > metadata_max {
+                codes.push(ErrorCode::OffsetMetadataTooLarge);
+                continue;
+            }
+            codes.push(ErrorCode::None);
+            let (group, topic_name) = (id.to_owned().into(), topic.name.clone().into());
+            let key = OffsetCommitKey { group, topic: topic_name, partition };
+            // The record version with an expiry time has no leader epoch or topic id.
+            let (leader_epoch, topic_id) =
+                if expire_timestamp == -1 { (leader_epoch, topic.id) } else { (-1, TopicId::ZERO) };
+            let value = OffsetCommitValue {
+                offset,
+                leader_epoch,
+                metadata: metadata.into(),
+                commit_timestamp: cx.written_at,
+                expire_timestamp,
+                topic_id,
+            };
+            records.push(Record::Offset(key, Some(value)));
+        }
+    }
+    Reply::Committed(codes)
 }

@@ -7,6 +7,8 @@ mod overrides;
 mod restarts;
 mod script_runner;
 mod statics;
+mod transaction_reload;
+mod transactions;
 
 use expect_test::Expect;
 use script_runner::ScriptRunner;

@@ -5,8 +5,9 @@ use crate::config::{BrokerSettings, parse_properties};
 use crate::error::ErrorCode;
 use crate::group::command::*;
 use crate::group::consumer::Heartbeat;
-use crate::group::{Command, Cx, NO_OVERRIDES, Outcome, Record, Shard, Token, Topics};
-use crate::types::{Millis, TopicId, Uuid};
+use crate::group::{Command, Cx, NO_OVERRIDES, Outcome, Record, Shard, Token, Topics, replay_batches};
+use crate::record::{Builder, Codec, Marker};
+use crate::types::{Millis, ProducerId, TopicId, Uuid};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 
@@ -40,7 +41,8 @@ pub struct ScriptRunner {
     ids: BTreeMap<String, String>,
     /// The sender of each pending request.
     pending: BTreeMap<Token, String>,
-    log: Vec<(Millis, Vec<u8>, Option<Vec<u8>>)>,
+    /// Record batches.
+    log: Vec<Vec<u8>>,
     out: String,
 }
 
@@ -90,6 +92,12 @@ impl ScriptRunner {
                     let id = cx.topics.id_of(words.0[0]).expect("a topic");
                     shard.forget_topic(words.0[0], id)
                 }),
+                "end" => {
+                    let (producer_id, commit) = (words.number("txn", -1).into(), words.0.contains(&"commit"));
+                    self.shard.end_transaction(producer_id, commit);
+                    self.log.push(marker(producer_id, commit));
+                }
+                "unstable" => writeln!(self.out, "{:?}", self.shard.unstable_partitions("g")).unwrap(),
                 "restart" => self.restart(),
                 "list" => {
                     for group in self.shard.list() {
@@ -104,6 +112,11 @@ impl ScriptRunner {
     }
 
     fn decide(&mut self, decide: impl FnOnce(&mut Shard, &Cx<'_>) -> Outcome) {
+        self.decide_as(None, decide);
+    }
+
+    /// With a `producer`, the records are part of its transaction.
+    fn decide_as(&mut self, producer: Option<ProducerId>, decide: impl FnOnce(&mut Shard, &Cx<'_>) -> Outcome) {
         let cx = Cx {
             now: self.now,
             written_at: self.now,
@@ -121,7 +134,9 @@ impl ScriptRunner {
             assert_eq!(&read, record, "the record must round-trip");
             let line = self.record(record);
             writeln!(self.out, "record {line}").unwrap();
-            self.log.push((self.now, key, value));
+        }
+        if !outcome.records.is_empty() {
+            self.log.push(batch(self.now, producer, &outcome.records));
         }
         for (token, reply) in outcome.replies {
             let who = self.pending.remove(&token).expect("each request gets exactly one reply");
@@ -135,12 +150,7 @@ impl ScriptRunner {
         let waiting: Vec<Token> = self.shard.abandon();
         waiting.iter().for_each(|token| drop(self.pending.remove(token)));
         assert!(self.pending.is_empty(), "requests are still pending: {:?}", self.pending);
-        self.shard = Shard::default();
-        for (written_at, key, value) in &self.log {
-            let record =
-                Record::decode(key, value.as_deref()).expect("the record decodes").expect("the record type is known");
-            self.shard.load(&record, *written_at);
-        }
+        self.shard = load(&self.log);
         self.decide(|shard, cx| shard.loaded(cx));
         self.decide(|shard, cx| shard.forget_dead(cx));
     }
@@ -224,7 +234,11 @@ impl ScriptRunner {
         self.token += 1;
         let token = self.token;
         self.pending.insert(token, if name.is_empty() { "admin".to_owned() } else { name });
-        self.decide(|shard, cx| shard.submit(cx, token, "g", command));
+        let producer = words.of("txn").map(|id| id.parse::<ProducerId>().expect("a producer id"));
+        self.decide_as(producer, |shard, cx| match (producer, command) {
+            (Some(id), Command::Commit(commit)) => shard.commit_transactional(cx, token, "g", id, commit),
+            (_, command) => shard.submit(cx, token, "g", command),
+        });
     }
 
     /// A member's id, or empty if it has none. `nobody` and `stranger` stand for an empty and an unknown id.
@@ -302,6 +316,33 @@ impl ScriptRunner {
             Record::Consumer(..) => "of a consumer group".to_owned(),
         }
     }
+}
+
+/// Encodes a batch as the coordinator runtime does. With a `producer`, it is part of that producer's transaction.
+pub fn batch(now: Millis, producer: Option<ProducerId>, records: &[Record<'_>]) -> Vec<u8> {
+    let mut builder = Builder::new(Codec::None, None);
+    if let Some(id) = producer {
+        builder.set_producer(id, 0, 0);
+        builder.set_transactional();
+    }
+    for (key, value) in records.iter().map(Record::encode) {
+        builder.push(now, Some(&key), value.as_deref(), &[]);
+    }
+    builder.finish()
+}
+
+/// Encodes a transaction marker.
+pub fn marker(producer_id: ProducerId, commit: bool) -> Vec<u8> {
+    Marker { producer_id, producer_epoch: 0, coordinator_epoch: 0, commit }.encode(0)
+}
+
+/// Loads a shard with one batch in each chunk.
+pub fn load(log: &[Vec<u8>]) -> Shard {
+    let mut shard = Shard::default();
+    for chunk in log {
+        assert_eq!(replay_batches(&mut shard, chunk).expect("a whole batch").first, None);
+    }
+    shard
 }
 
 /// Serializes a version 0 consumer subscription.
