@@ -1,4 +1,4 @@
-//! Record batches (format v2, KIP-98): parsing, validation, building and compression, and idempotent producer state.
+//! Record batches (format v2, KIP-98): parsing, validation, building and compression, producer state and transactions.
 //!
 //! All parsers accept untrusted input. They return [`RecordError`] instead of panicking, and never use more memory than
 //! their `max_bytes` allows.
@@ -19,15 +19,18 @@ pub mod compress;
 pub mod crc;
 mod error;
 pub mod inspect;
+mod marker;
 pub mod producer;
 pub mod records;
 mod scan;
 mod stream;
+pub(crate) mod transactions;
 
 pub use batch::{BatchHeader, Batches, HEADER_BYTES, TimestampType, batches, check, check_produced};
 pub use builder::Builder;
 pub use compress::Codec;
 pub use error::RecordError;
+pub use marker::Marker;
 pub use records::{Decoded, Headers, Record, Records, decode};
 
 #[cfg(test)]
