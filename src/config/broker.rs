@@ -13,6 +13,7 @@ use super::roles::Roles;
 use super::setting::{list, parse_bool};
 use super::table;
 use super::topic::{self, TopicSettings};
+use super::transaction::TransactionSettings;
 use super::values::Values;
 use std::collections::BTreeMap;
 use std::str::FromStr;
@@ -93,6 +94,8 @@ pub struct BrokerSettings {
     pub cluster: ClusterSettings,
     /// Consumer groups and their offsets.
     pub groups: GroupSettings,
+    /// Transactions and their state log.
+    pub transactions: TransactionSettings,
     /// Defaults for topics without overrides (`message.max.bytes`, `compression.type`, `min.insync.replicas`, …).
     pub topic: TopicSettings,
     /// Values from the configuration file.
@@ -270,6 +273,7 @@ impl BrokerSettings {
             producer_id_expiration_ms: reader.number("producer.id.expiration.ms")?,
             cluster,
             groups: GroupSettings::read(raw)?,
+            transactions: TransactionSettings::read(raw)?,
             topic: placeholder_topic_settings(),
             static_values,
             cluster_values,

@@ -15,6 +15,8 @@ use std::collections::BTreeMap;
 
 /// Upper limit for the derived `offsets.topic.replication.factor` of a cluster (Kafka's default).
 const OFFSETS_REPLICAS_MAX: usize = 3;
+/// The derived `transaction.state.log.min.isr` of a topic with more replicas than this (Kafka's default).
+const STATE_LOG_MIN_ISR: i16 = 2;
 /// Checking stops after this many problems, because such a file is probably not a broker configuration.
 const PROBLEMS_MAX: usize = 500;
 /// The forms of `listeners` and `advertised.listeners` before Kafka 3.0.
@@ -113,6 +115,7 @@ impl BrokerSettings {
         }
         report.warnings.extend(default_listeners(&mut values));
         let replicated = derive_offsets_replication_factor(&mut values);
+        let state_log = derive_state_log_replication(&mut values);
         let at_line = |error: ConfigError| match error.name.as_deref().and_then(|name| last.get(name)) {
             Some(entry) => error.at(entry.line),
             None => error,
@@ -122,6 +125,7 @@ impl BrokerSettings {
             Ok(settings) => {
                 report.notes.extend(settings.cluster.notes());
                 report.notes.extend(replicated);
+                report.notes.extend(state_log);
                 report.notes.extend(settings.controller_notes());
                 report.settings = report.errors.is_empty().then_some(settings);
             }
@@ -258,6 +262,30 @@ fn derive_offsets_replication_factor(values: &mut Values) -> Option<String> {
     Some(format!("{name} is {factor}: {from} has {voters} nodes"))
 }
 
+/// Derives the replication factor and minimum ISR of `__transaction_state` if the file does not set them. Returns
+/// messages to log. The topic gets as many replicas as `__consumer_offsets`, so transactions work wherever groups do.
+fn derive_state_log_replication(values: &mut Values) -> Vec<String> {
+    let (offsets, factor) = ("offsets.topic.replication.factor", "transaction.state.log.replication.factor");
+    let min_isr = "transaction.state.log.min.isr";
+    let number = |values: &Values, name: &str| values.get(name).and_then(|text| text.parse::<i16>().ok()).unwrap_or(1);
+    let mut notes = Vec::new();
+    if !Roles::read(values.get("process.roles").unwrap_or_default()).broker {
+        return notes;
+    }
+    let replicas = number(values, offsets);
+    if values.get(factor).is_none() && replicas > 1 {
+        values.insert(factor, replicas.to_string());
+        notes.push(format!("{factor} is {replicas}: it follows {offsets}"));
+    }
+    // With two replicas, requiring both would stop all transactions whenever one broker restarts.
+    let replicas = number(values, factor);
+    if values.get(min_isr).is_none() && replicas > STATE_LOG_MIN_ISR {
+        values.insert(min_isr, STATE_LOG_MIN_ISR.to_string());
+        notes.push(format!("{min_isr} is {STATE_LOG_MIN_ISR}: the topic has {replicas} replicas"));
+    }
+    notes
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -287,6 +315,23 @@ mod tests {
              alter.config.policy.class.name=P\nlisteners=SSL://:9093\nhttp.listener=9644\nlog.dirs=a,a",
         );
         assert_eq!((report.settings, lines(&report.errors)), (None, vec![1, 2, 3, 4, 5, 6, 7, 8]));
+    }
+
+    #[test]
+    fn the_transaction_state_log_is_replicated_like_the_offsets() {
+        for (text, factor, min_isr) in [
+            ("", 1, 1),
+            ("zookeeper.connect=localhost:2181", 3, 2),
+            ("zookeeper.connect=localhost:2181\noffsets.topic.replication.factor=1", 1, 1),
+            ("zookeeper.connect=localhost:2181\ntransaction.state.log.replication.factor=1", 1, 1),
+            ("zookeeper.connect=localhost:2181\ntransaction.state.log.min.isr=1", 3, 1),
+            ("offsets.topic.replication.factor=2", 2, 1),
+            ("transaction.state.log.replication.factor=5", 5, 2),
+        ] {
+            let settings = check(text).settings.unwrap().transactions;
+            let derived = (settings.state_log_replication_factor, settings.state_log_min_isr);
+            assert_eq!(derived, (factor, min_isr), "{text}");
+        }
     }
 
     #[test]

@@ -27,6 +27,7 @@ pub mod table;
 pub mod text;
 mod throttled;
 pub mod topic;
+pub mod transaction;
 mod values;
 pub mod zookeeper;
 
@@ -43,5 +44,6 @@ pub use roles::Roles;
 pub use setting::{Dynamic, Kind, Rule, Setting, Use};
 pub use throttled::ThrottledReplicas;
 pub use topic::{CompressionType, TimestampType, TopicSettings};
+pub use transaction::TransactionSettings;
 pub use values::Values;
 pub use zookeeper::ZooKeeperSettings;

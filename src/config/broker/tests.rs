@@ -84,6 +84,7 @@ fn the_defaults() {
 
 /// For each effective setting, a value that changes the typed settings.
 const EFFECTS: &[(&str, &str)] = &[
+    ("add.partitions.to.txn.retry.backoff.max.ms", "5"),
     ("advertised.listeners", "PLAINTEXT://example:1"),
     ("auto.create.topics.enable", "false"),
     ("auto.leader.rebalance.enable", "false"),
@@ -192,6 +193,15 @@ const EFFECTS: &[(&str, &str)] = &[
     ("socket.receive.buffer.bytes", "5"),
     ("socket.request.max.bytes", "5"),
     ("socket.send.buffer.bytes", "5"),
+    ("transaction.max.timeout.ms", "5"),
+    ("transaction.partition.verification.enable", "false"),
+    ("transaction.remove.expired.transaction.cleanup.interval.ms", "5"),
+    ("transaction.state.log.load.buffer.size", "5"),
+    ("transaction.state.log.min.isr", "5"),
+    ("transaction.state.log.num.partitions", "5"),
+    ("transaction.state.log.replication.factor", "5"),
+    ("transaction.state.log.segment.bytes", "5"),
+    ("transactional.id.expiration.ms", "5"),
     ("unclean.leader.election.enable", "true"),
 ];
 
@@ -283,12 +293,11 @@ fn a_file_like_kafkas_example_is_accepted() {
     assert_eq!(settings.cluster.controller_listeners[0].url(), "CONTROLLER://:9093");
     assert_eq!(settings.cluster.founders(3), [3], "it is its own only bootstrap server");
     assert!(
-        notes.iter().any(
-            |note| note.starts_with("line 21: transaction.state.log.replication.factor is accepted and not used: ")
-        ),
+        notes.iter().any(|note| note
+            .starts_with("line 19: share.coordinator.state.topic.replication.factor is accepted and not used: ")),
         "{notes:#?}"
     );
-    assert_eq!(notes.len(), 5, "{notes:#?}");
+    assert_eq!(notes.len(), 3, "{notes:#?}");
 }
 
 #[test]
@@ -299,7 +308,14 @@ fn an_older_file_is_accepted() {
     assert_eq!(settings.node_id, 0);
     let ensemble = settings.cluster.zookeeper.expect("an ensemble");
     assert_eq!((ensemble.connect().as_str(), ensemble.connection_timeout_ms), ("localhost:2181", 18_000));
-    assert_eq!(notes, ["offsets.topic.replication.factor is 3: zookeeper.connect is set"]);
+    assert_eq!(
+        notes,
+        [
+            "offsets.topic.replication.factor is 3: zookeeper.connect is set",
+            "transaction.state.log.replication.factor is 3: it follows offsets.topic.replication.factor",
+            "transaction.state.log.min.isr is 2: the topic has 3 replicas"
+        ]
+    );
 }
 
 #[test]
@@ -360,6 +376,8 @@ fn dynamic_values_take_effect_and_the_rest_is_refused() {
     let changed = changed.with_dynamic(&map("message.max.bytes", "20"), &map("message.max.bytes", "30")).expect("both");
     assert_eq!(changed.topic.max_message_bytes, 30);
     assert_eq!(changed.with_dynamic(&none, &none).expect("none"), settings);
+    let unverified = settings.with_dynamic(&map("transaction.partition.verification.enable", "false"), &none);
+    assert!(!unverified.expect("cluster wide").transactions.partition_verification);
     assert!(settings.with_dynamic(&map("num.partitions", "3"), &none).is_err());
     assert!(settings.with_dynamic(&none, &map("message.max.bytes", "x")).is_err());
     assert!(settings.with_dynamic(&map("listeners", "PLAINTEXT://:1"), &none).is_err());

@@ -23,12 +23,20 @@ fn three_nodes() {
     assert_eq!(cluster.controller_listeners[0].url(), "CONTROLLER://10.0.0.1:9093");
     assert_eq!((settings.listeners.len(), cluster.inter_broker_listener), (1, 0));
     assert_eq!(settings.groups.offsets_topic_replication_factor, 3);
-    assert_eq!(notes, ["offsets.topic.replication.factor is 3: controller.quorum.voters has 3 nodes"]);
+    assert_eq!(
+        notes,
+        [
+            "offsets.topic.replication.factor is 3: controller.quorum.voters has 3 nodes",
+            "transaction.state.log.replication.factor is 3: it follows offsets.topic.replication.factor",
+            "transaction.state.log.min.isr is 2: the topic has 3 replicas"
+        ]
+    );
     let id = cluster.new_cluster_id().expect("a cluster");
     let other = load(&format!("node.id=3\n{THREE}\nlisteners=PLAINTEXT://:1,CONTROLLER://:9093")).expect("valid").0;
     assert_eq!(other.cluster.new_cluster_id(), Some(id), "every node derives the same id");
     let (settings, notes) = node("offsets.topic.replication.factor=2").expect("valid");
-    assert_eq!((settings.groups.offsets_topic_replication_factor, notes.len()), (2, 0));
+    assert_eq!(settings.groups.offsets_topic_replication_factor, 2);
+    assert_eq!(notes, ["transaction.state.log.replication.factor is 2: it follows offsets.topic.replication.factor"]);
 }
 
 #[test]

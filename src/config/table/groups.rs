@@ -1,13 +1,13 @@
 //! Broker settings for groups, offsets, transactions and producers.
 
-use super::ignore_reasons::{BUFFER, LINGER, LOOP, PURGATORY, TRANSACTIONS};
+use super::ignore_reasons::{BUFFER, LINGER, LOOP, PURGATORY};
 use crate::config::setting::{Kind, Rule, Setting};
 
 /// Sorted by name.
 #[rustfmt::skip] // one row per line
 pub(super) const ROWS: &[Setting] = &[
-    Setting::new("add.partitions.to.txn.retry.backoff.max.ms", Kind::Int, Some("100"), Rule::AtLeast(0), "Maximum backoff before retrying to add partitions to a transaction.").ignored(TRANSACTIONS),
-    Setting::new("add.partitions.to.txn.retry.backoff.ms", Kind::Int, Some("20"), Rule::AtLeast(1), "Initial backoff before retrying to add partitions to a transaction.").ignored(TRANSACTIONS),
+    Setting::new("add.partitions.to.txn.retry.backoff.max.ms", Kind::Int, Some("100"), Rule::AtLeast(0), "How long a request to add partitions waits for the producer's previous transaction to complete."),
+    Setting::new("add.partitions.to.txn.retry.backoff.ms", Kind::Int, Some("20"), Rule::AtLeast(1), "Initial backoff before retrying to add partitions to a transaction.").ignored("the coordinator holds the request until the previous transaction completes, so it is not retried"),
     Setting::new("group.consumer.assignment.interval.ms", Kind::Int, Some("1000"), Rule::AtLeast(0), "Minimum time between assignment computations for a consumer group.").cluster_wide(),
     Setting::new("group.consumer.assignors", Kind::List, Some("uniform,range"), Rule::Any, "Server-side assignors that consumer groups may use. The first is the default."),
     Setting::new("group.consumer.heartbeat.interval.ms", Kind::Int, Some("5000"), Rule::AtLeast(1), "How often members of a consumer group send heartbeats."),
@@ -42,15 +42,15 @@ pub(super) const ROWS: &[Setting] = &[
     Setting::new("producer.id.expiration.check.interval.ms", Kind::Int, Some("600000"), Rule::AtLeast(1), "How often idle producers are checked for expiry.").unlisted().ignored("producer expiry is checked together with retention"),
     Setting::new("producer.id.expiration.ms", Kind::Int, Some("86400000"), Rule::AtLeast(1), "How long a partition keeps the sequence numbers of an idle producer.").cluster_wide(),
     Setting::new("producer.purgatory.purge.interval.requests", Kind::Int, Some("1000"), Rule::Any, "Number of completed produce requests between purges of the purgatory.").ignored(PURGATORY),
-    Setting::new("transaction.abort.timed.out.transaction.cleanup.interval.ms", Kind::Int, Some("10000"), Rule::AtLeast(1), "How often transactions are checked for timeouts.").ignored(TRANSACTIONS),
-    Setting::new("transaction.max.timeout.ms", Kind::Int, Some("900000"), Rule::AtLeast(1), "Maximum transaction timeout that a producer may request.").ignored(TRANSACTIONS),
-    Setting::new("transaction.partition.verification.enable", Kind::Boolean, Some("true"), Rule::Any, "Whether to verify that a partition was added to a transaction before writing to it.").cluster_wide().ignored(TRANSACTIONS),
-    Setting::new("transaction.remove.expired.transaction.cleanup.interval.ms", Kind::Int, Some("3600000"), Rule::AtLeast(1), "How often transactional ids are checked for expiry.").ignored(TRANSACTIONS),
-    Setting::new("transaction.state.log.load.buffer.size", Kind::Int, Some("5242880"), Rule::AtLeast(1), "Read size used when loading a partition of the transaction topic.").ignored(TRANSACTIONS),
-    Setting::new("transaction.state.log.min.isr", Kind::Int, Some("1"), Rule::AtLeast(1), "Minimum number of in-sync replicas for the transaction topic (Kafka's default: 2).").ignored(TRANSACTIONS),
-    Setting::new("transaction.state.log.num.partitions", Kind::Int, Some("50"), Rule::AtLeast(1), "Number of partitions of the transaction topic.").ignored(TRANSACTIONS),
-    Setting::new("transaction.state.log.replication.factor", Kind::Short, Some("1"), Rule::AtLeast(1), "Replication factor of the transaction topic (Kafka's default: 3).").ignored(TRANSACTIONS),
-    Setting::new("transaction.state.log.segment.bytes", Kind::Int, Some("104857600"), Rule::AtLeast(1), "Segment size of the transaction topic.").ignored(TRANSACTIONS),
-    Setting::new("transaction.two.phase.commit.enable", Kind::Boolean, Some("false"), Rule::Any, "Whether producers may use two-phase commit, in which transactions do not time out.").ignored(TRANSACTIONS),
-    Setting::new("transactional.id.expiration.ms", Kind::Int, Some("604800000"), Rule::AtLeast(1), "How long an unused transactional id is kept.").ignored(TRANSACTIONS),
+    Setting::new("transaction.abort.timed.out.transaction.cleanup.interval.ms", Kind::Int, Some("10000"), Rule::AtLeast(1), "How often transactions are checked for timeouts.").ignored("each transaction is aborted at its own deadline"),
+    Setting::new("transaction.max.timeout.ms", Kind::Int, Some("900000"), Rule::AtLeast(1), "Maximum transaction timeout that a producer may request."),
+    Setting::new("transaction.partition.verification.enable", Kind::Boolean, Some("true"), Rule::Any, "Whether to verify that a partition was added to a transaction before writing to it.").cluster_wide(),
+    Setting::new("transaction.remove.expired.transaction.cleanup.interval.ms", Kind::Int, Some("3600000"), Rule::AtLeast(1), "How often transactional ids are checked for expiry."),
+    Setting::new("transaction.state.log.load.buffer.size", Kind::Int, Some("5242880"), Rule::AtLeast(1), "Read size used when loading a partition of the transaction topic."),
+    Setting::new("transaction.state.log.min.isr", Kind::Int, Some("1"), Rule::AtLeast(1), "Minimum number of in-sync replicas for the transaction topic, applied when it is created. Defaults to 2 if the topic has at least 3 replicas, and otherwise to 1 (Kafka's default: 2)."),
+    Setting::new("transaction.state.log.num.partitions", Kind::Int, Some("50"), Rule::AtLeast(1), "Number of partitions of the transaction topic."),
+    Setting::new("transaction.state.log.replication.factor", Kind::Short, Some("1"), Rule::AtLeast(1), "Replication factor of the transaction topic, applied when it is created. Defaults to the value of offsets.topic.replication.factor (Kafka's default: 3)."),
+    Setting::new("transaction.state.log.segment.bytes", Kind::Int, Some("104857600"), Rule::AtLeast(1), "Segment size of the transaction topic."),
+    Setting::new("transaction.two.phase.commit.enable", Kind::Boolean, Some("false"), Rule::Any, "Whether producers may use two-phase commit, in which transactions do not time out.").ignored("two-phase commit is not supported"),
+    Setting::new("transactional.id.expiration.ms", Kind::Int, Some("604800000"), Rule::AtLeast(1), "How long an unused transactional id is kept."),
 ];

@@ -30,6 +30,4 @@ pub(super) const STREAMS: &str = "streams groups are not supported yet";
 
 pub(super) const TIERED: &str = "tiered storage is not supported";
 
-pub(super) const TRANSACTIONS: &str = "transactions are not supported yet";
-
 pub(super) const ZOOKEEPER: &str = "kq's ZooKeeper client does not support this option; see zookeeper.connect";
