@@ -1,15 +1,19 @@
 //! The transaction coordinator (KIP-98, KIP-890). A [`Shard`] is the coordinator for one partition of
 //! `__transaction_state`.
 //!
-//! An operation changes the shard at once and yields an [`Outcome`]. Its replies and markers leave only when all records
-//! up to that point are committed, so nobody observes a state that could be lost. After a failed append, the shard is
-//! discarded and reloaded from the log.
+//! An operation changes the shard at once and yields an [`Outcome`]. Its replies and markers leave only when all
+//! records up to that point are committed, so nobody observes a state that could be lost. After a failed append, the
+//! shard is discarded and reloaded from the log.
 
+mod entry;
 pub mod record;
 mod shard;
+mod waiting;
 
-pub use record::{Record, State};
-pub use shard::Shard;
+pub use entry::TRANSACTION_PARTITIONS_MAX;
+pub use record::{Metadata, Record, State};
+pub use shard::{ID_BYTES_MAX, SHARD_ID_BYTES_MAX, SHARD_IDS_MAX, Shard};
+pub use waiting::WAITING_ADDS_MAX;
 
 use crate::config::TransactionSettings;
 use crate::error::ErrorCode;
