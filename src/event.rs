@@ -67,6 +67,14 @@ pub enum Input<'a> {
         /// The new log start offset, or the error.
         result: Result<Offset, StorageError>,
     },
+    /// Compaction has removed all batches of some aborted transactions, and will later remove their markers. Fetch
+    /// responses must no longer list them.
+    AbortsRemoved {
+        log: LogId,
+        generation: u32,
+        /// The offsets of their markers, ascending.
+        markers: Vec<Offset>,
+    },
     /// The next response on a peer channel. Responses arrive in the order of their requests ([`Effect::Send`]).
     PeerReply {
         node: NodeId,
@@ -251,9 +259,10 @@ pub enum Effect<'a> {
     Retain {
         log: LogId,
         generation: u32,
-        /// Records at or above this offset (the high watermark) must be kept.
+        /// Records at or above this offset (the high watermark) must be kept. Compaction also stops at the last
+        /// stable offset, which the log derives from it.
         upto: Offset,
-        /// Whether compaction may remove expired tombstones.
+        /// Whether compaction may remove expired tombstones and transaction markers.
         tombstones: Tombstones,
     },
     /// Write the producer snapshot for `offset`.

@@ -13,20 +13,25 @@
 //! Compaction also keeps tombstones until their batch's delete horizon (KIP-534), the last batches of each active
 //! producer (as many as it may have in flight and retry), and the last batch of each segment group. Such batches are
 //! kept even if empty, to preserve sequence numbers and the segment's end offset.
+//!
+//! Compaction stops at the last stable offset, and removes an aborted transaction in three rounds. The first removes
+//! its records, which never enter the key map. The first round that finds none of its batches, not even an empty one,
+//! drops its index entry and sets its marker's delete horizon. A round after that horizon removes the marker. A commit
+//! marker takes the last two steps.
 
 use super::config::LogConfig;
 use super::disk::{Disk, DiskErrorKind, DiskFile, DiskResult};
-use super::names::{CLEANED, INDEX, LOG, SWAP, TIME_INDEX, remove_optional, segment_path};
+use super::names::{CLEANED, INDEX, LOG, SNAPSHOT, SWAP, TIME_INDEX, remove_optional, segment_path};
 use super::partition::Log;
-use super::scanner::{BatchScanner, BatchSummary, HEADER_SCAN_BYTES, SCAN_BYTES};
+use super::retained_batches::RetainedBatches;
+use super::scanner::{BatchScanner, BatchSummary, SCAN_BYTES};
 use super::segment::{SEGMENT_BYTES_MAX, Segment};
 use crate::event::Tombstones;
 use crate::record::compact::{FilterResult, empty, filter};
-use crate::record::producer::BATCHES_KEPT_MAX;
 use crate::record::records::decode;
-use crate::record::{BatchHeader, Record};
+use crate::record::{BatchHeader, Marker, Record, check};
 use crate::types::{Millis, Offset, ProducerId};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// Memory limit for the key map of one round. Keys that do not fit are left for the next round.
@@ -37,9 +42,6 @@ const KEY_OVERHEAD_BYTES: usize = 64;
 const DECODED_BYTES_MAX: usize = 256 << 20;
 /// Size of the write buffer for cleaned batches.
 const WRITE_BYTES: usize = 1 << 20;
-
-/// The control flag of a batch's attributes.
-const CONTROL_FLAG: i16 = 0x20;
 
 /// The plan for one round of compaction, created by [`Log::compaction_plan`].
 pub struct CompactionPlan<D: Disk> {
@@ -53,6 +55,8 @@ pub struct CompactionPlan<D: Disk> {
     cleaned_to: Offset,
     keys_bytes_max: usize,
     tombstones: Tombstones,
+    /// The first offset of each aborted transaction in the sources, by producer and marker offset.
+    aborted: BTreeMap<(ProducerId, Offset), Offset>,
 }
 
 struct Source<D: Disk> {
@@ -68,12 +72,24 @@ pub struct Compacted {
     outputs: Vec<Output>,
     /// Offsets below this are compacted.
     cleaned_to: Offset,
+    /// The ascending marker offsets of the aborted transactions that have no batch left.
+    removed_aborts: Vec<Offset>,
+    /// The offset of the last marker that was removed.
+    last_removed_marker: Option<Offset>,
     /// Number of records retained in the rewritten segments.
     pub records_kept: u64,
     /// Number of records removed.
     pub records_dropped: u64,
     /// Warnings for `server.log`, one line each.
     pub notes: Vec<String>,
+}
+
+impl Compacted {
+    /// The ascending marker offsets of the aborted transactions that have no batch left. They must no longer be
+    /// reported to consumers, because a later round removes their markers.
+    pub fn removed_aborts(&self) -> &[Offset] {
+        &self.removed_aborts
+    }
 }
 
 struct Output {
@@ -83,8 +99,8 @@ struct Output {
 }
 
 impl<D: Disk> Log<D> {
-    /// Plans compaction below `upto` (the last stable offset). Returns `None` if there is too little to gain. Only one
-    /// plan per log may be in progress.
+    /// Plans compaction below the last stable offset for the high watermark `upto`. Returns `None` if there is too
+    /// little to gain. Only one plan per log may be in progress.
     ///
     /// # Errors
     /// Any disk error.
@@ -92,7 +108,10 @@ impl<D: Disk> Log<D> {
         if !self.config.compact {
             return Ok(None);
         }
-        let last = self.last_cleanable(now, upto.min(self.recovery_point))?;
+        // A marker that is not synced could still be lost.
+        let upto = upto.min(self.recovery_point);
+        let stable = self.transactions.as_ref().map_or(upto, |transactions| transactions.last_stable_offset(upto));
+        let last = self.last_cleanable(now, stable)?;
         let cleaned_to = self.cleaned_to.clamp(self.start, self.end);
         let bytes = |from: Offset| -> u64 {
             let dirty = self.segments[..last].iter().enumerate().filter(|(i, _)| self.segment_end(*i) > from);
@@ -114,7 +133,13 @@ impl<D: Disk> Log<D> {
         }
         let (disk, dir, config) = (self.disk.clone(), self.dir.clone(), self.config.clone());
         let (keys_bytes_max, tombstones) = (KEYS_BYTES_MAX, Tombstones::Expire);
-        Ok(Some(CompactionPlan { disk, dir, config, now, sources, cleaned_to, keys_bytes_max, tombstones }))
+        // The marker may be in a later segment than the sources.
+        let aborts = (0..self.segments.len()).flat_map(|i| self.aborts_of(i));
+        let aborted = aborts
+            .filter(|entry| entry.first_offset < self.segments[last].base)
+            .map(|entry| ((entry.producer_id, entry.marker_offset), entry.first_offset))
+            .collect();
+        Ok(Some(CompactionPlan { disk, dir, config, now, sources, cleaned_to, keys_bytes_max, tombstones, aborted }))
     }
 
     /// Number of leading segments that are closed, synced, below `upto` and older than `min.compaction.lag.ms`.
@@ -171,7 +196,34 @@ impl<D: Disk> Log<D> {
             self.discard_outputs(outputs.iter().chain(&stale), CLEANED)?;
             return Ok(0);
         }
-        let cleaned_to = self.cleaned_to.max(compacted.cleaned_to);
+        if let Err(error) = self.forget_transactions(&compacted.removed_aborts, compacted.last_removed_marker) {
+            self.discard_outputs(&outputs, CLEANED)?;
+            return Err(error);
+        }
+        let freed = self.swap_segments(outputs, self.cleaned_to.max(compacted.cleaned_to))?;
+        self.rewrite_txn_indexes()?;
+        Ok(freed)
+    }
+
+    /// Durably discards the state that would bring back removed transactions after a crash.
+    fn forget_transactions(&mut self, aborts: &[Offset], last_removed_marker: Option<Offset>) -> DiskResult<()> {
+        if let Some(marker) = last_removed_marker {
+            // A replay from such a snapshot would never end the transactions that are open in it.
+            for offset in self.snapshots()?.into_iter().filter(|offset| *offset <= marker) {
+                remove_optional(&self.disk, &segment_path(&self.dir, offset, SNAPSHOT))?;
+            }
+            self.disk.sync_dir(&self.dir)?;
+        }
+        if !aborts.is_empty() {
+            self.invalidate_txn_checkpoint()?;
+        }
+        if let Some(transactions) = &mut self.transactions {
+            transactions.forget_aborts(aborts);
+        }
+        Ok(())
+    }
+
+    fn swap_segments(&mut self, outputs: Vec<Output>, cleaned_to: Offset) -> DiskResult<u64> {
         if outputs.is_empty() {
             self.cleaned_to = cleaned_to;
             return Ok(0);
@@ -260,16 +312,27 @@ impl<D: Disk> CompactionPlan<D> {
     }
 
     fn work(&self) -> DiskResult<Compacted> {
-        let mut made =
-            Compacted { outputs: Vec::new(), cleaned_to: 0, records_kept: 0, records_dropped: 0, notes: Vec::new() };
+        let mut made = Compacted {
+            outputs: Vec::new(),
+            cleaned_to: 0,
+            removed_aborts: Vec::new(),
+            last_removed_marker: None,
+            records_kept: 0,
+            records_dropped: 0,
+            notes: Vec::new(),
+        };
         let (keys, mapped_to) = self.latest_offsets(&mut made)?;
-        let producers = self.producers_latest()?;
+        let mut retained = RetainedBatches::default();
+        self.sources.iter().try_for_each(|source| retained.scan(&source.file, source.size))?;
+        let markers = self.aborted.keys().map(|(_, marker)| *marker);
+        made.removed_aborts = markers.filter(|marker| retained.is_lone_marker(*marker)).collect();
+        made.removed_aborts.sort_unstable();
         made.cleaned_to = mapped_to;
         let below = self.sources.iter().take_while(|s| s.base < mapped_to).count();
         let mut rest = &self.sources[..below];
         while !rest.is_empty() {
             let (group, later) = rest.split_at(self.group_length(rest));
-            match self.clean(group, &keys, &producers, &mut made) {
+            match self.clean(group, &keys, &retained, &mut made) {
                 Ok(output) => made.outputs.extend(output),
                 // Installing the finished outputs frees space for the next round to continue.
                 Err(error) if error.kind == DiskErrorKind::Full && !made.outputs.is_empty() => {
@@ -299,7 +362,7 @@ impl<D: Disk> CompactionPlan<D> {
                     return Ok((keys, mapped_to));
                 }
                 mapped_to = head.last_offset + 1;
-                if head.attributes & CONTROL_FLAG != 0 {
+                if head.is_control() || self.is_aborted(&head) {
                     continue;
                 }
                 let batch = walk.batch(at, &head)?.unwrap_or(&[]);
@@ -328,22 +391,13 @@ impl<D: Disk> CompactionPlan<D> {
         Ok((keys, mapped_to))
     }
 
-    /// For each idempotent producer in the closed segments, the last offset of the oldest batch that must be kept.
-    fn producers_latest(&self) -> DiskResult<BTreeMap<ProducerId, Offset>> {
-        let mut latest: BTreeMap<ProducerId, VecDeque<Offset>> = BTreeMap::new();
-        for source in &self.sources {
-            let mut walk = BatchScanner::new(&source.file, 0, u64::from(source.size), HEADER_SCAN_BYTES);
-            while let Some((_, head)) = walk.next()? {
-                if head.producer_id >= 0 {
-                    let ends = latest.entry(head.producer_id).or_default();
-                    ends.push_back(head.last_offset);
-                    if ends.len() > BATCHES_KEPT_MAX {
-                        ends.pop_front();
-                    }
-                }
-            }
+    /// Whether this data batch belongs to an aborted transaction.
+    fn is_aborted(&self, head: &BatchSummary) -> bool {
+        if !head.is_transactional() {
+            return false;
         }
-        Ok(latest.into_iter().filter_map(|(id, ends)| Some((id, *ends.front()?))).collect())
+        let mut later = self.aborted.range((head.producer_id, head.base_offset)..=(head.producer_id, Offset::MAX));
+        later.next().is_some_and(|(_, first_offset)| *first_offset <= head.base_offset)
     }
 
     /// Number of leading segments that fit into one segment together.
@@ -367,7 +421,7 @@ impl<D: Disk> CompactionPlan<D> {
         &self,
         group: &[Source<D>],
         keys: &BTreeMap<Vec<u8>, Offset>,
-        producers: &BTreeMap<ProducerId, Offset>,
+        retained: &RetainedBatches,
         made: &mut Compacted,
     ) -> DiskResult<Option<Output>> {
         let (base, created) = (group[0].base, group[0].created);
@@ -380,12 +434,15 @@ impl<D: Disk> CompactionPlan<D> {
             let mut walk = BatchScanner::new(&source.file, 0, u64::from(source.size), SCAN_BYTES);
             while let Some((at, head)) = walk.next()? {
                 let batch = walk.batch(at, &head)?.unwrap_or(&[]);
-                let kept = self.filter(batch, &head, keys, made);
+                let kept = match head.is_control() {
+                    true => self.filter_marker(batch, &head, retained, made),
+                    false => self.filter(batch, &head, keys, made),
+                };
                 let ends_group = i + 1 == group.len() && at + u64::from(head.size) >= u64::from(source.size);
                 let bytes = match &kept {
                     FilterResult::Whole => batch,
                     FilterResult::Part(bytes) => bytes,
-                    FilterResult::Nothing if ends_group || self.may_be_retried(&head, producers) => {
+                    FilterResult::Nothing if ends_group || self.holds_producer_state(&head, retained) => {
                         &empty(batch).unwrap_or_else(|_| batch.to_vec())
                     }
                     FilterResult::Nothing => &[],
@@ -418,7 +475,34 @@ impl<D: Disk> CompactionPlan<D> {
         Ok(Some(Output { covers: group.iter().map(|s| s.base).collect(), segment }))
     }
 
-    /// Filters the records of a batch. A corrupt batch is kept whole.
+    /// Filters a control batch. A marker outlives its transaction's batches by `delete.retention.ms` (KIP-534).
+    fn filter_marker(
+        &self,
+        batch: &[u8],
+        head: &BatchSummary,
+        retained: &RetainedBatches,
+        made: &mut Compacted,
+    ) -> FilterResult {
+        if head.is_empty() {
+            return FilterResult::Nothing;
+        }
+        if !retained.is_lone_marker(head.base_offset) || Marker::read(batch).is_none() {
+            return FilterResult::Whole;
+        }
+        let Some(horizon) = BatchHeader::peek(batch).ok().and_then(|header| header.delete_horizon()) else {
+            let horizon = self.now.saturating_add(self.config.delete_retention_ms);
+            return filter(batch, Some(horizon), DECODED_BYTES_MAX, |_| true).unwrap_or(FilterResult::Whole);
+        };
+        // A follower may have copied the horizon with the marker, so its abort can still be listed.
+        let is_listed = self.aborted.contains_key(&(head.producer_id, head.base_offset));
+        if horizon > self.now || is_listed || self.tombstones == Tombstones::Stay {
+            return FilterResult::Whole;
+        }
+        made.last_removed_marker = Some(head.base_offset);
+        FilterResult::Nothing
+    }
+
+    /// Filters the records of a data batch. A corrupt batch is kept whole.
     fn filter(
         &self,
         batch: &[u8],
@@ -426,8 +510,10 @@ impl<D: Disk> CompactionPlan<D> {
         keys: &BTreeMap<Vec<u8>, Offset>,
         made: &mut Compacted,
     ) -> FilterResult {
-        if head.attributes & CONTROL_FLAG != 0 {
-            return FilterResult::Whole;
+        if self.is_aborted(head) {
+            let Ok(header) = check(batch) else { return FilterResult::Whole };
+            made.records_dropped += header.count as u64;
+            return FilterResult::Nothing;
         }
         let Ok(header) = BatchHeader::peek(batch) else { return FilterResult::Whole };
         let horizon = header.delete_horizon();
@@ -456,10 +542,8 @@ impl<D: Disk> CompactionPlan<D> {
         outcome
     }
 
-    /// Whether this is one of an active producer's latest batches, which are needed for duplicate and sequence checks.
-    fn may_be_retried(&self, head: &BatchSummary, producers: &BTreeMap<ProducerId, Offset>) -> bool {
-        head.producer_id >= 0
-            && producers.get(&head.producer_id).is_some_and(|first| head.last_offset >= *first)
-            && self.now.saturating_sub(head.max_timestamp) < self.config.producer_id_expiration_ms
+    /// Whether this is one of an active producer's latest batches, which its epoch and sequence checks need.
+    fn holds_producer_state(&self, head: &BatchSummary, retained: &RetainedBatches) -> bool {
+        retained.is_latest(head) && self.now.saturating_sub(head.max_timestamp) < self.config.producer_id_expiration_ms
     }
 }

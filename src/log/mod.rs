@@ -21,9 +21,11 @@
 //! ```text
 //! partition.metadata          text: `version: 0`, `topic_id: ` and 22 characters of base64
 //! leader-epoch-checkpoint     text: `0`, entry count, then one `epoch start-offset` per line, both ascending
+//! txnindex-checkpoint         checksums of the transaction indexes; only once the log has seen a transaction
 //! <20 digits>.log             a segment, named by its base offset, a lower bound for its batches
 //! <20 digits>.index           its offset index
 //! <20 digits>.timeindex       its time index
+//! <20 digits>.txnindex        its aborted transactions, if it has any
 //! <20 digits>.snapshot        producer state as of that offset; see `record::producer`
 //! *.cleaned, *.swap           compaction in progress; see `compact`
 //! ```
@@ -65,6 +67,17 @@
 //! index ends with its largest timestamp. Both indexes are append-only. They are derived data: a missing or
 //! inconsistent index is rebuilt from the batches.
 //!
+//! # Transaction index
+//!
+//! ```text
+//! .txnindex            34 bytes per abort: version 0 (2), producer id (8), first offset (8), marker offset (8),
+//!                      last stable offset after the abort (8)
+//! txnindex-checkpoint  version 0 (2), CRC-32C of the rest (4), first base offset (8), log end offset (8),
+//!                      then per `.txnindex`: base offset (8), length (4), CRC-32C of that many bytes (4)
+//! ```
+//!
+//! An entry is in the segment of its marker. An index that does not match the checkpoint is rebuilt from the batches.
+//!
 //! # Durability
 //!
 //! - Everything below the recovery point is durable: the files were synced first, then their directory.
@@ -87,6 +100,7 @@ mod read;
 mod read_positions;
 mod recover;
 mod retain;
+mod retained_batches;
 mod roll;
 mod scanner;
 mod segment;
@@ -94,6 +108,7 @@ mod segment;
 mod tests;
 mod transfer;
 mod truncate;
+mod txn_index;
 
 pub use aside::{move_away, quarantine, restore_aside, set_aside};
 pub use compact::{Compacted, CompactionPlan};

@@ -8,10 +8,13 @@ use crate::types::{Offset, TopicId};
 pub const METADATA_FILE: &str = "partition.metadata";
 /// The file in a partition directory that holds the leader epochs.
 pub const EPOCHS_FILE: &str = "leader-epoch-checkpoint";
+/// The file in a partition directory that holds the checksums of the transaction indexes.
+pub(super) const TXN_CHECKPOINT_FILE: &str = "txnindex-checkpoint";
 
 pub(super) const LOG: &str = "log";
 pub(super) const INDEX: &str = "index";
 pub(super) const TIME_INDEX: &str = "timeindex";
+pub(super) const TXN_INDEX: &str = "txnindex";
 pub(super) const SNAPSHOT: &str = "snapshot";
 pub(super) const CLEANED: &str = ".cleaned";
 pub(super) const SWAP: &str = ".swap";
@@ -33,6 +36,11 @@ pub(super) fn parse_file_name(name: &str) -> Option<(Offset, &str)> {
         return None;
     }
     digits.parse().ok().map(|offset| (offset, ext))
+}
+
+/// Whether this file is a transaction index or their checkpoint.
+pub(super) fn is_txn_file(name: &str) -> bool {
+    name == TXN_CHECKPOINT_FILE || matches!(parse_file_name(name), Some((_, TXN_INDEX)))
 }
 
 /// Parses a `topic-partition` directory name. Returns `None` for other names, including deleted and stray directories.

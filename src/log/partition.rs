@@ -14,6 +14,7 @@ use super::recover::SNAPSHOT_BYTES_MAX;
 use super::scanner::{BatchSummary, HEADER_BYTES};
 use super::segment::{Pending, Segment, open_or_create};
 use crate::event::{Appended, LogName};
+use crate::record::transactions::Transactions;
 use crate::types::{Epoch, FileRange, Millis, Offset};
 use std::sync::Arc;
 
@@ -58,6 +59,10 @@ pub struct Log<D: Disk> {
     /// All lower offsets are compacted.
     pub(super) cleaned_to: Offset,
     pub(super) epochs: SavedEpochs,
+    /// `None` until the log has seen a transaction.
+    pub(super) transactions: Option<Box<Transactions>>,
+    /// The base offset of the transaction index that is in `dirty`.
+    pub(super) dirty_txn_index: Option<Offset>,
 }
 
 /// A segment that was removed from the log and whose files await deletion.
@@ -169,6 +174,8 @@ impl<D: Disk> Log<D> {
             read_positions: ReadPositionCache::default(),
             cleaned_to: 0,
             epochs: SavedEpochs::default(),
+            transactions: None,
+            dirty_txn_index: None,
         }
     }
 
@@ -286,13 +293,17 @@ impl<D: Disk> Log<D> {
         }
         self.active_dirty = true;
         let interval = self.config.index_interval_bytes;
-        let mut flush = false;
+        let (mut flush, mut is_transactional) = (false, false);
         for batch in batches {
             let head = head_of(batch);
             assert_eq!(head.base_offset, self.end, "the batches of an append must be contiguous");
             flush |= self.active_mut().track_batch(&head, interval);
+            is_transactional |= head.is_transactional();
             self.end = head.last_offset + 1;
             self.sizes_bytes += u64::from(head.size);
+        }
+        if is_transactional {
+            self.track_transactions(batches)?;
         }
         if flush {
             let last = self.segments.len() - 1;
@@ -304,6 +315,7 @@ impl<D: Disk> Log<D> {
     /// Takes the files to sync to make all appends so far durable. Pass their `end` to [`Log::synced`] afterwards.
     pub fn take_dirty(&mut self) -> DirtyFiles<D> {
         let mut files = std::mem::take(&mut self.dirty);
+        self.dirty_txn_index = None;
         if std::mem::take(&mut self.active_dirty) {
             files.push(self.active.clone());
         }
@@ -377,6 +389,7 @@ impl<D: Disk> Log<D> {
     /// # Errors
     /// Any disk error.
     pub fn save_producers(&mut self, offset: Offset, bytes: &[u8]) -> DiskResult<()> {
+        self.save_txn_checkpoint()?;
         let path = segment_path(&self.dir, offset, SNAPSHOT);
         let there = read_optional(&self.disk, &path, SNAPSHOT_BYTES_MAX).ok().flatten();
         if there.is_some_and(|there| there == bytes) {
@@ -419,6 +432,7 @@ impl<D: Disk> Log<D> {
                 }
             }
             self.active.sync().map_err(DiskError::unsynced)?;
+            self.sync_txn_indexes()?;
             dirty.sync(&self.disk)?;
             self.disk.sync_dir(&self.dir)?;
             if self.fresh {

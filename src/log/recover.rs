@@ -6,14 +6,14 @@ use super::checkpoint::parse_epochs;
 use super::config::LogConfig;
 use super::disk::{Disk, DiskErrorKind, DiskFile, DiskResult};
 use super::names::{
-    CLEANED, DELETED, EPOCHS_FILE, INDEX, LOG, METADATA_FILE, SNAPSHOT, SWAP, TIME_INDEX, parse_file_name,
+    CLEANED, DELETED, EPOCHS_FILE, INDEX, LOG, METADATA_FILE, SNAPSHOT, SWAP, TIME_INDEX, is_txn_file, parse_file_name,
     read_optional, remove_optional, segment_path,
 };
 use super::partition::{Log, create_segment};
 use super::scanner::{BatchScanner, HEADER_SCAN_BYTES, SCAN_BYTES};
 use super::segment::{SEGMENT_BYTES_MAX, Segment, open_optional};
 use crate::event::LogName;
-use crate::record::batch::{self, BatchHeader};
+use crate::record::batch;
 use crate::record::producer::Producers;
 use crate::types::{Epoch, Millis, Offset};
 use std::sync::Arc;
@@ -138,7 +138,8 @@ impl<D: Disk> Log<D> {
         log.recovery_point = if found.scanned { how.recovery_point.min(log.end) } else { log.end };
         log.load_first_timestamp();
         log.load_epochs(&mut found)?;
-        log.load_producers(&mut found)?;
+        let replayed_from = log.load_producers(&mut found)?;
+        log.load_transactions(replayed_from, &mut found)?;
         (found.start, found.end) = (log.start, log.end);
         Ok((log, found))
     }
@@ -227,6 +228,10 @@ impl<D: Disk> Log<D> {
                 }
             }
             segment.track_batch(&head, self.config.index_interval_bytes);
+            if head.is_transactional() {
+                // The crash may have taken every other trace of the log's first transactions.
+                self.transactions.get_or_insert_default();
+            }
             self.end = head.last_offset + 1;
             note_epoch(&mut found.epochs, head.epoch, head.base_offset);
         }
@@ -294,9 +299,14 @@ impl<D: Disk> Log<D> {
         Ok(epochs)
     }
 
-    /// Rebuilds producer state from the newest valid snapshot and all later batches.
-    pub(super) fn load_producers(&mut self, found: &mut Recovered) -> DiskResult<()> {
-        let mut snapshots = self.snapshots()?;
+    /// Rebuilds producer state from the newest valid snapshot and all later batches. Returns the offset from which
+    /// it replayed them: the state has no earlier aborts.
+    pub(super) fn load_producers(&mut self, found: &mut Recovered) -> DiskResult<Offset> {
+        let names = self.disk.list(&self.dir)?;
+        if names.iter().any(|name| is_txn_file(name)) {
+            self.transactions.get_or_insert_default();
+        }
+        let mut snapshots = snapshot_offsets(&names);
         let mut from = self.segments[0].base;
         while let Some(offset) = snapshots.pop() {
             let path = segment_path(&self.dir, offset, SNAPSHOT);
@@ -316,6 +326,10 @@ impl<D: Disk> Log<D> {
                 }
             }
         }
+        if from < self.segments[0].base && found.producers.first_open_txn().is_some() {
+            // Their markers may have been in the deleted segments. The replay reopens those that have batches left.
+            found.producers = found.producers.without_transactions();
+        }
         // An Apache Kafka snapshot has only each producer's last batch, but earlier ones may still be retried.
         let look_back = if found.scanned { LOOK_BACK_BYTES } else { LOOK_BACK_CLEAN_BYTES };
         let (first, mut position) = self.position_before(from, look_back)?;
@@ -328,15 +342,15 @@ impl<D: Disk> Log<D> {
                 if head.producer_id < 0 {
                     continue;
                 }
-                if let Some(header) = walk.header(at).and_then(|bytes| BatchHeader::peek(bytes).ok()) {
+                if let Some((header, bytes)) = walk.header_and_control_batch(at, &head)? {
                     let producers = if head.base_offset < from { &mut older } else { &mut found.producers };
-                    producers.apply(&header, header.base_offset, header.max_timestamp);
+                    producers.apply_batch(&header, bytes, header.base_offset, header.max_timestamp);
                 }
             }
         }
         // Expired producers are kept here: the broker expires them, because it must know which they are.
         found.producers.remember_earlier(&older);
-        Ok(())
+        Ok(from)
     }
 
     /// The segment index and position of a batch at least `bytes` before `offset`, or of the log's first batch.
@@ -353,16 +367,9 @@ impl<D: Disk> Log<D> {
         Ok((i, u64::from(self.segments[i].indexed_before(&self.disk, &self.dir, wanted, Offset::MAX)?)))
     }
 
-    fn snapshots(&self) -> DiskResult<Vec<Offset>> {
-        let names = self.disk.list(&self.dir)?;
-        let mut offsets: Vec<Offset> = names
-            .iter()
-            .filter_map(|n| parse_file_name(n))
-            .filter(|(_, ext)| *ext == SNAPSHOT)
-            .map(|(o, _)| o)
-            .collect();
-        offsets.sort_unstable();
-        Ok(offsets)
+    /// The offsets of the producer snapshots, ascending.
+    pub(super) fn snapshots(&self) -> DiskResult<Vec<Offset>> {
+        Ok(snapshot_offsets(&self.disk.list(&self.dir)?))
     }
 
     fn drop_snapshots_above(&self, end: Offset) -> DiskResult<()> {
@@ -371,6 +378,13 @@ impl<D: Disk> Log<D> {
         }
         Ok(())
     }
+}
+
+fn snapshot_offsets(names: &[String]) -> Vec<Offset> {
+    let files = names.iter().filter_map(|name| parse_file_name(name));
+    let mut offsets: Vec<Offset> = files.filter(|(_, ext)| *ext == SNAPSHOT).map(|(offset, _)| offset).collect();
+    offsets.sort_unstable();
+    offsets
 }
 
 /// Completes or rolls back interrupted file operations. Idempotent (rule 21). Returns the sorted segment base offsets.

@@ -3,7 +3,7 @@
 //! is checkpointed (rule 22).
 
 use super::disk::{Disk, DiskErrorKind, DiskFile, DiskResult};
-use super::names::{INDEX, LOG, SNAPSHOT, TIME_INDEX, parse_file_name, remove_optional, segment_path};
+use super::names::{INDEX, LOG, SNAPSHOT, TIME_INDEX, TXN_INDEX, parse_file_name, remove_optional, segment_path};
 use super::partition::{Log, PendingDelete};
 use crate::types::{Millis, Offset};
 
@@ -17,6 +17,10 @@ impl<D: Disk> Log<D> {
     /// # Errors
     /// Any disk error.
     pub fn retain(&mut self, now: Millis, clock: Millis, upto: Offset) -> DiskResult<Option<Offset>> {
+        if let Some(transactions) = &mut self.transactions {
+            transactions.forget_committed(upto);
+            transactions.trim(self.segments[0].base);
+        }
         let mut gone = self.segments.iter().enumerate().take_while(|(i, _)| self.segment_end(*i) <= self.start).count();
         gone = gone.min(self.segments.len() - 1);
         if self.config.delete {
@@ -74,10 +78,10 @@ impl<D: Disk> Log<D> {
             self.open_files.retain(|(base, _)| *base != doomed.base);
         }
         for name in self.disk.list(&self.dir)? {
-            if let Some((offset, SNAPSHOT)) = parse_file_name(&name)
+            if let Some((offset, ext @ (SNAPSHOT | TXN_INDEX))) = parse_file_name(&name)
                 && offset < self.segments[0].base
             {
-                remove_optional(&self.disk, &segment_path(&self.dir, offset, SNAPSHOT))?;
+                remove_optional(&self.disk, &segment_path(&self.dir, offset, ext))?;
             }
         }
         self.dir_dirty = true;

@@ -1,6 +1,7 @@
 //! `BatchScanner`: iterates over the batch headers of a segment file with minimal reads.
 
 use super::disk::{DiskFile, DiskResult};
+use crate::record::BatchHeader;
 use crate::types::{Epoch, Millis, Offset, ProducerId};
 
 /// Size of a batch header.
@@ -11,6 +12,9 @@ pub(super) const LENGTH_PREFIX_BYTES: usize = 12;
 pub(super) const HEADER_SCAN_BYTES: usize = 8 << 10;
 /// Read size when whole batches are needed.
 pub(super) const SCAN_BYTES: usize = 256 << 10;
+
+const TRANSACTIONAL_FLAG: i16 = 0x10;
+const CONTROL_FLAG: i16 = 0x20;
 
 /// The batch header fields that the log uses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,6 +33,15 @@ impl BatchSummary {
     /// Whether the batch has no records.
     pub(super) fn is_empty(&self) -> bool {
         self.size as usize == HEADER_BYTES
+    }
+
+    #[inline]
+    pub(super) fn is_transactional(&self) -> bool {
+        self.attributes & TRANSACTIONAL_FLAG != 0
+    }
+
+    pub(super) fn is_control(&self) -> bool {
+        self.attributes & CONTROL_FLAG != 0
     }
 
     /// Parses a header. Returns `None` if `bytes` does not start with a v2 batch header.
@@ -119,6 +132,17 @@ impl<'a, F: DiskFile> BatchScanner<'a, F> {
         }
         let from = (at - self.buffer_at) as usize;
         Ok(self.buffer.get(from..from + size))
+    }
+
+    /// The header of the batch last returned by [`BatchScanner::next`], with the whole batch if it is a control batch.
+    /// That is all that producer state needs.
+    pub(super) fn header_and_control_batch(
+        &mut self,
+        at: u64,
+        head: &BatchSummary,
+    ) -> DiskResult<Option<(BatchHeader, &[u8])>> {
+        let bytes = if head.is_control() { self.batch(at, head)? } else { self.header(at) };
+        Ok(bytes.and_then(|bytes| Some((BatchHeader::peek(bytes).ok()?, bytes))))
     }
 
     /// Buffers `need` bytes from `at`, reading ahead up to `chunk` bytes. Returns false if the file is too short.

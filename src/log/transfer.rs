@@ -5,7 +5,7 @@
 //! complete and synced. Such directories are removed at startup ([`super::is_deleted_dir`]).
 
 use super::disk::{Disk, DiskErrorKind, DiskFile, DiskResult};
-use super::names::{EPOCHS_FILE, METADATA_FILE, SNAPSHOT, future_dir_name, parse_file_name};
+use super::names::{EPOCHS_FILE, METADATA_FILE, SNAPSHOT, future_dir_name, is_txn_file, parse_file_name};
 use crate::event::LogName;
 use crate::flaw::Flaw;
 use std::collections::BTreeMap;
@@ -14,9 +14,10 @@ use std::collections::BTreeMap;
 const PIECE_BYTES: usize = 1 << 20;
 /// Suffix of temporary files, which are not copied.
 const STAGED: &str = ".tmp";
-/// Whether the file is replaced rather than appended to. Such files are copied last.
+/// Whether the file may be replaced rather than appended to. Such files are copied last.
 fn is_replaced(name: &str) -> bool {
-    name == EPOCHS_FILE || name == METADATA_FILE || matches!(parse_file_name(name), Some((_, SNAPSHOT)))
+    let is_snapshot = matches!(parse_file_name(name), Some((_, SNAPSHOT)));
+    name == EPOCHS_FILE || name == METADATA_FILE || is_snapshot || is_txn_file(name)
 }
 
 /// A log copy in progress.

@@ -23,8 +23,8 @@ pub enum Truncation {
 }
 
 impl<D: Disk> Log<D> {
-    /// Truncates and syncs the log, along with its producer snapshots and leader epochs. Call [`Log::reload_state`]
-    /// afterwards.
+    /// Truncates and syncs the log, along with its producer snapshots, leader epochs and transaction indexes. Call
+    /// [`Log::reload_state`] afterwards.
     ///
     /// # Errors
     /// Any disk error, including no space for the leader epoch checkpoint. The log must then be reopened.
@@ -93,6 +93,7 @@ impl<D: Disk> Log<D> {
     pub fn reload_state(&mut self) -> DiskResult<Recovered> {
         let mut found = Recovered { start: self.start, end: self.end, ..Recovered::default() };
         self.load_producers(&mut found)?;
+        self.reload_transactions(&mut found.producers);
         found.epochs = self.epochs.entries.clone();
         Ok(found)
     }
@@ -116,7 +117,7 @@ impl<D: Disk> Log<D> {
         Ok(Some(found))
     }
 
-    /// Drops snapshots and leader epochs above `end` (all of them for -1), and clears cached read positions.
+    /// Drops snapshots, leader epochs and aborts above `end` (all of them for -1), and clears cached read positions.
     fn truncate_metadata(&mut self, end: Offset) -> DiskResult<()> {
         for name in self.disk.list(&self.dir)? {
             if let Some((offset, SNAPSHOT)) = parse_file_name(&name)
@@ -133,7 +134,10 @@ impl<D: Disk> Log<D> {
         self.open_files.retain(|(base, _)| *base < active);
         self.cleaned_to = self.cleaned_to.min(self.end);
         (self.active_dirty, self.dir_dirty) = (true, true);
-        Ok(())
+        if self.has_transactions() {
+            self.invalidate_txn_checkpoint()?;
+        }
+        self.rewrite_txn_indexes()
     }
 }
 

@@ -104,7 +104,9 @@ impl<D: Disk> LogManager<D> {
         self.compacting_since.remove(&log);
         // The result is useless if the log was deleted or reopened meanwhile.
         if let Ok((dir, open)) = self.open_log(log, generation) {
-            let name = open.name().dir_name();
+            let (name, has_transactions) = (open.name().dir_name(), open.has_transactions());
+            // Their batches were gone before this round, so they are obsolete even if it cannot be installed.
+            let markers = result.as_ref().map(|compacted| compacted.removed_aborts().to_vec()).unwrap_or_default();
             let installed = result.and_then(|mut compacted| {
                 let warnings = std::mem::take(&mut compacted.notes);
                 let (kept, dropped) = (compacted.records_kept, compacted.records_dropped);
@@ -115,12 +117,19 @@ impl<D: Disk> LogManager<D> {
                 ))
             });
             let (key, cleaned_to) = (checkpoint_key(open.name()), open.cleaned_to());
+            if !markers.is_empty() {
+                self.out.inputs.push(Input::AbortsRemoved { log, generation, markers });
+            }
             match installed {
                 Ok((warnings, summary)) => {
                     warnings.into_iter().for_each(|warning| self.report(Level::Warn, warning));
                     self.report(Level::Info, summary);
                     self.dirs[dir].cleaner_offsets.insert(key, cleaned_to);
                     self.dirs[dir].due.cleaner_offsets = true;
+                    if has_transactions {
+                        // Until the new transaction indexes are synced, a crash would make recovery rebuild them.
+                        self.sync_if_dirty(log, generation);
+                    }
                 }
                 Err(error) if error.kind == DiskErrorKind::Full => {
                     self.report(Level::Warn, format!("{name}: not enough disk space to compact: {error}"));

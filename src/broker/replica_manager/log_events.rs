@@ -191,6 +191,16 @@ impl ReplicaManager {
         }
     }
 
+    /// Stops reporting the aborted transactions with these marker offsets, whose batches compaction has removed.
+    pub fn aborts_removed(&mut self, log: LogId, generation: u32, markers: &[Offset]) {
+        let Some(hosted) = self.hosted_mut(log).filter(|hosted| hosted.generation == generation) else { return };
+        match &mut hosted.state {
+            State::Online(leader) => leader.forget_aborts(markers),
+            State::Following(follower) => follower.forget_aborts(markers),
+            State::Opening | State::Offline(_) => {}
+        }
+    }
+
     /// Advances the log start offset to `start`.
     pub fn trim(&mut self, cx: &mut Cx<'_, '_>, log: LogId, start: Offset) {
         let Some(generation) = self.hosted(log).map(|hosted| hosted.generation) else { return };
@@ -307,7 +317,8 @@ impl ReplicaManager {
         let generation = self.generations;
         let hosted = self.hosted_mut(log)?;
         hosted.generation = generation;
-        hosted.rejected_producers = hosted.leader().map(|leader| leader.producers().clone()).unwrap_or_default();
+        hosted.rejected_producers =
+            hosted.leader().map(|leader| leader.producers().without_transactions()).unwrap_or_default();
         hosted.high_watermark = hosted.known_high_watermark();
         if let State::Online(leader) = &hosted.state {
             // This incarnation was the leader, so it may resume in the same leader epoch.

@@ -5,6 +5,7 @@ mod crash;
 mod damage;
 mod lookup;
 mod retention;
+mod transactions;
 mod transfer;
 mod truncation;
 

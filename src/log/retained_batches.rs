@@ -1,0 +1,81 @@
+//! `RetainedBatches`: the batches that compaction must keep for producer state, and the markers that it may remove.
+
+use super::disk::{DiskFile, DiskResult};
+use super::scanner::{BatchScanner, BatchSummary, HEADER_SCAN_BYTES};
+use crate::record::BatchHeader;
+use crate::record::producer::BATCHES_KEPT_MAX;
+use crate::types::{Offset, ProducerId};
+use std::collections::{BTreeMap, VecDeque};
+
+/// One producer's batches so far.
+#[derive(Default)]
+struct LatestBatches {
+    epoch: i16,
+    /// The last offsets of its latest data batches in `epoch`, oldest first.
+    data: VecDeque<Offset>,
+    /// The last offset of its latest batch of any kind.
+    last_offset: Offset,
+    /// It has a transactional batch, possibly an empty one, after its last marker.
+    in_transaction: bool,
+}
+
+/// The result of scanning the batch headers of a log's leading segments.
+#[derive(Default)]
+pub(super) struct RetainedBatches {
+    producers: BTreeMap<ProducerId, LatestBatches>,
+    /// The ascending offsets of the markers whose transaction has no batch left.
+    lone_markers: Vec<Offset>,
+    /// A corrupt segment may hide batches of any transaction.
+    is_incomplete: bool,
+}
+
+impl RetainedBatches {
+    /// Scans the next segment.
+    pub(super) fn scan<F: DiskFile>(&mut self, file: &F, size: u32) -> DiskResult<()> {
+        let mut walk = BatchScanner::new(file, 0, u64::from(size), HEADER_SCAN_BYTES);
+        while let Some((at, head)) = walk.next()? {
+            if head.producer_id >= 0
+                && let Some(header) = walk.header(at).and_then(|bytes| BatchHeader::peek(bytes).ok())
+            {
+                self.add(&header);
+            }
+        }
+        self.is_incomplete |= walk.position() < u64::from(size);
+        Ok(())
+    }
+
+    fn add(&mut self, header: &BatchHeader) {
+        let latest = self.producers.entry(header.producer_id).or_default();
+        if latest.epoch != header.producer_epoch {
+            // Batches of an older epoch are fenced, so they cannot be retried.
+            latest.data.clear();
+            latest.epoch = header.producer_epoch;
+        }
+        latest.last_offset = header.last_offset();
+        if !header.is_control() {
+            latest.in_transaction |= header.is_transactional();
+            latest.data.push_back(header.last_offset());
+            if latest.data.len() > BATCHES_KEPT_MAX {
+                latest.data.pop_front();
+            }
+        } else if header.count > 0 {
+            let has_batches = std::mem::take(&mut latest.in_transaction);
+            if !has_batches && !self.is_incomplete {
+                self.lone_markers.push(header.base_offset);
+            }
+        }
+    }
+
+    /// Whether this is one of its producer's latest batches, which hold its epoch and sequence numbers.
+    pub(super) fn is_latest(&self, head: &BatchSummary) -> bool {
+        self.producers.get(&head.producer_id).is_some_and(|latest| match head.is_control() {
+            true => head.last_offset == latest.last_offset,
+            false => latest.data.contains(&head.last_offset),
+        })
+    }
+
+    /// Whether there is a marker at `offset` whose transaction has no batch left.
+    pub(super) fn is_lone_marker(&self, offset: Offset) -> bool {
+        self.lone_markers.binary_search(&offset).is_ok()
+    }
+}
