@@ -42,6 +42,8 @@ pub struct Admin {
     deleting: Option<(usize, TopicId)>,
     /// Disables DeleteRecords, whose effect cannot be checked while followers apply it late.
     keeps_records: bool,
+    /// Only creates the topics.
+    keeps_topics: bool,
     /// Deletes records only from the first topic. The others are recreated, so a lagging node may resolve their names
     /// to an earlier topic.
     only_first: bool,
@@ -137,6 +139,11 @@ impl Admin {
     /// Creates an admin client for a cluster simulation.
     pub fn of_cluster() -> Admin {
         Admin { keeps_records: true, ..Admin::default() }
+    }
+
+    /// Creates an admin client that changes nothing once the topics exist.
+    pub fn creating_only() -> Admin {
+        Admin { keeps_topics: true, ..Admin::default() }
     }
 
     /// Creates an admin client for a cluster simulation that deletes records.
@@ -239,6 +246,9 @@ impl Client for Admin {
         }
         if let Some(index) = cx.topics.iter().position(|topic| topic.id.is_none()) {
             return self.create(cx, index);
+        }
+        if self.keeps_topics {
+            return;
         }
         cx.wake_in = Some(5 + cx.rng.below(40));
         if !cx.busy {

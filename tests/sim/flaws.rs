@@ -3,13 +3,13 @@
 //! flaw. `KQ_FLAW` with a seed prints the trace, as in `KQ_FLAW=LateAnswerTaken KQ_LATE_ANSWER_SEED=0`.
 
 use crate::world::Verbosity;
-use crate::{CLUSTER, DATA, EARLIER_FETCH, Kind, LATE_ANSWER, attempt, number};
+use crate::{CLUSTER, DATA, EARLIER_FETCH, Kind, LATE_ANSWER, TRANSACTIONS, attempt, number};
 use kq::flaw::{Flaw, Planted};
 
 /// Number of seeds within which each flaw must be detected.
 const SEEDS_MAX: u64 = 1_000;
 
-const FLAWS: [Flaw; 10] = [
+const FLAWS: [Flaw; 13] = [
     Flaw::OldEpochResumed,
     Flaw::EarlierFetchCounted,
     Flaw::JoiningNotCounted,
@@ -20,6 +20,9 @@ const FLAWS: [Flaw; 10] = [
     Flaw::UncleanStopTrusted,
     Flaw::CheckpointBeforeSync,
     Flaw::FutureLogNotSynced,
+    Flaw::VerificationSkipped,
+    Flaw::MarkersNotResent,
+    Flaw::MarkerNotRetried,
 ];
 
 /// Enables the flaw named by `KQ_FLAW`, for tracing one seed.
@@ -97,4 +100,19 @@ fn flaw_checkpoint_before_sync() {
 #[test]
 fn flaw_future_log_not_synced() {
     assert_detected(Flaw::FutureLogNotSynced, DATA);
+}
+
+#[test]
+fn flaw_verification_skipped() {
+    assert_detected(Flaw::VerificationSkipped, TRANSACTIONS);
+}
+
+#[test]
+fn flaw_markers_not_resent() {
+    assert_detected(Flaw::MarkersNotResent, TRANSACTIONS);
+}
+
+#[test]
+fn flaw_marker_not_retried() {
+    assert_detected(Flaw::MarkerNotRetried, TRANSACTIONS);
 }

@@ -1,9 +1,10 @@
 //! Deterministic simulator: runs the production core with a virtual clock, disks that lose unsynced writes, and clients
 //! that check every response.
 //!
-//! There are four simulations: producers and consumers, groups, the metadata quorum alone, and multi-node clusters, a
-//! third of which use ZooKeeper. A seed reproduces a failure: `KQ_SEED=17 cargo test --profile ci --test sim`, or
-//! `KQ_GROUP_SEED=17`, `KQ_QUORUM_SEED=17`, `KQ_CLUSTER_SEED=17`.
+//! There are five simulations: producers and consumers, groups, the metadata quorum alone, multi-node clusters, and
+//! transactions on such clusters. A third of the clusters use ZooKeeper. A seed reproduces a failure:
+//! `KQ_SEED=17 cargo test --profile ci --test sim`, or `KQ_GROUP_SEED=17`, `KQ_QUORUM_SEED=17`, `KQ_CLUSTER_SEED=17`,
+//! `KQ_TXN_SEED=17`.
 //!
 //! `KQ_SIM_SEEDS` sets the number of seeds, `KQ_CLUSTER_SEEDS` overrides it for clusters, and `KQ_FIRST_SEED` sets the
 //! first seed. `KQ_SIM_GO_ON` reports all failing seeds instead of stopping at the first.
@@ -58,11 +59,13 @@ const GROUPS: Kind = ("KQ_GROUP_SEED", run_groups);
 const QUORUM: Kind = ("KQ_QUORUM_SEED", quorum::run);
 /// Nodes of a cluster, and clients that follow its leaders.
 const CLUSTER: Kind = ("KQ_CLUSTER_SEED", cluster::run);
+/// Transactional writers and `read_committed` consumers on a cluster.
+const TRANSACTIONS: Kind = ("KQ_TXN_SEED", cluster::transactions::run);
 /// Scripted scenarios that random runs hit too rarely.
 const EARLIER_FETCH: Kind = ("KQ_EARLIER_FETCH_SEED", cluster::scenarios::earlier_fetch);
 const LATE_ANSWER: Kind = ("KQ_LATE_ANSWER_SEED", cluster::scenarios::late_answer);
 const MEETING_CHANGES: Kind = ("KQ_MEETING_CHANGES_SEED", cluster::scenarios::meeting_changes);
-const KINDS: [Kind; 7] = [DATA, GROUPS, QUORUM, CLUSTER, EARLIER_FETCH, LATE_ANSWER, MEETING_CHANGES];
+const KINDS: [Kind; 8] = [DATA, GROUPS, QUORUM, CLUSTER, TRANSACTIONS, EARLIER_FETCH, LATE_ANSWER, MEETING_CHANGES];
 
 /// Runs one seed. On failure, panics with the command that reproduces it.
 fn run_seed(kind: Kind, seed: u64, telling: Verbosity) -> Summary {
@@ -105,6 +108,8 @@ fn quarter(kind: Kind, first: u64) -> Option<Summary> {
         all.crashes += summary.crashes;
         all.assignments += summary.assignments;
         all.commits += summary.commits;
+        all.transactions += summary.transactions;
+        all.dropped += summary.dropped;
         all.slowest_ms = all.slowest_ms.max(summary.slowest_ms);
     }
     assert_eq!(failures, 0, "seeds failed");
@@ -130,6 +135,16 @@ fn cluster_quarter(first: u64) {
         all.crashes, all.acks, all.reads, all.commits, all.slowest_ms
     );
     assert!(all.acks > 0 && all.reads > 0 && all.commits > 0, "the simulation made no progress");
+}
+
+fn transaction_quarter(first: u64) {
+    let Some(all) = quarter(TRANSACTIONS, first) else { return };
+    println!(
+        "{} crashes, {} transactions committed, {} records read, {} aborted records dropped, {} stable offsets read",
+        all.crashes, all.transactions, all.reads, all.dropped, all.commits
+    );
+    let counts = [all.crashes, all.transactions, all.reads, all.dropped, all.commits];
+    assert!(!counts.contains(&0), "the simulation made no progress");
 }
 
 fn quorum_seeds(quarters: [u64; 2]) {
@@ -198,6 +213,26 @@ fn clusters_third_quarter() {
 #[test]
 fn clusters_last_quarter() {
     cluster_quarter(3);
+}
+
+#[test]
+fn transactions_first_quarter() {
+    transaction_quarter(0);
+}
+
+#[test]
+fn transactions_second_quarter() {
+    transaction_quarter(1);
+}
+
+#[test]
+fn transactions_third_quarter() {
+    transaction_quarter(2);
+}
+
+#[test]
+fn transactions_last_quarter() {
+    transaction_quarter(3);
 }
 
 #[test]

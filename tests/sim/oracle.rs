@@ -2,6 +2,7 @@
 
 pub mod groups;
 pub mod offsets;
+pub mod transactions;
 
 use kq::types::{Offset, TopicId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -71,6 +72,7 @@ pub struct Oracle {
     pub assignments: u64,
     /// Offsets committed, for the run's summary.
     pub commits: u64,
+    pub transactions: transactions::Transactions,
 }
 
 impl Oracle {

@@ -13,6 +13,7 @@ use kq::types::{Epoch, FileRange, LogId, META_LOG, Millis, Offset};
 use kq::wire::header::RequestHeader;
 use kq::wire::{Message, Writer};
 use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -258,6 +259,12 @@ impl Storage {
 
     pub fn place(&self, log: LogId) -> Option<PartitionId> {
         self.names.get(&log).map(|name| (name.topic_id, name.partition))
+    }
+
+    /// The start and end offsets of a partition's open log.
+    pub fn offsets(&self, partition: PartitionId) -> Option<Range<Offset>> {
+        let mut logs = self.manager.logs().map(|(_, _, log)| log);
+        logs.find(|log| (log.name().topic_id, log.name().partition) == partition).map(|log| log.start()..log.end())
     }
 
     /// The open partition logs in a directory.

@@ -93,6 +93,10 @@ pub struct Summary {
     pub assignments: u64,
     /// Offsets committed.
     pub commits: u64,
+    /// Transactions committed.
+    pub transactions: u64,
+    /// Aborted records that `read_committed` consumers dropped.
+    pub dropped: u64,
     /// The longest recovery time of a cluster after all faults healed, in milliseconds.
     pub slowest_ms: u64,
 }

@@ -1,5 +1,6 @@
 //! Client connections in a cluster. Each client has one connection at a time, to its partition's leader or its group's
-//! coordinator. It looks that node up again after a wrong-node error or a timeout.
+//! coordinator. It looks that node up again after a wrong-node error or a timeout. The clients of the transaction
+//! simulation reconnect whenever their next request needs another node.
 
 use super::committer::Committer;
 use super::config_admin::ConfigAdmin;
@@ -8,6 +9,7 @@ use super::net::{Direction, Initiator, Packet};
 use super::observer::Observer;
 use super::quorum_admin::QuorumAdmin;
 use super::reassigner::Reassigner;
+use super::transactions::{OffsetReader, TxnReader, TxnWriter};
 use super::{Cluster, Event};
 use crate::admin::Admin;
 use crate::client::{Client, Cx, Topic, read};
@@ -18,9 +20,12 @@ use kq::api::find_coordinator::{FindCoordinatorRequest, FindCoordinatorResponse}
 use kq::api::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
 use kq::group::partition_of;
 use kq::types::{Millis, NodeId};
+use std::collections::BTreeMap;
 
 const METADATA_VERSION: i16 = 12;
 const COORDINATOR_VERSION: i16 = 4;
+/// FindCoordinator's key type for transactional ids.
+const TRANSACTION_KEY: i8 = 1;
 /// Minimum request timeout, after which the client disconnects, in milliseconds. The maximum is twice this.
 const REQUEST_TIMEOUT_MS: Millis = 250;
 
@@ -42,6 +47,12 @@ pub enum AnyClient {
     QuorumAdmin(QuorumAdmin),
     /// Changes topic configs.
     ConfigAdmin(ConfigAdmin),
+    /// Writes transactions.
+    TxnWriter(TxnWriter),
+    /// Reads one partition with `read_committed`.
+    TxnReader(TxnReader),
+    /// Fetches a group's offset with `require_stable`.
+    OffsetReader(OffsetReader),
 }
 
 impl AnyClient {
@@ -55,15 +66,22 @@ impl AnyClient {
             AnyClient::Observer(client) => client,
             AnyClient::QuorumAdmin(client) => client,
             AnyClient::ConfigAdmin(client) => client,
+            AnyClient::TxnWriter(client) => client,
+            AnyClient::TxnReader(client) => client,
+            AnyClient::OffsetReader(client) => client,
         }
     }
 }
 
 /// The node that a client must connect to.
-enum Target {
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub enum Target {
     Anyone,
+    /// The broker with this host index.
+    Broker(usize),
     LeaderOf(usize, i32),
     CoordinatorOf(String),
+    TxnCoordinatorOf(String),
 }
 
 /// Progress of the node lookup.
@@ -86,6 +104,8 @@ pub struct ClientConn {
     answered: u64,
     /// Whether the last request went to a stale leader or coordinator.
     asked_deposed: bool,
+    /// The host that the last lookup found for each target.
+    routes: BTreeMap<Target, usize>,
 }
 
 impl ClientConn {
@@ -99,6 +119,7 @@ impl ClientConn {
             asked: 0,
             answered: 0,
             asked_deposed: false,
+            routes: BTreeMap::new(),
         }
     }
 
@@ -107,6 +128,9 @@ impl ClientConn {
             AnyClient::Producer(producer) => Target::LeaderOf(producer.of().0, producer.of().1),
             AnyClient::Consumer(consumer) => Target::LeaderOf(consumer.of().0, consumer.of().1),
             AnyClient::Committer(committer) => Target::CoordinatorOf(committer.group()),
+            AnyClient::TxnWriter(writer) => writer.target(),
+            AnyClient::TxnReader(reader) => reader.target(),
+            AnyClient::OffsetReader(reader) => Target::CoordinatorOf(reader.group.clone()),
             AnyClient::Admin(_)
             | AnyClient::QuorumAdmin(_)
             | AnyClient::Reassigner(_)
@@ -123,6 +147,7 @@ impl Cluster {
             return;
         }
         let stage = match self.clients[seat].target() {
+            Target::Broker(host) => return self.connect_client(seat, host, Stage::Connected),
             Target::Anyone => Stage::Connected,
             _ => Stage::LookingUp,
         };
@@ -137,6 +162,24 @@ impl Cluster {
         (known.stage, known.conn, known.asked, known.answered) = (stage, Some(conn), 0, 0);
         let at = self.now + self.rng.below(5);
         self.at(at, Event::Wake { seat, conn });
+    }
+
+    /// Connects a client to its new target, without a lookup if one was made before.
+    fn reroute(&mut self, seat: usize, conn: u64) {
+        let known = self.clients[seat].routes.get(&self.clients[seat].target()).copied();
+        match known {
+            Some(host) if self.conns.get(&conn).is_some_and(|conn| conn.far == host) => {
+                self.at(self.now + 1, Event::Wake { seat, conn });
+            }
+            Some(host) => {
+                self.leave(seat);
+                self.connect_client(seat, host, Stage::Connected);
+            }
+            None => {
+                self.leave(seat);
+                self.bootstrap(seat);
+            }
+        }
     }
 
     /// Closes the client's connection.
@@ -202,14 +245,17 @@ impl Cluster {
                 }
                 leader(&response, &self.topics[topic], partition)
             }
-            Target::CoordinatorOf(_) => {
+            Target::CoordinatorOf(_) | Target::TxnCoordinatorOf(_) => {
                 let response: FindCoordinatorResponse<'_> = read(bytes, COORDINATOR_VERSION);
                 response.coordinators.first().filter(|found| found.error_code == 0).map(|found| found.node_id)
             }
-            Target::Anyone => None,
+            Target::Anyone | Target::Broker(_) => None,
         };
         let here = self.conns.get(&conn).map(|conn| conn.far);
-        match found.and_then(|node| usize::try_from(node - 1).ok()).filter(|host| *host < self.hosts.len()) {
+        let found = found.and_then(|node| usize::try_from(node - 1).ok()).filter(|host| *host < self.hosts.len());
+        let target = self.clients[seat].target();
+        self.clients[seat].routes.extend(found.map(|host| (target, host)));
+        match found {
             Some(host) if Some(host) == here => {
                 self.clients[seat].stage = Stage::Connected;
                 self.at(self.now, Event::Wake { seat, conn });
@@ -236,22 +282,19 @@ impl Cluster {
     }
 
     fn partition_id_of(&self, seat: usize) -> Option<PartitionId> {
-        let seated = &self.clients[seat];
-        let of = |(topic, partition): (usize, i32)| self.topics[topic].id.map(|id| (id, partition));
-        match &seated.client {
-            AnyClient::Consumer(consumer) => of(consumer.of()),
-            AnyClient::Producer(producer) => of(producer.of()),
-            AnyClient::Committer(committer) => {
-                self.invariants.of_offsets(partition_of(&committer.group(), self.offsets_partitions()))
-            }
+        match self.clients[seat].target() {
+            Target::LeaderOf(topic, partition) => self.topics[topic].id.map(|id| (id, partition)),
+            Target::CoordinatorOf(group) => self.invariants.of_offsets(partition_of(&group, self.offsets_partitions())),
             _ => None,
         }
     }
 
     fn call(&mut self, seat: usize, conn: u64, act: impl FnOnce(&mut dyn Client, &mut Cx<'_>)) {
-        // A producer has several requests in flight, so the current state counts too.
-        let asks_many = matches!(self.clients[seat].client, AnyClient::Producer(_));
-        let far = self.conns.get(&conn).map(|conn| conn.far).filter(|_| asks_many);
+        let changes_target = matches!(self.clients[seat].client, AnyClient::TxnWriter(_) | AnyClient::TxnReader(_));
+        let target = changes_target.then(|| self.clients[seat].target());
+        // A producer may have several requests in flight, so the current state counts too.
+        let produces = matches!(self.clients[seat].client, AnyClient::Producer(_) | AnyClient::TxnWriter(_));
+        let far = self.conns.get(&conn).map(|conn| conn.far).filter(|_| produces);
         let deposed = self.clients[seat].asked_deposed || far.is_some_and(|host| self.is_stale_leader(seat, host));
         let place = self.partition_id_of(seat);
         let began_late = far.zip(place).is_some_and(|(host, place)| self.invariants.began_late(host, place));
@@ -295,10 +338,19 @@ impl Cluster {
         {
             self.invariants.deleted(conn.far, place);
         }
+        if let AnyClient::TxnWriter(writer) = someone
+            && let Some(bytes) = writer.take_late_frame()
+            && let Some(host) = far
+        {
+            self.delay_request(host, bytes);
+        }
         if hang_up.is_some() || elsewhere {
             self.leave(seat);
             let at = self.now + hang_up.unwrap_or(1);
             return self.at(at, Event::Bootstrap { seat });
+        }
+        if target.is_some_and(|target| target != self.clients[seat].target()) {
+            return self.reroute(seat, conn);
         }
         if !frames.is_empty() {
             let host = self.conns.get(&conn).map(|conn| conn.far);
@@ -328,7 +380,12 @@ fn ask(needs: &Target, cx: &mut Cx<'_>) {
             let coordinator_keys = vec![group.clone().into()];
             cx.send(COORDINATOR_VERSION, &FindCoordinatorRequest { coordinator_keys, ..Default::default() });
         }
-        Target::Anyone => {}
+        Target::TxnCoordinatorOf(transactional_id) => {
+            let coordinator_keys = vec![transactional_id.clone().into()];
+            let request = FindCoordinatorRequest { key_type: TRANSACTION_KEY, coordinator_keys, ..Default::default() };
+            cx.send(COORDINATOR_VERSION, &request);
+        }
+        Target::Anyone | Target::Broker(_) => {}
     }
 }
 

@@ -58,4 +58,18 @@ impl FaultProfile {
             ..temper
         }
     }
+
+    /// Returns the profile for a seed of the transaction simulation. Its runs are short, so faults are short and
+    /// frequent. Every acknowledged write has two durable copies.
+    pub fn of_transactions(seed: u64) -> FaultProfile {
+        let profile = FaultProfile::of(seed);
+        FaultProfile {
+            fault_ms: profile.fault_ms.min(250),
+            pause_ms: profile.pause_ms.min(150),
+            moves_ms: profile.moves_ms.map(|pause_ms| pause_ms.max(60)),
+            bad_disks: profile.bad_disks,
+            moves_between_dirs: profile.moves_between_dirs,
+            ..NO_FAULTS
+        }
+    }
 }

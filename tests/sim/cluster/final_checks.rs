@@ -7,6 +7,7 @@ use super::invariants::{compare, compare_keys, from};
 use super::{Cluster, Event};
 use crate::storage::Content;
 use kq::group::OFFSETS_TOPIC;
+use kq::txn::STATE_TOPIC;
 use kq::types::Millis;
 use std::collections::BTreeMap;
 
@@ -18,7 +19,7 @@ const FORGOTTEN_MS: Millis = 30_000;
 /// Number of successive leaders that may each impose that wait.
 const LEADERS_MAX: Millis = 4;
 /// Time limit for clients to finish, replicas to converge and consumers to make progress, in milliseconds.
-const SETTLE_MS_MAX: Millis = 5_000;
+pub const SETTLE_MS_MAX: Millis = 5_000;
 
 impl Cluster {
     pub(super) fn finish(&mut self) {
@@ -44,8 +45,10 @@ impl Cluster {
             let name = waiting.map(|client| client.name()).unwrap_or_default();
             self.oracle.violated(format!("{name} never finishes"));
         }
+        self.await_transaction_ends();
         self.await_convergence();
         self.read_everything();
+        self.audit_transactions();
     }
 
     fn is_idle(&mut self) -> bool {
@@ -70,7 +73,7 @@ impl Cluster {
         }
     }
 
-    /// Waits until every acks=all producer and every committer gets a new acknowledgement.
+    /// Waits until every acks=all producer, committer and transactional writer gets a new acknowledgement.
     fn recover(&mut self) {
         let begun = self.now;
         let before: Vec<Option<u64>> = self.clients.iter().map(|seat| acked(&seat.client)).collect();
@@ -143,7 +146,7 @@ impl Cluster {
             let Some(process) = &mut host.process else { return Err(format!("n{} is not running", h + 1)) };
             for content in process.store.contents().expect("working disks") {
                 let known = self.topics.iter().any(|topic| topic.id == Some(content.name.topic_id));
-                if known || content.name.topic == OFFSETS_TOPIC {
+                if known || [OFFSETS_TOPIC, STATE_TOPIC].contains(&content.name.topic.as_str()) {
                     logs.entry(content.name.dir_name()).or_default().push((h, content));
                 }
             }
@@ -212,6 +215,7 @@ fn acked(someone: &AnyClient) -> Option<u64> {
     match someone {
         AnyClient::Producer(producer) => producer.wants_all().then_some(producer.acked),
         AnyClient::Committer(committer) => Some(committer.acked),
+        AnyClient::TxnWriter(writer) => Some(writer.commits),
         _ => None,
     }
 }

@@ -360,7 +360,7 @@ impl Cluster {
                     }
                 },
                 Some(Effect::Send { node, lane, frame }) => {
-                    if frame.starts_with(&ALTER_PARTITION.to_be_bytes()) {
+                    if frame.starts_with(&ALTER_PARTITION.to_be_bytes()) || lane == PeerChannel::Markers {
                         self.critical_point(h);
                     }
                     self.send(h, node, lane, frame);

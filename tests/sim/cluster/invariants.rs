@@ -7,7 +7,8 @@ use crate::storage::{Content, Written};
 use kq::api::metadata::MetadataResponse;
 use kq::group::OFFSETS_TOPIC;
 use kq::meta::METADATA_TOPIC;
-use kq::record::{BatchHeader, batches, decode};
+use kq::record::{BatchHeader, Marker, batches, decode};
+use kq::txn::STATE_TOPIC;
 use kq::types::{Epoch, Millis, NodeId, Offset, TopicId};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -53,7 +54,7 @@ pub struct Observation {
 impl InvariantChecker {
     /// Creates a checker. `compacted` topics are not compared batch by batch.
     pub fn new(mut compacted: Vec<String>) -> InvariantChecker {
-        compacted.extend([METADATA_TOPIC.to_owned(), OFFSETS_TOPIC.to_owned()]);
+        compacted.extend([METADATA_TOPIC, OFFSETS_TOPIC, STATE_TOPIC].map(str::to_owned));
         InvariantChecker {
             compacted,
             leaders: BTreeMap::new(),
@@ -218,11 +219,12 @@ pub fn compare(one: (usize, &Content), other: (usize, &Content)) -> Result<(), S
     }
 }
 
-/// Compares two compacted replicas, which must have the same end offset and the same last value for each key.
+/// Compares two compacted replicas, which must have the same end offset and the same last committed value for each key.
 pub fn compare_keys((host, a): (usize, &Content), (host_b, b): (usize, &Content)) -> Result<(), String> {
     let latest = |content: &Content| {
         let mut values = BTreeMap::new();
-        for (_, batch) in from(content, a.start.max(b.start)) {
+        let all = outcomes(content, a.start.max(b.start));
+        for (_, batch, _) in all.into_iter().filter(|(.., committed)| *committed == Some(true)) {
             for record in &decode(batch, usize::MAX).expect("whole batches") {
                 let record = record.expect("whole records");
                 values
@@ -236,6 +238,25 @@ pub fn compare_keys((host, a): (usize, &Content), (host_b, b): (usize, &Content)
         return Ok(());
     }
     Err(format!("{} has different last values on n{} and n{}", a.name.dir_name(), host + 1, host_b + 1))
+}
+
+/// The data batches from `start` on, each with whether it is committed. That is `None` in an open transaction, and true
+/// outside of transactions.
+pub fn outcomes(content: &Content, start: Offset) -> Vec<(BatchHeader, &[u8], Option<bool>)> {
+    let all: Vec<_> = from(content, start).collect();
+    let (mut next_markers, mut data) = (BTreeMap::new(), Vec::new());
+    for (header, batch) in all.into_iter().rev() {
+        if header.is_control() {
+            // Compaction empties a marker only after it has removed the transaction's records.
+            next_markers.insert(header.producer_id, Marker::read(batch).is_some_and(|marker| marker.commit));
+        } else if header.is_transactional() {
+            data.push((header, batch, next_markers.get(&header.producer_id).copied()));
+        } else {
+            data.push((header, batch, Some(true)));
+        }
+    }
+    data.reverse();
+    data
 }
 
 /// The batches of a log that begin at `start` or later.

@@ -16,6 +16,7 @@ mod observer;
 mod quorum_admin;
 mod reassigner;
 pub mod scenarios;
+pub mod transactions;
 
 use crate::admin::Admin;
 use crate::client::Topic;
@@ -63,6 +64,7 @@ enum Event {
     Wake { seat: usize, conn: u64 },
     RequestTimeout { seat: usize, conn: u64, asked: u64 },
     Bootstrap { seat: usize },
+    LateRequest { host: usize, bytes: Vec<u8> },
     Storage { host: usize, life: u64, event: StorageEvent },
     MoveReplica { host: usize, life: u64 },
     Gone { host: usize, life: u64, conn: u64 },
@@ -136,6 +138,8 @@ fn run_scenario(mut cluster: Cluster, telling: Verbosity, life: impl FnOnce(&mut
             acks: cluster.oracle.acks,
             reads: cluster.oracle.reads,
             commits: cluster.oracle.commits,
+            transactions: cluster.oracle.transactions.committed(),
+            dropped: cluster.oracle.transactions.dropped,
             ..cluster.summary
         }),
     }
@@ -355,6 +359,7 @@ impl Cluster {
             Event::Storage { host, .. }
             | Event::MoveReplica { host, .. }
             | Event::Gone { host, .. }
+            | Event::LateRequest { host, .. }
             | Event::ZkPoll { host, .. }
             | Event::ZkDelivery { host, .. } => *host,
             _ => return None,
@@ -370,6 +375,7 @@ impl Cluster {
             Event::Wake { seat, conn } => self.wake(seat, conn),
             Event::RequestTimeout { seat, conn, asked } => self.request_timed_out(seat, conn, asked),
             Event::Bootstrap { seat } => self.bootstrap(seat),
+            Event::LateRequest { host, bytes } => self.deliver_late_request(host, &bytes),
             Event::Storage { host, life, event } => self.storage_event(host, life, event),
             Event::MoveReplica { host, life } => self.move_replica(host, life),
             Event::Gone { host, life, conn } => self.gone(host, life, conn),

@@ -8,6 +8,7 @@ use kq::api::alter_partition_reassignments::{
 use kq::api::elect_leaders::{ElectLeadersRequest, ElectLeadersResponse, TopicPartitions};
 use kq::error::ErrorCode;
 use kq::group::OFFSETS_TOPIC;
+use kq::txn::STATE_TOPIC;
 use kq::types::{Millis, NodeId};
 
 const REASSIGN_VERSION: i16 = 1;
@@ -29,17 +30,31 @@ pub struct Reassigner {
     /// The last reassigned partition, which awaits a preferred leader election.
     moved: Option<(String, i32)>,
     asked: Option<ReassignerRequest>,
+    /// Transaction coordinators move too.
+    moves_state_topic: bool,
 }
 
 impl Reassigner {
     /// Creates a client that randomly reassigns partitions among `nodes` brokers.
     pub fn new(nodes: usize, rest_ms_max: Millis) -> Reassigner {
-        Reassigner { nodes, rest_ms_max: Some(rest_ms_max), command: None, moved: None, asked: None }
+        Reassigner { nodes, rest_ms_max: Some(rest_ms_max), ..Reassigner::scripted() }
+    }
+
+    /// Like [`Reassigner::new`], for a cluster that uses transactions.
+    pub fn with_state_topic(nodes: usize, rest_ms_max: Millis) -> Reassigner {
+        Reassigner { moves_state_topic: true, ..Reassigner::new(nodes, rest_ms_max) }
     }
 
     /// Creates a client that only acts on commands.
     pub fn scripted() -> Reassigner {
-        Reassigner { nodes: REPLICAS, rest_ms_max: None, command: None, moved: None, asked: None }
+        Reassigner {
+            nodes: REPLICAS,
+            rest_ms_max: None,
+            command: None,
+            moved: None,
+            asked: None,
+            moves_state_topic: false,
+        }
     }
 
     /// Assigns the first partition to these replicas and elects the first as leader.
@@ -57,6 +72,7 @@ impl Reassigner {
         match cx.topics.get(index) {
             Some(topic) if self.command.is_some() => (topic.name.clone(), 0),
             Some(topic) => (topic.name.clone(), cx.rng.below(i64::from(topic.partitions)) as i32),
+            None if self.moves_state_topic && cx.rng.one_in(2) => (STATE_TOPIC.to_owned(), 0),
             None => (OFFSETS_TOPIC.to_owned(), 0),
         }
     }
