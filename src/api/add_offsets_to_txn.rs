@@ -2,8 +2,16 @@
 //!
 //! Producers that use the protocol of KIP-890 do not send it: TxnOffsetCommit adds the partition.
 
-use super::Api;
+use super::dispatch::take_turn;
+use super::txn_errors::fenced_error;
+use super::{Api, Context};
+use crate::broker::{Broker, Delayed, GroupCoordinator, OrderingClass, ReplyTo, cx, respond};
+use crate::error::ErrorCode;
+use crate::event::Effect;
+use crate::group::{OFFSETS_TOPIC, partition_of};
 use crate::message;
+use crate::txn::{AddPartitions, Protocol};
+use crate::types::ProducerId;
 use crate::wire::Str;
 
 pub enum AddOffsetsToTxn {}
@@ -32,4 +40,62 @@ message! {
         throttle_time_ms: i32 [0..],
         error_code: i16 [0..],
     }
+}
+
+/// The first version that knows PRODUCER_FENCED.
+const FENCED_FROM: i16 = 2;
+
+pub(super) fn handle(
+    broker: &mut Broker,
+    cx: Context<'_>,
+    request: AddOffsetsToTxnRequest<'_>,
+    out: &mut Vec<Effect<'_>>,
+) {
+    let to = cx.to;
+    if request.transactional_id.is_empty() {
+        return answer(to, ErrorCode::InvalidRequest, out);
+    }
+    let bytes = request.transactional_id.len() + request.group_id.len();
+    broker.connections.acquire(OrderingClass::Produce, to.conn, to.slot, bytes);
+    let delayed = DelayedAddOffsets {
+        to,
+        transactional_id: request.transactional_id.into_owned(),
+        group_id: request.group_id.into_owned(),
+        producer_id: request.producer_id,
+        epoch: request.producer_epoch,
+    };
+    // A producer sends this request before it looks for the group's coordinator, so the topic may not exist yet.
+    GroupCoordinator::ensure_topic(cx!(broker, out), Box::new(delayed));
+}
+
+/// A request that waits for the offsets topic. It blocks later transactional requests on its connection.
+struct DelayedAddOffsets {
+    to: ReplyTo,
+    transactional_id: String,
+    group_id: String,
+    producer_id: ProducerId,
+    epoch: i16,
+}
+
+impl Delayed<()> for DelayedAddOffsets {
+    fn complete(self: Box<Self>, broker: &mut Broker, (): (), out: &mut Vec<Effect<'_>>) {
+        let DelayedAddOffsets { to, transactional_id, group_id, producer_id, epoch } = *self;
+        if !take_turn(broker, to, out) {
+            return;
+        }
+        let count =
+            broker.state.image.topic(OFFSETS_TOPIC).and_then(|topic| i32::try_from(topic.partitions.len()).ok());
+        let Some(count) = count else { return answer(to, ErrorCode::CoordinatorNotAvailable, out) };
+        let partitions = vec![(OFFSETS_TOPIC.to_owned(), partition_of(&group_id, count))];
+        let request = AddPartitions { producer_id, epoch, partitions, verify_only: false, protocol: Protocol::V1 };
+        let then = move |_: &Broker, codes: Vec<ErrorCode>, out: &mut Vec<Effect<'_>>| {
+            answer(to, codes.first().copied().unwrap_or(ErrorCode::UnknownServerError), out);
+        };
+        broker.txns.add_partitions(cx!(broker, out), &mut broker.replicas, &transactional_id, request, respond(then));
+    }
+}
+
+fn answer(to: ReplyTo, code: ErrorCode, out: &mut Vec<Effect<'_>>) {
+    let error_code = fenced_error(code, to.version >= FENCED_FROM).code();
+    to.send(&AddOffsetsToTxnResponse { error_code, ..Default::default() }, out);
 }

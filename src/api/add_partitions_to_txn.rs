@@ -3,8 +3,16 @@
 //! Producers send up to v3. From v4 partition leaders send it for a batch of transactions, and may ask only to verify
 //! that the partitions have been added (KIP-890).
 
-use super::Api;
+use super::metadata::is_internal;
+use super::txn_errors::fenced_error;
+use super::txn_partitions::PartitionResults;
+use super::{Api, Context, REQUEST_PARTITIONS_MAX};
+use crate::broker::{Broker, Callback, cx, fan_out, map, respond};
+use crate::error::ErrorCode;
+use crate::event::Effect;
+use crate::group::OFFSETS_TOPIC;
 use crate::message;
+use crate::txn::{AddPartitions, Protocol};
 use crate::wire::Str;
 
 pub enum AddPartitionsToTxn {}
@@ -59,4 +67,89 @@ message! {
         partition_index: i32 [0..],
         partition_error_code: i16 [0..],
     }
+}
+
+/// The first version that knows PRODUCER_FENCED.
+const FENCED_FROM: i16 = 2;
+/// The first version that brokers send.
+const BATCHED_FROM: i16 = 4;
+
+pub(super) fn handle(
+    broker: &mut Broker,
+    cx: Context<'_>,
+    request: AddPartitionsToTxnRequest<'_>,
+    out: &mut Vec<Effect<'_>>,
+) {
+    let to = cx.to;
+    let transactions = match to.version {
+        BATCHED_FROM.. => request.transactions,
+        _ => vec![AddPartitionsToTxnTransaction {
+            transactional_id: request.v3_and_below_transactional_id,
+            producer_id: request.v3_and_below_producer_id,
+            producer_epoch: request.v3_and_below_producer_epoch,
+            verify_only: false,
+            topics: request.v3_and_below_topics,
+        }],
+    };
+    if transactions.is_empty() {
+        return to.send(&AddPartitionsToTxnResponse::default(), out);
+    }
+    let then = move |_: &Broker, results: Vec<AddPartitionsToTxnResult<'static>>, out: &mut Vec<Effect<'_>>| {
+        let response = match to.version {
+            BATCHED_FROM.. => AddPartitionsToTxnResponse { results_by_transaction: results, ..Default::default() },
+            _ => AddPartitionsToTxnResponse {
+                results_by_topic_v3_and_below: results.into_iter().flat_map(|result| result.topic_results).collect(),
+                ..Default::default()
+            },
+        };
+        to.send(&response, out);
+    };
+    let mut budget = REQUEST_PARTITIONS_MAX;
+    for (part, transaction) in fan_out(transactions.len(), respond(then)).zip(transactions) {
+        add(broker, to.version, transaction, &mut budget, part, out);
+    }
+}
+
+/// Adds or verifies the partitions of one transaction, all or none.
+fn add(
+    broker: &mut Broker,
+    version: i16,
+    transaction: AddPartitionsToTxnTransaction<'_>,
+    budget: &mut usize,
+    operation: Callback<AddPartitionsToTxnResult<'static>>,
+    out: &mut Vec<Effect<'_>>,
+) {
+    let AddPartitionsToTxnTransaction { transactional_id, producer_id, producer_epoch: epoch, verify_only, topics } =
+        transaction;
+    let is_from_broker = version >= BATCHED_FROM;
+    // The offsets topic is the only internal topic that takes markers. Producers add it with AddOffsetsToTxn.
+    let refusal = |topic: &str| {
+        let is_allowed = !is_internal(topic) || (is_from_broker && topic == OFFSETS_TOPIC);
+        (!is_allowed).then_some(ErrorCode::TopicAuthorizationFailed)
+    };
+    let topics = topics.into_iter().map(|topic| (topic.name, topic.partitions));
+    let (results, partitions) = PartitionResults::check(&broker.state.image, topics, refusal, budget);
+    let refused = match results.has_errors() {
+        true => Some(ErrorCode::OperationNotAttempted),
+        false => transactional_id.is_empty().then_some(ErrorCode::InvalidRequest),
+    };
+    let id = transactional_id.to_string();
+    let operation = map(operation, move |codes: Vec<ErrorCode>| AddPartitionsToTxnResult {
+        transactional_id: id.into(),
+        topic_results: results.complete(
+            codes.into_iter().map(|code| fenced_error(code, version >= FENCED_FROM)),
+            |name, results_by_partition| AddPartitionsToTxnTopicResult { name, results_by_partition },
+            |partition_index, partition_error_code| AddPartitionsToTxnPartitionResult {
+                partition_index,
+                partition_error_code,
+            },
+        ),
+    });
+    if let Some(code) = refused {
+        return operation.complete(broker, vec![code; partitions.len()], out);
+    }
+    // A partition leader adds partitions only under the second protocol. Under the first it verifies them.
+    let protocol = if is_from_broker && !verify_only { Protocol::V2 } else { Protocol::V1 };
+    let request = AddPartitions { producer_id, epoch, partitions, verify_only, protocol };
+    broker.txns.add_partitions(cx!(broker, out), &mut broker.replicas, &transactional_id, request, operation);
 }

@@ -9,6 +9,7 @@ use crate::error::ErrorCode;
 use crate::event::Effect;
 use crate::message;
 use crate::meta::{Command, DryRun, MorePartitions, Refusal, Reply};
+use crate::txn::STATE_TOPIC;
 use crate::wire::Str;
 
 pub enum CreatePartitions {}
@@ -59,12 +60,13 @@ pub(super) fn handle(
     out: &mut Vec<Effect<'_>>,
 ) {
     let (internal, topics): (Vec<_>, Vec<_>) = request.topics.into_iter().partition(|topic| is_internal(&topic.name));
-    // A group's partition depends on its id and the partition count.
+    // The partition of a group or a transactional id depends on the partition count.
     let refused = internal.into_iter().map(|topic| {
-        let message = format!(
-            "Cannot add partitions to internal topic {}: groups would lose their committed offsets.",
-            topic.name
-        );
+        let loss = match &*topic.name {
+            STATE_TOPIC => "transactional ids would lose their state",
+            _ => "groups would lose their committed offsets",
+        };
+        let message = format!("Cannot add partitions to internal topic {}: {loss}.", topic.name);
         (topic.name.into_owned(), Err(Refusal::new(ErrorCode::InvalidPartitions, message)))
     });
     let refused: Vec<(String, Result<(), Refusal>)> = refused.collect();

@@ -1,7 +1,11 @@
 //! DescribeTransactions (65), v0. Returns the state of transactional ids that this broker coordinates (KIP-664).
 
-use super::Api;
+use super::txn_partitions::by_topic;
+use super::{Api, Context, dedup_names, refusal_of, submit_txn};
+use crate::broker::{Broker, fan_out, map, respond};
+use crate::event::Effect;
 use crate::message;
+use crate::txn::{Command, Reply};
 use crate::wire::Str;
 
 pub enum DescribeTransactions {}
@@ -40,5 +44,48 @@ message! {
     struct TopicData<'a> {
         topic: Str<'a> [0..],
         partitions: Vec<i32> [0..],
+    }
+}
+
+pub(super) fn handle(
+    broker: &mut Broker,
+    cx: Context<'_>,
+    request: DescribeTransactionsRequest<'_>,
+    out: &mut Vec<Effect<'_>>,
+) {
+    let to = cx.to;
+    let ids = dedup_names(request.transactional_ids);
+    if ids.is_empty() {
+        return to.send(&DescribeTransactionsResponse::default(), out);
+    }
+    let then = move |_: &Broker, transaction_states: Vec<TransactionState<'static>>, out: &mut Vec<Effect<'_>>| {
+        to.send(&DescribeTransactionsResponse { transaction_states, ..Default::default() }, out);
+    };
+    for (part, id) in fan_out(ids.len(), respond(then)).zip(&ids) {
+        let transactional_id = id.clone();
+        let operation = map(part, move |reply: Reply| describe(transactional_id, reply));
+        submit_txn(broker, id, Command::Describe, operation, out);
+    }
+}
+
+fn describe(id: String, reply: Reply) -> TransactionState<'static> {
+    let transactional_id = Str::Owned(id);
+    let description = match reply {
+        Reply::Described(description) => description,
+        other => {
+            return TransactionState { error_code: refusal_of(&other).code(), transactional_id, ..Default::default() };
+        }
+    };
+    let topics = by_topic(&description.partitions)
+        .map(|(name, partitions)| TopicData { topic: name.to_owned().into(), partitions });
+    TransactionState {
+        error_code: 0,
+        transactional_id,
+        transaction_state: description.state.name().into(),
+        transaction_timeout_ms: description.timeout_ms,
+        transaction_start_time_ms: description.start_time,
+        producer_id: description.producer_id,
+        producer_epoch: description.epoch,
+        topics: topics.collect(),
     }
 }

@@ -1,9 +1,15 @@
 //! Takes a request through its stages: decode the header, admit it on its listener, order it on its connection, route it
 //! to the node that serves it, and handle it. A request that cannot be answered closes the connection, as in Kafka.
 
+use super::add_offsets_to_txn::AddOffsetsToTxn;
+use super::add_partitions_to_txn::AddPartitionsToTxn;
+use super::end_txn::EndTxn;
 use super::incremental_alter_configs::{self, IncrementalAlterConfigs};
+use super::init_producer_id::InitProducerId;
 use super::observe_quorum::{self, ObserveQuorumRequest};
+use super::offset_commit::OffsetCommit;
 use super::quorum_message::{self, QuorumMessageRequest};
+use super::txn_offset_commit::TxnOffsetCommit;
 use super::{Api, Row, ServedBy, Visitor, alter_partition, api_versions, find, handle, produce, visit};
 use crate::broker::{Broker, DeferredRequest, OrderingClass, ReplyTo, cx};
 use crate::event::{Effect, Peer};
@@ -88,7 +94,7 @@ fn try_dispatch<'a>(
     let to = ReplyTo { conn: frame.conn, slot: frame.slot, version, correlation_id };
     let Some(row) = admit(broker, frame, key, to, out)? else { return Ok(()) };
     let request = decode(broker, frame, row, to)?;
-    if order(broker, &request).is_break() || route(broker, &request, out)?.is_break() {
+    if order(broker, &request, out).is_break() || route(broker, &request, out)?.is_break() {
         return Ok(());
     }
     run_handler(broker, now, &request, out)
@@ -147,11 +153,16 @@ fn decode<'a>(broker: &Broker, frame: Frame<'a>, row: &'static Row, to: ReplyTo)
     Ok(Request { frame, row, to, header, body, is_from_node, needs_controller })
 }
 
-/// Defers a request behind an earlier one of its class.
-fn order(broker: &mut Broker, request: &Request<'_>) -> ControlFlow<()> {
+/// Defers a request behind an earlier one of its class. Transactional requests share the class of Produce, so that a
+/// transaction cannot end ahead of its writes. So does OffsetCommit, because the later commit of an offset wins.
+fn order(broker: &mut Broker, request: &Request<'_>, out: &mut Vec<Effect<'_>>) -> ControlFlow<()> {
     let frame = request.frame;
-    let class = match request.row.key {
-        produce::Produce::KEY => OrderingClass::Produce,
+    let key = request.row.key;
+    // These take effect in their handler. The others of the class may have to wait, and release it themselves.
+    let is_immediate = matches!(key, InitProducerId::KEY | AddPartitionsToTxn::KEY | EndTxn::KEY | OffsetCommit::KEY);
+    let class = match key {
+        produce::Produce::KEY | AddOffsetsToTxn::KEY | TxnOffsetCommit::KEY => OrderingClass::Produce,
+        _ if is_immediate => OrderingClass::Produce,
         _ if request.needs_controller && !request.is_from_node => OrderingClass::Controller,
         _ => return ControlFlow::Continue(()),
     };
@@ -160,8 +171,19 @@ fn order(broker: &mut Broker, request: &Request<'_>) -> ControlFlow<()> {
     }
     if class == OrderingClass::Controller {
         broker.connections.acquire(class, frame.conn, frame.slot, frame.bytes.len());
+    } else if is_immediate || (key != produce::Produce::KEY && broker.connections.is_orphaned(frame.conn)) {
+        return if take_turn(broker, request.to, out) { ControlFlow::Continue(()) } else { ControlFlow::Break(()) };
     }
     ControlFlow::Continue(())
+}
+
+/// Releases the ordering class of a transactional request, which must then take effect in this step. Returns false if
+/// the request must be dropped because its connection has closed: the writes before it may have been dropped too, and
+/// the client may have moved on to its next transaction.
+pub(super) fn take_turn(broker: &mut Broker, to: ReplyTo, out: &mut Vec<Effect<'_>>) -> bool {
+    let is_orphaned = broker.connections.is_orphaned(to.conn);
+    broker.connections.release(to.conn, to.slot, out);
+    !is_orphaned
 }
 
 /// Forwards a controller request to the controller, or holds it until this node has confirmed that it is the controller.

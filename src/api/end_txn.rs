@@ -3,8 +3,12 @@
 //! v5 bumps the producer's epoch and returns it (KIP-890). The response is sent once the decision is committed to the
 //! state log, before the markers are written.
 
-use super::Api;
+use super::txn_errors::fenced_error;
+use super::{Api, Context, refusal_of, submit_txn};
+use crate::broker::{Broker, respond};
+use crate::event::Effect;
 use crate::message;
+use crate::txn::{Command, Protocol, Reply};
 use crate::wire::Str;
 
 pub enum EndTxn {}
@@ -35,4 +39,32 @@ message! {
         producer_id: i64 [5.., default -1],
         producer_epoch: i16 [5.., default -1],
     }
+}
+
+/// The first version that knows PRODUCER_FENCED.
+const FENCED_FROM: i16 = 2;
+/// The first version whose transactions use the second protocol.
+const PROTOCOL_V2_FROM: i16 = 5;
+
+pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: EndTxnRequest<'_>, out: &mut Vec<Effect<'_>>) {
+    let to = cx.to;
+    let command = Command::End {
+        producer_id: request.producer_id,
+        epoch: request.producer_epoch,
+        commit: request.committed,
+        protocol: if to.version >= PROTOCOL_V2_FROM { Protocol::V2 } else { Protocol::V1 },
+    };
+    let then = move |_: &Broker, reply: Reply, out: &mut Vec<Effect<'_>>| {
+        let response = match reply {
+            Reply::Producer { id, epoch } => {
+                EndTxnResponse { producer_id: id, producer_epoch: epoch, ..Default::default() }
+            }
+            other => {
+                let error_code = fenced_error(refusal_of(&other), to.version >= FENCED_FROM).code();
+                EndTxnResponse { error_code, ..Default::default() }
+            }
+        };
+        to.send(&response, out);
+    };
+    submit_txn(broker, &request.transactional_id, command, respond(then), out);
 }

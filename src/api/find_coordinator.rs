@@ -3,11 +3,13 @@
 //! Up to v3 a request has one key, and from v4 a batch (KIP-699).
 
 use super::{Api, Context};
-use crate::broker::{Broker, GroupCoordinator, LiveBroker, ReplyTo, cx, respond};
+use crate::broker::{Broker, GroupCoordinator, LiveBroker, ReplyTo, TxnCoordinator, cx, respond};
 use crate::error::ErrorCode;
 use crate::event::Effect;
 use crate::group::{OFFSETS_TOPIC, partition_of};
 use crate::message;
+use crate::meta::feature;
+use crate::txn::STATE_TOPIC;
 use crate::wire::Str;
 
 pub enum FindCoordinator {}
@@ -50,7 +52,8 @@ message! {
     }
 }
 
-const NOT_SERVED: &str = "kq does not support transactions or share groups yet";
+const NOT_SERVED: &str = "kq does not support share groups yet";
+const NOT_ENABLED: &str = "Transactions are not enabled yet. Every node must support transaction.version.";
 /// Values of `key_type`.
 const GROUP: i8 = 0;
 const TRANSACTION: i8 = 1;
@@ -67,20 +70,21 @@ pub(super) fn handle(
         ..=3 => vec![request.key.into_owned()],
         _ => request.coordinator_keys.into_iter().map(|key| key.into_owned()).collect(),
     };
-    let refused = match request.key_type {
-        GROUP => None,
+    let key_type = request.key_type;
+    let refused = match key_type {
+        GROUP | TRANSACTION => None,
         // With a retriable error, clients would retry for a minute without showing the cause.
-        TRANSACTION | SHARE => Some((ErrorCode::UnsupportedVersion, NOT_SERVED)),
+        SHARE => Some((ErrorCode::UnsupportedVersion, NOT_SERVED)),
         _ => Some((ErrorCode::InvalidRequest, "Unknown key type.")),
     };
     if let Some((code, message)) = refused {
         let one = |key| Coordinator { error_message: Some(message.into()), ..error_coordinator(key, code) };
         return answer(to, keys.into_iter().map(one).collect(), out);
     }
-    // The first request creates the offsets topic.
     let then = move |broker: &Broker, (), out: &mut Vec<Effect<'_>>| {
         let live_brokers = broker.cache().live_brokers(listener);
-        let one = |key: String| match coordinator(broker, &key, &live_brokers) {
+        let is_enabled = key_type == GROUP || broker.state.image.feature_level(feature::TRANSACTION.name).is_some();
+        let one = |key: String| match coordinator(broker, key_type, &key, &live_brokers) {
             Some(broker) => Coordinator {
                 key: key.into(),
                 node_id: broker.id,
@@ -88,17 +92,29 @@ pub(super) fn handle(
                 port: i32::from(broker.endpoint.port),
                 ..Default::default()
             },
-            None => error_coordinator(key, ErrorCode::CoordinatorNotAvailable),
+            None if is_enabled => error_coordinator(key, ErrorCode::CoordinatorNotAvailable),
+            None => Coordinator {
+                error_message: Some(NOT_ENABLED.into()),
+                ..error_coordinator(key, ErrorCode::CoordinatorNotAvailable)
+            },
         };
         answer(to, keys.into_iter().map(one).collect(), out);
     };
-    GroupCoordinator::ensure_topic(cx!(broker, out), respond(then));
+    // The first request creates the coordinator's topic.
+    match key_type {
+        GROUP => GroupCoordinator::ensure_topic(cx!(broker, out), respond(then)),
+        _ => TxnCoordinator::enable(cx!(broker, out), respond(then)),
+    }
 }
 
-/// The leader of the group's offsets partition.
-fn coordinator<'l>(broker: &Broker, group: &str, live_brokers: &'l [LiveBroker]) -> Option<&'l LiveBroker> {
-    let topic = broker.state.image.topic(OFFSETS_TOPIC)?;
-    let index = partition_of(group, i32::try_from(topic.partitions.len()).ok()?);
+/// The leader of the partition that holds the group or the transactional id.
+fn coordinator<'l>(broker: &Broker, key_type: i8, key: &str, live_brokers: &'l [LiveBroker]) -> Option<&'l LiveBroker> {
+    let image = &broker.state.image;
+    let topic = image.topic(if key_type == GROUP { OFFSETS_TOPIC } else { STATE_TOPIC })?;
+    let index = match key_type {
+        GROUP => partition_of(key, i32::try_from(topic.partitions.len()).ok()?),
+        _ => TxnCoordinator::partition_of(image, key)?,
+    };
     let partition = topic.partitions.get(usize::try_from(index).ok()?)?;
     live_brokers.iter().find(|broker| broker.id == partition.leader)
 }

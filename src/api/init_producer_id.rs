@@ -1,14 +1,17 @@
-//! InitProducerId (22), v0–v5. Assigns a producer id and epoch (KIP-98).
+//! InitProducerId (22), v0–v5. Assigns a producer id and epoch (KIP-98). With a transactional id, it also fences
+//! earlier producers and aborts their transaction.
 //!
 //! v3 lets a producer request an epoch bump (KIP-360). v6 (two-phase commit, KIP-939) is declared but not supported, as
 //! in Apache Kafka 4.3.
 
-use super::{Api, Context};
-use crate::broker::{Broker, Delayed, ReplyTo};
+use super::txn_errors::fenced_error;
+use super::{Api, Context, refusal_of, submit_txn};
+use crate::broker::{Broker, Delayed, ReplyTo, respond};
 use crate::error::ErrorCode;
 use crate::event::Effect;
 use crate::message;
 use crate::meta::{Command, PRODUCER_ID_BLOCK, Refusal, Reply};
+use crate::txn;
 use crate::wire::Str;
 
 pub enum InitProducerId {}
@@ -45,6 +48,9 @@ message! {
     }
 }
 
+/// The first version that knows PRODUCER_FENCED.
+const FENCED_FROM: i16 = 4;
+
 pub(super) fn handle(
     broker: &mut Broker,
     cx: Context<'_>,
@@ -52,13 +58,20 @@ pub(super) fn handle(
     out: &mut Vec<Effect<'_>>,
 ) {
     let to = cx.to;
-    let refused = match &request.transactional_id {
-        Some(id) if id.is_empty() => Some(ErrorCode::InvalidRequest),
-        Some(_) => Some(ErrorCode::UnsupportedVersion), // transactions are not supported yet
-        None => None,
+    let current = match (request.producer_id, request.producer_epoch) {
+        (-1, -1) => None,
+        (-1, _) | (_, -1) => return refuse(to, ErrorCode::InvalidRequest, out),
+        current => Some(current),
     };
-    if let Some(code) = refused {
-        return refuse(cx, code, out);
+    if let Some(transactional_id) = &request.transactional_id {
+        let then = move |_: &Broker, reply: txn::Reply, out: &mut Vec<Effect<'_>>| match reply {
+            txn::Reply::Producer { id: producer_id, epoch: producer_epoch } => {
+                to.send(&InitProducerIdResponse { producer_id, producer_epoch, ..Default::default() }, out);
+            }
+            other => refuse(to, fenced_error(refusal_of(&other), to.version >= FENCED_FROM), out),
+        };
+        let command = txn::Command::Init { timeout_ms: request.transaction_timeout_ms, current };
+        return submit_txn(broker, transactional_id, command, respond(then), out);
     }
     if let Some(producer_id) = broker.cluster.producer_ids.next() {
         return to.send(&InitProducerIdResponse { producer_id, producer_epoch: 0, ..Default::default() }, out);
@@ -100,7 +113,7 @@ impl Delayed<Option<Reply>> for DelayedAllocation {
     }
 }
 
-fn refuse(cx: Context<'_>, code: ErrorCode, out: &mut Vec<Effect<'_>>) {
+fn refuse(to: ReplyTo, code: ErrorCode, out: &mut Vec<Effect<'_>>) {
     let response = InitProducerIdResponse { error_code: code.code(), producer_epoch: -1, ..Default::default() };
-    cx.to.send(&response, out);
+    to.send(&response, out);
 }

@@ -2,9 +2,16 @@
 //!
 //! v1 adds a filter by duration (KIP-994), and v2 a filter by regular expression (KIP-1152).
 
-use super::Api;
+use super::{Api, Context, dedup_names};
+use crate::broker::{Broker, cx, respond};
+use crate::error::ErrorCode;
+use crate::event::Effect;
+use crate::group::consumer::compile_unicode;
 use crate::message;
+use crate::txn::{Description, State};
+use crate::types::ProducerId;
 use crate::wire::Str;
+use std::collections::BTreeSet;
 
 pub enum ListTransactions {}
 
@@ -39,4 +46,50 @@ message! {
         producer_id: i64 [0..],
         transaction_state: Str<'a> [0..],
     }
+}
+
+pub(super) fn handle(
+    broker: &mut Broker,
+    cx: Context<'_>,
+    request: ListTransactionsRequest<'_>,
+    out: &mut Vec<Effect<'_>>,
+) {
+    let to = cx.to;
+    let pattern = request.transactional_id_pattern.as_deref().filter(|pattern| !pattern.is_empty());
+    let pattern = match pattern.map(compile_unicode).transpose() {
+        Ok(pattern) => pattern,
+        Err(refusal) => return to.send(&failure(refusal.code), out),
+    };
+    let any_state = request.state_filters.is_empty();
+    let (states, unknown_states): (Vec<String>, Vec<String>) =
+        dedup_names(request.state_filters).into_iter().partition(|name| State::from_name(name).is_some());
+    let producer_ids: BTreeSet<ProducerId> = request.producer_id_filters.into_iter().collect();
+    let (now, duration_ms) = (broker.state.clocks().1, request.duration_filter);
+    let filter = |txn: &Description| {
+        (any_state || states.iter().any(|name| name == txn.state.name()))
+            && (producer_ids.is_empty() || producer_ids.contains(&txn.producer_id))
+            && (duration_ms < 0 || now.saturating_sub(txn.start_time) > duration_ms)
+            && pattern.as_ref().is_none_or(|pattern| pattern.is_match(&txn.transactional_id))
+    };
+    let then = move |_: &Broker, result: Result<Vec<Description>, ErrorCode>, out: &mut Vec<Effect<'_>>| {
+        let response = result.map_or_else(failure, |listed| ListTransactionsResponse {
+            unknown_state_filters: unknown_states.into_iter().map(Str::Owned).collect(),
+            transaction_states: listed.into_iter().map(summary).collect(),
+            ..Default::default()
+        });
+        to.send(&response, out);
+    };
+    broker.txns.list(cx!(broker, out), &mut broker.replicas, filter, respond(then));
+}
+
+fn summary(txn: Description) -> TransactionState<'static> {
+    TransactionState {
+        transactional_id: txn.transactional_id.into(),
+        producer_id: txn.producer_id,
+        transaction_state: txn.state.name().into(),
+    }
+}
+
+fn failure(code: ErrorCode) -> ListTransactionsResponse<'static> {
+    ListTransactionsResponse { error_code: code.code(), ..Default::default() }
 }

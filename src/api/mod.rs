@@ -2,11 +2,12 @@
 //!
 //! An API is supported if it is in the table. Message declarations that disagree with their row do not compile.
 
-use crate::broker::{Broker, GroupResult};
+use crate::broker::{Broker, Callback, GroupResult, cx};
 use crate::error::ErrorCode;
 use crate::event::Effect;
 use crate::group::Reply;
 use crate::meta::TOPIC_NAME_BYTES_MAX;
+use crate::txn;
 use crate::wire::{Message, Str, WireError};
 use std::collections::BTreeSet;
 
@@ -72,6 +73,7 @@ pub mod sync_group;
 pub mod transfer_quorum_leader;
 mod txn_errors;
 pub mod txn_offset_commit;
+mod txn_partitions;
 pub mod unregister_broker;
 pub mod update_features;
 pub mod write_txn_markers;
@@ -88,6 +90,25 @@ fn code_of(result: &GroupResult) -> ErrorCode {
         Ok(_) => ErrorCode::None,
         Err(code) => *code,
     }
+}
+
+/// The error code of a transaction coordinator's reply that is not the expected variant.
+fn refusal_of(reply: &txn::Reply) -> ErrorCode {
+    if let txn::Reply::Refused(code) = reply { *code } else { ErrorCode::UnknownServerError }
+}
+
+/// Submits a command to the transaction coordinator, unless the transactional id is empty.
+fn submit_txn(
+    broker: &mut Broker,
+    transactional_id: &str,
+    command: txn::Command,
+    operation: Callback<txn::Reply>,
+    out: &mut Vec<Effect<'_>>,
+) {
+    if transactional_id.is_empty() {
+        return operation.complete(broker, txn::Reply::Refused(ErrorCode::InvalidRequest), out);
+    }
+    broker.txns.submit(cx!(broker, out), &mut broker.replicas, transactional_id, command, operation);
 }
 
 /// Which node serves an API, and on which listeners.

@@ -10,7 +10,8 @@ use crate::event::Effect;
 use crate::group::command::{Commit, CommitTopic, Identity};
 use crate::group::{Command, Reply};
 use crate::message;
-use crate::types::Uuid;
+use crate::meta::TopicImage;
+use crate::types::{Epoch, Offset, Partition, Uuid};
 use crate::wire::Str;
 
 pub enum OffsetCommit {}
@@ -77,27 +78,13 @@ pub(super) fn handle(
             ..=9 => (broker.state.image.topic(&topic.name), ErrorCode::UnknownTopicOrPartition),
             _ => (broker.state.image.topic_by_id(topic.topic_id), ErrorCode::UnknownTopicId),
         };
-        let partitions = topic.partitions.iter().map(|partition| OffsetCommitResponsePartition {
-            partition_index: partition.partition_index,
-            error_code: match known {
-                None => unknown.code(),
-                Some(known) if partition_exists(partition.partition_index, known.partitions.len()) => PENDING,
-                Some(_) => ErrorCode::UnknownTopicOrPartition.code(),
-            },
+        let offsets = topic
+            .partitions
+            .into_iter()
+            .map(|p| (p.partition_index, p.committed_offset, p.committed_leader_epoch, p.committed_metadata));
+        let partitions = check_offsets(known.ok_or(unknown), offsets, &mut commits, |partition_index, error_code| {
+            OffsetCommitResponsePartition { partition_index, error_code }
         });
-        let partitions: Vec<_> = partitions.collect();
-        if let Some(known) = known {
-            let wanted =
-                topic.partitions.into_iter().zip(&partitions).filter(|(_, answer)| answer.error_code == PENDING);
-            let wanted = wanted.map(|(p, _)| {
-                let metadata = p.committed_metadata.map(|text| text.into_owned()).unwrap_or_default();
-                (p.partition_index, p.committed_offset, p.committed_leader_epoch, metadata)
-            });
-            let partitions: Vec<_> = wanted.collect();
-            if !partitions.is_empty() {
-                commits.push(CommitTopic { name: known.name.clone(), id: known.id, partitions });
-            }
-        }
         topics.push(OffsetCommitResponseTopic {
             name: topic.name.into_owned().into(),
             topic_id: topic.topic_id,
@@ -119,14 +106,8 @@ pub(super) fn handle(
         topics: commits,
     };
     let then = move |_: &Broker, result: GroupResult, out: &mut Vec<Effect<'_>>| {
-        let (mut codes, otherwise) = match result {
-            Ok(Reply::Committed(codes)) => (codes.into_iter(), ErrorCode::UnknownServerError),
-            other => (Vec::new().into_iter(), code_of(&other)),
-        };
         let partitions = response.topics.iter_mut().flat_map(|topic| &mut topic.partitions);
-        for partition in partitions.filter(|partition| partition.error_code == PENDING) {
-            partition.error_code = codes.next().unwrap_or(otherwise).code();
-        }
+        fill_pending(partitions.map(|partition| &mut partition.error_code), result);
         to.send(&response, out);
     };
     broker.groups.submit(
@@ -141,6 +122,40 @@ pub(super) fn handle(
 /// Placeholder for an error code that the coordinator will supply. Kafka does not use this value.
 const PENDING: i16 = i16::MIN;
 
-fn partition_exists(partition: i32, partitions: usize) -> bool {
-    usize::try_from(partition).is_ok_and(|partition| partition < partitions)
+/// Adds the offsets of a topic's existing partitions to `commits`. Returns a response entry for each offset, built by
+/// `entry` from the partition and its error code. [`fill_pending`] supplies the codes of the added offsets.
+pub(super) fn check_offsets<'a, T>(
+    topic: Result<&TopicImage, ErrorCode>,
+    offsets: impl Iterator<Item = (Partition, Offset, Epoch, Option<Str<'a>>)>,
+    commits: &mut Vec<CommitTopic>,
+    entry: impl Fn(Partition, i16) -> T,
+) -> Vec<T> {
+    let topic = match topic {
+        Ok(topic) => topic,
+        Err(code) => return offsets.map(|(index, ..)| entry(index, code.code())).collect(),
+    };
+    let (mut entries, mut partitions) = (Vec::new(), Vec::new());
+    for (index, offset, leader_epoch, metadata) in offsets {
+        if usize::try_from(index).is_ok_and(|index| index < topic.partitions.len()) {
+            partitions.push((index, offset, leader_epoch, metadata.map(Str::into_owned).unwrap_or_default()));
+            entries.push(entry(index, PENDING));
+        } else {
+            entries.push(entry(index, ErrorCode::UnknownTopicOrPartition.code()));
+        }
+    }
+    if !partitions.is_empty() {
+        commits.push(CommitTopic { name: topic.name.clone(), id: topic.id, partitions });
+    }
+    entries
+}
+
+/// Replaces the placeholders among a response's error codes with the coordinator's result.
+pub(super) fn fill_pending<'a>(error_codes: impl Iterator<Item = &'a mut i16>, result: GroupResult) {
+    let (mut codes, otherwise) = match result {
+        Ok(Reply::Committed(codes)) => (codes.into_iter(), ErrorCode::UnknownServerError),
+        other => (Vec::new().into_iter(), code_of(&other)),
+    };
+    for error_code in error_codes.filter(|error_code| **error_code == PENDING) {
+        *error_code = codes.next().unwrap_or(otherwise).code();
+    }
 }

@@ -3,8 +3,19 @@
 //! v2 adds the leader epoch (KIP-320), and v3 the member's identity (KIP-447). From v5 the request also adds the
 //! group's partition of `__consumer_offsets` to the transaction (KIP-890).
 
-use super::Api;
+use super::dispatch::take_turn;
+use super::offset_commit::{check_offsets, fill_pending};
+use super::txn_errors::verification_error;
+use super::{Api, Context};
+use crate::broker::{
+    Broker, Delayed, GroupResult, OrderingClass, ReplyTo, TxnProducer, Verification, VerificationGuard, cx, respond,
+};
+use crate::error::ErrorCode;
+use crate::event::Effect;
+use crate::group::OFFSETS_TOPIC;
+use crate::group::command::{Commit, CommitTopic, Identity};
 use crate::message;
+use crate::txn::{AddPartitions, Protocol};
 use crate::wire::Str;
 
 pub enum TxnOffsetCommit {}
@@ -54,5 +65,151 @@ message! {
     struct TxnOffsetCommitResponsePartition {
         partition_index: i32 [0..],
         error_code: i16 [0..],
+    }
+}
+
+/// The first version whose clients all retry COORDINATOR_LOAD_IN_PROGRESS (KAFKA-7296).
+const LOAD_IN_PROGRESS_FROM: i16 = 2;
+/// The first version that knows TRANSACTION_ABORTABLE.
+const ABORTABLE_FROM: i16 = 4;
+/// The first version whose transactions use the second protocol.
+const PROTOCOL_V2_FROM: i16 = 5;
+
+pub(super) fn handle(
+    broker: &mut Broker,
+    cx: Context<'_>,
+    request: TxnOffsetCommitRequest<'_>,
+    out: &mut Vec<Effect<'_>>,
+) {
+    let to = cx.to;
+    let (mut topics, mut commits) = (Vec::with_capacity(request.topics.len()), Vec::new());
+    for topic in request.topics {
+        let known = broker.state.image.topic(&topic.name).ok_or(ErrorCode::UnknownTopicOrPartition);
+        let offsets = topic
+            .partitions
+            .into_iter()
+            .map(|p| (p.partition_index, p.committed_offset, p.committed_leader_epoch, p.committed_metadata));
+        let partitions = check_offsets(known, offsets, &mut commits, |partition_index, error_code| {
+            TxnOffsetCommitResponsePartition { partition_index, error_code }
+        });
+        topics.push(TxnOffsetCommitResponseTopic { name: topic.name.into_owned().into(), partitions });
+    }
+    let response = PendingResponse { to, topics };
+    if commits.is_empty() {
+        return response.send(Err(ErrorCode::UnknownTopicOrPartition), out);
+    }
+    if request.group_id.is_empty() {
+        return response.send(Err(ErrorCode::InvalidGroupId), out);
+    }
+    let (partition, log) = match broker.groups.locate(cx!(broker, out), &broker.replicas, &request.group_id) {
+        Ok(located) => located,
+        Err(code) => return response.send(Err(code), out),
+    };
+    let protocol = if to.version >= PROTOCOL_V2_FROM { Protocol::V2 } else { Protocol::V1 };
+    let (producer_id, epoch) = (request.producer_id, request.producer_epoch);
+    // These values mark a batch as having no producer, so no marker could end its transaction.
+    if producer_id < 0 || epoch < 0 {
+        return response.send(Err(ErrorCode::InvalidProducerIdMapping), out);
+    }
+    let producer = TxnProducer { id: producer_id, epoch, protocol };
+    let who = Identity {
+        member_id: request.member_id.into_owned(),
+        instance_id: request.group_instance_id.map(Str::into_owned),
+        generation: request.generation_id,
+    };
+    let pending = PendingCommit {
+        response,
+        group: request.group_id.into_owned(),
+        commit: Commit { who, retention_ms: -1, version: to.version, topics: commits },
+        producer,
+        guard: broker.replicas.begin_verification(cx!(broker, out), log, producer),
+    };
+    if pending.guard.is_none() {
+        broker.connections.release(to.conn, to.slot, out);
+        return pending.submit(broker, out);
+    }
+    if broker.connections.is_overloaded() {
+        return pending.response.send(Err(ErrorCode::CoordinatorLoadInProgress), out);
+    }
+    let partitions = vec![(OFFSETS_TOPIC.to_owned(), partition)];
+    let verification = Verification {
+        transactional_id: request.transactional_id.into_owned(),
+        request: AddPartitions { producer_id, epoch, partitions, verify_only: protocol == Protocol::V1, protocol },
+    };
+    broker.connections.acquire(OrderingClass::Produce, to.conn, to.slot, pending.bytes());
+    broker.txn_peers.verify(cx!(broker, out), &mut broker.txns, &mut broker.replicas, verification, Box::new(pending));
+}
+
+/// A response whose valid partitions have no error code yet.
+struct PendingResponse {
+    to: ReplyTo,
+    topics: Vec<TxnOffsetCommitResponseTopic<'static>>,
+}
+
+impl PendingResponse {
+    fn send(self, result: GroupResult, out: &mut Vec<Effect<'_>>) {
+        let PendingResponse { to, mut topics } = self;
+        let result = result.map_err(|code| match code {
+            ErrorCode::CoordinatorLoadInProgress if to.version < LOAD_IN_PROGRESS_FROM => {
+                ErrorCode::CoordinatorNotAvailable
+            }
+            other => other,
+        });
+        let partitions = topics.iter_mut().flat_map(|topic| &mut topic.partitions);
+        fill_pending(partitions.map(|partition| &mut partition.error_code), result);
+        to.send(&TxnOffsetCommitResponse { topics, ..Default::default() }, out);
+    }
+}
+
+/// A valid request. While it waits for its verification, it blocks later transactional requests on its connection.
+struct PendingCommit {
+    response: PendingResponse,
+    group: String,
+    commit: Commit,
+    producer: TxnProducer,
+    /// `None` if the transaction coordinator need not be asked.
+    guard: Option<VerificationGuard>,
+}
+
+impl PendingCommit {
+    /// The memory that the offsets and the response take.
+    fn bytes(&self) -> usize {
+        let offsets = |topic: &CommitTopic| {
+            topic.name.len() + topic.partitions.iter().map(|offset| size_of_val(offset) + offset.3.len()).sum::<usize>()
+        };
+        let results = |topic: &TxnOffsetCommitResponseTopic<'_>| {
+            size_of_val(topic) + topic.name.len() + size_of_val(topic.partitions.as_slice())
+        };
+        self.commit.topics.iter().map(offsets).chain(self.response.topics.iter().map(results)).sum()
+    }
+
+    fn submit(self, broker: &mut Broker, out: &mut Vec<Effect<'_>>) {
+        let PendingCommit { response, group, commit, producer, guard } = self;
+        let then = move |_: &Broker, result: GroupResult, out: &mut Vec<Effect<'_>>| response.send(result, out);
+        let cx = cx!(broker, out);
+        broker.groups.commit_transactional(
+            cx,
+            &mut broker.replicas,
+            (group.as_str(), commit),
+            (producer, guard),
+            respond(then),
+        );
+    }
+}
+
+impl Delayed<Vec<ErrorCode>> for PendingCommit {
+    fn complete(self: Box<Self>, broker: &mut Broker, codes: Vec<ErrorCode>, out: &mut Vec<Effect<'_>>) {
+        let pending = *self;
+        let to = pending.response.to;
+        if !take_turn(broker, to, out) {
+            return;
+        }
+        let code = codes.first().copied().unwrap_or(ErrorCode::UnknownServerError);
+        match verification_error(code, to.version >= ABORTABLE_FROM) {
+            ErrorCode::None => pending.submit(broker, out),
+            // Clients do not expect a network error here. This one makes them retry at the same group coordinator.
+            ErrorCode::NetworkException => pending.response.send(Err(ErrorCode::CoordinatorLoadInProgress), out),
+            code => pending.response.send(Err(code), out),
+        }
     }
 }

@@ -3,8 +3,14 @@
 //! Coordinators send it, and so do operators who abort a hanging transaction (KIP-664). v2 adds the transaction
 //! version, which decides how strictly the producer's epoch is checked (KIP-1228).
 
-use super::Api;
+use super::txn_partitions::PartitionResults;
+use super::{Api, Context, REQUEST_PARTITIONS_MAX};
+use crate::broker::{Broker, MarkerWrite, cx, fan_out, map, respond, write_markers};
+use crate::error::ErrorCode;
+use crate::event::Effect;
 use crate::message;
+use crate::record::Marker;
+use crate::txn::{Protocol, STATE_TOPIC};
 use crate::wire::Str;
 
 pub enum WriteTxnMarkers {}
@@ -52,5 +58,56 @@ message! {
     struct WritableTxnMarkerPartitionResult {
         partition_index: i32 [0..],
         error_code: i16 [0..],
+    }
+}
+
+/// The value of a marker's `transaction_version` field.
+pub(super) fn transaction_version(protocol: Protocol) -> i8 {
+    match protocol {
+        Protocol::V1 => 1,
+        Protocol::V2 => 2,
+    }
+}
+
+pub(super) fn handle(
+    broker: &mut Broker,
+    cx: Context<'_>,
+    request: WriteTxnMarkersRequest<'_>,
+    out: &mut Vec<Effect<'_>>,
+) {
+    let to = cx.to;
+    if request.markers.is_empty() {
+        return to.send(&WriteTxnMarkersResponse::default(), out);
+    }
+    let then = move |_: &Broker, markers: Vec<WritableTxnMarkerResult<'static>>, out: &mut Vec<Effect<'_>>| {
+        to.send(&WriteTxnMarkersResponse { markers }, out);
+    };
+    let mut budget = REQUEST_PARTITIONS_MAX;
+    for (part, entry) in fan_out(request.markers.len(), respond(then)).zip(request.markers) {
+        let WritableTxnMarker { producer_id, producer_epoch, transaction_result: commit, coordinator_epoch, .. } =
+            entry;
+        let is_v2 = entry.transaction_version >= transaction_version(Protocol::V2);
+        let refusal = |topic: &str| match topic {
+            _ if producer_id < 0 || producer_epoch < 0 => Some(ErrorCode::InvalidRequest),
+            // The state log has no transactions, and only its coordinator may append to it.
+            STATE_TOPIC => Some(ErrorCode::InvalidTopicException),
+            _ => None,
+        };
+        let topics = entry.topics.into_iter().map(|topic| (topic.name, topic.partition_indexes));
+        let (results, partitions) = PartitionResults::check(&broker.state.image, topics, refusal, &mut budget);
+        let operation = map(part, move |codes: Vec<ErrorCode>| WritableTxnMarkerResult {
+            producer_id,
+            topics: results.complete(
+                codes.into_iter(),
+                |name, partitions| WritableTxnMarkerTopicResult { name, partitions },
+                |partition_index, error_code| WritableTxnMarkerPartitionResult { partition_index, error_code },
+            ),
+        });
+        let write = MarkerWrite {
+            marker: Marker { producer_id, producer_epoch, coordinator_epoch, commit },
+            protocol: if is_v2 { Protocol::V2 } else { Protocol::V1 },
+            partitions,
+        };
+        write_markers(cx!(broker, out), &mut broker.replicas, &mut broker.groups, &write, operation);
     }
 }

@@ -7,12 +7,13 @@ use crate::api::assign_replicas_to_dirs::{self as assign, AssignReplicasToDirs};
 use crate::api::broker_heartbeat::{BrokerHeartbeat, BrokerHeartbeatRequest, LogEnd};
 use crate::api::broker_registration::{self as registration, BrokerRegistration, BrokerRegistrationRequest};
 use crate::api::create_topics::{self, CreateTopics, CreateTopicsRequest};
+use crate::api::update_features::{FeatureUpdateKey, UpdateFeatures, UpdateFeaturesRequest};
 use crate::broker::{Broker, RequestBody, ResponseMatch, cx};
 use crate::error::ErrorCode;
 use crate::event::{Effect, PeerChannel};
 use crate::meta::{
-    Command, Created, DryRun, Heartbeat, IsrChange, NewTopic, PRODUCER_ID_BLOCK, PartitionState, Refusal, Registration,
-    Reply,
+    Command, Created, DryRun, FeatureUpdate, Heartbeat, IsrChange, LevelChange, NewTopic, PRODUCER_ID_BLOCK,
+    PartitionState, Refusal, Registration, Reply,
 };
 use crate::types::{Millis, NodeId, Partition, TopicId};
 use crate::wire::Chunk;
@@ -105,6 +106,14 @@ fn encode(command: &Command, cluster_id: &str, number: i32) -> Vec<u8> {
             };
             request::<CreateTopics>(number, &body)
         }
+        Command::UpdateFeatures { updates, dry_run } => {
+            let body = UpdateFeaturesRequest {
+                feature_updates: updates.iter().map(feature_update).collect(),
+                validate_only: *dry_run == DryRun::Yes,
+                ..Default::default()
+            };
+            request::<UpdateFeatures>(number, &body)
+        }
         other => unreachable!("brokers never send {other:?} to the controller"),
     }
 }
@@ -193,6 +202,19 @@ fn new_topic(topic: &NewTopic) -> create_topics::CreatableTopic<'_> {
     }
 }
 
+fn feature_update(update: &FeatureUpdate) -> FeatureUpdateKey<'_> {
+    FeatureUpdateKey {
+        feature: update.name.as_str().into(),
+        max_version_level: update.level,
+        upgrade_type: match update.change {
+            LevelChange::Unknown => 0,
+            LevelChange::Up => 1,
+            LevelChange::Down => 2,
+        },
+        ..Default::default()
+    }
+}
+
 fn decode(command: &Command, number: i32, bytes: &[u8]) -> Result<DecodedReply, String> {
     match command {
         Command::RegisterBroker(_) => {
@@ -229,6 +251,20 @@ fn decode(command: &Command, number: i32, bytes: &[u8]) -> Result<DecodedReply, 
             }))
         }
         Command::CreateTopics { .. } => created(response::<CreateTopics>(number, bytes)?),
+        Command::UpdateFeatures { updates, .. } => {
+            // The latest version has one result for all features.
+            let decoded = response::<UpdateFeatures>(number, bytes)?;
+            Ok(match ErrorCode::from_code(decoded.error_code) {
+                ErrorCode::None => {
+                    let results = updates.iter().map(|update| (update.name.clone(), Ok(())));
+                    DecodedReply::Reply(Reply::Features(results.collect()))
+                }
+                ErrorCode::NotController => DecodedReply::NotController,
+                code => {
+                    DecodedReply::Reply(Reply::Refused(Refusal::new(code, decoded.error_message.unwrap_or_default())))
+                }
+            })
+        }
         other => unreachable!("brokers never send {other:?} to the controller"),
     }
 }

@@ -5,6 +5,7 @@
 
 mod control;
 mod fetch;
+mod txn;
 
 use super::{Api, observe_quorum, quorum_message};
 use crate::broker::Broker;
@@ -25,6 +26,7 @@ pub fn pump(broker: &mut Broker, _now: Millis, out: &mut Vec<Effect<'_>>) {
     observe_quorum::pump(broker, out);
     control::pump(broker, out);
     fetch::pump(broker, out);
+    txn::pump(broker, out);
 }
 
 /// Handles the next response on a channel.
@@ -41,6 +43,7 @@ pub fn reply<'a>(
         PeerChannel::Observe => observe_quorum::reply(broker, node, bytes, out),
         PeerChannel::Control => control::reply(broker, now, node, bytes, out),
         PeerChannel::Fetch => fetch::reply(broker, now, node, bytes, out),
+        PeerChannel::Verify | PeerChannel::Markers => txn::reply(broker, node, channel, bytes, out),
     }
 }
 
