@@ -21,8 +21,8 @@ pub const GROUP: Feature = Feature { name: "group.version", min: 0, max: 1 };
 /// The Kafka release whose behaviour kqd follows, 4.3-IV0. Tools ask for it; it has one level, and nothing depends on it.
 pub const METADATA: Feature = Feature { name: "metadata.version", min: 30, max: 30 };
 
-/// Transactions. Level 2 offers the protocol of KIP-890, and level 0 keeps the state log in its oldest format. The level
-/// is recorded when transactions are first used.
+/// Transactions. Level 2 offers the protocol of KIP-890, and level 0 keeps the state log in its oldest format. The
+/// level is recorded when transactions are first used.
 pub const TRANSACTION: Feature = Feature { name: "transaction.version", min: 0, max: 2 };
 
 /// All supported features, sorted by name.
@@ -37,17 +37,17 @@ impl Feature {
         SUPPORTED.iter().copied().find(|feature| feature.name == name)
     }
 
-    /// The level in effect in the cluster. 0 means disabled.
+    /// The level in effect in the cluster. 0 means disabled, except for [`TRANSACTION`].
     pub fn level(self, image: &Image) -> i16 {
         image.feature_level(self.name).unwrap_or(self.max)
     }
 }
 
 /// Explains why a node that supports `range` cannot run at `level`, or returns `None` if it can.
-pub(super) fn unsupported_reason(who: &str, range: Option<(i16, i16)>, level: i16) -> Option<String> {
+pub(super) fn unsupported_reason(who: &str, name: &str, range: Option<(i16, i16)>, level: i16) -> Option<String> {
     match range {
-        // Level 0 means disabled, which every node supports.
-        None if level == 0 => None,
+        // Level 0 means disabled, which every node supports. Transactions work at every recorded level.
+        None if level == 0 && name != TRANSACTION.name => None,
         None => Some(format!("{who} does not support this feature.")),
         Some((min, max)) if (min..=max).contains(&level) => None,
         Some((only, max)) if only == max => Some(format!("{who} only supports versions {only}")),

@@ -166,6 +166,9 @@ impl Controller {
                 return (Vec::new(), Reply::Refused(Refusal::new(ErrorCode::DuplicateBrokerRegistration, message)));
             }
         }
+        if let Err(refusal) = self.check_transaction_support(&registration) {
+            return (Vec::new(), Reply::Refused(refusal));
+        }
         let epoch = self.state.last_broker_epoch() + 1;
         let clean = before.as_ref().is_some_and(|before| before.epoch == registration.previous_epoch);
         let leave = if clean {

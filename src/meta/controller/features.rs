@@ -1,9 +1,9 @@
 //! Feature level updates (KIP-584). A request is applied atomically.
 
 use super::Controller;
-use super::command::{DryRun, FeatureUpdate, LevelChange, Refusal, Reply};
+use super::command::{DryRun, FeatureUpdate, LevelChange, Refusal, Registration, Reply};
 use crate::error::ErrorCode;
-use crate::meta::feature::{Feature, unsupported_reason};
+use crate::meta::feature::{Feature, TRANSACTION, unsupported_reason};
 use crate::meta::record::Record;
 
 impl Controller {
@@ -26,6 +26,22 @@ impl Controller {
         (records, Reply::Features(checked.into_iter().map(|(update, result)| (update.name, result)).collect()))
     }
 
+    /// Refuses a broker that predates transactions once they are in use. It would serve aborted records to
+    /// `read_committed` consumers, and take no markers.
+    pub(super) fn check_transaction_support(&self, registration: &Registration) -> Result<(), Refusal> {
+        let name = TRANSACTION.name;
+        let Some(level) = self.state.feature_level(name) else { return Ok(()) };
+        let range =
+            registration.features.iter().find(|(feature, ..)| feature == name).map(|(_, min, max)| (*min, *max));
+        match unsupported_reason(&format!("Broker {}", registration.id), name, range, level) {
+            None => Ok(()),
+            Some(reason) => {
+                let message = format!("The cluster uses {name} {level}. {reason} Upgrade the broker.");
+                Err(Refusal::new(ErrorCode::UnsupportedVersion, message))
+            }
+        }
+    }
+
     fn check_feature(&self, update: &FeatureUpdate) -> Result<(), String> {
         let FeatureUpdate { name, level, change } = update;
         if *change == LevelChange::Unknown {
@@ -41,7 +57,9 @@ impl Controller {
             (format!("Broker {}", broker.id), known)
         });
         let everybody = std::iter::once((controller, here.map(|known| (known.min, known.max)))).chain(brokers);
-        if let Some(reason) = everybody.into_iter().find_map(|(who, range)| unsupported_reason(&who, range, *level)) {
+        if let Some(reason) =
+            everybody.into_iter().find_map(|(who, range)| unsupported_reason(&who, name, range, *level))
+        {
             return Err(reason);
         }
         let now = here.map_or(0, |known| known.level(&self.state));

@@ -54,6 +54,31 @@ fn a_feature_is_raised_when_every_broker_knows_its_level() {
 }
 
 #[test]
+fn transactions_and_brokers_without_them_exclude_each_other() {
+    check(
+        "register 1 transactions; register 2; feature transaction.version=0 down; unregister 2; \
+         feature transaction.version=2; register 2; register 2 transactions",
+        expect![[r#"
+            > register 1 transactions
+            broker 1 under epoch 1
+            > register 2
+            broker 2 under epoch 2
+            > feature transaction.version=0 down
+            = transaction.version INVALID_UPDATE_VERSION: Invalid update version 0 for feature transaction.version. Broker 2 does not support this feature.
+            > unregister 2
+            no broker 2 any more
+            > feature transaction.version=2
+            transaction.version is at level 2
+            = transaction.version ok
+            > register 2
+            = UNSUPPORTED_VERSION: The cluster uses transaction.version 2. Broker 2 does not support this feature. Upgrade the broker.
+            > register 2 transactions
+            broker 2 under epoch 3
+        "#]],
+    );
+}
+
+#[test]
 fn partitions_are_limited_per_log_directory() {
     check(
         "room 2; register 1 dir=1,2; beat 1; register 2 dir=3; beat 2; create a 1 1 1; create b 1,2 2,1; create c 1; \

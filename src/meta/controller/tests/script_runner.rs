@@ -91,6 +91,7 @@ impl ScriptRunner {
                     features: value("knows")
                         .map(|level| ("group.version".to_owned(), 0, number(level)))
                         .into_iter()
+                        .chain(has("transactions").then(|| ("transaction.version".to_owned(), 0, 2)))
                         .chain(value("file").into_iter().flat_map(|text| static_config_features(&file(text))))
                         .collect(),
                     ..Registration::default()
