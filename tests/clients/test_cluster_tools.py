@@ -392,6 +392,7 @@ def test_features(same, whole, jvm):
         return {name: levels for name, *levels in re.findall(known, out)}
     seen = [levels(cluster) for cluster in whole]
     assert seen[0]["group.version"] == seen[1]["group.version"]
+    assert seen[0]["transaction.version"] == seen[1]["transaction.version"]
     same("FeatureCommand", "downgrade", "--feature", "group.version=0", "--dry-run")
     same("FeatureCommand", "downgrade", "--feature", "group.version=0")
     assert levels(whole[0])["group.version"] == ["0", "1", "0"]

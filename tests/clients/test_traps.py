@@ -42,7 +42,7 @@ def test_api_versions(conn, version):
     # Nobody may lose a version he speaks today: librdkafka, kafkajs, rskafka, aiokafka.
     for key, low, high in [(1, 4, 16), (2, 1, 7), (3, 0, 13), (10, 0, 4), (18, 0, 4), (19, 2, 7), (20, 1, 6), (21, 0, 2),
                            (22, 0, 4), (23, 2, 4), (32, 1, 4), (33, 0, 2), (35, 1, 4), (37, 0, 3), (44, 0, 1), (60, 0, 2),
-                           (61, 0, 0), (75, 0, 0)]:
+                           (61, 0, 0), (75, 0, 0), (24, 0, 3), (25, 0, 4), (26, 0, 5), (28, 0, 5), (65, 0, 0), (66, 0, 2)]:
         assert key in keys and keys[key][0] <= low and keys[key][1] >= high, f"key {key}: {keys.get(key)}"
 
 
@@ -69,10 +69,9 @@ def test_no_feature_is_claimed_that_is_not_built(kind, conn):
     """Clients switch on transactions' second protocol by the finalized feature, not by the versions of the requests."""
     levels = raw.finalized_features(conn)
     assert levels["group.version"] == 1
+    assert levels["transaction.version"] == 2
     if kind == "kqd":
-        assert not {"transaction.version", "share.version", "streams.version"} & levels.keys()
-    else:
-        assert levels["transaction.version"] == 2
+        assert not {"share.version", "streams.version"} & levels.keys()
 
 
 def test_a_name_with_two_addresses_is_reached_by_either(own_broker, topic):
@@ -485,17 +484,17 @@ def test_offset_for_leader_epoch(conn, topic):
 
 
 def test_find_coordinator_is_honest(kind, conn):
-    """Groups have a coordinator; kqd has no transactions yet and says so, instead of naming one that refuses everything."""
+    """Groups and transactional ids have a coordinator. kqd has no share groups, and says so."""
     def ask(key_type):
         w = raw.body(raw.FIND_COORDINATOR, 4).i8(key_type)
         r = conn.call(raw.FIND_COORDINATOR, 4, w.array(["a-key"], w.str).tags().b)
         assert r.i32() == 0 and r.length() == 1 and r.str() == "a-key"
         return r.i32(), r.str(), r.i32(), r.i16()
-    node, host, port, error = ask(0)
-    assert (error == NONE and node == 1 and host and port > 0) or (error == 15 and node == -1)
+    for key_type in (0, 1):
+        node, host, port, error = ask(key_type)
+        assert (error == NONE and node == 1 and host and port > 0) or (kind != "kqd" and error == 15 and node == -1)
     if kind == "kqd":
-        assert error == NONE
-        assert ask(1) == (-1, "", -1, 35)  # UNSUPPORTED_VERSION
+        assert ask(2) == (-1, "", -1, 35)  # UNSUPPORTED_VERSION
 
 
 # ---- hostile bytes --------------------------------------------------------------------------------------------------

@@ -18,5 +18,6 @@ mod observability;
 mod roles;
 mod settings;
 mod start;
+mod txn_apis;
 mod validation;
 mod zookeeper;

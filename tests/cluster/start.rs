@@ -155,7 +155,7 @@ fn a_server_properties_file_of_kafkas_starts_it_unchanged() {
     command.arg(&file).args(["--override", "http.listener=127.0.0.1:0", "--ready"]);
     let broker = Broker::run(command, dir.path());
     assert_eq!(broker.client().create("t", 1, &[]), 0);
-    assert!(broker.server_log().contains("transaction.state.log.min.isr is accepted"), "{}", broker.server_log());
+    assert!(broker.server_log().contains("num.network.threads is accepted"), "{}", broker.server_log());
     assert_eq!(broker.stop(), Some(0));
 }
 

@@ -4,8 +4,8 @@
 //
 // kind is request, response, record (of the metadata log), header (keys 0, a request's, and 1, a response's), protocol
 // (what consumers tell each other: key 0 is a subscription, key 1 an assignment), offsets-key or offsets-value (of a record
-// in __consumer_offsets). Writes OUTPUT_DIR/messages.txt (`key version kind instance hex`) and OUTPUT_DIR/schema.txt (every
-// field: name, type, versions, nulls, tag, default).
+// in __consumer_offsets), txn-key or txn-value (of a record in __transaction_state). Writes OUTPUT_DIR/messages.txt
+// (`key version kind instance hex`) and OUTPUT_DIR/schema.txt (every field: name, type, versions, nulls, tag, default).
 
 import com.fasterxml.jackson.core.JsonParser;
 import com.fasterxml.jackson.databind.JsonNode;
@@ -58,7 +58,8 @@ public final class Golden {
         this.name = name;
         boolean record = kind.equals("record");
         boolean offsets = kind.startsWith("offsets-");
-        boolean plain = record || offsets || kind.equals("protocol");
+        boolean txn = kind.startsWith("txn-");
+        boolean plain = record || offsets || txn || kind.equals("protocol");
         String file = (record ? "common/metadata/" : "common/message/") + name + ".json";
         try (InputStream in = Golden.class.getClassLoader().getResourceAsStream(file)) {
             if (in == null) throw new IllegalArgumentException("no " + file + " in Kafka's jars");
@@ -66,6 +67,7 @@ public final class Golden {
         }
         String room = "org.apache.kafka.common." + (record ? "metadata." : "message.");
         if (offsets) room = "org.apache.kafka.coordinator.group.generated.";
+        if (txn) room = "org.apache.kafka.coordinator.transaction.generated.";
         String type = room + name + (plain ? "" : "Data");
         this.data = Class.forName(type);
         this.converter = Class.forName(type + "JsonConverter");
@@ -109,7 +111,7 @@ public final class Golden {
             boolean struct = Character.isUpperCase(element.charAt(0));
             schema.append("  ".repeat(depth)).append(snake(field.get("name").asText())).append(' ');
             schema.append(type.startsWith("[]") ? "[]" : "").append(struct ? "struct" : element);
-            schema.append(' ').append(text(field.get("versions").asText()));
+            schema.append(' ').append(text(versionsOf(field)));
             String nulls = field.path("nullableVersions").asText("none");
             if (!nulls.equals("none")) schema.append(" null ").append(text(nulls));
             if (field.has("tag")) schema.append(" tag ").append(field.get("tag").asText());
@@ -131,6 +133,11 @@ public final class Golden {
             case "float64" -> Double.toString(given.isEmpty() ? 0 : Double.parseDouble(given));
             default -> given.isEmpty() ? "0" : Long.decode(given).toString();
         };
+    }
+
+    // A tagged field may have only its tagged versions.
+    static String versionsOf(JsonNode field) {
+        return field.path("versions").asText(field.path("taggedVersions").asText());
     }
 
     static String snake(String camel) {
@@ -165,7 +172,7 @@ public final class Golden {
     ObjectNode object(JsonNode fields, int version, Fill fill, Random random, int depth) {
         ObjectNode object = JsonNodeFactory.instance.objectNode();
         for (JsonNode field : fields) {
-            if (!has(field.get("versions").asText(), version)) continue;
+            if (!has(versionsOf(field), version)) continue;
             String camel = field.get("name").asText();
             String key = Character.toLowerCase(camel.charAt(0)) + camel.substring(1);
             boolean nullable = has(field.path("nullableVersions").asText("none"), version);

@@ -22,7 +22,7 @@ fn recode_with_crate(line: &GoldenLine, bytes: &[u8]) -> Option<Result<Vec<u8>, 
             .and_then(|message| message.encode(&mut output, line.version)),
         Kind::Response => ResponseKind::decode(key, &mut input, line.version)
             .and_then(|message| message.encode(&mut output, line.version)),
-        Kind::Record | Kind::Header | Kind::Protocol | Kind::OffsetsKey | Kind::OffsetsValue => return None,
+        _ => return None,
     };
     Some(match recoded {
         // `valid_versions` covers both the request and the response. Each may support fewer versions.

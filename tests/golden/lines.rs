@@ -21,10 +21,14 @@ pub enum Kind {
     OffsetsKey,
     /// The value of such a record.
     OffsetsValue,
+    /// The key of a record in `__transaction_state`.
+    TxnKey,
+    /// The value of such a record.
+    TxnValue,
 }
 
 impl Kind {
-    const ALL: [Kind; 7] = [
+    const ALL: [Kind; 9] = [
         Kind::Request,
         Kind::Response,
         Kind::Record,
@@ -32,6 +36,8 @@ impl Kind {
         Kind::Protocol,
         Kind::OffsetsKey,
         Kind::OffsetsValue,
+        Kind::TxnKey,
+        Kind::TxnValue,
     ];
 
     /// The name used in the golden files.
@@ -44,6 +50,8 @@ impl Kind {
             Kind::Protocol => "protocol",
             Kind::OffsetsKey => "offsets-key",
             Kind::OffsetsValue => "offsets-value",
+            Kind::TxnKey => "txn-key",
+            Kind::TxnValue => "txn-value",
         }
     }
 }
@@ -109,6 +117,8 @@ pub fn with_type<'a, J: Job<'a>>(kind: Kind, key: i16, job: J) -> Option<J::Outp
         Kind::Protocol => with_protocol(key, job),
         Kind::OffsetsKey => with_offsets_key(key, job),
         Kind::OffsetsValue => with_offsets_value(key, job),
+        Kind::TxnKey => with_txn_key(key, job),
+        Kind::TxnValue => with_txn_value(key, job),
         Kind::Header => None,
     }
 }
@@ -183,12 +193,24 @@ records! {
     ConsumerGroupRegularExpressionValue<'a>,
 }
 
+records! {
+    /// The key types of `__transaction_state`.
+    TXN_KEYS, with_txn_key, kq::txn::record: TransactionLogKey<'a>,
+}
+
+records! {
+    /// The value types of `__transaction_state`.
+    TXN_VALUES, with_txn_value, kq::txn::record: TransactionLogValue<'a>,
+}
+
 /// The message kinds that are not in the API table, each with its declared keys.
-pub const LISTS: [(Kind, &[i16]); 4] = [
+pub const LISTS: [(Kind, &[i16]); 6] = [
     (Kind::Record, RECORDS),
     (Kind::Protocol, PROTOCOLS),
     (Kind::OffsetsKey, OFFSETS_KEYS),
     (Kind::OffsetsValue, OFFSETS_VALUES),
+    (Kind::TxnKey, TXN_KEYS),
+    (Kind::TxnValue, TXN_VALUES),
 ];
 
 /// Decodes and re-encodes `bytes`. Returns `None` if kq does not declare the message.
