@@ -2,10 +2,12 @@
 
 import json
 import subprocess
+from contextlib import closing
 from pathlib import Path
 
 import pytest
 from cluster_client import Client, batch
+from confluent_kafka import Consumer, Producer, TopicPartition
 from nodes import CURRENT, LAYOUTS, TIMEOUT_S, fixture_cluster
 
 FIXTURES = Path(__file__).parent / "fixtures"
@@ -65,6 +67,26 @@ def write_more(client, state, retries):
     client.commit("manual", state["groups"]["manual"][:1])
 
 
+def check_transactions(bootstrap, topic, group, end):
+    """Aborts one transaction and commits another, on a partition that ends at `end` and a group that already exist."""
+    settings = {"bootstrap.servers": bootstrap, "log_level": 0}
+    producer = Producer(settings | {"transactional.id": "after-the-upgrade"})
+    producer.init_transactions(TIMEOUT_S)
+    with closing(Consumer(settings | {"group.id": group, "enable.auto.commit": False})) as consumer:
+        for value, offset, finish in [("aborted", 1, producer.abort_transaction), ("committed", 2, producer.commit_transaction)]:
+            producer.begin_transaction()
+            producer.produce(topic, value, "key", partition=0)
+            assert producer.flush(TIMEOUT_S) == 0
+            offsets = [TopicPartition(topic, 0, offset)]
+            producer.send_offsets_to_transaction(offsets, consumer.consumer_group_metadata(), TIMEOUT_S)
+            finish(TIMEOUT_S)
+        # By default, librdkafka reads only committed records and waits for stable offsets.
+        consumer.assign([TopicPartition(topic, 0, end)])
+        message = consumer.poll(TIMEOUT_S)
+        assert message is not None and (message.offset(), message.value()) == (end + 2, b"committed")
+        assert [p.offset for p in consumer.committed([TopicPartition(topic, 0)], TIMEOUT_S)] == [2]
+
+
 @pytest.mark.parametrize("layout", LAYOUTS)
 @pytest.mark.parametrize("release", RELEASES)
 def test_opens(release, layout, tmp_path):
@@ -90,6 +112,8 @@ def test_opens(release, layout, tmp_path):
         cluster.start(CURRENT)
         check(client, state)
         check_retries(client, retries)
+
+        check_transactions(cluster.bootstrap, "idempotent", "manual", state["topics"]["idempotent"]["logs"][0]["end"])
 
         # Clients would not notice a replica that discards its log and copies it from the leader again.
         assert closed_segments(cluster.data).items() >= segments.items()
