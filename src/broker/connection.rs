@@ -15,7 +15,7 @@ const ORPHANED_CONNS_MAX: usize = 128;
 /// A class of requests that must not be reordered within a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum OrderingClass {
-    /// Produce requests. One blocks the class while its batches are being validated.
+    /// Produce, OffsetCommit and transactional requests. One blocks the class while it is being validated or verified.
     Produce,
     /// Controller requests. One blocks the class until it is answered, because it may have to be forwarded to a new
     /// controller.

@@ -165,8 +165,8 @@ impl Broker {
             PeerChannel::Observe => self.metadata.on_observer_disconnect(node, reason),
             PeerChannel::Control => self.cluster.channel.on_control_disconnect(cx!(self, out), node),
             PeerChannel::Fetch => self.fetch.fetcher.on_fetch_disconnect(self.state.now, node),
-            PeerChannel::Verify => self.txn_peers.verifications().on_disconnect(cx!(self, out), node),
-            PeerChannel::Markers => self.txn_peers.markers().on_disconnect(cx!(self, out), node),
+            PeerChannel::Verify => { let cx = cx!(self, out); self.txn_peers.verifications().on_disconnect(cx, node); }
+            PeerChannel::Markers => { let cx = cx!(self, out); self.txn_peers.markers().on_disconnect(cx, node); }
         }
     }
 }

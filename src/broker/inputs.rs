@@ -30,6 +30,7 @@ impl Broker {
             Input::Synced { log, generation, result } => replicas.synced(cx, log, generation, result),
             Input::Trimmed { log, generation, result } => replicas.trimmed(cx, log, generation, result),
             Input::Carried { log, generation, dir } => replicas.on_future_log_caught_up(cx, log, generation, dir),
+            Input::AbortsRemoved { log, generation, markers } => replicas.aborts_removed(log, generation, &markers),
             Input::DirFailed { dir } => replicas.dir_failed(cx, dir),
             Input::Answer { token, answer } => {
                 if let Some(Waiting::Storage(operation)) = cx.purgatory.take(token) {

@@ -12,7 +12,7 @@ use std::fmt;
 message! {
     TransactionLogKey<'a>: key 0, versions 0..=0, flexible none;
     struct TransactionLogKey<'a> {
-        transactional_id: Str<'a> [0..],
+        transactional_id: Str<'a> [0..=0],
     }
 }
 
@@ -26,7 +26,7 @@ message! {
         next_producer_epoch: i16 [1.., tag 3, default -1],
         transaction_timeout_ms: i32 [0..],
         transaction_status: i8 [0..],
-        transaction_partitions: Option<Vec<PartitionsSchema<'a>>> [0.., null 0..],
+        transaction_partitions: Option<Vec<PartitionsSchema<'a>>> [0.., null 0.., default Some(Vec::new())],
         transaction_last_update_timestamp_ms: i64 [0..],
         transaction_start_timestamp_ms: i64 [0..],
         client_transaction_version: i16 [1.., tag 2],

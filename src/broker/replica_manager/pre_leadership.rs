@@ -38,7 +38,7 @@ impl PreLeadershipBatches {
                     TopicRef::Id(id) => *id == name.topic_id,
                 };
             if is_it {
-                overtaken.apply(header, 0, *at);
+                overtaken.apply_rejected(header, *at);
             }
             !is_it
         });

@@ -60,9 +60,13 @@ impl Shard for txn::Shard {
         for batch in record::batches(batches) {
             let (header, bytes) = batch?;
             loaded.end = Some(header.next_offset());
-            for one in &record::decode(bytes, BATCH_BYTES_MAX)? {
+            if header.is_control() {
+                continue;
+            }
+            for (index, one) in (0..).zip(&record::decode(bytes, BATCH_BYTES_MAX)?) {
                 let one = one?;
-                if let Some(record) = one.key.map(|key| txn::Record::decode(key, one.value)).transpose()?.flatten() {
+                let decoded = one.key.map(|key| txn::Record::decode(key, one.value)).transpose();
+                if let Some(record) = decoded.map_err(|bad| bad.at(index))?.flatten() {
                     txn::Shard::replay(self, record);
                 }
             }

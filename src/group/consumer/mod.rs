@@ -51,6 +51,8 @@ pub use member::{JOIN_EPOCH, LEAVE_EPOCH, MemberState, Partitions, STATIC_LEAVE_
 pub use offsets::{CommitCheck, Committer};
 pub use record::Record;
 
+pub(crate) use self::regex::compile_unicode;
+
 use crate::group::classic::ClassicGroup;
 use crate::group::{Alarm, Cx};
 use crate::types::Millis;

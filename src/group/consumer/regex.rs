@@ -16,12 +16,23 @@ const CACHE_BYTES_MAX: usize = 1 << 20;
 const NESTING_MAX: u32 = 200;
 /// Topic names are ASCII. Intersected with this, a class compiles to one state instead of hundreds.
 const ASCII: &str = r"[\x00-\x7f]";
+const UNICODE: &str = r"[\x00-\x{10ffff}]";
 
 /// Compiles a pattern so that it matches whole names.
 ///
 /// # Errors
 /// `INVALID_REGULAR_EXPRESSION` if the pattern is malformed or too large.
 pub fn compile(pattern: &str) -> Result<Regex, Refusal> {
+    compile_over(pattern, ASCII)
+}
+
+/// Like [`compile`], for names that may have any character, such as transactional ids.
+pub(crate) fn compile_unicode(pattern: &str) -> Result<Regex, Refusal> {
+    compile_over(pattern, UNICODE)
+}
+
+/// `alphabet` is the class of all characters that a name can have.
+fn compile_over(pattern: &str, alphabet: &str) -> Result<Regex, Refusal> {
     let refuse = |why: &str| {
         let text = format!("SubscribedTopicRegex `{}` is not a valid regular expression: {why}.", shortened(pattern));
         Refusal::new(ErrorCode::InvalidRegularExpression, text)
@@ -34,7 +45,7 @@ pub fn compile(pattern: &str) -> Result<Regex, Refusal> {
             .build()
             .map_err(|error| refuse(&explain(&error)))
     };
-    let pattern = translate(pattern);
+    let pattern = translate(pattern, alphabet);
     // Compile the bare pattern first, so that wrapping it cannot make `)|(` valid.
     build(&pattern)?;
     // With (?x), a trailing comment would swallow the parenthesis. A newline ends it and has no other effect.
@@ -67,7 +78,7 @@ fn explain(error: &regex::Error) -> String {
 }
 
 /// Translates an RE2 pattern to `regex` crate syntax. Malformed input stays malformed, for the engine to report.
-fn translate(pattern: &str) -> String {
+fn translate(pattern: &str, alphabet: &str) -> String {
     let mut out = String::with_capacity(pattern.len());
     let mut rest = pattern;
     while let Some(c) = take_char(&mut rest) {
@@ -77,9 +88,9 @@ fn translate(pattern: &str) -> String {
                 out.push_str(&regex::escape(quoted));
                 rest = after;
             }
-            '\\' => out.push_str(&escape(&mut rest)),
-            '[' => out.push_str(&class(&mut rest)),
-            '.' => out.push_str(ASCII),
+            '\\' => out.push_str(&escape(&mut rest, alphabet)),
+            '[' => out.push_str(&class(&mut rest, alphabet)),
+            '.' => out.push_str(alphabet),
             '{' if !starts_repetition(rest) => out.push_str(r"\{"),
             other => out.push(other),
         }
@@ -101,7 +112,7 @@ fn starts_repetition(rest: &str) -> bool {
 }
 
 /// Translates the escape after a backslash. A class is returned in brackets, which can nest inside another class.
-fn escape(rest: &mut &str) -> String {
+fn escape(rest: &mut &str, alphabet: &str) -> String {
     let Some(c) = take_char(rest) else { return "\\".into() };
     let mut argument = |unbraced_chars: usize| {
         let end = match rest.starts_with('{') {
@@ -116,10 +127,10 @@ fn escape(rest: &mut &str) -> String {
         'd' => "[0-9]".into(),
         'w' => "[0-9A-Za-z_]".into(),
         's' => r"[\t\n\f\r\x20]".into(),
-        'D' => format!("[{ASCII}--[0-9]]"),
-        'W' => format!("[{ASCII}--[0-9A-Za-z_]]"),
-        'S' => format!(r"[{ASCII}--[\t\n\f\r\x20]]"),
-        'p' | 'P' => format!("[\\{c}{}&&{ASCII}]", argument(1)),
+        'D' => format!("[{alphabet}--[0-9]]"),
+        'W' => format!("[{alphabet}--[0-9A-Za-z_]]"),
+        'S' => format!(r"[{alphabet}--[\t\n\f\r\x20]]"),
+        'p' | 'P' => format!("[\\{c}{}&&{alphabet}]", argument(1)),
         'x' => format!("\\x{}", argument(2)),
         'b' | 'B' => format!("(?-u:\\{c})"),
         '<' | '>' => c.into(),
@@ -128,14 +139,15 @@ fn escape(rest: &mut &str) -> String {
 }
 
 /// Translates the class after a `[`. In RE2 `[`, `&&` and `~~` are literals there, and so is a `-` that forms no range.
-fn class(rest: &mut &str) -> String {
+fn class(rest: &mut &str, alphabet: &str) -> String {
     let is_negated = rest.starts_with('^');
     *rest = &rest[usize::from(is_negated)..];
-    let item = |c: char, rest: &mut &str| if c == '\\' { escape(rest) } else { regex::escape(&c.to_string()) };
+    let item =
+        |c: char, rest: &mut &str| if c == '\\' { escape(rest, alphabet) } else { regex::escape(&c.to_string()) };
     let mut items = String::new();
     while let Some(c) = take_char(rest) {
         if c == ']' && !items.is_empty() {
-            return format!("[{ASCII}{}[{items}]]", if is_negated { "--" } else { "&&" });
+            return format!("[{alphabet}{}[{items}]]", if is_negated { "--" } else { "&&" });
         }
         if c == '['
             && let Some((name, after)) = rest.strip_prefix(':').and_then(|name| name.split_once(":]"))
