@@ -8,6 +8,7 @@ mod fleet;
 mod output;
 mod perf;
 mod playground;
+mod scripts;
 mod time;
 
 use clap::Parser;
@@ -18,7 +19,7 @@ pub const DAEMON_FLAG: &str = "--daemon";
 
 fn main() -> ExitCode {
     let words: Vec<_> = std::env::args_os().collect();
-    if let Some(code) = cmd::run_before_parsing(&words) {
+    if let Some(code) = scripts::dispatch(&words).or_else(|| cmd::run_before_parsing(&words)) {
         return code;
     }
     match cmd::Cli::try_parse_from(&words) {

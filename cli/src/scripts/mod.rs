@@ -1,0 +1,47 @@
+//! Drop-in replacements for Apache Kafka's shell scripts. Each is a link to `kq`, which dispatches on the name that it
+//! was started under. Other scripts parse their output, so flags, stdout and exit codes are those of Kafka 4.3.
+
+mod configs;
+mod console_consumer;
+mod console_producer;
+mod consumer_groups;
+mod get_offsets;
+mod options;
+mod server_start;
+mod server_stop;
+mod storage;
+mod topics;
+mod xsync;
+
+use std::ffi::OsString;
+use std::path::Path;
+use std::process::ExitCode;
+
+/// Runs a script and returns its exit code. The first word is the path that the script was started under.
+type Main = fn(&[OsString]) -> u8;
+
+const SCRIPTS: [(&str, Main); 10] = [
+    ("kafka-configs.sh", configs::main),
+    ("kafka-console-consumer.sh", console_consumer::main),
+    ("kafka-console-producer.sh", console_producer::main),
+    ("kafka-consumer-groups.sh", consumer_groups::main),
+    ("kafka-get-offsets.sh", get_offsets::main),
+    ("kafka-server-start.sh", server_start::main),
+    ("kafka-server-stop.sh", server_stop::main),
+    ("kafka-storage.sh", storage::main),
+    ("kafka-topics.sh", topics::main),
+    ("xsync", xsync::main),
+];
+
+/// The names of the links in a release's `bin` directory.
+pub fn names() -> impl Iterator<Item = &'static str> {
+    SCRIPTS.into_iter().map(|(name, _)| name)
+}
+
+/// Runs the script that the first word names, if any. The `.sh` is optional, because some packages of Kafka omit it.
+pub fn dispatch(words: &[OsString]) -> Option<ExitCode> {
+    let started_as = Path::new(words.first()?).file_name()?.to_str()?;
+    let (_, main) =
+        SCRIPTS.into_iter().find(|(name, _)| *name == started_as || name.strip_suffix(".sh") == Some(started_as))?;
+    Some(ExitCode::from(main(words)))
+}

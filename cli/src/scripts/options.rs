@@ -1,0 +1,141 @@
+//! Command lines as Kafka's tools parse them, and the connection options that the tools share.
+
+use crate::args::ConnectArgs;
+use crate::client::profile::Profiles;
+use crate::client::{Kafka, Settings};
+use crate::output::failure::Failure;
+use clap::error::{ContextKind, ErrorKind};
+use clap::{Args, Parser};
+use std::ffi::OsString;
+use std::path::PathBuf;
+
+/// Kafka's tools use this exit code for every failure.
+pub const FAILED: u8 = 1;
+
+/// Parses a script's command line.
+///
+/// # Errors
+/// The exit code, after the help, the version or the mistake has been printed.
+pub fn parse<T: Parser>(words: &[OsString]) -> Result<T, u8> {
+    let mut command = T::command().version(env!("CARGO_PKG_VERSION"));
+    command.build();
+    if words.len() <= 1 {
+        eprint!("{}", command.render_help());
+        return Err(FAILED);
+    }
+    let words = with_double_dashes(&command, words);
+    let matches = command.try_get_matches_from_mut(words);
+    matches.and_then(|matches| T::from_arg_matches(&matches)).map_err(|error| match error.kind() {
+        ErrorKind::DisplayVersion => {
+            println!("{}", env!("CARGO_PKG_VERSION"));
+            0
+        }
+        // Kafka prints its help to stderr, and fails.
+        ErrorKind::DisplayHelp => {
+            eprint!("{error}");
+            FAILED
+        }
+        ErrorKind::UnknownArgument => {
+            let option = error.get(ContextKind::InvalidArg).map(ToString::to_string).unwrap_or_default();
+            eprint!("{} is not a recognized option\n{error}", option.trim_start_matches('-').escape_debug());
+            FAILED
+        }
+        _ => {
+            eprint!("{error}");
+            FAILED
+        }
+    })
+}
+
+/// Rewrites `-topic` as `--topic`: Kafka's option parser accepts both. The value of an option is left as it is.
+fn with_double_dashes(command: &clap::Command, words: &[OsString]) -> Vec<OsString> {
+    let option = |name: &str| {
+        command
+            .get_arguments()
+            .find(|arg| arg.get_long() == Some(name) || arg.get_all_aliases().is_some_and(|all| all.contains(&name)))
+    };
+    let mut is_value = false;
+    let rewrite = |word: &OsString| {
+        let text = word.to_str().filter(|_| !std::mem::take(&mut is_value));
+        let Some(text) = text.and_then(|text| text.strip_prefix('-')) else { return word.clone() };
+        let text = text.strip_prefix('-').unwrap_or(text);
+        let Some(arg) = option(text.split_once('=').map_or(text, |(name, _)| name)) else { return word.clone() };
+        is_value = !text.contains('=') && arg.get_num_args().is_some_and(|count| count.min_values() > 0);
+        format!("--{text}").into()
+    };
+    words.iter().map(rewrite).collect()
+}
+
+/// Selects the cluster, in the current form or in one that older releases of Kafka had.
+#[derive(Args, Clone, Debug, Default)]
+pub struct ClusterOptions {
+    /// The brokers to connect to, comma-separated
+    #[arg(long, alias = "broker-list", value_name = "HOST:PORT")]
+    pub bootstrap_server: Option<String>,
+    /// Look the brokers up in this ZooKeeper ensemble
+    #[arg(long, value_name = "HOST:PORT[/CHROOT]", conflicts_with = "bootstrap_server")]
+    pub zookeeper: Option<String>,
+    /// A properties file with client settings
+    #[arg(long, value_name = "FILE")]
+    pub command_config: Option<PathBuf>,
+}
+
+impl ClusterOptions {
+    /// The equivalent flags of a `kq` command.
+    ///
+    /// # Errors
+    /// No cluster was given, or ZooKeeper lists no broker.
+    pub fn connect_args(&self) -> Result<ConnectArgs, Failure> {
+        let bootstrap = match (&self.bootstrap_server, &self.zookeeper) {
+            (Some(servers), _) => servers.clone(),
+            (None, Some(connect)) => crate::client::zookeeper::bootstrap_servers(connect)?,
+            (None, None) => return Err(Failure::usage("--bootstrap-server must be specified")),
+        };
+        let command_config = self.command_config.clone();
+        Ok(ConnectArgs { bootstrap_server: Some(bootstrap), command_config, ..ConnectArgs::default() })
+    }
+
+    /// Creates a client, which connects on first use. Profiles do not apply, as Kafka's tools have none.
+    ///
+    /// # Errors
+    /// As for [`ClusterOptions::connect_args`], or a client setting is invalid.
+    pub fn client(&self) -> Result<Kafka, Failure> {
+        let settings = Settings::resolve(&self.connect_args()?, None, &Profiles::default())?;
+        settings.warnings.iter().for_each(|warning| eprintln!("WARN {warning}"));
+        Ok(Kafka::new(settings))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[derive(Parser, Debug)]
+    struct Example {
+        #[command(flatten)]
+        cluster: ClusterOptions,
+        #[arg(long, allow_hyphen_values = true)]
+        topic: Option<String>,
+        #[arg(long)]
+        list: bool,
+    }
+
+    fn parsed(line: &str) -> Result<Example, u8> {
+        parse(&line.split(' ').map(OsString::from).collect::<Vec<_>>())
+    }
+
+    #[test]
+    fn long_options_may_have_one_dash() {
+        let example = parsed("script -broker-list=a:1 -topic -list").unwrap();
+        assert_eq!(example.cluster.bootstrap_server.as_deref(), Some("a:1"));
+        assert_eq!((example.topic.as_deref(), example.list), (Some("-list"), false));
+        assert!(parsed("script -list").unwrap().list);
+    }
+
+    #[test]
+    fn mistakes_exit_with_1() {
+        for line in ["script", "script --lst", "script --topic", "script --zookeeper z --bootstrap-server b"] {
+            assert_eq!(parsed(line).unwrap_err(), FAILED, "{line}");
+        }
+    }
+}
