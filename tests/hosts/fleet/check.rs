@@ -4,8 +4,10 @@ use crate::Story;
 use crate::cluster::topology;
 use crate::net::{address, netns};
 use crate::private::run;
-use crate::stage::{CommandOutput, Stage};
+use crate::stage::{CommandOutput, HANG, Stage};
+use std::net::TcpStream;
 use std::process::{Child, Command, Stdio};
+use std::time::{Duration, Instant};
 
 pub const STORIES: &[Story] = &[("check_finds", 3, finds), ("check_fixes", 2, fixes)];
 
@@ -28,12 +30,24 @@ fn failed_checks(said: &CommandOutput) -> Vec<(String, String, String)> {
     failed.map(|row| (text(row, "node"), text(row, "check"), text(row, "value"))).collect()
 }
 
+/// Asserts that nothing listens on kqd's ports on these machines.
+#[track_caller]
+fn assert_ports_free(machines: &[i32]) {
+    for id in machines {
+        for port in [9092, 9093] {
+            assert!(TcpStream::connect((address(*id), port)).is_err(), "the check left port {port} open on kq{id}");
+        }
+    }
+}
+
 fn finds(stage: &mut Stage) {
     topology(stage);
     // Fresh hosts pass: deploy creates the missing directories, and all hosts share one clock.
     let well = stage.kq(&["cluster", "check", "-o", "json"]).exits_with(0);
+    assert_ports_free(&[1, 2, 3]);
     assert_eq!(failed_checks(&well), []);
     let shown = stage.kq(&["cluster", "check"]).exits_with(0).prints("NODE").prints("checks passed");
+    assert_ports_free(&[1, 2, 3]);
     println!("{}{}  took {:?}", shown.stdout, shown.stderr, shown.took);
 
     // Set up a port that is in use, a blocked route, and a data directory that belongs to another node.
@@ -46,10 +60,13 @@ fn finds(stage: &mut Stage) {
     std::fs::create_dir_all(&data).expect("a directory");
     let owner = "version=1\ncluster.id=9xQzz8zqQyqVxNRmB2XKcA\nnode.id=7\n";
     std::fs::write(data.join("meta.properties"), owner).expect("meta.properties");
-    while std::net::TcpStream::connect((address(1), 9092)).is_err() {
-        std::thread::sleep(std::time::Duration::from_millis(20));
+    let deadline = Instant::now() + HANG;
+    while TcpStream::connect((address(1), 9092)).is_err() {
+        assert!(Instant::now() < deadline, "the listener on kq1 did not start");
+        std::thread::sleep(Duration::from_millis(20));
     }
     let said = stage.kq(&["cluster", "check", "-o", "json"]).exits_with(3).prints("checks failed");
+    assert_ports_free(&[2, 3]);
     let wrong = failed_checks(&said);
     let has = |node: &str, check: &str, value: &str| {
         let found = wrong.iter().any(|(n, c, v)| n == node && c.contains(check) && v.contains(value));
@@ -64,6 +81,7 @@ fn finds(stage: &mut Stage) {
     std::fs::write(stage.machines[1].path("/root/.ssh/authorized_keys"), "").expect("clear authorized_keys");
     stage.close_ssh_connections();
     let said = stage.kq(&["cluster", "check", "--connect-timeout", "2s"]).exits_with(4);
+    assert_ports_free(&[3]);
     said.prints("owner of /var/lib/kq").prints("cannot reach kq2 over ssh");
 }
 

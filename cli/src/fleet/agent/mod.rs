@@ -93,6 +93,7 @@ fn dispatch(name: &str, question: Value, link: &mut Link) -> Result<Value, Failu
         crate::fleet::sync::ReceiveFiles::NAME => one::<crate::fleet::sync::ReceiveFiles>(question, link),
         inspect::Inspect::NAME => one::<inspect::Inspect>(question, link),
         inspect::TryConnect::NAME => one::<inspect::TryConnect>(question, link),
+        inspect::ReleasePorts::NAME => one::<inspect::ReleasePorts>(question, link),
         inspect::Tune::NAME => one::<inspect::Tune>(question, link),
         inspect::Clock::NAME => one::<inspect::Clock>(question, link),
         metrics::ReadMetrics::NAME => one::<metrics::ReadMetrics>(question, link),

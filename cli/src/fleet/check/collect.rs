@@ -1,7 +1,7 @@
 //! Collects facts from the hosts and applies fixes.
 
 use crate::cmd::cluster::check::Fix;
-use crate::fleet::agent::inspect::{Clock, HostInspection, Inspect, TryConnect, Tune};
+use crate::fleet::agent::inspect::{Clock, HostInspection, Inspect, ReleasePorts, TryConnect, Tune};
 use crate::fleet::agent::service::{Deployment, Prepare};
 use crate::fleet::host::{Agent, ConnectOptions, connect, each};
 use crate::fleet::plan;
@@ -49,7 +49,7 @@ fn start_agent(topology: &Topology, host: &str, reach: ConnectOptions) -> Result
 }
 
 /// Inspects all hosts in parallel. The agents hold their ports open, so all stay alive until every host has probed the
-/// others.
+/// others. The ports are free again when this returns, on every host that still responds.
 pub fn collect(
     topology: &Topology,
     hosts: &[String],
@@ -81,25 +81,42 @@ pub fn collect(
         ))
     });
     let open: Vec<&Node> = sessions.iter().flatten().filter_map(|(_, seen)| topology.node(&seen.host)).collect();
-    // The second phase reuses each host's agent, possibly on another thread.
-    let sessions: Vec<Mutex<Option<_>>> = sessions.into_iter().map(|one| Mutex::new(Some(one))).collect();
-    let tried = each(&sessions, concurrency, |one| {
-        let taken = one.lock().ok().and_then(|mut one| one.take());
-        let (mut agent, mut seen) = taken.expect("each agent is taken once")?;
-        let endpoints: Vec<(&str, (String, u16))> = open
-            .iter()
-            .filter(|node| node.host != seen.host)
-            .flat_map(|node| ports(node).into_iter().map(|port| (node.host.as_str(), (node.address.clone(), port))))
-            .collect();
-        let answers = agent.call(&TryConnect(endpoints.iter().map(|(_, endpoint)| endpoint.clone()).collect()))?;
-        let closed = endpoints
-            .into_iter()
-            .zip(answers)
-            .filter_map(|((host, (_, port)), why)| Some((host.to_owned(), port, why?)));
-        seen.unreachable_ports = closed.collect();
-        Ok((agent, seen))
+    let probed = each_owned(sessions, concurrency, |session| -> Result<_, Failure> {
+        let (mut agent, facts) = session?;
+        let facts = probe_ports(&mut agent, facts, &open);
+        Ok((agent, facts))
     });
-    tried.into_iter().map(|one| one.map(|(_, seen)| seen)).collect()
+    // An agent outlives its connection for a moment, so the next command could find the ports in use.
+    each_owned(probed, concurrency, |session| {
+        let (mut agent, facts) = session?;
+        let released = agent.call(&ReleasePorts);
+        facts.and_then(|facts| released.map(|()| facts))
+    })
+}
+
+/// Like [`each`], but moves each item into `work`.
+fn each_owned<I: Send, T: Send>(items: Vec<I>, concurrency: usize, work: impl Fn(I) -> T + Sync) -> Vec<T> {
+    let items: Vec<Mutex<Option<I>>> = items.into_iter().map(|item| Mutex::new(Some(item))).collect();
+    each(&items, concurrency, |slot| {
+        let item = slot.lock().ok().and_then(|mut slot| slot.take());
+        work(item.expect("each item is taken once"))
+    })
+}
+
+/// Connects from the agent's host to the ports of the other `nodes`, and records those that it cannot reach.
+fn probe_ports(agent: &mut Agent, mut facts: HostFacts, nodes: &[&Node]) -> Result<HostFacts, Failure> {
+    let endpoints: Vec<(&str, (String, u16))> = nodes
+        .iter()
+        .filter(|node| node.host != facts.host)
+        .flat_map(|node| ports(node).into_iter().map(|port| (node.host.as_str(), (node.address.clone(), port))))
+        .collect();
+    let errors = agent.call(&TryConnect(endpoints.iter().map(|(_, endpoint)| endpoint.clone()).collect()))?;
+    facts.unreachable_ports = endpoints
+        .into_iter()
+        .zip(errors)
+        .filter_map(|((host, (_, port)), error)| Some((host.to_owned(), port, error?)))
+        .collect();
+    Ok(facts)
 }
 
 /// Measures the clock offset. The host reads its clock between request and response, so half the round trip is both the

@@ -5,7 +5,7 @@ mod disk;
 mod ports;
 
 pub use disk::Disk;
-pub use ports::TryConnect;
+pub use ports::{ReleasePorts, TryConnect};
 
 use super::{AgentRequest, Link, daemons};
 use crate::output::failure::Failure;

@@ -3,24 +3,32 @@
 use crate::fleet::agent::{AgentRequest, Link, daemons};
 use crate::fleet::host::each;
 use crate::output::failure::Failure;
+use rustix::net::{Shutdown, shutdown};
 use serde::{Deserialize, Serialize};
 use std::io::{ErrorKind, Read};
 use std::net::{TcpListener, TcpStream, ToSocketAddrs};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::thread::JoinHandle;
 use std::time::Duration;
 
 /// Connect timeout. A firewall may drop packets without replying.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Listens on `ports` until the agent exits. Returns the ports that could not be bound, each with its owner or the
-/// error.
+/// The open listeners, each with the thread that accepts its connections.
+static LISTENERS: Mutex<Vec<(Arc<TcpListener>, JoinHandle<()>)>> = Mutex::new(Vec::new());
+
+/// Listens on `ports` until [`ReleasePorts`] or the agent's exit. Returns the ports that could not be bound, each with
+/// its owner or the error.
 pub fn listen(ports: &[u16]) -> Vec<(u16, String)> {
     let mut taken = Vec::new();
     for port in ports {
         match TcpListener::bind(("::", *port)).or_else(|_| TcpListener::bind(("0.0.0.0", *port))) {
-            Ok(listener) => drop(std::thread::spawn(move || {
-                // Let the client close first, so that the port is not left in TIME_WAIT.
-                listener.incoming().flatten().for_each(|mut guest| drop(guest.read(&mut [0])));
-            })),
+            Ok(listener) => {
+                let listener = Arc::new(listener);
+                let shared = Arc::clone(&listener);
+                let thread = std::thread::spawn(move || accept_until_shutdown(&shared));
+                LISTENERS.lock().unwrap_or_else(PoisonError::into_inner).push((listener, thread));
+            }
             Err(error) if error.kind() == ErrorKind::AddrInUse => {
                 taken.push((*port, daemons::port_owner(*port).unwrap_or_else(|| "another user's process".to_owned())));
             }
@@ -28,6 +36,39 @@ pub fn listen(ports: &[u16]) -> Vec<(u16, String)> {
         }
     }
     taken
+}
+
+fn accept_until_shutdown(listener: &TcpListener) {
+    loop {
+        match listener.accept() {
+            // Let the client close first, so that the port is not left in TIME_WAIT.
+            Ok((mut client, _)) => {
+                let _ = client.set_read_timeout(Some(CONNECT_TIMEOUT)).and_then(|()| client.read(&mut [0]));
+            }
+            // `accept` fails with EINVAL once the listener is shut down.
+            Err(error) if error.kind() == ErrorKind::InvalidInput => return,
+            Err(_) => {}
+        }
+    }
+}
+
+/// Request: close the listeners that [`listen`] opened. The ports are free when the response is sent.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct ReleasePorts;
+
+impl AgentRequest for ReleasePorts {
+    const NAME: &'static str = "release-ports";
+    type Response = ();
+
+    fn handle(self, _: &mut Link) -> Result<(), Failure> {
+        let listeners = std::mem::take(&mut *LISTENERS.lock().unwrap_or_else(PoisonError::into_inner));
+        for (listener, thread) in listeners {
+            shutdown(&*listener, Shutdown::Both)
+                .map_err(|error| Failure::new("PORT", "cannot close a port that the check opened").because(error))?;
+            let _ = thread.join();
+        }
+        Ok(())
+    }
 }
 
 /// Request: try to connect to each host and port.
