@@ -1,0 +1,183 @@
+//! Looks up the brokers that are registered in ZooKeeper. kqd and Apache Kafka register in the same format.
+
+use super::UNREACHABLE;
+use crate::output::failure::Failure;
+use kq::config::{BrokerSettings, Entry, ZooKeeperSettings, excerpt};
+use serde_json::Value;
+use std::time::Duration;
+use zookeeper_client::{Client, Error};
+
+/// The parent of the brokers' ephemeral znodes, relative to the chroot.
+const BROKERS_PATH: &str = "/brokers/ids";
+/// Failure code for an ensemble that responds, but does not provide a broker's address.
+const LOOKUP_FAILED: &str = "ZOOKEEPER";
+/// How long [`bootstrap_servers`] tries to reach ZooKeeper. Long enough for a leader election in the ensemble.
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(10);
+/// Delay between connection attempts.
+const RETRY_BACKOFF: Duration = Duration::from_millis(200);
+/// How long to wait for ZooKeeper to confirm that the session is closed.
+const CLOSE_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// The id and the `HOST:PORT` of each broker, sorted by id.
+type Brokers = Vec<(i32, String)>;
+
+/// Returns the registered brokers as a value for `bootstrap.servers`. `connect` has the form of `zookeeper.connect`.
+///
+/// # Errors
+/// If `connect` is invalid, ZooKeeper is unreachable, or no broker is registered under the chroot.
+pub fn bootstrap_servers(connect: &str) -> Result<String, Failure> {
+    let ensemble = parse_connect(connect)?;
+    let connect = ensemble.connect();
+    match look_up(&ensemble, LOOKUP_TIMEOUT)? {
+        None => {
+            let message = format!("ZooKeeper at {connect} holds no Kafka cluster: {BROKERS_PATH} does not exist");
+            Err(Failure::new(LOOKUP_FAILED, message)
+                .hint("use the value of zookeeper.connect in server.properties, including a chroot such as /kafka"))
+        }
+        Some(brokers) if brokers.is_empty() => {
+            Err(Failure::new(LOOKUP_FAILED, format!("no broker is registered in ZooKeeper at {connect}"))
+                .hint("start the brokers; if they have been started, see their server.log"))
+        }
+        Some(brokers) => Ok(brokers.into_iter().map(|(_, address)| address).collect::<Vec<_>>().join(",")),
+    }
+}
+
+/// Returns the id and the `HOST:PORT` of each registered broker, sorted by id. The list is empty if the chroot or
+/// `/brokers/ids` does not exist. Nothing is written to ZooKeeper.
+///
+/// # Errors
+/// If `connect` is invalid, or ZooKeeper does not respond within `timeout`.
+pub fn registered_brokers(connect: &str, timeout: Duration) -> Result<Vec<(i32, String)>, Failure> {
+    Ok(look_up(&parse_connect(connect)?, timeout)?.unwrap_or_default())
+}
+
+/// Parses a connection string as the broker does.
+fn parse_connect(connect: &str) -> Result<ZooKeeperSettings, Failure> {
+    let entry = Entry { line: 1, key: "zookeeper.connect".into(), value: connect.into() };
+    let ensemble = BrokerSettings::load(&[entry]).ok().and_then(|(settings, _)| settings.cluster.zookeeper);
+    ensemble.ok_or_else(|| {
+        Failure::usage(format!("'{}' is not a ZooKeeper connection string", excerpt(connect)))
+            .hint("write host1:2181,host2:2181/chroot")
+    })
+}
+
+/// Returns `None` if `/brokers/ids` does not exist.
+fn look_up(ensemble: &ZooKeeperSettings, timeout: Duration) -> Result<Option<Brokers>, Failure> {
+    let run = || -> Result<Option<Brokers>, Failure> {
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_time()
+            .build()
+            .map_err(|error| Failure::new(LOOKUP_FAILED, "cannot set up the connection to ZooKeeper").because(error))?;
+        runtime.block_on(read_in_new_session(ensemble, timeout))
+    };
+    // The client library may panic on a malformed response, and the caller may already be inside a runtime.
+    std::thread::scope(|scope| scope.spawn(run).join()).unwrap_or_else(|_| {
+        Err(Failure::new(LOOKUP_FAILED, format!("cannot decode the response from {}", ensemble.connect()))
+            .hint("check that this is ZooKeeper's client port, which is usually 2181"))
+    })
+}
+
+async fn read_in_new_session(ensemble: &ZooKeeperSettings, timeout: Duration) -> Result<Option<Brokers>, Failure> {
+    let servers = ensemble.servers.join(",");
+    let path = format!("{}{BROKERS_PATH}", ensemble.chroot);
+    // The library tries an unresponsive server twice, which must leave time for the other servers.
+    let attempts = u32::try_from(2 * ensemble.servers.len()).unwrap_or(u32::MAX).max(1);
+    let read = async {
+        loop {
+            let connector = Client::connector().with_connection_timeout(timeout / attempts).with_fail_eagerly();
+            let result = match connector.connect(&servers).await {
+                Ok(client) => read_registrations(&client, &path).await.map(|znodes| (client, znodes)),
+                Err(error) => Err(error),
+            };
+            match result {
+                // A connection reset is reported as `Custom`.
+                Err(Error::Timeout | Error::NoHosts | Error::ConnectionLoss | Error::Custom(_)) => {
+                    tokio::time::sleep(RETRY_BACKOFF).await;
+                }
+                result => break result,
+            }
+        }
+    };
+    let Ok(result) = tokio::time::timeout(timeout, read).await else {
+        let message = format!("cannot reach ZooKeeper at {servers} within {} ms", timeout.as_millis());
+        return Err(Failure::new(UNREACHABLE, message)
+            .hint("check the hostnames and ports, and that a majority of the ZooKeeper servers is running"));
+    };
+    let (client, znodes) = result.map_err(|error| {
+        Failure::new(LOOKUP_FAILED, format!("cannot read {path} from ZooKeeper at {servers}")).because(error)
+    })?;
+    close(client).await;
+    let parse = |(id, json): (i32, Vec<u8>)| {
+        address(&json).map(|address| (id, address)).ok_or_else(|| {
+            Failure::new(LOOKUP_FAILED, format!("{path}/{id} in ZooKeeper at {servers} holds no broker address"))
+                .because(excerpt(&String::from_utf8_lossy(&json)))
+        })
+    };
+    znodes.map(|znodes| znodes.into_iter().map(parse).collect::<Result<Brokers, Failure>>()).transpose()
+}
+
+/// Returns each broker's id and znode contents, sorted by id, or `None` if `path` does not exist.
+async fn read_registrations(client: &Client, path: &str) -> Result<Option<Vec<(i32, Vec<u8>)>>, Error> {
+    let mut ids: Vec<i32> = match client.list_children(path).await {
+        Ok(names) => names.iter().filter_map(|name| name.parse().ok()).collect(),
+        Err(Error::NoNode) => return Ok(None),
+        Err(error) => return Err(error),
+    };
+    ids.sort_unstable();
+    let mut znodes = Vec::new();
+    for id in ids {
+        match client.get_data(&format!("{path}/{id}")).await {
+            Ok((json, _)) => znodes.push((id, json)),
+            // The broker has stopped since it was listed.
+            Err(Error::NoNode) => {}
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(Some(znodes))
+}
+
+/// Closes the session, which ZooKeeper would otherwise keep until it expires.
+async fn close(client: Client) {
+    let mut state = client.state_watcher();
+    drop(client);
+    let closed = async { while !state.changed().await.is_terminated() {} };
+    let _ = tokio::time::timeout(CLOSE_TIMEOUT, closed).await;
+}
+
+/// Returns the `HOST:PORT` of a registration's first plaintext listener, or else of its first listener.
+fn address(json: &[u8]) -> Option<String> {
+    let broker: Value = serde_json::from_slice(json).ok()?;
+    match broker["host"].as_str().zip(broker["port"].as_u64()) {
+        Some((host, port)) if host.contains(':') => Some(format!("[{host}]:{port}")),
+        Some((host, port)) => Some(format!("{host}:{port}")),
+        None => Some(broker["endpoints"][0].as_str()?.split_once("://")?.1.to_owned()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_registration_yields_one_address() {
+        let cases = [
+            (r#"{"endpoints":["SSL://a:1","IN://b:2"],"host":"b","port":2}"#, Some("b:2")),
+            (r#"{"endpoints":["PLAINTEXT://[::1]:2"],"host":"::1","port":2}"#, Some("[::1]:2")),
+            (r#"{"endpoints":["SSL://a:1"],"host":null,"port":-1}"#, Some("a:1")),
+            (r#"{"endpoints":[]}"#, None),
+            ("7", None),
+            ("", None),
+        ];
+        for (json, expected) in cases {
+            assert_eq!(address(json.as_bytes()).as_deref(), expected, "{json}");
+        }
+    }
+
+    #[test]
+    fn connection_strings_are_those_of_the_broker() {
+        assert_eq!(parse_connect("a, b:2182/kafka/").unwrap().connect(), "a:2181,b:2182/kafka");
+        for invalid in ["", "/kafka", "a:port", "a//b"] {
+            assert!(parse_connect(invalid).unwrap_err().message.contains("connection string"), "{invalid}");
+        }
+    }
+}

@@ -1,0 +1,72 @@
+"""Runs kq's drop-in scripts, and the tools of Apache Kafka that they replace.
+
+A script is named as in Kafka's bin directory; "kafka-" and ".sh" may be left out. `input` is text or bytes. Both
+runners return a CompletedProcess whose stdout and stderr are text.
+"""
+import atexit
+import functools
+import pathlib
+import shutil
+import subprocess
+import tempfile
+
+from broker import BIN
+from jvm import Jvm
+
+TIMEOUT_SECONDS = 120
+MAIN_CLASSES = {
+    "kafka-configs.sh": "kafka.admin.ConfigCommand",
+    "kafka-console-consumer.sh": "org.apache.kafka.tools.consumer.ConsoleConsumer",
+    "kafka-console-producer.sh": "org.apache.kafka.tools.ConsoleProducer",
+    "kafka-consumer-groups.sh": "org.apache.kafka.tools.consumer.group.ConsumerGroupCommand",
+    "kafka-get-offsets.sh": "org.apache.kafka.tools.GetOffsetShell",
+    "kafka-storage.sh": "kafka.tools.StorageTool",
+    "kafka-topics.sh": "org.apache.kafka.tools.TopicCommand",
+}
+
+
+def _file_name(name):
+    return f"kafka-{name.removeprefix('kafka-').removesuffix('.sh')}.sh"
+
+
+def _as_bytes(data):
+    return data.encode() if isinstance(data, str) else data or b""
+
+
+@functools.cache
+def _directory():
+    directory = pathlib.Path(tempfile.mkdtemp(prefix="kq-scripts-"))
+    atexit.register(shutil.rmtree, directory)
+    (directory / "bin").mkdir()
+    return directory
+
+
+@functools.cache
+def shared_jvm():
+    """The Java process of this test session. A tool that runs in it does not pay for the start of a JVM."""
+    jvm = Jvm(_directory())
+    atexit.register(jvm.close)
+    return jvm
+
+
+def script_path(name):
+    """A link to kq with the script's name, for tests that manage the process themselves."""
+    link = _directory() / "bin" / _file_name(name)
+    if not link.is_symlink():
+        link.symlink_to((BIN / "kq").resolve())
+    return link
+
+
+def drop_in(name, *args, input=None):
+    """Runs kq's script."""
+    command = [str(script_path(name)), *map(str, args)]
+    done = subprocess.run(command, input=_as_bytes(input), capture_output=True, timeout=TIMEOUT_SECONDS, check=False)
+    stdout, stderr = (stream.decode(errors="replace") for stream in (done.stdout, done.stderr))
+    return subprocess.CompletedProcess(command, done.returncode, stdout, stderr)
+
+
+def kafka_tool(name, *args, input=None):
+    """Runs Apache Kafka's tool. It must end by itself: give a consumer --max-messages or --timeout-ms."""
+    main = MAIN_CLASSES[_file_name(name)]
+    result = shared_jvm().run(main, *args, stdin=_as_bytes(input))
+    return subprocess.CompletedProcess([main, *map(str, args)], result.code, result.out, result.err)
