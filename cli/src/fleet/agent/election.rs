@@ -1,0 +1,148 @@
+//! Runs a preferred leader election from one of the cluster's hosts, which works even if the operator's machine cannot
+//! reach the client ports.
+
+use super::{AgentRequest, Link};
+use crate::args::ConnectArgs;
+use crate::client::offsets::TopicPartition;
+use crate::client::profile::Profiles;
+use crate::client::{Kafka, Settings, UNREACHABLE, quorum};
+use crate::output::failure::{Failure, Kind};
+use kq::error::ErrorCode;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+/// Kafka's election type for a preferred leader election.
+const PREFERRED: i8 = 0;
+/// Interval between election attempts.
+const RETRY_INTERVAL: Duration = Duration::from_millis(100);
+/// How long to wait for a preferred replica to join the ISR. A large replica can take hours, so it is only reported.
+const SYNC_TIMEOUT: Duration = Duration::from_secs(10);
+/// Timeout of one attempt.
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
+/// Limits the size of the metadata batch that one request causes.
+const PARTITIONS_PER_REQUEST_MAX: usize = 1_000;
+
+/// Request: move leadership to the preferred replicas, and wait until the metadata shows the new leaders.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Elect {
+    /// Bootstrap servers.
+    pub bootstrap: String,
+    /// Maximum time to wait.
+    pub within: Duration,
+}
+
+/// The result of an [`Elect`] request.
+#[derive(Debug, Serialize, Deserialize)]
+pub enum Election {
+    /// No broker accepts connections.
+    NoBroker,
+    /// The cluster has no active controller.
+    NoController,
+    Finished(Tally),
+}
+
+/// Partition counts after an election.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct Tally {
+    /// Partitions whose leader changed.
+    pub elected: usize,
+    /// Per broker: partitions that prefer it, but whose replica on it is offline.
+    pub offline: BTreeMap<i32, usize>,
+    /// Per broker: partitions that prefer it, but whose replica on it is not in the ISR.
+    pub out_of_sync: BTreeMap<i32, usize>,
+}
+
+/// The preferred replica of a partition that it does not lead.
+struct Candidate {
+    broker: i32,
+    is_online: bool,
+}
+
+impl AgentRequest for Elect {
+    const NAME: &'static str = "elect";
+    type Response = Election;
+
+    fn idle_timeout(&self) -> Duration {
+        self.within + 3 * ATTEMPT_TIMEOUT
+    }
+
+    fn handle(self, _: &mut Link) -> Result<Election, Failure> {
+        let args = ConnectArgs { bootstrap_server: Some(self.bootstrap.clone()), ..ConnectArgs::default() };
+        let mut kafka = Kafka::new(Settings::resolve(&args, Some(ATTEMPT_TIMEOUT), &Profiles::default())?);
+        match kafka.refresh_all() {
+            Err(failure) if failure.code == UNREACHABLE => return Ok(Election::NoBroker),
+            Ok(()) if candidates(&kafka).is_empty() => return Ok(Election::Finished(Tally::default())),
+            Ok(()) if !quorum::has_leader(&mut kafka) => return Ok(Election::NoController),
+            // Other errors are retried below.
+            _ => {}
+        }
+        let (began, mut elected) = (Instant::now(), BTreeSet::new());
+        loop {
+            kafka.reset_deadline();
+            let result = attempt(&mut kafka, &mut elected);
+            let waited = began.elapsed();
+            match result {
+                Ok(Some(tally)) if tally.out_of_sync.is_empty() || waited > SYNC_TIMEOUT.min(self.within) => {
+                    return Ok(Election::Finished(tally));
+                }
+                Err(failure) if waited > self.within => return Err(failure),
+                Ok(None) if waited > self.within => {
+                    let message = format!("the metadata does not show the new leaders after {:?}", self.within);
+                    return Err(Failure { kind: Kind::TimedOut, ..Failure::new("TIMED_OUT", message) }
+                        .hint("`kq cluster health` shows the state of the cluster; raise --wait to wait longer"));
+                }
+                _ => sleep(RETRY_INTERVAL),
+            }
+        }
+    }
+}
+
+/// Requests an election for each partition that its preferred replica does not lead, and adds the successful ones to
+/// `elected`. Returns `None` while the broker's metadata is behind the controller's.
+fn attempt(kafka: &mut Kafka, elected: &mut BTreeSet<TopicPartition>) -> Result<Option<Tally>, Failure> {
+    kafka.refresh_all()?;
+    let candidates = candidates(kafka);
+    // Replicas that appear to be offline are included, because only the controller's view is current.
+    let partitions: Vec<TopicPartition> = candidates.keys().cloned().collect();
+    let (mut tally, mut is_current) = (Tally::default(), true);
+    for batch in partitions.chunks(PARTITIONS_PER_REQUEST_MAX) {
+        kafka.reset_deadline();
+        for (partition, result) in kafka.elect(PREFERRED, batch)? {
+            let Some(candidate) = candidates.get(&partition) else { continue };
+            match result {
+                Ok(()) => {
+                    elected.insert(partition);
+                    is_current = false;
+                }
+                Err(failure) if failure.code == ErrorCode::PreferredLeaderNotAvailable.name() => {
+                    let counts = if candidate.is_online { &mut tally.out_of_sync } else { &mut tally.offline };
+                    *counts.entry(candidate.broker).or_default() += 1;
+                }
+                Err(failure) if failure.code == ErrorCode::ElectionNotNeeded.name() => is_current = false,
+                // The topic was deleted meanwhile.
+                Err(failure) if failure.code == ErrorCode::UnknownTopicOrPartition.name() => {}
+                Err(failure) => return Err(failure),
+            }
+        }
+    }
+    tally.elected = elected.len();
+    Ok(is_current.then_some(tally))
+}
+
+/// The partitions in the cached metadata that their preferred replica does not lead.
+fn candidates(kafka: &Kafka) -> BTreeMap<TopicPartition, Candidate> {
+    let mut candidates = BTreeMap::new();
+    for topic in kafka.cluster.topics.values() {
+        for partition in &topic.partitions {
+            if let Some(&broker) = partition.replicas.first()
+                && partition.leader != Some(broker)
+            {
+                let is_online = kafka.cluster.brokers.contains_key(&broker) && !partition.offline.contains(&broker);
+                candidates.insert((topic.name.clone(), partition.index), Candidate { broker, is_online });
+            }
+        }
+    }
+    candidates
+}
