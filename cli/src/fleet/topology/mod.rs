@@ -18,6 +18,8 @@ use std::path::{Path, PathBuf};
 pub const FILE: &str = "cluster.toml";
 /// The default directory of `server.log` on hosts.
 pub const LOG_DIR: &str = "/var/log/kq";
+/// The setting that selects ZooKeeper as the metadata store.
+pub const ZOOKEEPER_CONNECT: &str = "zookeeper.connect";
 
 /// A parsed topology file.
 #[derive(Clone, Debug)]
@@ -31,6 +33,8 @@ pub struct Topology {
     pub global: Global,
     /// The nodes, in file order.
     pub nodes: Vec<Node>,
+    /// `zookeeper.connect` in `[server]`.
+    zookeeper: Option<String>,
 }
 
 /// Settings shared by all hosts.
@@ -105,6 +109,11 @@ impl Node {
         roles.into_iter().filter(|(role, _)| self.is(*role))
     }
 
+    /// The port of the metadata quorum, or `None` if the metadata is stored in ZooKeeper.
+    pub fn quorum_port(&self) -> Option<u16> {
+        zookeeper_entry(&self.settings).is_none().then_some(self.controller_port)
+    }
+
     /// Whether the node has `role`.
     pub fn is(&self, role: Role) -> bool {
         self.roles.contains(&role)
@@ -135,6 +144,12 @@ impl Topology {
         read::read(path, text)
     }
 
+    /// The value of `zookeeper.connect`, if the metadata is stored in ZooKeeper. Every node of such a cluster has only
+    /// [`Role::Broker`], and the brokers elect one of themselves as the controller.
+    pub fn zookeeper(&self) -> Option<&str> {
+        self.zookeeper.as_deref()
+    }
+
     /// The node on `host`.
     pub fn node(&self, host: &str) -> Option<&Node> {
         self.nodes.iter().find(|node| node.host == host)
@@ -156,6 +171,11 @@ impl Topology {
         let brokers = self.nodes.iter().filter(|node| node.is(Role::Broker));
         brokers.map(|node| node.advertised.as_str()).collect::<Vec<_>>().join(",")
     }
+}
+
+/// The `zookeeper.connect` entry. As in kqd, an empty value counts as unset.
+fn zookeeper_entry(settings: &[Entry]) -> Option<&Entry> {
+    settings.iter().find(|entry| entry.key == ZOOKEEPER_CONNECT && !entry.value.trim().is_empty())
 }
 
 fn find(flag: Option<&Path>, cluster: Option<&str>) -> Result<PathBuf, Failure> {

@@ -1,6 +1,6 @@
 //! Parses and validates a [`Topology`]. Errors give the file and line, or both lines for a conflict.
 
-use super::{Global, Node, Role, Service, Topology};
+use super::{Global, Node, Role, Service, Topology, ZOOKEEPER_CONNECT, zookeeper_entry};
 use crate::output::failure::Failure;
 use kq::config::text::LineIndex;
 use kq::config::{BrokerSettings, Entry, excerpt};
@@ -132,9 +132,11 @@ pub fn read(path: &Path, text: &str) -> Result<Topology, Failure> {
             service: global.service,
         },
         nodes: Vec::with_capacity(file.nodes.len()),
+        zookeeper: None,
     };
     check_duplicates(&source, &file.nodes)?;
     let shared = entries(&source, &file.server)?;
+    topology.zookeeper = zookeeper_entry(&shared).map(|entry| entry.value.trim().to_owned());
     let lines: Vec<usize> = file.nodes.iter().map(|node| source.line(node.get_ref().host.span().start)).collect();
     for table in file.nodes {
         topology.nodes.push(node(&source, table, &shared, &data_dirs, port, controller_port)?);
@@ -191,7 +193,8 @@ fn node(
 ) -> Result<Node, Failure> {
     let line = source.line(table.span().start);
     let table = table.into_inner();
-    let roles = table.roles.map_or_else(|| vec![Role::Broker, Role::Controller], Spanned::into_inner);
+    let zookeeper = zookeeper_entry(shared);
+    let roles = roles_of(source, table.roles, zookeeper)?;
     if roles.is_empty() || (roles.len() == 2 && roles[0] == roles[1]) || roles.len() > 2 {
         return Err(source.error(line, "roles must be \"broker\", \"controller\", or both"));
     }
@@ -217,7 +220,7 @@ fn node(
             (port, Some((at, own.into_inner().join(","))))
         }
     };
-    if port == controller_port {
+    if port == controller_port && zookeeper.is_none() {
         let at = table.port.as_ref().or(table.controller_port.as_ref()).map_or(line, |p| source.line(p.span().start));
         let what =
             format!("port {port} is both the client port and the controller port of node {}", table.id.get_ref());
@@ -225,6 +228,11 @@ fn node(
     }
     let mut settings = shared.to_vec();
     for own in entries(source, &table.server)? {
+        if own.key == ZOOKEEPER_CONNECT && own.value.trim() != zookeeper.map_or("", |entry| entry.value.trim()) {
+            return Err(source
+                .error(own.line, format!("{ZOOKEEPER_CONNECT} must be the same on every node"))
+                .hint("set it only under [server]"));
+        }
         settings.retain(|entry| entry.key != own.key);
         settings.push(own);
     }
@@ -255,6 +263,25 @@ fn node(
         data_dirs: table.data_dirs.map_or_else(|| data_dirs.to_vec(), Spanned::into_inner),
         settings,
     })
+}
+
+/// A node's roles. `zookeeper` is the cluster's `zookeeper.connect`, which rules out the controller role.
+fn roles_of(
+    source: &Source<'_>,
+    given: Option<Spanned<Vec<Role>>>,
+    zookeeper: Option<&Entry>,
+) -> Result<Vec<Role>, Failure> {
+    match (given, zookeeper) {
+        (None, None) => Ok(vec![Role::Broker, Role::Controller]),
+        (None, Some(_)) => Ok(vec![Role::Broker]),
+        (Some(given), Some(connect)) if given.get_ref().contains(&Role::Controller) => {
+            let what = format!("the controller role conflicts with {ZOOKEEPER_CONNECT} on line {}", connect.line);
+            Err(source
+                .error(source.line(given.span().start), what)
+                .hint("remove `roles`: with ZooKeeper, the brokers elect one of themselves as the controller"))
+        }
+        (Some(given), _) => Ok(given.into_inner()),
+    }
 }
 
 /// The hostname in an ssh destination (`user@name`, `ssh://user@name:22`).
@@ -311,7 +338,11 @@ fn text(value: &Value) -> Option<String> {
 /// Checks that need the whole topology. Each node's configuration is validated with kqd's own parser.
 fn check_cluster(source: &Source<'_>, topology: &Topology) -> Result<(), Failure> {
     let brokers = topology.nodes.iter().filter(|node| node.is(Role::Broker)).count();
-    if brokers == 0 || !topology.nodes.iter().any(|node| node.is(Role::Controller)) {
+    if brokers == 0 && topology.zookeeper().is_some() {
+        return Err(source.error(1, "the cluster needs at least one broker"));
+    }
+    let has_controller = topology.zookeeper().is_some() || topology.nodes.iter().any(|node| node.is(Role::Controller));
+    if brokers == 0 || !has_controller {
         return Err(source.error(1, "the cluster needs at least one broker and one controller"));
     }
     for node in &topology.nodes {

@@ -5,6 +5,10 @@ use kq::config::Entry;
 use std::fmt::Write;
 use std::path::Path;
 
+const OFFSETS_REPLICATION: &str = "offsets.topic.replication.factor";
+/// The value of [`OFFSETS_REPLICATION`] that kqd assumes with ZooKeeper, where it cannot count the brokers in advance.
+const OFFSETS_REPLICAS_DEFAULT: usize = 3;
+
 impl Topology {
     /// A node's complete configuration. Entries derived from the topology have line number 0.
     pub fn entries(&self, node: &Node) -> Vec<Entry> {
@@ -30,19 +34,27 @@ impl Topology {
         let paths = |paths: &[std::path::PathBuf]| {
             paths.iter().map(|path| path.to_string_lossy().into_owned()).collect::<Vec<_>>().join(",")
         };
-        let mut entries = vec![
-            own("node.id", node.id.to_string()),
-            own("process.roles", roles.collect::<Vec<_>>().join(",")),
-            own("controller.quorum.voters", voters.join(",")),
-            own("controller.listener.names", "CONTROLLER".to_owned()),
+        let mut entries = vec![own("node.id", node.id.to_string())];
+        if self.zookeeper().is_none() {
+            entries.extend([
+                own("process.roles", roles.collect::<Vec<_>>().join(",")),
+                own("controller.quorum.voters", voters.join(",")),
+                own("controller.listener.names", "CONTROLLER".to_owned()),
+            ]);
+        }
+        entries.extend([
             Entry { line: node.listeners.as_ref().map_or(0, |own| own.0), ..own("listeners", listeners.join(",")) },
             own("log.dirs", paths(&node.data_dirs)),
             own("server.log.dir", paths(std::slice::from_ref(&self.global.log_dir))),
-        ];
+        ]);
         if !advertised.is_empty() {
             entries.push(own("advertised.listeners", advertised.join(",")));
         }
         entries.extend(node.rack.clone().map(|rack| own("broker.rack", rack)));
+        let is_small = self.zookeeper().is_some() && self.nodes.len() < OFFSETS_REPLICAS_DEFAULT;
+        if is_small && !node.settings.iter().any(|entry| entry.key == OFFSETS_REPLICATION) {
+            entries.push(own(OFFSETS_REPLICATION, self.nodes.len().to_string()));
+        }
         entries.extend(node.settings.iter().cloned());
         entries
     }

@@ -103,6 +103,56 @@ fn conflicts_cite_both_lines() {
     );
 }
 
+/// `THREE` with `zookeeper.connect` on line 6.
+fn with_zookeeper() -> String {
+    THREE.replace("[server]\n", "[server]\n\"zookeeper.connect\" = [\"zk1:2181\", \"zk2:2181/kq\"]\n")
+}
+
+#[test]
+fn a_zookeeper_cluster_has_no_quorum() {
+    assert_eq!(three().zookeeper(), None);
+    let topology = read(Path::new("cluster.toml"), &with_zookeeper().replace("19092", "9093")).unwrap();
+    assert_eq!(topology.zookeeper(), Some("zk1:2181,zk2:2181/kq"));
+    assert!(topology.nodes.iter().all(|node| node.roles == [Role::Broker] && node.quorum_port().is_none()));
+    assert_eq!(topology.nodes[2].ports().collect::<Vec<_>>(), [(Role::Broker, 9093)]);
+    let want = "\
+# Node 1 of cluster prod, made by kq from cluster.toml: change it there, then `kq cluster apply`.
+node.id=1
+listeners=PLAINTEXT://:9092
+log.dirs=/var/lib/kq
+server.log.dir=/var/log/kq
+advertised.listeners=PLAINTEXT://kq1:9092
+log.retention.hours=24
+min.insync.replicas=2
+zookeeper.connect=zk1:2181,zk2:2181/kq
+";
+    assert_eq!(topology.server_properties(&topology.nodes[0]), want);
+}
+
+#[test]
+fn the_offsets_topic_fits_a_small_zookeeper_cluster() {
+    let text = with_zookeeper();
+    let (two_nodes, _) = text.rsplit_once("[[nodes]]").unwrap();
+    let topology = read(Path::new("cluster.toml"), two_nodes).unwrap();
+    assert!(topology.server_properties(&topology.nodes[0]).contains("\noffsets.topic.replication.factor=2\n"));
+}
+
+#[test]
+fn zookeeper_errors_cite_their_line() {
+    let error = |from: &str, to: &str| {
+        read(Path::new("cluster.toml"), &with_zookeeper().replacen(from, to, 1)).unwrap_err().message
+    };
+    assert_eq!(
+        error("rack = \"b\"", "roles = [\"broker\", \"controller\"]"),
+        "cluster.toml:17: the controller role conflicts with zookeeper.connect on line 6"
+    );
+    let invalid = error("zk1:2181", "zk1:x");
+    assert!(invalid.starts_with("cluster.toml:6: ") && invalid.contains("zookeeper.connect"), "{invalid}");
+    let (from, to) = ("\"log.retention.hours\" = 72", "\"zookeeper.connect\" = \"zk3\"");
+    assert_eq!(error(from, to), "cluster.toml:18: zookeeper.connect must be the same on every node");
+    assert_eq!(wrong(from, to), "cluster.toml:17: zookeeper.connect must be the same on every node");
+}
+
 /// The style that TiUP users would write.
 #[test]
 fn listeners_can_be_written_out() {
