@@ -2,7 +2,7 @@
 
 use crate::api;
 use crate::broker::{AfterRestart, BeforeRestart, Broker, Endpoint, cx};
-use crate::config::BrokerSettings;
+use crate::config::{BrokerSettings, Reload};
 use crate::event::{Effect, Input, Level};
 use crate::group::CoordinatorStats;
 use crate::types::{Millis, Uuid};
@@ -151,6 +151,16 @@ impl Node {
         self.broker.groups.stats()
     }
 
+    /// Takes from `file` the static settings that can change without a restart. Dynamic configs keep their precedence.
+    /// Call it only after the node has become ready.
+    pub fn reload_settings(&mut self, now: Millis, file: &BrokerSettings, out: &mut Vec<Effect<'_>>) -> Reload {
+        self.broker.state.now = now;
+        let earlier = out.len();
+        let reload = self.broker.reload_settings(file, out);
+        self.finish_step(now, earlier, out);
+        reload
+    }
+
     /// Processes one input and appends the resulting effects to `out`, in order.
     pub fn step<'a>(&mut self, now: Millis, input: Input<'a>, out: &mut Vec<Effect<'a>>) {
         let broker = &mut self.broker;
@@ -174,7 +184,12 @@ impl Node {
             }
             _ => broker.on_input(input, out),
         }
-        broker.tick(out);
+        self.finish_step(now, earlier, out);
+    }
+
+    /// Runs the work that follows every input. The effects of this step begin at `out[earlier]`.
+    fn finish_step(&mut self, now: Millis, earlier: usize, out: &mut Vec<Effect<'_>>) {
+        self.broker.tick(out);
         self.stop_if_due(now, out);
         self.broker.route(out);
         api::peer::pump(&mut self.broker, now, out);

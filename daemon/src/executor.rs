@@ -5,6 +5,8 @@ use crate::admin::connections;
 use crate::admin::http::HttpRoute;
 use crate::admin::metrics::{LogMetrics, Metrics, MetricsSnapshot};
 use crate::admin::probes;
+use crate::admin::reload::ConfigReader;
+use crate::cli::Options;
 use crate::disk::{RealDisk, RealFile, StorageWorkers};
 use crate::logging;
 use crate::net::connection::ClientConnections;
@@ -62,6 +64,7 @@ pub struct EffectExecutor {
     pub accept_paused: bool,
     /// Threads for blocking hostname lookups.
     pub resolvers: ThreadPool,
+    pub config_reader: ConfigReader,
     started: Instant,
     started_seconds: f64,
 }
@@ -72,6 +75,7 @@ impl EffectExecutor {
         workers: StorageWorkers,
         mailbox: Mailbox<Completion>,
         settings: Arc<BrokerSettings>,
+        options: Options,
     ) -> EffectExecutor {
         EffectExecutor {
             connections: ClientConnections::default(),
@@ -90,6 +94,7 @@ impl EffectExecutor {
             fatal: None,
             accept_paused: false,
             resolvers: ThreadPool::new("kqd-names", RESOLVERS),
+            config_reader: ConfigReader::new(options),
             started: Instant::now(),
             started_seconds: crate::runtime::clock::wall_us() as f64 / 1e6,
         }
@@ -189,6 +194,7 @@ impl EffectExecutor {
             }
             Completion::Resolved { node, channel, host, found } => self.peers.resolved(node, channel, &host, found),
             Completion::ZooKeeper(event) => inputs.push(Input::Ensemble(event)),
+            Completion::Config(read) => self.config_reader.complete(read),
             Completion::Warmed { conn, failure: None, .. } => {
                 if let Some(link) = self.connections.get(conn) {
                     link.cold = false;

@@ -4,7 +4,7 @@ use super::continuation::DelayedCreate;
 use super::metadata_log::{Committed, SESSION_TIMEOUT_DIVISOR};
 use super::purgatory::Token;
 use super::{Broker, WaitFor, cx};
-use crate::config::BrokerSettings;
+use crate::config::{BrokerSettings, Reload};
 use crate::event::{Effect, Level};
 use crate::meta::record::Record;
 use crate::meta::{Image, Reply, ResourceType};
@@ -161,6 +161,16 @@ impl Broker {
         changed(ResourceType::Group).into_iter().for_each(|group| self.groups.configure(cx, group));
         changed(ResourceType::Topic).into_iter().for_each(|topic| self.replicas.reconfigure(cx, topic));
         self.route(out);
+    }
+
+    /// Replaces the static settings that can change without a restart, and reapplies the configs that inherit them.
+    pub(crate) fn reload_settings(&mut self, file: &BrokerSettings, out: &mut Vec<Effect<'_>>) -> Reload {
+        let (settings, reload) = self.state.file_settings.reloaded(file);
+        if !reload.applied.is_empty() {
+            self.state.file_settings = Arc::new(settings);
+            self.apply_all_configs(out);
+        }
+        reload
     }
 
     fn apply_all_configs(&mut self, out: &mut Vec<Effect<'_>>) {

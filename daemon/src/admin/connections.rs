@@ -1,6 +1,6 @@
 //! The set of open HTTP connections. Each serves one request.
 
-use crate::admin::http::{HTTP_CONNECTIONS_MAX, HttpConnection, HttpRoute, HttpStep};
+use crate::admin::http::{HTTP_CONNECTIONS_MAX, HttpConnection, HttpRoute, HttpStep, Method};
 use rustix::fd::OwnedFd;
 use std::collections::BTreeMap;
 
@@ -35,21 +35,25 @@ impl HttpConnections {
         self.open.get(&number).map(|connection| &connection.socket)
     }
 
-    /// Handles a ready socket, calling `answer` to build the response. Returns true if it must wait to be writable.
-    pub fn advance(&mut self, number: u64, answer: impl FnOnce(HttpRoute) -> HttpResponse) -> bool {
-        let Some(connection) = self.open.get_mut(&number) else { return false };
+    /// Handles a ready socket, calling `answer` to build the response. Returns what the connection waits for.
+    pub fn advance(&mut self, number: u64, answer: impl FnOnce(HttpRoute) -> HttpResponse) -> HttpStep {
+        let Some(connection) = self.open.get_mut(&number) else { return HttpStep::Close };
         let mut step = connection.advance();
         if let HttpStep::Respond(page, method) = step {
             let (status, content_type, body) = answer(page);
             step = connection.respond(status, content_type, &body, method);
         }
-        match step {
-            HttpStep::Write => true,
-            HttpStep::Read | HttpStep::Respond(..) => false,
-            HttpStep::Close => {
-                self.remove(number);
-                false
-            }
+        if step == HttpStep::Close {
+            self.remove(number);
+        }
+        step
+    }
+
+    /// Answers a POST request. The connection stays open only if it must wait to be writable.
+    pub fn respond(&mut self, number: u64, (status, content_type, body): HttpResponse) {
+        let Some(connection) = self.open.get_mut(&number) else { return };
+        if connection.respond(status, content_type, &body, Method::Post) == HttpStep::Close {
+            self.remove(number);
         }
     }
 }

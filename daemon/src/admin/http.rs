@@ -1,6 +1,6 @@
-//! HTTP endpoints for health checks, metrics and rolling restarts: `/healthz`, `/readyz`, `/metrics`,
-//! `/probe/pre-restart` and `/probe/post-restart`. Each connection serves one request. Connection count, request size
-//! and request time are limited, so that HTTP clients cannot stall the broker.
+//! HTTP endpoints for health checks, metrics, rolling restarts and reloads: `/healthz`, `/readyz`, `/metrics`,
+//! `/probe/pre-restart`, `/probe/post-restart` and `/config/reload`. Each connection serves one request. Connection
+//! count, request size and request time are limited, so that HTTP clients cannot stall the broker.
 
 use rustix::fd::{AsFd, OwnedFd};
 use rustix::io::Errno;
@@ -12,6 +12,7 @@ pub const HTTP_CONNECTIONS_MAX: usize = 32;
 pub const HTTP_TIME_MS_MAX: i64 = 10_000;
 const REQUEST_BYTES_MAX: usize = 8 * 1024;
 const HEADERS_MAX: usize = 64;
+const RELOAD_PATH: &str = "/config/reload";
 const NOT_FOUND: &str = "try /healthz, /readyz, /metrics, /probe/pre-restart or /probe/post-restart\n";
 
 /// The requested endpoint.
@@ -45,6 +46,8 @@ pub enum HttpStep {
     Read,
     /// Render the endpoint and pass the result to [`HttpConnection::respond`], along with the method.
     Respond(HttpRoute, Method),
+    /// Reload the configuration, then pass the result to [`HttpConnection::respond`].
+    Reload,
     /// Wait until the socket is writable.
     Write,
     /// The connection is finished or has failed.
@@ -56,6 +59,7 @@ pub enum HttpStep {
 pub enum Method {
     Get,
     Head,
+    Post,
 }
 
 impl HttpConnection {
@@ -96,13 +100,15 @@ impl HttpConnection {
             Ok(httparse::Status::Complete(_)) => {}
             Err(_) => return self.refuse("400 Bad Request", "this is not HTTP/1\n"),
         }
+        let path = request.path.unwrap_or("").split('?').next().unwrap_or("");
         let method = match request.method {
+            Some("POST") if path == RELOAD_PATH => return HttpStep::Reload,
+            _ if path == RELOAD_PATH => return self.refuse("405 Method Not Allowed", "POST only\n"),
             Some("GET") => Method::Get,
             Some("HEAD") => Method::Head,
             _ => return self.refuse("405 Method Not Allowed", "GET only\n"),
         };
-        let path = request.path.unwrap_or("");
-        match path.split('?').next().unwrap_or("") {
+        match path {
             "/healthz" => HttpStep::Respond(HttpRoute::Health, method),
             "/readyz" => HttpStep::Respond(HttpRoute::Ready, method),
             "/metrics" => HttpStep::Respond(HttpRoute::Metrics, method),
@@ -119,7 +125,7 @@ impl HttpConnection {
             body.len()
         );
         self.reply = head.into_bytes();
-        if method == Method::Get {
+        if method != Method::Head {
             self.reply.extend_from_slice(body.as_bytes());
         }
         self.write()
@@ -173,6 +179,7 @@ mod tests {
         check(b"GET /probe/pre-restart HTTP/1.1\r\n\r\n", "HTTP/1.1 200 OK PreRestart\n");
         check(b"GET /probe/post-restart HTTP/1.1\r\n\r\n", "HTTP/1.1 200 OK PostRestart\n");
         check(b"GET / HTTP/1.1\r\n\r\n", &format!("HTTP/1.1 404 Not Found {NOT_FOUND}"));
+        check(b"GET /config/reload HTTP/1.1\r\n\r\n", "HTTP/1.1 405 Method Not Allowed POST only\n");
         check(b"POST /healthz HTTP/1.1\r\n\r\n", "HTTP/1.1 405 Method Not Allowed GET only\n");
         check(b"\x16\x03\x01\x00\xa5", "HTTP/1.1 400 Bad Request this is not HTTP/1\n");
     }

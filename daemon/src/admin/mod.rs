@@ -1,7 +1,8 @@
-//! The HTTP port: health checks, restart probes and metrics.
+//! The HTTP port: health checks, restart probes, metrics and configuration reloads.
 
 pub mod connections;
 pub mod histogram;
 pub mod http;
 pub mod metrics;
 pub mod probes;
+pub mod reload;

@@ -1,6 +1,7 @@
 //! Accepts Kafka and HTTP connections, subject to `max.connections`, `max.connections.per.ip`, readiness and shutdown.
 
 use super::{EventLoop, KIND_HTTP, KIND_LISTENER, ListenSocket};
+use crate::admin::http::HttpStep;
 use crate::net::connection::index_of;
 use crate::net::inbound::Inbound;
 use crate::net::peers::configure_peer_socket;
@@ -153,8 +154,11 @@ impl EventLoop {
     }
 
     pub(super) fn advance_http(&mut self, number: u64) {
-        let wants_write = self.pages.advance(number, |page| self.executor.http_response(page, &self.node));
-        if let Some(socket) = self.pages.socket(number).filter(|_| wants_write) {
+        let step = self.pages.advance(number, |page| self.executor.http_response(page, &self.node));
+        if step == HttpStep::Reload {
+            return self.begin_reload(number);
+        }
+        if let Some(socket) = self.pages.socket(number).filter(|_| step == HttpStep::Write) {
             let data = EventData::new_u64(KIND_HTTP | number);
             if epoll::modify(&self.epoll, socket, data, EventFlags::OUT).is_err() {
                 self.pages.remove(number);

@@ -7,6 +7,7 @@
 //! with a large frame, so that large buffers are reused.
 
 mod acceptor;
+mod config_reload;
 mod memory_pool;
 mod peers;
 
@@ -281,6 +282,7 @@ impl EventLoop {
         }
         self.completions = mail;
         self.step_all(inputs);
+        self.finish_reloads();
     }
 
     fn handle_signal(&mut self) {

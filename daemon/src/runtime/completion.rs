@@ -1,5 +1,6 @@
 //! The results that worker threads post to the event loop.
 
+use crate::admin::reload::ConfigRead;
 use crate::disk::RealDisk;
 use kq::event::{PeerChannel, ZkEvent};
 use kq::log::DiskError;
@@ -24,4 +25,5 @@ pub enum Completion {
         found: Result<Vec<SocketAddr>, String>,
     },
     ZooKeeper(ZkEvent),
+    Config(ConfigRead),
 }

@@ -1,0 +1,132 @@
+//! `POST /config/reload`: reads the configuration again on a worker thread, and builds the responses.
+
+use crate::admin::connections::HttpResponse;
+use crate::cli::{self, Options};
+use crate::runtime::completion::Completion;
+use crate::runtime::mailbox::Mailbox;
+use crate::runtime::thread_pool::ThreadPool;
+use kq::config::{BrokerSettings, Reload};
+use rustix::fd::OwnedFd;
+use rustix::net::{getpeername, getsockname};
+use serde_json::json;
+use std::net::{IpAddr, SocketAddr};
+
+/// Maximum number of reads in progress, so that requests do not accumulate while the file system hangs.
+const READS_MAX: usize = 8;
+
+/// The result of reading the configuration for one request.
+pub struct ConfigRead {
+    /// The number of the HTTP connection that waits for the response.
+    pub connection: u64,
+    /// The settings, or one line per problem.
+    pub settings: Result<Box<BrokerSettings>, Vec<String>>,
+}
+
+/// Reads the configuration from the same sources as at startup.
+pub struct ConfigReader {
+    options: Options,
+    /// One thread, so that an older version of the file is never applied after a newer one.
+    thread: ThreadPool,
+    in_progress: usize,
+    finished: Vec<ConfigRead>,
+}
+
+impl ConfigReader {
+    pub fn new(options: Options) -> ConfigReader {
+        ConfigReader { options, thread: ThreadPool::new("kqd-config", 1), in_progress: 0, finished: Vec::new() }
+    }
+
+    /// Starts a read, whose result is posted to `mailbox`. Returns false if too many are in progress.
+    pub fn start(&mut self, connection: u64, mailbox: Mailbox<Completion>) -> bool {
+        if self.in_progress >= READS_MAX {
+            return false;
+        }
+        self.in_progress += 1;
+        let options = self.options.clone();
+        self.thread.run(move || mailbox.post(Completion::Config(ConfigRead { connection, settings: read(&options) })));
+        true
+    }
+
+    pub fn complete(&mut self, read: ConfigRead) {
+        self.in_progress -= 1;
+        self.finished.push(read);
+    }
+
+    /// Takes the finished reads, oldest first.
+    pub fn take_finished(&mut self) -> Vec<ConfigRead> {
+        std::mem::take(&mut self.finished)
+    }
+}
+
+fn read(options: &Options) -> Result<Box<BrokerSettings>, Vec<String>> {
+    // A pipe is empty the second time, which would reset every setting to its default.
+    if let Some(file) = options.config.as_ref().filter(|file| file.exists() && !file.is_file()) {
+        return Err(vec![format!("cannot read {} again: it is not a regular file", file.display())]);
+    }
+    cli::settings(options).map(|loaded| Box::new(loaded.settings))
+}
+
+/// Whether the connection comes from this host. The port has no authentication, and may be open for metrics.
+pub fn is_from_this_host(socket: &OwnedFd) -> bool {
+    let peer = getpeername(socket).ok().flatten().and_then(|address| SocketAddr::try_from(address).ok());
+    let own = getsockname(socket).ok().and_then(|address| SocketAddr::try_from(address).ok());
+    peer.zip(own).is_some_and(|(peer, own)| is_same_host(peer.ip(), own.ip()))
+}
+
+fn is_same_host(peer: IpAddr, own: IpAddr) -> bool {
+    peer.to_canonical().is_loopback() || peer.to_canonical() == own.to_canonical()
+}
+
+/// Logs a successful reload and builds its response. Values are left out, because they may be secrets.
+pub fn report(reload: &Reload) -> HttpResponse {
+    let list = |names: &[String]| if names.is_empty() { "none".to_owned() } else { names.join(", ") };
+    let (applied, restart_required) = (list(&reload.applied), list(&reload.restart_required));
+    tracing::info!("reloaded the configuration; applied: {applied}; restart required: {restart_required}");
+    let body = json!({ "applied": reload.applied, "restart_required": reload.restart_required });
+    ("200 OK", "application/json", format!("{body}\n"))
+}
+
+/// Logs an invalid configuration and builds its response.
+pub fn report_invalid(problems: &[String]) -> HttpResponse {
+    tracing::warn!("the configuration was not reloaded: {}", problems.join("; "));
+    errors("422 Unprocessable Content", problems)
+}
+
+/// The response to a request from another host.
+pub fn forbidden() -> HttpResponse {
+    errors("403 Forbidden", &["a reload must be requested from kqd's own host".to_owned()])
+}
+
+/// The response to a request that may succeed later.
+pub fn unavailable(reason: &str) -> HttpResponse {
+    errors("503 Service Unavailable", &[reason.to_owned()])
+}
+
+fn errors(status: &'static str, lines: &[String]) -> HttpResponse {
+    (status, "application/json", format!("{}\n", json!({ "errors": lines })))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_this_host_may_reload() {
+        for (peer, own, expected) in [
+            ("127.0.0.1", "127.0.0.2", true),
+            ("::1", "::1", true),
+            ("::ffff:127.0.0.1", "::ffff:192.0.2.1", true),
+            ("192.0.2.1", "192.0.2.1", true),
+            ("192.0.2.2", "192.0.2.1", false),
+            ("::ffff:192.0.2.2", "::ffff:192.0.2.1", false),
+        ] {
+            assert_eq!(is_same_host(peer.parse().unwrap(), own.parse().unwrap()), expected, "{peer} to {own}");
+        }
+    }
+
+    #[test]
+    fn only_a_regular_file_is_read_again() {
+        let options = cli::parse([std::ffi::OsString::from("/dev/null")]).unwrap();
+        assert_eq!(read(&options).unwrap_err(), ["cannot read /dev/null again: it is not a regular file"]);
+    }
+}
