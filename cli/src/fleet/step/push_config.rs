@@ -1,10 +1,10 @@
 //! Step: write each node's `server.properties`, generated from the topology.
 
-use crate::fleet::agent::service::{CONFIG_MODE, Chown, Config};
+use crate::fleet::agent::service::{CONFIG_MODE, Chown, Config, RecordConfig};
+use crate::fleet::config_change::diff;
 use crate::fleet::plan::{HostContext, Step};
 use crate::fleet::sync::put;
 use crate::output::failure::Failure;
-use std::collections::BTreeSet;
 
 /// Writes the configuration file if it has changed.
 pub struct PushConfig;
@@ -23,27 +23,26 @@ impl Step for PushConfig {
         site.planned.config = true;
         let (before, text) =
             (site.agent.call(&Config(site.deployment.clone()))?, site.cluster.server_properties(site.node));
-        Ok(before.map(|before| format!("changes {}", differing(&before, &text).join(", "))).unwrap_or_default())
+        Ok(before.map(|before| format!("changes {}", differing(&before, &text))).unwrap_or_default())
     }
 
     fn apply(&self, site: &mut HostContext<'_>) -> Result<String, Failure> {
         let (path, text) = (site.deployment.config(), site.cluster.server_properties(site.node));
         let before = site.agent.call(&Config(site.deployment.clone()))?;
+        site.agent.call(&RecordConfig(site.deployment.clone()))?;
         put(&mut site.agent, &path, text.as_bytes(), CONFIG_MODE)?;
         site.agent.call(&Chown { place: site.deployment.clone(), path: path.clone() })?;
         Ok(match before {
-            Some(before) => format!("changed {}", differing(&before, &text).join(", ")),
+            Some(before) => format!("changed {}", differing(&before, &text)),
             None => path.display().to_string(),
         })
     }
 }
 
 /// The names of the settings that differ between two configurations.
-fn differing<'a>(before: &'a str, after: &'a str) -> Vec<&'a str> {
-    let lines = |text: &'a str| text.lines().collect::<BTreeSet<&str>>();
-    let (before, after) = (lines(before), lines(after));
-    let names = before.symmetric_difference(&after).filter_map(|line| line.split_once('=').map(|(name, _)| name));
-    names.collect::<BTreeSet<_>>().into_iter().collect()
+fn differing(before: &str, after: &str) -> String {
+    let names: Vec<String> = diff(before, after).into_iter().map(|change| change.name).collect();
+    if names.is_empty() { "only comments or formatting".to_owned() } else { names.join(", ") }
 }
 
 #[cfg(test)]
@@ -52,6 +51,7 @@ mod tests {
 
     #[test]
     fn names_of_what_changed() {
-        assert_eq!(differing("# a\na=1\nb=2\nc=3\n", "# b\na=1\nb=3\nd=4\n"), ["b", "c", "d"]);
+        assert_eq!(differing("# a\na=1\nb=2\nc=3\n", "# b\na=1\nb=3\nd=4\n"), "b, c, d");
+        assert_eq!(differing("# a\na=1\n", "# b\na=1\n"), "only comments or formatting");
     }
 }

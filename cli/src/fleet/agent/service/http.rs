@@ -4,6 +4,7 @@ use super::{Deployment, state};
 use crate::fleet::agent::daemons;
 use crate::output::failure::Failure;
 use kq::config::BrokerSettings;
+use reqwest::Method;
 use reqwest::blocking::Client;
 use reqwest::redirect::Policy;
 use std::io::Read;
@@ -35,9 +36,18 @@ pub fn settings(place: &Deployment) -> Result<BrokerSettings, Failure> {
 /// Returns the status and body of a GET request, or `None` if there is no response. It blocks, so it must not be called
 /// inside a Tokio runtime.
 pub fn get(address: &(String, u16), page: &str) -> Option<(u16, String)> {
+    request(Method::GET, address, page)
+}
+
+/// Like [`get`], for a POST request without a body.
+pub fn post(address: &(String, u16), page: &str) -> Option<(u16, String)> {
+    request(Method::POST, address, page)
+}
+
+fn request(method: Method, address: &(String, u16), page: &str) -> Option<(u16, String)> {
     let (host, port) = address;
     let host = if host.contains(':') { format!("[{host}]") } else { host.clone() };
-    let response = client()?.get(format!("http://{host}:{port}{page}")).send().ok()?;
+    let response = client()?.request(method, format!("http://{host}:{port}{page}")).send().ok()?;
     let status = response.status().as_u16();
     let mut body = String::new();
     response.take(BODY_BYTES_MAX).read_to_string(&mut body).ok()?;

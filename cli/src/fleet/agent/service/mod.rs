@@ -2,10 +2,13 @@
 
 mod boot;
 pub(super) mod http;
+mod in_effect;
+mod overrides;
 mod ownership;
 mod prepare;
 mod ready;
 mod releases;
+mod reload;
 mod remove;
 mod start;
 mod state;
@@ -13,12 +16,15 @@ mod stop;
 mod unit;
 
 pub use http::BAD_CONFIG;
+pub use in_effect::InEffect;
+pub use overrides::{ListOverrides, Overrides};
 pub use prepare::{Chown, FixOwnership, Ports, Prepare};
 pub use ready::{Probe, Ready};
 pub use releases::{LastLines, Releases, VerifyRelease};
+pub use reload::{ConfigStatus, InspectConfig, RecordConfig, ReloadConfig, ReloadOutcome};
 pub use remove::Remove;
 pub use start::Start;
-pub use state::{Config, Running, ServiceStatus, State};
+pub use state::{CONFIG_CHANGED, Config, Running, ServiceStatus, State};
 pub use stop::Stop;
 pub use unit::{Boot, Install};
 

@@ -1,7 +1,7 @@
 //! Reports what is deployed on a host and whether kqd is running.
 
-use super::Deployment;
 use super::prepare::ids;
+use super::{Deployment, InEffect};
 use crate::fleet::agent::{AgentRequest, Link};
 use crate::output::failure::Failure;
 use crate::time::since_boot_s;
@@ -10,7 +10,10 @@ use serde::{Deserialize, Serialize};
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
+
+/// The value of [`Running::outdated`] if only the configuration differs from what is deployed.
+pub const CONFIG_CHANGED: &str = "its configuration was changed";
 
 /// Request: report the service status.
 #[derive(Debug, Serialize, Deserialize)]
@@ -106,9 +109,7 @@ fn running(place: &Deployment, pid: Pid, current: Option<&str>) -> Option<Runnin
     let releases = fs::canonicalize(&releases).unwrap_or(releases);
     let release = program.as_deref().and_then(|program| program.strip_prefix(releases).ok()?.iter().next());
     let release = release.map(|part| part.to_string_lossy().into_owned());
-    // File and process timestamps have a resolution of 10 ms.
-    let started = SystemTime::now() - uptime + Duration::from_millis(20);
-    let changed = fs::metadata(place.config()).and_then(|meta| meta.modified()).is_ok_and(|at| at > started);
+    let changed = !InEffect::load(place, pid).satisfies(fs::read_to_string(place.config()).ok().as_deref());
     let uid = fs::metadata(proc(pid)).map(|meta| meta.uid()).ok();
     let user = place.user.as_deref().filter(|user| ids(user).is_some_and(|(wanted, _)| Some(wanted) != uid));
     let outdated = match (&release, current) {
@@ -119,7 +120,7 @@ fn running(place: &Deployment, pid: Pid, current: Option<&str>) -> Option<Runnin
         _ if program.is_some_and(|program| program.to_string_lossy().ends_with(" (deleted)")) => {
             Some("its executable was replaced".to_owned())
         }
-        _ => changed.then(|| "its configuration was changed".to_owned()),
+        _ => changed.then(|| CONFIG_CHANGED.to_owned()),
     };
     let uptime_ms = u64::try_from(uptime.as_millis()).unwrap_or(u64::MAX);
     Some(Running { pid: pid.as_raw_nonzero().get().unsigned_abs(), uptime_ms, release, outdated })
@@ -151,14 +152,19 @@ fn process(wanted: impl Fn(&[String]) -> bool) -> Option<Pid> {
     })
 }
 
-fn proc(pid: Pid) -> PathBuf {
+pub(super) fn proc(pid: Pid) -> PathBuf {
     PathBuf::from(format!("/proc/{}", pid.as_raw_nonzero()))
 }
 
-fn uptime(pid: Pid) -> Option<Duration> {
+/// When the process started, in clock ticks since boot.
+pub(super) fn start_ticks(pid: Pid) -> Option<u64> {
     let stat = fs::read_to_string(proc(pid).join("stat")).ok()?;
     // The fields after the parenthesised name begin with field 3. Field 22 is the start time.
-    let ticks: f64 = stat.rsplit_once(')')?.1.split_whitespace().nth(19)?.parse().ok()?;
+    stat.rsplit_once(')')?.1.split_whitespace().nth(19)?.parse().ok()
+}
+
+pub(super) fn uptime(pid: Pid) -> Option<Duration> {
+    let ticks = start_ticks(pid)? as f64;
     let up = since_boot_s();
     let started = ticks / rustix::param::clock_ticks_per_second().max(1) as f64;
     Duration::try_from_secs_f64((up - started).max(0.0)).ok()

@@ -1,0 +1,53 @@
+//! Lists the dynamic overrides that apply to a node. The request runs on a host, because the operator's machine may be
+//! unable to reach the client ports.
+
+use crate::args::ConnectArgs;
+use crate::client::configs::{Documented, Entity, Source};
+use crate::client::profile::Profiles;
+use crate::client::{Kafka, Settings};
+use crate::fleet::agent::{AgentRequest, Link};
+use crate::output::failure::Failure;
+use kq::config::Source::{DynamicBroker, DynamicDefaultBroker};
+use serde::{Deserialize, Serialize};
+use std::time::{Duration, Instant};
+
+/// Time limit for all requests to the brokers.
+const TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Request: list the dynamic broker configs.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct ListOverrides {
+    /// Bootstrap servers.
+    pub bootstrap: String,
+    /// The node's id, if it is a broker.
+    pub broker: Option<i32>,
+}
+
+/// The names of the settings that are set dynamically.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct Overrides {
+    /// For all brokers.
+    pub cluster: Vec<String>,
+    /// For this broker.
+    pub broker: Vec<String>,
+}
+
+impl AgentRequest for ListOverrides {
+    const NAME: &'static str = "list-overrides";
+    type Response = Overrides;
+
+    fn handle(self, _: &mut Link) -> Result<Overrides, Failure> {
+        let args = ConnectArgs { bootstrap_server: Some(self.bootstrap), ..ConnectArgs::default() };
+        let mut kafka = Kafka::new(Settings::resolve(&args, Some(TIMEOUT), &Profiles::default())?);
+        kafka.set_deadline(Instant::now() + TIMEOUT);
+        let cluster = names(&mut kafka, Entity::Cluster, Source(DynamicDefaultBroker as i8))?;
+        let broker = self.broker.map(|id| names(&mut kafka, Entity::Broker(id), Source(DynamicBroker as i8)));
+        Ok(Overrides { cluster, broker: broker.transpose()?.unwrap_or_default() })
+    }
+}
+
+/// The names of the entity's settings whose value comes from `source`.
+fn names(kafka: &mut Kafka, entity: Entity, source: Source) -> Result<Vec<String>, Failure> {
+    let settings = kafka.describe_configs(&[entity], Documented::No)?.remove(0)?;
+    Ok(settings.into_iter().filter(|setting| setting.source == source).map(|setting| setting.name).collect())
+}

@@ -1,0 +1,7 @@
+//! Compares a node's configuration with the one that the topology generates, and shows the result to the operator.
+
+mod diff;
+mod preview;
+
+pub use diff::{diff, is_equivalent};
+pub use preview::preview;
