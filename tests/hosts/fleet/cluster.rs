@@ -94,7 +94,50 @@ fn check_records(stage: &Stage) {
     println!("  {RECORDS} records found, {} duplicates", read.stdout.lines().count() - RECORDS);
 }
 
-/// `apply` writes configuration changes and restarts only the affected broker.
+/// The hosts that `kq cluster apply --dry-run` would restart.
+fn planned_restarts(stage: &Stage) -> Vec<String> {
+    let plan = stage.kq(&["cluster", "apply", "--dry-run", "-o", "tsv"]).exits_with(0);
+    let restarts = plan.stdout.lines().filter(|line| line.starts_with("Restart kqd") && line.contains("\tdue\t"));
+    restarts.filter_map(|line| line.split('\t').nth(1)).map(str::to_owned).collect()
+}
+
+/// A dynamic setting takes effect without a restart, and an override that hides it is reported.
+fn apply_dynamic_setting(stage: &Stage) {
+    let before = pids(stage);
+    let text = std::fs::read_to_string(stage.home.join("cluster.toml")).expect("the topology");
+    let set_limit = |bytes: u32| {
+        let setting = format!("[server]\n\"message.max.bytes\" = {bytes}\n");
+        stage.write("cluster.toml", &text.replace("[server]\n", &setting));
+    };
+    set_limit(2_000_000);
+    stage.kq(&["cluster", "apply", "--dry-run"]).exits_with(0).prints("message.max.bytes: added 2000000  (live)");
+    // Writing the file does not apply it. The next run does, as it would after an interruption.
+    stage.kq(&["cluster", "apply", "--no-restart", "-N", "kq1"]).exits_with(0).prints("(at the next start)");
+    stage.kq(&["cluster", "status"]).exits_with(0).prints("outdated");
+    assert_eq!(planned_restarts(stage), [""; 0]);
+    stage.kq(&["cluster", "apply"]).exits_with(0).prints("changed message.max.bytes; reloaded");
+    for broker in ["1", "3"] {
+        let get = ["config", "get", "-C", "prod", "broker", broker, "message.max.bytes"];
+        stage.kq(&get).exits_with(0).prints("2000000");
+    }
+    let status = stage.kq(&["cluster", "status"]).exits_with(0);
+    assert!(!status.stdout.contains("outdated"), "{}", status.stdout);
+
+    stage.kq(&["config", "set", "-C", "prod", "cluster", "log.retention.ms=3600000"]).exits_with(0);
+    stage.kq(&["config", "set", "-C", "prod", "broker", "3", "message.max.bytes=500000"]).exits_with(0);
+    set_limit(3_000_000);
+    stage
+        .kq(&["cluster", "apply"])
+        .exits_with(0)
+        .prints("message.max.bytes: 2000000 -> 3000000  (live)")
+        .prints("override of log.retention.ms hides log.retention.hours")
+        .prints("`kq config unset -C prod cluster log.retention.ms`")
+        .prints("`kq config unset -C prod broker 3 message.max.bytes`");
+    stage.kq(&["config", "unset", "-C", "prod", "broker", "3", "message.max.bytes"]).exits_with(0);
+    assert_eq!(pids(stage), before);
+}
+
+/// `apply` writes configuration changes and restarts a broker only for a setting that needs it.
 fn apply(stage: &mut Stage) {
     topology(stage);
     stage.kq(&["cluster", "deploy", "--start"]).exits_with(0);
@@ -103,15 +146,14 @@ fn apply(stage: &mut Stage) {
     let text = std::fs::read_to_string(stage.home.join("cluster.toml")).expect("the topology");
     let changed = text.replace("id = 2\n", "id = 2\nserver = { \"log.retention.hours\" = 72 }\n");
     stage.write("cluster.toml", &changed);
-    let plan = stage.kq(&["cluster", "apply", "--dry-run", "-o", "tsv"]).exits_with(0);
-    let restarts = plan.stdout.lines().filter(|line| line.starts_with("Restart kqd") && line.contains("\tdue\t"));
-    assert_eq!(restarts.map(|line| line.split('\t').nth(1)).collect::<Vec<_>>(), [Some("kq2")], "{}", plan.stdout);
+    assert_eq!(planned_restarts(stage), ["kq2"]);
     stage.kq(&["cluster", "apply", "--no-restart"]).exits_with(0).prints("changed log.retention.hours");
     stage.kq(&["cluster", "status"]).exits_with(0).prints("outdated");
-    stage.kq(&["cluster", "apply"]).exits_with(0);
+    stage.kq(&["cluster", "apply"]).exits_with(0).prints("log.retention.hours: added 72  (needs a restart)");
     let after = pids(stage);
     let same: Vec<bool> = before.iter().zip(&after).map(|(old, new)| old == new).collect();
     assert_eq!(same, [true, false, true], "{before:?} {after:?}");
+    apply_dynamic_setting(stage);
     // A crashed kqd is restarted automatically.
     let crashed = stage.machines[2].signal("bin/kqd --config", rustix::process::Signal::KILL);
     assert_eq!(crashed, 1);

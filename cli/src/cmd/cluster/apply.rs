@@ -3,17 +3,21 @@
 use super::fleet::{FleetArgs, WaitArgs};
 use super::restart::sort_for_rolling_restart;
 use crate::cmd::Ctx;
+use crate::fleet::config_change::preview;
 use crate::fleet::plan::Plan;
-use crate::fleet::step::{Hooks, IsRelease, Prepare, PushConfig, Restart, RestartPolicy, Service};
+use crate::fleet::step::{
+    ElectLeaders, Hooks, IsRelease, Prepare, PushConfig, Restart, RestartPolicy, Service, UpdateConfig,
+};
 use crate::output::Ui;
 use crate::output::failure::Failure;
 
-/// Apply cluster.toml to the hosts: write the files that changed and restart only the affected nodes
+/// Apply cluster.toml to the hosts: show the changes, reload them, and restart only the nodes that need it
 #[derive(clap::Args, Debug)]
 #[command(
-    after_help = "Brokers are restarted one at a time, as with `kq cluster restart --rolling`. Stopped brokers stay \
-         stopped.\n\nExit codes: the same as for restart.\n\nExamples:\n  kq cluster apply --dry-run\n  kq cluster \
-         apply"
+    after_help = "Most dynamic settings take effect without a restart. For the others, brokers are restarted one at a \
+         time, as with `kq cluster restart --rolling`. Stopped brokers stay stopped. A warning names each setting that \
+         a dynamic override hides.\n\nExit codes: the same as for restart.\n\nExamples:\n  kq cluster apply \
+         --dry-run\n  kq cluster apply"
 )]
 pub struct Args {
     /// Only write the files; they take effect at the next start
@@ -33,6 +37,9 @@ pub struct Args {
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let topology = args.fleet.hosts.topology()?;
     let mut nodes = args.fleet.hosts.nodes(&topology)?;
+    if ui.prints_notices() && !ui.wants_schema() {
+        preview(ui, &args.fleet.hosts, &topology, &nodes, args.no_restart);
+    }
     if !args.no_restart {
         sort_for_rolling_restart(&mut nodes, args.fleet.cluster_state(&topology).as_ref());
     }
@@ -47,11 +54,14 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     }
     for (number, node) in (1..).zip(&nodes).filter(|_| !args.no_restart) {
         // Push to one node at a time, so that a config that kqd rejects does not reach the other nodes.
-        plan = plan.one(node.id, PushConfig);
-        let place = Some(format!("{number}/{}", nodes.len()));
+        plan = plan.one(node.id, UpdateConfig);
+        let position = Some(format!("{number}/{}", nodes.len()));
         let (within, when) = (args.wait.within, RestartPolicy::Outdated);
         let (probes, hooks) = (!args.skip_probe, args.hooks.clone());
-        plan = plan.one(node.id, Restart { when, probes, release: None, within, force: false, position: place, hooks });
+        plan = plan.one(node.id, Restart { when, probes, release: None, within, force: false, position, hooks });
+    }
+    if let Some(node) = nodes.last().filter(|_| !args.no_restart) {
+        plan = plan.one(node.id, ElectLeaders { within: args.wait.within });
     }
     args.fleet.execute(ui, ctx, &plan)?;
     if !args.fleet.dry_run {
