@@ -19,7 +19,8 @@ const RETRY_BACKOFF: Duration = Duration::from_millis(50);
 const BOOTSTRAP_WAIT: Duration = Duration::from_secs(3);
 /// Overall discovery timeout.
 const WAIT_MAX: Duration = Duration::from_secs(60);
-/// The DescribeCluster endpoint type for controllers.
+/// The DescribeCluster endpoint types.
+const BROKERS: i8 = 1;
 const CONTROLLERS: i8 = 2;
 
 /// Returns the cluster id for a node that has none yet. `new_id` generates one if the node creates the cluster alone. A
@@ -39,7 +40,7 @@ pub fn discover_cluster_id(
     loop {
         let mut silent = false;
         for (host, port) in &others {
-            match query_controller(host, *port) {
+            match query_node(host, *port, CONTROLLERS) {
                 Ok(id) => return Ok(id),
                 Err(DiscoveryError::Refused) => {}
                 Err(DiscoveryError::NoResponse) => silent = true,
@@ -65,6 +66,11 @@ pub fn discover_cluster_id(
     }
 }
 
+/// Whether a broker of the cluster responds at this address.
+pub fn is_broker_running(host: &str, port: u16, cluster_id: Uuid) -> bool {
+    query_node(host, port, BROKERS).is_ok_and(|id| id == cluster_id)
+}
+
 /// Whether a stop signal is pending.
 pub fn is_signalled(signals: &UnixStream) -> bool {
     recv(signals, &mut [0; 1], RecvFlags::PEEK | RecvFlags::DONTWAIT).is_ok()
@@ -77,7 +83,7 @@ fn other_controllers(cluster: &ClusterSettings) -> Vec<(String, u16)> {
     all.filter(|address| cluster.controller_address.as_ref() != Some(address)).collect()
 }
 
-/// Why a controller did not return a cluster id.
+/// Why a node did not return a cluster id.
 enum DiscoveryError {
     /// The host is up, but no process listens on the port.
     Refused,
@@ -85,24 +91,24 @@ enum DiscoveryError {
     NoResponse,
 }
 
-fn query_controller(host: &str, port: u16) -> Result<Uuid, DiscoveryError> {
+fn query_node(host: &str, port: u16, endpoint_type: i8) -> Result<Uuid, DiscoveryError> {
     let address =
         (host, port).to_socket_addrs().ok().and_then(|mut found| found.next()).ok_or(DiscoveryError::NoResponse)?;
     let stream = TcpStream::connect_timeout(&address, REQUEST_TIMEOUT).map_err(|error| match error.kind() {
         ErrorKind::ConnectionRefused => DiscoveryError::Refused,
         _ => DiscoveryError::NoResponse,
     })?;
-    request_cluster_id(stream).ok_or(DiscoveryError::NoResponse)
+    request_cluster_id(stream, endpoint_type).ok_or(DiscoveryError::NoResponse)
 }
 
-fn request_cluster_id(mut stream: TcpStream) -> Option<Uuid> {
+fn request_cluster_id(mut stream: TcpStream, endpoint_type: i8) -> Option<Uuid> {
     stream.set_read_timeout(Some(REQUEST_TIMEOUT)).ok()?;
     let mut connection = Connection::new("kqd", ("kqd", env!("CARGO_PKG_VERSION")));
     let mut hello = connection.negotiate();
     while let Handshake::Again(next) = connection.negotiated(exchange(&mut stream, &hello)?).ok()? {
         hello = next;
     }
-    let request = DescribeClusterRequest { endpoint_type: CONTROLLERS, ..DescribeClusterRequest::default() };
+    let request = DescribeClusterRequest { endpoint_type, ..DescribeClusterRequest::default() };
     let request = connection.request::<DescribeCluster>(&request).ok()?;
     let answer = connection.answer::<DescribeCluster>(exchange(&mut stream, &request)?).ok()?;
     let response = answer.read().ok()?;

@@ -1,9 +1,11 @@
 //! Command-line parsing: kqd's own flags, plus the syntax of Kafka's start script (`server.properties --override
 //! key=value`).
 
+use crate::environment::Variables;
 use crate::input;
 use clap::Parser;
 use kq::config::{BrokerSettings, ConfigError, Entry, load, parse_toml, provider};
+use kq::types::Uuid;
 use std::ffi::OsString;
 use std::path::PathBuf;
 
@@ -23,6 +25,10 @@ pub struct Options {
     /// Override one setting of the file; may be repeated
     #[arg(long = "override", value_name = "KEY=VALUE", value_parser = parse_override)]
     pub overrides: Vec<(String, String)>,
+    /// Read settings from KAFKA_* variables and the cluster id from CLUSTER_ID, as Kafka's container image does; they
+    /// override the file, and --override overrides them
+    #[arg(long)]
+    env: bool,
     /// Short for --override log.dirs=DIR
     #[arg(long, value_name = "DIR", allow_hyphen_values = true)]
     data_dir: Option<String>,
@@ -52,10 +58,21 @@ pub struct Options {
     /// The file given in either way.
     #[arg(skip)]
     pub config: Option<PathBuf>,
+    /// The environment variables that `--env` selects.
+    #[arg(skip)]
+    variables: Variables,
 }
 
 /// Parses the arguments, excluding the program name. `--help` and `--version` are returned as errors, as clap does.
 pub fn parse(args: impl IntoIterator<Item = OsString>) -> Result<Options, clap::Error> {
+    parse_in(args, std::env::vars_os())
+}
+
+/// Like [`parse`], with the given environment variables.
+pub fn parse_in(
+    args: impl IntoIterator<Item = OsString>,
+    environment: impl IntoIterator<Item = (OsString, OsString)>,
+) -> Result<Options, clap::Error> {
     let mut command = crate::command();
     let matches = command.try_get_matches_from_mut(args)?;
     let mut options = <Options as clap::FromArgMatches>::from_arg_matches(&matches)?;
@@ -69,6 +86,10 @@ pub fn parse(args: impl IntoIterator<Item = OsString>) -> Result<Options, clap::
         // It counts as an override at its position, so that the last one wins.
         let position = matches.indices_of("overrides").into_iter().flatten().filter(|other| *other < index).count();
         options.overrides.insert(position, ("log.dirs".to_owned(), dir));
+    }
+    if options.env {
+        let variables = Variables::select(environment);
+        options.variables = variables.map_err(|why| command.error(clap::error::ErrorKind::InvalidValue, why))?;
     }
     Ok(options)
 }
@@ -86,9 +107,11 @@ pub struct LoadedConfig {
     pub warnings: Vec<String>,
     /// Lines to log at INFO level.
     pub notes: Vec<String>,
+    /// The id that the cluster must have, from `CLUSTER_ID`.
+    pub cluster_id: Option<Uuid>,
 }
 
-/// Reads the configuration file, applies the overrides and resolves config providers.
+/// Reads the configuration file, applies the environment and the overrides, and resolves config providers.
 ///
 /// # Errors
 /// Returns one line per problem, with its location and a suggested fix. Warnings come first.
@@ -105,27 +128,34 @@ pub fn settings(options: &Options) -> Result<LoadedConfig, Vec<String>> {
             false => input::read_properties(file).map_err(unreadable)?,
         };
     }
+    options.variables.apply(&mut entries);
     for (key, value) in &options.overrides {
         entries.retain(|entry: &Entry| !replaces(key, &entry.key));
         entries.push(Entry { line: 0, key: key.clone(), value: value.clone() });
     }
     let mut errors = provider::resolve(&mut entries, &input::Process, load::is_used);
-    // Kafka ignores unknown keys in properties files. TOML and overrides are written for kqd, so unknown keys there are
-    // errors.
-    let mut report = BrokerSettings::check(&entries, |entry| !is_toml && entry.line > 0);
+    // Kafka ignores unknown keys in properties files and variables. TOML and overrides are written for kqd, so unknown
+    // keys there are errors.
+    let is_variable = |line| options.variables.name_at(line).is_some();
+    let mut report = BrokerSettings::check(&entries, |entry| is_variable(entry.line) || (!is_toml && entry.line > 0));
     report.errors.retain(|error| error.name.is_none() || errors.iter().all(|unresolved| unresolved.name != error.name));
     errors.append(&mut report.errors);
     errors.sort_by_key(|error| error.line);
-    let locate = |text: String| match text.strip_prefix("line 0: ") {
-        Some(rest) => format!("--override: {rest}"),
-        None => format!("{place}{text}"),
+    let locate = |text: String| {
+        let located = text.strip_prefix("line ").and_then(|rest| rest.split_once(": "));
+        let source = located.and_then(|(line, rest)| match line.parse::<usize>().ok()? {
+            0 => Some(format!("--override: {rest}")),
+            line => Some(format!("{}: {rest}", options.variables.name_at(line)?)),
+        });
+        source.unwrap_or_else(|| format!("{place}{text}"))
     };
     let lines =
         |problems: &[ConfigError]| problems.iter().map(|problem| locate(problem.to_string())).collect::<Vec<_>>();
     let warnings = lines(&report.warnings);
     match report.settings.filter(|_| errors.is_empty()) {
         Some(settings) => {
-            Ok(LoadedConfig { settings, warnings, notes: report.notes.into_iter().map(locate).collect() })
+            let notes = report.notes.into_iter().map(locate).collect();
+            Ok(LoadedConfig { settings, warnings, notes, cluster_id: options.variables.cluster_id })
         }
         None => Err(warnings.iter().map(|warning| format!("warning: {warning}")).chain(lines(&errors)).collect()),
     }
@@ -165,6 +195,26 @@ mod tests {
             assert!(run(args).unwrap_err().contains(message), "{:?}", run(args));
         }
         assert_eq!(run(&["--version"]), Err(format!("kqd {}\n", env!("CARGO_PKG_VERSION"))));
+    }
+
+    #[test]
+    fn variables_are_between_the_file_and_the_overrides() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("server.toml");
+        std::fs::write(&file, "\"node.id\" = 4\n\"num.partitions\" = 2\n\"num.io.threads\" = 2\n").unwrap();
+        let load = |flags: &[&str], variables: &[(&str, &str)]| {
+            let args = flags.iter().map(OsString::from).chain([file.clone().into_os_string()]);
+            let variables = variables.iter().map(|(name, value)| (OsString::from(name), OsString::from(value)));
+            settings(&parse_in(args, variables).unwrap())
+        };
+        let variables = [("KAFKA_BROKER_ID", "5"), ("KAFKA_NUM_PARTITIONS", "3"), ("KAFKA_SERVICE_PORT_X", "1")];
+        let loaded = load(&["--env", "--override", "num.partitions=4"], &variables).unwrap();
+        let settings = loaded.settings;
+        assert_eq!((settings.node_id, settings.num_partitions, settings.num_io_threads), (5, 4, 2));
+        assert!(loaded.warnings[0].starts_with("KAFKA_SERVICE_PORT_X: unknown setting"), "{:?}", loaded.warnings);
+        assert_eq!(load(&[], &variables).unwrap().settings.node_id, 4);
+        let why = load(&["--env"], &[("KAFKA_NUM_PARTITIONS", "x")]).unwrap_err().join("\n");
+        assert!(why.starts_with("KAFKA_NUM_PARTITIONS: Invalid value x"), "{why}");
     }
 
     #[test]

@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! cli, startup, bootstrap   from the command line to a running broker
+//! environment               settings from KAFKA_* variables
 //! event_loop                wait, read, step, execute, write
 //! executor                  carries out the core's effects
 //! net                       listeners and connections
@@ -16,22 +17,27 @@ mod admin;
 mod bootstrap;
 mod cli;
 mod disk;
+mod environment;
 mod event_loop;
 mod executor;
 pub mod input;
 pub mod logging;
 mod net;
+mod random;
 mod runtime;
 mod startup;
 mod zookeeper;
 
 pub use admin::metrics;
+pub use disk::format;
 #[deprecated(note = "renamed to `logging`")]
 pub use logging as note;
 
+use kq::config::BrokerSettings;
 use startup::run;
 use std::ffi::OsString;
 use std::io::Write;
+use std::path::Path;
 use std::process::ExitCode;
 
 /// Runs kqd with the given arguments (excluding the program name) and returns its exit code.
@@ -70,6 +76,22 @@ pub fn main(args: impl IntoIterator<Item = OsString>) -> ExitCode {
             ExitCode::FAILURE
         }
     }
+}
+
+/// The settings of a kqd that is started in `working_dir` with these arguments and environment variables.
+///
+/// # Errors
+/// Returns one message per problem in the arguments or the configuration.
+pub fn settings_of(
+    args: impl IntoIterator<Item = OsString>,
+    working_dir: &Path,
+    environment: impl IntoIterator<Item = (OsString, OsString)>,
+) -> Result<BrokerSettings, Vec<String>> {
+    let mut options = cli::parse_in(args, environment).map_err(|error| {
+        vec![error.to_string().lines().next().unwrap_or_default().trim_start_matches("error: ").to_owned()]
+    })?;
+    options.config = options.config.take().map(|file| working_dir.join(file));
+    cli::settings(&options).map(|loaded| loaded.settings)
 }
 
 /// The command line of kqd, for generating its man page and shell completions.

@@ -1,13 +1,14 @@
 //! Broker startup and shutdown.
 
-use crate::bootstrap::{discover_cluster_id, is_signalled};
+use crate::bootstrap::{discover_cluster_id, is_broker_running, is_signalled};
 use crate::cli::{LoadedConfig, Options};
-use crate::disk::{self, LogDirs, StorageWorkers};
+use crate::disk::{self, LogDirs, StorageWorkers, StoredCluster};
 use crate::event_loop::{EventLoop, ListenSocket, LoopExit, SIGNAL_DEBOUNCE};
 use crate::executor::EffectExecutor;
 use crate::logging;
 use crate::logging::Logger;
 use crate::net::listener::{SocketSizes, bind_all};
+use crate::random::Random;
 use crate::runtime::mailbox::Mailbox;
 use crate::zookeeper;
 use kq::broker::Endpoint;
@@ -18,7 +19,6 @@ use kq::storage::{LogDir, LogManager};
 use kq::types::Uuid;
 use rustix::process::{Resource, Rlimit, Signal, getrlimit, set_parent_process_death_signal, setrlimit};
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM, SIGXFSZ};
-use std::io::Read;
 use std::net::{IpAddr, ToSocketAddrs};
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
@@ -52,14 +52,17 @@ pub fn run(options: &Options, loaded: LoadedConfig, on_ready: impl FnOnce(&Addre
     let seed = [random.number()?, random.number()?];
     // Open the directories before the ports, so that a second kqd on the same data reports that conflict.
     let mailbox = Mailbox::new().map_err(|e| format!("cannot set up the event loop: {e}"))?;
-    let id = |known, new_id: &mut dyn FnMut() -> Result<Uuid, String>| cluster_id(&settings, &signals, known, new_id);
+    let required_id = loaded.cluster_id;
+    let id = |stored, new_id: &mut dyn FnMut() -> Result<Uuid, String>| {
+        cluster_id(&settings, &signals, require_cluster_id(stored, required_id)?, new_id)
+    };
     let dirs = match disk::open_all(&settings, id, || random.id()) {
         // Nothing has been changed yet, so this is a clean stop.
         Err(why) if is_signalled(&signals) => {
             eprintln!("kqd: {why}");
             return Ok(());
         }
-        opened => opened?,
+        opened => opened.inspect_err(|why| log_failed_start(&settings, why))?,
     };
     logging::install(open_logger(options, &settings)?);
     let mut warnings = loaded.warnings;
@@ -74,7 +77,7 @@ pub fn run(options: &Options, loaded: LoadedConfig, on_ready: impl FnOnce(&Addre
     };
     log_startup(&settings, &loaded.notes, &dirs);
     warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
-    let LogDirs { cluster_id, loaded, ids, unusable, locks: _locks } = dirs;
+    let LogDirs { cluster_id, loaded, ids, unusable, locks: _locks, .. } = dirs;
     let is_incomplete = !unusable.is_empty();
     let resolve = |dir: &String| std::fs::canonicalize(dir).unwrap_or_else(|_| dir.into());
     let real_paths: Vec<PathBuf> = settings.log_dirs.iter().map(resolve).collect();
@@ -83,7 +86,7 @@ pub fn run(options: &Options, loaded: LoadedConfig, on_ready: impl FnOnce(&Addre
     node.set_real_paths(real_paths.iter().map(|path| path.display().to_string()).collect());
     let workers = StorageWorkers::start(loaded.len(), &settings, &mailbox)?;
     let storage = LogManager::new(loaded, unusable.into_iter().map(|(path, _)| path).collect(), real_paths, &settings);
-    let executor = EffectExecutor::new(storage, workers, mailbox, settings);
+    let executor = EffectExecutor::new(storage, workers, mailbox, settings, options.clone());
     node.set_log_level(if options.debug { Level::Debug } else { Level::Info });
     if is_incomplete {
         node.mark_log_dirs_incomplete();
@@ -148,13 +151,41 @@ pub fn run(options: &Options, loaded: LoadedConfig, on_ready: impl FnOnce(&Addre
 fn cluster_id(
     settings: &BrokerSettings,
     signals: &UnixStream,
-    known: Option<Uuid>,
+    stored: StoredCluster,
     new_id: &mut dyn FnMut() -> Result<Uuid, String>,
 ) -> Result<Uuid, String> {
-    match (&settings.cluster.zookeeper, known) {
-        (Some(at), known) => zookeeper::cluster_id(at, known, new_id, || is_signalled(signals)),
-        (None, Some(known)) => Ok(known),
-        (None, None) => discover_cluster_id(settings, signals, new_id),
+    let Some(ensemble) = &settings.cluster.zookeeper else {
+        return stored.id.map_or_else(|| discover_cluster_id(settings, signals, new_id), Ok);
+    };
+    let node = settings.node_id;
+    let cluster = zookeeper::find_cluster(ensemble, node, stored, new_id, || is_signalled(signals))?;
+    // After a crash the registration outlives its broker, so only a response proves a duplicate.
+    match cluster.broker_address.filter(|(host, port)| is_broker_running(host, *port, cluster.id)) {
+        Some((host, port)) => Err(format!(
+            "duplicate broker.id {node}: the running broker at {host}:{port} is registered with it in ZooKeeper \
+             (hint: if the configuration was copied from that broker, set another broker.id in it and start again)"
+        )),
+        None => Ok(cluster.id),
+    }
+}
+
+/// Applies `CLUSTER_ID`: new log directories take it, and formatted ones must have it.
+fn require_cluster_id(stored: StoredCluster, required: Option<Uuid>) -> Result<StoredCluster, String> {
+    match (stored.id, required) {
+        (Some(id), Some(required)) if id != required => Err(format!(
+            "CLUSTER_ID is {required}, but the log directories belong to cluster {id} (hint: correct CLUSTER_ID, or \
+             use empty log directories)"
+        )),
+        _ => Ok(StoredCluster { id: stored.id.or(required), ..stored }),
+    }
+}
+
+/// Appends the reason for a failed start to `server.log`, if possible. The file is not rotated, because a running
+/// broker may be writing to it.
+fn log_failed_start(settings: &BrokerSettings, why: &str) {
+    let (dir, mut logger) = (PathBuf::from(settings.server_log_dir()), Logger::new());
+    if std::fs::create_dir_all(&dir).and_then(|()| logger.open(&dir.join("server.log"), u64::MAX, 0)).is_ok() {
+        logger.error(&format!("cannot start: {why}"));
     }
 }
 
@@ -300,6 +331,10 @@ fn log_startup(settings: &BrokerSettings, config_notes: &[String], dirs: &LogDir
     for line in config_notes {
         tracing::info!("{line}");
     }
+    if let Some(former) = dirs.former_node_id {
+        let node = settings.node_id;
+        tracing::warn!("the log directories of node {former} hold no partitions and now belong to node {node}");
+    }
     for dir in &dirs.loaded {
         let state = match (dir.partitions().len(), dir.was_clean()) {
             (0, _) => "no logs yet".to_owned(),
@@ -321,37 +356,4 @@ fn log_startup(settings: &BrokerSettings, config_notes: &[String], dirs: &LogDir
             }
         }
     );
-}
-
-/// Reads random bytes from `/dev/urandom`.
-struct Random(std::fs::File);
-
-impl Random {
-    fn open() -> Result<Random, String> {
-        let file = std::fs::File::open("/dev/urandom").map_err(|e| format!("cannot open /dev/urandom: {e}"))?;
-        Ok(Random(file))
-    }
-
-    fn bytes<const N: usize>(&mut self) -> Result<[u8; N], String> {
-        let mut bytes = [0; N];
-        self.0.read_exact(&mut bytes).map_err(|e| format!("cannot read /dev/urandom: {e}"))?;
-        Ok(bytes)
-    }
-
-    fn number(&mut self) -> Result<u64, String> {
-        Ok(u64::from_be_bytes(self.bytes()?))
-    }
-
-    /// Generates a version 4 UUID as Kafka does. It never starts with a dash, which tools would parse as a flag.
-    fn id(&mut self) -> Result<Uuid, String> {
-        loop {
-            let mut bytes: [u8; 16] = self.bytes()?;
-            bytes[6] = bytes[6] & 0x0f | 0x40;
-            bytes[8] = bytes[8] & 0x3f | 0x80;
-            let id = Uuid(bytes);
-            if !id.to_text().starts_with('-') {
-                return Ok(id);
-            }
-        }
-    }
 }

@@ -3,14 +3,15 @@
 //!
 //! Requests are sent in order. An expired session is replaced by a new one, and requests made in between are dropped.
 
+use crate::disk::StoredCluster;
 use crate::runtime::completion::Completion;
 use crate::runtime::mailbox::Mailbox;
 use futures::future::{AbortHandle, Abortable};
 use futures::stream::{FuturesUnordered, StreamExt};
 use kq::config::ZooKeeperSettings;
 use kq::event::{ZkCreateMode, ZkError, ZkEvent, ZkOp, ZkRequest, ZkResponse};
-use kq::meta::zookeeper::{CLUSTER_ID, cluster_id_node, cluster_id_of};
-use kq::types::Uuid;
+use kq::meta::zookeeper::{CLUSTER_ID, broker_address_of, broker_path, cluster_id_node, cluster_id_of};
+use kq::types::{NodeId, Uuid};
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::Pin;
@@ -83,17 +84,25 @@ impl ZooKeeper {
     }
 }
 
-/// Reads the cluster id from ZooKeeper. `known` is the id in this node's log directories. The first node of a cluster
-/// creates the id.
+/// The state of the cluster in ZooKeeper when a node starts.
+pub struct RegisteredCluster {
+    pub id: Uuid,
+    /// The host and port that are registered under the node's id, if any.
+    pub broker_address: Option<(String, u16)>,
+}
+
+/// Reads the cluster id from ZooKeeper. The first node of a cluster creates it, with the id that its log directories
+/// were formatted with, if any.
 ///
 /// # Errors
 /// Returns a one-line message if ZooKeeper is unreachable or holds another cluster, or if `is_stopping` becomes true.
-pub fn cluster_id(
+pub fn find_cluster(
     settings: &ZooKeeperSettings,
-    known: Option<Uuid>,
+    node: NodeId,
+    stored: StoredCluster,
     new_id: impl FnOnce() -> Result<Uuid, String>,
     is_stopping: impl Fn() -> bool,
-) -> Result<Uuid, String> {
+) -> Result<RegisteredCluster, String> {
     let stopped = async {
         while !is_stopping() {
             tokio::time::sleep(SIGNAL_POLL).await;
@@ -101,17 +110,18 @@ pub fn cluster_id(
     };
     runtime()?.block_on(async {
         tokio::select! {
-            id = read_cluster_id(settings, known, new_id) => id,
+            cluster = read_cluster(settings, node, stored, new_id) => cluster,
             () = stopped => Err("stopped while waiting for ZooKeeper".into()),
         }
     })
 }
 
-async fn read_cluster_id(
+async fn read_cluster(
     settings: &ZooKeeperSettings,
-    known: Option<Uuid>,
+    node: NodeId,
+    stored: StoredCluster,
     new_id: impl FnOnce() -> Result<Uuid, String>,
-) -> Result<Uuid, String> {
+) -> Result<RegisteredCluster, String> {
     let connect = settings.connect();
     let failed = |e: Error| format!("cannot read the cluster id from ZooKeeper at {connect}: {e}");
     let timeout = Duration::from_millis(settings.connection_timeout_ms.max(1).unsigned_abs());
@@ -131,10 +141,12 @@ async fn read_cluster_id(
         )
     })?;
     let client = client.map_err(failed)?;
-    let found = find_id(&client, known, new_id).await;
+    let found = find_id(&client, stored, new_id).await;
+    let registration = client.get_data(&broker_path(node)).await.ok();
+    let broker_address = registration.and_then(|(json, _)| broker_address_of(&json));
     close(client).await;
     match found.map_err(|e| e.unwrap_or_else(failed))? {
-        id if known.is_none_or(|known| known == id) => Ok(id),
+        id if stored.id.is_none_or(|known| known == id) => Ok(RegisteredCluster { id, broker_address }),
         id => Err(format!(
             "ZooKeeper at {connect} holds cluster {id}, but the log directories belong to another cluster (hint: \
              check zookeeper.connect, including its chroot)"
@@ -159,7 +171,7 @@ impl ClusterIdError {
 
 async fn find_id(
     client: &Client,
-    known: Option<Uuid>,
+    stored: StoredCluster,
     new_id: impl FnOnce() -> Result<Uuid, String>,
 ) -> Result<Uuid, ClusterIdError> {
     let is_there =
@@ -171,8 +183,8 @@ async fn find_id(
                 .to_owned(),
         ));
     }
-    let mut made = None;
-    let mut new_id = Some(new_id);
+    let mut made = stored.id;
+    let mut new_id = made.is_none().then_some(new_id);
     loop {
         match client.get_data(CLUSTER_ID).await {
             Ok((json, _)) => {
@@ -187,7 +199,7 @@ async fn find_id(
             Err(Error::NoNode) => {}
             Err(error) => return Err(ClusterIdError::ZooKeeper(error)),
         }
-        if let Some(known) = known {
+        if let Some(known) = stored.id.filter(|_| stored.has_logs) {
             return Err(ClusterIdError::Other(format!(
                 "this ZooKeeper path holds no cluster, but the log directories belong to cluster {known} (hint: \
                  check zookeeper.connect, including its chroot)"

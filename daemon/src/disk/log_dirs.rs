@@ -3,6 +3,7 @@
 
 use super::RealDisk;
 use super::lock::{OpenError, lock, refuse_foreign};
+use super::node_id;
 use kq::config::BrokerSettings;
 use kq::log::checkpoint::{
     CLEANED, HIGH_WATERMARKS, LOG_STARTS, META_PROPERTIES, MetaProperties, RECOVERY_POINTS, read_offsets,
@@ -10,7 +11,7 @@ use kq::log::checkpoint::{
 use kq::log::{Disk, parse_dir_name};
 use kq::meta::METADATA_TOPIC;
 use kq::storage::LogDir;
-use kq::types::Uuid;
+use kq::types::{NodeId, Uuid};
 use rustix::fd::OwnedFd;
 use std::path::{Path, PathBuf};
 
@@ -24,11 +25,22 @@ pub struct LogDirs {
     pub unusable: Vec<(PathBuf, String)>,
     /// The directories stay locked while these are open.
     pub locks: Vec<OwnedFd>,
+    /// The node that the directories belonged to until this start, if it was another one.
+    pub former_node_id: Option<NodeId>,
 }
 
-struct LockedDir {
-    path: PathBuf,
-    disk: RealDisk,
+/// The cluster that the log directories belong to.
+#[derive(Clone, Copy, Debug)]
+pub struct StoredCluster {
+    /// `None` if no directory is formatted.
+    pub id: Option<Uuid>,
+    /// Whether a directory holds a partition or the metadata log. If not, the cluster may not exist yet.
+    pub has_logs: bool,
+}
+
+pub(super) struct LockedDir {
+    pub path: PathBuf,
+    pub disk: RealDisk,
     lock: OwnedFd,
 }
 
@@ -38,7 +50,7 @@ type NewId<'a> = &'a mut dyn FnMut() -> Result<Uuid, String>;
 /// `cluster_id` is given the cluster that the directories already belong to, if any, and returns the one to use.
 pub fn open_all(
     settings: &BrokerSettings,
-    cluster_id: impl FnOnce(Option<Uuid>, NewId<'_>) -> Result<Uuid, String>,
+    cluster_id: impl FnOnce(StoredCluster, NewId<'_>) -> Result<Uuid, String>,
     mut new_id: impl FnMut() -> Result<Uuid, String>,
 ) -> Result<LogDirs, String> {
     let (mut dirs, mut unusable) = (Vec::new(), Vec::new());
@@ -57,10 +69,23 @@ pub fn open_all(
         return Err(reason.clone());
     }
     check_metadata_log(&dirs, settings, has_run, unusable.first().map(|(_, reason)| reason))?;
-    let metas = dirs.iter().map(|dir| read_meta(dir, settings)).collect::<Result<Vec<_>, _>>()?;
-    let cluster_id = cluster_id(stored_cluster_id(&dirs, &metas)?, &mut new_id)?;
-    let mut all = LogDirs { cluster_id, loaded: Vec::new(), ids: Vec::new(), unusable, locks: Vec::new() };
-    for (dir, meta) in dirs.into_iter().zip(metas) {
+    let metas = dirs.iter().map(read_meta).collect::<Result<Vec<_>, _>>()?;
+    let contents = node_id::Contents::of(&dirs)?;
+    let mut owners = dirs.iter().zip(&metas).filter_map(|(dir, meta)| Some((&dir.path, meta.as_ref()?.node_id)));
+    let former = owners.find(|(_, owner)| *owner != settings.node_id);
+    if let Some((path, owner)) = former {
+        node_id::check_change(settings, path, owner, contents, unusable.is_empty())?;
+    }
+    let former_node_id = former.map(|(_, owner)| owner);
+    let has_logs = contents.has_partitions || contents.has_metadata_log;
+    let cluster_id = cluster_id(StoredCluster { id: stored_cluster_id(&dirs, &metas)?, has_logs }, &mut new_id)?;
+    let mut all =
+        LogDirs { cluster_id, loaded: Vec::new(), ids: Vec::new(), unusable, locks: Vec::new(), former_node_id };
+    for (dir, mut meta) in dirs.into_iter().zip(metas) {
+        if let Some(meta) = meta.as_mut().filter(|meta| meta.node_id != settings.node_id) {
+            let changed = node_id::change(&dir.disk, meta, settings, new_id()?);
+            changed.map_err(|error| format!("{}: {}", dir.path.display(), error.what))?;
+        }
         let directory_id = meta.as_ref().map_or_else(&mut new_id, |meta| Ok(meta.directory_id))?;
         let new_meta = MetaProperties { cluster_id: cluster_id.to_text(), node_id: settings.node_id, directory_id };
         let loaded = LogDir::load(dir.path, dir.disk, meta.is_none().then_some(new_meta));
@@ -71,7 +96,7 @@ pub fn open_all(
     Ok(all)
 }
 
-fn open_one(path: &Path) -> Result<LockedDir, OpenError> {
+pub(super) fn open_one(path: &Path) -> Result<LockedDir, OpenError> {
     let unusable =
         |verb: &str, e| OpenError::Unusable(format!("cannot {verb} the log directory {}: {e}", path.display()));
     std::fs::create_dir_all(path).map_err(|e| unusable("create", e))?;
@@ -115,15 +140,8 @@ fn check_metadata_log(
     }
 }
 
-fn read_meta(dir: &LockedDir, settings: &BrokerSettings) -> Result<Option<MetaProperties>, String> {
-    let path = dir.path.display();
-    match MetaProperties::read(&dir.disk).map_err(|error| format!("{path}: {}", error.what))? {
-        Some(MetaProperties { node_id, .. }) if node_id != settings.node_id => Err(format!(
-            "the log directory {path} belongs to node {node_id}, but node.id is {} (hint: set node.id = {node_id})",
-            settings.node_id
-        )),
-        meta => Ok(meta),
-    }
+fn read_meta(dir: &LockedDir) -> Result<Option<MetaProperties>, String> {
+    MetaProperties::read(&dir.disk).map_err(|error| format!("{}: {}", dir.path.display(), error.what))
 }
 
 /// The one cluster that all formatted directories belong to.

@@ -1,10 +1,12 @@
 //! Storage on a real file system: the log directories, their locks, and the threads that run storage jobs.
 
+pub mod format;
 mod lock;
 mod log_dirs;
+mod node_id;
 mod real;
 mod workers;
 
-pub use log_dirs::{LogDirs, open_all};
+pub use log_dirs::{LogDirs, StoredCluster, open_all};
 pub use real::{RealDisk, RealFile};
 pub use workers::StorageWorkers;

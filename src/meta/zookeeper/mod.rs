@@ -22,7 +22,7 @@ mod znodes;
 #[cfg(test)]
 mod tests;
 
-pub use znodes::{CLUSTER_ID, Endpoint, cluster_id_node, cluster_id_of};
+pub use znodes::{CLUSTER_ID, Endpoint, broker_address_of, broker_path, cluster_id_node, cluster_id_of};
 
 use super::quorum::{self, Entry, Index, NotLeader, QuorumStatus, Ready, SnapshotData, Term};
 use crate::event::{Level, ZkCreateMode, ZkError, ZkEvent, ZkOp, ZkRequest, ZkResponse};
@@ -321,15 +321,17 @@ impl ZkMetadataLog {
             // The znode usually belongs to an earlier session of this node and disappears when that session expires.
             (Purpose::Publish, Err(Exists)) => self.watch(Purpose::Published, znodes::broker_path(self.config.node)),
             (Purpose::Published, Ok(ZkResponse::Nothing)) => self.publish(),
-            (Purpose::Published, Ok(ZkResponse::Node { owner, .. })) => {
+            (Purpose::Published, Ok(ZkResponse::Node { owner, data, .. })) => {
                 let is_ours = self.session == Some(owner);
                 if !is_ours && !std::mem::replace(&mut self.duplicate_id_logged, true) {
                     let id = self.config.node;
+                    let address = broker_address_of(&data).map(|(host, port)| format!(" for {host}:{port}"));
                     self.log(
                         Level::Warn,
                         &format!(
-                            "node.id {id} is already registered in ZooKeeper, by another broker or by a session \
-                             that has not expired (hint: every broker needs a unique node.id)"
+                            "broker.id {id} is already registered in ZooKeeper{}: a duplicate id, or a session that \
+                             has not expired (hint: every broker needs its own broker.id)",
+                            address.unwrap_or_default()
                         ),
                     );
                 }

@@ -125,7 +125,8 @@ pub(super) fn log_path(index: Index) -> String {
     format!("{LOG}/{index:020}")
 }
 
-pub(super) fn broker_path(node: NodeId) -> String {
+/// Path of a live broker's znode.
+pub fn broker_path(node: NodeId) -> String {
     format!("{BROKERS}/{node}")
 }
 
@@ -162,6 +163,12 @@ pub(super) fn broker(endpoints: &[Endpoint], rack: Option<&str>, now: Millis) ->
          \"jmx_port\":-1,\"port\":{port},\"host\":{host},\"version\":5,\"timestamp\":\"{now}\"}}"
     )
     .into_bytes()
+}
+
+/// Parses the host and port from the contents of `/brokers/ids/<id>`.
+pub fn broker_address_of(json: &[u8]) -> Option<(String, u16)> {
+    let (host, _) = value_after_key(json, "host")?.strip_prefix('"')?.split_once('"')?;
+    Some((host.to_owned(), number(json, "port")?.try_into().ok()?))
 }
 
 fn quoted(text: &str) -> String {
@@ -208,6 +215,8 @@ mod tests {
             String::from_utf8(json).unwrap(),
             r#"{"features":{},"listener_security_protocol_map":{"PLAINTEXT":"PLAINTEXT","IN":"PLAINTEXT"},"endpoints":["PLAINTEXT://h\"1:9092","IN://[::1]:9092"],"rack":"a","jmx_port":-1,"port":9092,"host":"h\"1","version":5,"timestamp":"7"}"#
         );
+        assert_eq!(broker_address_of(&broker(&[at("IN", "::1")], None, 7)), Some(("::1".into(), 9092)));
+        assert_eq!(broker_address_of(&broker(&[], None, 7)), None);
         let kafkas = br#"{"version":2,"brokerid":3,"timestamp":"1700000000000","kraftControllerEpoch":-1}"#;
         assert_eq!((number(kafkas, "brokerid"), number(kafkas, "timestamp")), (Some(3), Some(1_700_000_000_000)));
         assert_eq!(number(&controller(12, 5), "brokerid"), Some(12));

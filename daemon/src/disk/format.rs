@@ -1,0 +1,44 @@
+//! Formats log directories before the first start, for `kafka-storage.sh`. kqd formats new directories itself, so this
+//! is only needed to choose the cluster id.
+
+use super::RealDisk;
+use super::lock::{OpenError, refuse_foreign};
+use super::log_dirs::open_one;
+use crate::random::Random;
+use kq::log::checkpoint::MetaProperties;
+use kq::types::{NodeId, Uuid};
+use std::path::Path;
+
+/// Generates a cluster id.
+///
+/// # Errors
+/// `/dev/urandom` cannot be read.
+pub fn random_id() -> Result<Uuid, String> {
+    Random::open()?.id()
+}
+
+/// Reads a directory's `meta.properties`. Returns `None` if the directory is missing or not formatted.
+///
+/// # Errors
+/// The file is unreadable or malformed, or Apache Kafka has used the directory.
+pub fn read(dir: &Path) -> Result<Option<MetaProperties>, String> {
+    if !dir.exists() {
+        return Ok(None);
+    }
+    refuse_foreign(dir)?;
+    let meta = RealDisk::open_root(dir).and_then(|disk| MetaProperties::read(&disk));
+    meta.map_err(|error| format!("{}: {}", dir.display(), error.what))
+}
+
+/// Creates a directory if it is missing, and writes its `meta.properties`.
+///
+/// # Errors
+/// The directory is already formatted, is in use or cannot be written, or Apache Kafka has used it.
+pub fn write(dir: &Path, cluster_id: Uuid, node_id: NodeId) -> Result<(), String> {
+    if read(dir)?.is_some() {
+        return Err(format!("the log directory {} is already formatted", dir.display()));
+    }
+    let locked = open_one(dir).map_err(|(OpenError::Unusable(why) | OpenError::Fatal(why))| why)?;
+    let meta = MetaProperties { cluster_id: cluster_id.to_text(), node_id, directory_id: random_id()? };
+    meta.write(&locked.disk).map_err(|error| format!("{}: {}", dir.display(), error.what))
+}
