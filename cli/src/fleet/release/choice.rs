@@ -1,6 +1,6 @@
 //! Selects the release to deploy: a locally installed one, or else the running kq and the kqd next to it.
 
-use super::{Home, damaged};
+use super::{Home, damaged, links};
 use crate::fleet::host::strip_debug_data;
 use crate::output::failure::Failure;
 use std::fs::{self, File};
@@ -69,6 +69,7 @@ impl Release {
         for program in [kq, kqd] {
             copy_stripped(&program, &bin).map_err(|error| assembly_failure(&error))?;
         }
+        links::create(&release.dir, &links::own_paths())?;
         Ok(release)
     }
 }

@@ -1,7 +1,7 @@
 //! The layout of installed releases on a machine: `releases/VERSION`, and a `current` symlink to the active one.
 //! Installing a release and switching `current` are both atomic.
 
-use super::{Manifest, Version, manifest};
+use super::{Manifest, Version, links, manifest};
 use crate::output::failure::Failure;
 use sha2::{Digest, Sha256};
 use std::fs::{self, File};
@@ -149,10 +149,11 @@ impl Home {
     }
 }
 
-/// The first file of a release that does not match the manifest.
+/// The first file or link of a release that does not match the manifest.
 pub fn damaged(dir: &Path, manifest: &Manifest) -> Option<String> {
     let sound = |path: &str, sum: &str| sum_of(&dir.join(path)).is_ok_and(|found| found == sum);
-    manifest.files.iter().find(|(path, sum)| !sound(path, sum)).map(|(path, _)| path.clone())
+    let file = manifest.files.iter().find(|(path, sum)| !sound(path, sum)).map(|(path, _)| path.clone());
+    file.or_else(|| links::first_replaced(dir, manifest))
 }
 
 /// The SHA-256 of a file.

@@ -3,6 +3,7 @@
 //! ```text
 //! version manifest keys    a release's version, file list and signature
 //! pack                     builds an archive from kq, kqd and the bundled files
+//! links                    the links to kq that replace Kafka's scripts
 //! mirror download          fetch archives
 //! unpack                   extracts an archive, writing nothing before the signature is verified
 //! home                     the layout on a machine: `releases/VERSION`, `current`
@@ -13,6 +14,7 @@ mod choice;
 mod download;
 mod home;
 pub mod keys;
+mod links;
 pub mod manifest;
 mod mirror;
 mod pack;

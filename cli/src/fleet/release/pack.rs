@@ -2,7 +2,7 @@
 //! owner names or timestamps, and a fixed file order.
 
 use super::keys::hex;
-use super::{Keys, Manifest, Version, manifest, mirror};
+use super::{Keys, Manifest, Version, links, manifest, mirror};
 use crate::fleet::host::strip_debug_data;
 use crate::output::failure::Failure;
 use flate2::{Compression, GzBuilder};
@@ -12,10 +12,10 @@ use std::fs;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use tar::{Builder, Header};
+use tar::{Builder, EntryType, Header};
 
 /// The text files bundled with every release, by path.
-const TEXTS: [(&str, &str); 7] = [
+const TEXTS: [(&str, &str); 8] = [
     ("CHANGELOG.md", include_str!("../../../../CHANGELOG.md")),
     ("LICENSE", include_str!("../../../../LICENSE")),
     ("config/consumer.properties", include_str!("../../../../config/consumer.properties")),
@@ -23,6 +23,7 @@ const TEXTS: [(&str, &str); 7] = [
     ("config/producer.properties", include_str!("../../../../config/producer.properties")),
     ("config/server.properties", include_str!("../../../../config/server.properties")),
     ("config/server.toml", include_str!("../../../../config/server.toml")),
+    ("config/zookeeper.properties", include_str!("../../../../config/zookeeper.properties")),
 ];
 
 /// File contents by path.
@@ -45,6 +46,7 @@ pub struct Packed {
 pub fn pack(to: &Path, more: Files, keys: &Keys) -> Result<Packed, Failure> {
     let mut files = more;
     files.extend(TEXTS.map(|(path, text)| (path.to_owned(), text.as_bytes().to_vec())));
+    files.insert(links::FILE.to_owned(), links::own_list().into_bytes());
     let own = std::env::current_exe().map_err(|error| unreadable(Path::new("kq"), &error))?;
     let broker = own.with_file_name("kqd");
     let version = Version::own();
@@ -81,8 +83,13 @@ pub fn manifest_of(version: Version, target: String, files: &Files) -> Manifest 
 }
 
 /// Builds the archive: the manifest, its signature, then the files in order, all in one directory.
+///
+/// The links follow in a second gzip member (RFC 1952). `tar` reads all members and creates the links. `kq install`
+/// reads only the first, so it never extracts a link, and kq 0.1.0, which rejects links, can install the release.
 pub fn archive(folder: &str, manifest: &str, signature: &str, files: &Files) -> io::Result<Vec<u8>> {
-    let mut archive = Builder::new(GzBuilder::new().mtime(0).write(Vec::new(), Compression::new(6)));
+    let member = |before: Vec<u8>| GzBuilder::new().mtime(0).write(before, Compression::new(6));
+    let mut archive = Builder::new(member(Vec::new()));
+    let list = String::from_utf8_lossy(files.get(links::FILE).map_or(&[][..], Vec::as_slice));
     let first = [(manifest::FILE, manifest.as_bytes()), (manifest::SIGNATURE, signature.as_bytes())];
     let files = files.iter().map(|(path, content)| (path.as_str(), content.as_slice()));
     for (path, content) in first.into_iter().chain(files) {
@@ -92,6 +99,20 @@ pub fn archive(folder: &str, manifest: &str, signature: &str, files: &Files) -> 
         header.set_mode(if path.starts_with("bin/") { 0o755 } else { 0o644 });
         header.set_cksum();
         archive.append(&header, content)?;
+    }
+    if !list.is_empty() {
+        let first_member = std::mem::replace(archive.get_mut(), member(Vec::new())).finish()?;
+        *archive.get_mut() = member(first_member);
+    }
+    for path in list.lines() {
+        let mut header = Header::new_ustar();
+        header.set_path(format!("{folder}/{path}"))?;
+        header.set_entry_type(EntryType::Symlink);
+        header.set_link_name(links::TARGET)?;
+        header.set_size(0);
+        header.set_mode(0o777);
+        header.set_cksum();
+        archive.append(&header, io::empty())?;
     }
     archive.into_inner()?.finish()
 }

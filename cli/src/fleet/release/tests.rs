@@ -70,6 +70,52 @@ fn a_release_is_installed_once() {
     assert_eq!(scene.left(), ["0.4.0"]);
 }
 
+/// A release with `bin/kq` and this list of links.
+fn with_links(list: &str) -> Fixture {
+    let mut release = fixture("0.4.0");
+    release.files.insert("bin/kq".into(), b"kq".to_vec());
+    release.files.insert(links::FILE.into(), list.into());
+    release.manifest = manifest_of(release.manifest.version.clone(), target(), &release.files);
+    release
+}
+
+#[test]
+fn listed_links_are_created_verified_and_repaired() {
+    let release = with_links("bin/kafka-topics.sh\nbin/xsync\n");
+    assert_eq!(release.install(&release.archive()).unwrap(), Outcome::Installed);
+    let dir = release.home.release(&release.manifest.version);
+    let link = dir.join("bin/xsync");
+    assert_eq!(fs::read_link(&link).unwrap(), Path::new("kq"));
+    assert_eq!(release.install(&release.archive()).unwrap(), Outcome::Already);
+    // As kq 0.1.0 installs it.
+    fs::remove_file(&link).unwrap();
+    assert_eq!(damaged(&dir, &release.manifest), None);
+    assert_eq!(release.install(&release.archive()).unwrap(), Outcome::Repaired);
+    fs::remove_file(&link).unwrap();
+    std::os::unix::fs::symlink("kqd", &link).unwrap();
+    assert_eq!(damaged(&dir, &release.manifest).as_deref(), Some("bin/xsync"));
+    assert_eq!(release.install(&release.archive()).unwrap(), Outcome::Repaired);
+    assert_eq!(fs::read_link(&link).unwrap(), Path::new("kq"));
+}
+
+#[test]
+fn tar_creates_the_links() {
+    let release = with_links("bin/xsync\n");
+    fs::write(release.dir.path().join("release.tar.gz"), release.archive()).unwrap();
+    let mut tar = std::process::Command::new("tar");
+    assert!(tar.args(["-xzf", "release.tar.gz"]).current_dir(release.dir.path()).status().unwrap().success());
+    let link = release.dir.path().join(release.manifest.name()).join("bin/xsync");
+    assert_eq!(fs::read_link(link).unwrap(), Path::new("kq"));
+}
+
+#[test]
+fn a_link_outside_bin_or_in_place_of_a_file_is_rejected() {
+    for list in ["config/a", "bin/a/b", "bin/.", "bin/kqd"] {
+        let release = with_links(list);
+        release.refuses(&release.archive(), "is not a valid link");
+    }
+}
+
 #[test]
 fn the_same_files_give_the_same_bytes() {
     let scene = fixture("0.4.0");

@@ -1,10 +1,11 @@
 //! Extracts an archive to `releases/VERSION`. The manifest is the first entry and its signature the second. Until both
 //! are verified, nothing is written and reads are bounded by the manifest size limit. Every later entry must be a
-//! regular file that matches the manifest. A failure leaves no partial installation.
+//! regular file that matches the manifest. Links are created from the signed list, not from the archive's entries. A
+//! failure leaves no partial installation.
 
 use super::home::{cannot, damaged, sync};
 use super::keys::hex;
-use super::{Home, Keys, Manifest, Version, manifest};
+use super::{Home, Keys, Manifest, Version, links, manifest};
 use crate::output::failure::Failure;
 use flate2::read::GzDecoder;
 use sha2::{Digest, Sha256};
@@ -73,7 +74,11 @@ pub fn unpack(
     let before = path.is_dir().then(|| fs::read_to_string(path.join(manifest::FILE)).is_ok_and(|old| old == text));
     let broken = before.and_then(|_| home.manifest(&manifest.version).map(|old| damaged(&path, &old)));
     match (before, broken) {
-        (Some(true), Some(None)) => return Ok((manifest, Outcome::Already)),
+        (Some(true), Some(None)) => {
+            // kq 0.1.0 installs a release without its links.
+            let added = links::create(&path, &links::listed(&path, &manifest)?)?;
+            return Ok((manifest, if added { Outcome::Repaired } else { Outcome::Already }));
+        }
         (Some(false), Some(None)) => {
             let message = format!("a different build of {} is installed in {}", manifest.version, home.dir().display());
             return Err(Failure::new("EXISTS", message).hint(format!(
@@ -93,6 +98,7 @@ pub fn unpack(
         written.map_err(|error| cannot("write", &path, &error))?;
     }
     files(entries, &manifest, &partial.0, at)?;
+    links::create(&partial.0, &links::listed(&partial.0, &manifest)?)?;
     check_broker_runs(&partial.0, &manifest)?;
     let renamed = if before.is_some() { replace(&partial.0, &path) } else { fs::rename(&partial.0, &path) };
     let renamed = renamed.and_then(|()| sync(&home.releases()));

@@ -1,0 +1,83 @@
+//! The links to `kq` in a release's `bin` directory, which replace Kafka's scripts. `LINKS` lists their paths, one per
+//! line. That file is in the manifest, so the signature covers it. Every link has the same target.
+
+use super::Manifest;
+use super::home::{cannot, sync};
+use crate::output::failure::Failure;
+use rustix::fs::{AtFlags, CWD, Timespec, Timestamps, utimensat};
+use std::fs;
+use std::io::{self, ErrorKind};
+use std::os::unix::fs::symlink;
+use std::path::Path;
+
+/// The file name of the list in a release.
+pub const FILE: &str = "LINKS";
+/// The target of every link, relative to `bin`.
+pub const TARGET: &str = "kq";
+/// Maximum size of the list in bytes.
+const BYTES_MAX: u64 = 1 << 20;
+
+/// The links of this kq's release.
+pub fn own_paths() -> Vec<String> {
+    crate::scripts::names().map(|name| format!("bin/{name}")).collect()
+}
+
+/// The contents of `LINKS` for this kq's release.
+pub fn own_list() -> String {
+    own_paths().join("\n") + "\n"
+}
+
+/// The links of the release in `dir`, whose files have been verified. Another release may have other links than this
+/// kq, or none.
+///
+/// # Errors
+/// The list cannot be read, or a link is outside `bin` or would replace a file.
+pub fn listed(dir: &Path, manifest: &Manifest) -> Result<Vec<String>, Failure> {
+    if !manifest.files.contains_key(FILE) {
+        return Ok(Vec::new());
+    }
+    let file = dir.join(FILE);
+    let list = kqd::input::read_bytes(&file, BYTES_MAX).map_err(|error| cannot("read", &file, &error))?;
+    let is_plain = |name: &str| {
+        name.starts_with(|c: char| c.is_ascii_alphanumeric())
+            && name.bytes().all(|b| b.is_ascii_alphanumeric() || b"._-".contains(&b))
+    };
+    let check = |path: &str| match path.strip_prefix("bin/").is_some_and(is_plain) && !manifest.files.contains_key(path)
+    {
+        true => Ok(path.to_owned()),
+        false => Err(Failure::new("ARCHIVE", format!("{FILE}: `{}` is not a valid link", kq::config::excerpt(path)))
+            .hint("do not use this release; pack it again with `kq release pack`")),
+    };
+    String::from_utf8_lossy(&list).lines().map(check).collect()
+}
+
+/// Creates the links that are missing, and returns whether there were any.
+///
+/// # Errors
+/// A link cannot be created.
+pub fn create(dir: &Path, paths: &[String]) -> Result<bool, Failure> {
+    let missing: Vec<_> = paths.iter().map(|path| dir.join(path)).filter(|link| !link.is_symlink()).collect();
+    // A fixed time lets a later copy to the hosts see the links as unchanged.
+    let epoch = Timespec { tv_sec: 0, tv_nsec: 0 };
+    let times = Timestamps { last_access: epoch, last_modification: epoch };
+    for link in &missing {
+        symlink(TARGET, link)
+            .and_then(|()| utimensat(CWD, link.as_path(), &times, AtFlags::SYMLINK_NOFOLLOW).map_err(io::Error::from))
+            .map_err(|error| cannot("create", link, &error))?;
+    }
+    if missing.is_empty() {
+        return Ok(false);
+    }
+    let bin = dir.join("bin");
+    sync(&bin).map(|()| true).map_err(|error| cannot("sync", &bin, &error))
+}
+
+/// The first link that was replaced by a file or has another target. A missing link is not reported, because kq 0.1.0
+/// installs a release without them.
+pub fn first_replaced(dir: &Path, manifest: &Manifest) -> Option<String> {
+    let Ok(paths) = listed(dir, manifest) else { return Some(FILE.to_owned()) };
+    paths.into_iter().find(|path| match fs::read_link(dir.join(path)) {
+        Ok(target) => target != Path::new(TARGET),
+        Err(error) => error.kind() != ErrorKind::NotFound,
+    })
+}
