@@ -17,8 +17,10 @@ const LINES: usize = 100;
 /// Show server.log from all hosts, merged by timestamp
 #[derive(clap::Args, Debug)]
 #[command(
-    after_help = "Exit codes: 0 all hosts were read, 1 a host has no log, 4 a host is unreachable.\n\nExamples:\n  \
-         kq logs -f\n  kq logs --since 10m --level warn\n  kq logs -N kq2 -n 1000 --grep 'leader|ISR'"
+    after_help = "For a broker that was started by hand, kq reads the log that the running kqd has open, or else that of \
+         the last kafka-server-start.sh.\n\nExit codes: 0 all hosts were read, 1 a host has no log, 4 a host is unreachable.\n\nExamples:\n  \
+         kq logs -f\n  kq logs --since 10m --level warn\n  kq logs -N kq2 -n 1000 --grep 'leader|ISR'\n  \
+         kq logs --hosts kq1,kq2,kq3"
 )]
 pub struct Args {
     /// Keep printing new lines, and reconnect to hosts that become unreachable
@@ -42,6 +44,9 @@ pub struct Args {
     /// Merge by timestamp (time), or print host by host and new lines as they arrive (none)
     #[arg(long, value_enum, default_value_t, value_name = "HOW")]
     merge: Merge,
+    /// Same as -N
+    #[arg(long = "hosts", value_name = "HOSTS", help_heading = "Hosts")]
+    host_names: Vec<String>,
     #[command(flatten)]
     hosts: HostArgs,
     #[command(flatten)]
@@ -68,7 +73,8 @@ pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
     if let Some(grep) = &args.grep {
         regex_lite::Regex::new(grep).map_err(|error| Failure::usage(format!("--grep {grep}: {error}")))?;
     }
-    let targets = args.hosts.targets()?;
+    let nodes = [args.hosts.nodes.as_slice(), args.host_names.as_slice()].concat();
+    let targets = HostArgs { nodes, ..args.hosts.clone() }.targets()?;
     let dir = args.hosts.topology().map_or_else(|_| PathBuf::from(LOG_DIR), |topology| topology.global.log_dir);
     let question = Tail {
         path: dir.join("server.log"),
@@ -88,7 +94,7 @@ pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
     let prefixes: Vec<String> = prefixes.collect();
     let mut sources = Vec::with_capacity(targets.len());
     for target in &targets {
-        sources.push(source::begin(target.host.clone(), args.hosts.connect_options(), question.clone())?);
+        sources.push(source::begin(target.clone(), args.hosts.connect_options(), question.clone())?);
     }
     let mut show = |ui: &mut Ui, at: usize, line: &[u8]| {
         ui.bytes(prefixes[at].as_bytes())?;

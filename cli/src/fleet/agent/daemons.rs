@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::io::Read;
 use std::os::unix::process::CommandExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -51,6 +51,15 @@ impl AgentRequest for Daemons {
         found.sort_by_key(|daemon| daemon.pid);
         Ok(found)
     }
+}
+
+/// The id and the `/proc` directory of every process that is named kqd.
+pub fn kqd_processes() -> Vec<(i32, PathBuf)> {
+    let process = |entry: fs::DirEntry| {
+        let pid = entry.file_name().to_str()?.parse().ok()?;
+        (fs::read(entry.path().join("comm")).ok()? == b"kqd\n").then(|| (pid, entry.path()))
+    };
+    fs::read_dir("/proc").into_iter().flatten().flatten().filter_map(process).collect()
 }
 
 fn daemon(pid: u32, dir: &Path) -> Option<Daemon> {

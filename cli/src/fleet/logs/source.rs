@@ -1,8 +1,9 @@
 //! Reads one host's log lines into a bounded queue. When following, it reconnects to an unreachable host and resumes at
 //! the last position.
 
-use crate::fleet::agent::tail::{Batch, LogPosition, Tail};
+use crate::fleet::agent::tail::{Batch, LocateLog, LogPosition, Tail};
 use crate::fleet::host::{Agent, ConnectOptions, connect};
+use crate::fleet::topology::Target;
 use crate::output::failure::{Failure, Kind};
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::thread::Builder;
@@ -26,9 +27,9 @@ pub enum Event {
 }
 
 /// Starts reading a host's log. The channel closes after the last line.
-pub fn begin(host: String, reach: ConnectOptions, question: Tail) -> Result<Receiver<Event>, Failure> {
+pub fn begin(target: Target, reach: ConnectOptions, question: Tail) -> Result<Receiver<Event>, Failure> {
     let (sender, receiver) = sync_channel(QUEUED_BATCHES_MAX);
-    let spawned = Builder::new().spawn(move || follow(&host, reach, question, &sender));
+    let spawned = Builder::new().spawn(move || follow(&target, reach, question, &sender));
     spawned.map_err(|error| Failure::new("THREAD", "cannot start a thread").because(error))?;
     Ok(receiver)
 }
@@ -36,13 +37,14 @@ pub fn begin(host: String, reach: ConnectOptions, question: Tail) -> Result<Rece
 /// The receiver was dropped.
 struct ReceiverDropped;
 
-fn follow(host: &str, reach: ConnectOptions, mut question: Tail, events: &SyncSender<Event>) {
+fn follow(target: &Target, reach: ConnectOptions, mut question: Tail, events: &SyncSender<Event>) {
+    let host = &target.host;
     let say = |event| events.send(event).map_err(|_| ReceiverDropped);
     let mut lost = false;
     loop {
         let mut found =
             || if std::mem::take(&mut lost) { say(Event::Note(format!("reconnected to {host}"))) } else { Ok(()) };
-        match read(host, reach, &mut question, events, &mut found) {
+        match read(target, reach, &mut question, events, &mut found) {
             Err(ReceiverDropped) | Ok(Ok(())) => return,
             Ok(Err(failure)) if question.follow && failure.kind == Kind::Unreachable => {
                 let why = failure.causes.last().unwrap_or(&failure.message);
@@ -59,15 +61,34 @@ fn follow(host: &str, reach: ConnectOptions, mut question: Tail, events: &SyncSe
     }
 }
 
+/// Finds the log, unless an interrupted stream is being resumed, and requests its lines.
+fn request_lines(
+    target: &Target,
+    options: ConnectOptions,
+    request: &mut Tail,
+    events: &SyncSender<Event>,
+) -> Result<Agent, Failure> {
+    let mut agent = Agent::start(&connect(&target.host, options)?)?;
+    if request.after.is_none() {
+        let path = agent.call(&LocateLog { expected: request.path.clone(), is_configured: target.id.is_some() })?;
+        if path != request.path {
+            // A dropped receiver is noticed with the first lines.
+            let _ = events.send(Event::Note(format!("{}: reading {}", target.host, path.display())));
+            request.path = path;
+        }
+    }
+    agent.begin(&*request)?;
+    Ok(agent)
+}
+
 fn read(
-    host: &str,
+    target: &Target,
     reach: ConnectOptions,
     question: &mut Tail,
     events: &SyncSender<Event>,
     found: &mut dyn FnMut() -> Result<(), ReceiverDropped>,
 ) -> Result<Result<(), Failure>, ReceiverDropped> {
-    let started = connect(host, reach).and_then(|host| Agent::start(&host));
-    let mut agent = match started.and_then(|mut agent| agent.begin(question).map(|()| agent)) {
+    let mut agent = match request_lines(target, reach, question, events) {
         Ok(agent) => agent,
         Err(failure) => return Ok(Err(failure)),
     };

@@ -1,8 +1,11 @@
 //! Reads kqd's rotated server log (`server.log`, `server.log.1`, …): the last lines, a time range, or new lines as they
 //! are written. Lines are filtered on the host.
 
+mod locate;
 mod seek;
 mod series;
+
+pub use locate::{LocateLog, record_log_dir};
 
 use super::{AgentRequest, Link};
 use crate::output::failure::Failure;
