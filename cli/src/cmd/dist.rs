@@ -39,14 +39,14 @@ Examples:
 pub struct Args {
     /// Local files and directories to copy
     #[arg(value_name = "PATH")]
-    paths: Vec<PathBuf>,
+    pub paths: Vec<PathBuf>,
     /// Copy into this directory on the hosts instead of the same path
     #[arg(long, value_name = "DIR", requires = "paths")]
     to: Option<PathBuf>,
     /// Do not copy or delete matching files: a name at any depth (*.tmp), or a path inside the copied directory
     /// (config/local.*)
     #[arg(long, value_name = "PATTERN", requires = "paths")]
-    exclude_path: Vec<String>,
+    pub exclude_path: Vec<String>,
     /// Compare file contents instead of sizes and times
     #[arg(long)]
     checksum: bool,
@@ -72,7 +72,7 @@ pub struct Args {
     #[arg(long, value_name = "DIR", conflicts_with = "paths")]
     dir: Option<PathBuf>,
     #[command(flatten)]
-    hosts: HostArgs,
+    pub hosts: HostArgs,
     #[command(flatten)]
     pub output: OutputArgs,
 }

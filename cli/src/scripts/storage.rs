@@ -1,0 +1,223 @@
+//! `kafka-storage.sh`: `random-uuid`, `format` and `info`. Formatting only sets the cluster id. kqd takes the quorum
+//! from its configuration, so the flags for the quorum are checked against that.
+
+use super::options::{self, FAILED};
+use crate::output::printable;
+use kq::config::{BrokerSettings, excerpt};
+use kq::log::checkpoint::MetaProperties;
+use kq::meta::feature::Feature;
+use kq::types::Uuid;
+use kqd::format;
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
+
+/// The Kafka release whose behaviour kqd follows, and its metadata version.
+const RELEASE: &str = "4.3";
+const METADATA_VERSION: &str = "4.3-IV0";
+
+/// Prepare and inspect log directories
+#[derive(clap::Parser, Debug)]
+#[command(name = "kafka-storage.sh")]
+struct Options {
+    #[command(subcommand)]
+    action: Action,
+}
+
+#[derive(clap::Subcommand, Debug)]
+enum Action {
+    /// Print a new cluster id
+    RandomUuid,
+    /// Write the cluster id to the log directories; optional, because kqd formats new directories itself
+    Format(FormatOptions),
+    /// Show which cluster and node the log directories belong to
+    Info {
+        /// The broker's configuration file
+        #[arg(short = 'c', long, value_name = "FILE")]
+        config: PathBuf,
+    },
+}
+
+#[derive(clap::Args, Debug)]
+struct FormatOptions {
+    /// The broker's configuration file
+    #[arg(short = 'c', long, value_name = "FILE")]
+    config: PathBuf,
+    /// The cluster id, which must be the same on every node
+    #[arg(short = 't', long, value_name = "ID", allow_hyphen_values = true)]
+    cluster_id: String,
+    /// Skip directories that are already formatted
+    #[arg(short = 'g', long)]
+    ignore_formatted: bool,
+    /// Check that this node creates the cluster as its only voter
+    #[arg(short = 's', long, conflicts_with = "no_initial_controllers")]
+    standalone: bool,
+    /// Check that this node does not create a cluster on its own
+    #[arg(short = 'N', long)]
+    no_initial_controllers: bool,
+    /// Only 4.3 is supported
+    #[arg(short = 'r', long, value_name = "VERSION")]
+    release_version: Option<String>,
+    /// Only a feature's default level is supported
+    #[arg(short = 'f', long, value_name = "NAME=LEVEL")]
+    feature: Vec<String>,
+    #[arg(short = 'I', long, hide = true)]
+    initial_controllers: Option<String>,
+    #[arg(short = 'S', long, hide = true)]
+    add_scram: Vec<String>,
+}
+
+pub fn main(words: &[OsString]) -> u8 {
+    let result = match options::parse::<Options>(words).map(|options| options.action) {
+        Ok(Action::RandomUuid) => format::random_id().map(|id| {
+            println!("{id}");
+            0
+        }),
+        Ok(Action::Format(options)) => format_dirs(&options).map(|()| 0),
+        Ok(Action::Info { config }) => load(&config).map(|settings| info(&settings)),
+        Err(code) => Ok(code),
+    };
+    result.unwrap_or_else(|message| {
+        message.lines().for_each(|line| eprintln!("{}", printable(line)));
+        FAILED
+    })
+}
+
+fn load(config: &Path) -> Result<BrokerSettings, String> {
+    let args = [OsString::from("--config"), config.into()];
+    kqd::settings_of(args, Path::new(""), std::iter::empty()).map_err(|problems| problems.join("\n"))
+}
+
+fn format_dirs(options: &FormatOptions) -> Result<(), String> {
+    let settings = load(&options.config)?;
+    options.check_supported()?;
+    options.check_quorum(&settings)?;
+    let given = &options.cluster_id;
+    let id = Uuid::from_text(given).filter(|id| !id.is_zero()).ok_or_else(|| {
+        format!(
+            "Cluster ID string {} does not appear to be a valid UUID (hint: kafka-storage.sh random-uuid)",
+            excerpt(given)
+        )
+    })?;
+    // Check every directory before the first is written.
+    let mut unformatted = Vec::new();
+    for (index, dir) in settings.log_dirs.iter().enumerate() {
+        match format::read(Path::new(dir))? {
+            None => unformatted.push((index, dir)),
+            Some(meta) if Uuid::from_text(&meta.cluster_id) != Some(id) => {
+                let found = meta.cluster_id;
+                return Err(format!("Invalid cluster.id in: {dir}/meta.properties. Expected {id}, but read {found}"));
+            }
+            Some(_) if options.ignore_formatted => {}
+            Some(_) => {
+                return Err(format!(
+                    "Log directory {dir} is already formatted. Use --ignore-formatted to ignore this directory and \
+                     format the others."
+                ));
+            }
+        }
+    }
+    if id.to_text() != *given {
+        eprintln!("WARN the cluster id is stored in its canonical form, {id}");
+    }
+    if unformatted.is_empty() {
+        println!("All of the log directories are already formatted.");
+    }
+    for (index, dir) in unformatted {
+        let kind = match (index, options.standalone) {
+            (0, true) => "dynamic metadata voter",
+            (0, false) => "metadata",
+            _ => "data",
+        };
+        println!("Formatting {kind} directory {} with metadata.version {METADATA_VERSION}.", printable(dir));
+        format::write(Path::new(dir), id, settings.node_id)?;
+    }
+    Ok(())
+}
+
+impl FormatOptions {
+    fn check_supported(&self) -> Result<(), String> {
+        let refuse = |flag: &str, hint: &str| Err(format!("{flag} is not supported (hint: {hint})"));
+        if !self.add_scram.is_empty() {
+            return refuse("--add-scram", "kq has no SASL authentication");
+        }
+        if self.initial_controllers.is_some() {
+            return refuse("--initial-controllers", "list them in controller.quorum.voters; voters can change later");
+        }
+        let is_own = |version: &str| version == METADATA_VERSION || version.split('.').take(2).eq(RELEASE.split('.'));
+        if let Some(version) = self.release_version.as_deref().filter(|version| !is_own(version)) {
+            return refuse(&format!("--release-version {version}"), &format!("kqd follows {RELEASE}; omit the flag"));
+        }
+        let is_default = |text: &str| {
+            let Some((name, level)) = text.split_once('=') else { return false };
+            Feature::find(name.trim()).is_some_and(|feature| level.trim().parse::<i16>() == Ok(feature.max))
+        };
+        match self.feature.iter().find(|text| !is_default(text)) {
+            Some(text) => {
+                refuse(&format!("--feature {text}"), "change levels in the running cluster with `kq feature`")
+            }
+            None => Ok(()),
+        }
+    }
+
+    fn check_quorum(&self, settings: &BrokerSettings) -> Result<(), String> {
+        let (cluster, node) = (&settings.cluster, settings.node_id);
+        let is_sole_founder = cluster.zookeeper.is_none() && cluster.founders(node) == [node];
+        if self.standalone && !is_sole_founder {
+            return Err("--standalone does not match the configuration, in which this node is not the only initial \
+                        controller (hint: omit the flag, or list only this node in \
+                        controller.quorum.bootstrap.servers for its first start)"
+                .to_owned());
+        }
+        if self.no_initial_controllers && is_sole_founder && cluster.voters.is_empty() {
+            return Err(
+                "--no-initial-controllers does not match the configuration, with which this node would create \
+                        a cluster (hint: list the running controllers in controller.quorum.bootstrap.servers)"
+                    .to_owned(),
+            );
+        }
+        Ok(())
+    }
+}
+
+/// Prints the state of the log directories and returns the exit code.
+fn info(settings: &BrokerSettings) -> u8 {
+    let (mut found, mut problems) = (Vec::new(), Vec::new());
+    let mut first: Option<MetaProperties> = None;
+    let mut dirs = settings.log_dirs.clone();
+    dirs.sort();
+    for dir in dirs {
+        if !Path::new(&dir).is_dir() {
+            let problem = if Path::new(&dir).exists() { "is not a directory" } else { "does not exist" };
+            problems.push(format!("{dir} {problem}"));
+            continue;
+        }
+        match format::read(Path::new(&dir)) {
+            Ok(Some(meta)) => {
+                let first = first.get_or_insert_with(|| meta.clone());
+                if first.cluster_id != meta.cluster_id {
+                    problems.push("Mismatched cluster IDs between storage directories.".to_owned());
+                } else if first.node_id != meta.node_id {
+                    problems.push("Mismatched node IDs between storage directories.".to_owned());
+                }
+            }
+            Ok(None) => problems.push(format!("{dir} is not formatted.")),
+            Err(why) => problems.push(why),
+        }
+        found.push(dir);
+    }
+    print_list("log directory", "log directories", &found);
+    if let Some(MetaProperties { cluster_id, node_id, directory_id }) = first {
+        let id = printable(&cluster_id);
+        println!("Found metadata: {{cluster.id={id}, directory.id={directory_id}, node.id={node_id}, version=1}}\n");
+    }
+    print_list("problem", "problems", &problems);
+    if problems.is_empty() { 0 } else { FAILED }
+}
+
+fn print_list(singular: &str, plural: &str, items: &[String]) {
+    if !items.is_empty() {
+        println!("Found {}:", if items.len() == 1 { singular } else { plural });
+        items.iter().for_each(|item| println!("  {}", printable(item)));
+        println!();
+    }
+}
