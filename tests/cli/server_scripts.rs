@@ -13,7 +13,7 @@ const STORAGE: &str = "kafka-storage.sh";
 const CONFIG: &str = "config/server.properties";
 const NOTHING_TO_STOP: &str = "No kafka server to stop\n";
 
-/// kq, kqd and the scripts in `bin`, and a configuration whose data directory is `logs`. Its brokers are killed on drop.
+/// kq, kqd and the scripts in `bin`, and a configuration whose data directory is `logs`. Drop kills its brokers.
 struct Installation {
     dir: PathBuf,
 }

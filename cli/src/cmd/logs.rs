@@ -17,8 +17,9 @@ const LINES: usize = 100;
 /// Show server.log from all hosts, merged by timestamp
 #[derive(clap::Args, Debug)]
 #[command(
-    after_help = "For a broker that was started by hand, kq reads the log that the running kqd has open, or else that of \
-         the last kafka-server-start.sh.\n\nExit codes: 0 all hosts were read, 1 a host has no log, 4 a host is unreachable.\n\nExamples:\n  \
+    after_help = "For a broker that was started by hand, kq reads the log that the running kqd has open, or else \
+         that of the last kafka-server-start.sh.\n\n\
+         Exit codes: 0 all hosts were read, 1 a host has no log, 4 a host is unreachable.\n\nExamples:\n  \
          kq logs -f\n  kq logs --since 10m --level warn\n  kq logs -N kq2 -n 1000 --grep 'leader|ISR'\n  \
          kq logs --hosts kq1,kq2,kq3"
 )]

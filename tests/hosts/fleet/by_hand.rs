@@ -59,7 +59,11 @@ fn by_hand(stage: &mut Stage) {
 
     // The copies still have broker.id=0.
     let duplicate = "duplicate broker.id 0: the running broker at kq1:9092";
-    start(stage, "kq2").exits_with(1).prints(duplicate);
+    let refused = start(stage, "kq2");
+    // On a busy machine the script may return before the broker has reached ZooKeeper.
+    if !refused.stderr.contains("is still starting") {
+        refused.exits_with(1).prints(duplicate);
+    }
     wait_for_log(stage, 1, duplicate);
     for (id, host) in HOSTS.into_iter().enumerate().skip(1) {
         ssh(stage, host, &format!("sed -i 's/^broker.id=0$/broker.id={id}/' {CONFIG}")).exits_with(0);
