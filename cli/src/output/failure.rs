@@ -131,9 +131,19 @@ impl Failure {
         self
     }
 
+    /// The message as users see it: prefixed with the host, unless it already names the host.
+    pub fn message_with_host(&self) -> String {
+        let is_named = |host: &str| self.message.split(' ').any(|word| word.trim_end_matches([':', ',', ';']) == host);
+        match self.host.as_deref() {
+            Some(host) if !is_named(host) => format!("{host}: {}", self.message),
+            _ => self.message.clone(),
+        }
+    }
+
     /// The `error` object of the JSON envelope.
     pub fn to_json(&self) -> Value {
-        let mut error = json!({ "code": self.code, "message": self.message, "cause": self.causes, "hint": self.hint });
+        let mut error =
+            json!({ "code": self.code, "message": self.message_with_host(), "cause": self.causes, "hint": self.hint });
         if let Some(host) = &self.host {
             error["host"] = json!(host);
         }
@@ -141,10 +151,12 @@ impl Failure {
     }
 
     /// Prints each host's failure with its cause and hint, and returns a summary. `of` is the total number of hosts.
+    /// The JSON envelope lists the failures in `error.hosts`.
     ///
     /// # Errors
     /// `failures` is not empty.
     pub fn of_hosts(ui: &Ui, mut failures: Vec<Failure>, of: usize) -> Result<(), Failure> {
+        ui.record_host_failures(&failures);
         if failures.len() == 1 && of == 1 {
             return Err(failures.remove(0));
         }
@@ -163,7 +175,7 @@ impl Failure {
             1 if of == 1 => Err(failures.remove(0)),
             failed => {
                 let message =
-                    format!("{failed} of {of} failed: {}", join(failures.iter().map(|f| f.message.clone()), "; "));
+                    format!("{failed} of {of} failed: {}", join(failures.iter().map(Failure::message_with_host), "; "));
                 let kind = failures[0].kind;
                 let all = Failure::new(&failures[0].code.clone(), message);
                 let kind = if failures.iter().all(|failure| failure.kind == kind) { kind } else { all.kind };
@@ -247,6 +259,21 @@ mod tests {
         assert_eq!(codes.map(Kind::exit_code), [1, 2, 3, 4, 5]);
         let codes = [Kind::OverLimit, Kind::TimedOut, Kind::Interrupted];
         assert_eq!(codes.map(Kind::exit_code), [10, 124, 130]);
+    }
+
+    #[test]
+    fn a_message_names_its_host_once() {
+        for (message, shown) in [
+            ("the disk is full", "kq1: the disk is full"),
+            ("cannot reach kq1 over ssh", "cannot reach kq1 over ssh"),
+            ("kq1: Stop kqd failed", "kq1: Stop kqd failed"),
+            ("cannot reach kq10", "kq1: cannot reach kq10"),
+            ("cannot write to /data/kq1", "kq1: cannot write to /data/kq1"),
+        ] {
+            let error = Failure::new("A", message).on("kq1").to_json();
+            assert_eq!((error["message"].as_str(), error["host"].as_str()), (Some(shown), Some("kq1")));
+        }
+        assert_eq!(Failure::new("A", "the disk is full").message_with_host(), "the disk is full");
     }
 
     #[test]

@@ -25,6 +25,7 @@ use crate::output::failure::{ALREADY_REPORTED, Failure};
 use clap::ValueEnum;
 use serde_json::{Map, Value, json};
 use std::io::{self, BufWriter, IsTerminal, Write};
+use std::sync::{Mutex, PoisonError};
 
 /// The output format.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, ValueEnum)]
@@ -84,6 +85,8 @@ pub struct Ui {
     settings: Settings,
     out: BufWriter<io::Stdout>,
     documents: Option<Value>,
+    /// The `error.hosts` array of the JSON envelope.
+    host_failures: Mutex<Vec<Value>>,
 }
 
 /// Code of the pseudo-failure for a closed stdout, as in `kq … | head`.
@@ -103,10 +106,17 @@ fn written(result: io::Result<()>) -> Result<(), Failure> {
     }
 }
 
+/// Prints a line to stderr and ignores errors. In `kq … 2>&1 | tee log`, Ctrl-C ends the reader, but kq must still
+/// finish its step.
+fn print_message(line: &str) {
+    let _ = writeln!(io::stderr(), "{line}");
+}
+
 impl Ui {
     /// Creates the UI for `command`, the dotted name used in the JSON envelope.
     pub fn new(command: &'static str, settings: Settings) -> Self {
-        Ui { command, settings, out: BufWriter::with_capacity(64 << 10, io::stdout()), documents: None }
+        let out = BufWriter::with_capacity(64 << 10, io::stdout());
+        Ui { command, settings, out, documents: None, host_failures: Mutex::default() }
     }
 
     pub fn format(&self) -> Format {
@@ -226,7 +236,7 @@ impl Ui {
     /// Prints a notice to stderr.
     pub fn note(&self, text: impl AsRef<str>) {
         if self.settings.verbosity >= Verbosity::Normal {
-            eprintln!("{}", printable(text.as_ref()));
+            print_message(&printable(text.as_ref()));
         }
     }
 
@@ -243,19 +253,24 @@ impl Ui {
     /// Prints a warning to stderr.
     pub fn warn(&self, text: impl AsRef<str>) {
         if self.settings.verbosity >= Verbosity::Normal {
-            eprintln!("{} {}", self.painted("33", "warning:"), printable(text.as_ref()));
+            print_message(&format!("{} {}", self.painted("33", "warning:"), printable(text.as_ref())));
         }
     }
 
     /// Prints an error to stderr without ending the command.
     pub fn error(&self, failure: &Failure) {
-        eprintln!("{} {}", self.painted("1;31", "error:"), printable(&failure.message));
+        print_message(&format!("{} {}", self.painted("1;31", "error:"), printable(&failure.message_with_host())));
         for cause in &failure.causes {
-            eprintln!("  cause: {}", text::indented(cause));
+            print_message(&format!("  cause: {}", text::indented(cause)));
         }
         if let Some(hint) = &failure.hint {
-            eprintln!("  {}  {}", self.painted("36", "hint:"), printable(hint));
+            print_message(&format!("  {}  {}", self.painted("36", "hint:"), printable(hint)));
         }
+    }
+
+    /// Keeps per-host failures for the JSON envelope, whose error may only be their summary.
+    fn record_host_failures(&self, failures: &[Failure]) {
+        self.host_failures.lock().unwrap_or_else(PoisonError::into_inner).extend(failures.iter().map(Failure::to_json));
     }
 
     /// A progress bar on stderr, hidden unless stderr is a terminal.
@@ -268,12 +283,17 @@ impl Ui {
         Progress::bytes(what, total, self.settings.verbosity > Verbosity::Quiet && io::stderr().is_terminal())
     }
 
+    /// Whether a user at a terminal can answer a prompt.
+    pub fn can_prompt(&self) -> bool {
+        io::stdin().is_terminal() && io::stderr().is_terminal()
+    }
+
     /// Asks for confirmation of an irreversible action. The default is no.
     ///
     /// # Errors
     /// A usage failure if there is no terminal or the user declines.
     pub fn confirm(&mut self, question: &str) -> Result<(), Failure> {
-        if !(io::stdin().is_terminal() && io::stderr().is_terminal()) {
+        if !self.can_prompt() {
             return Err(Failure::usage(format!("{question}: cannot ask for confirmation without a terminal"))
                 .hint("add -y to proceed without confirmation"));
         }
@@ -291,7 +311,7 @@ impl Ui {
     /// # Errors
     /// A usage failure with `instead` as the hint if there is no terminal.
     pub fn ask(&mut self, question: &str, instead: &str) -> Result<String, Failure> {
-        if !(io::stdin().is_terminal() && io::stderr().is_terminal()) {
+        if !self.can_prompt() {
             return Err(Failure::usage(format!("{question} cannot prompt without a terminal")).hint(instead));
         }
         eprint!("{} ", printable(question));
@@ -322,6 +342,12 @@ impl Ui {
         code
     }
 
+    /// Ends the process from any thread, reporting `result` as [`Ui::finish`] does. Output that is still buffered is
+    /// lost.
+    pub fn exit(&self, result: Result<(), Failure>) -> ! {
+        std::process::exit(Ui::new(self.command, self.settings).finish(result).into())
+    }
+
     fn envelope(&mut self, failure: Option<Failure>) -> Result<(), Failure> {
         let format = self.settings.format;
         if !matches!(format, Format::Json | Format::Yaml) || (self.documents.is_none() && failure.is_none()) {
@@ -333,7 +359,12 @@ impl Ui {
                 fields.insert("data".into(), data);
             }
             if let Some(failure) = failure {
-                fields.insert("error".into(), failure.to_json());
+                let mut error = failure.to_json();
+                let hosts = std::mem::take(self.host_failures.get_mut().unwrap_or_else(PoisonError::into_inner));
+                if !hosts.is_empty() {
+                    error["hosts"] = Value::Array(hosts);
+                }
+                fields.insert("error".into(), error);
             }
         }
         match format {
