@@ -2,20 +2,21 @@
 //! is already done.
 
 use super::{Cli, Ctx, perform};
+use crate::fleet::host::SshArgs;
 use crate::fleet::plan::journal::Run;
 use crate::output::failure::Failure;
 use crate::output::{Settings, Ui};
 use clap::Parser;
 
-/// Continue a run that was interrupted by kq exiting, a lost connection or a host failure
+/// Continue a run that was interrupted by Ctrl-C, kq exiting, a lost connection or a host failure
 #[derive(clap::Args, Debug)]
-#[command(
-    after_help = "Completed steps are skipped. The topology file is read again.\n\nExamples:\n  kq resume\n  kq \
-         resume 20261217-3f2a"
-)]
+#[command(after_help = "Completed steps are skipped. The topology file is read again. The run keeps its ssh flags \
+         unless they are given here.\n\nExamples:\n  kq resume\n  kq resume 20261217-3f2a")]
 pub struct Args {
     /// Run id, as shown by the plan and `kq audit` [default: the last run, if it is unfinished]
     id: Option<String>,
+    #[command(flatten)]
+    ssh: SshArgs,
 }
 
 pub fn run(args: &Args) -> u8 {
@@ -52,13 +53,17 @@ fn find(ui: &Ui, args: &Args) -> Result<(Cli, Ctx), Failure> {
         return Err(Failure::usage(format!("run {} used a secret, which was not recorded", began.id))
             .hint("run the same command again; completed steps are skipped"));
     }
+    let mut flags = args.ssh.to_arguments()?;
     std::env::set_current_dir(&began.directory).map_err(|error| {
         Failure::new("RESUME", format!("cannot change to the run's working directory {}", began.directory.display()))
             .because(error)
     })?;
     if !words.iter().any(|word| word == "--topology" || word.starts_with("--topology=")) {
-        words.extend(["--topology".to_owned(), began.topology.to_string_lossy().into_owned()]);
+        flags.extend(["--topology".to_owned(), began.topology.to_string_lossy().into_owned()]);
     }
+    // Everything after `--` is a positional argument.
+    let positionals = words.split_off(words.iter().position(|word| word == "--").unwrap_or(words.len()));
+    words.extend(flags.into_iter().chain(positionals));
     ui.note(format!("resuming run {}: kq {}", began.id, began.argv.join(" ")));
     let cli = Cli::try_parse_from(std::iter::once("kq".to_owned()).chain(words));
     let cli = cli.map_err(|error| {

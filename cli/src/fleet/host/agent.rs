@@ -13,6 +13,7 @@ use flate2::write::GzEncoder;
 use std::fs::File;
 use std::io::{self, PipeReader, Read, Write};
 use std::os::unix::fs::MetadataExt;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::channel;
 use std::sync::{Arc, OnceLock};
 use std::thread;
@@ -79,7 +80,7 @@ impl Agent {
     }
 
     fn start_with(host: &Arc<dyn Host>, before: &[&str]) -> Result<Agent, Failure> {
-        let (name, _) = program()?;
+        let (name, _) = program().map_err(|failure| failure.on(host.name()))?;
         let words: Vec<String> = std::iter::once(name.as_str()).chain(before.iter().copied()).map(quoted).collect();
         let script = format!("set -- {}\n{BOOTSTRAP_SCRIPT}{FLAG}", words.join(" "));
         let (stdin, stdout, complaints, ended) = host.start(&script).map(Process::into_parts)?;
@@ -118,7 +119,7 @@ impl Agent {
                 )
                 .on(self.host.name()));
         }
-        let packed = packed()?;
+        let packed = packed().map_err(|failure| failure.on(self.host.name()))?;
         self.timeout.set(self.host.response_timeout() + UPLOAD_TIMEOUT);
         let out = self.link.raw();
         let sent = writeln!(out, "{}", packed.len()).and_then(|()| out.write_all(packed)).and_then(|()| out.flush());
@@ -132,6 +133,30 @@ impl Agent {
     pub fn call<A: AgentRequest>(&mut self, question: &A) -> Result<A::Response, Failure> {
         self.begin(question)?;
         self.end::<A>()
+    }
+
+    /// Like [`Agent::call`], but returns `None` as soon as `cancel` is set. The connection is then closed, and the
+    /// agent exits once it has finished the request.
+    ///
+    /// # Errors
+    /// As for [`Agent::call`].
+    pub fn call_unless<A: AgentRequest>(
+        &mut self,
+        request: &A,
+        cancel: &Arc<AtomicBool>,
+    ) -> Result<Option<A::Response>, Failure> {
+        self.begin(request)?;
+        self.timeout.cancel_on(Some(Arc::clone(cancel)));
+        let response: io::Result<Result<A::Response, Failure>> = self.link.receive_json();
+        self.timeout.cancel_on(None);
+        match response {
+            Ok(response) => response.map(Some).map_err(|failure| failure.on(self.host.name())),
+            Err(_) if cancel.load(Ordering::SeqCst) => {
+                self.link = closed_link();
+                Ok(None)
+            }
+            Err(error) => Err(self.connection_failure(error)),
+        }
     }
 
     /// Sends a request that is followed by more frames. Exchange them over [`Agent::link`], then call [`Agent::end`].
@@ -170,7 +195,7 @@ impl Agent {
         let silence = self.timeout.get();
         self.timeout.set(EXIT_TIMEOUT);
         // Closing the connection makes the agent exit, if it has not already.
-        self.link = Link::new(Box::new(io::empty()), Box::new(io::sink()));
+        self.link = closed_link();
         if error.kind() == io::ErrorKind::TimedOut {
             let message =
                 format!("{name} stopped responding: no reply to the {} request for {silence:?}", self.last_request);
@@ -194,6 +219,10 @@ impl Agent {
                 .hint(format!("the connection was lost; check with `ssh {name} true`")),
         }
     }
+}
+
+fn closed_link() -> Link {
+    Link::new(Box::new(io::empty()), Box::new(io::sink()))
 }
 
 /// The agent's file name, which changes with the executable, and the executable's size.

@@ -3,6 +3,7 @@
 
 mod agent;
 mod local;
+mod login;
 mod parallel;
 mod quote;
 mod ssh;
@@ -10,6 +11,7 @@ mod strip_elf;
 mod timeout_io;
 
 pub use agent::Agent;
+pub use login::SshArgs;
 pub use parallel::each;
 pub use quote::quoted;
 pub use strip_elf::strip_debug_data;
@@ -68,6 +70,8 @@ impl Process {
 pub struct ConnectOptions {
     /// A host that does not respond within this time is unreachable.
     pub connect_timeout: Duration,
+    /// The default takes everything from the environment.
+    pub ssh: SshArgs,
 }
 
 impl ConnectOptions {
@@ -79,7 +83,7 @@ impl ConnectOptions {
 
 impl Default for ConnectOptions {
     fn default() -> Self {
-        ConnectOptions { connect_timeout: Duration::from_secs(5) }
+        ConnectOptions { connect_timeout: Duration::from_secs(5), ssh: SshArgs::default() }
     }
 }
 
@@ -87,9 +91,9 @@ impl Default for ConnectOptions {
 ///
 /// # Errors
 /// [`Kind::Unreachable`](crate::failure::Kind::Unreachable), with ssh's error message as the cause.
-pub fn connect(name: &str, reach: ConnectOptions) -> Result<Arc<dyn Host>, Failure> {
+pub fn connect(name: &str, options: ConnectOptions) -> Result<Arc<dyn Host>, Failure> {
     Ok(match name {
         local::NAME => Arc::new(local::Local),
-        _ => Arc::new(ssh::Ssh::connect(name, reach)?),
+        _ => Arc::new(ssh::Ssh::connect(name, options).map_err(|failure| failure.on(name))?),
     })
 }

@@ -2,14 +2,17 @@
 //! master connection per host carries all sessions. It persists for a minute after kq exits, for reuse by the next
 //! command.
 
+use super::login::Login;
 use super::{ConnectOptions, Host, Process, ProcessExit};
 use crate::output::failure::{Failure, Kind};
-use openssh::{ControlPersist, Error, KnownHosts, Session, SessionBuilder, Stdio};
+use openssh::{Error, Session, Stdio};
+use rustix::process::{Pid, Signal, kill_process_group};
 use sha2::{Digest, Sha256};
+use std::ffi::OsString;
 use std::fs;
 use std::io::{self, pipe};
-use std::num::NonZeroUsize;
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt};
+use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::{Arc, OnceLock};
@@ -17,14 +20,12 @@ use std::time::{Duration, SystemTime};
 use tokio::runtime::Runtime;
 use tokio::time::timeout;
 
-/// Environment variable that names an alternative ssh configuration file.
-const CONFIG: &str = "KQ_SSH_CONFIG";
 /// A socket path is limited to 108 bytes, and ssh's own suffixes take half of that.
 const RUNTIME_DIR_MAX: usize = 48;
 /// Seconds after which an idle master connection closes.
-const IDLE_S: NonZeroUsize = NonZeroUsize::new(60).unwrap();
-/// `ServerAliveInterval`. ssh disconnects after three missed keepalives.
-const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(5);
+const IDLE_S: u32 = 60;
+/// `ServerAliveInterval`, in seconds. ssh disconnects after three missed keepalives.
+const KEEPALIVE_INTERVAL_S: u32 = 5;
 /// Age at which the directory of an exited master is removed.
 const STALE_AGE: Duration = Duration::from_secs(600);
 
@@ -33,6 +34,8 @@ pub struct Ssh {
     name: String,
     session: Arc<Session>,
     options: ConnectOptions,
+    /// The command that hints suggest.
+    test_command: String,
 }
 
 /// The runtime that drives all master sockets.
@@ -45,39 +48,77 @@ fn runtime() -> &'static Runtime {
 
 impl Ssh {
     /// Reuses the master connection of an earlier command, or opens a new one.
-    pub fn connect(name: &str, reach: ConnectOptions) -> Result<Ssh, Failure> {
+    pub fn connect(name: &str, options: ConnectOptions) -> Result<Ssh, Failure> {
         if name.is_empty() || name.starts_with('-') || name.chars().any(|c| c.is_whitespace() || c.is_control()) {
             return Err(Failure::usage(format!("`{}` is not a valid host name", name.escape_debug())));
         }
+        let login = options.ssh.resolve()?;
         let dir = control_dir()?;
-        let config = std::env::var_os(CONFIG).map(PathBuf::from);
-        let record = dir.join(record_name(name, config.as_deref()));
+        let record = dir.join(record_name(name, &login));
         let session = match resume_master(&record) {
             Some(session) => session,
             None => {
                 remove_stale_masters(&dir);
-                let mut builder = SessionBuilder::default();
-                builder
-                    .known_hosts_check(known_hosts(name, config.as_deref()))
-                    .connect_timeout(reach.connect_timeout.max(Duration::from_secs(1)))
-                    .server_alive_interval(KEEPALIVE_INTERVAL)
-                    .control_persist(ControlPersist::IdleFor(IDLE_S))
-                    .control_directory(&dir);
-                if let Some(config) = &config {
-                    builder.config_file(config);
-                }
-                // Covers the waits that ssh's own timeout does not, such as a hanging DNS lookup.
-                let connect_timeout = reach.connect_timeout.max(Duration::from_secs(1)) + Duration::from_secs(2);
-                let made = runtime().block_on(async { timeout(connect_timeout, builder.connect_mux(name)).await });
-                let made =
-                    made.map_err(|_| timeout_failure(name, reach))?.map_err(|error| ssh_failure(name, &error))?;
-                let (socket, log) = made.detach();
+                let socket = launch_master(name, &login, options, &dir)?;
                 remember(&record, &socket);
-                Session::resume_mux(socket, log)
+                session_at(socket)
             }
         };
-        Ok(Ssh { name: name.to_owned(), session: Arc::new(session), options: reach })
+        Ok(Ssh { name: name.to_owned(), session: Arc::new(session), options, test_command: login.test_command(name) })
     }
+}
+
+/// An ssh command in its own process group, which a terminal's Ctrl-C does not reach. A master leaves kq's group when
+/// it detaches, but its `ProxyJump` or `ProxyCommand` child does not. The `openssh` crate cannot set the group.
+fn ssh_command(name: &str, login: &Login) -> Command {
+    let mut ssh = Command::new("ssh");
+    ssh.args(login.options(name)).stdin(std::process::Stdio::null()).process_group(0);
+    ssh
+}
+
+/// Opens a master connection and returns the path of its control socket, in a new directory under `parent`.
+fn launch_master(name: &str, login: &Login, options: ConnectOptions, parent: &Path) -> Result<PathBuf, Failure> {
+    let test_command = login.test_command(name);
+    let dir = tempfile::Builder::new().prefix(".ssh-connection").tempdir_in(parent).map_err(|error| {
+        Failure::new("SSH", format!("cannot create a directory in {}", parent.display())).because(error)
+    })?;
+    let log = dir.path().join("log");
+    let connect_timeout = options.connect_timeout.max(Duration::from_secs(1));
+    let mut ssh = ssh_command(name, login);
+    ssh.args(["-M", "-f", "-N", "-S"]).arg(dir.path().join("master")).arg("-E").arg(&log);
+    ssh.args([
+        "-oBatchMode=yes".to_owned(),
+        format!("-oControlPersist={IDLE_S}s"),
+        format!("-oStrictHostKeyChecking={}", host_key_checking(name, login)),
+        format!("-oConnectTimeout={}", connect_timeout.as_secs()),
+        format!("-oServerAliveInterval={KEEPALIVE_INTERVAL_S}"),
+    ]);
+    ssh.args(["--", name]).stdout(std::process::Stdio::null()).stderr(std::process::Stdio::null());
+    let status = runtime().block_on(async {
+        let mut child = tokio::process::Command::from(ssh).spawn()?;
+        let group = child.id().and_then(|id| Pid::from_raw(i32::try_from(id).ok()?));
+        // Covers the waits that ssh's own timeout does not, such as a hanging DNS lookup.
+        let status = timeout(connect_timeout + Duration::from_secs(2), child.wait()).await.ok();
+        if let (None, Some(group)) = (&status, group) {
+            let _ = kill_process_group(group, Signal::KILL);
+        }
+        status.transpose()
+    });
+    match status {
+        Ok(Some(status)) if status.success() => Ok(dir.keep().join("master")),
+        Ok(Some(status)) => {
+            // ssh prints errors in its arguments or configuration before it opens the log.
+            let log = fs::read_to_string(&log).ok().filter(|log| !log.trim().is_empty());
+            Err(ssh_failure(name, &test_command, &log.unwrap_or_else(|| format!("ssh ended with {status}"))))
+        }
+        Ok(None) => Err(timeout_failure(name, &test_command, options)),
+        Err(error) => Err(ssh_failure(name, &test_command, &format!("cannot run ssh: {error}"))),
+    }
+}
+
+fn session_at(socket: PathBuf) -> Session {
+    let log = socket.with_file_name("log");
+    Session::resume_mux(socket.into_boxed_path(), Some(log.into_boxed_path()))
 }
 
 impl Host for Ssh {
@@ -98,17 +139,17 @@ impl Host for Ssh {
             .stderr(Stdio::from(std::os::fd::OwnedFd::from(its_stderr)));
         let spawned = runtime().block_on(async { timeout(self.options.connect_timeout, command.spawn()).await });
         let child = spawned
-            .map_err(|_| timeout_failure(&self.name, self.options))?
-            .map_err(|error| ssh_failure(&self.name, &error))?;
+            .map_err(|_| timeout_failure(&self.name, &self.test_command, self.options))?
+            .map_err(|error| ssh_failure(&self.name, &self.test_command, &root_cause(&error)))?;
         // The command holds the child's ends of the pipes, which would prevent EOF.
         drop(command);
-        let name = self.name.clone();
+        let (name, test_command) = (self.name.clone(), self.test_command.clone());
         let ended = move || match runtime().block_on(child.wait()) {
             Ok(status) => Ok(status.code().map_or(ProcessExit::Killed, ProcessExit::Code)),
             // The library reports exit code 127 as its own "command not found" error.
             Err(Error::Remote(_)) => Ok(ProcessExit::Code(127)),
             Err(Error::RemoteProcessTerminated) => Ok(ProcessExit::Killed),
-            Err(error) => Err(ssh_failure(&name, &error)),
+            Err(error) => Err(ssh_failure(&name, &test_command, &root_cause(&error))),
         };
         Ok(Process { stdin, stdout, stderr, ended: Box::new(ended) })
     }
@@ -118,27 +159,30 @@ impl Host for Ssh {
     }
 }
 
-fn timeout_failure(name: &str, reach: ConnectOptions) -> Failure {
-    let message = format!("{name} did not respond within {:?}", reach.connect_timeout);
+fn timeout_failure(name: &str, test_command: &str, options: ConnectOptions) -> Failure {
+    let message = format!("{name} did not respond within {:?}", options.connect_timeout);
     Failure { kind: Kind::Unreachable, ..Failure::new("UNREACHABLE", message) }
-        .hint(format!("check that `ssh {name} true` works, or raise --connect-timeout"))
+        .hint(format!("check that `{test_command}` works, or raise --connect-timeout"))
         .on(name)
 }
 
-fn ssh_failure(name: &str, error: &Error) -> Failure {
-    let why = std::iter::successors(std::error::Error::source(error), |error| error.source()).last();
-    let why = why.map_or_else(|| error.to_string(), ToString::to_string);
+fn root_cause(error: &Error) -> String {
+    let cause = std::iter::successors(std::error::Error::source(error), |error| error.source()).last();
+    cause.map_or_else(|| error.to_string(), ToString::to_string)
+}
+
+fn ssh_failure(name: &str, test_command: &str, output: &str) -> Failure {
     // ssh prints the actual error last, after banners and warnings.
-    let why = why.trim().lines().last().unwrap_or_default().trim().to_owned();
+    let why = output.trim().lines().last().unwrap_or_default().trim().trim_start_matches("ssh: ").to_owned();
     let hint = match &why {
         why if why.contains("Permission denied") => {
-            format!("kq never prompts for a password: make `ssh {name} true` work without one (ssh-copy-id, ssh-add)")
+            format!("kq never prompts for a password: make `{test_command}` work without one (ssh-copy-id, ssh-add)")
         }
         why if why.contains("verification failed") => {
             format!("the host key is unknown or has changed: find out why, then run `ssh-keygen -R {name}`")
         }
         why if why.contains("resolve") => format!("add {name} to ~/.ssh/config or /etc/hosts, or correct the name"),
-        _ => format!("try `ssh {name} true`"),
+        _ => format!("try `{test_command}`"),
     };
     Failure { kind: Kind::Unreachable, ..Failure::new("UNREACHABLE", format!("cannot reach {name} over ssh")) }
         .because(why)
@@ -146,18 +190,15 @@ fn ssh_failure(name: &str, error: &Error) -> Failure {
         .on(name)
 }
 
-/// Accepts and records new host keys, unless the user's configuration sets `StrictHostKeyChecking yes`. The library
-/// always passes its own value, which would override that setting.
-fn known_hosts(name: &str, config: Option<&Path>) -> KnownHosts {
-    let mut ssh = Command::new("ssh");
-    if let Some(config) = config {
-        ssh.arg("-F").arg(config);
-    }
-    let output = ssh.args(["-G", "--", name]).output().map(|output| output.stdout).unwrap_or_default();
+/// The value of `StrictHostKeyChecking`: new host keys are accepted and recorded, unless the user's configuration sets
+/// `yes`.
+fn host_key_checking(name: &str, login: &Login) -> &'static str {
+    let output = ssh_command(name, login).args(["-G", "--", name]).output();
+    let output = output.map(|output| output.stdout).unwrap_or_default();
     let output = String::from_utf8_lossy(&output).to_lowercase();
     let value = output.lines().find_map(|line| line.strip_prefix("stricthostkeychecking "));
     // If the setting cannot be read, reject unknown hosts.
-    if matches!(value, None | Some("true" | "yes")) { KnownHosts::Strict } else { KnownHosts::Add }
+    if matches!(value, None | Some("true" | "yes")) { "yes" } else { "accept-new" }
 }
 
 /// The directory for control sockets. It must have a short path and be private to the user.
@@ -180,11 +221,13 @@ fn control_dir() -> Result<PathBuf, Failure> {
     Ok(dir)
 }
 
-/// Name of the file that stores a host's control socket path. Each configuration file and user gets its own connection.
-fn record_name(name: &str, config: Option<&Path>) -> String {
+/// Name of the file that stores a host's control socket path. Each combination of local user, configuration file,
+/// remote user and key gets its own connection.
+fn record_name(name: &str, login: &Login) -> String {
     let mut hash = Sha256::new();
-    for part in [name, &config.unwrap_or(Path::new("")).to_string_lossy(), &std::env::var("USER").unwrap_or_default()] {
-        hash.update(part.as_bytes());
+    let local_user = std::env::var_os("USER").unwrap_or_default();
+    for part in [OsString::from(name), local_user].into_iter().chain(login.options(name)) {
+        hash.update(part.as_encoded_bytes());
         hash.update([0]);
     }
     hash.finalize().iter().take(8).map(|byte| format!("{byte:02x}")).collect()
@@ -195,8 +238,7 @@ fn resume_master(record: &Path) -> Option<Session> {
     if !socket.exists() {
         return None;
     }
-    let log = socket.with_file_name("log");
-    let session = Session::resume_mux(socket.into_boxed_path(), Some(log.into_boxed_path()));
+    let session = session_at(socket);
     let alive = runtime().block_on(async { timeout(Duration::from_secs(1), session.check()).await });
     matches!(alive, Ok(Ok(()))).then_some(session)
 }
@@ -231,7 +273,22 @@ mod tests {
     fn ssh_itself_says_whether_host_keys_are_checked_strictly() {
         let config = tempfile::NamedTempFile::new().unwrap();
         fs::write(&config, "Host strict\n  \"StrictHostKeyChecking\" yes\n").unwrap();
-        assert!(matches!(known_hosts("strict", Some(config.path())), KnownHosts::Strict));
-        assert!(matches!(known_hosts("other", Some(config.path())), KnownHosts::Add));
+        let login = Login { config: Some(config.path().to_owned()), ..Login::default() };
+        assert_eq!(host_key_checking("strict", &login), "yes");
+        assert_eq!(host_key_checking("other", &login), "accept-new");
+    }
+
+    #[test]
+    fn different_logins_do_not_share_a_master() {
+        let logins = [
+            Login::default(),
+            Login { config: Some("/a".into()), ..Login::default() },
+            Login { key: Some("/a".into()), ..Login::default() },
+            Login { key: Some("/b".into()), ..Login::default() },
+            Login { user: Some("alice".into()), ..Login::default() },
+            Login { user: Some("bob".into()), ..Login::default() },
+        ];
+        let names: std::collections::BTreeSet<String> = logins.iter().map(|login| record_name("kq1", login)).collect();
+        assert_eq!(names.len(), logins.len());
     }
 }

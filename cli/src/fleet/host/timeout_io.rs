@@ -4,27 +4,43 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::fs::{OFlags, fcntl_getfl, fcntl_setfl};
 use std::io::{self, ErrorKind, PipeReader, PipeWriter, Read, Write};
 use std::os::fd::AsFd;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+/// Interval between checks of the cancel flag.
+const CANCEL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// An idle timeout shared by all pipes of a process. It is adjusted for each request.
 #[derive(Clone, Debug)]
-pub struct IdleTimeout(Arc<AtomicU64>);
+pub struct IdleTimeout(Arc<Mutex<Limits>>);
+
+#[derive(Clone, Debug)]
+struct Limits {
+    silence: Duration,
+    cancel: Option<Arc<AtomicBool>>,
+}
 
 impl IdleTimeout {
     pub fn new(silence: Duration) -> IdleTimeout {
-        let timeout = IdleTimeout(Arc::default());
-        timeout.set(silence);
-        timeout
+        IdleTimeout(Arc::new(Mutex::new(Limits { silence, cancel: None })))
     }
 
     pub fn set(&self, silence: Duration) {
-        self.0.store(u64::try_from(silence.as_millis()).unwrap_or(u64::MAX), Ordering::Relaxed);
+        self.limits().silence = silence;
     }
 
     pub fn get(&self) -> Duration {
-        Duration::from_millis(self.0.load(Ordering::Relaxed))
+        self.limits().silence
+    }
+
+    /// Makes waits fail early once `cancel` is set.
+    pub fn cancel_on(&self, cancel: Option<Arc<AtomicBool>>) {
+        self.limits().cancel = cancel;
+    }
+
+    fn limits(&self) -> MutexGuard<'_, Limits> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -45,12 +61,23 @@ impl<P: AsFd> TimeoutPipe<P> {
     }
 
     fn wait(&self, ready: PollFlags) -> io::Result<()> {
-        let silence = self.timeout.get();
-        let most = Timespec { tv_sec: silence.as_secs() as i64, tv_nsec: i64::from(silence.subsec_nanos()) };
-        match poll(&mut [PollFd::new(&self.pipe, ready)], Some(&most)) {
-            Ok(0) => Err(io::Error::new(ErrorKind::TimedOut, format!("no activity for {silence:?}"))),
-            Ok(_) | Err(rustix::io::Errno::INTR) => Ok(()),
-            Err(error) => Err(error.into()),
+        let Limits { silence, cancel } = self.timeout.limits().clone();
+        let began = Instant::now();
+        loop {
+            if cancel.as_ref().is_some_and(|cancel| cancel.load(Ordering::SeqCst)) {
+                // Not `ErrorKind::Interrupted`, which readers retry.
+                return Err(io::Error::other("cancelled"));
+            }
+            let left = silence.saturating_sub(began.elapsed());
+            let pause = if cancel.is_some() { left.min(CANCEL_INTERVAL) } else { left };
+            let tv_sec = i64::try_from(pause.as_secs()).unwrap_or(i64::MAX);
+            let most = Timespec { tv_sec, tv_nsec: i64::from(pause.subsec_nanos()) };
+            match poll(&mut [PollFd::new(&self.pipe, ready)], Some(&most)) {
+                Ok(0) if pause < left => {}
+                Ok(0) => return Err(io::Error::new(ErrorKind::TimedOut, format!("no activity for {silence:?}"))),
+                Ok(_) | Err(rustix::io::Errno::INTR) => return Ok(()),
+                Err(error) => return Err(error.into()),
+            }
         }
     }
 }
@@ -102,6 +129,17 @@ mod tests {
         assert_eq!(reader.read(&mut word).unwrap_err().kind(), ErrorKind::TimedOut);
         drop(far);
         assert_eq!(reader.read(&mut word).unwrap(), 0);
+    }
+
+    #[test]
+    fn the_cancel_flag_ends_a_wait() {
+        let (reader, _far) = io::pipe().unwrap();
+        let (timeout, cancel) = (IdleTimeout::new(2 * CANCEL_INTERVAL), Arc::new(AtomicBool::new(false)));
+        timeout.cancel_on(Some(Arc::clone(&cancel)));
+        let mut reader = TimeoutPipe::new(reader, &timeout).unwrap();
+        assert_eq!(reader.read(&mut [0]).unwrap_err().kind(), ErrorKind::TimedOut);
+        cancel.store(true, Ordering::SeqCst);
+        assert_eq!(reader.read_exact(&mut [0]).unwrap_err().kind(), ErrorKind::Other);
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! Host selection: all hosts of the topology, filtered by `-N`, `-R` and `-x`.
 
 use super::{Node, Role, Topology};
-use crate::fleet::host::ConnectOptions;
+use crate::fleet::host::{ConnectOptions, SshArgs};
 use crate::output::failure::Failure;
 use crate::time::parse_duration;
 use std::path::PathBuf;
@@ -32,6 +32,8 @@ pub struct HostArgs {
     /// The topology file that lists the hosts [env: KQ_TOPOLOGY] [default: ./cluster.toml]
     #[arg(long, value_name = "FILE", help_heading = "Hosts")]
     pub topology: Option<PathBuf>,
+    #[command(flatten)]
+    pub ssh: SshArgs,
 }
 
 /// A selected host.
@@ -45,7 +47,8 @@ pub struct Target {
 
 impl HostArgs {
     pub fn connect_options(&self) -> ConnectOptions {
-        self.connect_timeout.map_or_else(ConnectOptions::default, |connect_timeout| ConnectOptions { connect_timeout })
+        let connect_timeout = self.connect_timeout.unwrap_or(ConnectOptions::default().connect_timeout);
+        ConnectOptions { connect_timeout, ssh: self.ssh }
     }
 
     /// The number of hosts to work on in parallel.
@@ -53,11 +56,13 @@ impl HostArgs {
         self.concurrency.unwrap_or(16).into()
     }
 
-    /// Loads the topology given by the flags or the environment.
+    /// Loads the topology given by the flags or the environment. Also validates the ssh settings, so that a mistake is
+    /// reported once and before any connection.
     ///
     /// # Errors
-    /// The topology is missing or invalid.
+    /// The topology is missing or invalid, or an ssh setting is invalid.
     pub fn topology(&self) -> Result<Topology, Failure> {
+        self.ssh.resolve()?;
         Topology::load(self.topology.as_deref(), self.cluster.as_deref())
     }
 
@@ -65,9 +70,10 @@ impl HostArgs {
     /// optional.
     ///
     /// # Errors
-    /// No host is selected, or a name is invalid.
+    /// No host is selected, or a name or an ssh setting is invalid.
     pub fn targets(&self) -> Result<Vec<Target>, Failure> {
-        let topology = match self.topology() {
+        self.ssh.resolve()?;
+        let topology = match Topology::load(self.topology.as_deref(), self.cluster.as_deref()) {
             Ok(topology) => Some(topology),
             Err(missing) => {
                 let named = self.topology.is_some() || self.cluster.is_some();
