@@ -4,8 +4,8 @@ use super::fleet::{FleetArgs, WaitArgs};
 use crate::cmd::Ctx;
 use crate::fleet::agent::health::HealthReport;
 use crate::fleet::plan::Plan;
-use crate::fleet::step::{Healthy, Hooks, Restart, RestartPolicy};
-use crate::fleet::topology::Node;
+use crate::fleet::step::{ElectLeaders, Healthy, Hooks, Restart, RestartPolicy};
+use crate::fleet::topology::{Node, Role};
 use crate::output::Ui;
 use crate::output::failure::Failure;
 
@@ -13,9 +13,10 @@ use crate::output::failure::Failure;
 #[derive(clap::Args, Debug)]
 #[command(
     after_help = "With --rolling, a broker is stopped only if no partition would go offline or reject acks=all, and \
-         the next restart waits until that broker has caught up. The metadata quorum leader is restarted \
-         last.\n\nExit codes: 0 success, 4 a host is unreachable, 5 kqd exited, 124 a step took longer than \
-         --wait.\n\nExamples:\n  kq cluster restart --rolling\n  kq cluster restart -N kq2"
+         the next restart waits until that broker has caught up. The active controller is restarted last, and \
+         a preferred leader election follows. Ctrl-C finishes the current host; `kq resume` continues.\n\nExit codes: \
+         0 success, 4 a host is unreachable, 5 kqd exited, 124 a step took longer than --wait, 130 \
+         interrupted.\n\nExamples:\n  kq cluster restart --rolling\n  kq cluster restart -N kq2"
 )]
 pub struct Args {
     /// Restart one host at a time, with a safety check before and after each
@@ -59,12 +60,39 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     if nodes.len() == topology.nodes.len() {
         plan = plan.one(nodes[0].id, Healthy { within });
     }
+    if args.rolling {
+        plan = plan.one(nodes[0].id, ElectLeaders { within });
+    }
     args.fleet.execute(ui, ctx, &plan)
 }
 
 /// Sorts nodes for a rolling restart. Nodes that are down go first, because the others may not stop until they are
-/// back. The quorum leader goes last, so that there is only one election.
+/// back. The active controller goes last, so that there is only one controller election.
 pub fn sort_for_rolling_restart(nodes: &mut [&Node], picture: Option<&HealthReport>) {
-    let Some(health) = picture.map(|picture| &picture.health) else { return };
-    nodes.sort_by_key(|node| (!health.fenced.contains(&node.id), Some(node.id) == health.controller));
+    let Some(HealthReport { health, load, .. }) = picture else { return };
+    nodes.sort_by_key(|node| {
+        // A broker that is down is either fenced or not registered at all.
+        let is_unregistered = node.is(Role::Broker) && !load.iter().any(|(id, ..)| *id == node.id);
+        (!is_unregistered && !health.fenced.contains(&node.id), Some(node.id) == health.controller)
+    });
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::client::health::Health;
+    use crate::fleet::topology::Topology;
+    use std::path::Path;
+
+    #[test]
+    fn brokers_that_are_down_go_first_and_the_active_controller_goes_last() {
+        let tables = [1, 2, 3, 4, 5].map(|id| format!("[[nodes]]\nid = {id}\nhost = \"kq{id}\"\n"));
+        let text = format!("[cluster]\nname = \"prod\"\n{}", tables.concat());
+        let topology = Topology::read(Path::new("cluster.toml"), &text).unwrap();
+        let mut nodes: Vec<&Node> = topology.nodes.iter().collect();
+        let health = Health { controller: Some(1), fenced: vec![4], ..Health::default() };
+        let load = (1..=4).map(|id| (id, 0, 0)).collect();
+        sort_for_rolling_restart(&mut nodes, Some(&HealthReport { health, load, ..HealthReport::default() }));
+        assert_eq!(nodes.iter().map(|node| node.id).collect::<Vec<_>>(), [4, 5, 2, 3, 1]);
+    }
 }

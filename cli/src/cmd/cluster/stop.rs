@@ -9,12 +9,16 @@ use crate::output::failure::Failure;
 
 /// Shut down kqd cleanly on the hosts and wait until it exits
 #[derive(clap::Args, Debug)]
-#[command(after_help = "Exit codes: 0 stopped, 4 a host is unreachable, 124 kqd is still running after \
-         --wait.\n\nExamples:\n  kq cluster stop\n  kq cluster stop -N kq2 --wait 30s --force")]
+#[command(after_help = "Asks for confirmation on a terminal, but not in a script.\n\nExit codes: 0 stopped, 2 not \
+         confirmed, 4 a host is unreachable, 124 kqd is still running after --wait.\n\nExamples:\n  kq cluster \
+         stop\n  kq cluster stop -N kq2 --wait 30s --force")]
 pub struct Args {
     /// Kill processes that are still running after --wait
     #[arg(long)]
     force: bool,
+    /// Do not ask for confirmation
+    #[arg(short = 'y', long)]
+    yes: bool,
     #[command(flatten)]
     wait: WaitArgs,
     #[command(flatten)]
@@ -24,6 +28,14 @@ pub struct Args {
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let topology = args.fleet.hosts.topology()?;
     let nodes = args.fleet.hosts.nodes(&topology)?;
+    if ui.can_prompt() && !(args.yes || args.fleet.dry_run || ctx.resumes.is_some() || ui.wants_schema()) {
+        let hosts: Vec<&str> = nodes.iter().map(|node| node.host.as_str()).collect();
+        let (hosts, name) = (hosts.join(", "), &topology.name);
+        ui.confirm(&match nodes.len() == topology.nodes.len() {
+            true => format!("stop all of cluster {name} ({hosts})?"),
+            false => format!("stop kqd on {hosts} of cluster {name}?"),
+        })?;
+    }
     let plan = Plan::new(format!("stop cluster {}", topology.name), &topology, &nodes).all(Stop {
         within: args.wait.within,
         force: args.force,

@@ -6,7 +6,9 @@ use crate::fleet::agent::service::{Probe, Releases, ServiceStatus, State};
 use crate::fleet::host::each;
 use crate::fleet::plan::{Plan, start_agent_read_only};
 use crate::fleet::release::{Release, Version};
-use crate::fleet::step::{Healthy, Hooks, PushRelease, Restart, RestartPolicy, Start, Stop, Switch, VerifyRelease};
+use crate::fleet::step::{
+    ElectLeaders, Healthy, Hooks, PushRelease, Restart, RestartPolicy, Start, Stop, Switch, VerifyRelease,
+};
 use crate::fleet::topology::{Node, Role, Topology};
 use crate::output::Ui;
 use crate::output::failure::Failure;
@@ -18,9 +20,11 @@ use std::time::Duration;
 #[command(
     after_help = "The release must be installed on this machine (`kq install`). It is copied to all hosts first. A broker is then stopped only \
 if no partition would go offline or reject acks=all, and the next restart waits until that broker has caught up. The \
-metadata quorum leader goes last. If a host fails to come back, the upgrade stops and the remaining hosts keep their release.
+active controller goes last, and a preferred leader election follows. If a host fails to come back, the upgrade stops \
+and the remaining hosts keep their release. Ctrl-C finishes the current host; `kq resume` continues.
 
-Exit codes: 0 success, 3 the release is incomplete, 4 a host is unreachable, 5 kqd exited, 124 a step took longer than --wait.
+Exit codes: 0 success, 3 the release is incomplete, 4 a host is unreachable, 5 kqd exited, 124 a step took \
+longer than --wait, 130 interrupted.
 
 Examples:
   kq cluster upgrade 0.4.0
@@ -147,7 +151,7 @@ impl RollArgs {
         Ok(found)
     }
 
-    /// Sorts the hosts: stopped nodes first, then the canary, and the quorum leader last.
+    /// Sorts the hosts: stopped nodes first, then the canary, and the active controller last.
     fn order(&self, seen: &mut [HostState<'_>], leader: Option<i32>) -> Result<(), Failure> {
         if let Some(canary) = self.canary.filter(|canary| !seen.iter().any(|seen| seen.node.id == *canary)) {
             return Err(Failure::usage(format!("--canary {canary}: this node is not among the selected nodes")));
@@ -225,6 +229,7 @@ impl RollArgs {
         if seen.len() == topology.nodes.len() {
             plan = plan.one(seen[0].node.id, Healthy { within });
         }
+        plan = plan.one(seen[0].node.id, ElectLeaders { within });
         self.fleet.execute(ui, ctx, &plan)?;
         let named = topology.version.as_deref().filter(|named| *named != version.as_str() && !self.fleet.dry_run);
         if let Some(named) = named {
@@ -241,6 +246,8 @@ impl RollArgs {
 fn describe_host(seen: &HostState<'_>, at: usize, leader: Option<i32>) -> String {
     let what = match seen {
         _ if seen.service.running.is_none() => " (down)",
+        // With ZooKeeper, the active controller is a broker and there is no quorum.
+        _ if Some(seen.node.id) == leader && !seen.node.is(Role::Controller) => " (active controller)",
         _ if Some(seen.node.id) == leader => " (quorum leader)",
         _ if at == 0 => " (canary)",
         _ => "",

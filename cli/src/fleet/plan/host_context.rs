@@ -1,8 +1,10 @@
 //! Per-host state during a run.
 
+use super::interrupt::{Interrupt, interrupted};
 use super::journal::{Outcome, StepResult};
 use super::lock::HostLock;
 use super::progress::RunReporter;
+use crate::fleet::agent::AgentRequest;
 use crate::fleet::agent::lock::Holder;
 use crate::fleet::agent::service::{Config, Deployment, ServiceStatus, State};
 use crate::fleet::host::{Agent, ConnectOptions, Host, connect};
@@ -10,6 +12,8 @@ use crate::fleet::topology::{Node, Service, Topology, cluster_of};
 use crate::output::failure::{Failure, Kind};
 use crate::time::now_ms;
 use std::sync::Arc;
+
+const STOPPED_WAITING: &str = "stopped waiting";
 
 /// A host in a run: its node and its agent.
 pub struct HostContext<'a> {
@@ -28,6 +32,27 @@ pub struct HostContext<'a> {
     began_ms: i64,
     lock: Option<HostLock>,
     reporter: &'a RunReporter<'a>,
+    interrupt: &'a Interrupt,
+}
+
+/// Reports progress and watches for Ctrl-C while the agent is borrowed for a request.
+#[derive(Clone, Copy)]
+pub struct Observer<'a> {
+    host: &'a str,
+    reporter: &'a RunReporter<'a>,
+    interrupt: &'a Interrupt,
+}
+
+impl Observer<'_> {
+    /// See [`HostContext::report`].
+    pub fn report(&self, text: &str) {
+        self.reporter.host_message(self.host, text);
+    }
+
+    /// See [`HostContext::is_interrupted`].
+    pub fn is_interrupted(&self) -> bool {
+        self.interrupt.is_requested()
+    }
 }
 
 /// Changes to a host that a dry run has simulated.
@@ -39,6 +64,8 @@ pub struct PlannedChanges {
     pub release: Option<String>,
     /// kqd was stopped.
     pub stopped: bool,
+    /// kqd was started. [`HostContext::state`] does not reflect this, because there is no process to describe.
+    pub started: bool,
 }
 
 /// Parameters of the run that are the same for all hosts.
@@ -123,6 +150,7 @@ impl<'a> HostContext<'a> {
         begin: RunParams<'_>,
         holder: Option<&Holder>,
         reporter: &'a RunReporter<'a>,
+        interrupt: &'a Interrupt,
     ) -> Result<HostContext<'a>, Failure> {
         let host = connect(&node.host, begin.reach)?;
         let (agent, place) = start_agent(cluster, node, &host)?;
@@ -142,6 +170,7 @@ impl<'a> HostContext<'a> {
             began_ms: begin.at_ms,
             lock,
             reporter,
+            interrupt,
         })
     }
 
@@ -168,6 +197,12 @@ impl<'a> HostContext<'a> {
         self.reporter.host_message(&self.node.host, text);
     }
 
+    /// Borrows the agent for a request that reports progress or can be interrupted.
+    pub fn agent_and_observer(&mut self) -> (&mut Agent, Observer<'a>) {
+        let observer = Observer { host: &self.node.host, reporter: self.reporter, interrupt: self.interrupt };
+        (&mut self.agent, observer)
+    }
+
     /// Whether the host completed a step whose title starts with `title` before the run was resumed.
     pub fn completed_earlier(&self, title: &str) -> bool {
         self.completed_steps.iter().any(|step| step.starts_with(title))
@@ -176,6 +211,39 @@ impl<'a> HostContext<'a> {
     /// Milliseconds since the run was first started.
     pub fn run_age_ms(&self) -> u64 {
         u64::try_from(now_ms() - self.began_ms).unwrap_or(0)
+    }
+
+    /// Whether Ctrl-C or SIGTERM has asked the run to stop. The run stops after the current step in any case. A step
+    /// that waits for a long time, and can be left unfinished safely, should check this.
+    pub fn is_interrupted(&self) -> bool {
+        self.interrupt.is_requested()
+    }
+
+    /// Ends the step if the run is interrupted.
+    ///
+    /// # Errors
+    /// A [`Kind::Interrupted`] failure. The run records no outcome for a step that returns one.
+    pub fn check_interrupt(&self) -> Result<(), Failure> {
+        if self.is_interrupted() { Err(interrupted(STOPPED_WAITING)) } else { Ok(()) }
+    }
+
+    /// Sends a request to the agent, but stops waiting for the response if the run is interrupted. The request must be
+    /// safe to abandon, and the agent cannot be used afterwards.
+    ///
+    /// # Errors
+    /// Those of [`Agent::call`] and [`HostContext::check_interrupt`].
+    pub fn call_interruptible<A: AgentRequest>(&mut self, request: &A) -> Result<A::Response, Failure> {
+        self.agent.call_unless(request, self.interrupt.flag())?.ok_or_else(|| interrupted(STOPPED_WAITING))
+    }
+
+    /// Records that kqd is about to stop or start, so that an interrupted run reports that it may be down.
+    pub fn mark_down(&self) {
+        self.interrupt.mark_down(self.node);
+    }
+
+    /// Reverses [`HostContext::mark_down`] once kqd is ready.
+    pub fn mark_up(&self) {
+        self.interrupt.mark_up(self.node);
     }
 
     /// Checks that the host's lock is still held.

@@ -251,8 +251,8 @@ impl Run {
         match &self.ended {
             Some((_, None)) => "done",
             _ if self.live => "running",
-            Some((_, Some(_))) => "failed",
-            None => "broken off",
+            Some((_, Some(failure))) if failure.kind != Kind::Interrupted => "failed",
+            _ => "broken off",
         }
     }
 

@@ -1,8 +1,9 @@
 //! Plans: ordered steps, each run on all of its hosts in parallel. The plan is printed before anything changes. Each
 //! step first checks whether it is already done, so an interrupted run can be resumed ([`journal`]). A lock on each
-//! host excludes other operators ([`lock`]).
+//! host excludes other operators ([`lock`]). Ctrl-C stops a run between steps ([`interrupt`]).
 
 mod host_context;
+mod interrupt;
 pub mod journal;
 mod lock;
 mod progress;

@@ -3,6 +3,7 @@
 use super::Plan;
 use super::journal::{Outcome, StepResult};
 use crate::output::{Progress, Ui};
+use std::io::{IsTerminal, stderr};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
@@ -65,9 +66,10 @@ impl<'a> RunReporter<'a> {
         }
     }
 
-    fn line(&self, text: &str) {
+    /// Prints a line above the progress bar.
+    pub fn line(&self, text: &str) {
         match self.bar().as_ref() {
-            Some((bar, _)) if self.ui.prints_notices() => bar.line(text),
+            Some((bar, _)) if self.ui.prints_notices() && stderr().is_terminal() => bar.line(text),
             _ => self.ui.note(text),
         }
     }

@@ -101,6 +101,11 @@ impl Record {
     /// # Errors
     /// The run failed, or the journal cannot be written.
     pub fn end(self, result: Result<(), Failure>) -> Result<(), Failure> {
+        self.write_end(result)
+    }
+
+    /// Like [`Record::end`], for a run that exits while other threads still use the record.
+    pub(super) fn write_end(&self, result: Result<(), Failure>) -> Result<(), Failure> {
         self.journal.write(&Entry::Ended { at_ms: now_ms(), failure: result.as_ref().err().cloned() })?;
         result.map_err(|mut failure| {
             let resume = format!("`kq resume {}`", self.journal.id);

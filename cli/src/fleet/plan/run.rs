@@ -1,14 +1,15 @@
 //! Executes a plan. Each step runs on its hosts in parallel, and the next starts when all have finished. The run stops
-//! after the first step that fails on any host.
+//! after the first step that fails on any host, or after the current step if it is interrupted.
 
 use super::host_context::{HostContext, RunParams};
+use super::interrupt::Interrupt;
 use super::journal::{Entry, Outcome, StepResult};
 use super::progress::RunReporter;
 use super::record::{Intent, Record};
 use super::{Plan, Planned};
 use crate::fleet::host::each;
 use crate::fleet::topology::HostArgs;
-use crate::output::failure::Failure;
+use crate::output::failure::{Failure, Kind};
 use crate::output::{Column, Ui};
 use crate::time::now_ms;
 use serde_json::json;
@@ -36,14 +37,14 @@ const OUTCOMES: &[Column<Outcome>] = &[
 /// Prints the plan and executes it.
 ///
 /// # Errors
-/// The failure of the first step that failed, with its host, cause and hint.
+/// The failure of the first step that failed, with its host, cause and hint, or the interruption.
 pub fn run(ui: &mut Ui, plan: &Plan, order: &RunOptions<'_>) -> Result<(), Failure> {
     if ui.wants_schema() {
         return ui.rows(OUTCOMES, &[]);
     }
     let record = if order.dry_run { None } else { Some(open(plan, order)?) };
     let mut outcomes = Vec::new();
-    let result = perform(ui, plan, order, record.as_ref(), &mut outcomes);
+    let result = perform_until_interrupted(ui, plan, order, record.as_ref(), &mut outcomes);
     if !ui.is_for_people() {
         ui.rows(OUTCOMES, &outcomes)?;
     }
@@ -59,14 +60,33 @@ fn open(plan: &Plan, order: &RunOptions<'_>) -> Result<Record, Failure> {
     Record::open(intent, order.resumes)
 }
 
-fn perform(
+fn perform_until_interrupted(
     ui: &Ui,
     plan: &Plan,
     order: &RunOptions<'_>,
     record: Option<&Record>,
     outcomes: &mut Vec<Outcome>,
 ) -> Result<(), Failure> {
-    let reporter = RunReporter::new(ui, plan);
+    let (reporter, interrupt) = (RunReporter::new(ui, plan), Interrupt::default());
+    // A dry run changes nothing, so a signal can end it at any time.
+    let Some(record) = record else { return perform(ui, plan, order, None, &reporter, &interrupt, outcomes) };
+    let announce = || reporter.line("interrupted: finishing the current step; press Ctrl-C again to exit immediately");
+    let exit = || {
+        reporter.step_finished();
+        ui.exit(record.write_end(Err(interrupt.failure("interrupted before the current step finished"))));
+    };
+    interrupt.watch(announce, exit, || perform(ui, plan, order, Some(record), &reporter, &interrupt, outcomes))
+}
+
+fn perform(
+    ui: &Ui,
+    plan: &Plan,
+    order: &RunOptions<'_>,
+    record: Option<&Record>,
+    reporter: &RunReporter<'_>,
+    interrupt: &Interrupt,
+    outcomes: &mut Vec<Outcome>,
+) -> Result<(), Failure> {
     reporter.plan(plan, record.map(|record| record.journal.id.as_str()));
     let begin = RunParams {
         reach: order.hosts.connect_options(),
@@ -76,7 +96,9 @@ fn perform(
     };
     let (nodes, connecting): (Vec<_>, _) = (plan.nodes.iter().collect(), Instant::now());
     let opened = each(&nodes, order.hosts.concurrency(), |node| {
-        HostContext::open(&plan.cluster, node, begin, record.map(|record| &record.holder), &reporter).map(Mutex::new)
+        let opened =
+            HostContext::open(&plan.cluster, node, begin, record.map(|record| &record.holder), reporter, interrupt);
+        opened.map(Mutex::new).map_err(|failure| failure.on(&node.host))
     });
     let (mut sites, mut failures) = (Vec::new(), Vec::new());
     for site in opened {
@@ -95,26 +117,45 @@ fn perform(
         failure
     })?;
     tracing::debug!("connected in {:?}", connecting.elapsed());
-    for planned in &plan.steps {
+    for (number, planned) in (1..).zip(&plan.steps) {
         let title = planned.step.title();
+        let stopped = |when: &str| {
+            interrupt.failure(&format!("interrupted {when} step {number} of {}: {title}", plan.steps.len()))
+        };
+        if interrupt.is_requested() {
+            return Err(stopped("before"));
+        }
         reporter.step(&title, planned.on.len());
-        let at_a_time = if planned.step.needs_all_hosts() { planned.on.len() } else { order.hosts.concurrency() };
+        let together = planned.step.needs_all_hosts();
+        let at_a_time = if together { planned.on.len() } else { order.hosts.concurrency() };
+        // `None` stands for a host on which the interruption kept the step from starting or finishing.
         let done = each(&planned.on, at_a_time, |at| {
+            if interrupt.is_requested() && !together {
+                return None;
+            }
             let mut site = sites[*at].lock().unwrap_or_else(PoisonError::into_inner);
             let (outcome, failure) = run_step(planned, &mut site, order.dry_run);
+            if failure.as_ref().is_some_and(|failure| failure.kind == Kind::Interrupted) {
+                site.report(&outcome.detail);
+                return None;
+            }
             reporter.outcome(&outcome);
             let written = record.map_or(Ok(()), |record| record.journal.write(&Entry::Step(outcome.clone())));
-            (outcome, failure.or(written.err()))
+            Some((outcome, failure.or(written.err()).map(|failure| failure.on(&site.node.host))))
         });
         reporter.step_finished();
-        let mut failures = Vec::new();
-        for (outcome, failure) in done {
+        let (is_complete, mut failures) = (done.iter().all(Option::is_some), Vec::new());
+        for (outcome, failure) in done.into_iter().flatten() {
             outcomes.push(outcome);
             failures.extend(failure);
         }
         Failure::of_hosts(ui, failures, planned.on.len())?;
+        if !is_complete {
+            return Err(stopped("during"));
+        }
     }
-    Ok(())
+    // The command may have more to do after the plan, and a calling script must not continue either.
+    if interrupt.is_requested() { Err(interrupt.failure("interrupted after the last step")) } else { Ok(()) }
 }
 
 /// Runs one step on one host.

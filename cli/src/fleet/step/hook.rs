@@ -3,8 +3,13 @@
 
 use crate::fleet::plan::HostContext;
 use crate::output::failure::{Failure, Kind};
+use rustix::fs::{Access, access};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
+
+/// Runs `$0` with SIGINT ignored, because a terminal sends Ctrl-C to the hook as well as to kq. In a process group of
+/// its own, the hook would be suspended if it prompted on the terminal, as sudo does.
+const IGNORE_CTRL_C: &str = r#"trap '' INT; exec "$0""#;
 
 /// User-supplied programs to run around each restart.
 #[derive(clap::Args, Clone, Debug, Default)]
@@ -41,15 +46,22 @@ fn run(hook: &Path, site: &HostContext<'_>) -> Result<(), Failure> {
     site.report(&format!("running {name}"));
     // A name without a slash would be looked up in PATH.
     let program = std::path::absolute(hook).unwrap_or_else(|_| hook.to_owned());
-    let ended = Command::new(program)
+    let cannot_run = |why: &dyn std::fmt::Display| {
+        Failure::new("HOOK", format!("cannot run {name}")).because(why).hint("it must be an executable file")
+    };
+    access(&program, Access::EXEC_OK).map_err(|error| cannot_run(&error))?;
+    if !program.is_file() {
+        return Err(cannot_run(&"it is not a regular file"));
+    }
+    let ended = Command::new("sh")
+        .args(["-c", IGNORE_CTRL_C])
+        .arg(&program)
         .env("KQ_HOST", &site.node.host)
         .env("KQ_NODE", site.node.id.to_string())
         .env("KQ_CLUSTER_NAME", &site.cluster.name)
         .stdin(Stdio::null())
         .output()
-        .map_err(|error| {
-            Failure::new("HOOK", format!("cannot run {name}")).because(error).hint("it must be an executable file")
-        })?;
+        .map_err(|error| cannot_run(&error))?;
     if ended.status.success() {
         return Ok(());
     }

@@ -23,6 +23,15 @@ pub enum RestartPolicy {
     OtherRelease,
 }
 
+/// What a wait does if the run is interrupted.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum OnInterrupt {
+    /// End the step: it has not changed anything yet.
+    Stop,
+    /// Keep waiting: the host's restart has begun.
+    Finish,
+}
+
 /// Prefix of the step's title. The suffix depends on the order of the hosts.
 const TITLE: &str = "Restart kqd";
 /// Interval between checks for a controller majority.
@@ -65,16 +74,24 @@ impl Restart {
     }
 
     /// Only brokers have replicas that must catch up.
-    fn probe(&self, site: &mut HostContext<'_>, probe: fn(&Deployment, Duration) -> Probe) -> Result<(), Failure> {
+    fn probe(
+        &self,
+        site: &mut HostContext<'_>,
+        probe: fn(&Deployment, Duration) -> Probe,
+        on_interrupt: OnInterrupt,
+    ) -> Result<(), Failure> {
         if self.probes && site.node.is(Role::Broker) {
-            let question = probe(&site.deployment, self.within);
-            site.agent.call(&question)?;
+            let request = probe(&site.deployment, self.within);
+            match on_interrupt {
+                OnInterrupt::Stop => site.call_interruptible(&request)?,
+                OnInterrupt::Finish => site.agent.call(&request)?,
+            };
         }
         Ok(())
     }
 
     /// Waits until the other controllers that are reachable from this host form a majority without this node.
-    fn wait_for_quorum(&self, site: &mut HostContext<'_>) -> Result<(), Failure> {
+    fn wait_for_quorum(&self, site: &mut HostContext<'_>, on_interrupt: OnInterrupt) -> Result<(), Failure> {
         let is_other = |node: &&Node| node.is(Role::Controller) && node.id != site.node.id;
         let others = site.cluster.nodes.iter().filter(is_other);
         let endpoints: Vec<(String, u16)> = others.map(|node| (node.address.clone(), node.controller_port)).collect();
@@ -95,13 +112,16 @@ impl Restart {
                 let failure = Failure { kind: Kind::TimedOut, ..Failure::new("PROBE", message) };
                 return Err(failure.hint("`kq cluster status` shows which controllers are down; start them first"));
             }
+            if on_interrupt == OnInterrupt::Stop {
+                site.check_interrupt()?;
+            }
             sleep(POLL_INTERVAL);
         }
     }
 
     /// Waits until the node is safe to stop. A broker that is not ready, for example after a failed upgrade, is not
     /// waited for, because its probe may never succeed. Returns true if the probe succeeded and can be repeated.
-    fn probe_before(&self, site: &mut HostContext<'_>) -> Result<bool, Failure> {
+    fn probe_before(&self, site: &mut HostContext<'_>, on_interrupt: OnInterrupt) -> Result<bool, Failure> {
         // A broker's probe already covers the voters that are also brokers.
         let is_other = |node: &&Node| node.is(Role::Controller) && node.id != site.node.id;
         let all_told =
@@ -111,7 +131,7 @@ impl Restart {
         let grace_probe = |place: &Deployment, within: Duration| Probe::before(place, within.min(GRACE_PERIOD));
         match site.agent.call(&question) {
             Ok(_) => {
-                self.probe(site, Probe::before)?;
+                self.probe(site, Probe::before, on_interrupt)?;
                 asked = self.probes && site.node.is(Role::Broker);
                 if all_told {
                     return Ok(asked);
@@ -119,10 +139,27 @@ impl Restart {
             }
             // kqd would not start again with this configuration.
             Err(failure) if failure.code == BAD_CONFIG => return Err(failure),
-            Err(_) if self.probe(site, grace_probe).is_err() => site.report("not serving clients"),
+            Err(_) if self.probe(site, grace_probe, OnInterrupt::Finish).is_err() => site.report("not serving clients"),
             Err(_) => {}
         }
-        self.wait_for_quorum(site).map(|()| asked)
+        self.wait_for_quorum(site, on_interrupt).map(|()| asked)
+    }
+
+    /// Waits until the running kqd is safe to stop, runs the pre-hook and stops kqd.
+    pub(super) fn stop(&self, site: &mut HostContext<'_>) -> Result<(), Failure> {
+        let mut probe = self.probe_before(site, OnInterrupt::Stop)?;
+        site.check_interrupt()?;
+        if self.hooks.has_before() {
+            self.hooks.before(site)?;
+            // The hook may have taken a long time. Only the post-hook undoes its work, so the restart must finish.
+            probe = self.probe_before(site, OnInterrupt::Finish)?;
+        }
+        // If kq was suspended, another run may have taken the lock.
+        site.check_lock()?;
+        site.mark_down();
+        site.report("safe to stop; stopping");
+        let (place, within, force) = (site.deployment.clone(), self.within, self.force);
+        site.agent.call(&Stop { place, within, force, probe, returns: true }).map(drop)
     }
 }
 
@@ -144,7 +181,7 @@ impl Step for Restart {
         if self.is_due(site, &running) || self.owes_hook(site, &running) || !is_in_place {
             return Ok(None);
         }
-        self.probe(site, Probe::after)?;
+        self.probe(site, Probe::after, OnInterrupt::Stop)?;
         Ok(Some(match self.when {
             RestartPolicy::Once => format!("already restarted (pid {})", running.pid),
             RestartPolicy::Outdated => "no restart needed".to_owned(),
@@ -162,7 +199,7 @@ impl Step for Restart {
         let state = site.state()?;
         state.require_deployed(&site.deployment)?;
         if state.running.is_some_and(|running| self.is_due(site, &running)) {
-            self.probe_before(site)?;
+            self.probe_before(site, OnInterrupt::Stop)?;
         }
         Ok(String::new())
     }
@@ -175,23 +212,12 @@ impl Step for Restart {
                 // kqd already runs this release, but another one is active for the next start.
                 switch(site, version)?;
             }
-            self.probe(site, Probe::after)?;
+            self.probe(site, Probe::after, OnInterrupt::Finish)?;
             self.hooks.after(site)?;
             return Ok(format!("already restarted (pid {})", running.pid));
         }
         if running.is_some() {
-            let mut probe = self.probe_before(site)?;
-            if self.hooks.has_before() {
-                self.hooks.before(site)?;
-                // The hook may have taken a long time.
-                probe = self.probe_before(site)?;
-            }
-            // If kq was suspended, another run may have taken the lock.
-            site.check_lock()?;
-            site.report("safe to stop; stopping");
-            let (place, within, force) = (site.deployment.clone(), self.within, self.force);
-            let stop = Stop { place, within, force, probe, returns: true };
-            site.agent.call(&stop)?;
+            self.stop(site)?;
         }
         if let Some(version) = &self.release {
             switch(site, version)?;
@@ -204,7 +230,7 @@ impl Restart {
     fn start_and_catch_up(&self, site: &mut HostContext<'_>) -> Result<String, Failure> {
         let started = start(site, self.within)?;
         site.report("started; catching up");
-        self.probe(site, Probe::after)?;
+        self.probe(site, Probe::after, OnInterrupt::Finish)?;
         self.hooks.after(site)?;
         Ok(started)
     }

@@ -1,7 +1,7 @@
 //! Step: start kqd.
 
-use crate::fleet::agent::service;
 use crate::fleet::agent::service::{FixOwnership, Ready, Stop};
+use crate::fleet::agent::{AgentRequest, service};
 use crate::fleet::plan::{HostContext, Step};
 use crate::output::failure::{Failure, Kind};
 use std::time::Duration;
@@ -20,7 +20,7 @@ impl Step for Start {
     fn done(&self, site: &mut HostContext<'_>) -> Result<Option<String>, Failure> {
         let Some(running) = site.state()?.running else { return Ok(None) };
         // The run being resumed may have started kqd just now, so it may not be ready yet.
-        site.agent.call(&Ready { place: site.deployment.clone(), within: self.within })?;
+        site.call_interruptible(&Ready { place: site.deployment.clone(), within: self.within })?;
         let outdated = running.outdated.map(|why| format!("; {why}: `kq cluster restart --rolling`"));
         Ok(Some(format!("already running (pid {}){}", running.pid, outdated.unwrap_or_default())))
     }
@@ -42,9 +42,20 @@ impl Step for Start {
 /// Starts kqd and waits until it is ready. If it exits instead, the service is stopped so that it does not restart in a
 /// loop.
 pub fn start(site: &mut HostContext<'_>, within: Duration) -> Result<String, Failure> {
+    let request = service::Start(site.deployment.clone());
+    start_with(site, &request, within)
+}
+
+/// Like [`start`], with the agent request that starts kqd.
+pub fn start_with(
+    site: &mut HostContext<'_>,
+    request: &impl AgentRequest,
+    within: Duration,
+) -> Result<String, Failure> {
+    site.mark_down();
     // An ownership error in one directory need not prevent kqd from using the others.
     let handed_over = site.agent.call(&FixOwnership(site.deployment.clone()));
-    site.agent.call(&service::Start(site.deployment.clone()))?;
+    site.agent.call(request)?;
     let ready = site.agent.call(&Ready { place: site.deployment.clone(), within });
     if ready.as_ref().is_err_and(|failure| failure.kind == Kind::Remote) {
         let stop = Stop {
@@ -60,6 +71,7 @@ pub fn start(site: &mut HostContext<'_>, within: Duration) -> Result<String, Fai
     let ready = ready.map_err(|failure| match handed_over {
         Err(unready) => failure.because(unready.message),
         Ok(_) => failure,
-    });
-    Ok(ready?.running.map(|running| format!("pid {}", running.pid)).unwrap_or_default())
+    })?;
+    site.mark_up();
+    Ok(ready.running.map(|running| format!("pid {}", running.pid)).unwrap_or_default())
 }
