@@ -1,6 +1,6 @@
-//! The supervisor that keeps kqd running without systemd: `kq --keep CONFIG STDERR_FILE`, detached from its parent. It
-//! restarts a crashed kqd with exponential backoff, but not one that was stopped or has an invalid configuration.
-//! SIGTERM stops both processes.
+//! The supervisor that keeps kqd running without systemd: `kq --keep CONFIG STDERR_FILE [FLAG]…`, detached from its
+//! parent. It restarts a crashed kqd with exponential backoff, but not one that was stopped or has an invalid
+//! configuration. Only the first start of kqd gets the flags. SIGTERM stops both processes.
 
 use crate::time::{format_time, now_ms};
 use rustix::process::{Pid, Signal, kill_process, setsid};
@@ -34,7 +34,7 @@ pub fn main(mut words: impl Iterator<Item = OsString>) -> ExitCode {
     };
     // Start a new session so that signals to the parent's session do not reach the supervisor.
     let _ = setsid();
-    match supervise(&config, Path::new(&log)) {
+    match supervise(&config, Path::new(&log), words.collect()) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             eprintln!("cannot supervise kqd: {error}");
@@ -43,7 +43,7 @@ pub fn main(mut words: impl Iterator<Item = OsString>) -> ExitCode {
     }
 }
 
-fn supervise(config: &OsStr, log: &Path) -> io::Result<()> {
+fn supervise(config: &OsStr, log: &Path, mut first_flags: Vec<OsString>) -> io::Result<()> {
     let mut signals = Signals::new([SIGTERM, SIGINT, SIGCHLD])?;
     // Use the kqd of the supervisor's own release, even if the active release changes.
     let program = std::env::current_exe()?.with_file_name("kqd");
@@ -51,7 +51,8 @@ fn supervise(config: &OsStr, log: &Path) -> io::Result<()> {
     loop {
         let began = Instant::now();
         let words = File::options().create(true).append(true).open(log)?;
-        let (status, wanted) = run_once(&program, config, words, &mut signals)?;
+        let flags = std::mem::take(&mut first_flags);
+        let (status, wanted) = run_once(&program, config, &flags, words, &mut signals)?;
         if wanted || status.success() || status.code() == Some(EXIT_INVALID_CONFIG) {
             return Ok(());
         }
@@ -69,9 +70,15 @@ fn supervise(config: &OsStr, log: &Path) -> io::Result<()> {
 }
 
 /// Runs kqd until it exits. Returns its exit status and whether a stop was requested.
-fn run_once(program: &Path, config: &OsStr, words: File, signals: &mut Signals) -> io::Result<(ExitStatus, bool)> {
+fn run_once(
+    program: &Path,
+    config: &OsStr,
+    flags: &[OsString],
+    words: File,
+    signals: &mut Signals,
+) -> io::Result<(ExitStatus, bool)> {
     let mut command = Command::new(program);
-    command.arg("--config").arg(config).args(["--quiet", "--exit-with-parent"]);
+    command.arg("--config").arg(config).args(["--quiet", "--exit-with-parent"]).args(flags);
     let mut child = command.stdin(Stdio::null()).stdout(words.try_clone()?).stderr(words).spawn()?;
     let mut wanted = false;
     loop {

@@ -3,8 +3,8 @@
 use super::fleet::{FleetArgs, WaitArgs, save_profile};
 use crate::cmd::Ctx;
 use crate::fleet::plan::Plan;
-use crate::fleet::step::{Check, Healthy, Start};
-use crate::fleet::topology::{Node, Topology};
+use crate::fleet::step::{AcceptLostLogs, Check, Healthy, Start};
+use crate::fleet::topology::{Node, Role, Topology};
 use crate::output::Ui;
 use crate::output::failure::Failure;
 use std::time::Duration;
@@ -12,10 +12,19 @@ use std::time::Duration;
 /// Start kqd on the hosts and wait until the cluster is healthy
 #[derive(clap::Args, Debug)]
 #[command(
-    after_help = "Exit codes: 0 healthy, 3 a port is in use, 4 a host is unreachable, 5 kqd exited, 124 not healthy \
-         within --wait.\n\nExamples:\n  kq cluster start\n  kq cluster start -N kq2"
+    after_help = "--accept-lost-logs gives up data, so it asks for confirmation unless -N names the brokers. It \
+         applies to this start only. A broker that is running is restarted, after the safety check of a rolling \
+         restart.\n\nExit codes: 0 healthy, 3 a port is in use, 4 a host is unreachable, 5 kqd exited, 124 not \
+         healthy within --wait.\n\nExamples:\n  kq cluster start\n  kq cluster start -N kq2\n  kq cluster start \
+         -N kq2 --accept-lost-logs"
 )]
 pub struct Args {
+    /// Recreate partitions as empty if their only replica was in a lost log directory
+    #[arg(long)]
+    accept_lost_logs: bool,
+    /// Do not ask for confirmation of --accept-lost-logs
+    #[arg(short = 'y', long)]
+    yes: bool,
     #[command(flatten)]
     wait: WaitArgs,
     #[command(flatten)]
@@ -25,10 +34,35 @@ pub struct Args {
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let topology = args.fleet.hosts.topology()?;
     let nodes = args.fleet.hosts.nodes(&topology)?;
-    let plan = Plan::new(format!("start cluster {}", topology.name), &topology, &nodes).all(Check { version: None });
+    let suffix = if args.accept_lost_logs { ", accepting lost logs" } else { "" };
+    let title = format!("start cluster {}{suffix}", topology.name);
+    let mut plan = Plan::new(title, &topology, &nodes).all(Check { version: None });
+    if args.accept_lost_logs {
+        plan = accept_lost_logs(ui, ctx, args, plan, &nodes)?;
+    }
     let plan = steps(plan, &topology, &nodes, args.wait.within);
     args.fleet.execute(ui, ctx, &plan)?;
     if args.fleet.dry_run { Ok(()) } else { print_next_steps(ui, &args.fleet, &topology) }
+}
+
+/// Asks for confirmation if necessary, and adds the steps that start each broker once with `--accept-lost-logs`.
+fn accept_lost_logs(ui: &mut Ui, ctx: &Ctx, args: &Args, plan: Plan, nodes: &[&Node]) -> Result<Plan, Failure> {
+    let brokers: Vec<&Node> = nodes.iter().copied().filter(|node| node.is(Role::Broker)).collect();
+    if brokers.is_empty() {
+        return Err(
+            Failure::usage("--accept-lost-logs applies to brokers, but none is selected").hint("check -N, -R and -x")
+        );
+    }
+    // An empty -N, as from an unset shell variable, selects every node.
+    let is_named = args.fleet.hosts.nodes.iter().any(|word| !word.trim_matches(',').is_empty());
+    if !(is_named || args.yes || args.fleet.dry_run || ctx.resumes.is_some() || ui.wants_schema()) {
+        let hosts: Vec<&str> = brokers.iter().map(|node| node.host.as_str()).collect();
+        let question = format!("give up the data in lost log directories on {}?", hosts.join(", "));
+        ui.confirm(&question).map_err(|failure| failure.hint("name the brokers with -N, or add -y"))?;
+    }
+    let within = args.wait.within;
+    let plan = plan.all(AcceptLostLogs { restart: false, within });
+    Ok(brokers.iter().fold(plan, |plan, node| plan.one(node.id, AcceptLostLogs { restart: true, within })))
 }
 
 /// Adds the start steps. The plan waits for cluster health only if every node is selected.

@@ -1,7 +1,7 @@
 //! Starting kqd.
 
 use super::state::{kqd, service_status, supervisor_pid};
-use super::unit::{UNIT, is_ours, missing, systemctl};
+use super::unit::start_unit;
 use super::{Deployment, prepare};
 use crate::fleet::agent::{AgentRequest, Link};
 use crate::output::failure::Failure;
@@ -11,6 +11,12 @@ use std::io;
 use std::os::unix::fs::fchown;
 use std::os::unix::process::CommandExt;
 use std::process::{Command, Stdio};
+use std::time::Duration;
+
+/// kqd's flag that gives up the data of lost log directories.
+const ACCEPT_LOST_LOGS: &str = "--accept-lost-logs";
+/// How long systemd may wait for the unit's dependencies. The mount of a lost disk takes 90 s to fail.
+const UNIT_START_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Request: start kqd. It keeps running after the agent exits.
 #[derive(Debug, Serialize, Deserialize)]
@@ -21,35 +27,67 @@ impl AgentRequest for Start {
     type Response = ();
 
     fn handle(self, _: &mut Link) -> Result<(), Failure> {
-        let place = self.0;
-        service_status(&place).require_deployed(&place)?;
-        let _ = fs::remove_file(place.restart_marker());
-        if kqd(&place).is_some() {
-            return Ok(());
-        }
-        // Keep the previous run's stderr, but move it so that it is not mistaken for this run's.
-        if fs::metadata(place.stderr_file()).is_ok_and(|meta| meta.len() > 0) {
-            let _ = fs::rename(place.stderr_file(), place.stderr_file().with_added_extension("1"));
-        }
-        let _ = fs::remove_file(place.stderr_file());
-        if place.systemd {
-            if !is_ours(&place) {
-                return Err(missing());
-            }
-            // Clear earlier failures so that they are not attributed to this start.
-            let _ = systemctl(&["reset-failed", UNIT]);
-            return systemctl(&["start", "--no-block", UNIT]);
-        }
-        match supervisor_pid(&place) {
-            Some(_) => Ok(()),
-            None => spawn_supervisor(&place)
-                .map_err(|error| Failure::new("START", "cannot start the kqd supervisor").because(error)),
-        }
+        start(&self.0, None)
+    }
+}
+
+/// Request: like [`Start`], but with `--accept-lost-logs`. Restarts after a crash or a reboot do not get the flag.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct StartAcceptingLostLogs(pub Deployment);
+
+impl AgentRequest for StartAcceptingLostLogs {
+    const NAME: &'static str = "start-accepting-lost-logs";
+    type Response = ();
+
+    fn idle_timeout(&self) -> Duration {
+        UNIT_START_TIMEOUT
+    }
+
+    fn handle(self, _: &mut Link) -> Result<(), Failure> {
+        start(&self.0, Some(ACCEPT_LOST_LOGS))
+    }
+}
+
+/// Request: report whether kqd is running with `--accept-lost-logs`.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct AcceptsLostLogs(pub Deployment);
+
+impl AgentRequest for AcceptsLostLogs {
+    const NAME: &'static str = "accepts-lost-logs";
+    type Response = bool;
+
+    fn handle(self, _: &mut Link) -> Result<bool, Failure> {
+        let command_line =
+            kqd(&self.0).and_then(|pid| fs::read(format!("/proc/{}/cmdline", pid.as_raw_nonzero())).ok());
+        Ok(command_line
+            .is_some_and(|line| line.split(|byte| *byte == 0).any(|word| word == ACCEPT_LOST_LOGS.as_bytes())))
+    }
+}
+
+/// Starts kqd unless it is running. `flag` is an extra argument for this start only.
+fn start(place: &Deployment, flag: Option<&str>) -> Result<(), Failure> {
+    service_status(place).require_deployed(place)?;
+    let _ = fs::remove_file(place.restart_marker());
+    if kqd(place).is_some() {
+        return Ok(());
+    }
+    // Keep the previous run's stderr, but move it so that it is not mistaken for this run's.
+    if fs::metadata(place.stderr_file()).is_ok_and(|meta| meta.len() > 0) {
+        let _ = fs::rename(place.stderr_file(), place.stderr_file().with_added_extension("1"));
+    }
+    let _ = fs::remove_file(place.stderr_file());
+    if place.systemd {
+        return start_unit(place, flag);
+    }
+    match supervisor_pid(place) {
+        Some(_) => Ok(()),
+        None => spawn_supervisor(place, flag)
+            .map_err(|error| Failure::new("START", "cannot start the kqd supervisor").because(error)),
     }
 }
 
 /// Starts the supervisor as the cluster's user.
-fn spawn_supervisor(place: &Deployment) -> io::Result<()> {
+fn spawn_supervisor(place: &Deployment, flag: Option<&str>) -> io::Result<()> {
     let words = File::create(place.stderr_file())?;
     // Resolve the symlink so that the supervisor stays on this release until it is stopped.
     let program = fs::canonicalize(place.current())?.join("bin/kq");
@@ -58,6 +96,7 @@ fn spawn_supervisor(place: &Deployment) -> io::Result<()> {
         .arg(crate::fleet::supervisor::FLAG)
         .arg(place.config())
         .arg(place.stderr_file())
+        .args(flag)
         .current_dir(&place.deploy_dir);
     if let Some((uid, gid)) = prepare::other_user(place)? {
         fchown(&words, Some(uid), Some(gid))?;

@@ -12,6 +12,8 @@ use std::process::Command;
 pub const UNIT: &str = "kqd.service";
 /// The directory for administrator-installed units.
 const UNITS: &str = "/etc/systemd/system";
+/// The drop-in for a single start. A reboot clears `/run`, and the name sorts after an administrator's drop-ins.
+const SINGLE_START: &str = "/run/systemd/system/kqd.service.d/zz-kq-single-start.conf";
 
 /// Renders the unit file.
 fn text(place: &Deployment) -> String {
@@ -31,7 +33,7 @@ fn text(place: &Deployment) -> String {
         "# {owner}\n# Made by kq: `kq cluster deploy` writes it anew.\n\n\
          [Unit]\nDescription=kqd, a Kafka-compatible broker\nAfter=network-online.target{mounts}\n\
          Wants=network-online.target\nRequiresMountsFor={required}\nStartLimitIntervalSec=0\n\n\
-         [Service]\nExecStart={program} --config {config} --quiet\n{user}WorkingDirectory={dir}\n\
+         [Service]\nExecStart={command}\n{user}WorkingDirectory={dir}\n\
          StandardError=append:{words}\n\
          # SIGTERM flushes, writes checkpoints and the mark that lets the next start skip recovery.\n\
          KillSignal=SIGTERM\nTimeoutStopSec=600\nRestart=on-failure\nRestartSec=2\nRestartPreventExitStatus=2\n\
@@ -39,14 +41,17 @@ fn text(place: &Deployment) -> String {
          PrivateTmp=yes\nPrivateDevices=yes\nRestrictAddressFamilies=AF_INET AF_INET6 AF_UNIX\n\n\
          [Install]\nWantedBy=multi-user.target\n",
         owner = owner(place),
-        program = quote_path(&place.current().join("bin/kqd")),
-        config = quote_path(&place.config()),
+        command = command_line(place),
         dir = place.deploy_dir.display().to_string().replace('%', "%%"),
         words = place.stderr_file().display().to_string().replace('%', "%%"),
         written = written.join(" "),
         required = required.join(" "),
         mounts = String::from_iter(mounts),
     )
+}
+
+fn command_line(place: &Deployment) -> String {
+    format!("{} --config {} --quiet", quote_path(&place.current().join("bin/kqd")), quote_path(&place.config()))
 }
 
 /// The name of the unit that mounts a file system at `path`, as `systemd-escape --path --suffix=mount` gives it.
@@ -155,6 +160,43 @@ impl AgentRequest for Boot {
         }
         Ok(systemctl(&["is-enabled", "--quiet", UNIT]).is_ok() == wanted)
     }
+}
+
+/// Starts the unit. `flag` is an extra argument for kqd, which is in a drop-in only until systemd has created the
+/// process.
+///
+/// # Errors
+/// The unit is missing, the drop-in cannot be written or removed, or `systemctl` fails.
+pub fn start_unit(place: &Deployment, flag: Option<&str>) -> Result<(), Failure> {
+    if !is_ours(place) {
+        return Err(missing());
+    }
+    // Clear earlier failures so that they are not attributed to this start.
+    let _ = systemctl(&["reset-failed", UNIT]);
+    let Some(flag) = flag else {
+        // An agent that was killed may have left the drop-in behind.
+        remove_single_start()?;
+        return systemctl(&["start", "--no-block", UNIT]);
+    };
+    // With `Restart=no`, a crash cannot repeat the flag while the drop-in exists.
+    let text = format!("[Service]\nExecStart=\nExecStart={} {flag}\nRestart=no\n", command_line(place));
+    let started = Path::new(SINGLE_START)
+        .parent()
+        .map_or(Ok(()), fs::create_dir_all)
+        .and_then(|()| fs::write(SINGLE_START, text))
+        .map_err(|error| Failure::new("UNIT", format!("cannot write {SINGLE_START}")).because(error))
+        .and_then(|()| systemctl(&["daemon-reload"]))
+        .and_then(|()| systemctl(&["start", UNIT]));
+    remove_single_start().and(started)
+}
+
+fn remove_single_start() -> Result<(), Failure> {
+    if !Path::new(SINGLE_START).exists() {
+        return Ok(());
+    }
+    let removed = fs::remove_file(SINGLE_START);
+    removed.map_err(|error| Failure::new("UNIT", format!("cannot remove {SINGLE_START}")).because(error))?;
+    systemctl(&["daemon-reload"])
 }
 
 /// Whether the unit exists and belongs to this cluster. A host has only one kqd unit.
