@@ -70,13 +70,16 @@ fn systemd(stage: &mut Stage) {
     on(stage, HOST, "systemctl is-enabled kqd");
     let before = pids(stage);
     stage.kq(&["cluster", "restart", "--rolling"]).exits_with(0);
+    assert_ne!(before, pids(stage));
+    stage.kq(&["cluster", "start", "--accept-lost-logs", "-y"]).exits_with(0);
+    on(stage, HOST, "grep -q accept-lost-logs /proc/$(pidof kqd)/cmdline && ! systemctl cat kqd | grep accept-lost");
     let second = pids(stage);
-    assert_ne!(before, second);
     let healthy = ["cluster", "health", "-C", "prod", "--exit-when-healthy", "--timeout", "30s"];
-    // systemd restarts a crashed kqd.
+    // systemd restarts a crashed kqd, without the flag of the previous start.
     on(stage, HOST, "kill -9 $(pidof kqd)");
     stage.kq(&healthy).exits_with(0);
     assert!(pids(stage)[0] > 0 && second != pids(stage));
+    on(stage, HOST, "! grep -q accept-lost-logs /proc/$(pidof kqd)/cmdline");
     stage.kq(&["cluster", "status"]).exits_with(0).prints("healthy");
     stage.kq(&["logs", "-n", "1000"]).exits_with(0).prints("unit1 | ");
 
