@@ -16,6 +16,8 @@ use std::collections::BTreeMap;
 const NOT_FOUND_FROM: i16 = 6;
 /// The state that older coordinators report for an unknown group.
 const DEAD: &str = "Dead";
+/// The `member_type` of a member that uses the consumer protocol. 0 is a classic member, and -1 is unknown.
+const MEMBER_TYPE_CONSUMER: i8 = 1;
 
 /// A group as its coordinator describes it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -24,6 +26,8 @@ pub struct GroupDescription {
     pub group: String,
     /// `Classic` or `Consumer`.
     pub kind: &'static str,
+    /// `consumer`, `connect`; empty for groups that only commit offsets.
+    pub protocol_type: String,
     /// `Stable`, `Empty`, …
     pub state: String,
     /// The assignor or protocol in use. Empty if there is none.
@@ -60,6 +64,10 @@ pub struct Member {
     pub assigned: BTreeMap<String, Vec<i32>>,
     /// The target assignment, if it differs from the current one.
     pub target: Option<BTreeMap<String, Vec<i32>>>,
+    /// Whether a member of a consumer group uses the consumer protocol, if the coordinator reports it (KIP-1099).
+    pub upgraded: Option<bool>,
+    /// The member's index in the coordinator's response. Kafka's tools print members in that order.
+    pub response_index: usize,
 }
 
 impl Member {
@@ -112,6 +120,7 @@ fn describe_consumer_groups(
         ErrorCode::None => Ok(GroupDescription {
             group: group.group_id.to_string(),
             kind: "Consumer",
+            protocol_type: PROTOCOL_TYPE.into(),
             state: group.group_state.to_string(),
             assignor: group.assignor_name.to_string(),
             epoch: Some(group.group_epoch),
@@ -140,6 +149,8 @@ fn consumer_member(member: &consumer::Member<'_>) -> Member {
         subscribed: names.map(|name| name.to_string()).filter(|name| !name.is_empty()).collect(),
         target: (target != assigned).then_some(target),
         assigned,
+        upgraded: (member.member_type >= 0).then_some(member.member_type == MEMBER_TYPE_CONSUMER),
+        response_index: 0,
     }
 }
 
@@ -160,6 +171,7 @@ fn describe_classic_groups(
         ErrorCode::None => Ok(GroupDescription {
             group: group.group_id.to_string(),
             kind: "Classic",
+            protocol_type: group.protocol_type.to_string(),
             state: group.group_state.to_string(),
             assignor: group.protocol_data.to_string(),
             epoch: None,
@@ -189,12 +201,15 @@ fn classic_member(member: &classic::DescribedGroupMember<'_>, protocol_type: &st
         subscribed: subscription.iter().flat_map(|s| &s.topics).map(|topic| topic.to_string()).collect(),
         assigned: sorted(topics.map(|topic| (topic.topic.to_string(), topic.partitions.clone()))),
         target: None,
+        upgraded: None,
+        response_index: 0,
     }
 }
 
 /// Sorts members by id, because coordinators return them in arbitrary order.
 fn sorted_by_id(members: impl Iterator<Item = Member>) -> Vec<Member> {
-    let mut members: Vec<Member> = members.collect();
+    let mut members: Vec<Member> =
+        members.enumerate().map(|(response_index, member)| Member { response_index, ..member }).collect();
     members.sort_by(|a, b| a.id.cmp(&b.id));
     members
 }

@@ -200,6 +200,16 @@ impl Kafka {
     /// # Errors
     /// If a broker is unreachable.
     pub fn list_groups(&mut self, states: &[String], kinds: &[String]) -> Result<Vec<GroupListing>, Failure> {
+        let mut listed = self.list_groups_unsorted(states, kinds)?;
+        listed.sort_by(|a, b| a.group.cmp(&b.group));
+        Ok(listed)
+    }
+
+    /// Like [`Kafka::list_groups`], but in the order of the brokers' responses.
+    ///
+    /// # Errors
+    /// If a broker is unreachable.
+    pub fn list_groups_unsorted(&mut self, states: &[String], kinds: &[String]) -> Result<Vec<GroupListing>, Failure> {
         self.refresh::<&str>(&[])?;
         let brokers: Vec<NodeId> = self.cluster.brokers.keys().copied().collect();
         let mut listed: Vec<GroupListing> = Vec::new();
@@ -233,7 +243,6 @@ impl Kafka {
             wanted.is_empty() || is.is_empty() || wanted.iter().any(|wanted| wanted.eq_ignore_ascii_case(is))
         };
         listed.retain(|group| fits(states, &group.state) && fits(kinds, &group.kind));
-        listed.sort_by(|a, b| a.group.cmp(&b.group));
         Ok(listed)
     }
 

@@ -50,6 +50,18 @@ pub fn fetch_group_offsets(
             None => {}
         }
     }
+    offsets_of(kafka, described, failures)
+}
+
+/// Like [`fetch_group_offsets`], for groups that have already been described.
+///
+/// # Errors
+/// If a coordinator or leader is unreachable.
+pub fn offsets_of(
+    kafka: &mut Kafka,
+    described: Vec<GroupDescription>,
+    failures: &mut Vec<Failure>,
+) -> Result<Vec<GroupOffsets>, Failure> {
     let names: Vec<String> = described.iter().map(|found| found.group.clone()).collect();
     let mut committed: BTreeMap<String, Offsets> = BTreeMap::new();
     for (group, offsets) in kafka.committed(&names)? {
@@ -144,6 +156,8 @@ mod tests {
             subscribed: Vec::new(),
             assigned: assigned.iter().map(|(topic, partitions)| ((*topic).into(), partitions.to_vec())).collect(),
             target: None,
+            upgraded: None,
+            response_index: 0,
         }
     }
 
@@ -152,6 +166,7 @@ mod tests {
         let described = GroupDescription {
             group: "g".into(),
             kind: "Classic",
+            protocol_type: "consumer".into(),
             state: "Stable".into(),
             assignor: "range".into(),
             epoch: None,

@@ -107,6 +107,14 @@ fn require_offsets(
 /// Parses Kafka's CSV format: `topic,partition,offset` or `group,topic,partition,offset`. Rows of other groups are
 /// ignored. Also accepts a header row, and the semicolons or tabs that spreadsheets write.
 fn read_csv(text: &str, group: &str) -> Result<Plan, String> {
+    read_csv_rows(text, group, Some(group))
+}
+
+/// Returns the rows of `group` in an offsets file. Rows without a group column belong to `default_group`.
+///
+/// # Errors
+/// A message that names the malformed line.
+pub fn read_csv_rows(text: &str, group: &str, default_group: Option<&str>) -> Result<Plan, String> {
     let first = text.lines().find(|line| !line.trim().is_empty()).unwrap_or_default();
     // Read from the right: only the group id, on the left, can contain a delimiter.
     let delimiter = first.bytes().rfind(|byte| b",;\t".contains(byte)).unwrap_or(b',');
@@ -125,13 +133,14 @@ fn read_csv(text: &str, group: &str) -> Result<Plan, String> {
         };
         let (owner, topic, partition, offset) = match cells[..] {
             _ if cells.iter().all(|cell| cell.is_empty()) => continue,
-            [topic, partition, offset] => (group, topic, partition, offset),
-            [owner, topic, partition, offset] => (owner, topic, partition, offset),
-            _ => ("", "", "", ""),
+            [topic, partition, offset] => (default_group, topic, partition, offset),
+            [owner, topic, partition, offset] => (Some(owner), topic, partition, offset),
+            _ => (None, "", "", ""),
         };
         match (partition.parse(), offset.parse()) {
             (Ok(partition @ 0..), Ok(offset @ 0..)) if !topic.is_empty() => {
-                if owner == group && plan.insert((topic.into(), partition), offset).is_some_and(|other| other != offset)
+                if owner == Some(group)
+                    && plan.insert((topic.into(), partition), offset).is_some_and(|other| other != offset)
                 {
                     return Err(wrong("contradicts an earlier line"));
                 }

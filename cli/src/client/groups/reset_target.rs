@@ -70,7 +70,7 @@ impl Target {
 }
 
 /// Converts `nDTnHnMnS`, the part of an ISO 8601 duration after the `P`, to milliseconds.
-fn iso_duration_ms(text: &str) -> Option<i64> {
+pub fn iso_duration_ms(text: &str) -> Option<i64> {
     let (days, clock) = text.split_once('T').map_or((text, None), |(days, clock)| (days, Some(clock)));
     let mut ms = 0.0;
     let mut parts = 0;
