@@ -10,8 +10,9 @@ import shutil
 import subprocess
 import tempfile
 
-from broker import BIN
 from jvm import Jvm
+
+from broker import BIN
 
 TIMEOUT_SECONDS = 120
 MAIN_CLASSES = {

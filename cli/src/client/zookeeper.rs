@@ -20,6 +20,8 @@ const CLOSE_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The id and the `HOST:PORT` of each broker, sorted by id.
 type Brokers = Vec<(i32, String)>;
+/// The id and the znode contents of each broker, sorted by id.
+type Registrations = Vec<(i32, Vec<u8>)>;
 
 /// Returns the registered brokers as a value for `bootstrap.servers`. `connect` has the form of `zookeeper.connect`.
 ///
@@ -116,8 +118,8 @@ async fn read_in_new_session(ensemble: &ZooKeeperSettings, timeout: Duration) ->
     znodes.map(|znodes| znodes.into_iter().map(parse).collect::<Result<Brokers, Failure>>()).transpose()
 }
 
-/// Returns each broker's id and znode contents, sorted by id, or `None` if `path` does not exist.
-async fn read_registrations(client: &Client, path: &str) -> Result<Option<Vec<(i32, Vec<u8>)>>, Error> {
+/// Returns `None` if `path` does not exist.
+async fn read_registrations(client: &Client, path: &str) -> Result<Option<Registrations>, Error> {
     let mut ids: Vec<i32> = match client.list_children(path).await {
         Ok(names) => names.iter().filter_map(|name| name.parse().ok()).collect(),
         Err(Error::NoNode) => return Ok(None),

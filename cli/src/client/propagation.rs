@@ -1,0 +1,42 @@
+//! Waits until brokers have applied a committed metadata change, so that the next command sees it on any of them.
+
+use super::{Kafka, To, request_topics};
+use crate::output::failure::Failure;
+use kq::api::metadata::{Metadata, MetadataRequest};
+use kq::types::NodeId;
+use std::time::Duration;
+
+/// Maximum wait for all brokers together.
+const PROPAGATION_WAIT_MAX: Duration = Duration::from_secs(2);
+
+impl Kafka {
+    /// Polls each node until `is_applied` returns true or fails. The change is committed, so neither an unreachable
+    /// node nor a timeout is an error.
+    pub(super) fn await_propagation(
+        &mut self,
+        nodes: &[NodeId],
+        is_applied: impl Fn(&mut Kafka, NodeId) -> Result<bool, Failure>,
+    ) {
+        self.with_timeout(PROPAGATION_WAIT_MAX, |kafka| {
+            for &node in nodes {
+                let mut retry = kafka.retry();
+                while matches!(is_applied(kafka, node), Ok(false)) && kafka.pause(&mut retry) {}
+            }
+        });
+    }
+
+    /// Waits briefly until each topic's partition count `is_expected` on every broker. A missing topic has 0.
+    pub fn await_partition_counts(&mut self, topics: &[String], is_expected: impl Fn(usize) -> bool) {
+        let request = MetadataRequest {
+            topics: Some(request_topics(topics)),
+            allow_auto_topic_creation: false,
+            ..Default::default()
+        };
+        let brokers: Vec<NodeId> = self.cluster.brokers.keys().copied().collect();
+        self.await_propagation(&brokers, |kafka, broker| {
+            let answer = kafka.call::<Metadata>(To::Broker(broker), &request)?;
+            let response = answer.read()?;
+            Ok(response.topics.iter().all(|topic| is_expected(topic.partitions.len())))
+        });
+    }
+}

@@ -1,0 +1,56 @@
+//! The life cycle that the admin scripts share: waiting for the cluster, printing, and the exit code.
+
+use super::options::FAILED;
+use crate::client::config_resources::{Bootstrap, ConfigValue};
+use crate::client::{DISCONNECTED, Kafka, UNREACHABLE};
+use crate::output::failure::Failure;
+use crate::output::{Settings, Ui, printable};
+
+/// Runs a script's work, prints its failure to stderr and returns the exit code. Like Kafka's tools, the scripts ignore
+/// `stray` words that belong to no option.
+pub fn run(stray: &[String], work: impl FnOnce(&mut Ui) -> Result<(), Failure>) -> u8 {
+    let mut ui = Ui::new("script", Settings::default());
+    for word in stray {
+        ui.warn(format!("ignoring '{word}', which belongs to no option"));
+    }
+    let result = work(&mut ui);
+    // Flush also after a failure, so that the error follows the output.
+    let flushed = ui.flush();
+    ui.finish(result.and(flushed)).min(FAILED)
+}
+
+/// Prints one line to stdout, with control characters other than tabs escaped.
+///
+/// # Errors
+/// Writing to stdout fails.
+pub fn print(ui: &mut Ui, line: &str) -> Result<(), Failure> {
+    ui.text(&printable(line))?;
+    ui.text("\n")
+}
+
+/// Formats a config as `name=value`. A hidden or unset value is `null`.
+pub fn name_and_value(config: &ConfigValue) -> String {
+    format!("{}={}", config.name, config.value.as_deref().unwrap_or("null"))
+}
+
+/// Connects to the cluster. Like Kafka's admin client, keeps trying until `default.api.timeout.ms`, because scripts
+/// often run a tool right after starting the brokers.
+///
+/// # Errors
+/// If no node responds in time.
+pub fn connect(ui: &Ui, kafka: &mut Kafka, bootstrap: Bootstrap) -> Result<(), Failure> {
+    let mut retry = kafka.retry();
+    let mut has_warned = false;
+    while let Err(failure) = kafka.refresh_nodes(bootstrap) {
+        let is_transient = matches!(failure.code.as_str(), UNREACHABLE | DISCONNECTED);
+        if !is_transient || !kafka.pause(&mut retry) {
+            return Err(failure.hint("check the bootstrap address, and that the cluster is running"));
+        }
+        if !std::mem::replace(&mut has_warned, true) {
+            let cause = failure.causes.first().map(|cause| format!(": {cause}")).unwrap_or_default();
+            ui.warn(format!("{failure}{cause}; retrying for up to {} ms", kafka.settings().timeout.as_millis()));
+        }
+    }
+    kafka.reset_deadline();
+    Ok(())
+}
