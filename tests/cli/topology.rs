@@ -1,4 +1,4 @@
-//! Validating and showing `cluster.toml`. Errors name the file, the line, and both sides of a conflict.
+//! Creating, validating and showing `cluster.toml`. Errors name the file, the line, and both sides of a conflict.
 
 use crate::transcript::{kq, scratch, transcript};
 use expect_test::{Expect, expect};
@@ -9,9 +9,14 @@ static NEXT: AtomicUsize = AtomicUsize::new(0);
 
 /// Runs command lines in a directory whose `cluster.toml` contains `text`.
 fn check(text: &str, lines: &str, expected: Expect) {
+    check_with("cluster.toml", text, lines, expected);
+}
+
+/// Runs command lines in a directory whose only file is `name`.
+fn check_with(name: &str, text: &str, lines: &str, expected: Expect) {
     let home = scratch("topology").join(NEXT.fetch_add(1, Ordering::Relaxed).to_string());
     std::fs::create_dir_all(&home).unwrap();
-    std::fs::write(home.join("cluster.toml"), text).unwrap();
+    std::fs::write(home.join(name), text).unwrap();
     let run = |line: &str| {
         let output = kq("topology").current_dir(&home).args(line.split_whitespace()).output().unwrap();
         transcript(line, &output, None)
@@ -155,6 +160,80 @@ fn what_is_wrong_is_told() {
             $ kq cluster validate
             ! error: cluster.toml:5: node 1 (kq1): unknown setting min.in.sync.replicas
             !   hint:  did you mean min.insync.replicas?
+            exit 2
+        "#]],
+    );
+}
+
+#[test]
+fn a_zookeeper_topology_has_only_brokers() {
+    check(
+        THREE,
+        "cluster init --hosts a,b --zookeeper z:x --file new.toml
+         cluster init --hosts a,b --zookeeper z1,z2/kq --file new.toml
+         cluster validate --topology new.toml
+         cluster show --topology new.toml",
+        expect![[r#"
+            $ kq cluster init --hosts a,b --zookeeper z:x --file new.toml
+            ! error: 'z:x' is not a ZooKeeper connection string
+            !   hint:  write host1:2181,host2:2181/chroot
+            exit 2
+            $ kq cluster init --hosts a,b --zookeeper z1,z2/kq --file new.toml
+            ! wrote new.toml with hosts a, b; next: kq cluster deploy --start
+            exit 0
+            $ kq cluster validate --topology new.toml
+            new.toml is valid: cluster prod on a, b, with ZooKeeper at z1,z2/kq
+            exit 0
+            $ kq cluster show --topology new.toml
+            ID  HOST  ROLES   RACK  ADDRESS  PORT  CONTROLLER-PORT  DATA-DIRS
+            1   a     broker  -     a        9092  -                /var/lib/kq
+            2   b     broker  -     b        9092  -                /var/lib/kq
+            exit 0
+        "#]],
+    );
+}
+
+#[test]
+fn a_topology_is_imported_from_server_properties() {
+    check_with(
+        "server.properties",
+        "\u{feff}broker.id=0\r\nlog.dirs=/opt/module/kafka/logs\r\nzookeeper.connect=hadoop102:2181,hadoop103:2181\r\n\
+         log.retention.hours=168\r\nlog.retention.hour=1\r\n",
+        "cluster init --from server.properties --hosts hadoop102,hadoop103,hadoop104
+         cluster show --rendered hadoop104",
+        expect![[r#"
+            $ kq cluster init --from server.properties --hosts hadoop102,hadoop103,hadoop104
+            ! warning: server.properties:5: unknown setting log.retention.hour: left out (hint: did you mean log.retention.hours?)
+            ! wrote cluster.toml with hosts hadoop102, hadoop103, hadoop104; next: kq cluster check
+            exit 0
+            $ kq cluster show --rendered hadoop104
+            # Node 2 of cluster prod, made by kq from cluster.toml: change it there, then `kq cluster apply`.
+            node.id=2
+            listeners=PLAINTEXT://:9092
+            log.dirs=/opt/module/kafka/logs
+            server.log.dir=/var/log/kq
+            advertised.listeners=PLAINTEXT://hadoop104:9092
+            log.retention.hours=168
+            zookeeper.connect=hadoop102:2181,hadoop103:2181
+            exit 0
+        "#]],
+    );
+}
+
+#[test]
+fn nothing_is_imported_from_a_file_that_kqd_refuses() {
+    check_with(
+        "server.properties",
+        "broker.id=0\nnum.partitions=0\nlisteners=SSL://:9093\n",
+        "cluster init --from server.properties --hosts a\ncluster validate",
+        expect![[r#"
+            $ kq cluster init --from server.properties --hosts a
+            ! error: server.properties:2: Invalid value 0 for configuration num.partitions: Value must be at least 1
+            !   cause: also server.properties:3: Invalid value SSL://:9093 for configuration listeners: SSL uses SSL, which kq does not support yet
+            exit 2
+            $ kq cluster validate
+            ! error: there is no cluster.toml in the current directory
+            !   hint:  create one with `kq cluster init --hosts a,b,c`, or give its path with --topology or KQ_TOPOLOGY
             exit 2
         "#]],
     );

@@ -1,12 +1,14 @@
 //! `kq cluster init`.
 
 use crate::args::VerbosityArgs;
-use crate::fleet::topology::{FILE, Topology};
+use crate::client::zookeeper::parse_connect;
+use crate::fleet::topology::{FILE, Starter, Topology, import};
 use crate::output::failure::Failure;
 use crate::output::{Format, Settings, Ui};
-use std::fmt::Write as _;
+use kq::config::table::is_sensitive;
 use std::fs::File;
-use std::io::{ErrorKind, Write as _};
+use std::io::{ErrorKind, Write};
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::PathBuf;
 
 /// Write a starter cluster.toml without changing any host
@@ -16,11 +18,14 @@ use std::path::PathBuf;
   [global]   user (the account kqd runs as), deploy_dir, data_dirs, log_dir, service (auto, systemd, process),
              port, controller_port
   [server]   Kafka settings for every kqd, with quoted names: \"num.partitions\" = 12
+             With \"zookeeper.connect\", the metadata is stored in ZooKeeper and every node is only a broker
   [[nodes]]  id, host (ssh host name), address (used by other nodes), advertised (NAME:PORT for clients),
              listeners, port, controller_port, roles, rack, data_dirs, server = { … } (overrides [server])
 
 Examples:
   kq cluster init --hosts kq1,kq2,kq3
+  kq cluster init --hosts kq1,kq2,kq3 --zookeeper zk1:2181,zk2:2181,zk3:2181/kq
+  kq cluster init --hosts kq1,kq2,kq3 --from config/server.properties
   kq cluster init --template 1node --hosts local")]
 pub struct Args {
     /// Cluster name
@@ -32,6 +37,12 @@ pub struct Args {
     /// Cluster layout: 1node, 3node, multi-rack
     #[arg(long, value_enum, default_value_t = Template::ThreeNode, hide_possible_values = true)]
     template: Template,
+    /// Take the settings from this server.properties. Node ids count up from its id, in the order of --hosts
+    #[arg(long, value_name = "FILE", requires = "hosts", conflicts_with = "template")]
+    from: Option<PathBuf>,
+    /// Store the metadata in this ZooKeeper ensemble: HOST:PORT,HOST:PORT/CHROOT
+    #[arg(long, value_name = "CONNECT")]
+    zookeeper: Option<String>,
     /// File to write
     #[arg(long, value_name = "FILE", default_value = FILE)]
     file: PathBuf,
@@ -63,8 +74,8 @@ enum Template {
     MultiRack,
 }
 
-/// Maximum default replication factor, and the number of racks.
-const THREE: usize = 3;
+/// The racks of the multi-rack template.
+const RACKS: [&str; 3] = ["a", "b", "c"];
 
 pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
     let count = match args.template {
@@ -75,9 +86,20 @@ pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
         true => (1..=count).map(|id| format!("kq{id}")).collect(),
         false => args.hosts.clone(),
     };
-    let text = text(&args.name, &hosts, args.template);
+    let mut starter = from_template(&args.name, &hosts, args.template);
+    if let Some(path) = &args.from {
+        import(path, &mut starter)?.iter().for_each(|warning| ui.warn(warning));
+    }
+    if let Some(connect) = &args.zookeeper {
+        parse_connect(connect)?;
+        starter.set_zookeeper(connect);
+    }
+    let text = starter.to_toml();
     Topology::read(&args.file, &text)?;
-    let written = File::create_new(&args.file).and_then(|mut file| file.write_all(text.as_bytes()));
+    let has_secrets = starter.server.iter().any(|(name, _)| is_sensitive(name));
+    let created =
+        File::options().write(true).create_new(true).mode(if has_secrets { 0o600 } else { 0o666 }).open(&args.file);
+    let written = created.and_then(|mut file| file.write_all(text.as_bytes()));
     written.map_err(|error| {
         let failure = Failure::new("TOPOLOGY", format!("cannot write {}", args.file.display()));
         match error.kind() {
@@ -87,29 +109,20 @@ pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
             _ => failure.because(error),
         }
     })?;
-    ui.note(format!("wrote {} with hosts {}; next: kq cluster deploy --start", args.file.display(), hosts.join(", ")));
+    // Imported directories, ports and znodes may still be in use by the brokers that the file came from.
+    let next = if args.from.is_some() { "kq cluster check" } else { "kq cluster deploy --start" };
+    ui.note(format!("wrote {} with hosts {}; next: {next}", args.file.display(), hosts.join(", ")));
     Ok(())
 }
 
-fn text(name: &str, hosts: &[String], template: Template) -> String {
-    let replicas = hosts.len().min(THREE);
-    let mut text = format!(
-        "# Topology for `kq cluster`. Check it with `kq cluster validate` and roll it out with `kq cluster apply`.\n\n\
-         [cluster]\nname = \"{name}\"\n\n\
-         [global]\n# user = \"kq\"                     # the account kqd runs as; defaults to the login user\n\
-         deploy_dir = \"/opt/kq\"\ndata_dirs = [\"/var/lib/kq\"]\nlog_dir = \"/var/log/kq\"\n\
-         service = \"auto\"                  # systemd if the host runs it, otherwise process\n\n\
-         # Kafka settings for every kqd. A node's own `server = {{ … }}` overrides them.\n\
-         [server]\n\"default.replication.factor\" = {replicas}\n\"min.insync.replicas\" = {}\n",
-        replicas.max(2) - 1
-    );
-    for (index, host) in hosts.iter().enumerate() {
-        let _ = write!(text, "\n[[nodes]]\nid = {}\nhost = \"{host}\"\n", index + 1);
-        if template == Template::MultiRack {
-            let _ = writeln!(text, "rack = \"{}\"", ["a", "b", "c"][index % THREE]);
+fn from_template(name: &str, hosts: &[String], template: Template) -> Starter {
+    let mut starter = Starter::new(name, hosts);
+    if template == Template::MultiRack {
+        for (node, rack) in starter.nodes.iter_mut().zip(RACKS.into_iter().cycle()) {
+            node.rack = Some(rack.to_owned());
         }
     }
-    text
+    starter
 }
 
 #[cfg(test)]
@@ -122,7 +135,7 @@ mod tests {
         let cases = [(Template::OneNode, 1), (Template::ThreeNode, 5), (Template::MultiRack, 4)];
         for (template, count) in cases {
             let hosts: Vec<String> = (1..=count).map(|id| format!("h{id}")).collect();
-            let text = text("x", &hosts, template);
+            let text = from_template("x", &hosts, template).to_toml();
             let topology = Topology::read(Path::new(FILE), &text).unwrap_or_else(|why| panic!("{template:?}: {why:?}"));
             assert_eq!(topology.nodes.len(), hosts.len());
         }

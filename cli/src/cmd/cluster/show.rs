@@ -3,7 +3,7 @@
 use crate::args::OutputArgs;
 use crate::fleet::topology::{HostArgs, Node, Topology};
 use crate::output::failure::Failure;
-use crate::output::{Column, Ui};
+use crate::output::{Column, Ui, printable};
 use serde_json::json;
 use std::path::PathBuf;
 
@@ -41,7 +41,9 @@ const COLUMNS: &[Column<Node>] = &[
     Column::new("rack", "string or null", |n| json!(n.rack)),
     Column::new("address", "string: address used by clients and other nodes", |n| json!(n.address)),
     Column::new("port", "integer: client port", |n| json!(n.port)),
-    Column::new("controller_port", "integer: metadata quorum port", |n| json!(n.controller_port)),
+    Column::new("controller_port", "integer or null: metadata quorum port; null with ZooKeeper", |n| {
+        json!(n.quorum_port())
+    }),
     Column::new("data_dirs", "list of strings: log.dirs", |n| json!(n.data_dirs)),
 ];
 
@@ -68,5 +70,7 @@ pub fn validate(ui: &mut Ui, args: &ValidateArgs) -> Result<(), Failure> {
         return ui.rows(COLUMNS, &topology.nodes);
     }
     let hosts: Vec<&str> = topology.nodes.iter().map(|node| node.host.as_str()).collect();
-    ui.text(&format!("{} is valid: cluster {} on {}\n", topology.path.display(), topology.name, hosts.join(", ")))
+    let zookeeper = topology.zookeeper().map(|connect| format!(", with ZooKeeper at {}", printable(connect)));
+    let (path, zookeeper) = (topology.path.display(), zookeeper.unwrap_or_default());
+    ui.text(&format!("{path} is valid: cluster {} on {}{zookeeper}\n", topology.name, hosts.join(", ")))
 }

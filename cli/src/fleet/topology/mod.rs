@@ -1,14 +1,18 @@
 //! `cluster.toml`: the nodes of a cluster and their shared settings. It is the source of truth from which host
 //! configurations are generated. A node's own settings override `[server]`, which overrides kqd's defaults.
 
+mod import;
 mod read;
 mod render;
 mod select;
+mod starter;
 #[cfg(test)]
 mod tests;
 
+pub use import::import;
 pub use render::cluster_of;
 pub use select::{HostArgs, Target};
+pub use starter::Starter;
 
 use crate::output::failure::Failure;
 use kq::config::Entry;
@@ -18,6 +22,10 @@ use std::path::{Path, PathBuf};
 pub const FILE: &str = "cluster.toml";
 /// The default directory of `server.log` on hosts.
 pub const LOG_DIR: &str = "/var/log/kq";
+/// The default client port.
+const CLIENT_PORT: u16 = 9092;
+/// The default port of the metadata quorum.
+const CONTROLLER_PORT: u16 = 9093;
 /// The setting that selects ZooKeeper as the metadata store.
 pub const ZOOKEEPER_CONNECT: &str = "zookeeper.connect";
 

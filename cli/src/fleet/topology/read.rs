@@ -3,7 +3,7 @@
 use super::{Global, Node, Role, Service, Topology, ZOOKEEPER_CONNECT, zookeeper_entry};
 use crate::output::failure::Failure;
 use kq::config::text::LineIndex;
-use kq::config::{BrokerSettings, Entry, excerpt};
+use kq::config::{BrokerSettings, ConfigError, Entry, excerpt};
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -119,7 +119,8 @@ pub fn read(path: &Path, text: &str) -> Result<Topology, Failure> {
         source.absolute(dirs)?;
     }
     let data_dirs = global.data_dirs.map_or_else(|| vec!["/var/lib/kq".into()], Spanned::into_inner);
-    let (port, controller_port) = (global.port.unwrap_or(9092), global.controller_port.unwrap_or(9093));
+    let (port, controller_port) =
+        (global.port.unwrap_or(super::CLIENT_PORT), global.controller_port.unwrap_or(super::CONTROLLER_PORT));
     let mut topology = Topology {
         path: path.to_owned(),
         name: name.into_inner(),
@@ -285,7 +286,7 @@ fn roles_of(
 }
 
 /// The hostname in an ssh destination (`user@name`, `ssh://user@name:22`).
-fn plain_name(host: &str) -> String {
+pub(super) fn plain_name(host: &str) -> String {
     if host == "local" {
         return "127.0.0.1".to_owned();
     }
@@ -345,34 +346,42 @@ fn check_cluster(source: &Source<'_>, topology: &Topology) -> Result<(), Failure
     if brokers == 0 || !has_controller {
         return Err(source.error(1, "the cluster needs at least one broker and one controller"));
     }
+    let located = |error: ConfigError| {
+        let line = error.line.filter(|line| *line > 0).unwrap_or(1);
+        Failure { hint: error.hint, ..source.error(line, error.message) }
+    };
     for node in &topology.nodes {
         let entries = topology.entries(node);
         let (settings, _) = BrokerSettings::load(&entries).map_err(|error| {
-            let line = error.line.filter(|line| *line > 0).unwrap_or(1);
-            let failure = source.error(line, format!("node {} ({}): {}", node.id, node.host, error.message));
-            match error.hint {
-                Some(hint) => failure.hint(hint),
-                None => failure,
-            }
+            located(ConfigError { message: format!("node {} ({}): {}", node.id, node.host, error.message), ..error })
         })?;
-        let count = |name: &str| settings.value(name).and_then(|text| text.trim().parse::<usize>().ok()).unwrap_or(0);
-        let given = |name: &str| entries.iter().find(|entry| entry.key == name);
-        for name in ["default.replication.factor", "min.insync.replicas", "offsets.topic.replication.factor"] {
-            let wanted = count(name);
-            let Some(entry) = given(name).filter(|_| wanted > brokers) else { continue };
-            let what = format!("{name} = {wanted}, but there are only {brokers} brokers");
-            return Err(source.error(entry.line, what).hint("add brokers, or lower the value"));
-        }
-        let (copies, in_sync) = ("default.replication.factor", "min.insync.replicas");
-        if let (Some(less), Some(more)) = (given(copies), given(in_sync))
-            && count(in_sync) > count(copies)
-        {
-            let what =
-                format!("{in_sync} = {} exceeds {copies} = {} on line {}", count(in_sync), count(copies), less.line);
-            return Err(source
-                .error(more.line, what)
-                .hint("topics would reject acks=all: lower min.insync.replicas or raise the replication factor"));
-        }
+        check_replication(&entries, &settings, brokers).map_err(located)?;
+    }
+    Ok(())
+}
+
+/// Checks that the replication settings among `entries` fit each other and the number of brokers.
+pub(super) fn check_replication(
+    entries: &[Entry],
+    settings: &BrokerSettings,
+    brokers: usize,
+) -> Result<(), ConfigError> {
+    let count = |name: &str| settings.value(name).and_then(|text| text.trim().parse::<usize>().ok()).unwrap_or(0);
+    let given = |name: &str| entries.iter().find(|entry| entry.key == name);
+    for name in ["default.replication.factor", "min.insync.replicas", "offsets.topic.replication.factor"] {
+        let wanted = count(name);
+        let Some(entry) = given(name).filter(|_| wanted > brokers) else { continue };
+        let what = format!("{name} = {wanted}, but there are only {brokers} brokers");
+        return Err(ConfigError::new(what).at(entry.line).hint("add brokers, or lower the value"));
+    }
+    let (copies, in_sync) = ("default.replication.factor", "min.insync.replicas");
+    if let (Some(less), Some(more)) = (given(copies), given(in_sync))
+        && count(in_sync) > count(copies)
+    {
+        let what = format!("{in_sync} = {} exceeds {copies} = {} on line {}", count(in_sync), count(copies), less.line);
+        return Err(ConfigError::new(what)
+            .at(more.line)
+            .hint("topics would reject acks=all: lower min.insync.replicas or raise the replication factor"));
     }
     Ok(())
 }

@@ -69,6 +69,8 @@ impl Topology {
             from.display()
         );
         for Entry { key, value, .. } in self.entries(node) {
+            // A name that is known only by its prefix may contain a separator.
+            let key = escaped(&key).replace(' ', "\\ ").replace('=', "\\=").replace(':', "\\:");
             let _ = writeln!(text, "{key}={}", escaped(&value));
         }
         text

@@ -1,0 +1,110 @@
+//! Writes the text of a new topology file.
+
+use super::{LOG_DIR, ZOOKEEPER_CONNECT};
+use serde_json::json;
+use std::fmt::Write;
+
+/// Maximum default replication factor.
+const REPLICAS_MAX: usize = 3;
+
+/// The contents of a new topology file.
+#[derive(Clone, Debug)]
+pub struct Starter {
+    pub name: String,
+    pub data_dirs: Vec<String>,
+    pub log_dir: String,
+    /// `port` in `[global]`, unless it is the default.
+    pub port: Option<u16>,
+    /// `controller_port` in `[global]`, unless it is the default.
+    pub controller_port: Option<u16>,
+    /// The names and values under `[server]`.
+    pub server: Vec<(String, String)>,
+    pub nodes: Vec<StarterNode>,
+}
+
+/// A node of a new topology file.
+#[derive(Clone, Debug)]
+pub struct StarterNode {
+    pub id: i32,
+    pub host: String,
+    pub rack: Option<String>,
+    /// The client listeners. Empty for the default one.
+    pub listeners: Vec<String>,
+}
+
+impl Starter {
+    /// A cluster with default settings and one node per host, numbered from 1.
+    pub fn new(name: &str, hosts: &[String]) -> Starter {
+        let replicas = hosts.len().min(REPLICAS_MAX);
+        let node =
+            |(id, host): (i32, &String)| StarterNode { id, host: host.clone(), rack: None, listeners: Vec::new() };
+        Starter {
+            name: name.to_owned(),
+            data_dirs: vec!["/var/lib/kq".to_owned()],
+            log_dir: LOG_DIR.to_owned(),
+            port: None,
+            controller_port: None,
+            server: vec![
+                ("default.replication.factor".to_owned(), replicas.to_string()),
+                ("min.insync.replicas".to_owned(), (replicas.max(2) - 1).to_string()),
+            ],
+            nodes: (1..).zip(hosts).map(node).collect(),
+        }
+    }
+
+    /// Stores the metadata in this ZooKeeper ensemble.
+    pub fn set_zookeeper(&mut self, connect: &str) {
+        self.server.retain(|(name, _)| name != ZOOKEEPER_CONNECT);
+        self.server.insert(0, (ZOOKEEPER_CONNECT.to_owned(), connect.to_owned()));
+        self.controller_port = None;
+    }
+
+    /// The text of the file.
+    pub fn to_toml(&self) -> String {
+        let mut text = format!(
+            "# Topology for `kq cluster`. Check it with `kq cluster validate` and roll it out with \
+             `kq cluster apply`.\n\n\
+             [cluster]\nname = {}\n\n\
+             [global]\n# user = \"kq\"                     # the account kqd runs as; defaults to the login user\n\
+             deploy_dir = \"/opt/kq\"\ndata_dirs = {}\nlog_dir = {}\n\
+             service = \"auto\"                  # systemd if the host runs it, otherwise process\n",
+            string(&self.name),
+            array(&self.data_dirs),
+            string(&self.log_dir)
+        );
+        for (key, port) in [("port", self.port), ("controller_port", self.controller_port)] {
+            if let Some(port) = port {
+                let _ = writeln!(text, "{key} = {port}");
+            }
+        }
+        text.push_str("\n# Kafka settings for every kqd. A node's own `server = { … }` overrides them.\n[server]\n");
+        for (name, value) in &self.server {
+            let _ = writeln!(text, "{} = {}", string(name), scalar(value));
+        }
+        for node in &self.nodes {
+            let _ = write!(text, "\n[[nodes]]\nid = {}\nhost = {}\n", node.id, string(&node.host));
+            if let Some(rack) = &node.rack {
+                let _ = writeln!(text, "rack = {}", string(rack));
+            }
+            if !node.listeners.is_empty() {
+                let _ = writeln!(text, "listeners = {}", array(&node.listeners));
+            }
+        }
+        text
+    }
+}
+
+/// A TOML string on one line. JSON's escapes are valid in TOML, which also needs DEL escaped.
+fn string(text: &str) -> String {
+    json!(text).to_string().replace('\u{7f}', "\\u007f")
+}
+
+fn array(items: &[String]) -> String {
+    format!("[{}]", items.iter().map(|item| string(item)).collect::<Vec<_>>().join(", "))
+}
+
+/// A setting's value, unquoted if it reads back as the same text.
+fn scalar(value: &str) -> String {
+    let is_integer = value.parse::<i64>().is_ok_and(|number| number.to_string() == value);
+    if is_integer || matches!(value, "true" | "false") { value.to_owned() } else { string(value) }
+}
