@@ -11,14 +11,18 @@ use std::collections::BTreeMap;
 /// A summary of the cluster's health.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Health {
-    /// The metadata quorum leader.
+    /// The active controller.
     pub controller: Option<i32>,
+    /// Whether the controller is missing from a cluster that elects it in ZooKeeper.
+    pub awaits_zookeeper: bool,
     /// Non-voting members of the quorum.
     pub observers: Vec<i32>,
     /// Number of registered brokers.
     pub brokers: usize,
     /// Registered brokers that are down.
     pub fenced: Vec<i32>,
+    /// Brokers that are expected but not registered.
+    pub unregistered: Vec<i32>,
     /// Number of topics, including internal ones.
     pub topics: usize,
     /// Total number of partitions.
@@ -37,7 +41,9 @@ impl Health {
     /// Returns the reasons why the cluster is unhealthy, if any.
     pub fn reasons(&self) -> Vec<String> {
         let mut reasons = Vec::new();
-        if self.controller.is_none() {
+        if self.awaits_zookeeper {
+            reasons.push(quorum::NO_ZOOKEEPER_CONTROLLER.to_string());
+        } else if self.controller.is_none() {
             reasons.push("the metadata quorum has no leader".to_string());
         }
         if !self.fenced.is_empty() {
@@ -54,7 +60,14 @@ impl Health {
                 reasons.push(format!("{count} {partitions} {what}"));
             }
         }
+        reasons.extend(self.unregistered.iter().map(|id| format!("broker {id} has not registered yet")));
         reasons
+    }
+
+    /// Records which of the `expected` brokers are neither up nor fenced. `kafka` is the client that fetched `self`.
+    pub fn expect_brokers(&mut self, expected: &[i32], kafka: &Kafka) {
+        let is_missing = |id: &i32| !kafka.cluster.brokers.contains_key(id) && !self.fenced.contains(id);
+        self.unregistered = expected.iter().copied().filter(is_missing).collect();
     }
 }
 
@@ -83,6 +96,7 @@ pub fn fetch_health_and_brokers(kafka: &mut Kafka) -> Result<(Health, Vec<Row>),
     let min_isr = min_isr(kafka, &topics)?;
     let mut health = Health {
         controller,
+        awaits_zookeeper: controller.is_none() && quorum::uses_zookeeper(kafka),
         observers,
         brokers: brokers.len(),
         fenced: brokers.iter().filter(|row| row.fenced).map(|row| row.broker.id).collect(),

@@ -1,5 +1,6 @@
 //! Describes the metadata quorum: its leader and the replication progress of its members.
 
+use super::configs::{Documented, Entity};
 use super::{Kafka, To, is_no_response};
 use crate::output::failure::Failure;
 use kq::api::describe_quorum::{
@@ -13,8 +14,19 @@ use std::time::{Duration, Instant};
 /// A live leader responds immediately, and electing a new one takes less than this.
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// Time for one broker to report its configuration.
+const CONFIG_TIMEOUT: Duration = Duration::from_millis(500);
+/// Maximum number of brokers that are asked for their configuration.
+const CONFIG_BROKERS_MAX: usize = 3;
+
 /// Failure code for a quorum without a leader.
 const NO_CONTROLLER: &str = "NO_CONTROLLER";
+
+/// Describes a ZooKeeper cluster without a controller.
+pub const NO_ZOOKEEPER_CONTROLLER: &str = "no controller is elected in ZooKeeper";
+/// The hint for [`NO_ZOOKEEPER_CONTROLLER`].
+pub const ZOOKEEPER_HINT: &str =
+    "a majority of the ZooKeeper servers must be running, and the brokers must reach them; see `kq cluster check`";
 
 /// The role of a non-voting member.
 pub const OBSERVER: &str = "observer";
@@ -82,27 +94,55 @@ pub fn describe(kafka: &mut Kafka) -> Result<(Vec<Summary>, Vec<Member>), Failur
 /// # Errors
 /// See [`describe`].
 pub fn describe_with_short_timeout(kafka: &mut Kafka) -> Result<(Vec<Summary>, Vec<Member>), Failure> {
+    match describe_if_led(kafka)? {
+        Some(description) => Ok(description),
+        None if uses_zookeeper(kafka) => {
+            Err(Failure::new(NO_CONTROLLER, format!("{NO_ZOOKEEPER_CONTROLLER}, as far as this broker knows"))
+                .hint(ZOOKEEPER_HINT))
+        }
+        None => Err(Failure::new(NO_CONTROLLER, "the metadata quorum has no leader, as far as this broker knows")
+            .hint("a majority of the voters must be running: start the ones that are down")),
+    }
+}
+
+/// The quorum and its members.
+type Description = (Vec<Summary>, Vec<Member>);
+
+/// Returns `None` if no leader responds within [`ELECTION_TIMEOUT`].
+fn describe_if_led(kafka: &mut Kafka) -> Result<Option<Description>, Failure> {
     kafka.link(To::Any)?;
     // Leave time for the caller's other requests.
     let left = kafka.deadline().saturating_duration_since(Instant::now());
-    kafka.with_timeout(ELECTION_TIMEOUT.min(left / 2), describe).map_err(|failure| {
-        if !is_no_response(&failure) {
-            return failure;
-        }
-        Failure::new(NO_CONTROLLER, "the metadata quorum has no leader, as far as this broker knows")
-            .hint("a majority of the voters must be running: start the ones that are down")
-    })
+    match kafka.with_timeout(ELECTION_TIMEOUT.min(left / 2), describe) {
+        Err(failure) if is_no_response(&failure) => Ok(None),
+        result => result.map(Some),
+    }
 }
 
-/// Returns the quorum leader, if any, and the observers.
+/// Whether the brokers have `zookeeper.connect` set. Unlike [`describe`], this works without a controller. Returns
+/// false if no broker responds.
+pub fn uses_zookeeper(kafka: &mut Kafka) -> bool {
+    if kafka.cluster.brokers.is_empty() && kafka.refresh::<&str>(&[]).is_err() {
+        return false;
+    }
+    let ids: Vec<i32> = kafka.cluster.brokers.keys().copied().take(CONFIG_BROKERS_MAX).collect();
+    let settings = ids.into_iter().find_map(|id| {
+        // Leave time for the caller's other requests.
+        let timeout = CONFIG_TIMEOUT.min(kafka.deadline().saturating_duration_since(Instant::now()) / 4);
+        let described =
+            kafka.with_timeout(timeout, |kafka| kafka.describe_configs(&[Entity::Broker(id)], Documented::No));
+        described.ok()?.pop()?.ok()
+    });
+    let connect = settings.into_iter().flatten().find(|setting| setting.name == "zookeeper.connect");
+    connect.and_then(|setting| setting.value).is_some_and(|value| !value.trim().is_empty())
+}
+
+/// Returns the quorum leader, if any, and the observers. With ZooKeeper, the leader is the controller.
 ///
 /// # Errors
 /// If no broker is reachable, or the cluster has no metadata quorum.
 pub fn leader(kafka: &mut Kafka) -> Result<(Option<i32>, Vec<i32>), Failure> {
-    let (summary, members) = match describe_with_short_timeout(kafka) {
-        Err(failure) if failure.code == NO_CONTROLLER => return Ok((None, Vec::new())),
-        answer => answer?,
-    };
+    let Some((summary, members)) = describe_if_led(kafka)? else { return Ok((None, Vec::new())) };
     let leader = summary.first().map(|summary| summary.leader).filter(|id| *id >= 0);
     Ok((leader, members.iter().filter(|member| member.role == OBSERVER).map(|member| member.id).collect()))
 }
@@ -114,7 +154,11 @@ pub fn has_leader(kafka: &mut Kafka) -> bool {
 
 /// Whether a node is a quorum voter. Returns false if the quorum cannot be described.
 pub fn is_voter(kafka: &mut Kafka, id: i32) -> bool {
-    describe(kafka).is_ok_and(|(_, members)| members.iter().any(|member| member.id == id && member.role != OBSERVER))
+    describe(kafka).is_ok_and(|(summary, members)| {
+        // With ZooKeeper, the response lists the controller as the only voter.
+        let is_quorum = summary.iter().all(|summary| summary.zookeeper_message.is_none());
+        is_quorum && members.iter().any(|member| member.id == id && member.role != OBSERVER)
+    })
 }
 
 fn members(response: &DescribeQuorumResponse<'_>, quorum: &PartitionResult<'_>) -> Vec<Member> {

@@ -2,12 +2,15 @@
 
 use crate::args::CommonArgs;
 use crate::client::health::{Health, fetch_health};
+use crate::client::quorum::ZOOKEEPER_HINT;
 use crate::cmd::{Ctx, stop_flag_on};
+use crate::fleet::topology::{Role, Topology};
 use crate::output::failure::{Failure, Kind};
 use crate::output::{Column, Format, Ui, section};
 use crate::time::parse_duration;
-use serde_json::json;
+use serde_json::{Value, json};
 use signal_hook::consts::SIGINT;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -20,7 +23,7 @@ const CHECK_TIMEOUT: Duration = Duration::from_secs(10);
 #[command(
     after_help = "Exit codes: 0 healthy, 10 unhealthy, 1 no broker is reachable, 124 not healthy within --timeout \
          (with --exit-when-healthy).\n\nExamples:\n  kq cluster health\n  kq cluster health --exit-when-healthy \
-         --timeout 2m\n  kq cluster health --watch"
+         --timeout 2m\n  kq cluster health --watch\n  kq cluster health --topology prod.toml"
 )]
 pub struct Args {
     /// Wait until the cluster is healthy, up to --timeout if given
@@ -32,25 +35,44 @@ pub struct Args {
     /// Time between checks
     #[arg(long, value_name = "TIME", value_parser = parse_duration, default_value = "500ms")]
     interval: Duration,
+    /// Connect to the brokers in this topology file, and expect all of them to be registered
+    #[arg(long, value_name = "FILE", conflicts_with = "bootstrap_server", help_heading = "Connection")]
+    topology: Option<PathBuf>,
     #[command(flatten)]
     pub common: CommonArgs,
 }
 
-const SUMMARY: &[Column<Health>] = &[
-    Column::new("health", "string: healthy or unhealthy", |h| {
-        json!(if h.reasons().is_empty() { "healthy" } else { "unhealthy" })
+struct Summary {
+    health: Health,
+    is_table: bool,
+}
+
+/// A node id as an output value. Tables show `id=0`, because a bare number among counts would read as a count.
+pub(super) fn node_id(id: i32, is_table: bool) -> Value {
+    if is_table { json!(format!("id={id}")) } else { json!(id) }
+}
+
+const SUMMARY: &[Column<Summary>] = &[
+    Column::new("health", "string: healthy or unhealthy", |s| {
+        json!(if s.health.reasons().is_empty() { "healthy" } else { "unhealthy" })
     }),
-    Column::new("controller", "integer or null: id of the metadata quorum leader", |h| json!(h.controller)),
-    Column::new("brokers", "integer: number of registered brokers", |h| json!(h.brokers)),
-    Column::new("fenced", "list of integers: ids of registered brokers that are down", |h| json!(h.fenced)),
-    Column::new("topics", "integer: number of topics, including internal ones", |h| json!(h.topics)),
-    Column::new("partitions", "integer: total number of partitions", |h| json!(h.partitions)),
-    Column::new("leaderless", "integer: partitions without a leader", |h| json!(h.leaderless)),
-    Column::new("under_min_isr", "integer: partitions below min.insync.replicas, which reject acks=all", |h| {
-        json!(h.under_min_isr)
+    Column::new("controller", "integer or null: id of the active controller", |s| {
+        json!(s.health.controller.map(|id| node_id(id, s.is_table)))
     }),
-    Column::new("under_replicated", "integer: partitions with out-of-sync replicas", |h| json!(h.under_replicated)),
-    Column::wide("moving", "integer: partitions being reassigned", |h| json!(h.moving)),
+    Column::new("brokers", "integer: number of registered brokers", |s| json!(s.health.brokers)),
+    Column::new("fenced", "list of integers: ids of registered brokers that are down", |s| {
+        s.health.fenced.iter().map(|id| node_id(*id, s.is_table)).collect()
+    }),
+    Column::new("topics", "integer: number of topics, including internal ones", |s| json!(s.health.topics)),
+    Column::new("partitions", "integer: total number of partitions", |s| json!(s.health.partitions)),
+    Column::new("leaderless", "integer: partitions without a leader", |s| json!(s.health.leaderless)),
+    Column::new("under_min_isr", "integer: partitions below min.insync.replicas, which reject acks=all", |s| {
+        json!(s.health.under_min_isr)
+    }),
+    Column::new("under_replicated", "integer: partitions with out-of-sync replicas", |s| {
+        json!(s.health.under_replicated)
+    }),
+    Column::wide("moving", "integer: partitions being reassigned", |s| json!(s.health.moving)),
 ];
 
 struct Reason(String);
@@ -70,7 +92,13 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let again = args.watch || args.exit_when_healthy;
     // A single check installs no handler, so Ctrl-C ends it immediately.
     let stop = if again { stop_flag_on(&[SIGINT])? } else { Arc::default() };
-    let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
+    let (mut connect, mut expected) = (args.common.connect.clone(), Vec::new());
+    if let Some(path) = &args.topology {
+        let topology = Topology::load(Some(path.as_path()), None)?;
+        connect.bootstrap_server = Some(topology.bootstrap());
+        expected.extend(topology.nodes.iter().filter(|node| node.is(Role::Broker)).map(|node| node.id));
+    }
+    let mut kafka = ctx.kafka(ui, &connect, args.common.timeout.get())?;
     let mut shown = None;
     loop {
         if again {
@@ -78,7 +106,10 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
             kafka.set_deadline(deadline.map_or(look_until, |deadline| deadline.min(look_until)));
         }
         let health = match fetch_health(&mut kafka) {
-            Ok(health) => health,
+            Ok(mut health) => {
+                health.expect_brokers(&expected, &kafka);
+                health
+            }
             // Brokers may be starting, or an election may be in progress.
             Err(failure) if args.exit_when_healthy && failure.kind != Kind::Usage => {
                 tracing::debug!("health check failed: {failure}");
@@ -106,10 +137,12 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
 
 fn show(ui: &mut Ui, health: &[Health]) -> Result<(), Failure> {
     let reasons: Vec<Reason> = health.iter().flat_map(Health::reasons).map(Reason).collect();
-    if ui.is_for_people() && reasons.is_empty() {
-        return ui.rows(SUMMARY, health);
+    let is_table = ui.is_for_people();
+    let summary: Vec<Summary> = health.iter().map(|health| Summary { health: health.clone(), is_table }).collect();
+    if is_table && reasons.is_empty() {
+        return ui.rows(SUMMARY, &summary);
     }
-    ui.sections(&[section("summary", SUMMARY, health), section("reasons", REASONS, &reasons)])
+    ui.sections(&[section("summary", SUMMARY, &summary), section("reasons", REASONS, &reasons)])
 }
 
 fn verdict(health: &Health) -> Result<(), Failure> {
@@ -120,6 +153,7 @@ fn verdict(health: &Health) -> Result<(), Failure> {
     let message = format!("the cluster is unhealthy: {}", reasons.join("; "));
     let hint = match health.controller {
         Some(_) => "for details, run `kq broker list` and `kq topic describe --under-replicated --unavailable`",
+        None if health.awaits_zookeeper => ZOOKEEPER_HINT,
         None => "start the quorum voters; without a majority, the rest of this report may be stale",
     };
     Err(Failure { kind: Kind::OverLimit, ..Failure::new("UNHEALTHY", message) }.hint(hint))
@@ -164,6 +198,24 @@ mod tests {
                 "4 partitions below min.insync.replicas"
             ]
         );
+    }
+
+    #[test]
+    fn a_missing_controller_is_explained_for_its_backend() {
+        let failure = verdict(&Health { awaits_zookeeper: true, ..Health::default() }).unwrap_err();
+        assert_eq!(failure.message, "the cluster is unhealthy: no controller is elected in ZooKeeper");
+        assert_eq!(failure.hint.as_deref(), Some(ZOOKEEPER_HINT));
+    }
+
+    #[test]
+    fn ids_do_not_look_like_counts_in_a_table() {
+        let fields = |is_table: bool| {
+            let health = Health { controller: Some(1), fenced: vec![0], ..Health::default() };
+            let rows = section("", SUMMARY, &[Summary { health, is_table }]).to_json();
+            json!([rows[0]["controller"], rows[0]["fenced"]])
+        };
+        assert_eq!(fields(true), json!(["id=1", ["id=0"]]));
+        assert_eq!(fields(false), json!([1, [0]]));
     }
 
     #[test]

@@ -1,6 +1,8 @@
 //! `kq cluster status`.
 
+use super::health::node_id;
 use crate::args::OutputArgs;
+use crate::client::quorum::ZOOKEEPER_HINT;
 use crate::fleet::agent::health::{Health, HealthReport};
 use crate::fleet::agent::service::{ServiceStatus, State};
 use crate::fleet::host::each;
@@ -32,6 +34,7 @@ struct Row {
 struct ClusterSummary {
     name: String,
     state: Option<HealthReport>,
+    is_table: bool,
 }
 
 impl Row {
@@ -56,8 +59,8 @@ const CLUSTER: &[Column<ClusterSummary>] = &[
             Some(_) => "unhealthy",
         })
     }),
-    Column::new("controller", "integer or null: id of the metadata quorum leader", |w| {
-        json!(w.state.as_ref().map(|p| p.health.controller))
+    Column::new("controller", "integer or null: id of the active controller", |w| {
+        json!(w.state.as_ref().and_then(|p| p.health.controller).map(|id| node_id(id, w.is_table)))
     }),
     Column::new("topics", "integer or null", |w| json!(w.state.as_ref().map(|p| p.health.topics))),
     Column::new("partitions", "integer or null", |w| json!(w.state.as_ref().map(|p| p.health.partitions))),
@@ -77,8 +80,8 @@ const NODES: &[Column<Row>] = &[
         json!(r.node.roles.iter().map(|role| format!("{role:?}").to_lowercase()).collect::<Vec<_>>())
     }),
     Column::new("rack", "string or null", |r| json!(r.node.rack)),
-    Column::new("ports", "list of integers: client port and metadata quorum port", |r| {
-        json!([r.node.port, r.node.controller_port])
+    Column::new("ports", "list of integers: client port and, without ZooKeeper, metadata quorum port", |r| {
+        json!(std::iter::once(r.node.port).chain(r.node.quorum_port()).collect::<Vec<_>>())
     }),
     Column::new(
         "state",
@@ -127,7 +130,7 @@ pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
         let load = picture.as_ref().and_then(|p| p.load.iter().find(|(id, ..)| *id == row.node.id));
         row.load = load.map(|(_, leaders, out_of_sync)| (*leaders, *out_of_sync));
     }
-    let whole = ClusterSummary { name: topology.name.clone(), state: picture };
+    let whole = ClusterSummary { name: topology.name.clone(), state: picture, is_table: ui.is_for_people() };
     ui.sections(&[section("cluster", CLUSTER, std::slice::from_ref(&whole)), section("nodes", NODES, &rows)])?;
     ui.flush()?;
     Failure::of_hosts(ui, failures, nodes.len())?;
@@ -159,6 +162,9 @@ fn verdict(whole: &ClusterSummary, rows: &[Row]) -> Result<(), Failure> {
         return Ok(());
     }
     let message = format!("cluster {} is unhealthy: {}", whole.name, reasons.join("; "));
-    Err(Failure { kind: Kind::OverLimit, ..Failure::new("UNHEALTHY", message) }
-        .hint("run `kq cluster start` to start stopped nodes, and `kq logs` to see why they stopped"))
+    let hint = match whole.state.as_ref().is_some_and(|report| report.health.awaits_zookeeper) {
+        true => ZOOKEEPER_HINT,
+        false => "run `kq cluster start` to start stopped nodes, and `kq logs` to see why they stopped",
+    };
+    Err(Failure { kind: Kind::OverLimit, ..Failure::new("UNHEALTHY", message) }.hint(hint))
 }

@@ -75,7 +75,14 @@ pub fn add(ui: &mut Ui, ctx: &Ctx, args: &AddArgs) -> Result<(), Failure> {
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let (began, mut retry) = (Instant::now(), kafka.retry());
     let (directory, (name, host, port)) = loop {
-        let (_, members) = describe(&mut kafka)?;
+        let (summary, members) = describe(&mut kafka)?;
+        if summary.iter().any(|summary| summary.zookeeper_message.is_some()) {
+            return Err(Failure::new(
+                "VOTER_NOT_FOUND",
+                "the cluster stores its metadata in ZooKeeper and has no voters",
+            )
+            .hint("every running broker can be elected controller, so there is nothing to add"));
+        }
         let mut mine = members.into_iter().filter(|member| member.id == args.id).peekable();
         if mine.peek().is_some_and(|member| member.role != OBSERVER) {
             return ui.rows(COLUMNS, &[Row { id: args.id, result: "same" }]);

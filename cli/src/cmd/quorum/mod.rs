@@ -81,7 +81,9 @@ fn status(ui: &mut Ui, ctx: &Ctx, args: &StatusArgs) -> Result<(), Failure> {
 /// Like [`quorum::has_leader`], but warns if there is no leader, because brokers then serve stale metadata.
 pub fn check_leader(ui: &Ui, kafka: &mut Kafka) -> bool {
     let led = quorum::has_leader(kafka);
-    if !led {
+    if !led && quorum::uses_zookeeper(kafka) {
+        ui.warn(format!("{}, so this information may be stale", quorum::NO_ZOOKEEPER_CONTROLLER));
+    } else if !led {
         ui.warn("the metadata quorum has no leader, so this information may be stale; see `kq quorum status`");
     }
     led

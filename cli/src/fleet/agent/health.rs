@@ -6,6 +6,7 @@ use crate::args::ConnectArgs;
 use crate::client::health;
 use crate::client::health::fetch_health_and_brokers;
 use crate::client::profile::Profiles;
+use crate::client::quorum::ZOOKEEPER_HINT;
 use crate::client::{Kafka, Settings};
 use crate::output::failure::{Failure, Kind};
 use serde::{Deserialize, Serialize};
@@ -62,9 +63,13 @@ impl AgentRequest for Health {
                 Err(failure) if over => return Err(failure),
                 Ok(picture) if over => {
                     let message = format!("the cluster is not healthy after {:?}", self.within);
+                    let hint = match picture.health.awaits_zookeeper {
+                        true => ZOOKEEPER_HINT,
+                        false => "`kq cluster status` shows which nodes are down; raise --wait to wait longer",
+                    };
                     return Err(Failure { kind: Kind::TimedOut, ..Failure::new("UNHEALTHY", message) }
                         .because(picture.reasons.join("; "))
-                        .hint("`kq cluster status` shows which nodes are down; raise --wait to wait longer"));
+                        .hint(hint));
                 }
                 _ => sleep(POLL_INTERVAL),
             }
@@ -74,12 +79,10 @@ impl AgentRequest for Health {
 
 impl Health {
     fn report(&self, kafka: &mut Kafka) -> Result<HealthReport, Failure> {
-        let (health, rows) = fetch_health_and_brokers(kafka)?;
+        let (mut health, rows) = fetch_health_and_brokers(kafka)?;
+        health.expect_brokers(&self.brokers, kafka);
         let load: Vec<_> = rows.iter().map(|row| (row.broker.id, row.leaders, row.out_of_sync)).collect();
-        let mut reasons = health.reasons();
-        for id in self.brokers.iter().filter(|id| !load.iter().any(|(there, ..)| there == *id)) {
-            reasons.push(format!("broker {id} has not registered yet"));
-        }
+        let reasons = health.reasons();
         Ok(HealthReport { id: kafka.cluster.id.clone(), health, reasons, load })
     }
 }

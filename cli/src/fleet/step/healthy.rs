@@ -25,8 +25,9 @@ impl Step for Healthy {
         let brokers: Vec<i32> = site.cluster.nodes.iter().filter(|n| n.is(Role::Broker)).map(|n| n.id).collect();
         let count = brokers.len();
         let question = Health { bootstrap: site.cluster.bootstrap(), brokers, within: self.within };
-        let health = site.agent.call(&question)?.health;
-        let controller = health.controller.map(|id| format!(", node {id} leads the quorum")).unwrap_or_default();
+        let health = site.call_interruptible(&question)?.health;
+        let role = if site.cluster.zookeeper().is_some() { "is the controller" } else { "leads the quorum" };
+        let controller = health.controller.map(|id| format!(", node {id} {role}")).unwrap_or_default();
         Ok(format!("{count} brokers, {} partitions{controller}", health.partitions))
     }
 }
