@@ -13,7 +13,7 @@ use crate::output::{Column, Ui};
 use serde_json::json;
 use std::time::Instant;
 
-/// Check the hosts' limits, disks, clocks, ports and hostname resolution
+/// Check the hosts' limits, disks, clocks, ports, hostname resolution and access to ZooKeeper
 #[derive(clap::Args, Debug)]
 #[command(
     after_help = "Exit codes: 0 no check failed, 3 a check failed, 4 a host is unreachable. Warnings do not affect \
@@ -140,7 +140,8 @@ fn apply_fixes(ctx: &Ctx, args: &Args, topology: &Topology, wrong: &[Row]) -> Re
         record.record_step(STEP, host, result.as_ref().map(|()| checks), began.elapsed())?;
         result
     });
-    let failures: Vec<Failure> = repaired.into_iter().filter_map(Result::err).collect();
+    let failures: Vec<Failure> =
+        hosts.iter().zip(repaired).filter_map(|(host, result)| Some(result.err()?.on(host))).collect();
     // The checks report the remaining problems, so there is nothing to resume.
     record.end(Ok(()))?;
     Ok(failures)

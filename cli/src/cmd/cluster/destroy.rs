@@ -4,7 +4,7 @@ use super::fleet::{FleetArgs, WaitArgs};
 use crate::client::profile::Profiles;
 use crate::cmd::Ctx;
 use crate::fleet::plan::Plan;
-use crate::fleet::step::{Remove, Stop};
+use crate::fleet::step::{Remove, RemoveZnodes, Stop};
 use crate::fleet::topology::Topology;
 use crate::output::Ui;
 use crate::output::failure::Failure;
@@ -12,8 +12,8 @@ use crate::output::failure::Failure;
 /// Stop the cluster and remove it from its hosts, including all data
 #[derive(clap::Args, Debug)]
 #[command(after_help = "Removes the releases, configuration, service, data and server logs. The user account and \
-         unrelated files are kept.\n\nExamples:\n  kq cluster destroy --dry-run\n  kq cluster destroy --yes-name \
-         prod")]
+         unrelated files are kept. If all nodes are destroyed with their data, the cluster's metadata in ZooKeeper is \
+         removed too.\n\nExamples:\n  kq cluster destroy --dry-run\n  kq cluster destroy --yes-name prod")]
 pub struct Args {
     /// Keep the data directories
     #[arg(long)]
@@ -21,6 +21,9 @@ pub struct Args {
     /// Keep server.log
     #[arg(long)]
     keep_logs: bool,
+    /// Keep the metadata in ZooKeeper, for example if the ensemble no longer exists
+    #[arg(long)]
+    keep_znodes: bool,
     /// Confirm with this cluster name instead of prompting
     #[arg(long, value_name = "NAME")]
     yes_name: Option<String>,
@@ -40,10 +43,21 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         let hosts = nodes.iter().map(|node| node.host.as_str()).collect::<Vec<_>>().join(", ");
         confirm(ui, args, &topology, &hosts)?;
     }
-    let plan = Plan::new(format!("destroy cluster {}", topology.name), &topology, &nodes)
-        .all(Stop { within: args.wait.within, force: args.force, unless: None })
-        .all(Remove { keep_data: args.keep_data, keep_logs: args.keep_logs });
+    let mut plan = Plan::new(format!("destroy cluster {}", topology.name), &topology, &nodes).all(Stop {
+        within: args.wait.within,
+        force: args.force,
+        unless: None,
+    });
+    // Data that is kept, here or on other nodes, is unusable without the metadata.
+    let keeps_znodes = args.keep_znodes || args.keep_data || nodes.len() < topology.nodes.len();
+    if let Some(connect) = topology.zookeeper().filter(|_| !keeps_znodes) {
+        plan = plan.all(RemoveZnodes::new(connect, args.wait.within));
+    }
+    plan = plan.all(Remove { keep_data: args.keep_data, keep_logs: args.keep_logs });
     args.fleet.execute(ui, ctx, &plan)?;
+    if let Some(connect) = topology.zookeeper().filter(|_| keeps_znodes) {
+        ui.note(format!("the cluster's metadata stays in ZooKeeper at {connect}; a new cluster needs another chroot"));
+    }
     if args.fleet.dry_run || nodes.len() < topology.nodes.len() {
         return Ok(());
     }

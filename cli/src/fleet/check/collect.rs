@@ -3,6 +3,7 @@
 use crate::cmd::cluster::check::Fix;
 use crate::fleet::agent::inspect::{Clock, HostInspection, Inspect, ReleasePorts, TryConnect, Tune};
 use crate::fleet::agent::service::{Deployment, Prepare};
+use crate::fleet::agent::zookeeper::{EnsembleInspection, InspectEnsemble};
 use crate::fleet::host::{Agent, ConnectOptions, connect, each};
 use crate::fleet::plan;
 use crate::fleet::plan::Record;
@@ -28,6 +29,8 @@ pub struct HostFacts {
     pub clock: ClockOffset,
     /// Host, port and error for each port of another node that this host cannot reach.
     pub unreachable_ports: Vec<(String, u16, String)>,
+    /// The ZooKeeper ensemble as this host sees it, if the cluster has one.
+    pub zookeeper: Option<EnsembleInspection>,
 }
 
 /// How far a clock is ahead of this machine's, in microseconds.
@@ -63,6 +66,8 @@ pub fn collect(
         let took = began.elapsed();
         let node = topology.node(host).expect("the agent started, so the host is a node");
         let clock = clock(&mut agent)?;
+        let zookeeper =
+            topology.zookeeper().map(|connect| agent.call(&InspectEnsemble(connect.to_owned()))).transpose()?;
         let dirs = place.data_dirs.iter().chain([&place.log_dir]).cloned().collect();
         let found = agent.call(&Inspect { dirs, ports: ports(node), names: names.clone() })?;
         let systemd = place.systemd;
@@ -77,6 +82,7 @@ pub fn collect(
                 systemd,
                 clock,
                 unreachable_ports: Vec::new(),
+                zookeeper,
             },
         ))
     });

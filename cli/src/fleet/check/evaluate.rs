@@ -32,19 +32,19 @@ impl Verdict {
         }
     }
 
-    fn unless(self, well: bool) -> Verdict {
+    pub(super) fn unless(self, well: bool) -> Verdict {
         if well { Verdict::Pass } else { self }
     }
 }
 
 /// The check results collected for one host.
-struct HostReport<'a> {
+pub(super) struct HostReport<'a> {
     host: &'a str,
     rows: Vec<Row>,
 }
 
 impl HostReport<'_> {
-    fn add(
+    pub(super) fn add(
         &mut self,
         category: Category,
         check: &str,
@@ -72,6 +72,7 @@ pub fn evaluate(topology: &Topology, all: &[HostFacts]) -> Vec<Row> {
         disks(&mut sheet, seen, node, clusters.first().copied());
         clock(&mut sheet, seen, ahead, all.len());
         network(&mut sheet, seen, node, all);
+        super::zookeeper::evaluate(&mut sheet, seen, node, clusters.first().copied());
         rows.append(&mut sheet.rows);
     }
     rows
@@ -145,7 +146,11 @@ fn disks(sheet: &mut HostReport<'_>, seen: &HostFacts, node: &Node, cluster: Opt
         let fix = Fix::Manual("use a dedicated data disk, so that logs cannot fill the root file system".to_owned());
         let value = disk.mount.display().to_string();
         sheet.add(Disk, &format!("mount point of {path}"), Warn.unless(own), value, "not /", fix);
-        if let (Some(id), Some(other)) = (disk.node, &disk.cluster) {
+        if disk.is_foreign {
+            let fix =
+                Fix::Manual("kqd does not take over Kafka's data: set data_dirs to an empty directory".to_owned());
+            sheet.add(Disk, &format!("owner of {path}"), Fail, "Apache Kafka", "kqd, or empty", fix);
+        } else if let (Some(id), Some(other)) = (disk.node, &disk.cluster) {
             let well = id == node.id && cluster.is_none_or(|cluster| cluster == other);
             let fix = Fix::Manual(format!(
                 "{path} belongs to another node or cluster: use another directory, or correct the node id"
@@ -224,7 +229,9 @@ fn median(values: impl Iterator<Item = i64>) -> i64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fleet::agent::inspect::HostInspection;
+    use crate::client::znodes::Owner;
+    use crate::fleet::agent::inspect::{Disk, HostInspection};
+    use crate::fleet::agent::zookeeper::EnsembleInspection;
     use crate::fleet::check::collect::ClockOffset;
     use std::path::Path;
     use std::time::Duration;
@@ -239,6 +246,7 @@ mod tests {
             systemd: true,
             clock,
             unreachable_ports: Vec::new(),
+            zookeeper: None,
         }
     }
 
@@ -260,6 +268,29 @@ mod tests {
             .map(|row| (row.node.as_str(), row.value.as_str()))
             .collect();
         assert_eq!(failed, [("c", "+899.0 ms ± 0.1")]);
+    }
+
+    #[test]
+    fn the_ensemble_must_fit_the_hosts_data() {
+        let text =
+            "[cluster]\nname = \"t\"\n[server]\n\"zookeeper.connect\" = \"z\"\n[[nodes]]\nid = 1\nhost = \"a\"\n";
+        let topology = Topology::read(Path::new("cluster.toml"), text).unwrap();
+        let verdicts = |owner: Owner, on_disk: Option<&str>, registered: &str, unreachable: &[String]| {
+            let mut facts = seen("a", ClockOffset::default());
+            facts.inspection.disks.push(Disk { cluster: on_disk.map(str::to_owned), ..Disk::default() });
+            let (brokers, unreachable) = (vec![(1, registered.to_owned())], unreachable.to_vec());
+            facts.zookeeper = Some(EnsembleInspection { unreachable, owner: Ok(owner), brokers });
+            let rows = evaluate(&topology, &[facts]);
+            let rows = rows.iter().filter(|row| row.check.contains("ZooKeeper"));
+            rows.map(|row| row.verdict.as_str()).collect::<Vec<_>>().join(" ")
+        };
+        let cluster = || Owner::Cluster("x".to_owned());
+        assert_eq!(verdicts(cluster(), Some("x"), "a:9092", &[]), "pass pass pass");
+        assert_eq!(verdicts(cluster(), Some("y"), "a:9092", &[]), "pass fail pass");
+        assert_eq!(verdicts(cluster(), None, "b:9092", &[]), "pass warn warn");
+        assert_eq!(verdicts(Owner::Nobody, None, "a:9092", &["z:2181".to_owned()]), "warn pass pass");
+        assert_eq!(verdicts(Owner::Nobody, Some("x"), "a:9092", &[]), "pass fail pass");
+        assert_eq!(verdicts(Owner::Kafka, None, "a:9092", &[]), "pass fail pass");
     }
 
     #[test]

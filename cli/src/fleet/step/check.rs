@@ -1,11 +1,13 @@
 //! Preflight steps that run before anything is deployed or started on a host.
 
+use crate::client::znodes::Owner;
 use crate::fleet::agent::service::Ports;
+use crate::fleet::agent::zookeeper::{OWN_CHROOT_HINT, ReadOwner};
 use crate::fleet::plan::{HostContext, Step};
 use crate::output::failure::{Failure, Kind};
 use kq::config::BrokerSettings;
 
-/// Checks that the ports are free and that no other release is running.
+/// Checks that the ports are free, that no other release is running, and that ZooKeeper is usable if it is needed.
 pub struct Check {
     /// The release to be deployed.
     pub version: Option<String>,
@@ -36,12 +38,28 @@ impl Step for Check {
         let ports: Vec<u16> = brokers.chain(http).filter(|port| *port != 0).collect();
         let port_list = ports.iter().map(u16::to_string).collect::<Vec<_>>().join(", ");
         site.agent.call(&Ports { place: site.deployment.clone(), ports })?;
-        Ok(Some(format!("ports {port_list} are free")))
+        let Some(connect) = site.cluster.zookeeper() else { return Ok(Some(format!("ports {port_list} are free"))) };
+        check_zookeeper(site, connect)?;
+        Ok(Some(format!("ports {port_list} are free; ZooKeeper is reachable")))
     }
 
     fn apply(&self, _: &mut HostContext<'_>) -> Result<String, Failure> {
         Ok(String::new())
     }
+}
+
+fn check_zookeeper(host: &mut HostContext<'_>, connect: &str) -> Result<(), Failure> {
+    let failure = match host.agent.call(&ReadOwner(connect.to_owned())) {
+        Ok(Owner::Nobody | Owner::Cluster(_)) => return Ok(()),
+        Ok(Owner::Kafka) => {
+            let message = format!("ZooKeeper at {connect} holds an Apache Kafka cluster, which kqd cannot join");
+            Failure::new("ZOOKEEPER", message).hint(OWN_CHROOT_HINT)
+        }
+        // The host itself no longer responds.
+        Err(failure) if failure.kind == Kind::Unreachable => return Err(failure),
+        Err(failure) => failure,
+    };
+    Err(Failure { kind: Kind::Preflight, ..failure })
 }
 
 /// Checks that the active release is the one in cluster.toml.

@@ -21,6 +21,8 @@ pub struct Disk {
     pub cluster: Option<String>,
     /// `node.id` from `meta.properties`, if present.
     pub node: Option<i32>,
+    /// Whether the directory holds the data of Apache Kafka.
+    pub is_foreign: bool,
 }
 
 pub fn inspect(path: PathBuf) -> Disk {
@@ -38,6 +40,7 @@ pub fn inspect(path: PathBuf) -> Disk {
         mount,
         cluster: value("cluster.id").map(str::to_owned),
         node: value("node.id").and_then(|id| id.trim().parse().ok()),
+        is_foreign: kqd::refuse_foreign(&path).is_err(),
         path,
     }
 }

@@ -87,6 +87,8 @@ fn hint_for(words: &str) -> &'static str {
         "stop the process that uses the port, or choose another port in the topology"
     } else if words.contains("No space left") {
         "free some disk space on the host"
+    } else if words.contains("ZooKeeper") {
+        "`kq cluster check` tests each host's access to ZooKeeper, and which cluster it holds"
     } else {
         "see `kq logs` for details"
     }

@@ -62,9 +62,9 @@ impl AgentRequest for Remove {
         }
         left.extend(kept.then(|| releases.display().to_string()));
         for dir in &place.data_dirs {
-            // A mistake in the topology must not delete unrelated files.
+            // A mistake in the topology must not delete unrelated files, or the data of Apache Kafka.
             let identity = dir.join(META_PROPERTIES);
-            if !keep_data && identity.exists() {
+            if !keep_data && identity.exists() && kqd::refuse_foreign(dir).is_ok() {
                 // `meta.properties` marks the directory as ours, so delete it last in case this is interrupted.
                 empty(dir, |path| path != identity && is_data(path))?;
                 remove(&identity)?;
