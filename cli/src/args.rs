@@ -13,7 +13,7 @@ use std::time::Duration;
 #[derive(Args, Clone, Debug, Default)]
 pub struct ConnectArgs {
     /// Bootstrap servers, comma-separated [env: KQ_BOOTSTRAP_SERVER] [default: from the profile, else 127.0.0.1:9092]
-    #[arg(short = 'b', long = "bootstrap-server", value_name = "HOST:PORT", help_heading = "Connection")]
+    #[arg(short = 'b', long, alias = "broker-list", value_name = "HOST:PORT", help_heading = "Connection")]
     pub bootstrap_server: Option<String>,
     /// Use this profile (see `kq profile`) [env: KQ_CLUSTER]
     #[arg(short = 'C', long = "cluster", value_name = "NAME", help_heading = "Connection")]

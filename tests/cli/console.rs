@@ -1,6 +1,7 @@
 //! Round trips through console-producer and console-consumer, with identical output on kqd and Apache Kafka.
 
-use crate::transcript::check;
+use crate::broker::kqd;
+use crate::transcript::{check, kq, scratch};
 use expect_test::expect;
 
 #[test]
@@ -162,4 +163,20 @@ fn what_cannot_be_sent_or_read_is_told() {
             exit 2
         "#]],
     );
+}
+
+#[test]
+fn broker_list_is_an_old_name_of_bootstrap_server() {
+    let run = |words: &[&str]| {
+        let flags = ["--broker-list", kqd().address.as_str(), "--topic", "console-broker-list"];
+        let output = kq("none").args(words).args(flags).output().expect("run kq");
+        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        output.stdout
+    };
+    let directory = scratch("console-broker-list");
+    std::fs::create_dir_all(&directory).expect("create the directory");
+    let input = directory.join("input");
+    std::fs::write(&input, "one\n").expect("write the input");
+    run(&["console-producer", "--file", input.to_str().expect("a UTF-8 path")]);
+    assert_eq!(run(&["console-consumer", "--from-beginning", "--max-messages", "1"]), b"one\n");
 }
